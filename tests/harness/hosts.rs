@@ -35,17 +35,18 @@ pub(crate) struct Hosts {
 pub(crate) struct Host<'a> {
     hosts: &'a Hosts,
     pub(crate) number: u8,
-    /// Keeps the namespaces alive.
+    /// An idle process that keeps the host's namespaces alive.
     holder: Child,
 }
 
 /// A `run-node` process, which is killed on drop.
 pub(crate) struct HostNode<'a> {
     pub(crate) host: &'a Host<'a>,
-    /// The node number that it started with.
+    /// The node's number at startup. The node draws another if this one turns out to be in use.
     pub(crate) number: u32,
-    /// Its stdout, as JSON, and its stderr.
+    /// The node's stdout: one JSON event per line.
     pub(crate) events: Lines,
+    /// The node's stderr.
     pub(crate) log: Lines,
     child: Child,
 }
@@ -140,6 +141,7 @@ impl Hosts {
         finish(self.tool("sh").args(["-ec", script]).spawn().unwrap()).ok(script);
     }
 
+    /// Creates the namespaces of a host, without a network interface.
     fn add_unconnected(&self, number: u8) -> Host<'_> {
         let mut unshare = self.tool("unshare");
         let script = format!("hostname host{number} && echo ready && exec cat");
@@ -149,6 +151,7 @@ impl Hosts {
         Host { hosts: self, number, holder }
     }
 
+    /// The key in `my.key`.
     fn key(&self) -> Key {
         let hex = fs::read_to_string(self.lab.directory().join("my.key")).unwrap();
         Key(std::array::from_fn(|at| u8::from_str_radix(&hex[2 * at..][..2], 16).unwrap()))
@@ -172,7 +175,7 @@ impl Host<'_> {
         format!("2001:db8::{}", self.number)
     }
 
-    /// Its `XDG_STATE_HOME`.
+    /// The `XDG_STATE_HOME` of commands on this host.
     pub(crate) fn state_home(&self) -> PathBuf {
         self.hosts.lab.directory().join(format!("host{}", self.number))
     }
@@ -181,10 +184,12 @@ impl Host<'_> {
     pub(crate) fn traffic(&self) -> (u64, u64) {
         let table = fs::read_to_string(format!("/proc/{}/net/dev", self.holder.id())).unwrap();
         let counts: Vec<&str> = table.split_once("eth0:").unwrap().1.split_whitespace().collect();
+        // The receive and transmit sections have eight columns each, and start with the bytes.
         (counts[0].parse().unwrap(), counts[8].parse().unwrap())
     }
 
-    /// Connects to the control port of the node on port 7000. Polling it starts no processes.
+    /// Connects to the control port of this host's node on port 7000. Unlike a command, a request
+    /// over this connection starts no process.
     pub(crate) fn control(&self) -> Client {
         let namespace = File::open(format!("/proc/{}/ns/net", self.holder.id())).unwrap();
         let token = Token::of(&self.hosts.key());
@@ -195,7 +200,7 @@ impl Host<'_> {
         thread::Builder::new().name("connect".into()).spawn(connect).unwrap().join().unwrap()
     }
 
-    /// A command line of any program on this host.
+    /// Builds a command that runs any program on this host.
     pub(crate) fn tool(&self, program: &str) -> Command {
         let mut command = self.hosts.tool("nsenter");
         command.args(["--net", "--uts", "--target", &self.holder.id().to_string(), program]);
@@ -209,7 +214,7 @@ impl Host<'_> {
         finish(self.tool("sh").args(["-ec", script]).spawn().unwrap()).ok(script);
     }
 
-    /// A `gossip` command line, with words split at spaces.
+    /// Builds a `gossip` command from arguments separated by whitespace.
     pub(crate) fn command(&self, line: &str) -> Command {
         let mut command = self.tool(env!("CARGO_BIN_EXE_gossip"));
         command.args(line.split_whitespace());
@@ -276,6 +281,7 @@ impl HostNode<'_> {
         assert_eq!(self.child.wait().unwrap().code(), Some(0), "{log:?}");
     }
 
+    /// Waits until `check-node` succeeds.
     #[track_caller]
     pub(crate) fn until_ready(&self) {
         self.host.until(&format!("check-node {}", self.number), |_| true);

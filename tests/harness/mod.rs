@@ -1,8 +1,9 @@
-//! Runs the program in isolation, with private ports and a private state directory.
+//! The harness for tests that run the `gossip` program.
 //!
-//! Every process of a [`Lab`] inherits the path of its state directory in the environment. Dropping
-//! the lab, even after a failure, uses that to find, kill and report leaked processes. The program
-//! inherits only `PATH` from the test's environment.
+//! A [`Lab`] isolates one test: it has a private block of ports and a private state directory.
+//! Every process of a lab inherits the path of that directory in its environment. Dropping the lab,
+//! even after a failure, finds leaked processes by that path, kills them and reports them. The
+//! program inherits only `PATH` from the test's environment.
 
 #![allow(dead_code, unused_imports, reason = "each test file uses a part of it")]
 
@@ -38,12 +39,13 @@ pub(crate) fn path_to_program() -> String {
     format!("{}:{}", program.display(), std::env::var("PATH").unwrap())
 }
 
-/// The executable of an example, which Cargo builds with all tests but not with selected ones.
+/// Returns the executable of an example, and builds it if it is missing or stale. Cargo builds
+/// examples only when it builds all test targets.
 pub(crate) fn example(name: &str) -> PathBuf {
     let program = Path::new(env!("CARGO_BIN_EXE_gossip"));
     let path = program.with_file_name("examples").join(name);
     let modified = |path: &Path| fs::metadata(path).and_then(|it| it.modified()).ok();
-    // Cargo lists the sources of an executable beside it.
+    // Cargo lists the sources of an executable in a `.d` file beside it.
     let sources = fs::read_to_string(path.with_extension("d")).unwrap_or_default();
     let sources = sources.split_whitespace().skip(1).map(Path::new);
     if modified(&path).is_none() || sources.map(modified).max().flatten() > modified(&path) {
@@ -95,16 +97,17 @@ impl Lab {
         StateDir::at(&self.state_home().join("gossip"))
     }
 
-    /// The state directory of the network with this name.
+    /// The directory in which the program stores the state of the network with this name.
     pub(crate) fn remembered(&self, name: &str) -> PathBuf {
         self.state().directory(name).unwrap()
     }
 
+    /// The stored record of the default network: its key and its nodes.
     pub(crate) fn record(&self) -> Record {
         self.state().load("default").unwrap()
     }
 
-    /// The 79 ports after this one are reserved for the lab.
+    /// The value for `--ports-origin`. The 79 ports after this one are reserved for the lab.
     pub(crate) fn ports_origin(&self) -> u16 {
         self.ports_origin
     }
@@ -114,6 +117,7 @@ impl Lab {
         self.command_of(line.split_whitespace())
     }
 
+    /// Builds a `gossip` command from separate arguments, which may contain whitespace.
     pub(crate) fn command_of<S: AsRef<OsStr>>(
         &self,
         words: impl IntoIterator<Item = S>,
@@ -143,6 +147,7 @@ impl Lab {
         finish(self.command(line).spawn().unwrap())
     }
 
+    /// Like [`Lab::run`], with separate arguments, which may contain whitespace.
     pub(crate) fn run_words<S: AsRef<OsStr>>(&self, words: impl IntoIterator<Item = S>) -> Run {
         finish(self.command_of(words).spawn().unwrap())
     }
@@ -163,7 +168,7 @@ impl Lab {
         self.run(line).fails(line)
     }
 
-    /// Starts a network on the lab's ports.
+    /// Runs `start-network` on the lab's ports, and returns its stdout.
     pub(crate) fn start(&self, arguments: &str) -> String {
         self.ok(&format!("start-network {arguments} --ports-origin {}", self.ports_origin()))
     }
@@ -227,13 +232,13 @@ impl Drop for Lab {
         for (name, _) in self.state().list().unwrap_or_default() {
             let _ = self.command(&format!("stop-network --network {name}")).output();
         }
-        let left = self.processes();
-        for pid in &left {
+        let leaked = self.processes();
+        for pid in &leaked {
             signal(*pid, Signal::KILL);
         }
         let _ = fs::remove_dir_all(&self.directory);
         if !thread::panicking() {
-            assert!(left.is_empty(), "these processes were left behind: {left:?}");
+            assert!(leaked.is_empty(), "these processes were left behind: {leaked:?}");
         }
     }
 }

@@ -9,7 +9,8 @@ use std::process::Command;
 
 use super::make_directory;
 
-/// Set for the inner run: the file that it writes on completion.
+/// The environment variable that marks the inner run. It names a file that the inner run writes on
+/// completion.
 const INSIDE: &str = "GOSSIP_TEST_INSIDE_NAMESPACE";
 
 /// Like [`inside`], but the kernel drops `percent` of all incoming UDP datagrams.
@@ -27,27 +28,27 @@ pub(crate) fn inside(body: impl FnOnce()) {
     // libtest names the thread after the test. A name passed by hand could select the wrong test.
     let thread = std::thread::current();
     let name = thread.name().expect("a test has a thread with its name");
-    if let Some(note) = std::env::var_os(INSIDE) {
+    if let Some(marker_file) = std::env::var_os(INSIDE) {
         run("ip link set lo up");
         body();
-        fs::write(note, name).unwrap();
+        fs::write(marker_file, name).unwrap();
         return;
     }
     let directory = make_directory();
-    let note = directory.join("ended");
+    let marker_file = directory.join("ended");
     let mut unshare = Command::new("unshare");
     if !rustix::process::geteuid().is_root() {
         unshare.args(["--user", "--map-root-user"]);
     }
     unshare.args(["--net", "--pid", "--mount", "--fork", "--kill-child", "--mount-proc"]);
     unshare.arg(std::env::current_exe().unwrap()).args(["--exact", name, "--nocapture"]);
-    let status = unshare.env(INSIDE, &note).status();
+    let status = unshare.env(INSIDE, &marker_file).status();
     let status = status.unwrap_or_else(|error| panic!("cannot run `unshare`: {error}. {HELP}"));
     // The inner run also succeeds if it matches no test, so check that the body completed.
-    let ended = fs::read_to_string(&note).ok();
+    let completed = fs::read_to_string(&marker_file).ok();
     let _ = fs::remove_dir_all(directory);
     assert!(status.success(), "`{name}` failed inside its namespace, see above. {HELP}");
-    assert_eq!(ended.as_deref(), Some(name), "the inner run did not run this test");
+    assert_eq!(completed.as_deref(), Some(name), "the inner run did not run this test");
 }
 
 const HELP: &str = "This test needs root (or user namespaces), unshare, ip and nft: scripts/test \

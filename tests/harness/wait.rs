@@ -17,7 +17,8 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(5);
 const POLL_INTERVAL_MAX: Duration = Duration::from_millis(150);
 
-/// Polls `check` until it succeeds, and returns the elapsed time. Its error describes what it saw.
+/// Polls `check` until it succeeds, and returns the elapsed time. An error from `check` describes
+/// the current state, and is shown on timeout.
 #[track_caller]
 pub(crate) fn wait_until(
     what: &str,
@@ -74,7 +75,7 @@ pub(crate) struct Lines {
 }
 
 impl Lines {
-    /// Reads to the end in a thread, so that the program never blocks.
+    /// Reads `from` to the end in a thread, so that the program never blocks on its output.
     pub(crate) fn of(from: impl Read + Send + 'static) -> Self {
         let (sender, channel) = unbounded();
         let read = move || {
@@ -103,7 +104,7 @@ impl Lines {
         }
     }
 
-    /// The next line.
+    /// Waits for the next line. `what` describes the expected line, for the failure message.
     #[track_caller]
     pub(crate) fn next(&mut self, what: &str) -> String {
         self.read(what).unwrap_or_else(|| panic!("ended before {what}: {:?}", self.seen))

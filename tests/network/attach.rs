@@ -6,6 +6,7 @@ use rustix::process::Signal;
 use crate::follow::{Background, parse};
 use crate::harness::{Lab, Lines, PATIENCE, finish, wait_until};
 
+/// Starts a node in this process, on the lab's first port.
 fn embed(lab: &Lab, number: u32) -> Handle {
     let key = read_keys(lab.directory().join("my.key")).unwrap();
     let addr = ([127, 0, 0, 1], lab.ports_origin() + 1).into();

@@ -21,7 +21,8 @@ fn batches_share_datagrams_and_flush() {
     lab.ok("send-message 1 apple");
     lab.until_messages(3, 1);
 
-    // On a slow machine each message may miss the previous batch, so retry until some share one.
+    // On a slow machine, each message may end up in a batch of its own. Retry until at least two
+    // messages share a datagram.
     let mut sent = 1;
     loop {
         let before = datagrams(&lab, 1);
@@ -36,6 +37,7 @@ fn batches_share_datagrams_and_flush() {
         assert!(sent < 20 * MESSAGES, "every message had a datagram of its own");
     }
 
+    // A node that stops sends its pending batch first.
     lab.ok("send-message 1 cherry");
     lab.ok("remove-node 1");
     lab.until_messages(3, sent + 1);

@@ -1,6 +1,7 @@
-//! Commands that see a whole cluster from one member, and nodes selected by name.
+//! Commands that report on a whole cluster from one member, and the selection of nodes by name.
 //!
-//! Each node has its own state directory, so that the nodes are remote to each other.
+//! Each node has its own state directory, so that the nodes are remote to each other. A command
+//! learns about remote nodes by a survey: a query that the local node sends to all members.
 
 use std::fs;
 use std::process::{Child, Stdio};
@@ -16,10 +17,11 @@ const NUMBERS: [u32; 5] = [7, 1_000_003, 52_000_000, 900_000_001, 2_147_483_647]
 const NAMES: [&str; 5] = ["alpha", "beta", "gamma", "delta", "epsilon"];
 
 /// Long enough for a member on a busy machine to answer.
-const SLOW: &str = "--timeout 30s";
+const LONG_TIMEOUT: &str = "--timeout 30s";
 /// For surveys that are expected to time out.
-const SHORT: &str = "--timeout 300ms";
+const SHORT_TIMEOUT: &str = "--timeout 300ms";
 
+/// Stands in for a host: a lab that runs one node.
 struct Host {
     lab: Lab,
     node: Child,
@@ -51,7 +53,7 @@ impl Host {
     fn until_members(&self, holds: impl Fn(&Value) -> bool) -> Value {
         let mut list = Value::Null;
         wait_until("the member list", PATIENCE, || {
-            let run = self.lab.run(&format!("list-members --json {SHORT}"));
+            let run = self.lab.run(&format!("list-members --json {SHORT_TIMEOUT}"));
             list = serde_json::from_str(&run.stdout).map_err(|_| format!("{run:?}"))?;
             assert_eq!(run.code, Some(i32::from(list["complete"] != true)), "{run:?}");
             if holds(&list) { Ok(()) } else { Err(list.to_string()) }
@@ -67,7 +69,7 @@ impl Drop for Host {
     }
 }
 
-/// Starts one node per name, and waits until each sees all.
+/// Starts one node per name, and waits until every node lists all members.
 fn cluster(names: &[&str]) -> Vec<Host> {
     let mut hosts: Vec<Host> = Vec::new();
     for (number, name) in NUMBERS.into_iter().zip(names) {
@@ -86,10 +88,11 @@ fn cluster(names: &[&str]) -> Vec<Host> {
 }
 
 /// One field of each object in a list.
-fn each(list: &Value, field: &str) -> Value {
+fn field_of_each(list: &Value, field: &str) -> Value {
     list.as_array().unwrap().iter().map(|item| item[field].clone()).collect()
 }
 
+/// Sends a message from the host's node, and returns its id.
 fn send(host: &Host, text: &str) -> String {
     host.lab.ok(&format!("send-message local {text}")).trim().to_owned()
 }
@@ -104,17 +107,19 @@ fn assert_exits_with_1_and_names(run: &Run, node: u32) {
 fn reports_remote_only_facts() {
     let (near, far) = (Lab::new(), Lab::new());
     near.ok("new-key my.key");
-    // The near node refuses the message, so only a survey can tell its length.
+    // The near node refuses the message as too long, so it can learn the length only from a survey.
     let near = Host::start_with(near, None, 1, "near", "--limit text-bytes-max=1000");
     let far = Host::start_with(far, Some(&near.lab), 2, "far", "--slow-peers skip");
-    near.until_members(|list| list["complete"] == true && each(&list["members"], "node")[1] == 2);
-    let slow = &near.lab.json(&format!("status {SLOW}"))["networks"][0]["slow_peers"];
+    near.until_members(|list| {
+        list["complete"] == true && field_of_each(&list["members"], "node")[1] == 2
+    });
+    let slow = &near.lab.json(&format!("status {LONG_TIMEOUT}"))["networks"][0]["slow_peers"];
     assert_eq!((&slow["skipping"], &slow["unknown_at"]), (&json!([2]), &json!([])));
 
     // The payload is too large for a survey reply.
     binary_file(&far.lab, "sent", 1 << 20);
     let id = far.lab.ok("send-message local --file sent");
-    let reply = near.lab.json(&format!("trace-message {id} {SLOW}"));
+    let reply = near.lab.json(&format!("trace-message {id} {LONG_TIMEOUT}"));
     assert_eq!(reply["cluster"]["complete"], true);
     assert_eq!(reply["traces"][0]["payload_bytes"], 1 << 20);
     // The short form of the id.
@@ -125,9 +130,12 @@ fn reports_remote_only_facts() {
 fn every_command_sees_all_five_members() {
     let hosts = cluster(&NAMES);
     let lab = &hosts[2].lab;
-    let members = &lab.json(&format!("list-members {SLOW}"))["members"];
-    assert_eq!((each(members, "node"), each(members, "name")), (json!(NUMBERS), json!(NAMES)));
-    assert_eq!(each(members, "local"), json!([false, false, true, false, false]));
+    let members = &lab.json(&format!("list-members {LONG_TIMEOUT}"))["members"];
+    assert_eq!(
+        (field_of_each(members, "node"), field_of_each(members, "name")),
+        (json!(NUMBERS), json!(NAMES))
+    );
+    assert_eq!(field_of_each(members, "local"), json!([false, false, true, false, false]));
     for (member, host) in members.as_array().unwrap().iter().zip(&hosts) {
         assert_eq!(member["addr"], format!("127.0.0.1:{}", host.lab.ports_origin() + 1));
         assert_eq!(member["state"], "alive");
@@ -135,36 +143,42 @@ fn every_command_sees_all_five_members() {
     }
 
     let id = send(&hosts[4], "banana");
-    let awaited = lab.json(&format!("wait-message {id} {SLOW}"));
+    let awaited = lab.json(&format!("wait-message {id} {LONG_TIMEOUT}"));
     assert_eq!((&awaited["have"], &awaited["coverage"]), (&json!(5), &json!(1.0)));
-    assert_eq!(lab.json(&format!("wait-network --nodes 5 --quiet {SLOW}"))["up"], 5);
+    assert_eq!(lab.json(&format!("wait-network --nodes 5 --quiet {LONG_TIMEOUT}"))["up"], 5);
 
-    let shown = lab.json(&format!("show-network {SLOW}"));
+    let shown = lab.json(&format!("show-network {LONG_TIMEOUT}"));
     assert_eq!((&shown["totals"]["up"], &shown["totals"]["message_count"]), (&json!(5), &json!(5)));
-    assert_eq!(each(&shown["nodes"], "pid"), json!([hosts[2].node.id()]));
-    assert_eq!(each(&shown["remote_nodes"], "name"), json!(["alpha", "beta", "delta", "epsilon"]));
-    assert!(lab.ok(&format!("show-network {SLOW}")).contains("5 of 5 up"));
+    assert_eq!(field_of_each(&shown["nodes"], "pid"), json!([hosts[2].node.id()]));
+    assert_eq!(
+        field_of_each(&shown["remote_nodes"], "name"),
+        json!(["alpha", "beta", "delta", "epsilon"])
+    );
+    assert!(lab.ok(&format!("show-network {LONG_TIMEOUT}")).contains("5 of 5 up"));
 
-    let health = &lab.json(&format!("status {SLOW}"))["networks"][0];
+    let health = &lab.json(&format!("status {LONG_TIMEOUT}"))["networks"][0];
     assert_eq!((&health["up"], &health["components"]), (&json!(5), &json!(1)));
     assert_eq!(health["last_message"]["have"], 5);
 
-    let peers = lab.json(&format!("list-peers epsilon --depth 4 {SLOW}"));
+    let peers = lab.json(&format!("list-peers epsilon --depth 4 {LONG_TIMEOUT}"));
     assert_eq!((&peers["node"], &peers["unreached"]), (&json!(NUMBERS[4]), &json!([])));
     assert_eq!(peers["peers"].as_array().unwrap().len(), 4);
 
-    let drawn = lab.json(&format!("plot-network overlay.dot {SLOW}"));
-    assert_eq!(each(&drawn["nodes"], "node"), json!(NUMBERS));
-    let options = format!("--expect-coverage 100% --dot tree.dot --html page.html {SLOW}");
+    let drawn = lab.json(&format!("plot-network overlay.dot {LONG_TIMEOUT}"));
+    assert_eq!(field_of_each(&drawn["nodes"], "node"), json!(NUMBERS));
+    let options = format!("--expect-coverage 100% --dot tree.dot --html page.html {LONG_TIMEOUT}");
     let traces = lab.json(&format!("trace-message {}.1 {options}", NUMBERS[4]));
     let trace = &traces["traces"][0];
     assert_eq!((&trace["id"], &trace["text"]), (&json!(id), &json!("banana")));
-    assert_eq!(each(&trace["nodes"], "has"), json!(vec!["yes"; 5]));
+    assert_eq!(field_of_each(&trace["nodes"], "has"), json!(vec!["yes"; 5]));
     assert_eq!(trace["clocks"]["corrected"], true);
     assert!(trace["clocks"]["uncertainty_us"].is_u64(), "{trace}");
     let read = |file| fs::read_to_string(lab.directory().join(file)).unwrap();
     // Without --full, the middle of a long chain is elided.
-    let texts = [format!("trace-message last --full {SLOW}"), format!("list-members {SLOW}")];
+    let texts = [
+        format!("trace-message last --full {LONG_TIMEOUT}"),
+        format!("list-members {LONG_TIMEOUT}"),
+    ];
     let texts = texts.map(|line| lab.ok(&line));
     for text in ["overlay.dot", "tree.dot", "page.html"].map(read).iter().chain(&texts) {
         assert!(NAMES.iter().all(|name| text.contains(name)), "{text}");
@@ -189,17 +203,17 @@ fn isolated_node_reports_failure() {
             "wait-network --nodes 2".into(),
             "list-members".into(),
         ] {
-            assert_exits_with_1_and_names(&lab.run(&format!("{line} {SHORT}")), NUMBERS[1]);
+            assert_exits_with_1_and_names(&lab.run(&format!("{line} {SHORT_TIMEOUT}")), NUMBERS[1]);
         }
     };
     // Both before and after the node has given up on its neighbours.
     check();
     let states = json!(["alive", "dead", "dead"]);
-    hosts[0].until_members(|list| each(&list["members"], "state") == states);
+    hosts[0].until_members(|list| field_of_each(&list["members"], "state") == states);
     check();
 
     hosts[1..].iter().for_each(|host| host.signal(Signal::CONT));
-    assert_eq!(lab.json(&format!("wait-message {id} {SLOW}"))["have"], 3);
+    assert_eq!(lab.json(&format!("wait-message {id} {LONG_TIMEOUT}"))["have"], 3);
 }
 
 #[test]
@@ -209,7 +223,7 @@ fn unjoined_node_has_partial_view() {
     let host = Host::start(lab, Some(&absent), NUMBERS[1], "alpha");
     host.until_members(|list| list["cut_off"] == json!([NUMBERS[1]]));
     let id = send(&host, "apple");
-    let run = host.lab.run(&format!("wait-message {id} {SHORT}"));
+    let run = host.lab.run(&format!("wait-message {id} {SHORT_TIMEOUT}"));
     assert_exits_with_1_and_names(&run, NUMBERS[1]);
     let trace = &host.lab.json("trace-message last")["traces"][0];
     assert_eq!(trace["figures"]["coverage"]["value"], Value::Null);
@@ -220,10 +234,10 @@ fn reports_paused_and_killed_members() {
     let hosts = cluster(&NAMES);
     let lab = &hosts[0].lab;
     let id = send(&hosts[2], "apple");
-    lab.ok(&format!("wait-message {id} {SLOW}"));
+    lab.ok(&format!("wait-message {id} {LONG_TIMEOUT}"));
     hosts[4].signal(Signal::TERM);
     hosts[0].until_members(|list| {
-        list["complete"] == true && each(&list["members"], "node") == json!(NUMBERS[..4])
+        list["complete"] == true && field_of_each(&list["members"], "node") == json!(NUMBERS[..4])
     });
 
     hosts[1].signal(Signal::STOP);
@@ -231,29 +245,33 @@ fn reports_paused_and_killed_members() {
     let missing = json!(NUMBERS[1..3]);
     hosts[0].until_members(|list| list["unanswered"] == missing);
     for command in ["status", "show-network", "plot-network", "trace-message last"] {
-        let run = lab.run(&format!("{command} {SHORT}"));
+        let run = lab.run(&format!("{command} {SHORT_TIMEOUT}"));
         let text = run.stdout.clone() + &run.stderr;
         assert!(text.contains("partial") && text.contains(&NUMBERS[1].to_string()), "{run:?}");
-        let document = lab.json(&format!("{command} {SHORT}"));
+        let document = lab.json(&format!("{command} {SHORT_TIMEOUT}"));
         let view = document.get("cluster").unwrap_or(&document["networks"][0]["cluster"]);
         assert_eq!(view["complete"], false, "{command}: {document}");
     }
-    let trace = &lab.json(&format!("trace-message {id} {SHORT}"))["traces"][0];
+    let trace = &lab.json(&format!("trace-message {id} {SHORT_TIMEOUT}"))["traces"][0];
     assert_eq!(trace["clocks"]["corrected"], false, "its origin was killed");
-    assert_exits_with_1_and_names(&lab.run(&format!("wait-message {id} {SHORT}")), NUMBERS[2]);
-    let run = lab.run(&format!("list-peers {} {SHORT}", NUMBERS[1]));
+    assert_exits_with_1_and_names(
+        &lab.run(&format!("wait-message {id} {SHORT_TIMEOUT}")),
+        NUMBERS[2],
+    );
+    let run = lab.run(&format!("list-peers {} {SHORT_TIMEOUT}", NUMBERS[1]));
     assert_exits_with_1_and_names(&run, NUMBERS[1]);
-    lab.ok(&format!("wait-network --nodes 2 {SLOW}"));
+    lab.ok(&format!("wait-network --nodes 2 {LONG_TIMEOUT}"));
 
     hosts[1].signal(Signal::CONT);
     let states = json!(["alive", "alive", "dead", "alive"]);
-    let list = hosts[0].until_members(|list| each(&list["members"], "state") == states);
+    let list = hosts[0].until_members(|list| field_of_each(&list["members"], "state") == states);
     assert_eq!(list["unanswered"], json!([NUMBERS[2]]));
 }
 
 #[test]
 fn names_select_local_nodes() {
-    // The second node has a name that also spells the first one's number.
+    // The second node's name, `gossip-node-7`, is also a valid way to write the first node's
+    // number.
     let hosts = cluster(&["alpha", "gossip-node-7", "twin", "twin", "a\u{202e}b"]);
     let lab = &hosts[0].lab;
     for node in ["alpha", "local", "7", "gossip-node-7"] {
@@ -261,11 +279,11 @@ fn names_select_local_nodes() {
         assert_eq!(lab.json(&format!("list-peers {node}"))["node"], 7);
         assert_eq!(lab.json(&format!("get-messages {node}"))["node"], 7);
     }
-    let error = lab.run(&format!("list-peers twin {SLOW}")).misuses("an ambiguous name");
+    let error = lab.run(&format!("list-peers twin {LONG_TIMEOUT}")).misuses("an ambiguous name");
     assert!(NUMBERS[2..4].iter().all(|node| error.contains(&node.to_string())), "{error}");
-    lab.run(&format!("list-peers nobody {SLOW}")).misuses("an unknown name");
+    lab.run(&format!("list-peers nobody {LONG_TIMEOUT}")).misuses("an unknown name");
     for command in ["list-members", "show-network", "list-peers local --depth 4"] {
-        assert!(!lab.ok(&format!("{command} {SLOW}")).contains('\u{202e}'), "{command}");
+        assert!(!lab.ok(&format!("{command} {LONG_TIMEOUT}")).contains('\u{202e}'), "{command}");
     }
 
     let other = &hosts[1].lab;
@@ -307,7 +325,7 @@ fn lists_members_of_local_network() {
     lab.ok("remove-node 4");
     lab.ok("kill-node 3");
     let list = lab.json("list-members");
-    assert_eq!(each(&list["members"], "state"), json!(["alive", "alive", "dead"]));
+    assert_eq!(field_of_each(&list["members"], "state"), json!(["alive", "alive", "dead"]));
     assert_eq!(lab.json("show-network").get("cluster"), None);
     lab.run("get-messages local").misuses("`local` with two nodes");
     lab.ok("pause-node 2");

@@ -8,8 +8,8 @@ use gossip_protocol::{FaultRule, NodeId};
 use serde_json::{Value, json};
 
 /// The live neighbours of each node that is up.
-fn links(shown: &Value) -> Vec<(u64, BTreeSet<u64>)> {
-    let nodes = shown["nodes"].as_array().unwrap().iter();
+fn links(output: &Value) -> Vec<(u64, BTreeSet<u64>)> {
+    let nodes = output["nodes"].as_array().unwrap().iter();
     let up = nodes.filter(|node| node["state"] == "up");
     let peers = |node: &Value| {
         let peers = node["status"]["peers"].as_array().unwrap().iter();
@@ -20,8 +20,8 @@ fn links(shown: &Value) -> Vec<(u64, BTreeSet<u64>)> {
 }
 
 /// Whether these nodes are up, and linked in a ring in the order of their numbers.
-fn is_ring(shown: &Value, nodes: &[u64]) -> bool {
-    let links = links(shown);
+fn is_ring(output: &Value, nodes: &[u64]) -> bool {
+    let links = links(output);
     let count = nodes.len();
     links.len() == count
         && links.iter().enumerate().all(|(at, (node, peers))| {
@@ -31,17 +31,18 @@ fn is_ring(shown: &Value, nodes: &[u64]) -> bool {
 }
 
 /// Whether each node that is up is linked to exactly its assigned peers.
-fn has_assigned_peers(shown: &Value) -> bool {
-    let nodes = shown["nodes"].as_array().unwrap();
-    links(shown).iter().all(|(number, peers)| {
+fn has_assigned_peers(output: &Value) -> bool {
+    let nodes = output["nodes"].as_array().unwrap();
+    links(output).iter().all(|(number, peers)| {
         let node = nodes.iter().find(|node| node["node"] == *number).unwrap();
         let assigned = node["started_with"].as_array().unwrap().iter();
         *peers == assigned.map(|peer| peer.as_u64().unwrap()).collect()
     })
 }
 
-fn node(shown: &Value, number: u64) -> &Value {
-    let nodes = shown["nodes"].as_array().unwrap();
+/// A node's entry in the output of `show-network`.
+fn node(output: &Value, number: u64) -> &Value {
+    let nodes = output["nodes"].as_array().unwrap();
     nodes.iter().find(|node| node["node"] == number).unwrap()
 }
 
@@ -50,7 +51,7 @@ fn texts(reply: &Value) -> Vec<&str> {
     messages.map(|message| message["text"].as_str().unwrap()).collect()
 }
 
-/// For messages that may arrive by repair, and so in any order.
+/// The texts in sorted order, for messages that may arrive by repair and therefore in any order.
 fn sorted_texts(reply: &Value) -> Vec<&str> {
     let mut texts = texts(reply);
     texts.sort_unstable();
@@ -66,7 +67,7 @@ fn rules_of(lab: &Lab, node: u32) -> Vec<FaultRule> {
     }
 }
 
-/// The error of a command line that the parser refuses.
+/// Runs a command that the argument parser must reject, and returns its stderr.
 fn refused(lab: &Lab, line: &str) -> String {
     let run = lab.run(line);
     assert_eq!(run.code, Some(2), "{line}: {run:?}");
@@ -78,30 +79,30 @@ fn refused(lab: &Lab, line: &str) -> String {
 fn ring_survives_churn() {
     let lab = Lab::new();
     lab.start("circular -n 5");
-    let ring = |nodes: &[u64]| lab.until("show-network", |shown| is_ring(shown, nodes));
+    let until_ring = |nodes: &[u64]| lab.until("show-network", |output| is_ring(output, nodes));
     let port = lab.ports_origin() + 6;
     let added = lab.json("add-node");
     assert_eq!((&added["node"], &added["peers"]), (&json!(6), &json!([1, 5])));
     assert_eq!(added["addr"], format!("127.0.0.1:{port}"));
-    ring(&[1, 2, 3, 4, 5, 6]);
+    until_ring(&[1, 2, 3, 4, 5, 6]);
 
     lab.ok("remove-node 3");
-    let shown = ring(&[1, 2, 4, 5, 6]);
-    assert_eq!(node(&shown, 3)["state"], "removed");
-    assert_eq!(node(&shown, 3)["pid"], Value::Null);
-    let back = lab.json("start-node 3");
-    assert_eq!((&back["incarnation"], &back["peers"]), (&json!(2), &json!([2, 4])));
-    ring(&[1, 2, 3, 4, 5, 6]);
+    let output = until_ring(&[1, 2, 4, 5, 6]);
+    assert_eq!(node(&output, 3)["state"], "removed");
+    assert_eq!(node(&output, 3)["pid"], Value::Null);
+    let restarted = lab.json("start-node 3");
+    assert_eq!((&restarted["incarnation"], &restarted["peers"]), (&json!(2), &json!([2, 4])));
+    until_ring(&[1, 2, 3, 4, 5, 6]);
 
-    // Restarted before its neighbours notice.
+    // Restart a node before its neighbours notice that it was killed.
     lab.ok("kill-node 5");
     lab.ok("start-node 5");
-    ring(&[1, 2, 3, 4, 5, 6]);
-    // Restarted after the others have closed the gap.
+    until_ring(&[1, 2, 3, 4, 5, 6]);
+    // Restart a node after the others have closed the gap in the ring.
     lab.ok("kill-node 1");
-    ring(&[2, 3, 4, 5, 6]);
+    until_ring(&[2, 3, 4, 5, 6]);
     lab.ok("start-node 1");
-    ring(&[1, 2, 3, 4, 5, 6]);
+    until_ring(&[1, 2, 3, 4, 5, 6]);
 }
 
 #[test]
@@ -111,7 +112,7 @@ fn the_smallest_rings_grow() {
     for count in 2..=4u64 {
         lab.ok("add-node");
         let nodes: Vec<u64> = (1..=count).collect();
-        lab.until("show-network", |shown| is_ring(shown, &nodes));
+        lab.until("show-network", |output| is_ring(output, &nodes));
     }
 }
 
@@ -122,8 +123,8 @@ fn new_nodes_get_history_once() {
     lab.ok("send-message 2 before");
     lab.until_messages(5, 1);
     assert_eq!(lab.json("kill-node 5")["killed"], true);
-    let shown = lab.json("show-network");
-    assert_eq!(node(&shown, 5)["state"], "down");
+    let output = lab.json("show-network");
+    assert_eq!(node(&output, 5)["state"], "down");
     lab.ok("send-message 2 missed");
     lab.ok("start-node 5");
     assert_eq!(sorted_texts(&lab.until_messages(5, 2)), ["before", "missed"]);
@@ -143,7 +144,9 @@ fn added_node_uses_given_peers() {
     let added = lab.json("add-node --peers 4,2,4");
     assert_eq!((&added["node"], &added["peers"]), (&json!(6), &json!([2, 4])));
     let given = BTreeSet::from([2, 4]);
-    lab.until("show-network", |shown| links(shown).iter().any(|link| *link == (6, given.clone())));
+    lab.until("show-network", |output| {
+        links(output).iter().any(|link| *link == (6, given.clone()))
+    });
     lab.ok("remove-node 2");
     assert!(lab.fails("add-node --peers 2,3").contains("gossip start-node 2"));
     assert!(lab.fails("add-node --peers 7").contains("there is no node 7"));
@@ -161,10 +164,10 @@ fn paused_node_resumes() {
         lab.json("pause-node 3"),
         json!({ "format": 1, "network": "default", "node": 3, "paused": true })
     );
-    let shown = lab.json("show-network");
-    assert_eq!(node(&shown, 3)["state"], "paused");
-    assert_eq!(node(&shown, 3)["pid"], pid);
-    assert_eq!(shown["totals"]["up"], 3);
+    let output = lab.json("show-network");
+    assert_eq!(node(&output, 3)["state"], "paused");
+    assert_eq!(node(&output, 3)["pid"], pid);
+    assert_eq!(output["totals"]["up"], 3);
     assert!(lab.ok("show-network").contains("1 paused"));
     assert!(lab.ok("list-networks").contains("3 of 4"));
     assert_eq!(lab.json("list-networks")["networks"][0]["up"], 3);
@@ -179,8 +182,8 @@ fn paused_node_resumes() {
     assert_eq!(lab.json("resume-node 3")["resumed"], true);
     assert_eq!(rules_of(&lab, 3).len(), 1);
     assert_eq!(texts(&lab.until_messages(3, 2)), ["before", "meanwhile"]);
-    let shown = lab.json("show-network");
-    assert_eq!(node(&shown, 3)["incarnation"], 1);
+    let output = lab.json("show-network");
+    assert_eq!(node(&output, 3)["incarnation"], 1);
     assert_eq!(lab.json("resume-node 3")["resumed"], false);
     lab.ok("pause-node 3");
     lab.ok("kill-node 3");
@@ -235,12 +238,12 @@ fn rewiring_loses_no_message() {
     lab.ok("send-message 2 during");
     assert_eq!((&reply["node_count"], &reply["seed"]), (&json!(12), &json!(7)));
     assert_eq!(reply["unreached"], json!([]));
-    let shown = lab.until("show-network", has_assigned_peers);
-    let made = links(&shown);
-    let ends: usize = made.iter().map(|(_, peers)| peers.len()).sum();
-    assert_eq!(json!(ends / 2), reply["link_count"]);
-    assert!(made.iter().all(|(_, peers)| (2..=5).contains(&peers.len())), "{made:?}");
-    assert_eq!(shown["rewired"], json!({ "min_peers": 2, "max_peers": 5, "seed": 7 }));
+    let output = lab.until("show-network", has_assigned_peers);
+    let new_links = links(&output);
+    let degree_sum: usize = new_links.iter().map(|(_, peers)| peers.len()).sum();
+    assert_eq!(json!(degree_sum / 2), reply["link_count"]);
+    assert!(new_links.iter().all(|(_, peers)| (2..=5).contains(&peers.len())), "{new_links:?}");
+    assert_eq!(output["rewired"], json!({ "min_peers": 2, "max_peers": 5, "seed": 7 }));
     assert!(lab.ok("show-network").contains("2 to 5"));
     for node in 1..=12 {
         let reply = lab.until_messages(node, 2);
@@ -250,7 +253,7 @@ fn rewiring_loses_no_message() {
     // The seed determines the links. A node added afterwards no longer joins a ring.
     lab.ok("rewire-network");
     lab.ok(line);
-    assert_eq!(links(&lab.until("show-network", has_assigned_peers)), made);
+    assert_eq!(links(&lab.until("show-network", has_assigned_peers)), new_links);
     let added = lab.json("add-node");
     assert!(added["peers"].as_array().unwrap().len() > 1, "{added}");
 }
@@ -264,8 +267,8 @@ fn strategy_change_loses_no_message() {
         let reply = lab.json(&format!("set-strategy {strategy}"));
         assert_eq!(reply["unreached"], json!([]));
         lab.ok("send-message 2 apple");
-        let shown = lab.json("show-network")["spreading"]["strategy"].clone();
-        assert_eq!(shown, reply["strategy"]);
+        let output = lab.json("show-network")["spreading"]["strategy"].clone();
+        assert_eq!(output, reply["strategy"]);
         for node in 1..=8 {
             assert_eq!(texts(&lab.until_messages(node, 2 * (number + 1))).len(), 2 * (number + 1));
         }
@@ -319,20 +322,20 @@ fn impossible_links_are_refused() {
 fn lists_peers_by_depth() {
     let lab = Lab::new();
     lab.start("circular -n 6");
-    lab.until("show-network", |shown| is_ring(shown, &[1, 2, 3, 4, 5, 6]));
-    let found = |line: &str| -> Vec<(u64, u64, u64)> {
+    lab.until("show-network", |output| is_ring(output, &[1, 2, 3, 4, 5, 6]));
+    let list_peers = |line: &str| -> Vec<(u64, u64, u64)> {
         let reply = lab.json(line);
         assert_eq!(reply["node"], 1);
         let number = |value: &Value| value.as_u64().unwrap();
-        let one =
+        let hops_node_via =
             |peer: &Value| (number(&peer["hops"]), number(&peer["node"]), number(&peer["via"]));
-        reply["peers"].as_array().unwrap().iter().map(one).collect()
+        reply["peers"].as_array().unwrap().iter().map(hops_node_via).collect()
     };
-    let near = [(1, 2, 1), (1, 6, 1), (2, 3, 2), (2, 5, 6)];
-    assert_eq!(found("list-peers 1 --depth 2"), near);
-    let all = [&near[..], &[(3, 4, 3)]].concat();
-    assert_eq!(found("list-peers 1 --depth 3"), all);
-    assert_eq!(found("list-peers 1 --depth 100"), all);
+    let within_two_hops = [(1, 2, 1), (1, 6, 1), (2, 3, 2), (2, 5, 6)];
+    assert_eq!(list_peers("list-peers 1 --depth 2"), within_two_hops);
+    let all = [&within_two_hops[..], &[(3, 4, 3)]].concat();
+    assert_eq!(list_peers("list-peers 1 --depth 3"), all);
+    assert_eq!(list_peers("list-peers 1 --depth 100"), all);
     assert_eq!(lab.json("list-peers 1 --depth 1"), lab.json("list-peers 1"));
 
     let addr = |node: u16| format!("127.0.0.1:{}", lab.ports_origin() + node);
@@ -407,8 +410,8 @@ fn faults_accumulate() {
     assert_eq!(reply["unreached"], json!([]));
     assert_eq!(lab.json("list-faults")["faults"], reply["faults"]);
     assert_eq!(lab.json("show-network")["faults"], reply["faults"]);
-    for shown in ["list-faults", "show-network"].map(|line| lab.ok(line)) {
-        assert!(shown.contains(&injected) && shown.contains("1 | 2,4"), "{shown}");
+    for output in ["list-faults", "show-network"].map(|line| lab.ok(line)) {
+        assert!(output.contains(&injected) && output.contains("1 | 2,4"), "{output}");
     }
     assert_eq!([1, 2, 3, 4].map(|node| rules_of(&lab, node).len()), [2, 2, 0, 1]);
 

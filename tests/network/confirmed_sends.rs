@@ -1,4 +1,5 @@
-//! `send-message --replicas`, and stopping a node that has messages of its own.
+//! `send-message --replicas`, and handover: before a node stops, it passes on the messages that no
+//! other node has yet.
 
 use std::fs::{self, File};
 
@@ -22,6 +23,7 @@ fn waits_for_distant_replicas() {
             assert!(sent["replicas"].as_u64().unwrap() >= wanted, "{sent}");
         }
     }
+    // Two rounds of one text, one file and 300 lines.
     assert_eq!(lab.json("get-messages 4")["messages"].as_array().unwrap().len(), 604);
 }
 

@@ -12,11 +12,12 @@ use serde_json::{Value, json};
 fn assert_reports_agree(lab: &Lab, id: &str, coverage: [u64; 3]) {
     let mut reports = None;
     wait_until("the message to stop spreading", PATIENCE, || {
-        let before = copies(&lab.json("show-network"));
+        let before = copy_counts(&lab.json("show-network"));
         let line = format!("trace-message {id}");
         let trace = lab.json(&format!("{line} --html spread.html"))["traces"][0].clone();
         let text = lab.ok(&line);
-        let messages: Vec<Value> = list(&trace["nodes"]).iter().map(|it| held(lab, it)).collect();
+        let messages: Vec<Value> =
+            list(&trace["nodes"]).iter().map(|it| messages_of(lab, it)).collect();
         let network = lab.json("show-network");
         // Lower bounds and models depend on the links in use, which may change between commands.
         if lab.json(&line)["traces"][0]["figures"] != trace["figures"] {
@@ -24,7 +25,7 @@ fn assert_reports_agree(lab: &Lab, id: &str, coverage: [u64; 3]) {
         }
         let covered = &trace["figures"]["coverage"];
         let covered = ["have", "node_count", "unknown"].map(|name| covered[name].as_u64().unwrap());
-        if covered != coverage || copies(&network) != before {
+        if covered != coverage || copy_counts(&network) != before {
             return Err(format!("{covered:?}: {network}"));
         }
         reports = Some((trace, text, messages, network));
@@ -32,8 +33,8 @@ fn assert_reports_agree(lab: &Lab, id: &str, coverage: [u64; 3]) {
     });
     let (trace, text, messages, network) = reports.unwrap();
     let nodes = list(&trace["nodes"]).iter().zip(list(&network["nodes"]));
-    for ((traced, shown), held) in nodes.zip(&messages) {
-        assert_node_agrees(traced, shown, held);
+    for ((traced, shown), messages) in nodes.zip(&messages) {
+        assert_node_agrees(traced, shown, messages);
     }
     let page = fs::read_to_string(lab.directory().join("spread.html")).unwrap();
     assert_page_agrees(&trace, &page);
@@ -50,7 +51,7 @@ fn list(value: &Value) -> &[Value] {
 }
 
 /// Each node's counts of the copies that it sent and received.
-fn copies(network: &Value) -> Vec<Value> {
+fn copy_counts(network: &Value) -> Vec<Value> {
     let of_node = |node: &Value| {
         let counters = &node["status"]["counters"];
         json!(["rumors_sent", "repairs_sent", "rumors_received"].map(|name| &counters[name]))
@@ -59,40 +60,42 @@ fn copies(network: &Value) -> Vec<Value> {
 }
 
 /// The messages of a traced node, or null if it is not up.
-fn held(lab: &Lab, node: &Value) -> Value {
+fn messages_of(lab: &Lab, node: &Value) -> Value {
     match node["state"] == "up" {
         true => lab.json(&format!("get-messages {}", node["node"]))["messages"].clone(),
         false => Value::Null,
     }
 }
 
-/// Checks a node's entry in the trace against its messages and counters.
+/// Checks a node's entry in the trace (`traced`) against its entry in `show-network` (`shown`) and
+/// its stored `messages`.
 #[track_caller]
-fn assert_node_agrees(traced: &Value, shown: &Value, held: &Value) {
+fn assert_node_agrees(traced: &Value, shown: &Value, messages: &Value) {
     assert_eq!((&traced["node"], &traced["state"]), (&shown["node"], &shown["state"]));
     let receipt = &traced["receipt"];
     if receipt.is_null() {
-        assert!(held.as_array().is_none_or(Vec::is_empty), "{traced}: {held}");
+        assert!(messages.as_array().is_none_or(Vec::is_empty), "{traced}: {messages}");
         return;
     }
-    let message = &held[0];
+    let message = &messages[0];
     assert_eq!((&message["hops"], &message["paths"][0]), (&receipt["hops"], &receipt["path"]));
     assert_eq!(list(&message["paths"]).len() as u64, receipt["path_count"]);
     assert_eq!(message["latency_us"], receipt["after_us"].as_f64().unwrap().floor() as u64);
     let counters = &shown["status"]["counters"];
     let bytes = ["rumor_bytes_sent", "repair_bytes_sent"].map(|name| counters[name].as_u64());
     assert_eq!(receipt["bytes_sent"], bytes.into_iter().flatten().sum::<u64>(), "{traced}");
-    for (of_trace, counter) in [
+    for (trace_field, counter) in [
         ("copies_sent", "rumors_sent"),
         ("texts_sent", "rumor_payloads_sent"),
         ("repairs_sent", "repairs_sent"),
         ("copies_received", "rumors_received"),
     ] {
-        assert_eq!(receipt[of_trace], counters[counter], "{of_trace}: {traced}");
+        assert_eq!(receipt[trace_field], counters[counter], "{trace_field}: {traced}");
     }
 }
 
-/// `document` without the deprecated fields that `current` lacks. Only `--json` has those.
+/// Returns `document` without the deprecated fields that `current` lacks. Deprecated fields appear
+/// in the `--json` output, but not in the HTML page.
 fn without_deprecated(document: &Value, current: &Value) -> Value {
     let Some(fields) = document.as_object() else { return document.clone() };
     let schema = serde_json::to_value(gossip::cli::json_schema()).unwrap();
@@ -119,14 +122,14 @@ fn assert_page_agrees(trace: &Value, page: &str) {
         assert_eq!(message["why"][at].is_null(), traced["why"].is_null(), "{traced}");
         let (shown, receipt) = (&message["receipts"][at], &traced["receipt"]);
         if receipt.is_null() {
-            let of_others = ["t", "hops"].map(|name| &shown[name]);
-            assert_eq!(of_others, ["by_us", "hops"].map(|name| &traced["passed_on"][name]));
+            let inferred = ["t", "hops"].map(|name| &shown[name]);
+            assert_eq!(inferred, ["by_us", "hops"].map(|name| &traced["passed_on"][name]));
             continue;
         }
-        for (of_page, of_trace) in
+        for (page_field, trace_field) in
             [("t", "after_us"), ("hops", "hops"), ("path", "path"), ("repaired", "repaired")]
         {
-            assert_eq!(shown[of_page], receipt[of_trace], "{of_page}: {traced}");
+            assert_eq!(shown[page_field], receipt[trace_field], "{page_field}: {traced}");
         }
     }
 }
@@ -155,8 +158,8 @@ fn assert_text_agrees(trace: &Value, text: &str) {
         let exact: Vec<f64> = parts.iter().filter_map(|part| figure[part].as_f64()).collect();
         let shown = quantities(&row(name));
         assert_eq!(shown.len(), exact.len(), "{name}: {figure}\n{text}");
-        for ((shown, digit), exact) in shown.iter().zip(exact) {
-            assert!((shown - exact).abs() <= *digit, "{name}: {exact}\n{text}");
+        for ((shown, precision), exact) in shown.iter().zip(exact) {
+            assert!((shown - exact).abs() <= *precision, "{name}: {exact}\n{text}");
         }
     }
     let coverage = &figures["coverage"];

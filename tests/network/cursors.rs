@@ -1,4 +1,6 @@
 //! `follow-messages --cursor`: resuming, locking and unusable files.
+//!
+//! A cursor file stores how far the command has read the messages of each origin.
 
 use std::fs;
 

@@ -13,17 +13,17 @@ mod directories;
 mod handover;
 
 /// A `run-node` process, which is killed when it is dropped.
-struct Running {
+struct NodeProcess {
     child: Child,
     log: Lines,
 }
 
-impl Running {
+impl NodeProcess {
     fn pid(&self) -> i32 {
         i32::try_from(self.child.id()).unwrap()
     }
 
-    /// Waits for the end, and returns the exit code and the rest of the log.
+    /// Waits for the process to exit, and returns the exit code and the rest of the log.
     fn finish(mut self) -> (Option<i32>, String) {
         let log = self.log.rest().join("\n");
         (self.child.wait().unwrap().code(), log)
@@ -35,19 +35,21 @@ impl Running {
     }
 }
 
-impl Drop for Running {
+impl Drop for NodeProcess {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
+/// A new lab with a key in `my.key`.
 fn lab() -> Lab {
     let lab = Lab::new();
     lab.ok("new-key my.key");
     lab
 }
 
+/// The address of a node. `host` is an offset into the lab's block of ports.
 fn addr(lab: &Lab, host: u16) -> String {
     format!("127.0.0.1:{}", lab.ports_origin() + host)
 }
@@ -57,11 +59,11 @@ fn command_line(lab: &Lab, host: u16, options: &str) -> String {
 }
 
 /// Starts a node on the port for `host`, and waits until it listens.
-fn start(lab: &Lab, host: u16, options: &str) -> Running {
+fn start(lab: &Lab, host: u16, options: &str) -> NodeProcess {
     let mut command = lab.command(&command_line(lab, host, options));
     let mut child = command.stdout(Stdio::null()).spawn().unwrap();
     let log = Lines::of(child.stderr.take().unwrap());
-    let mut running = Running { child, log };
+    let mut running = NodeProcess { child, log };
     running.log.until("the start", |line| line.contains(" listens on "));
     running
 }
@@ -75,6 +77,7 @@ fn connector(lab: &Lab) -> impl Fn(u16) -> Option<PayloadClient> + Copy + Send +
     }
 }
 
+/// The texts that `get-messages` returns for these arguments.
 fn texts(lab: &Lab, query: &str) -> Vec<String> {
     let messages = lab.json(&format!("get-messages {query}"))["messages"].take();
     messages.as_array().unwrap().iter().map(|it| it["text"].as_str().unwrap().to_owned()).collect()

@@ -52,7 +52,8 @@ fn largest_file_arrives_intact() {
     let floor = trace["figures"]["bytes"]["floor"].as_f64().unwrap();
     assert!(floor > MESSAGE_BYTES_MAX as f64, "{}", trace["figures"]["bytes"]);
 
-    // The newest message is found behind a large one, which fills a page by itself.
+    // `last` must find the newest message even after a large one, which fills a page of results by
+    // itself.
     lab.ok("send-message 1 apple");
     assert_eq!(lab.json("wait-message last --timeout 60s")["id"], "1.2");
 }
@@ -76,7 +77,7 @@ fn stdin_and_stdout_carry_any_bytes() {
 fn rejects_unsendable_files_early() {
     let lab = Lab::new();
     lab.start("circular -n 2");
-    // Sparse, and far too large to read.
+    // This file is sparse, and far too large to read.
     File::create(lab.directory().join("huge")).unwrap().set_len(1 << 40).unwrap();
     File::create(lab.directory().join("over")).unwrap().set_len((4 << 20) + 1).unwrap();
     for name in ["huge", "over", "/dev/zero"] {
@@ -179,9 +180,9 @@ fn serves_excess_clients_in_turn() {
 }
 
 /// A control port that knows only the requests of release 577b404.
-struct Older;
+struct OldControlPort;
 
-impl Service for Older {
+impl Service for OldControlPort {
     fn connections_max(&self) -> usize {
         16
     }
@@ -199,7 +200,7 @@ impl Service for Older {
 fn older_node_accepts_only_text() {
     let listener = TcpListener::bind(SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
     let (addr, token) = (listener.local_addr().unwrap(), Token::of(&Key([1; 32])));
-    let _server = server::spawn(listener, token, Arc::new(Older)).unwrap();
+    let _server = server::spawn(listener, token, Arc::new(OldControlPort)).unwrap();
     let mut client = PayloadClient::connect(addr, &token, PATIENCE).unwrap();
     assert_eq!(client.send(b"apple", 1, &mut || true).unwrap(), MessageId::new(1, 1, 1));
     for payload in [vec![0xff], vec![b'x'; 100_000]] {
@@ -212,7 +213,7 @@ fn older_node_accepts_only_text() {
 fn older_node_refuses_new_features() {
     let listener = TcpListener::bind(SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
     let (addr, key, node) = (listener.local_addr().unwrap(), Key([1; 32]), NodeId(1));
-    let _server = server::spawn(listener, Token::of(&key), Arc::new(Older)).unwrap();
+    let _server = server::spawn(listener, Token::of(&key), Arc::new(OldControlPort)).unwrap();
     let (lab, process) = (Lab::new(), ProcessId::current().unwrap());
     let record = NodeRecord { node, addr, incarnation: 1, process, removed: false, peers: vec![] };
     lab.state().register("default", &key, record).unwrap();

@@ -1,4 +1,7 @@
 //! `follow-messages`: order, stalled consumers, restarts and gaps.
+//!
+//! A gap is a range of messages that a node can no longer get, and reports in their place. Other
+//! test files use the helpers here too.
 
 use std::fs::{self, File};
 use std::ops::RangeInclusive;
@@ -12,21 +15,24 @@ use crate::harness::{Lab, Lines, finish, signal, wait_for};
 /// A command in the background. Its stdout is not read until [`Background::lines`] is called.
 pub(crate) struct Background {
     pub(crate) child: Child,
+    /// The command's stderr.
     pub(crate) notes: Lines,
 }
 
 impl Background {
-    /// Starts a command, and waits for a note on stderr that contains `ready`.
+    /// Starts a command, and waits for a line on stderr that contains `ready`.
     pub(crate) fn start(lab: &Lab, line: &str, ready: &str) -> Self {
         Self::of(lab.command(line).spawn().unwrap(), ready)
     }
 
+    /// Wraps a running command, and waits for a line on stderr that contains `ready`.
     pub(crate) fn of(mut child: Child, ready: &str) -> Self {
         let mut notes = Lines::of(child.stderr.take().unwrap());
         notes.until(ready, |note| note.contains(ready));
         Self { child, notes }
     }
 
+    /// Starts `follow-messages --json`, and waits until it has subscribed.
     pub(crate) fn follow(lab: &Lab, arguments: &str) -> Self {
         Self::start(lab, &format!("follow-messages {arguments} --json"), "following")
     }
@@ -53,16 +59,17 @@ pub(crate) fn parse(line: &str) -> Value {
     serde_json::from_str(line).unwrap_or_else(|error| panic!("{error}: {line}"))
 }
 
-/// Runs `follow-messages` to its end.
+/// Runs `follow-messages --json` until it exits, and returns the items that it printed.
 pub(crate) fn followed(lab: &Lab, arguments: &str) -> Vec<Value> {
     lab.ok(&format!("follow-messages {arguments} --json")).lines().map(parse).collect()
 }
 
+/// The text of each item, or `GAP` for a gap.
 pub(crate) fn texts(items: &[Value]) -> Vec<&str> {
     items.iter().map(|item| item["text"].as_str().unwrap_or("GAP")).collect()
 }
 
-/// Sends each number as a line, and returns the summary.
+/// Sends each number as a message through stdin, and returns the JSON summary of `send-message`.
 pub(crate) fn send_numbers(lab: &Lab, arguments: &str, numbers: RangeInclusive<u32>) -> Value {
     let path = lab.directory().join("numbers");
     fs::write(&path, numbers.map(|number| format!("{number}\n")).collect::<String>()).unwrap();
@@ -181,8 +188,8 @@ fn reports_gap_after_partition() {
     let mut sender = Background::node(&lab, 1, &format!("1 --peer 2@127.0.0.1:{two} {options}"));
     let _drained = sender.lines();
     let line = format!("2 --peer 1@127.0.0.1:{one} {options} --metrics {metrics} --json");
-    let mut away = Background::node(&lab, 2, &line);
-    let mut own_events = away.lines();
+    let mut receiver = Background::node(&lab, 2, &line);
+    let mut own_events = receiver.lines();
     let mut watch = Background::start(&lab, "watch-network --kind warning --json", "watching");
     let mut follower = Background::follow(&lab, "2");
     let mut lines = follower.lines();
@@ -193,6 +200,7 @@ fn reports_gap_after_partition() {
     lab.until("list-peers 1", |list| list["peers"][0]["state"] == "dead");
     send_numbers(&lab, "1", 1..=3_000);
     lab.ok("heal-network");
+    // Node 1 retains only the last 1,000 of the 3,000 messages.
     let gap = parse(&lines.next("the gap"));
     assert_eq!((&gap["event"], &gap["count"]), (&json!("gap"), &json!(2_000)), "{gap}");
     expect_numbers(&mut lines, 2_001..=3_000);
@@ -216,7 +224,7 @@ fn reports_gap_after_partition() {
         let series = format!("\ngossip_{name}{{node=\"2\"}} {value}\n");
         assert!(scraped.as_str().unwrap().contains(&series), "{series}");
     }
-    for command in [follower, watch, away, sender] {
+    for command in [follower, watch, receiver, sender] {
         command.end(Signal::KILL);
     }
 }

@@ -1,4 +1,4 @@
-//! `follow-messages --exec`.
+//! `follow-messages --exec`, which runs a shell command, the handler, for each message.
 
 use std::fs;
 use std::process::Command;
@@ -39,7 +39,8 @@ fn kills_hung_handler() {
     lab.start("circular -n 1");
     fs::write(lab.directory().join("large"), vec![0xff; 300_000]).unwrap();
     lab.ok("send-message 1 --file large");
-    // A child that survived would keep the output open.
+    // The first attempt hangs in a child process. If that child survived the timeout, it would keep
+    // stdout open and `finish` would time out.
     let script = r#"[ "$GOSSIP_ATTEMPT" != 1 ] || { tail -f /dev/null & wait; }"#;
     let run = finish(exec(&lab, "-n 1 --exec-timeout 300ms", script).spawn().unwrap());
     assert!(run.code == Some(0) && run.stderr.contains("timed out"), "{run:?}");

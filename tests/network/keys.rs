@@ -1,4 +1,4 @@
-//! Encryption, labels and key files of launched networks.
+//! Encryption, cluster labels and key files in networks from `start-network`.
 
 use std::fs;
 
@@ -6,7 +6,8 @@ use serde_json::Value;
 
 use crate::harness::{Lab, wait_for};
 
-fn all(lab: &Lab, count: usize, holds: impl Fn(&Value) -> bool) {
+/// Waits until there are `count` members, and each one's `security` object satisfies `holds`.
+fn until_all_members(lab: &Lab, count: usize, holds: impl Fn(&Value) -> bool) {
     wait_for("all members to agree", || {
         let reply: Value =
             serde_json::from_str(&lab.run("list-members --json").stdout).unwrap_or_default();
@@ -24,12 +25,14 @@ fn later_nodes_inherit_encryption() {
     lab.ok("start-node 2");
     lab.ok("send-message 2 banana");
     lab.ok("wait-message last");
-    all(&lab, 4, |it| it["encryption"] == "required" && it["key_exchanges"].as_u64() > Some(0));
+    until_all_members(&lab, 4, |it| {
+        it["encryption"] == "required" && it["key_exchanges"].as_u64() > Some(0)
+    });
 }
 
 #[test]
 fn reloads_key_file() {
-    // Such nodes listen on all addresses.
+    // Nodes started with `--join` listen on all addresses, so the test needs its own namespace.
     crate::harness::namespace::inside(|| {
         let lab = Lab::new();
         let [old, new] = [(); 2].map(|()| lab.ok("new-key -"));
@@ -37,13 +40,15 @@ fn reloads_key_file() {
         fs::write(&path, &old).unwrap();
         let seed = lab.ports_origin() + 1;
         lab.start(&format!("circular -n 3 --encrypt --join 127.0.0.1:{seed} --key-file my.key"));
-        let first = lab.record().key.fingerprint();
+        let old_fingerprint = lab.record().key.fingerprint();
         fs::write(&path, format!("{new}{old}")).unwrap();
-        all(&lab, 3, |it| it["fingerprints"][1] == first);
+        until_all_members(&lab, 3, |it| it["fingerprints"][1] == old_fingerprint);
         fs::write(&path, &new).unwrap();
-        all(&lab, 3, |it| it["fingerprints"][0] != first && it["fingerprints"][1].is_null());
+        until_all_members(&lab, 3, |it| {
+            it["fingerprints"][0] != old_fingerprint && it["fingerprints"][1].is_null()
+        });
         lab.ok("add-node");
-        all(&lab, 4, |it| it["fingerprints"][0] != first);
+        until_all_members(&lab, 4, |it| it["fingerprints"][0] != old_fingerprint);
     });
 }
 

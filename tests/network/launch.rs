@@ -12,8 +12,8 @@ use rustix::process::{Pid, Signal, getpgid};
 use serde_json::{Value, json};
 
 /// Sends a signal to a command that still runs.
-fn signal_child(child: &Child, what: Signal) {
-    signal(i32::try_from(child.id()).unwrap(), what);
+fn signal_child(child: &Child, kind: Signal) {
+    signal(i32::try_from(child.id()).unwrap(), kind);
 }
 
 #[test]
@@ -40,14 +40,14 @@ fn networks_are_independent() {
 #[test]
 fn same_seed_gives_same_graph() {
     let lab = Lab::new();
-    let drawn = |seed: u32, file: &str| {
+    let plot = |seed: u32, file: &str| {
         lab.start(&format!("-n 10 --seed {seed} --plot {file}"));
         lab.ok("stop-network");
         fs::read_to_string(lab.directory().join(file)).unwrap()
     };
-    let first = drawn(1, "first.dot");
-    assert_eq!(first, drawn(1, "again.dot"));
-    assert_ne!(first, drawn(2, "other.dot"));
+    let first = plot(1, "first.dot");
+    assert_eq!(first, plot(1, "again.dot"));
+    assert_ne!(first, plot(2, "other.dot"));
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn busy_port_aborts_start() {
     let lab = Lab::new();
     let port = lab.ports_origin() + 3;
     let start = format!("start-network circular -n 4 --plot x.dot --ports-origin {}", port - 3);
-    let is_named = |run: Run| {
+    let assert_aborted = |run: Run| {
         let error = run.fails("a taken port");
         assert!(error.contains(&format!("port {port}")), "{error}");
         assert!(error.contains(&format!("process {}", std::process::id())), "{error}");
@@ -82,10 +82,10 @@ fn busy_port_aborts_start() {
         assert!(!lab.directory().join("x.dot").exists(), "a failed start must not leave a plot");
     };
     let udp = UdpSocket::bind(("127.0.0.1", port)).unwrap();
-    is_named(lab.run(&start));
+    assert_aborted(lab.run(&start));
     drop(udp);
     let tcp = TcpListener::bind(("127.0.0.1", port)).unwrap();
-    is_named(lab.run(&start));
+    assert_aborted(lab.run(&start));
     drop(tcp);
     lab.ok(&start);
 }
@@ -127,7 +127,7 @@ fn nodes_outlive_their_terminal() {
         .chain(start.get_args())
         .map(|word| word.to_str().unwrap())
         .collect();
-    // A terminal of its own, which hangs up when the command ends.
+    // `script` gives the command its own terminal, which hangs up when the command exits.
     let mut terminal = lab.tool("script");
     terminal.args(["--quiet", "--return", "--command", &line.join(" "), "/dev/null"]);
     let run =
@@ -137,7 +137,7 @@ fn nodes_outlive_their_terminal() {
     lab.ok("send-message 1 banana");
     lab.until_messages(3, 1);
     assert_eq!(lab.json("list-networks")["networks"][0]["up"], 3);
-    // Each has its own process group, so Ctrl-C does not reach it.
+    // Each node has its own process group, so Ctrl-C does not reach it.
     for node in lab.record().nodes {
         let pid = Pid::from_raw(i32::try_from(node.process.pid).unwrap());
         assert_eq!(getpgid(pid).unwrap(), pid.unwrap());
@@ -235,9 +235,9 @@ fn foreground_ends_with_network() {
 
 /// Runs `run-node` with one peer, and the key in `my.key`.
 fn run_manually(lab: &Lab, node: u16, peer: u16) -> Child {
-    let (at, there) = (lab.ports_origin() + node, lab.ports_origin() + peer);
+    let (port, peer_port) = (lab.ports_origin() + node, lab.ports_origin() + peer);
     let line = format!(
-        "run-node {node} --listen 127.0.0.1:{at} --peer {peer}@127.0.0.1:{there} --key-file my.key --json"
+        "run-node {node} --listen 127.0.0.1:{port} --peer {peer}@127.0.0.1:{peer_port} --key-file my.key --json"
     );
     lab.command(&line).spawn().unwrap()
 }
@@ -324,15 +324,15 @@ fn rapid_restarts_lose_no_message() {
     let lab = Lab::new();
     lab.ok("new-key my.key");
     let run = |node, peer| run_manually(&lab, node, peer);
-    let up = |nodes| wait_for("the nodes to be known", || lab.nodes_up() == nodes);
+    let until_up = |nodes| wait_for("the nodes to be known", || lab.nodes_up() == nodes);
     let first = run(1, 2);
-    up(1);
+    until_up(1);
     for _ in 0..STARTS {
-        let again = run(2, 1);
-        up(2);
+        let restarted = run(2, 1);
+        until_up(2);
         lab.ok("send-message 2 apple");
-        signal_child(&again, Signal::INT);
-        let run = finish(again);
+        signal_child(&restarted, Signal::INT);
+        let run = finish(restarted);
         assert_eq!(run.code, Some(0), "{run:?}");
     }
     let reply = lab.until_messages(1, STARTS);
@@ -348,16 +348,17 @@ fn rejoins_after_clock_rollback() {
     let lab = Lab::new();
     lab.ok("new-key my.key");
     let first = run_manually(&lab, 1, 2);
-    let (at, there) = (lab.ports_origin() + 2, lab.ports_origin() + 1);
-    let line =
-        format!("run-node 2 --listen 127.0.0.1:{at} --peer 1@127.0.0.1:{there} --key-file my.key");
+    let (port, peer_port) = (lab.ports_origin() + 2, lab.ports_origin() + 1);
+    let line = format!(
+        "run-node 2 --listen 127.0.0.1:{port} --peer 1@127.0.0.1:{peer_port} --key-file my.key"
+    );
     let mut sent = Vec::new();
-    for (incarnation, warned) in [(9_000_000_000_000_000_u64, false), (500, true)] {
+    for (incarnation, expects_warning) in [(9_000_000_000_000_000_u64, false), (500, true)] {
         let mut node = lab.command(&format!("{line} --incarnation {incarnation}")).spawn().unwrap();
         let mut notes = Lines::of(node.stderr.take().unwrap());
         assert!(notes.next("the start").starts_with("node 2 listens on"));
         sent.push(lab.ok("send-message 2 apple").trim().to_owned());
-        if warned {
+        if expects_warning {
             let warning = notes.until("the warning", |line| line.contains("WARN"));
             assert!(
                 warning.contains("before=500") && warning.contains("now=90000000000"),
@@ -385,9 +386,9 @@ fn duplicate_node_number_exits() {
     let nodes = [run_manually(&lab, 1, 2), run_manually(&lab, 2, 1)];
     wait_for("both nodes to be there", || lab.nodes_up() == 2);
     lab.until("list-peers 1", |reply| reply["peers"][0]["state"] == "alive");
-    let (at, there) = (lab.ports_origin() + 3, lab.ports_origin() + 1);
+    let (port, peer_port) = (lab.ports_origin() + 3, lab.ports_origin() + 1);
     let line = format!(
-        "run-node 2 --network two --listen 127.0.0.1:{at} --peer 1@127.0.0.1:{there} --key-file my.key"
+        "run-node 2 --network two --listen 127.0.0.1:{port} --peer 1@127.0.0.1:{peer_port} --key-file my.key"
     );
     let run = lab.run(&line);
     let first = format!("127.0.0.1:{}", lab.ports_origin() + 2);

@@ -52,6 +52,8 @@ fn until_members(lab: &Lab, count: usize) -> Vec<MemberInfo> {
     members
 }
 
+/// Asserts that a launch's node number `ordinal`, counted from 1, is named `HOSTNAME-ORDINAL`.
+/// `first` is the lowest node number of that launch.
 fn assert_named(members: &[MemberInfo], first: u32, ordinal: u32) {
     let host = fs::read_to_string("/proc/sys/kernel/hostname").unwrap();
     let member = members.iter().find(|it| it.node.0 == first + ordinal - 1).unwrap();
@@ -89,7 +91,8 @@ fn later_nodes_join_too() {
         let (one, other) = (Lab::new(), Lab::new());
         let metrics = other.ports_origin() + 40;
         let first = join(&other, &one, &format!("--metrics {metrics}"));
-        // Replace every process before the seed exists, so that only new ones can find it.
+        // Replace every process before the seed node starts, so that only added and restarted nodes
+        // can find it.
         other.ok("add-node");
         for node in first..first + 4 {
             other.ok(&format!("kill-node {node}"));
@@ -114,9 +117,9 @@ fn validates_stored_join_settings() {
         let first = join(&lab, &lab, "");
         let path = lab.remembered("default").join("join.json");
         let settings = fs::read_to_string(&path).unwrap();
-        let later = settings.replace("\"version\":1", "\"version\":2");
-        let foreign = settings.replace(&(first - 1).to_string(), "100");
-        for text in [&settings[..settings.len() / 2], &later, &foreign] {
+        let newer_version = settings.replace("\"version\":1", "\"version\":2");
+        let other_numbers = settings.replace(&(first - 1).to_string(), "100");
+        for text in [&settings[..settings.len() / 2], &newer_version, &other_numbers] {
             fs::write(&path, text).unwrap();
             assert!(lab.fails("add-node").contains("join.json"));
         }

@@ -21,7 +21,8 @@ fn total(reply: &Value, counter: &str) -> u64 {
     reply["totals"]["counters"][counter].as_u64().unwrap()
 }
 
-fn hops_of(path: &Value) -> Vec<u64> {
+/// The node numbers on a path, starting with the origin.
+fn nodes_of(path: &Value) -> Vec<u64> {
     path.as_array().unwrap().iter().map(|node| node.as_u64().unwrap()).collect()
 }
 
@@ -87,6 +88,7 @@ fn ring_cost_matches_relay_limit() {
     let lab = Lab::new();
     lab.start("circular -n 32");
     assert_eq!(lab.json("send-message 8 banana --relays=3"), json!({ "format": 1, "id": "8.1" }));
+    // 192 copies: 32 links, both directions, 3 relays.
     let reply = lab.until("show-network", |reply| total(reply, "rumors_received") >= 192);
     assert_eq!(total(&reply, "rumors_sent"), 192);
     assert_eq!(total(&reply, "rumors_received"), 192);
@@ -95,14 +97,14 @@ fn ring_cost_matches_relay_limit() {
 
     let shortest = lab.json("get-messages 24 -p");
     let paths: BTreeSet<Vec<u64>> =
-        shortest["messages"][0]["paths"].as_array().unwrap().iter().map(hops_of).collect();
+        shortest["messages"][0]["paths"].as_array().unwrap().iter().map(nodes_of).collect();
     let up: Vec<u64> = (8..=24).collect();
     let down: Vec<u64> = (1..=8).rev().chain((24..=32).rev()).collect();
     assert_eq!(paths, BTreeSet::from([up, down]), "both ways round");
 
     let longest = lab.json("get-messages 24 -pp");
     let longest = &longest["messages"][0]["paths"];
-    assert!(longest.as_array().unwrap().iter().all(|path| hops_of(path).len() > 17), "{longest}");
+    assert!(longest.as_array().unwrap().iter().all(|path| nodes_of(path).len() > 17), "{longest}");
     let both = lab.ok("get-messages 24 -p -pp");
     assert_eq!(both.matches("(16 hops)").count(), 2, "{both}");
     assert!(both.lines().count() > 3, "{both}");
@@ -120,7 +122,7 @@ fn paths_start_at_origin() {
             assert_eq!(message["text"], "apple");
             assert_eq!(message["origin"], 5);
             for path in message["paths"].as_array().unwrap() {
-                let path = hops_of(path);
+                let path = nodes_of(path);
                 assert_eq!((path[0], path[path.len() - 1]), (5, u64::from(node)), "{kind}");
             }
         }
@@ -160,7 +162,7 @@ fn repeated_time_flag_adds_detail() {
     lab.ok("send-message 1 apple");
     lab.until_messages(2, 1);
     let first = |line: &str| lab.ok(line).lines().next().unwrap().to_owned();
-    // 1.1  14:03:22 2026-07-31  +412 µs  apple
+    // A line with -tt has six words: `1.1  14:03:22 2026-07-31  +412 µs  apple`.
     let words = |line: &str| first(line).split_whitespace().count();
     assert_eq!(first("get-messages 2"), "1.1  apple");
     assert_eq!(words("get-messages 2 -t"), 3);
@@ -192,9 +194,9 @@ fn preserves_and_escapes_text() {
         lab.run_words(["send-message", "1", "--", text]).ok(text);
     }
     let reply = lab.until_messages(3, texts.len());
-    let there = reply["messages"].as_array().unwrap().iter();
-    let there: Vec<&str> = there.map(|message| message["text"].as_str().unwrap()).collect();
-    assert_eq!(there, texts);
+    let received = reply["messages"].as_array().unwrap().iter();
+    let received: Vec<&str> = received.map(|message| message["text"].as_str().unwrap()).collect();
+    assert_eq!(received, texts);
     for line in ["get-messages 3", "get-messages 3 --json"] {
         let shown = lab.ok(line);
         let is_control = |c: char| c.is_control() && c != '\n';

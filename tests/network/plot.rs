@@ -7,10 +7,12 @@ use std::fs;
 use crate::harness::Lab;
 use serde_json::Value;
 
+/// The links in the output of `plot-network` for which `property` is true.
 fn links(reply: &Value, property: &str) -> Vec<(u64, u64)> {
     let all = reply["links"].as_array().unwrap();
-    let with = all.iter().filter(|link| link[property] == true);
-    with.map(|link| (link["nodes"][0].as_u64().unwrap(), link["nodes"][1].as_u64().unwrap()))
+    let matching = all.iter().filter(|link| link[property] == true);
+    matching
+        .map(|link| (link["nodes"][0].as_u64().unwrap(), link["nodes"][1].as_u64().unwrap()))
         .collect()
 }
 
@@ -24,8 +26,8 @@ fn draws_current_overlay() {
         ["gossip-default.dot", "8 of 8", "8 links"].iter().all(|it| reply.contains(it)),
         "{reply}"
     );
-    let whole = fs::read_to_string(lab.directory().join("gossip-default.dot")).unwrap();
-    assert!(whole.contains("default: circular, 8 nodes, 8 links"), "{whole}");
+    let intact = fs::read_to_string(lab.directory().join("gossip-default.dot")).unwrap();
+    assert!(intact.contains("default: circular, 8 nodes, 8 links"), "{intact}");
 
     lab.ok("kill-node 3");
     lab.ok("pause-node 7");

@@ -9,16 +9,18 @@ use rustix::fs::{OFlags, fcntl_setfl};
 use rustix::process::{Signal, geteuid};
 
 /// Runs the program from a shell, after the shell command `before`.
-fn after(lab: &Lab, before: &str, line: &str) -> Child {
+fn spawn_after(lab: &Lab, before: &str, line: &str) -> Child {
     let script = format!("{before}; exec \"$0\" {line}");
     lab.tool("sh").args(["-c", &script, env!("CARGO_BIN_EXE_gossip")]).spawn().unwrap()
 }
 
-fn start(lab: &Lab) -> String {
+/// The arguments that start a ring of three nodes.
+fn start_line(lab: &Lab) -> String {
     format!("start-network circular -n 3 --ports-origin {}", lab.ports_origin())
 }
 
-fn run_node(lab: &Lab) -> String {
+/// Creates a key, and returns the arguments that run a node with it.
+fn run_node_line(lab: &Lab) -> String {
     lab.ok("new-key my.key");
     format!("run-node 1 --listen 127.0.0.1:{} --key-file my.key", lab.ports_origin() + 1)
 }
@@ -31,7 +33,7 @@ fn pids(lab: &Lab) -> Vec<i32> {
 fn nodes_inherit_no_descriptors() {
     let lab = Lab::new();
     let before = "exec 9> lock; flock 9";
-    finish(after(&lab, before, &start(&lab))).ok("a start with a lock taken");
+    finish(spawn_after(&lab, before, &start_line(&lab))).ok("a start with a lock taken");
     let lock = File::open(lab.directory().join("lock")).unwrap();
     assert!(lock.try_lock().is_ok(), "the lock is still taken");
     for pid in pids(&lab) {
@@ -43,7 +45,7 @@ fn nodes_inherit_no_descriptors() {
 fn ignored_signals_stay_ignored() {
     let lab = Lab::new();
     let ignoring = "trap '' HUP INT";
-    finish(after(&lab, ignoring, &start(&lab))).ok("a start that ignores signals");
+    finish(spawn_after(&lab, ignoring, &start_line(&lab))).ok("a start that ignores signals");
     for pid in pids(&lab) {
         signal(pid, Signal::HUP);
         signal(pid, Signal::INT);
@@ -51,7 +53,7 @@ fn ignored_signals_stay_ignored() {
     assert_eq!(lab.json("show-network")["totals"]["up"], 3);
     lab.ok("stop-network");
 
-    let node = after(&lab, ignoring, &run_node(&lab));
+    let node = spawn_after(&lab, ignoring, &run_node_line(&lab));
     let pid = i32::try_from(node.id()).unwrap();
     wait_for("the node to be known", || lab.nodes_up() == 1);
     signal(pid, Signal::HUP);
@@ -68,7 +70,7 @@ fn ignored_signals_stay_ignored() {
 fn survives_unwritable_log() {
     let lab = Lab::new();
     // A file size limit of 64 blocks simulates a full disk.
-    finish(after(&lab, "ulimit -f 64", &start(&lab))).ok("a start with small files");
+    finish(spawn_after(&lab, "ulimit -f 64", &start_line(&lab))).ok("a start with small files");
     let path = lab.remembered("default").join("logs/node-1.log");
     let mut log = File::options().append(true).open(&path).unwrap();
     log.write_all(&[b'x'; 1 << 17]).unwrap();
@@ -85,7 +87,7 @@ fn survives_unwritable_log() {
 #[test]
 fn survives_unwritable_stdout() {
     let lab = Lab::new();
-    let line = run_node(&lab);
+    let line = run_node_line(&lab);
     let full = File::options().write(true).open("/dev/full").unwrap();
     let (reader, pipe) = std::io::pipe().unwrap();
     drop(reader);
@@ -168,20 +170,20 @@ fn pid_1_reaps_nodes() {
         unshare.args(["--user", "--map-root-user"]);
     }
     unshare.args(["--pid", "--mount", "--fork", "--kill-child", "--mount-proc"]);
-    unshare.arg(env!("CARGO_BIN_EXE_gossip")).args(start(&lab).split(' ')).arg("--foreground");
+    unshare.arg(env!("CARGO_BIN_EXE_gossip")).args(start_line(&lab).split(' ')).arg("--foreground");
     let mut container = unshare.spawn().unwrap();
     let mut lines = Lines::of(container.stdout.take().unwrap());
     lines.next("the network");
     let mut notes = Lines::of(container.stderr.take().unwrap());
     notes.until("the foreground", |line| line.contains("Ctrl-C"));
-    let words = |pid: i32| fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-    let is_node = |pid: &i32| words(*pid).windows(10).any(|word| word == b"--launched");
+    let cmdline = |pid: i32| fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+    let is_node = |pid: &i32| cmdline(*pid).windows(10).any(|word| word == b"--launched");
     let node = lab.processes().into_iter().find(is_node).unwrap();
     signal(node, Signal::KILL);
     wait_for("the node to be reaped", || !fs::exists(format!("/proc/{node}")).unwrap());
-    let is_first =
-        |pid: &i32| words(*pid).ends_with(b"--foreground\0") && words(*pid).starts_with(b"/");
-    let first = lab.processes().into_iter().find(is_first).unwrap();
-    signal(first, Signal::TERM);
+    let is_pid_1 =
+        |pid: &i32| cmdline(*pid).ends_with(b"--foreground\0") && cmdline(*pid).starts_with(b"/");
+    let pid_1 = lab.processes().into_iter().find(is_pid_1).unwrap();
+    signal(pid_1, Signal::TERM);
     container.wait().unwrap();
 }

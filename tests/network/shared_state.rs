@@ -38,8 +38,8 @@ fn container_leaves_host_networks_alone() {
     let before = files(&directory);
     let run = in_container(&lab, "\"$0\" list-networks; \"$0\" show-network; \"$0\" stop-network");
     let host = fs::read_to_string("/proc/sys/kernel/hostname").unwrap();
-    let whose = format!("was started on host {},", host.trim());
-    assert_eq!(run.stderr.matches(&whose).count(), 2, "{run:?}");
+    let owner_note = format!("was started on host {},", host.trim());
+    assert_eq!(run.stderr.matches(&owner_note).count(), 2, "{run:?}");
     assert!(run.stderr.contains(directory.to_str().unwrap()), "{run:?}");
     // In the container, the same name refers to a different network.
     let line = format!(
@@ -95,7 +95,7 @@ fn needs_root_preserves_file_ownership() {
         command.args(line.split_whitespace()).uid(USER).gid(USER);
         finish(command.spawn().unwrap()).ok(line)
     };
-    let is_users = || {
+    let assert_owned_by_user = || {
         let mut paths = vec![lab.state_home()];
         while let Some(path) = paths.pop() {
             assert_eq!(path.metadata().unwrap().uid(), USER, "{}", path.display());
@@ -108,12 +108,12 @@ fn needs_root_preserves_file_ownership() {
     as_user(&start);
     lab.ok("add-node");
     lab.ok("remove-node 2");
-    is_users();
+    assert_owned_by_user();
     as_user("send-message 1 apple");
     assert!(as_user("stop-network").contains("3 nodes"));
     // The same holds if root creates the state.
     fs::remove_dir_all(lab.state_home()).unwrap();
     lab.ok(&start);
-    is_users();
+    assert_owned_by_user();
     as_user("stop-network");
 }

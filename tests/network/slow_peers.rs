@@ -6,14 +6,15 @@ use serde_json::json;
 use crate::files::binary_file;
 use crate::harness::{Lab, Lines, finish, signal};
 
-/// With these options, a paused node is not suspected, and five files of 180 kB exceed a quarter of
-/// `retained-bytes-max`.
-const TIGHT: &str = "circular -n 2 --limit retained-bytes-max=3000000 --timing suspect-after=10min";
+/// Arguments for a network in which a paused node soon counts as slow: it is not suspected, and
+/// five files of 180 kB exceed a quarter of `retained-bytes-max`.
+const LOW_RETENTION: &str =
+    "circular -n 2 --limit retained-bytes-max=3000000 --timing suspect-after=10min";
 
 #[test]
 fn wait_holds_senders() {
     let lab = Lab::new();
-    lab.start(TIGHT);
+    lab.start(LOW_RETENTION);
     binary_file(&lab, "sent", 180_000);
     lab.ok("send-message 1 --file sent");
     lab.ok("wait-network --quiet --timeout 60s");
@@ -56,7 +57,7 @@ fn wait_holds_senders() {
 #[test]
 fn skip_holds_no_sender() {
     let lab = Lab::new();
-    let line = format!("start-network {TIGHT} --ports-origin {}", lab.ports_origin());
+    let line = format!("start-network {LOW_RETENTION} --ports-origin {}", lab.ports_origin());
     finish(lab.command(&line).env("GOSSIP_SLOW_PEERS", "skip").spawn().unwrap()).ok(&line);
     binary_file(&lab, "sent", 180_000);
     lab.ok("pause-node 2");

@@ -9,14 +9,14 @@ use rustix::process::Signal;
 use serde_json::json;
 
 /// Starts a command with a piped stdin.
-fn begin(lab: &Lab, line: &str) -> Child {
+fn spawn_piped(lab: &Lab, line: &str) -> Child {
     lab.command(line).stdin(Stdio::piped()).spawn().unwrap()
 }
 
 /// Runs a command with `input` on stdin.
 fn feed(lab: &Lab, line: &str, input: &[u8]) -> Run {
-    let mut child = begin(lab, line);
-    // It may end before it has read all of it.
+    let mut child = spawn_piped(lab, line);
+    // The command may exit before it has read all of the input.
     let _ = child.stdin.take().unwrap().write_all(input);
     finish(child)
 }
@@ -95,7 +95,7 @@ fn mixed_sizes_keep_order() {
 fn sends_single_line_immediately() {
     let lab = Lab::new();
     lab.start("circular -n 3");
-    let mut child = begin(&lab, "send-message 1 -");
+    let mut child = spawn_piped(&lab, "send-message 1 -");
     let mut ids = lines(&mut child);
     child.stdin.as_mut().unwrap().write_all(b"apple\nunfin").unwrap();
     assert_eq!(ids.next("the id"), "1.1");
@@ -114,7 +114,7 @@ fn sends_single_line_immediately() {
 fn closed_stdout_ends_sending() {
     let lab = Lab::new();
     lab.start("circular -n 3");
-    let mut child = begin(&lab, "send-message 1 -");
+    let mut child = spawn_piped(&lab, "send-message 1 -");
     let mut stdin = child.stdin.take().unwrap();
     stdin.write_all(b"apple\n").unwrap();
     let mut stdout = BufReader::new(child.stdout.take().unwrap());
@@ -135,7 +135,7 @@ fn closed_stdout_ends_sending() {
 fn ctrl_c_interrupts_under_load() {
     let lab = Lab::new();
     lab.start("circular -n 3");
-    let mut child = begin(&lab, "send-message 1 -");
+    let mut child = spawn_piped(&lab, "send-message 1 -");
     let (stdin, stdout) = (child.stdin.take().unwrap(), child.stdout.take().unwrap());
     let feed = feed_forever(stdin);
     let mut ids = Lines::of(stdout);
@@ -154,7 +154,7 @@ fn ctrl_c_interrupts_under_load() {
 fn ctrl_c_interrupts_blocked_stdout() {
     let lab = Lab::new();
     lab.start("circular -n 3");
-    let mut child = begin(&lab, "send-message 1 -");
+    let mut child = spawn_piped(&lab, "send-message 1 -");
     let (stdin, stdout) = (child.stdin.take().unwrap(), child.stdout.take().unwrap());
     let feed = feed_forever(stdin);
     // The command sends more only after it has printed the ids of the previous messages.
@@ -180,7 +180,7 @@ fn reports_unreadable_stdin_and_paused_node() {
     let run = finish(command.stdin(directory).spawn().unwrap());
     assert!(run.stderr.contains("is a directory"), "{}", run.stderr);
 
-    let mut child = begin(&lab, "send-message 2 -");
+    let mut child = spawn_piped(&lab, "send-message 2 -");
     let mut ids = lines(&mut child);
     child.stdin.as_mut().unwrap().write_all(b"apple\n").unwrap();
     assert_eq!(ids.next("the id"), "2.1");

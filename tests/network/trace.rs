@@ -1,4 +1,5 @@
-//! `trace-message` on networks of real processes, compared with the other answers of the nodes.
+//! `trace-message` on networks of real processes, compared with other commands and with the
+//! simulator.
 
 #[allow(dead_code, reason = "these tests use a part of it")]
 #[path = "../sim/harness.rs"]
@@ -31,10 +32,11 @@ fn lacking(trace: &Value) -> Vec<(u64, String)> {
     nodes.filter_map(lacks).collect()
 }
 
+/// The nodes that reported receiving the traced message, each with its `number` object.
 fn receipts(trace: &Value) -> Vec<(u64, &Value)> {
     let nodes = trace["nodes"].as_array().unwrap().iter();
-    let receipt = |node: &'_ Value| node["node"].as_u64().unwrap();
-    nodes.map(|node| (receipt(node), &node["receipt"])).filter(|(_, r)| !r.is_null()).collect()
+    let number = |node: &'_ Value| node["node"].as_u64().unwrap();
+    nodes.map(|node| (number(node), &node["receipt"])).filter(|(_, r)| !r.is_null()).collect()
 }
 
 /// Returns the costs that do not depend on arrival order: copies, stored paths, the distance to the
@@ -45,20 +47,24 @@ fn receipts(trace: &Value) -> Vec<(u64, &Value)> {
 /// in flight.
 fn costs(kind: Kind, figures: &Value, hops: &[u64]) -> [u64; 4] {
     let number = |name: &str, of: &str| figures[name][of].as_u64().unwrap();
-    let (bytes, shortest) = (number("bytes", "value"), number("bytes", "floor") / (NODES - 1));
+    let (bytes, one_hop_bytes) = (number("bytes", "value"), number("bytes", "floor") / (NODES - 1));
     // Each extra hop adds a node number to the path, and numbers this small take one byte.
-    let of_copies = hops.iter().filter(|hops| **hops > 0);
-    let whole = of_copies.map(|hops| shortest + hops - 1).sum::<u64>();
-    let (left_out, rest) = ((whole - bytes) / "banana".len() as u64, (whole - bytes) % 6);
-    assert!(rest == 0 && left_out + NODES - 1 <= number("copies", "value"), "{kind}: {left_out}");
-    let fixed = if kind == Kind::Circular { whole } else { 0 };
+    let copy_hops = hops.iter().filter(|hops| **hops > 0);
+    let full_bytes = copy_hops.map(|hops| one_hop_bytes + hops - 1).sum::<u64>();
+    let (omitted_payloads, remainder) =
+        ((full_bytes - bytes) / "banana".len() as u64, (full_bytes - bytes) % 6);
+    assert!(
+        remainder == 0 && omitted_payloads + NODES - 1 <= number("copies", "value"),
+        "{kind}: {omitted_payloads}"
+    );
+    let ring_bytes = if kind == Kind::Circular { full_bytes } else { 0 };
     let (copies, farthest) = (number("copies", "value"), number("last_delivery_hop", "floor"));
     assert_eq!(figures["copies"]["theory"], copies, "{kind}");
-    [copies, hops.len() as u64, farthest, fixed]
+    [copies, hops.len() as u64, farthest, ring_bytes]
 }
 
 /// The hop count of every path that any node stored for a message.
-fn hops_kept(lab: &Lab, id: &str) -> Vec<u64> {
+fn stored_path_lengths(lab: &Lab, id: &str) -> Vec<u64> {
     let of_node = |node| {
         let reply = lab.json(&format!("get-messages {node}"));
         let message = reply["messages"].as_array().unwrap().iter().find(|reply| reply["id"] == id);
@@ -109,14 +115,18 @@ fn costs_match_simulator() {
             let all_sent =
                 |reply: &Value| reply["traces"][0]["figures"]["copies"]["value"] == expected[0];
             let reply = lab.until(&format!("trace-message {id}"), all_sent);
-            // The last copies may be on their way still.
+            // The last copies may still be in flight.
             let counted = |reply: &Value| {
                 let counters = &reply["totals"]["counters"];
                 counters["rumors_received"] == counters["rumors_sent"]
             };
             let counters = lab.until("show-network", counted)["totals"]["counters"].clone();
             let figures = &reply["traces"][0]["figures"];
-            assert_eq!(costs(kind, figures, &hops_kept(&lab, &id)), expected, "{kind}, {relays}");
+            assert_eq!(
+                costs(kind, figures, &stored_path_lengths(&lab, &id)),
+                expected,
+                "{kind}, {relays}"
+            );
             for (sum, figure) in sent.iter_mut().zip(["copies", "bytes"]) {
                 *sum += figures[figure]["value"].as_u64().unwrap();
             }
@@ -132,6 +142,8 @@ fn strategy_frames_match_simulator() {
     // The long timeout prevents grafts on a slow machine.
     lab.start("random 4 -n 12 --strategy tree:graft-timeout=60s");
     let links = 12 * 4 / 2;
+    // A spanning tree of 12 nodes has 11 links, or 22 eager link ends. The first message floods,
+    // and both ends prune each other link.
     let prunes = 2 * (links - 11);
     for (text, expected) in [
         ("apple", json!({ "text": 2 * links - 11, "prune": prunes, "eager": 22 })),
@@ -203,15 +215,15 @@ fn explains_missing_deliveries() {
     let missed = send(&lab, "1 missed");
     // These messages evict `kept`.
     lab.send_many(2, 127);
-    let is_lacked_by = |why: &'static str, nodes: &'static [u64]| {
+    let is_missing_at = |why: &'static str, nodes: &'static [u64]| {
         move |reply: &Value| {
             let lacking = lacking(&reply["traces"][0]);
             let named = lacking.iter().filter(|(_, lacks)| lacks == why).map(|(node, _)| *node);
             named.collect::<Vec<_>>() == nodes
         }
     };
-    lab.until(&format!("trace-message {kept}"), is_lacked_by("evicted", &[1, 2, 3, 4]));
-    lab.until(&format!("trace-message {missed}"), is_lacked_by("cut_off", &[5, 6, 7, 8]));
+    lab.until(&format!("trace-message {kept}"), is_missing_at("evicted", &[1, 2, 3, 4]));
+    lab.until(&format!("trace-message {missed}"), is_missing_at("cut_off", &[5, 6, 7, 8]));
 
     lab.ok("pause-node 6");
     lab.ok("kill-node 7");
@@ -236,30 +248,30 @@ fn ignores_later_events() {
     let relays: Vec<u64> = from.filter(|node| ![1, 4, 5].contains(node)).collect();
     let [dead, paused] = [relays[0], relays[relays.len() - 1]];
     assert_ne!(dead, paused, "{trace}");
-    let drawn = |id: &str| lab.ok(&format!("trace-message {id} --dot -"));
-    let before = drawn(&id);
+    let draw = |id: &str| lab.ok(&format!("trace-message {id} --dot -"));
+    let before = draw(&id);
     lab.ok(&format!("kill-node {dead}"));
     lab.ok(&format!("pause-node {paused}"));
     lab.ok("partition-network 1-4 5-8");
 
     let trace = |id: &str| lab.json(&format!("trace-message {id}"))["traces"][0].clone();
     let node = |reply: &Value, node: u64| reply["nodes"][node as usize - 1].clone();
-    let cut_from = |reply: &Value| {
+    let cut_time_us = |reply: &Value| {
         let mut links = reply["links"].as_array().unwrap().iter();
         let link = links.find(|link| link["nodes"] == json!([4, 5])).unwrap();
         link["cuts"][0]["from_us"].as_f64().unwrap()
     };
     let reply = trace(&id);
     assert_eq!(reply["figures"]["coverage"]["have"], 8, "{reply}");
-    let last = reply["figures"]["time_to_us"]["p100"]["value"].as_f64().unwrap();
-    assert!(cut_from(&reply) > last, "{reply}");
+    let last_delivery_us = reply["figures"]["time_to_us"]["p100"]["value"].as_f64().unwrap();
+    assert!(cut_time_us(&reply) > last_delivery_us, "{reply}");
     for (gone, state) in [(dead, "down"), (paused, "paused")] {
         let gone = node(&reply, gone);
         assert_eq!((&gone["has"], &gone["why"]), (&json!("yes"), &json!(state)));
         assert_eq!(gone["away"][0]["state"], state);
-        assert!(gone["away"][0]["from_us"].as_f64().unwrap() > last, "{gone}");
+        assert!(gone["away"][0]["from_us"].as_f64().unwrap() > last_delivery_us, "{gone}");
     }
-    for (drawing, has_silent_relays) in [(before, false), (drawn(&id), true)] {
+    for (drawing, has_silent_relays) in [(before, false), (draw(&id), true)] {
         assert!(!drawing.contains("cut by a fault") && !drawing.contains("paused"), "{drawing}");
         assert_eq!(drawing.contains("relayed, no report"), has_silent_relays);
         assert_eq!(drawing.matches("dir=forward").count(), 7, "{drawing}");
@@ -269,9 +281,9 @@ fn ignores_later_events() {
     // The faults do appear for a message that is sent after them.
     let id = send(&lab, "1 late");
     let reply = trace(&id);
-    assert!(cut_from(&reply) < 0.0, "{reply}");
+    assert!(cut_time_us(&reply) < 0.0, "{reply}");
     assert_eq!([&node(&reply, dead)["has"], &node(&reply, 5)["has"]], ["no", "no"]);
-    let drawing = drawn(&id);
+    let drawing = draw(&id);
     assert!(drawing.contains("cut by a fault") && drawing.contains("paused"), "{drawing}");
 
     // A node added after the send counts as down until it was added.

@@ -14,7 +14,9 @@ use serde_json::Value;
 /// A `watch-network --json` and the lines that it prints.
 struct Watcher {
     child: Child,
+    /// The command's stdout.
     lines: Lines,
+    /// The command's stderr.
     notes: Lines,
 }
 
@@ -59,8 +61,8 @@ impl Watcher {
         harness::signal(i32::try_from(self.child.id()).unwrap(), signal);
     }
 
-    /// Asserts that it exits successfully, and returns the unread lines.
-    fn ends(mut self) -> Vec<String> {
+    /// Asserts that the command exits successfully, and returns the unread lines.
+    fn expect_success(mut self) -> Vec<String> {
         let rest = self.lines.rest();
         let run = finish(self.child);
         assert_eq!(run.code, Some(0), "{run:?}");
@@ -84,13 +86,13 @@ fn reports_events_of_all_nodes() {
         assert_eq!(delivered["id"], id.trim());
         assert!(delivered["hops"].as_u64() >= Some(1) && delivered["latency_us"].is_u64());
     }
-    // A node that comes later is watched, too.
+    // A node that is added later is watched too.
     watcher.forget();
     lab.ok("add-node");
     watcher.event(5, "joined");
     lab.ok("send-message 5 late");
     assert_eq!(watcher.event(5, "accepted")["text"], "late");
-    // So is one that is restarted.
+    // A restarted node is watched too.
     lab.ok("kill-node 3");
     watcher.event(3, "gone");
     watcher.forget();
@@ -106,7 +108,7 @@ fn reports_events_of_all_nodes() {
     watcher.event_of_peer(2, "peer_left");
     watcher.until("`link_made`", |event| event["event"] == "link_made");
     watcher.signal(Signal::INT);
-    watcher.ends();
+    watcher.expect_success();
 }
 
 #[test]
@@ -115,12 +117,12 @@ fn ends_at_count_or_network_stop() {
     lab.start("circular -n 3");
     let watcher = Watcher::new(&lab, "--count 2");
     lab.ok("send-message 1 hello");
-    let lines = watcher.ends();
+    let lines = watcher.expect_success();
     assert_eq!(lines.len(), 2, "{lines:?}");
     let mut watcher = Watcher::new(&lab, "");
     lab.ok("stop-network");
     assert_eq!(watcher.notes.rest().len(), 1, "a note says why it ends");
-    let gone = watcher.ends().iter().filter(|line| line.contains("\"gone\"")).count();
+    let gone = watcher.expect_success().iter().filter(|line| line.contains("\"gone\"")).count();
     assert_eq!(gone, 3);
 }
 
@@ -177,12 +179,12 @@ fn reports_command_events() {
     ] {
         lab.ok(line);
         let next = || serde_json::from_str::<Value>(&watcher.lines.next(name)).unwrap();
-        let act = std::iter::repeat_with(next)
+        let event = std::iter::repeat_with(next)
             .find(|it| it["event"] != "joined" && it["event"] != "gone");
-        assert_eq!(act.unwrap()["event"], name, "{line}");
+        assert_eq!(event.unwrap()["event"], name, "{line}");
     }
     watcher.signal(Signal::INT);
-    watcher.ends();
+    watcher.expect_success();
 }
 
 #[test]
@@ -194,7 +196,7 @@ fn filters_by_node_and_message() {
     for node in [2, 3] {
         assert_eq!(watcher.event(node, "delivered")["id"], "1.2");
     }
-    assert_eq!(watcher.ends(), [""; 0]);
+    assert_eq!(watcher.expect_success(), [""; 0]);
     lab.run("watch-network --kind bananas").misuses("no such kind");
 }
 
@@ -242,7 +244,7 @@ fn stalled_watcher_reports_lost_events() {
     let lost = watcher.until("`lost`", |event| event["event"] == "lost");
     assert!(lost["count"].as_u64() > Some(0) || lost["count"].is_null(), "{lost}");
     watcher.signal(Signal::INT);
-    watcher.ends();
+    watcher.expect_success();
     wait_for("subscriptions to end", || lab.json("show-network")["totals"]["up"] == 2);
 }
 
@@ -259,7 +261,7 @@ fn reports_descriptor_limit() {
 }
 
 /// More events than are queued for a slow reader.
-const EVENTS_LOST: u64 = 20_000;
+const OVERFLOWING_BURST: u64 = 20_000;
 
 #[test]
 fn run_node_counts_dropped_events() {
@@ -267,8 +269,8 @@ fn run_node_counts_dropped_events() {
     lab.ok("new-key my.key");
     let addr = format!("127.0.0.1:{}", lab.ports_origin() + 1);
     let line = format!("run-node 1 --listen {addr} --key-file my.key --json");
-    // Nothing reads during a burst. Only the smaller one fits in the queue.
-    for (burst, fits) in [(3_000, true), (EVENTS_LOST, false)] {
+    // Nothing reads stdout during a burst. Only the smaller burst fits in the queue.
+    for (burst, fits) in [(3_000, true), (OVERFLOWING_BURST, false)] {
         let mut child = lab.command(&line).spawn().unwrap();
         let mut notes = Lines::of(child.stderr.take().unwrap());
         notes.until("the node to listen", |line| line.starts_with("node 1 listens on "));

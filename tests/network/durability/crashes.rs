@@ -11,7 +11,7 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 use rustix::process::Signal;
 
-use super::{Running, addr, connector, lab, start};
+use super::{NodeProcess, addr, connector, lab, start};
 use crate::harness::{PATIENCE, pause, signal, wait_until};
 
 const ROUNDS: u32 = 200;
@@ -22,10 +22,10 @@ const RETRY_AFTER: Duration = Duration::from_millis(2);
 
 type Texts = BTreeMap<MessageId, Vec<u8>>;
 
-/// Sends until `is_over`, and returns the messages whose ids it got.
-fn send(connect: impl Fn() -> Option<PayloadClient>, host: u16, is_over: &AtomicBool) -> Texts {
+/// Sends messages until `should_stop` is set, and returns those for which the node returned an id.
+fn send(connect: impl Fn() -> Option<PayloadClient>, host: u16, should_stop: &AtomicBool) -> Texts {
     let (mut sent, mut client) = (Texts::new(), None);
-    for attempt in (0..).take_while(|_| !is_over.load(Ordering::Relaxed)) {
+    for attempt in (0..).take_while(|_| !should_stop.load(Ordering::Relaxed)) {
         client = client.or_else(&connect);
         let texts: Vec<String> = (0..3).map(|n| format!("{host} {attempt} {n}")).collect();
         match client.as_mut().map(|client| client.send_texts(texts.clone(), 1)) {
@@ -67,13 +67,14 @@ impl Consumer {
         }
     }
 
+    /// Keeps resuming until the consumer has received every message in `sent`.
     fn await_all(&mut self, connect: impl Fn() -> Option<PayloadClient>, sent: &Texts) {
         let first_missing = |consumer: &Self| {
             sent.iter().find(|(id, text)| consumer.received.get(id) != Some(text)).map(|it| *it.0)
         };
         wait_until("every message whose id was returned", PATIENCE, || {
-            let over = crossbeam_channel::after(Duration::from_secs(5));
-            self.resume(connect(), |it| first_missing(it).is_none() || over.try_recv().is_ok());
+            let timeout = crossbeam_channel::after(Duration::from_secs(5));
+            self.resume(connect(), |it| first_missing(it).is_none() || timeout.try_recv().is_ok());
             first_missing(self).map_or(Ok(()), |id| Err(format!("{id} is missing")))
         });
     }
@@ -83,17 +84,18 @@ impl Consumer {
 fn random_kills_lose_no_message() {
     let (lab, mut rng) = (lab(), Xoshiro256PlusPlus::seed_from_u64(1));
     let seeds: String = HOSTS.map(|host| format!(" --join {}", addr(&lab, host))).concat();
-    // No node is down for this long, even on an overloaded machine.
+    // No node is down for as long as the gap timeout, even on an overloaded machine.
     let options = |host| format!("{host} --data-dir data-{host} --gap-timeout 1h {seeds}");
     let mut nodes = BTreeMap::from(HOSTS.map(|host| (host, start(&lab, host, &options(host)))));
-    let (connect, is_over) = (connector(&lab), &AtomicBool::new(false));
+    let (connect, should_stop) = (connector(&lab), &AtomicBool::new(false));
 
     let (sent, mut consumer) = thread::scope(|scope| {
-        let senders = HOSTS.map(|host| scope.spawn(move || send(|| connect(host), host, is_over)));
+        let senders =
+            HOSTS.map(|host| scope.spawn(move || send(|| connect(host), host, should_stop)));
         let consumer = scope.spawn(move || {
             let mut consumer = Consumer::default();
-            while !is_over.load(Ordering::Relaxed) {
-                consumer.resume(connect(1), |_| is_over.load(Ordering::Relaxed));
+            while !should_stop.load(Ordering::Relaxed) {
+                consumer.resume(connect(1), |_| should_stop.load(Ordering::Relaxed));
                 pause(RETRY_AFTER);
             }
             consumer
@@ -101,27 +103,28 @@ fn random_kills_lose_no_message() {
         let rounds = scope.spawn(|| {
             for round in 1..=ROUNDS {
                 pause(Duration::from_micros(rng.random_range(0..120_000)));
-                let is_all = round == ROUNDS || rng.random_bool(0.3);
-                let victims = if is_all { &HOSTS[..] } else { &[HOSTS[rng.random_range(0..3)]] };
+                let kills_all = round == ROUNDS || rng.random_bool(0.3);
+                let victims = if kills_all { &HOSTS[..] } else { &[HOSTS[rng.random_range(0..3)]] };
                 victims.iter().for_each(|host| signal(nodes[host].pid(), Signal::KILL));
-                let killed: Vec<Running> =
+                let killed: Vec<NodeProcess> =
                     victims.iter().filter_map(|it| nodes.remove(it)).collect();
                 drop(killed);
                 nodes.extend(victims.iter().map(|&host| (host, start(&lab, host, &options(host)))));
             }
         });
         // Even if a round failed, the other threads must end.
-        let ended = rounds.join();
-        is_over.store(true, Ordering::Relaxed);
-        ended.unwrap();
+        let result = rounds.join();
+        should_stop.store(true, Ordering::Relaxed);
+        result.unwrap();
         let sent: Texts = senders.into_iter().flat_map(|sender| sender.join().unwrap()).collect();
         (sent, consumer.join().unwrap())
     });
 
-    let mut starts: Vec<_> = sent.keys().map(|id| id.origin).collect();
-    starts.dedup();
-    println!("{} messages from {} starts", sent.len(), starts.len());
-    assert!(starts.len() > 10, "too few nodes were sending when they were killed");
+    // Every start of a node is a new origin.
+    let mut origins: Vec<_> = sent.keys().map(|id| id.origin).collect();
+    origins.dedup();
+    println!("{} messages from {} starts", sent.len(), origins.len());
+    assert!(origins.len() > 10, "too few nodes were sending when they were killed");
     consumer.await_all(|| connect(1), &sent);
     for host in HOSTS {
         Consumer::default().await_all(|| connect(host), &sent);

@@ -1,4 +1,4 @@
-//! What a data directory keeps, and which ones are refused.
+//! What a data directory preserves across restarts, and which directories a node refuses to open.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -11,6 +11,7 @@ use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use super::{addr, command_line, connector, lab, start, texts};
 use crate::harness::wait_for;
 
+/// The contents of each file in a directory.
 fn snapshot(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let files = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
     files.map(|path| (path.clone(), fs::read(path).unwrap())).collect()
@@ -122,16 +123,20 @@ fn rejects_unusable_directory() {
     };
     let node = start(&lab, 1, "1 --data-dir my-data");
     lab.ok("send-message 1 apple");
+    // The directory is in use.
     refuses("1", 1);
     assert_eq!(node.stop().0, Some(0));
+    // The directory belongs to another node number.
     refuses("2", 2);
 
     let [marker, newer, database] =
         ["gossip-format-1", "gossip-format-2", "gossip.redb"].map(|name| directory.join(name));
+    // The format is from a newer release.
     fs::rename(&marker, &newer).unwrap();
     refuses("1", 2);
     fs::rename(&newer, &marker).unwrap();
 
+    // A stored message is corrupt.
     let mut bytes = fs::read(&database).unwrap();
     for at in 0..bytes.len() - 5 {
         if &bytes[at..at + 5] == b"apple" {
@@ -141,6 +146,7 @@ fn rejects_unusable_directory() {
     fs::write(&database, bytes).unwrap();
     refuses("1", 2);
 
+    // The directory holds unrelated files.
     fs::remove_dir_all(&directory).unwrap();
     fs::create_dir(&directory).unwrap();
     fs::write(directory.join("notes.txt"), "mine").unwrap();

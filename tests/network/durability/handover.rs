@@ -1,12 +1,13 @@
-//! A node that is stopped while it is the only one that has a message.
+//! Handover: a node that is told to stop first tries to pass on the messages that only it has.
 
 use rustix::process::Signal;
 
-use super::{Running, addr, lab, start, texts};
+use super::{NodeProcess, addr, lab, start, texts};
 use crate::harness::{Lab, signal};
 
-/// Starts two linked nodes, cuts them apart, and has node 1 accept a message. Returns its id too.
-fn in_outage(lab: &Lab, options: &str) -> (Running, Running, String) {
+/// Starts two linked nodes, partitions them, and sends a message from node 1. Returns both nodes
+/// and the id of that message.
+fn start_partitioned(lab: &Lab, options: &str) -> (NodeProcess, NodeProcess, String) {
     let second = start(lab, 2, "2");
     let first = start(lab, 1, &format!("1 --peer 2@{} {options}", addr(lab, 2)));
     lab.ok("send-message 1 shared");
@@ -19,11 +20,11 @@ fn in_outage(lab: &Lab, options: &str) -> (Running, Running, String) {
 #[test]
 fn hands_over_after_outage() {
     let lab = lab();
-    let (mut first, _second, _) = in_outage(&lab, "--handover-timeout 1h");
+    let (mut first, _second, _) = start_partitioned(&lab, "--handover-timeout 1h");
     signal(first.pid(), Signal::TERM);
     first.log.until("the suspicion", |line| line.contains("silent"));
     lab.fails("send-message 1 late");
-    // The node exits as soon as it can, so it may not answer this.
+    // The node exits as soon as the handover succeeds, so it may not answer this command.
     lab.run("heal-network");
     assert_eq!(first.finish().0, Some(0));
     assert_eq!(texts(&lab, "2 all"), ["shared", "unshared"]);
@@ -32,7 +33,7 @@ fn hands_over_after_outage() {
 #[test]
 fn failed_handover_exits_with_1() {
     let lab = lab();
-    let (first, _second, id) = in_outage(&lab, "--handover-timeout 200ms");
+    let (first, _second, id) = start_partitioned(&lab, "--handover-timeout 200ms");
     let (code, log) = first.stop();
     assert_eq!(code, Some(1), "{log}");
     assert!(log.contains(&id) && !log.contains(&id.replacen("1.2", "1.1", 1)), "{log}");
@@ -42,7 +43,7 @@ fn failed_handover_exits_with_1() {
 fn data_directory_defers_delivery() {
     let lab = lab();
     let options = "--handover-timeout 200ms --data-dir data";
-    let (first, _second, _) = in_outage(&lab, options);
+    let (first, _second, _) = start_partitioned(&lab, options);
     assert_eq!(first.stop().0, Some(0));
     let _first = start(&lab, 1, &format!("1 --peer 2@{} {options}", addr(&lab, 2)));
     lab.ok("heal-network");

@@ -10,14 +10,15 @@ use crate::harness::namespace::{drop_between, inside};
 use crate::harness::{pause, pause_until, wait_until};
 
 const NODES: u16 = 8;
-/// The links of a random network of that many nodes and of degree 3.
+/// The number of links in a random graph of `NODES` nodes and degree 3.
 const LINKS: u64 = NODES as u64 * 3 / 2;
 const STREAM_FOR: Duration = Duration::from_secs(5);
-/// Two shuffle intervals. In a shorter window, the number of shuffles would vary too much.
+/// The window over which idle traffic is measured: two intervals of the periodic neighbour shuffle.
+/// In a shorter window, the number of shuffles would vary too much.
 const IDLE_SECONDS: usize = 24;
-/// A node must accept this many messages within `STREAM_FOR`. It is about two send windows.
-const REQUIRED: u32 = 501;
-const PER_SECOND: u32 = 400;
+/// A node must accept this many messages, about two send windows, within `STREAM_FOR`.
+const MESSAGES_MIN: u32 = 501;
+const MESSAGES_PER_SECOND: u32 = 400;
 
 #[test]
 fn two_way_break_blocks_no_sender() {
@@ -33,11 +34,13 @@ fn one_way_break_blocks_no_sender() {
     });
 }
 
+/// Breaks one of node 1's links, then streams messages from both of its ends and from a third node.
+/// No sender may stall, every message must arrive, and no node may be declared dead.
 fn break_a_link(both_ways: bool) {
     let mut lab = Lab::start("random 3", NODES);
     lab.until_linked();
     let (end, other) = (1, lab.first_peers(1)[0]);
-    let elsewhere = lab
+    let third = lab
         .nodes()
         .into_iter()
         .find(|node| ![end, other].contains(node) && !lab.first_peers(end).contains(node));
@@ -46,7 +49,7 @@ fn break_a_link(both_ways: bool) {
     if both_ways {
         drop_between(to, from);
     }
-    let streams = [end, other, elsewhere.unwrap()].map(|node| stream(&mut lab, node));
+    let streams = [end, other, third.unwrap()].map(|node| stream(&mut lab, node));
     assert!(streams.iter().all(|(_, took)| *took <= STREAM_FOR), "{streams:?}");
     let sent = streams.iter().map(|(sent, _)| u64::from(*sent)).sum();
     lab.until_all_hold(sent, Duration::from_secs(10));
@@ -61,8 +64,9 @@ fn break_a_link(both_ways: bool) {
     assert_eq!(lab.counters().peers_dead, 0);
 }
 
-/// Waits for a window of `IDLE_SECONDS` with at most two datagrams per link and second. Trickle's
-/// timers and the probes of the broken link have 20 s to back off.
+/// Waits for a window of `IDLE_SECONDS` with at most two datagrams per link and second. The
+/// deadline allows 20 s for the Trickle timers of repair and the probes of the broken link to back
+/// off.
 fn until_idle(lab: &mut Lab) {
     let mut samples = Vec::new();
     wait_until("the idle rate", Duration::from_secs(IDLE_SECONDS as u64 + 20), || {
@@ -79,17 +83,17 @@ fn until_idle(lab: &mut Lab) {
     });
 }
 
-/// Sends at a steady rate for `STREAM_FOR`, and at least `REQUIRED` messages. Returns the number
-/// sent, and how long the first `REQUIRED` took.
+/// Sends at a steady rate for `STREAM_FOR`, and at least `MESSAGES_MIN` messages. Returns the
+/// number sent, and how long the first `MESSAGES_MIN` took.
 fn stream(lab: &mut Lab, node: u32) -> (u32, Duration) {
     let began = clock::now().monotonic;
     let elapsed = || clock::now().monotonic.since(began);
     let (mut sent, mut took) = (0, Duration::ZERO);
-    while sent < REQUIRED || elapsed() < STREAM_FOR {
-        pause_until(began + Duration::from_secs(1) * sent / PER_SECOND);
+    while sent < MESSAGES_MIN || elapsed() < STREAM_FOR {
+        pause_until(began + Duration::from_secs(1) * sent / MESSAGES_PER_SECOND);
         lab.send(node, "banana");
         sent += 1;
-        if sent == REQUIRED {
+        if sent == MESSAGES_MIN {
             took = elapsed();
         }
     }

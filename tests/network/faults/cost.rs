@@ -15,7 +15,7 @@ fn idle_network_is_quiet() {
     const WINDOW: Duration = Duration::from_secs(8);
     let mut lab = Lab::start_alone("random 3", NODES);
     lab.until_linked();
-    // In bursts, so that messages share datagrams. One by one, they would take a minute.
+    // Send in bursts, so that messages share datagrams. One by one, they would take a minute.
     let burst = 10_000_usize.div_ceil(NODES.into());
     for node in lab.nodes() {
         lab.send_many(node, burst);
@@ -23,7 +23,7 @@ fn idle_network_is_quiet() {
             lab.until_all_hold(u64::from(node) * burst as u64, Duration::from_secs(20));
         }
     }
-    // Trickle's timers take a while to slow down, and longer on a busy machine.
+    // The Trickle timers of repair take a while to back off, and longer on a busy machine.
     wait_until("the network to slow down", Duration::from_secs(30), || {
         let (rate, _) = measure_traffic(&mut lab, |_| pause(Duration::from_secs(2)));
         let rate = rate / LINKS;
@@ -68,7 +68,7 @@ fn steady_streams_need_no_repair() {
     const WINDOW: Duration = Duration::from_secs(SECONDS as u64);
     let mut lab = Lab::start_alone("random 3", 32);
     lab.until_linked();
-    // Gives every link an RTT sample.
+    // Give every link an RTT sample.
     for node in 1..=NODES {
         lab.send(node, "first");
     }
@@ -111,6 +111,7 @@ fn copies_match_relay_limit() {
     let mut expected = 0;
     for relays in [1, 2, 3, 16] {
         lab.send_with(1, "message", relays);
+        // Each of the 48 links carries `relays` copies in each direction.
         expected += 2 * 48 * u64::from(relays);
         wait_until("all copies", Duration::from_secs(5), || {
             let sent = lab.counters().rumors_sent;

@@ -17,59 +17,59 @@ const DEAD_WITHIN: Duration = Duration::from_secs(8);
 #[test]
 fn ring_survives_losing_a_quarter() {
     // Includes runs of adjacent nodes.
-    kill("circular", &[1, 2, 8, 9, 10, 20, 21, 22]);
+    kill_and_recover("circular", &[1, 2, 8, 9, 10, 20, 21, 22]);
 }
 
 #[test]
 fn ring_survives_losing_half() {
     // Includes alternating nodes and runs of up to five.
-    kill("circular", &[1, 3, 5, 7, 9, 10, 11, 12, 13, 16, 17, 18, 22, 23, 24, 25]);
+    kill_and_recover("circular", &[1, 3, 5, 7, 9, 10, 11, 12, 13, 16, 17, 18, 22, 23, 24, 25]);
 }
 
 #[test]
 fn random_graph_survives_losing_a_quarter() {
-    kill("random 3", &[4, 8, 12, 16, 20, 24, 28, 32]);
+    kill_and_recover("random 3", &[4, 8, 12, 16, 20, 24, 28, 32]);
 }
 
 #[test]
 fn random_graph_survives_losing_half() {
-    kill("random 3", &(17..=32).collect::<Vec<u32>>());
+    kill_and_recover("random 3", &(17..=32).collect::<Vec<u32>>());
 }
 
 /// Kills `victims` at once. Each survivor sends a message immediately, and another after the
 /// failures are detected. All messages must reach all survivors, which must then reconnect.
-fn kill(topology: &str, victims: &[u32]) {
+fn kill_and_recover(topology: &str, victims: &[u32]) {
     let mut lab = Lab::start(topology, 32);
     lab.until_linked();
-    let first = mean_degree(&mut lab);
+    let initial_degree = mean_degree(&mut lab);
     lab.kill(victims);
     let survivors = lab.nodes();
     let mut ids: Vec<MessageId> = survivors.iter().map(|node| lab.send(*node, "now")).collect();
     let took = lab.until_all_hold(ids.len() as u64, RECOVERED_WITHIN);
     let within = DEAD_WITHIN.saturating_sub(took);
-    let declared = wait_until("the dead to be declared dead", within, || {
-        let wrong = survivors
+    let detection_time = wait_until("the dead to be declared dead", within, || {
+        let unaware = survivors
             .iter()
             .copied()
             .filter(|node| has_undetected_failure(&mut lab, *node, victims));
-        let wrong: Vec<u32> = wrong.collect();
-        if wrong.is_empty() { Ok(()) } else { Err(format!("{wrong:?} have not detected it")) }
+        let unaware: Vec<u32> = unaware.collect();
+        if unaware.is_empty() { Ok(()) } else { Err(format!("{unaware:?} have not detected it")) }
     });
     ids.extend(survivors.iter().map(|node| lab.send(*node, "later")));
     ids.sort_unstable();
-    let later = lab.until_all_hold(ids.len() as u64, Duration::from_secs(5));
+    let second_delivery_time = lab.until_all_hold(ids.len() as u64, Duration::from_secs(5));
     lab.assert_all_hold_once(&ids);
-    let closed = wait_until("the survivors to link up again", RECOVERED_WITHIN, || {
+    let relink_time = wait_until("the survivors to link up again", RECOVERED_WITHIN, || {
         let components = components(&mut lab);
         let degree = mean_degree(&mut lab);
-        if components.len() == 1 && (degree - first).abs() <= 1.0 {
+        if components.len() == 1 && (degree - initial_degree).abs() <= 1.0 {
             return Ok(());
         }
-        Err(format!("mean degree {degree}, first {first}; components {components:?}"))
+        Err(format!("mean degree {degree}, first {initial_degree}; components {components:?}"))
     });
     eprintln!(
         "{topology}, {} killed: messages sent at once took {took:?}, the dead were declared dead \
-         {declared:?} later, messages sent then took {later:?}, all were linked again {closed:?} \
+         {detection_time:?} later, messages sent then took {second_delivery_time:?}, all were linked again {relink_time:?} \
          later; mean degree {:.2}",
         victims.len(),
         mean_degree(&mut lab),
@@ -82,11 +82,11 @@ fn components(lab: &mut Lab) -> Vec<BTreeSet<u32>> {
     for node in lab.nodes() {
         let mut component = BTreeSet::from([node]);
         component.extend(lab.neighbours(node));
-        let (joined, apart) =
+        let (overlapping, disjoint) =
             components.into_iter().partition(|other| !other.is_disjoint(&component));
-        components = apart;
-        let joined: Vec<BTreeSet<u32>> = joined;
-        component.extend(joined.into_iter().flatten());
+        components = disjoint;
+        let overlapping: Vec<BTreeSet<u32>> = overlapping;
+        component.extend(overlapping.into_iter().flatten());
         components.push(component);
     }
     components
@@ -127,8 +127,8 @@ fn paused_node_catches_up() {
     // The node detected its own pause, so it declared no neighbour dead.
     let status = lab.status(5);
     assert_eq!(status.counters.peers_dead, 0, "{:?}", status.counters);
-    let whole = lab.until_linked();
-    eprintln!("caught up within {caught_up:?}, the same ring {whole:?} later");
+    let relink_time = lab.until_linked();
+    eprintln!("caught up within {caught_up:?}, the same ring {relink_time:?} later");
 }
 
 #[test]

@@ -16,6 +16,7 @@ use super::lab::Lab;
 use crate::harness::pause_until;
 
 const NODES: u16 = 16;
+/// How much a node's resident memory may grow during the flood.
 const GROWTH_BYTES_MAX: u64 = 16 << 20;
 
 #[test]
@@ -29,7 +30,7 @@ fn delivers_during_garbage_flood() {
     lab.until_all_hold(ids.len() as u64, Duration::from_secs(5));
     let before: Vec<u64> = lab.nodes().iter().map(|node| lab.memory(*node)).collect();
     let addrs: Vec<SocketAddr> = lab.nodes().iter().map(|node| lab.addr(*node)).collect();
-    let garbage = Garbage::start(&addrs, captured(&lab));
+    let garbage = Garbage::start(&addrs, datagram_template(&lab));
     let start = clock::now().monotonic;
     for second in 0..seconds {
         let node = 1 + second % u32::from(NODES);
@@ -61,11 +62,11 @@ fn delivers_during_garbage_flood() {
     }
 }
 
-/// A well-formed datagram with a message, sealed with the network's key.
-fn captured(lab: &Lab) -> Vec<u8> {
+/// A well-formed datagram with a message, authenticated with the network's key.
+fn datagram_template(lab: &Lab) -> Vec<u8> {
     let now = clock::now();
     let mut config = Config::new(NodeId(3), gossip_protocol::testing::start(1), lab.key(), 1);
-    // The launch id differs, so that nodes reject it.
+    // Use another launch id than the running network has, so that its nodes reject the datagram.
     config.launch = Some([1; 16]);
     config.neighbours = vec![PeerAddr { node: NodeId(4), addr: lab.addr(4) }];
     let mut node = Node::new(&config, now);
@@ -85,13 +86,13 @@ struct Garbage {
 }
 
 impl Garbage {
-    fn start(addrs: &[SocketAddr], captured: Vec<u8>) -> Self {
+    fn start(addrs: &[SocketAddr], datagram_template: Vec<u8>) -> Self {
         let stopped = Arc::new(AtomicBool::new(false));
         let (datagrams, connections) = <(Arc<AtomicU64>, Arc<AtomicU64>)>::default();
         let udp = || {
             let (addrs, stopped, count) = (addrs.to_vec(), stopped.clone(), datagrams.clone());
-            let captured = captured.clone();
-            move || flood_udp(&addrs, &captured, &stopped, &count)
+            let datagram_template = datagram_template.clone();
+            move || flood_udp(&addrs, &datagram_template, &stopped, &count)
         };
         let tcp = {
             let (addrs, stopped, count) = (addrs.to_vec(), stopped.clone(), connections.clone());
@@ -116,8 +117,8 @@ impl Garbage {
     }
 }
 
-/// Sends datagrams as fast as the system takes them: empty, random, truncated and altered real
-/// ones, and ones of the maximum size.
+/// Sends datagrams as fast as the system accepts them: empty, random and maximum-size ones, and
+/// truncated or altered copies of `real`.
 fn flood_udp(addrs: &[SocketAddr], real: &[u8], stopped: &AtomicBool, count: &AtomicU64) {
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     let mut rng = Xoshiro256PlusPlus::seed_from_u64(1);
@@ -141,7 +142,7 @@ fn flood_udp(addrs: &[SocketAddr], real: &[u8], stopped: &AtomicBool, count: &At
                 }
                 _ => random,
             };
-            // A datagram that the system refuses was not sent; the flood goes on.
+            // Ignore send errors, so that the flood continues.
             let _ = socket.send_to(datagram, addr);
             count.fetch_add(1, Ordering::Relaxed);
         }

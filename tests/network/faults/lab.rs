@@ -21,7 +21,7 @@ use crate::harness::{self, signal, wait_until};
 /// Timeout for a request to a running node.
 const ANSWER_WITHIN: Duration = Duration::from_secs(20);
 
-/// A running network.
+/// A running network. It wraps a [`harness::Lab`], and queries the nodes without starting commands.
 pub(crate) struct Lab {
     lab: harness::Lab,
     record: Record,
@@ -36,12 +36,14 @@ impl Lab {
         Self::start_locked(File::lock_shared, topology, nodes)
     }
 
-    /// Like [`Lab::start`], but no other fault test runs meanwhile. For tests that measure.
+    /// Like [`Lab::start`], but no other fault test runs meanwhile. For tests that measure time or
+    /// traffic.
     pub(crate) fn start_alone(topology: &str, nodes: u16) -> Self {
         Self::start_locked(File::lock, topology, nodes)
     }
 
-    /// The lock is for `cargo test`. With nextest, `.config/nextest.toml` schedules the tests.
+    /// Takes the lock that all fault tests share, then starts the network. The lock matters only
+    /// under `cargo test`: with nextest, `.config/nextest.toml` schedules the tests.
     fn start_locked(acquire: fn(&File) -> io::Result<()>, topology: &str, nodes: u16) -> Self {
         let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join("faults.lock");
         let lock = File::options().create(true).append(true).open(path).unwrap();
@@ -117,7 +119,7 @@ impl Lab {
         self.lab.send_many(node, count);
     }
 
-    /// Sends a message from a node, with a relays limit.
+    /// Sends a message from a node. Each node forwards it up to `relays` times.
     #[track_caller]
     pub(crate) fn send_with(&mut self, node: u32, text: &str, relays: u8) -> MessageId {
         let request = Request::Send { texts: vec![text.to_owned()], relays };
@@ -173,14 +175,14 @@ impl Lab {
     pub(crate) fn until_linked(&mut self) -> Duration {
         let nodes = self.nodes();
         wait_until("every node to have its first links", Duration::from_secs(20), || {
-            let mut odd = Vec::new();
+            let mut mismatched = Vec::new();
             for &node in &nodes {
-                let (now, first) = (self.neighbours(node), self.first_peers(node));
-                if now != first {
-                    odd.push((node, now, first));
+                let (current, initial) = (self.neighbours(node), self.first_peers(node));
+                if current != initial {
+                    mismatched.push((node, current, initial));
                 }
             }
-            if odd.is_empty() { Ok(()) } else { Err(format!("{odd:?}")) }
+            if mismatched.is_empty() { Ok(()) } else { Err(format!("{mismatched:?}")) }
         })
     }
 
@@ -197,12 +199,12 @@ impl Lab {
     pub(crate) fn until_all_hold(&mut self, count: u64, within: Duration) -> Duration {
         let nodes = self.nodes();
         wait_until("every node to hold all messages", within, || {
-            let short: Vec<(u32, u64)> = nodes
+            let behind: Vec<(u32, u64)> = nodes
                 .iter()
                 .map(|node| (*node, self.status(*node).messages))
                 .filter(|(_, held)| *held < count)
                 .collect();
-            if short.is_empty() { Ok(()) } else { Err(format!("of {count}: {short:?}")) }
+            if behind.is_empty() { Ok(()) } else { Err(format!("of {count}: {behind:?}")) }
         })
     }
 
@@ -255,11 +257,11 @@ impl Lab {
     /// The CPU time that a node has used.
     pub(crate) fn cpu_time(&self, node: u32) -> Duration {
         let tasks = fs::read_dir(format!("/proc/{}/task", self.pid(node))).unwrap();
-        let of = |task: io::Result<fs::DirEntry>| -> Option<u64> {
+        let nanoseconds = |task: io::Result<fs::DirEntry>| -> Option<u64> {
             let text = fs::read_to_string(task.ok()?.path().join("schedstat")).ok()?;
             text.split(' ').next()?.parse().ok()
         };
-        Duration::from_nanos(tasks.filter_map(of).sum())
+        Duration::from_nanos(tasks.filter_map(nanoseconds).sum())
     }
 }
 

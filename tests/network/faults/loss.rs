@@ -37,7 +37,8 @@ fn random_graph_at_40_percent() {
     });
 }
 
-/// Repair delivers what a strategy misses, and waits longer for round-based strategies.
+/// Repair delivers the messages that a strategy misses. It starts later for round-based strategies,
+/// hence the longer deadline.
 #[test]
 fn all_strategies_at_20_percent() {
     with_loss(20, || {

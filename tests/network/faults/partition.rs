@@ -1,4 +1,4 @@
-//! A network cut in two.
+//! A network that is partitioned into two halves and then healed.
 
 use std::time::Duration;
 
@@ -17,8 +17,8 @@ fn random_graph_heals() {
     cut_and_heal("random 3");
 }
 
-/// Cuts a network in halves for 20 seconds. Messages sent on both sides meanwhile are everywhere
-/// within 5 seconds of the heal.
+/// Partitions a network into halves for 20 seconds. The messages sent on both sides meanwhile must
+/// reach every node within 5 seconds of healing.
 fn cut_and_heal(topology: &str) {
     let mut lab = Lab::start(topology, 32);
     lab.until_linked();
@@ -39,8 +39,8 @@ fn cut_and_heal(topology: &str) {
     lab.assert_all_hold_once(&ids);
     eprintln!("{topology}: converged {took:?} after the heal");
     if topology == "circular" {
-        let whole = lab.until_linked();
-        eprintln!("the same ring after {whole:?}");
+        let relink_time = lab.until_linked();
+        eprintln!("the same ring after {relink_time:?}");
     }
 }
 

@@ -15,54 +15,60 @@ use crate::harness::{namespace, pause, wait_for};
 /// The address of all nodes.
 const LOOPBACK: &str = "127.0.0.1";
 /// Where the eavesdropper sends from.
-const EVE: &str = "127.0.0.66:0";
+const EAVESDROPPER_ADDR: &str = "127.0.0.66:0";
 /// Deadline for failure detection: five seconds, plus a margin for scheduling.
 const DEAD_WITHIN: Duration = Duration::from_secs(8);
 
 #[test]
 fn replayed_datagrams_have_no_effect() {
     namespace::inside(|| {
-        let mut wire = Wire::listen();
+        let mut sniffer = Sniffer::listen();
         let mut lab = Lab::start("random 3", 8);
         lab.until_linked();
         let mut ids: Vec<MessageId> = (1..=8).map(|node| lab.send(node, "banana")).collect();
         lab.until_all_hold(8, Duration::from_secs(5));
-        wire.take();
+        sniffer.read_packets();
         let before = lab.counters();
-        let mut eve = Eve::new();
+        let mut eavesdropper = Eavesdropper::new();
         // Replay each datagram from a foreign address, to its destination and to another node.
-        for at in 0..wire.captured.len() {
-            let (bytes, to) = (&wire.captured[at].bytes, wire.captured[at].to);
-            eve.sends(bytes, to);
-            eve.sends(bytes, lab.addr(1 + at as u32 % 8));
+        for at in 0..sniffer.captured.len() {
+            let (bytes, to) = (&sniffer.captured[at].bytes, sniffer.captured[at].to);
+            eavesdropper.send(bytes, to);
+            eavesdropper.send(bytes, lab.addr(1 + at as u32 % 8));
         }
         ids.push(lab.send(1, "apple"));
         lab.until_all_hold(9, Duration::from_secs(5));
-        eve.assert_no_amplification();
-        let expected = dropped(&before) + wire.captured.len() as u64;
+        eavesdropper.assert_no_amplification();
+        let expected = dropped(&before) + sniffer.captured.len() as u64;
         wait_for("the replays to be dropped", || dropped(&lab.counters()) >= expected);
-        ids.extend(replay_killed_node(&mut lab, &mut wire, &mut eve));
+        ids.extend(replay_killed_node(&mut lab, &mut sniffer, &mut eavesdropper));
         ids.sort_unstable();
         lab.assert_all_hold_once(&ids);
-        eve.assert_no_amplification();
+        eavesdropper.assert_no_amplification();
     });
 }
 
 /// Kills node 1 and replays its datagrams, from its address and another. It must be declared dead.
-fn replay_killed_node(lab: &mut Lab, wire: &mut Wire, eve: &mut Eve) -> Vec<MessageId> {
+fn replay_killed_node(
+    lab: &mut Lab,
+    sniffer: &mut Sniffer,
+    eavesdropper: &mut Eavesdropper,
+) -> Vec<MessageId> {
     let (addr, neighbours) = (lab.addr(1), lab.neighbours(1));
-    wire.take();
+    sniffer.read_packets();
     lab.kill(&[1]);
-    wire.take();
+    sniffer.read_packets();
     let forger = UdpSocket::bind(addr).unwrap();
     let replayed: Vec<&Captured> =
-        wire.captured.iter().filter(|captured| captured.from == addr).collect();
+        sniffer.captured.iter().filter(|captured| captured.from == addr).collect();
     assert!(replayed.len() > 20, "{} captured", replayed.len());
     let mut ids = Vec::new();
+    // Every 20 ms, replay a seventh of the datagrams. Every 200 ms, one of nodes 2 to 8 sends a
+    // message.
     for turn in 0..DEAD_WITHIN.as_millis() as usize / 20 {
         for captured in replayed.iter().skip(turn % 7).step_by(7) {
             forger.send_to(&captured.bytes, captured.to).unwrap();
-            eve.sends(&captured.bytes, captured.to);
+            eavesdropper.send(&captured.bytes, captured.to);
         }
         if turn % 10 == 0 {
             ids.push(lab.send(2 + turn as u32 / 10 % 7, "cherry"));
@@ -90,13 +96,13 @@ struct Captured {
     bytes: Vec<u8>,
 }
 
-/// A packet socket, which sees all that is sent.
-struct Wire {
+/// A packet socket that captures all traffic in the test's network namespace.
+struct Sniffer {
     socket: OwnedFd,
     captured: Vec<Captured>,
 }
 
-impl Wire {
+impl Sniffer {
     fn listen() -> Self {
         let (family, kind) = (AddressFamily::PACKET, SocketType::DGRAM);
         let socket = socket_with(family, kind, SocketFlags::CLOEXEC, Some(eth::ALL)).unwrap();
@@ -105,7 +111,7 @@ impl Wire {
     }
 
     /// Reads the packets sent so far. Loopback shows each packet twice.
-    fn take(&mut self) {
+    fn read_packets(&mut self) {
         let mut packet = vec![0; 1 << 16];
         while let Ok((length, _)) = recv(&self.socket, &mut packet[..], RecvFlags::DONTWAIT) {
             self.captured.extend(udp(&packet[..length]));
@@ -113,7 +119,7 @@ impl Wire {
     }
 }
 
-/// The datagram in an IPv4 packet, if it is one of ours.
+/// Parses an IPv4 packet, and returns its UDP datagram if a node sent it.
 fn udp(packet: &[u8]) -> Option<Captured> {
     let header = usize::from(packet.first()? & 0xf) * 4;
     let (ip, udp) = packet.split_at_checked(header)?;
@@ -129,21 +135,21 @@ fn udp(packet: &[u8]) -> Option<Captured> {
     (is_udp && is_ours).then_some(Captured { from, to, bytes })
 }
 
-/// The eavesdropper's own socket.
-struct Eve {
+/// The eavesdropper's socket, and the bytes that it has sent and received.
+struct Eavesdropper {
     socket: UdpSocket,
     sent: usize,
-    got: usize,
+    received: usize,
 }
 
-impl Eve {
+impl Eavesdropper {
     fn new() -> Self {
-        let socket = UdpSocket::bind(EVE).unwrap();
+        let socket = UdpSocket::bind(EAVESDROPPER_ADDR).unwrap();
         socket.set_nonblocking(true).unwrap();
-        Self { socket, sent: 0, got: 0 }
+        Self { socket, sent: 0, received: 0 }
     }
 
-    fn sends(&mut self, bytes: &[u8], to: SocketAddr) {
+    fn send(&mut self, bytes: &[u8], to: SocketAddr) {
         self.sent += bytes.len();
         // A failed send is harmless.
         let _ = self.socket.send_to(bytes, to);
@@ -153,13 +159,13 @@ impl Eve {
     fn receive(&mut self) {
         let mut bytes = [0; 1 << 16];
         while let Ok(length) = self.socket.recv(&mut bytes) {
-            self.got += length;
+            self.received += length;
         }
     }
 
     #[track_caller]
     fn assert_no_amplification(&mut self) {
         self.receive();
-        assert!(self.got <= 3 * self.sent, "got {} bytes for {}", self.got, self.sent);
+        assert!(self.received <= 3 * self.sent, "got {} bytes for {}", self.received, self.sent);
     }
 }

@@ -7,7 +7,7 @@ use crate::harness::wait_for;
 fn replies_from_contacted_address() {
     with_hosts(|net| {
         let hosts = net.add_many(2);
-        // The kernel never chooses these as source addresses by default.
+        // Add secondary addresses, which the kernel never chooses as the source address by default.
         hosts[0].shell(
             "ip address add 192.0.2.101/24 dev eth0
              ip address add 2001:db8::101/64 dev eth0 nodad preferred_lft 0",

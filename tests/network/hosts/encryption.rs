@@ -24,11 +24,11 @@ fn stream(host: &Host<'_>, during: impl FnOnce()) -> usize {
     let mut sender = command.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
     let (mut stdin, (running, ended)) = (sender.stdin.take().unwrap(), bounded::<()>(0));
     let feed = move || {
-        let goes_on = |_: &usize| {
+        let is_running = |_: &usize| {
             ended.recv_timeout(Duration::from_millis(20)) == Err(RecvTimeoutError::Timeout)
         };
         (0..MESSAGES_MAX)
-            .take_while(goes_on)
+            .take_while(is_running)
             .map(|n| writeln!(stdin, "message {n}").unwrap())
             .count()
     };
@@ -40,7 +40,8 @@ fn stream(host: &Host<'_>, during: impl FnOnce()) -> usize {
     count
 }
 
-/// Waits until the list is complete and `holds` for every member's security.
+/// Waits until `list-members` shows all hosts and every member's `security` object satisfies
+/// `holds`. Returns the first member's object.
 #[track_caller]
 fn until_all(host: &Host<'_>, holds: impl Fn(&Value) -> bool) -> Value {
     let mut reply = host.until("list-members", |reply| {
@@ -50,6 +51,7 @@ fn until_all(host: &Host<'_>, holds: impl Fn(&Value) -> bool) -> Value {
     reply["members"][0]["security"].take()
 }
 
+/// Waits until each node has `count` messages, and asserts that none has declared a peer dead.
 #[track_caller]
 fn assert_nothing_lost(nodes: &mut [HostNode<'_>], count: usize) {
     for node in nodes {
@@ -60,7 +62,8 @@ fn assert_nothing_lost(nodes: &mut [HostNode<'_>], count: usize) {
     }
 }
 
-/// Replaces a host's keys as Kubernetes does those of a Secret: by swapping a link to a directory.
+/// Replaces a host's key file as Kubernetes updates a mounted Secret: by swapping a symbolic link
+/// to a directory.
 fn install_keys(directory: &Path, host: &Host<'_>, version: usize, text: &str) {
     let secret = directory.join(format!("secret-{}", host.number));
     fs::create_dir_all(secret.join(format!("v{version}"))).unwrap();
@@ -89,7 +92,7 @@ fn key_rotation_loses_nothing() {
         hosts.iter().for_each(|host| install_keys(directory, host, 0, &old));
         let (latecomer, hosts) = hosts.split_last().unwrap();
         let mut nodes: Vec<_> = hosts.iter().map(start_with_secret).collect();
-        let first =
+        let old_fingerprint =
             until_all(&hosts[0], |it| it["encryption"] == "required")["fingerprints"][0].take();
         let follow = "follow-messages local --cursor cursor --count 1";
         nodes[0].send("before");
@@ -99,19 +102,21 @@ fn key_rotation_loses_nothing() {
             let install = |version, text: &str| {
                 hosts.iter().for_each(|it| install_keys(directory, it, version, text))
             };
+            // An invalid file is reported, and the old key stays in use.
             install(1, "not a key\n");
             until_all(&hosts[0], |it| {
-                it["key_error"].is_string() && it["fingerprints"][0] == first
+                it["key_error"].is_string() && it["fingerprints"][0] == old_fingerprint
             });
+            // Rotate in three steps: add the new key, put it first, and remove the old key.
             install(2, &format!("{old}{new}"));
             until_all(&hosts[0], |it| {
                 it["key_error"].is_null() && it["fingerprints"][1].is_string()
             });
             install(3, &format!("# the new key\r\n{new}\n{old}"));
-            until_all(&hosts[0], |it| it["fingerprints"][1] == first);
+            until_all(&hosts[0], |it| it["fingerprints"][1] == old_fingerprint);
             install(4, &new);
             until_all(&hosts[0], |it| {
-                it["fingerprints"][0] != first && it["fingerprints"][1].is_null()
+                it["fingerprints"][0] != old_fingerprint && it["fingerprints"][1].is_null()
             });
         });
         assert_nothing_lost(&mut nodes, count + 1);
@@ -120,6 +125,7 @@ fn key_rotation_loses_nothing() {
         nodes.insert(1, start_with_secret(&hosts[1]));
         assert_eq!(hosts[1].json(follow)["text"], "message 0");
 
+        // A host that has only the old key can no longer join.
         let _outsider = start_with_secret(latecomer);
         nodes[0].until_logged(&["different key", &latecomer.ipv4()]);
         assert_eq!(latecomer.run("check-node").code, Some(1));

@@ -47,7 +47,8 @@ fn retries_unresolved_seed() {
     });
 }
 
-/// Waits until the nodes have 2 to 8 links each, among themselves, and a diameter of at most 6.
+/// Waits until each node has 2 to 8 links, all within `nodes`, and the overlay has a diameter of at
+/// most 6.
 #[track_caller]
 fn until_well_connected(nodes: &[HostNode<'_>]) {
     wait_until("a random overlay", PATIENCE, || {
@@ -83,7 +84,7 @@ fn overlay_outlives_single_seed() {
 fn redraws_duplicate_node_number() {
     with_hosts(|net| {
         let hosts = net.add_many(2);
-        // The same seed draws the same number.
+        // With the same `--seed`, both nodes draw the same node number.
         let mut older = hosts[0].start("--join 192.0.2.1 --seed 5");
         older.until_ready();
         let mut younger = hosts[1].start("--join seeds --seed 5");

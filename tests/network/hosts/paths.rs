@@ -30,8 +30,9 @@ fn bytes_sent(hosts: &[Host<'_>]) -> u64 {
     hosts.iter().map(|host| host.traffic().1).sum()
 }
 
-/// Gives a node's UDP socket the smallest send buffer, as a low `net.core.wmem_max` would.
-/// That setting is shared by all namespaces, and may allow a buffer that no test could fill.
+/// Gives a node's UDP socket the smallest send buffer, as a low `net.core.wmem_max` would. The test
+/// cannot change that sysctl, which all namespaces share, and its value may allow a buffer that no
+/// test could fill.
 fn shrink_send_buffer(pid: u32) {
     let process = Pid::from_raw(pid.try_into().unwrap()).unwrap();
     let process = pidfd_open(process, PidfdFlags::empty()).unwrap();
@@ -52,6 +53,7 @@ fn retransmits_only_lost_chunks() {
         mesh.send_texts(50, 60_000);
         mesh.until_delivered(2, 50);
         let sent = bytes_sent(&hosts);
+        // Headers, acknowledgements and retransmissions may add 30 % to the payload.
         assert!(sent <= 50 * 60_000 * 13 / 10, "{sent} bytes");
         mesh.until_texts(2);
         mesh.assert_nothing_given_up();

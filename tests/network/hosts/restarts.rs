@@ -16,6 +16,8 @@ fn by_peer(host: &Host<'_>, seeds: &[Host<'_>]) -> String {
     format!("{} --listen 0.0.0.0:7000{}", host.number, peers.collect::<String>())
 }
 
+/// Starts `count` nodes, of which the first `seeds` are the seeds, and restarts all seeds at once.
+/// Messages must then flow in both directions between the seeds and the other nodes.
 fn restart_seeds(count: u8, seeds: usize, arguments: Arguments) {
     with_hosts(|net| {
         let hosts = net.add_many(count);

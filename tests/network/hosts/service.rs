@@ -1,4 +1,4 @@
-//! A node as a service: what it logs when it cannot send, and running without a home.
+//! A node as a service: what it logs when it cannot send, and running without a home directory.
 
 use crate::harness::finish;
 use crate::harness::hosts::{broadcast, with_hosts};
@@ -10,6 +10,7 @@ fn logs_send_errors_once() {
         let firewall = "nft 'table ip firewall {
             chain out { type filter hook output priority 0; ip daddr 192.0.2.9 drop; }
         }'";
+        // Each fault is a setup script, options for the node, and the cause that the log must name.
         let faults = [
             (firewall, "", "firewall"),
             ("ip link set eth0 down", "", "interface"),

@@ -17,8 +17,9 @@ const DEADLINE: Duration = PATIENCE.saturating_mul(3);
 pub(super) struct Mesh<'a> {
     net: &'a Hosts,
     nodes: Vec<HostNode<'a>>,
-    /// What `send_texts` is sending, in sorted order.
+    /// The texts of the last `send_texts` call, in sorted order.
     texts: Vec<String>,
+    /// The `send-message` process that sends `texts`.
     sender: Option<Child>,
 }
 
@@ -106,9 +107,9 @@ impl<'a> Mesh<'a> {
     #[track_caller]
     pub(super) fn assert_nothing_given_up(&self) {
         for node in 1..=self.nodes.len() {
-            let it = self.status(node).counters;
-            let given_up = [it.peers_dead, it.links_broken, it.messages_stuck];
-            assert_eq!(given_up, [0; 3], "node {node}: {it:?}");
+            let counters = self.status(node).counters;
+            let given_up = [counters.peers_dead, counters.links_broken, counters.messages_stuck];
+            assert_eq!(given_up, [0; 3], "node {node}: {counters:?}");
         }
     }
 }
