@@ -1,5 +1,8 @@
 //! Aggregation on full protocol nodes converges at the published rates, and only a crash loses
 //! mass.
+//!
+//! Each node holds a mass: a value and a weight, whose ratio is its estimate. In every round, nodes
+//! exchange parts of their mass, so the estimates converge while the totals stay constant.
 
 use std::time::Duration;
 
@@ -45,12 +48,13 @@ fn final_masses(
     id: AggregationId,
     task: AggregationTask,
 ) -> Vec<Mass> {
-    let is_over =
-        |one: &AggregationInfo| one.under_way == 0 && one.held.len() > task.rounds as usize;
-    let over = |simulation: &Simulation| reports(simulation, id).iter().all(is_over);
-    let took = simulation.run_until(millis(2_000), millis(20), over).unwrap();
+    let is_over = |report: &AggregationInfo| {
+        report.under_way == 0 && report.held.len() > task.rounds as usize
+    };
+    let all_over = |simulation: &Simulation| reports(simulation, id).iter().all(is_over);
+    let took = simulation.run_until(millis(2_000), millis(20), all_over).unwrap();
     assert!(took.is_some(), "the aggregation did not finish");
-    reports(simulation, id).iter().map(|one| one.holds).collect()
+    reports(simulation, id).iter().map(|report| report.holds).collect()
 }
 
 #[track_caller]
@@ -58,7 +62,8 @@ fn assert_near(a: f64, b: f64, tolerance: f64, seed: u64) {
     assert!((a - b).abs() <= tolerance * b, "{a}, not {b}, with seed {seed}");
 }
 
-/// Asserts that the total mass equals the initial one, up to floating-point rounding.
+/// Asserts that the total weight and value are as given, up to floating-point rounding. For an
+/// average over n nodes, the initial totals are n and 1 + 2 + … + n.
 #[track_caller]
 fn assert_mass(all: &[Mass], weight: f64, value: f64, seed: u64) {
     assert_near(all.iter().map(|mass| mass.weight).sum(), weight, 1e-12, seed);
@@ -79,9 +84,11 @@ fn variance_decays_as_published() {
             );
             simulation.run_for(millis(310)).unwrap();
             let all = reports(&simulation, id);
+            // 50.5 is the mean of the node numbers 1 to 100.
             let squared_error = |mass: Mass| (mass.value - 50.5 * mass.weight).powi(2);
-            let variance =
-                |round: usize| all.iter().map(|one| squared_error(one.held[round])).sum::<f64>();
+            let variance = |round: usize| {
+                all.iter().map(|report| squared_error(report.held[round])).sum::<f64>()
+            };
             ratios.extend((0..15).map(|round| variance(round + 1) / variance(round)));
         }
         let mean = ratios.iter().sum::<f64>() / ratios.len() as f64;
@@ -135,7 +142,9 @@ fn crashes_lose_only_their_own_mass() {
         let id = start(&mut simulation, task);
         // Wait for a moment between rounds, when no mass is in transit.
         while reports(&simulation, id).len() < 40
-            || reports(&simulation, id).iter().any(|one| one.under_way > 0 || one.held.len() < 6)
+            || reports(&simulation, id)
+                .iter()
+                .any(|report| report.under_way > 0 || report.held.len() < 6)
         {
             simulation.run_for(Duration::from_micros(100)).unwrap();
         }

@@ -1,4 +1,7 @@
 //! What batching and IDONTWANT save, on smaller versions of the workloads in `experiments/`.
+//!
+//! IDONTWANT is the signal by which a node tells its neighbours not to send a payload that it
+//! already has.
 
 use gossip_protocol::Spreading;
 use gossip_sim::simulator::experiment::{Experiment, Outcome, Seeds, Workload};
@@ -14,6 +17,9 @@ fn run(experiment: &Experiment, workload: &Workload, degree: u32, nodes: u32) ->
     outcome
 }
 
+/// The efficient-broadcast challenge of Fly.io's Gossip Glomers: 25 nodes with 100 ms of latency, a
+/// median delivery time below 400 ms and a maximum below 600 ms. Only batching also keeps the cost
+/// below 40 datagrams per message.
 #[test]
 fn glomers_bounds_need_batching() {
     for (batch, seed) in [(145, 1), (145, 2), (0, 1)] {
@@ -52,6 +58,7 @@ fn idontwant_and_fetching_save_duplicates() {
         let (mut workload, mut hosts) = (Workload::default(), Hosts::default());
         hosts.host = Host::behind(Shaper::new(20_000_000, 1_000_000));
         (workload.hosts, workload.payload_bytes) = (Some(hosts), Some(20_000));
+        // Three messages are each delivered to 29 nodes.
         run(&experiment, &workload, 8, 30).counters.rumor_payloads_sent as f64 / (3.0 * 29.0)
     });
     let [push, idontwant, fetch] = payloads_per_delivery;

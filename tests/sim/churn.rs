@@ -1,7 +1,10 @@
-//! Random joins, stops, crashes, seed restarts and partitions in a cluster, drawn from a seed.
+//! Random joins, stops, crashes, restarts of seed nodes and partitions in a cluster.
 //!
-//! Afterwards the nodes must form one network, hold every message that any of them holds, list
-//! each other in a survey, and be quiet.
+//! Afterwards the nodes must form one network, hold every message that any of them holds, list each
+//! other in a survey, and be quiet.
+//!
+//! In this file, `seed` is the RNG seed of a scenario, and `seeds` are the nodes that others join
+//! through.
 
 use std::error::Error;
 use std::time::Duration;
@@ -16,8 +19,9 @@ use super::cluster::waiting;
 use super::harness::{loss, millis, secs};
 use super::random_encryption;
 
-/// After a partition, a component notices within 10 s that its root is gone, and polls a seed
-/// within 5 s. It may take several polls to find one of the seeds that is in another component.
+/// After a partition, a component notices within 10 s that its root, the node that names it, is
+/// gone. It polls a seed node within 5 s, and may need several polls to find one in another
+/// component.
 const ONE_NETWORK_WITHIN: Duration = secs(30);
 /// Nodes keep trying to link to the dead nodes in their peer samples for a while.
 const IDLE_WITHIN: Duration = secs(90);
@@ -28,12 +32,12 @@ const REGRESSION_SEEDS: [u64; 3] = [1113, 1119, 10_797];
 
 /// Runs the scenario of a seed. The error ends with the command that replays it.
 pub(crate) fn run(seed: u64) -> Result<(), String> {
-    play(seed).map_err(|error| {
+    run_scenario(seed).map_err(|error| {
         format!("seed {seed}: {error}\nreplay: GOSSIP_SEED={seed} scripts/test churn::")
     })
 }
 
-fn play(seed: u64) -> Result<(), Box<dyn Error>> {
+fn run_scenario(seed: u64) -> Result<(), Box<dyn Error>> {
     let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
     let nodes = rng.random_range(2..=30);
     let seeds: Vec<u32> = (1..=rng.random_range(1..=nodes.min(5))).collect();
@@ -66,7 +70,7 @@ fn play(seed: u64) -> Result<(), Box<dyn Error>> {
 }
 
 /// Gives a third of the clusters random security options, and returns the steps of a key rotation.
-/// It uses a separate RNG, so that the rest of the scenario is unchanged.
+/// Uses a separate RNG, so that the rest of the scenario is unchanged.
 fn draw_encryption(simulation: &mut Simulation, seed: u64) -> Vec<(u32, Keys)> {
     let (rng, nodes) = (&mut Xoshiro256PlusPlus::seed_from_u64(!seed), simulation.nodes());
     if REGRESSION_SEEDS.contains(&seed) || rng.random_range(0..3) > 0 {
@@ -112,6 +116,7 @@ fn apply_random_action(
     Ok(())
 }
 
+/// Checks that the cluster converges and becomes idle. `links` is the degree that nodes aim for.
 fn check(simulation: &mut Simulation, links: usize) -> Result<(), Box<dyn Error>> {
     let problem = |s: &Simulation| s.apart().or_else(|| s.lacking());
     if simulation.run_until(ONE_NETWORK_WITHIN, millis(100), |s| problem(s).is_none())?.is_none() {
@@ -138,6 +143,7 @@ fn check_idle(simulation: &mut Simulation, links: usize) -> Result<(), Box<dyn E
         return Err(problem.into());
     }
     let living = simulation.living();
+    // One datagram per second for each end of a link, plus 1.5 per node for shuffles.
     let bound: f64 = living.iter().map(|node| simulation.links(*node) as f64 + 1.5).sum();
     // A node without neighbours polls its seeds every second.
     if rate > bound && living.len() > 1 {
@@ -161,7 +167,7 @@ fn check_idle(simulation: &mut Simulation, links: usize) -> Result<(), Box<dyn E
 #[test]
 fn cluster_converges_after_churn() {
     let all = || super::SEEDS.chain(REGRESSION_SEEDS).collect();
-    let seeds: Vec<u64> = super::seed_from_env().map_or_else(all, |seed| vec![seed]);
-    let failures: Vec<String> = seeds.into_iter().filter_map(|seed| run(seed).err()).collect();
+    let rng_seeds: Vec<u64> = super::seed_from_env().map_or_else(all, |seed| vec![seed]);
+    let failures: Vec<String> = rng_seeds.into_iter().filter_map(|seed| run(seed).err()).collect();
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }

@@ -1,4 +1,6 @@
-//! Nodes that join through seeds form one random overlay, and form it again after restarts.
+//! Nodes that join through seed nodes form one random overlay, and form it again after restarts.
+//!
+//! In this file, `seeds` are the nodes that others join through, and `seed` is the RNG seed.
 
 use std::time::Duration;
 
@@ -26,6 +28,7 @@ pub(crate) fn formed(nodes: u32, seeds: &[u32], seed: u64) -> Simulation {
     simulation
 }
 
+/// The lowest and the highest degree of the live nodes.
 fn degrees(simulation: &Simulation) -> (usize, usize) {
     let living = simulation.living();
     let degrees = living.iter().map(|node| simulation.neighbours(*node).len());
@@ -59,6 +62,7 @@ fn diameter(simulation: &Simulation) -> u32 {
     living.chunks(128).map(eccentricity).max().unwrap()
 }
 
+/// Asserts that the nodes become connected within `within`, and that a message then reaches all.
 #[track_caller]
 fn assert_one_network(simulation: &mut Simulation, within: Duration, seed: u64) {
     let took = simulation.run_until(within, millis(100), |s| s.apart().is_none()).unwrap();
@@ -67,6 +71,7 @@ fn assert_one_network(simulation: &mut Simulation, within: Duration, seed: u64) 
     await_delivery(simulation, &[id], secs(5));
 }
 
+/// Asserts that the overlay is connected, with degrees from 2 to 8 and a bounded diameter.
 #[track_caller]
 fn assert_well_shaped(simulation: &Simulation, diameter_max: u32, seed: u64) {
     assert_eq!(simulation.apart(), None, "seed {seed}");
@@ -113,7 +118,7 @@ fn sequential_joins_form_random_overlay() {
 fn ten_thousand_nodes_share_one_seed() {
     let mut simulation = waiting(10_000, 1, |options| options.checks = Checks::Deliveries);
     simulation.set_seeds(&[1]);
-    // 2,000 per second.
+    // Start 2,000 nodes per second.
     for node in 1..=10_000 {
         simulation.schedule(Duration::from_micros(500) * (node - 1), Action::Start(node));
     }
@@ -217,9 +222,9 @@ fn islands_merge_after_long_partition() {
 
 #[test]
 fn joins_despite_loss_and_latency() {
-    for (latency, lost) in [(millis(1), 0.3), (millis(150), 0.05)] {
+    for (latency, loss_rate) in [(millis(1), 0.3), (millis(150), 0.05)] {
         let mut simulation = waiting(20, 1, |options| options.latency = latency);
-        simulation.set_faults(loss(lost));
+        simulation.set_faults(loss(loss_rate));
         simulation.set_seeds(&[1]);
         (1..=20).for_each(|node| simulation.start(node));
         assert_one_network(&mut simulation, secs(20), 1);
@@ -269,7 +274,8 @@ fn idle_cluster_is_quiet() {
         let before = simulation.traffic().datagrams;
         simulation.run_for(secs(60)).unwrap();
         let rate = (simulation.traffic().datagrams - before) as f64 / 60.0;
-        // The bound of `Plan::check_quiet`.
+        // As in `Plan::check_quiet`: one datagram per second for each end of a link, plus 1.5 per
+        // node for shuffles.
         let bound = f64::from(nodes) * (mean_degree(&simulation) + 1.5);
         println!("{nodes} nodes: {rate:.1} datagrams per second, limit {bound:.1}");
         assert!(rate <= bound);

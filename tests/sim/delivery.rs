@@ -1,7 +1,10 @@
 //! Delivery to applications: order, gaps, stamps, durability, replicas and hand-over.
 //!
 //! The simulator checks each subscriber's order and completeness after every step. These tests
-//! check what it cannot know: which gaps are correct, and the final state of each scenario.
+//! check what the simulator cannot know: which gaps are correct, and each scenario's final state.
+//!
+//! A gap is a range of messages that a node can no longer get, and reports in their place. A stamp
+//! is the timestamp by which all nodes order messages.
 
 use gossip_protocol::{Gap, Item, Message};
 use gossip_sim::simulator::{Application, Simulation};

@@ -24,6 +24,7 @@ fn hosts(seed: u64, packet_loss: f64) -> Simulation {
     simulation
 }
 
+/// Starts all nodes with these security options, and runs until they form one cluster.
 fn form(mut simulation: Simulation, security: &Security) -> Simulation {
     secure(&mut simulation, security);
     (1..=NODES).for_each(|node| simulation.start(node));
@@ -85,6 +86,7 @@ fn frequent_rekeying_loses_nothing() {
 fn idle_cluster_stays_quiet() {
     for seed in 1..=3 {
         let mut simulation = form(hosts(seed, 0.0), &security(Encryption::Required));
+        // One datagram per second for each end of a link, plus 1.5 per node for shuffles.
         let bound: f64 = (1..=NODES).map(|node| simulation.links(node) as f64 + 1.5).sum();
         let mut highest = 0.0_f64;
         for _ in 0..30 {

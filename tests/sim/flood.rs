@@ -18,6 +18,7 @@ fn ring_copies_match_theory() {
     simulation.run_for(secs(2)).unwrap();
     assert_eq!(simulation.reached(banana), 32);
     let counters = simulation.counters();
+    // 192 copies: 32 links, both directions, 3 relays.
     assert_eq!((counters.rumors_sent, counters.repairs_sent), (192, 0));
     let spread = simulation.spread();
     assert_eq!(spread.coverage(), 1.0);
@@ -82,7 +83,7 @@ fn delay_causes_few_repairs() {
         let after = simulation.counters();
         repairs += after.repairs_sent;
         let probes = after.haves_sent - before.haves_sent;
-        // 100 messages on 96 directed links.
+        // Under 2 % of the copies of 100 messages on 96 directed links may cause a probe.
         assert!(probes < 96 * 100 / 50, "{probes} probes for messages that were still in flight");
     }
     // A node may learn of a message in an unrelated exchange before its copy arrives.
@@ -98,7 +99,7 @@ fn long_ring_causes_no_repairs() {
     let counters = simulation.counters();
     assert_eq!(counters.rumors_sent, 8 * 2_000);
     assert_eq!((counters.repairs_sent, counters.ranges_sent), (0, 0));
-    // 8 messages on 2,000 directed links.
+    // Under 5 % of the copies of 8 messages on 2,000 directed links may cause a probe.
     assert!(counters.haves_sent < 8 * 2_000 / 20, "{}", counters.haves_sent);
 }
 
@@ -132,13 +133,14 @@ fn idontwant_saves_payloads_on_narrow_links() {
 fn skipping_handshakes_keeps_the_spread() {
     let graph = graph(Kind::Random { degree: Some(4) }, 200, 1);
     for strategy in ["flood", "mongering", "push-pull", "mesh"] {
-        let [whole, short] = [Until::Quiet, Until::Covered].map(|until| {
+        let [until_quiet, until_covered] = [Until::Quiet, Until::Covered].map(|until| {
             let mut experiment = Experiment { until, messages: 3, ..Experiment::default() };
             experiment.spreading.strategy = strategy.parse().unwrap();
             experiment.run(&graph).unwrap()
         });
-        assert_eq!(whole.messages, short.messages, "{strategy}");
-        let saved = whole.counters.control_datagrams_sent - short.counters.control_datagrams_sent;
+        assert_eq!(until_quiet.messages, until_covered.messages, "{strategy}");
+        let saved = until_quiet.counters.control_datagrams_sent
+            - until_covered.counters.control_datagrams_sent;
         assert!(strategy != "flood" || saved > 200 * 4, "{strategy}: {saved}");
     }
 }

@@ -1,4 +1,8 @@
 //! Simulated networks, faults and queries that several tests share.
+//!
+//! The tests often use three convergence checks of [`Simulation`]: `apart` finds a disconnected
+//! node, `lacking` a node that misses a message, and `unrest` any reason why the network has not
+//! converged. Each describes the first problem that it finds, or returns `None`.
 
 use std::time::Duration;
 
@@ -12,13 +16,14 @@ pub(crate) const RANDOM_3: Kind = Kind::Random { degree: Some(3) };
 /// For tests that run without and with encryption.
 pub(crate) const MODES: [Encryption; 2] = [Encryption::Off, Encryption::Required];
 
+/// The default security options, with this encryption mode.
 pub(crate) fn security(encryption: Encryption) -> Security {
     let mut security = Security::default();
     security.encryption = encryption;
     security
 }
 
-/// Gives all nodes these options, from their next start on.
+/// Sets the security options of all nodes. They take effect at each node's next start.
 pub(crate) fn secure(simulation: &mut Simulation, security: &Security) {
     (1..=simulation.nodes()).for_each(|node| simulation.set_security(node, security).unwrap());
 }
@@ -131,8 +136,9 @@ pub(crate) fn mean_degree(simulation: &Simulation) -> f64 {
 
 /// Whether the live nodes form one ring.
 pub(crate) fn is_a_ring(simulation: &Simulation) -> bool {
-    let two = simulation.living().iter().all(|node| simulation.neighbours(*node).len() == 2);
-    two && simulation.apart().is_none()
+    let all_have_degree_2 =
+        simulation.living().iter().all(|node| simulation.neighbours(*node).len() == 2);
+    all_have_degree_2 && simulation.apart().is_none()
 }
 
 /// Builds the trace of a message from the state of every node.

@@ -91,11 +91,11 @@ fn senders_continue_past_broken_link() {
     for (seed, one_way) in [(1, false), (2, true)] {
         let mut simulation = started(RANDOM_3, 32, seed);
         let (end, other) = (1, simulation.neighbours(1)[0]);
-        let elsewhere = (2..=32).find(|node| *node != other && !simulation.linked(*node, end));
+        let third = (2..=32).find(|node| *node != other && !simulation.linked(*node, end));
         let (from, to) = ([(end, end)], [(other, other)]);
         let faults = if one_way { vec![cut(&from, &to)] } else { partition(&from, &to) };
         simulation.set_faults(faults);
-        let accepted = count_accepted(&mut simulation, &[end, other, elsewhere.unwrap()]);
+        let accepted = count_accepted(&mut simulation, &[end, other, third.unwrap()]);
         println!("seed {seed}, one way {one_way}: {accepted:?} accepted in ten seconds");
         assert!(accepted.iter().all(|accepted| *accepted > 650), "{accepted:?}");
         simulation.run_for(secs(20)).unwrap();
@@ -106,8 +106,9 @@ fn senders_continue_past_broken_link() {
         );
         assert_eq!(simulation.counters().peers_dead, 0);
         simulation.set_faults(vec![]);
-        let rest = simulation.run_until(secs(10), millis(100), |s| s.unrest().is_none()).unwrap();
-        assert!(rest.is_some(), "seed {seed}: {:?}", simulation.unrest());
+        let converged =
+            simulation.run_until(secs(10), millis(100), |s| s.unrest().is_none()).unwrap();
+        assert!(converged.is_some(), "seed {seed}: {:?}", simulation.unrest());
         assert!(simulation.linked(end, other) && simulation.linked(other, end));
     }
 }

@@ -1,4 +1,7 @@
 //! Protocol invariants in the simulator, under faults of every kind generated from seeds.
+//!
+//! A hostile scenario, or plan, is a random network and schedule of faults, drawn from one seed. A
+//! hazard is an optional part of such a scenario, such as encryption or hosts with narrow links.
 
 #![allow(missing_docs, reason = "test names describe the tests")]
 #![expect(

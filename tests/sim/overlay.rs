@@ -9,7 +9,11 @@ use super::harness::{
 };
 
 /// Crashes nodes simultaneously, and asserts that the survivors reconnect and get new messages.
-fn kill(simulation: &mut Simulation, killed: impl IntoIterator<Item = u32>, what: &str) {
+fn crash_and_recover(
+    simulation: &mut Simulation,
+    killed: impl IntoIterator<Item = u32>,
+    what: &str,
+) {
     for node in killed {
         simulation.crash(node);
     }
@@ -30,10 +34,10 @@ fn mass_crash_leaves_survivors_connected() {
             let scattered = |step: u32| (1..=nodes).filter(move |node| node % step == 0);
             let what = |how: &str| format!("{kind} of {nodes}, seed {seed}, {how}");
             let fresh = || started(kind, nodes, seed);
-            kill(&mut fresh(), scattered(4), &what("every fourth"));
-            kill(&mut fresh(), scattered(2), &what("every second"));
-            kill(&mut fresh(), 3..3 + nodes / 4, &what("an adjacent quarter"));
-            kill(&mut fresh(), 3..3 + nodes / 2, &what("an adjacent half"));
+            crash_and_recover(&mut fresh(), scattered(4), &what("every fourth"));
+            crash_and_recover(&mut fresh(), scattered(2), &what("every second"));
+            crash_and_recover(&mut fresh(), 3..3 + nodes / 4, &what("an adjacent quarter"));
+            crash_and_recover(&mut fresh(), 3..3 + nodes / 2, &what("an adjacent half"));
         }
     }
 }
@@ -43,7 +47,7 @@ fn large_ring_survives_mass_crash() {
     let mut simulation = started(RING, 1_000, 1);
     // Every second pair: no survivor keeps both its neighbours.
     let killed = (1..=1_000).filter(|node| node % 4 < 2);
-    kill(&mut simulation, killed, "ring of 1,000, every second pair");
+    crash_and_recover(&mut simulation, killed, "ring of 1,000, every second pair");
 }
 
 /// Stops `leavers` one by one. Returns the mean degree at the start, halfway and at the end.
@@ -69,14 +73,16 @@ fn degrees_stay_stable_as_nodes_leave() {
     for seed in 1..=5 {
         for kind in [RANDOM_3, Kind::Random { degree: Some(5) }] {
             let mut simulation = started(kind, 32, seed);
-            let first: Vec<usize> = (1..=32).map(|n| simulation.neighbours(n).len()).collect();
+            let initial_degrees: Vec<usize> =
+                (1..=32).map(|n| simulation.neighbours(n).len()).collect();
             let leavers: Vec<u32> = (1..=32).filter(|node| node % 2 == 0).collect();
             let [before, quarter, half] = leave_one_by_one(&mut simulation, &leavers);
             println!("{kind}, seed {seed}: {before:.2}, {quarter:.2}, {half:.2}");
             assert!(quarter <= before + 0.5, "{kind}, seed {seed}: {before:.2} {quarter:.2}");
             assert!(half <= before + 1.0, "{kind}, seed {seed}: {before:.2} {half:.2}");
             for node in simulation.living() {
-                let (now, was) = (simulation.neighbours(node).len(), first[node as usize - 1]);
+                let (now, was) =
+                    (simulation.neighbours(node).len(), initial_degrees[node as usize - 1]);
                 assert!(now <= was * 2, "{kind}, seed {seed}: node {node} had {was}, has {now}");
             }
         }
@@ -119,7 +125,8 @@ fn loss_creates_no_links() {
     }
 }
 
-/// The SplitMix64 step. A component's root is the node whose number has the smallest hash.
+/// The SplitMix64 hash. Each connected component is named after its root: the node whose number has
+/// the smallest hash.
 fn mix(number: u64) -> u64 {
     let z = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
     let z = (z ^ z >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -138,9 +145,9 @@ fn ring_survives_crash_of_its_root() {
         simulation.run_for(secs(60)).unwrap();
         simulation.crash((1..=nodes).min_by_key(|node| mix(u64::from(*node))).unwrap());
         simulation.run_for(secs(300)).unwrap();
-        let left = links(&simulation).len();
-        println!("ring of {nodes}: {left} links, {} made", simulation.counters().links_made);
-        assert!(is_a_ring(&simulation), "seed {seed}: {left} links, {} nodes", nodes - 1);
+        let link_count = links(&simulation).len();
+        println!("ring of {nodes}: {link_count} links, {} made", simulation.counters().links_made);
+        assert!(is_a_ring(&simulation), "seed {seed}: {link_count} links, {} nodes", nodes - 1);
     }
 }
 
@@ -188,6 +195,7 @@ fn staggered_start_preserves_the_ring() {
     for seed in 1..=3 {
         let mut simulation = Simulation::waiting(Options::new(&graph(RING, 32, seed), seed));
         for turn in 0..32 {
+            // 13 and 32 are coprime, so this starts every node once, in scattered order.
             simulation.start(turn * 13 % 32 + 1);
             simulation.run_for(millis(700)).unwrap();
         }

@@ -27,7 +27,7 @@ const FAST: Shaper = Shaper::new(100_000_000, 250_000);
 /// A slow host's link, with half a second of queue.
 const SLOW: Shaper = Shaper::new(256_000, 16_000);
 
-/// The description of a network on hosts.
+/// A builder for a simulated network whose nodes run on hosts with limited links.
 #[derive(Clone)]
 struct Setup {
     options: Options,
@@ -56,13 +56,13 @@ impl Setup {
         self
     }
 
-    /// Limits what each host sends.
+    /// Limits the rate at which each host sends.
     fn uplinks(mut self, shaper: Shaper) -> Self {
         self.hosts.host.uplink = Some(shaper);
         self
     }
 
-    /// Limits one host in both directions.
+    /// Puts one host behind a link that is limited in both directions.
     fn behind(mut self, node: u32, shaper: Shaper) -> Self {
         self.hosts.exceptions.insert(node, Host::behind(shaper));
         self
@@ -74,8 +74,8 @@ impl Setup {
         let mut simulation = Simulation::on_hosts(self.options, self.hosts);
         (1..=simulation.nodes()).for_each(|node| simulation.start(node));
         simulation.run_for(settling).unwrap();
-        let rest = time_until(&mut simulation, secs(30), |s| s.unrest().is_none());
-        assert!(rest.is_some(), "{:?}", simulation.unrest());
+        let converged = time_until(&mut simulation, secs(30), |s| s.unrest().is_none());
+        assert!(converged.is_some(), "{:?}", simulation.unrest());
         simulation
     }
 }

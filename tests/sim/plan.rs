@@ -1,5 +1,7 @@
 //! Runs hostile scenarios with the strategy in `GOSSIP_STRATEGY`, and reports how to replay a
 //! failure.
+//!
+//! A hostile scenario, or [`Plan`], is a random network and schedule of faults, drawn from a seed.
 
 use gossip_protocol::StrategyChoice;
 pub(crate) use gossip_sim::hostile::plan::{Outcome, Plan};
@@ -36,9 +38,9 @@ pub(crate) fn strategy_from_env() -> StrategyChoice {
     if text.is_empty() { StrategyChoice::default() } else { strategy_named(&text) }
 }
 
-/// A built-in strategy, or that of the tutorial.
+/// Parses the name of a built-in strategy, or of the tutorial's strategy in `examples/hush.rs`.
 pub(crate) fn strategy_named(text: &str) -> StrategyChoice {
-    // Registering fails if an earlier call has done it.
+    // Registration fails harmlessly if an earlier call has registered the strategy.
     let _ = gossip_protocol::strategy::register(super::tutorial::factory());
     text.parse().expect("a strategy")
 }

@@ -13,7 +13,11 @@ use super::harness::{
 
 /// Sends 50 messages from different nodes in a network of 32, and asserts that all arrive despite
 /// loss.
-fn fifty_messages(kind: gossip_sim::topology::Kind, loss_rate: f64, within: Duration) {
+fn assert_delivers_despite_loss(
+    kind: gossip_sim::topology::Kind,
+    loss_rate: f64,
+    within: Duration,
+) {
     for seed in 1..=3 {
         let mut simulation = started(kind, 32, seed);
         simulation.set_faults(loss(loss_rate));
@@ -25,10 +29,10 @@ fn fifty_messages(kind: gossip_sim::topology::Kind, loss_rate: f64, within: Dura
 
 #[test]
 fn delivers_despite_heavy_loss() {
-    fifty_messages(RANDOM_3, 0.2, secs(5));
-    fifty_messages(RANDOM_3, 0.4, secs(5));
-    fifty_messages(RING, 0.2, secs(5));
-    fifty_messages(RING, 0.4, secs(10));
+    assert_delivers_despite_loss(RANDOM_3, 0.2, secs(5));
+    assert_delivers_despite_loss(RANDOM_3, 0.4, secs(5));
+    assert_delivers_despite_loss(RING, 0.2, secs(5));
+    assert_delivers_despite_loss(RING, 0.4, secs(10));
 }
 
 #[test]
@@ -64,7 +68,8 @@ fn repair_is_idle_without_loss() {
         simulation.run_for(secs(2)).unwrap();
         assert!(all_have(&simulation, &ids));
         let busy = sent_between(&before, &after);
-        // Heartbeats may share datagrams with rumors, so this is a lower bound.
+        // The control datagrams beyond the idle rate. This is a lower bound, because heartbeats may
+        // share datagrams with rumors.
         let repair = busy.1.saturating_sub(idle.1 * u64::from(seconds) / 5);
         println!("{rate}/s: {busy:?} rumor and control datagrams, idle {idle:?}");
         assert!(repair * 20 < busy.0, "{rate}/s: repair adds {repair} to {} datagrams", busy.0);
@@ -93,9 +98,10 @@ fn full_store_adds_no_idle_traffic() {
     let after = simulation.traffic();
     let datagrams = (after.datagrams - before.datagrams) as f64;
     let bytes = (after.bytes - before.bytes) as f64 / datagrams;
-    let each = datagrams / (96.0 * 20.0);
-    println!("idle: {each:.2} datagrams per link and second of {bytes:.0} bytes");
-    assert!(each <= 2.0, "{each:.2} datagrams per link and second");
+    // 96 links, 20 seconds.
+    let per_link = datagrams / (96.0 * 20.0);
+    println!("idle: {per_link:.2} datagrams per link and second of {bytes:.0} bytes");
+    assert!(per_link <= 2.0, "{per_link:.2} datagrams per link and second");
     assert!(bytes < 100.0, "{bytes:.0} bytes each");
 }
 
@@ -120,6 +126,7 @@ fn newcomer_fetches_each_message_once() {
     assert!(flooded < messages / 50, "{flooded} relayed");
 }
 
+/// The options of a network of eight nodes, in which node 8 is the one that must catch up.
 fn newcomer_options() -> gossip_sim::simulator::Options {
     let graph = graph(RANDOM_3, 8, 1);
     let mut options = gossip_sim::simulator::Options::new(&graph, 1);
@@ -177,8 +184,9 @@ fn evicted_messages_cause_no_traffic() {
     simulation.run_for(secs(20)).unwrap();
     let before = simulation.traffic().datagrams;
     simulation.run_for(secs(20)).unwrap();
-    let each = (simulation.traffic().datagrams - before) as f64 / (24.0 * 20.0);
-    assert!(each <= 2.0, "{each:.2} datagrams per link and second");
+    // 24 links, 20 seconds.
+    let per_link = (simulation.traffic().datagrams - before) as f64 / (24.0 * 20.0);
+    assert!(per_link <= 2.0, "{per_link:.2} datagrams per link and second");
 }
 
 #[test]
@@ -252,8 +260,10 @@ fn large_network_repairs_within_few_rtts() {
         let effect = Effect { loss, ..Effect::default() };
         let experiment = Experiment { messages: 10, effect, ..Experiment::default() };
         let outcome = experiment.run(&graph(RANDOM_3, 1_000, 1)).unwrap();
-        let all: Duration = outcome.messages.iter().map(|course| course.time_to[3].unwrap()).sum();
-        assert!(all / 10 <= millis(mean_max), "{loss} lost: {:?}", all / 10);
+        // `time_to[3]` is the time to reach all nodes.
+        let total: Duration =
+            outcome.messages.iter().map(|message| message.time_to[3].unwrap()).sum();
+        assert!(total / 10 <= millis(mean_max), "{loss} lost: {:?}", total / 10);
     }
 }
 

@@ -26,6 +26,8 @@ fn with_replays(mode: Encryption, replays: u32) -> (Simulation, Vec<BTreeSet<Mes
     let mut network = started(mode, 1);
     network.listen();
     for step in 0..replays {
+        // Vary the source (original, eavesdropper, another node), the destination and the age of
+        // the replayed datagram.
         let from = [None, Some(NODES + 1), Some(step % NODES + 1)][step as usize % 3];
         let to = (step % 5 == 0).then_some(step % NODES + 1);
         let action = Action::Replay { back: step * 7 % 500, from, to };
@@ -89,6 +91,7 @@ fn replays_cannot_hide_a_crash() {
         network.listen();
         network.run_for(SECOND * 5).unwrap();
         network.crash(1);
+        // Recordings identify nodes by index, so 0 is node 1.
         let from_crashed: Vec<_> =
             network.recorded().into_iter().filter(|(from, ..)| *from == 0).collect();
         assert!(from_crashed.len() > 10);

@@ -1,4 +1,6 @@
 //! Flow control: nodes send as fast as their send windows allow, more than the network can carry.
+//!
+//! A node's send window is the number of new messages that it can accept at the moment.
 
 use std::sync::Arc;
 
@@ -89,7 +91,7 @@ fn burst_on_a_ring_arrives() {
     assert_burst_arrives(RING, 16, 6, 400, 0.2);
 }
 
-/// Applies `limits` to the smallest value that is valid for this many nodes.
+/// Returns `limits(n)` for the smallest `n` that is valid in a network of this many nodes.
 fn smallest_valid(nodes: u32, limits: impl Fn(usize) -> Limits) -> Limits {
     match limits(1).validate_for(nodes) {
         Err(ConfigError::TooSmall { least, .. }) => limits(usize::try_from(least).unwrap()),
@@ -184,7 +186,7 @@ fn every_strategy_delivers_beyond_retention() {
     for strategy in
         ["flood", "push:fanout=2", "mongering", "push-pull", "tree", "mesh:degree=2,low=2,high=2"]
     {
-        for (kind, partners, lost) in [
+        for (kind, partners, loss_rate) in [
             (RING, PartnerChoice::Neighbours, 0.0),
             (RANDOM_3, PartnerChoice::Neighbours, 0.2),
             (RANDOM_3, PartnerChoice::Everybody, 0.2),
@@ -195,7 +197,7 @@ fn every_strategy_delivers_beyond_retention() {
                     options.spreading.strategy = strategy.parse().unwrap();
                     options.spreading.partners = partners;
                 });
-                simulation.set_faults(loss(lost));
+                simulation.set_faults(loss(loss_rate));
                 (1..=senders).for_each(|node| simulation.feed(node, 1_200 / senders));
                 let all = |simulation: &Simulation| simulation.counters().delivered == 12 * 1_200;
                 let took = simulation.run_until(secs(60), millis(100), all).unwrap();

@@ -1,5 +1,5 @@
-//! Strategies on complete nodes. With repair every message arrives; without it, nodes send only
-//! what the strategy asks for.
+//! Broadcast strategies on full protocol nodes. With repair, every message arrives. Without repair,
+//! nodes send only what the strategy asks for.
 
 use gossip_protocol::{Effect, PartnerChoice, RoundPhase, Spreading};
 use gossip_sim::simulator::experiment::{Experiment, Outcome, Seeds, Until};
@@ -100,6 +100,7 @@ fn round_counts_match_theory() {
             (1..=runs).map(|seed| run_in_rounds(strategy, Until::Covered, seed)).collect();
         let last =
             outcomes.iter().map(|outcome| outcome.everywhere_after.unwrap().as_secs_f64() * 10.0);
+        // A round takes 100 ms, so `last` counts rounds.
         let mean = last.sum::<f64>() / runs as f64 + initial_round;
         println!("{strategy}: {mean} rounds, {rounds} expected");
         assert!((mean - rounds).abs() < tolerance, "{strategy}: {mean}, not {rounds}");
@@ -142,6 +143,7 @@ fn optimisation_makes_tree_shallow() {
 fn only_separate_trees_flood_new_senders() {
     let copies = |strategy| second_sender(strategy, 2).iter().map(|it| it.0).collect::<Vec<_>>();
     assert_eq!(copies("tree:roots=per-source"), [999, 999]);
+    // A flood crosses all 6,000 directed links, except back to the 999 parents.
     assert_eq!(copies("tree:roots=separate"), [6_000 - 999, 999]);
 }
 

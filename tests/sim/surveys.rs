@@ -1,4 +1,5 @@
-//! A survey reaches every member, or reports that it is incomplete.
+//! A survey is a query that one node sends to all members of its cluster. It either reaches every
+//! member or reports that it is incomplete.
 
 use gossip_protocol::{Holding, MemberState, NodeId, Query, QueryResult, Survey};
 use gossip_sim::simulator::{Action, Simulation};

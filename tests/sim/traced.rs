@@ -1,4 +1,8 @@
 //! Traces of simulated messages, checked against known values.
+//!
+//! A [`Figure`] is a metric of a trace. Its `floor` is a lower bound, its `theory` is the value
+//! that a model predicts, and `to_floor` and `to_theory` are the ratios of the measured value to
+//! each.
 
 use gossip_protocol::{Effect, NodeId, What};
 use gossip_sim::analysis::trace::{Figure, Figures, Has, Lacks, Trace};
@@ -176,8 +180,8 @@ fn signals_of_every_strategy_are_traced() {
                 assert_eq!((signals, count(&last, What::Text)), ([2 * others, 2 * tree, 0], tree));
             }
             mesh if mesh.starts_with("mesh") => {
-                let few = nodes * 2..=nodes * 3;
-                assert!(signals[0] > 0 && few.contains(&signals[1]), "{signals:?}");
+                let mesh_ends = nodes * 2..=nodes * 3;
+                assert!(signals[0] > 0 && mesh_ends.contains(&signals[1]), "{signals:?}");
             }
             _ => assert_eq!(signals, [0; 3], "{strategy}"),
         }

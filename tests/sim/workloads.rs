@@ -1,4 +1,4 @@
-//! Workloads in the library: churn, and nodes that do not relay.
+//! Workloads of simulated experiments: churn, and nodes that do not relay.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use gossip_sim::topology::Kind;
 use super::harness::{graph, millis, secs};
 
 /// The actions that this churn generates for `nodes` nodes in 100 s.
-fn churned(
+fn churn_actions(
     nodes: u32,
     churn: Churn,
     change: impl FnOnce(&mut Experiment),
@@ -28,7 +28,7 @@ fn churned(
 #[test]
 fn churn_follows_rate_and_downtime() {
     let churn = Churn::new(0.05, secs(5));
-    let actions = churned(1_000, churn, |_| ());
+    let actions = churn_actions(1_000, churn, |_| ());
     assert!(actions.is_sorted_by_key(|(at, _)| *at));
     let (mut down, mut crashes, mut seconds_down) = (BTreeMap::new(), 0.0, 0.0);
     for (at, action) in &actions {
@@ -47,13 +47,16 @@ fn churn_follows_rate_and_downtime() {
     // About 4,000 crashes, with a standard deviation of 1.6 %.
     let rate = crashes / (1_000.0 * 100.0 - seconds_down);
     assert!((0.047..0.053).contains(&rate), "{rate}");
-    assert_eq!(actions, churned(1_000, churn, |_| ()));
-    assert_ne!(actions, churned(1_000, churn, |it| it.seeds = Seeds { noise: 2, ..it.seeds }));
+    assert_eq!(actions, churn_actions(1_000, churn, |_| ()));
+    assert_ne!(
+        actions,
+        churn_actions(1_000, churn, |it| it.seeds = Seeds { noise: 2, ..it.seeds })
+    );
 }
 
 #[test]
 fn churn_skips_origin_and_killed_nodes() {
-    let actions = churned(10, Churn::new(1.0, secs(5)), |experiment| {
+    let actions = churn_actions(10, Churn::new(1.0, secs(5)), |experiment| {
         experiment.from = Some(1);
         experiment.incidents = vec![(secs(50), Incident::Kill(Chosen::Nodes(vec![(2, 9)])))];
     });
@@ -63,7 +66,8 @@ fn churn_skips_origin_and_killed_nodes() {
     assert!(late.clone().count() > 0 && late.all(|(_, action)| *action == Action::Start(10)));
 }
 
-/// The checker also fails the run if node 2 sends any copy of node 1's messages.
+/// The simulator's invariant checks also fail the run if node 2 sends any copy of node 1's
+/// messages.
 #[test]
 fn non_relaying_node_forwards_nothing() {
     for strategy in ["flood", "push", "mongering", "push-pull", "tree", "mesh"] {

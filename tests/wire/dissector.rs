@@ -1,7 +1,7 @@
 //! The Wireshark dissector and the capture script: `scripts/gossip.lua`, `scripts/capture`.
 //!
-//! The dissector's output is compared with the program itself: its source, its parser, and its
-//! nodes.
+//! The dissector is checked against the Rust source, the protocol's own parser, and the reports of
+//! running nodes.
 
 mod annotations;
 mod capture;

@@ -2,6 +2,8 @@
 //!
 //! The tests encode and decode datagrams from that document alone, without the crate's codec. A
 //! format change therefore fails here even if the encoder and decoder agree on it.
+//!
+//! Frames are written in hexadecimal. Message 8.1 is the first message of node 8.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -29,6 +31,7 @@ fn addr(node: u32) -> SocketAddr {
 /// The wall-clock time at which the document's examples start.
 const SENT_AT: u64 = 1_700_000_000_123_456_789;
 
+/// The time `ms` milliseconds after `SENT_AT`.
 fn at(ms: u64) -> Now {
     Now { monotonic: Monotonic(ms * 1_000_000), wall: Wall(SENT_AT + ms * 1_000_000) }
 }
@@ -37,13 +40,14 @@ fn at(ms: u64) -> Now {
 /// this holds all its bytes instead of its frames.
 type Sent = (SocketAddr, Vec<u8>);
 
-/// The node under test: node 9, launched together with its neighbours 8 and 10.
+/// A test bench around the node under test: node 9, launched together with its neighbours 8 and 10.
+/// The tests play those neighbours.
 struct Bench {
     node: Node,
     number: u32,
     out: Outputs,
     now: u64,
-    /// For each peer: the session, the peer's datagram counter, and the node's.
+    /// For each peer: the session, and the next datagram counters of the peer and of the node.
     sessions: BTreeMap<u32, (Session, u64, u64)>,
 }
 
@@ -52,7 +56,8 @@ impl Bench {
         Self::with(|_| {})
     }
 
-    /// Sends one frame per datagram, so that frames can be compared individually.
+    /// A bench whose configuration `change` adjusts. By default the node sends one frame per
+    /// datagram, so that frames can be compared individually.
     fn with(change: impl FnOnce(&mut Config)) -> Self {
         Self::of(change, |config| Node::new(config, at(0)))
     }
@@ -113,6 +118,7 @@ impl Bench {
         self.flushed()
     }
 
+    /// Returns the frames that the node has queued.
     fn sent(&mut self) -> Vec<Sent> {
         self.out.clear();
         self.flushed()
@@ -123,6 +129,7 @@ impl Bench {
         let mut sent = Vec::new();
         for (to, bytes) in self.out.datagrams() {
             let node = u32::from(to.port()).wrapping_sub(7000);
+            // Byte 3 is the form. Forms 2 (opening), 3 (session) and 6 (encrypted) carry frames.
             let session = self.sessions.get_mut(&node).filter(|_| matches!(bytes[3], 2 | 3 | 6));
             let opened = session.map(|(session, _, sent)| {
                 *sent += 1;

@@ -9,6 +9,7 @@ use gossip_sim::topology::Kind;
 use super::{set_application, take, texts};
 use crate::harness::{RANDOM_3, loss, millis, secs, started, started_with};
 
+/// Four fully linked nodes that each retain 1,000 messages.
 fn retaining_1000() -> Simulation {
     started_with(Kind::Full, 4, 1, |options| {
         Arc::make_mut(&mut options.limits).messages_max = 1_000
@@ -23,33 +24,38 @@ fn send_many(simulation: &mut Simulation, node: u32, count: usize) -> Vec<Messag
     (0..count).map(send).collect()
 }
 
-fn ends(gaps: &[Gap]) -> Vec<(MessageId, MessageId)> {
+/// The first and last message of each gap.
+fn bounds(gaps: &[Gap]) -> Vec<(MessageId, MessageId)> {
     gaps.iter().map(|gap| (gap.first, gap.last)).collect()
 }
 
 #[test]
 fn gaps_match_evicted_messages() {
     let partition = (Action::Partition(vec![(4, 4)]), Action::Heal);
-    for (away, back) in [(Action::Crash(4), Action::Start(4)), partition] {
+    for (disconnect, reconnect) in [(Action::Crash(4), Action::Start(4)), partition] {
         let mut simulation = retaining_1000();
         set_application(&mut simulation, 4, |_| ());
         send_many(&mut simulation, 1, 10);
         simulation.run_for(secs(1)).unwrap();
         assert_eq!(take(&mut simulation, 4).0.len(), 10);
-        simulation.act(&away);
+        simulation.act(&disconnect);
         // All of node 2's messages are evicted, so no later message from node 2 can reveal the gap.
-        let (second, first) =
+        let (from_node_2, from_node_1) =
             (send_many(&mut simulation, 2, 500), send_many(&mut simulation, 1, 2_500));
         simulation.run_for(secs(1)).unwrap();
-        simulation.act(&back);
+        simulation.act(&reconnect);
         simulation.run_for(secs(15)).unwrap();
 
         let (messages, mut gaps) = take(&mut simulation, 4);
         gaps.sort_by_key(|gap| gap.first);
-        assert_eq!(ends(&gaps), [(first[0], first[1_499]), (second[0], second[499])], "{away:?}");
-        assert!(messages.iter().map(|message| message.id).eq(first[1_500..].iter().copied()));
+        assert_eq!(
+            bounds(&gaps),
+            [(from_node_1[0], from_node_1[1_499]), (from_node_2[0], from_node_2[499])],
+            "{disconnect:?}"
+        );
+        assert!(messages.iter().map(|message| message.id).eq(from_node_1[1_500..].iter().copied()));
         // A restarted node also counts as lost the ten messages that it delivered before the crash.
-        let lost = if away == Action::Crash(4) { 2_010 } else { 2_000 };
+        let lost = if disconnect == Action::Crash(4) { 2_010 } else { 2_000 };
         let status = simulation.node(4).unwrap().delivery_status();
         assert_eq!((status.gaps, status.gap_messages, status.late_messages), (2, lost, 0));
     }
@@ -62,7 +68,7 @@ fn stalled_subscriber_gets_a_gap() {
     let ids = send_many(&mut simulation, 1, 1_200);
     simulation.run_for(secs(10)).unwrap();
     let (messages, gaps) = take(&mut simulation, 4);
-    assert_eq!((ends(&gaps), messages.len()), (vec![(ids[0], ids[199])], 1_000));
+    assert_eq!((bounds(&gaps), messages.len()), (vec![(ids[0], ids[199])], 1_000));
     assert_eq!(simulation.node(4).unwrap().delivery_status().gaps, 0, "the node missed nothing");
 }
 
@@ -103,7 +109,7 @@ fn lost_message_blocks_until_gap_timeout() {
     assert_eq!(simulation.take_items(2), []);
     simulation.run_for(millis(10)).unwrap();
     let (messages, gaps) = take(&mut simulation, 2);
-    assert_eq!((ends(&gaps), texts(&messages)), (vec![(lost, lost)], vec!["later"]));
+    assert_eq!((bounds(&gaps), texts(&messages)), (vec![(lost, lost)], vec!["later"]));
 }
 
 #[test]
@@ -127,7 +133,7 @@ fn expired_messages_become_gaps() {
     assert!(restored.knows(old) && !restored.holds(old));
     simulation.run_for(secs(11)).unwrap();
     let (messages, gaps) = take(&mut simulation, 3);
-    assert_eq!((ends(&gaps), texts(&messages)), (vec![(old, old)], vec!["new"]));
+    assert_eq!((bounds(&gaps), texts(&messages)), (vec![(old, old)], vec!["new"]));
     let (messages, gaps) = take(&mut simulation, 2);
     assert_eq!((gaps, texts(&messages)), (vec![], vec!["old", "new"]));
 }

@@ -7,6 +7,7 @@ use gossip_sim::topology::Kind;
 use super::{set_application, take, texts};
 use crate::harness::{RANDOM_3, all_have, await_delivery, loss, millis, secs, started};
 
+/// The messages of node 1 that no other node is known to have, even if node 1 has stopped.
 fn unshared(simulation: &Simulation) -> Vec<MessageId> {
     simulation.node_at_last(1).unwrap().unshared().collect()
 }
@@ -46,16 +47,16 @@ fn replica_count_follows_delivery() {
     simulation.act(&Action::Partition(vec![(1, 3)]));
     simulation.set_faults(loss(0.1));
     let id = simulation.send(1, "confirmed", 1).unwrap();
-    let after = |simulation: &mut Simulation, polls| {
+    let replicas_after = |simulation: &mut Simulation, polls| {
         for _ in 0..polls {
             simulation.replicas(1, id, 4);
             simulation.run_for(millis(100)).unwrap();
         }
         simulation.replicas(1, id, 4)
     };
-    assert_eq!((after(&mut simulation, 0), after(&mut simulation, 15)), (0, 2));
+    assert_eq!((replicas_after(&mut simulation, 0), replicas_after(&mut simulation, 15)), (0, 2));
     simulation.act(&Action::Heal);
-    assert_eq!(after(&mut simulation, 30), 4);
+    assert_eq!(replicas_after(&mut simulation, 30), 4);
 }
 
 #[test]

@@ -1,4 +1,5 @@
-//! Order stamps make replay and "highest stamp wins" agree on all nodes.
+//! All nodes order messages by the same stamps, so they agree on the order of a replay and on the
+//! winner of a last-writer-wins conflict.
 
 use std::collections::BTreeMap;
 
@@ -29,7 +30,7 @@ fn replay(simulation: &mut Simulation, node: u32) -> Vec<Message> {
 #[test]
 fn restarted_node_replays_in_stamp_order() {
     const VERSIONS: [&str; 6] = ["v1", "v2", "v3", "v4", "v5", "v6"];
-    for (seed, lost) in (1..=10).zip([0.0, 0.2].into_iter().cycle()) {
+    for (seed, loss_rate) in (1..=10).zip([0.0, 0.2].into_iter().cycle()) {
         let mut simulation = started(Kind::Full, 4, seed);
         simulation.act(&Action::StepWall { node: 2, by_ms: -HOUR_MS });
         for (node, text) in [3, 2, 1, 3, 2, 1].into_iter().zip(VERSIONS) {
@@ -39,7 +40,7 @@ fn restarted_node_replays_in_stamp_order() {
         simulation.run_for(secs(2)).unwrap();
         simulation.crash(4);
         set_application(&mut simulation, 4, |application| application.forgets_cursor = true);
-        simulation.set_faults(loss(lost));
+        simulation.set_faults(loss(loss_rate));
         // This subscription begins before the node catches up; the one in `replay` begins
         // afterwards.
         simulation.start(4);
@@ -107,8 +108,8 @@ fn last_writer_wins_map_converges() {
         }
         simulation.act(&Action::Heal);
         (1..=10).for_each(|node| simulation.start(node));
-        let rest = simulation.run_until(secs(90), secs(1), |s| s.unrest().is_none()).unwrap();
-        assert!(rest.is_some(), "seed {seed}: {:?}", simulation.unrest());
+        let converged = simulation.run_until(secs(90), secs(1), |s| s.unrest().is_none()).unwrap();
+        assert!(converged.is_some(), "seed {seed}: {:?}", simulation.unrest());
         check_delivered(&mut simulation, secs(0)).unwrap();
 
         let mut maps = vec![Map::new(); 10];

@@ -9,7 +9,8 @@ use super::{NODES, form, hosts};
 use crate::harness::{MODES, await_delivery, millis, secs, security};
 use crate::random_encryption::rotation_steps;
 
-/// Sends 20 messages a second from the nodes in turn, except from one that is being restarted.
+/// Sends 20 messages a second from the nodes in turn, and appends their ids to `ids`. Skips node
+/// `except`, which is being restarted; 0 skips no node.
 fn stream(simulation: &mut Simulation, time: Duration, except: u32, ids: &mut Vec<MessageId>) {
     for node in
         (1..=NODES).filter(|node| *node != except).cycle().take(time.as_millis() as usize / 50)
@@ -45,6 +46,7 @@ fn lossless_rotation_excludes_old_key() {
         );
         assert_eq!(counters.peers_dead, 0, "{mode:?}, seed {seed}");
 
+        // A node that restarts with the old key is excluded.
         simulation.crash(8);
         simulation.set_keys(8, &Simulation::KEY.into());
         simulation.start(8);

@@ -24,8 +24,8 @@ fn large_messages_survive_packet_loss() {
 
 #[test]
 fn large_message_crosses_token_bucket() {
-    let tbf = Shaper::new(1_000_000, 15_000).with_burst(3_000);
-    let mut simulation = Setup::line(2, LAN).uplinks(tbf).start();
+    let token_bucket = Shaper::new(1_000_000, 15_000).with_burst(3_000);
+    let mut simulation = Setup::line(2, LAN).uplinks(token_bucket).start();
     let before = bytes_sent(&simulation);
     let id = send(&mut simulation, 1, 60_000);
     let took = time_to_all(&mut simulation, id, secs(20));
@@ -46,8 +46,8 @@ fn deep_queue_causes_no_false_deaths() {
     assert_within(took, secs(12));
 }
 
-/// A real socket blocks or drops packets once those waiting in the interface's queue fill its send
-/// buffer. The simulator does not model that, so this test checks the peak queue size instead.
+/// A real socket blocks or drops packets once the packets in the interface's queue fill its send
+/// buffer. The simulator has no send buffer, so this test checks the peak queue size instead.
 #[test]
 fn shaped_interface_never_fills_send_buffer() {
     // Half of Linux's default size, because the kernel's bookkeeping takes about the other half.
@@ -87,9 +87,9 @@ fn long_lossy_path_evicts_nothing_early() {
 #[test]
 fn cluster_forms_at_long_rtt() {
     for seed in 1..=12 {
-        let lost = [0.0, 0.05][seed as usize % 2];
+        let loss_rate = [0.0, 0.05][seed as usize % 2];
         let Setup { mut options, hosts } =
-            Setup::seeded(Kind::Line, 8, millis(2_200), seed).loss(lost);
+            Setup::seeded(Kind::Line, 8, millis(2_200), seed).loss(loss_rate);
         options.neighbours.iter_mut().for_each(Vec::clear);
         let mut simulation = Simulation::on_hosts(options, hosts);
         simulation.set_seeds(&[1]);
@@ -99,7 +99,9 @@ fn cluster_forms_at_long_rtt() {
         let id = send(&mut simulation, 8, 100);
         let spread = time_to_all(&mut simulation, id, secs(60));
         let dead = simulation.counters().peers_dead;
-        println!("loss {lost}: formed in {took:?}, a message in {spread:?}, {dead} declared dead");
+        println!(
+            "loss {loss_rate}: formed in {took:?}, a message in {spread:?}, {dead} declared dead"
+        );
         assert_within(took, secs(45));
         assert_within(spread, secs(20));
         assert_eq!((dead, simulation.apart()), (0, None), "seed {seed}");

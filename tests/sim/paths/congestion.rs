@@ -18,7 +18,7 @@ fn link(queue: Duration) -> Shaper {
 fn transfer_fills_the_link() {
     // TCP carries 1,448 bytes in a packet of 1,500.
     const TCP_BITS_PER_SECOND: f64 = BITS_PER_SECOND as f64 * 1_448.0 / 1_500.0;
-    let goodput = |(rtt, queue)| {
+    let relative_goodput = |(rtt, queue)| {
         let (rtt, queue) = (millis(rtt), millis(queue));
         let mut simulation = Setup::line(2, rtt).uplinks(link(queue)).start();
         let id = send(&mut simulation, 1, 4 * MIB);
@@ -37,7 +37,7 @@ fn transfer_fills_the_link() {
         ratio
     };
     let cases = [(1, 5), (1, 50), (20, 10), (20, 50), (20, 1_000), (100, 50), (100, 200)];
-    assert!(cases.map(goodput).iter().all(|ratio| *ratio >= 0.8));
+    assert!(cases.map(relative_goodput).iter().all(|ratio| *ratio >= 0.8));
 }
 
 #[test]

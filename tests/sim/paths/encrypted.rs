@@ -30,8 +30,9 @@ fn time_to_form(simulation: &mut Simulation) -> Option<Duration> {
 #[test]
 fn cluster_works_at_long_rtt() {
     for seed in 1..=6 {
-        let lost = [0.0, 0.05][seed as usize % 2];
-        let mut simulation = joining(Setup::seeded(Kind::Line, 8, millis(2_200), seed).loss(lost));
+        let loss_rate = [0.0, 0.05][seed as usize % 2];
+        let mut simulation =
+            joining(Setup::seeded(Kind::Line, 8, millis(2_200), seed).loss(loss_rate));
         let formed = time_to_form(&mut simulation);
         simulation.run_for(secs(60)).unwrap();
         let id = send(&mut simulation, 8, 100);
@@ -50,8 +51,8 @@ fn cluster_works_at_long_rtt() {
         simulation.start(1);
         let healed = time_to_form(&mut simulation);
         println!(
-            "loss {lost}: formed in {formed:?}, a message in {spread:?}, and in {rotated:?} after \
-             a rotation, {dead:?} declared dead, healed in {healed:?}"
+            "loss {loss_rate}: formed in {formed:?}, a message in {spread:?}, and in {rotated:?} \
+             after a rotation, {dead:?} declared dead, healed in {healed:?}"
         );
         [formed, healed].into_iter().for_each(|took| assert_within(took, secs(45)));
         [spread, rotated].into_iter().for_each(|took| assert_within(took, secs(20)));

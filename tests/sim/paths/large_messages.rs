@@ -12,8 +12,8 @@ const RANDOM_4: Kind = Kind::Random { degree: Some(4) };
 
 /// Sends 4 MiB to 16 hosts on paths that drop fragments. Returns the most bytes that a host
 /// received, relative to the payload.
-fn spread_4_mib(lost: f64, within_secs: u64) -> f64 {
-    let mut setup = Setup::new(RANDOM_4, 16, millis(2)).uplinks(FAST).loss(lost);
+fn spread_4_mib(loss_rate: f64, within_secs: u64) -> f64 {
+    let mut setup = Setup::new(RANDOM_4, 16, millis(2)).uplinks(FAST).loss(loss_rate);
     (setup.hosts.mtu, setup.hosts.drop_fragments) = (1_280, true);
     let mut simulation = setup.start();
     let id = send(&mut simulation, 1, 4 * MIB);
@@ -22,7 +22,7 @@ fn spread_4_mib(lost: f64, within_secs: u64) -> f64 {
     simulation.run_for(secs(2)).unwrap();
     let received = (1..=16).map(|node| simulation.host_traffic(node).downlink.bytes);
     let most = received.max().unwrap() as f64 / (4 * MIB) as f64;
-    println!("loss {lost}: {took:?}, and a host received at most {most:.2} × the payload");
+    println!("loss {loss_rate}: {took:?}, and a host received at most {most:.2} × the payload");
     assert_within(took, secs(within_secs));
     simulation.check_paths().unwrap();
     assert!((1..=16).all(|node| transport(&simulation, node).reassembly_bytes == 0));
@@ -62,8 +62,8 @@ fn every_strategy_delivers_large_messages() {
     let strategies = ["flood", "push:fanout=2", "mongering", "push-pull", "tree", "mesh"];
     let with_repair = strategies.map(|strategy| (strategy, true));
     for (strategy, repair) in with_repair.into_iter().chain([("flood", false)]) {
-        for lost in if repair { &[0.0, 0.05][..] } else { &[0.0] } {
-            let mut setup = Setup::new(RANDOM_4, 10, millis(10)).uplinks(FAST).loss(*lost);
+        for loss_rate in if repair { &[0.0, 0.05][..] } else { &[0.0] } {
+            let mut setup = Setup::new(RANDOM_4, 10, millis(10)).uplinks(FAST).loss(*loss_rate);
             setup.options.spreading.strategy = strategy.parse().unwrap();
             setup.options.spreading.repair = repair;
             let mut simulation = setup.start();
@@ -74,8 +74,11 @@ fn every_strategy_delivers_large_messages() {
             let took = time_until(&mut simulation, secs(60), all);
             let chunks = (1..=10).map(|node| transport(&simulation, node).counters);
             let received: u64 = chunks.map(|counters| counters.chunk_bytes_received).sum();
+            // Nine nodes receive each of the six messages.
             let cost = received as f64 / (9.0 * 6.0 * 70_000.0);
-            println!("{strategy}, repair {repair}, loss {lost}: {took:?}, {cost:.2} × in chunks");
+            println!(
+                "{strategy}, repair {repair}, loss {loss_rate}: {took:?}, {cost:.2} × in chunks"
+            );
             assert_within(took, secs(15));
             assert!(cost <= 1.3);
             simulation.check_paths().unwrap();

@@ -14,7 +14,7 @@ fn healthy_have(simulation: &Simulation, messages: u64) -> bool {
     (1..=4).all(|node| delivered(simulation, node) == messages)
 }
 
-/// Whether a healthy host blocks senders, or is itself blocked.
+/// Whether a healthy host is blocking its senders or waiting for a slow peer.
 fn is_held(simulation: &Simulation) -> bool {
     let mut all = (1..=4).map(|node| transport(simulation, node));
     all.any(|status| status.senders_held || !status.waiting_for.is_empty())
@@ -62,13 +62,13 @@ fn wait_blocks_senders_near_retention() {
     assert!(caught_up.is_some() && !was_held, "a fifth of retention must not block senders");
 
     simulation.feed_bytes(1, 3_000, 200);
-    let names_it = |s: &Simulation| {
+    let reports_slow_host = |s: &Simulation| {
         let named = (1..=4).flat_map(|node| transport(s, node).waiting_for);
         let named: Vec<_> = named.map(|peer| peer.node).collect();
         assert!(named.iter().all(|node| *node == NodeId(5)), "{named:?}");
         !named.is_empty() && transport(s, 1).senders_held
     };
-    assert_within(time_until(&mut simulation, secs(10), names_it), secs(2));
+    assert_within(time_until(&mut simulation, secs(10), reports_slow_host), secs(2));
     let accepted = simulation.sent() - 400;
     let took = simulation.run_until(secs(300), millis(100), |s| delivered(s, 5) == 3_400).unwrap();
     println!("held after {accepted} messages; the slow host had all {took:?} later");
@@ -98,11 +98,12 @@ fn skip_never_blocks_senders() {
         assert!((1..=4).all(|node| transport(s, node).waiting_for.is_empty()));
         healthy_have(s, 5_000)
     });
-    let rest = simulation.run_until(secs(200), secs(1), |s| s.lacking().is_none()).unwrap();
+    let catch_up_time =
+        simulation.run_until(secs(200), secs(1), |s| s.lacking().is_none()).unwrap();
     let slow = delivered(&simulation, 5);
-    println!("healthy hosts {took:?}; the slow one has {slow} of 5,000 after {rest:?}");
+    println!("healthy hosts {took:?}; the slow one has {slow} of 5,000 after {catch_up_time:?}");
     assert_within(took, secs(1));
     // The slow host gets the messages that are still retained.
-    assert_within(rest, secs(100));
+    assert_within(catch_up_time, secs(100));
     assert!((2_000..5_000).contains(&slow));
 }

@@ -10,7 +10,7 @@ use crate::harness::{millis, secs};
 const STRATEGIES: [&str; 6] = ["flood", "push:fanout=2", "mongering", "push-pull", "tree", "mesh"];
 
 /// Runs until every node has `messages`, and returns how many messages were reported in gaps.
-fn in_gaps(simulation: &mut Simulation, messages: u64) -> u64 {
+fn count_gap_messages(simulation: &mut Simulation, messages: u64) -> u64 {
     let nodes = 1..=simulation.nodes();
     let has_all = |s: &Simulation| nodes.clone().all(|node| delivered(s, node) == messages);
     assert!(simulation.run_until(secs(600), millis(500), has_all).unwrap().is_some());
@@ -29,7 +29,7 @@ fn bursts_cause_no_gaps() {
     let gaps = paths.map(|(name, setup)| {
         let mut simulation = setup.start();
         simulation.feed_bytes(1, 1_000, 200);
-        (name, in_gaps(&mut simulation, 1_000))
+        (name, count_gap_messages(&mut simulation, 1_000))
     });
     assert!(gaps.iter().all(|(_, count)| *count == 0), "{gaps:?}");
 }
@@ -38,14 +38,14 @@ fn bursts_cause_no_gaps() {
 fn overtaken_large_message_causes_no_gap() {
     let mut gaps = Vec::new();
     for strategy in STRATEGIES {
-        for lost in [0.0, 0.05] {
-            let mut setup = Setup::line(4, millis(20)).behind(1, SLOW).loss(lost);
+        for loss_rate in [0.0, 0.05] {
+            let mut setup = Setup::line(4, millis(20)).behind(1, SLOW).loss(loss_rate);
             setup.options.spreading.strategy = strategy.parse().unwrap();
             let mut simulation = setup.start();
             // This message takes over half a minute to arrive, which is six times the gap timeout.
             send(&mut simulation, 1, MIB);
             send(&mut simulation, 1, 100);
-            gaps.push((strategy, lost, in_gaps(&mut simulation, 2)));
+            gaps.push((strategy, loss_rate, count_gap_messages(&mut simulation, 2)));
         }
     }
     assert!(gaps.iter().all(|(.., count)| *count == 0), "{gaps:?}");
@@ -76,6 +76,6 @@ fn longest_topic_fits_every_payload_size() {
             simulation.run_for(millis(5)).unwrap();
         }
         let sent = simulation.sent() as u64;
-        assert_eq!(in_gaps(&mut simulation, sent), 0, "{strategy}");
+        assert_eq!(count_gap_messages(&mut simulation, sent), 0, "{strategy}");
     }
 }

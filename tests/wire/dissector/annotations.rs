@@ -1,18 +1,20 @@
-//! The dissector's output for topics and clock leads.
+//! The dissector's output for annotations. An annotation holds a message's topic and its clock
+//! lead: the time by which its order stamp is ahead of its send time.
 
 use super::chunks::{HASH, RUMOR, extension};
 use super::examples::datagram;
 use super::tshark::Pcap;
 use crate::harness::Lab;
 
-/// A lead of 5 ns and the topic `cache`.
-const BOTH: &str = "07 05 05 6361636865";
+/// An annotation with a lead of 5 ns and the topic `cache`.
+const LEAD_AND_TOPIC: &str = "07 05 05 6361636865";
 
 /// Message 8.1 with the payload `a`, relayed by node 9.
 fn annotated(annotation: &str) -> String {
     extension(10, &format!("08 01 01 fd15cd853dfe9c9717 03 00 02 02 08 09 01 61 {annotation}"))
 }
 
+/// A copy frame that announces message 8.1 as 2,054 bytes in chunks, with this annotation.
 fn copy(annotation: &str) -> String {
     extension(3, &format!("{RUMOR} fb0608 {HASH} {annotation}"))
 }
@@ -21,7 +23,7 @@ fn copy(annotation: &str) -> String {
 fn info_shows_topic_and_lead() {
     let lab = Lab::new();
     let shown = [
-        (BOTH, ", topic “cache”, stamped 5 ns ahead"),
+        (LEAD_AND_TOPIC, ", topic “cache”, stamped 5 ns ahead"),
         ("04 00 02 c3a4", ", topic “ä”"),
         ("02 05 00", ", stamped 5 ns ahead"),
         ("04 00 01 74 ff ff", ", topic “t”"),
@@ -55,7 +57,7 @@ fn info_shows_topic_and_lead() {
 #[test]
 fn fields_are_filterable_and_copies_linked() {
     let lab = Lab::new();
-    let frames = [format!("00 {RUMOR}"), annotated(BOTH), copy(BOTH), copy("")];
+    let frames = [format!("00 {RUMOR}"), annotated(LEAD_AND_TOPIC), copy(LEAD_AND_TOPIC), copy("")];
     let datagrams: Vec<_> = frames.iter().map(|frame| datagram(frame)).collect();
     let tshark = Pcap::of(&datagrams).into_tshark(lab.directory());
     let matching = |filter: &str| tshark.fields(filter, &["frame.number"]).concat().join(" ");

@@ -8,14 +8,14 @@ pub(super) const HASH: &str = "000102030405060708090a0b0c0d0e0f10111213141516171
 /// A rumor of message 8.1 without its payload, relayed by node 9.
 pub(super) const RUMOR: &str = "08 01 01 fd15cd853dfe9c9717 03 00 02 02 08 09 00";
 
-/// An extension frame.
+/// An extension frame of this kind, in hexadecimal like its `body`.
 pub(super) fn extension(kind: u8, body: &str) -> String {
     let length = body.replace(' ', "").len() / 2;
     let [low, high] = u16::try_from(length).unwrap().to_le_bytes();
     format!("17 {kind:02x} fb{low:02x}{high:02x} {body}")
 }
 
-/// A copy with a manifest of 2,054 bytes.
+/// A copy frame: `rumor` followed by the manifest (length and hash) of a 2,054-byte payload.
 fn copy(rumor: &str) -> String {
     extension(3, &format!("{rumor} fb0608 {HASH}"))
 }
@@ -114,9 +114,9 @@ fn every_field_is_filterable() {
     let datagrams: Vec<_> = cases.iter().map(|(frame, ..)| datagram(frame)).collect();
     let clauses: Vec<String> = (1..)
         .zip(&cases)
-        .map(|(number, (_, name, tests))| {
-            let tests = tests.replace("; ", &format!(" && gossip.{name}."));
-            format!("(frame.number == {number} && gossip.{name}.{tests})")
+        .map(|(number, (_, name, conditions))| {
+            let conditions = conditions.replace("; ", &format!(" && gossip.{name}."));
+            format!("(frame.number == {number} && gossip.{name}.{conditions})")
         })
         .collect();
     let tshark = Pcap::of(&datagrams).into_tshark(lab.directory());

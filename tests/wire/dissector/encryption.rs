@@ -17,6 +17,7 @@ fn encrypted(length: usize) -> Vec<u8> {
 #[test]
 fn fields_are_shown_and_filterable() {
     let lab = Lab::new();
+    // A Noise handshake message: an ephemeral key of 32 bytes and a tag of 16.
     let message = format!("{} {}", "11".repeat(32), "22".repeat(16));
     let step = |kind, flags| datagram(&extension(kind, &format!("{message} {flags}")));
     let cases = [

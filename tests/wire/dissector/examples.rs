@@ -6,10 +6,11 @@ use crate::harness::Lab;
 
 /// A datagram of node 9 in a session, with a tag of zeros.
 pub(crate) fn datagram(frames: &str) -> Vec<u8> {
-    from(9, frames)
+    datagram_from(9, frames)
 }
 
-fn from(node: u8, frames: &str) -> Vec<u8> {
+/// Like [`datagram`], from any node.
+fn datagram_from(node: u8, frames: &str) -> Vec<u8> {
     let header = format!("67c5 02 03 {node:02x} 01020304 00");
     bytes(&[&header, frames, TAG].join(" "))
 }
@@ -110,7 +111,7 @@ fn info_describes_each_frame() {
         INFO_TEXTS.iter().map(|(frames, _)| datagram(frames)).collect();
     let mut expected: Vec<String> =
         INFO_TEXTS.iter().map(|(_, text)| format!("node 9 {text}")).collect();
-    datagrams.push(from(8, BANANA));
+    datagrams.push(datagram_from(8, BANANA));
     expected.push("node 8 sends its 8.1 “banana”".into());
     // Control characters are escaped.
     let text = "1b5b326a e280ae 61 c285";
@@ -194,7 +195,7 @@ fn flags_malformed_datagrams_with_reason() {
         (datagram(""), "it has no frame"),
         (other, "wire version 3; this dissector knows versions 1 to 2"),
         (datagram("09")[..18].to_vec(), "it is too short for a tag"),
-        (from(0, "09"), "a node 0, at byte 4"),
+        (datagram_from(0, "09"), "a node 0, at byte 4"),
         (
             datagram("01 fdffffffffffffffff"),
             "a length of 18446744073709551615 at byte 11, and 0 bytes are left",
@@ -235,7 +236,7 @@ fn flags_malformed_datagrams_with_reason() {
 fn copies_link_to_the_first() {
     let lab = Lab::new();
     let mut pcap = Pcap::new();
-    pcap.datagram(PORT, &from(8, BANANA));
+    pcap.datagram(PORT, &datagram_from(8, BANANA));
     pcap.datagram(PORT, &datagram(&format!("{RELAYED} 11")));
     // "Port unreachable", which quotes the datagram that caused it.
     let mut unreachable = vec![3, 3, 0, 0, 0, 0, 0, 0];

@@ -1,5 +1,5 @@
-//! Runs the dissector on 10,000 valid, mutated and truncated datagrams. It must flag exactly those
-//! that a node would drop, and never fail.
+//! Runs the dissector on 10,000 valid, mutated and truncated datagrams. It must flag exactly the
+//! datagrams that a node would drop, and never raise a Lua error.
 
 use gossip_protocol::{MAGIC, fuzzing};
 use rand::rngs::Xoshiro256PlusPlus;
@@ -37,7 +37,8 @@ fn over_ipv6() -> Vec<u8> {
     bytes
 }
 
-/// An initiation or a response, with a body that is just too short, complete, or longer.
+/// The initiation (extension 11) or response (extension 12) of a key exchange, with a body that is
+/// just too short, complete, or longer.
 fn key_exchange(rng: &mut Xoshiro256PlusPlus) -> Vec<u8> {
     let (kind, length) = (rng.random_range(11..=12), rng.random_range(47..=50));
     [&MAGIC[..], &HEADER, &[0x17, kind, length], &vec![rng.random(); usize::from(length) + 16]]
@@ -76,6 +77,7 @@ fn with_random_text(rng: &mut Xoshiro256PlusPlus) -> Vec<u8> {
     let mut one_of = |bytes: &[u8]| bytes[rng.random_range(0..bytes.len())];
     let mut bytes = MAGIC.to_vec();
     bytes.extend(HEADER);
+    // A rumor frame up to its payload: kind, id 8.1, send time, relays, repaired, hops and path.
     bytes.extend([0, 8, 1, 1, 0, 1, 0, 2, 2, 8, 9]);
     // Boundary values for the lead byte and the continuation bytes of UTF-8.
     let length = one_of(&[1, 2, 3, 3, 4, 4]);
@@ -167,8 +169,8 @@ fn flags_exactly_the_malformed_datagrams() {
         corpus.iter().filter(|bytes| bytes.starts_with(&MAGIC)).cloned().collect();
     assert!(known.len() < DATAGRAMS);
     assert_flags(&tshark.fields("gossip", &["gossip.malformed"]), &known);
-    // When forced to decode the whole port, it also flags datagrams without the magic. Both passes
-    // build the full tree of each datagram.
+    // When forced to decode the whole port, the dissector also flags datagrams without the magic.
+    // Both of tshark's passes build the full tree of each datagram.
     let forced = tshark.option(&["-d", &format!("udp.port=={PORT},gossip")]);
     let tree = forced.read(&["-2", "-V", "-O", "gossip"]);
     let flagged = tree.matches("[Expert Info (Error/Malformed): Malformed: ").count();

@@ -8,15 +8,15 @@ fn read(path: &str) -> String {
 }
 
 /// Converts a name to snake case: `ProbeFor` becomes `probe_for`.
-fn snake(name: &str) -> String {
-    let mut snake = String::new();
+fn snake_case(name: &str) -> String {
+    let mut snake_case = String::new();
     for letter in name.chars() {
-        if letter.is_uppercase() && !snake.is_empty() {
-            snake.push('_');
+        if letter.is_uppercase() && !snake_case.is_empty() {
+            snake_case.push('_');
         }
-        snake.extend(letter.to_lowercase());
+        snake_case.extend(letter.to_lowercase());
     }
-    snake
+    snake_case
 }
 
 /// The number and name of each frame in `frame.rs`. The number comes from its doc comment.
@@ -32,13 +32,13 @@ fn rust_frames() -> Vec<(usize, String)> {
             number = number.or(digits.parse().ok());
         } else if !line.starts_with('#') {
             let name = line.split(|c: char| !c.is_alphanumeric()).next().unwrap();
-            frames.push((number.take().unwrap(), snake(name)));
+            frames.push((number.take().unwrap(), snake_case(name)));
         }
     }
     frames
 }
 
-/// The frames of the dissector.
+/// The number and name of each frame in the dissector.
 fn lua_frames() -> Vec<(usize, String)> {
     let source = read("scripts/gossip.lua");
     let described = source.lines().filter_map(|line| {
@@ -61,9 +61,9 @@ fn frames_match_rust_source() {
 }
 
 /// The name and value of each upper-case constant in the dissector.
-fn constants() -> Vec<(String, String)> {
+fn lua_constants() -> Vec<(String, String)> {
     let source = read("scripts/gossip.lua");
-    let mut constants = Vec::new();
+    let mut lua_constants = Vec::new();
     for line in source.lines().filter_map(|line| line.strip_prefix("local ")) {
         let Some((names, values)) = line.split_once(" = ") else { continue };
         if !names.chars().all(|c| c.is_ascii_uppercase() || "_, ".contains(c)) {
@@ -81,9 +81,9 @@ fn constants() -> Vec<(String, String)> {
         let names: Vec<&str> = names.split(", ").collect();
         assert_eq!(names.len(), all.len(), "{line}");
         let named = names.into_iter().zip(all);
-        constants.extend(named.map(|(name, value)| (name.to_owned(), value.trim().to_owned())));
+        lua_constants.extend(named.map(|(name, value)| (name.to_owned(), value.trim().to_owned())));
     }
-    constants
+    lua_constants
 }
 
 /// The Lua table entry that maps the varint prefix of `number` to the `width` bytes that follow it.
@@ -94,7 +94,7 @@ fn width_entry(number: u64, width: usize) -> String {
 }
 
 /// A private constant in a file of `protocol/src/datagram`, with its value.
-fn private(file: &str, name: &'static str) -> (&'static str, String) {
+fn private_constant(file: &str, name: &'static str) -> (&'static str, String) {
     let source = read(&format!("protocol/src/datagram/{file}"));
     let (_, rest) = source.split_once(&format!("const {name}: usize = ")).unwrap();
     (name, rest.split(';').next().unwrap().replace('_', ""))
@@ -114,27 +114,27 @@ fn constants_match_rust_source() {
         ("TAG_BYTES", TAG_BYTES.to_string()),
         ("RELAYS_MAX", RELAYS_MAX.to_string()),
         ("ABOUT_MAX", ABOUT_MAX.to_string()),
-        private("extension.rs", "SIGNAL_DATA_BYTES_MAX"),
+        private_constant("extension.rs", "SIGNAL_DATA_BYTES_MAX"),
         ("ROUND_MS_MIN", ROUND_MS_MIN.to_string()),
         ("ROUND_MS_MAX", ROUND_MS_MAX.to_string()),
         ("ROUNDS_MAX", ROUNDS_MAX.to_string()),
         ("HEARD_LATELY_MS", Timing::default().suspect_after.as_millis().to_string()),
-        private("discovery.rs", "DISCOVER_BYTES"),
-        private("discovery.rs", "CONTACTS_MAX"),
-        private("extension.rs", "ROUTE_NODES_MAX"),
-        private("extension.rs", "QUERY_BYTES_MAX"),
-        private("extension.rs", "PAGE_BYTES"),
-        private("transfer.rs", "CHUNK_BYTES"),
-        private("transfer.rs", "COPY_PATH_BYTES_MAX"),
-        private("transfer.rs", "FETCH_RANGES_MAX"),
+        private_constant("discovery.rs", "DISCOVER_BYTES"),
+        private_constant("discovery.rs", "CONTACTS_MAX"),
+        private_constant("extension.rs", "ROUTE_NODES_MAX"),
+        private_constant("extension.rs", "QUERY_BYTES_MAX"),
+        private_constant("extension.rs", "PAGE_BYTES"),
+        private_constant("transfer.rs", "CHUNK_BYTES"),
+        private_constant("transfer.rs", "COPY_PATH_BYTES_MAX"),
+        private_constant("transfer.rs", "FETCH_RANGES_MAX"),
         ("MESSAGE_BYTES_MAX", gossip_protocol::MESSAGE_BYTES_MAX.to_string()),
-        private("annotation.rs", "ANNOTATION_BYTES_MAX"),
+        private_constant("annotation.rs", "ANNOTATION_BYTES_MAX"),
         ("TOPIC_BYTES_MAX", gossip_protocol::Topic::BYTES_MAX.to_string()),
         ("WIDTHS", format!("{{ {widths} }}")),
     ];
     // These constants only affect the display, and have no counterpart in Rust.
     let display_only = ["SHOWN_CHARACTERS", "SHOWN_ELEMENTS", "INFO_BYTES", "SHOWN_IN_ORDER"];
-    let shared = constants().into_iter().filter(|(name, _)| !display_only.contains(&&**name));
+    let shared = lua_constants().into_iter().filter(|(name, _)| !display_only.contains(&&**name));
     let expected: Vec<_> = expected.map(|(name, value)| (name.to_owned(), value)).into();
     assert_eq!(shared.collect::<Vec<_>>(), expected);
 }

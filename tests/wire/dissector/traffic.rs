@@ -18,6 +18,7 @@ use crate::harness::{Lab, PATIENCE, finish, signal, wait_for};
 const NODES: u64 = 8;
 /// The number of links in a 3-regular graph of `NODES` nodes.
 const LINKS: u64 = NODES * 3 / 2;
+/// The test provokes the frame kinds below this number. `docs/wire-format.md` lists the kinds.
 const KINDS: u32 = 17;
 
 #[test]
@@ -74,6 +75,7 @@ fn captured_chunks_match_manifest() {
         let hash = blake3::hash(text.as_bytes()).to_hex();
         assert_eq!(distinct("gossip.copy.manifest.hash"), [hash.as_str()]);
         let kinds = distinct("gossip.extension.type");
+        // The extensions for a copy, a fetch, its reply, a chunk and an acknowledgement.
         for kind in ["3", "5", "6", "7", "9"] {
             assert!(kinds.iter().any(|seen| seen == kind), "no extension {kind} in {kinds:?}");
         }
@@ -225,6 +227,7 @@ fn total(shown: &Value, counter: &str) -> u64 {
 struct Reports {
     /// When the reports were collected, in seconds since 1970.
     at: f64,
+    /// The output of `show-network`.
     shown: Value,
     /// The paths by which a message arrived, keyed by node and message ID.
     paths: BTreeMap<(u64, String), Vec<Vec<u64>>>,
@@ -279,8 +282,8 @@ impl Reports {
             // sender.
             let (sender, id) = (rumor.number_at("gossip.sender"), rumor.text("id").to_owned());
             let text = &rumor.0["gossip.rumor.text"];
-            let is_back = carried.contains(&(receiver, sender, id.clone()));
-            assert!(*text == reported["text"] || *text == "" && is_back, "{text}");
+            let is_reply = carried.contains(&(receiver, sender, id.clone()));
+            assert!(*text == reported["text"] || *text == "" && is_reply, "{text}");
             carried.insert((sender, receiver, id));
             path.push(receiver);
             captured_paths.entry((receiver, rumor.text("id").into())).or_default().push(path);
@@ -293,12 +296,12 @@ impl Reports {
             assert_eq!(copies[id.as_str()], 2 * LINKS * sent.relays, "{id}");
         }
         assert_eq!(seen.len() as u64, total(&self.shown, "rumors_sent"));
-        for (held, reported) in &self.paths {
+        for (node_and_id, reported) in &self.paths {
             let mut reported = reported.clone();
-            let paths = captured_paths.get_mut(held).unwrap();
+            let paths = captured_paths.get_mut(node_and_id).unwrap();
             paths.sort();
             reported.sort();
-            assert_eq!(paths, &reported, "{held:?}");
+            assert_eq!(paths, &reported, "{node_and_id:?}");
         }
     }
 

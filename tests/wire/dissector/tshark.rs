@@ -17,11 +17,12 @@ pub(crate) struct Pcap {
 
 /// When the first packet was captured, in seconds since 1970.
 const START_TIME: u32 = 1_700_000_001;
-/// Packets begin with their IP header.
+/// The pcap link type for packets that begin with their IP header.
 const LINKTYPE_RAW: u32 = 101;
 
 impl Pcap {
     pub(crate) fn new() -> Self {
+        // The file header: magic, version 2.4, two reserved fields, snapshot length and link type.
         let mut bytes = 0xa1b2_c3d4_u32.to_le_bytes().to_vec();
         bytes.extend([2, 0, 4, 0]);
         bytes.extend([0, 0, 262_144, LINKTYPE_RAW].map(u32::to_le_bytes).concat());

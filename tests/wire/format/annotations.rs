@@ -1,4 +1,5 @@
-//! Messages with a topic or a clock lead.
+//! Annotations. An annotation holds a message's topic and its clock lead: the time by which its
+//! order stamp is ahead of its send time.
 
 use gossip_protocol::Topic;
 
@@ -62,5 +63,6 @@ fn old_peer_gets_no_topic_messages() {
     let mut bench = Bench::unacquainted();
     bench.node.send_on(at(0), &cache(), b"banana", 3).unwrap();
     let sent = [bench.sent(), bench.feed(10, OLD_ANSWER), bench.pass(1_000)].concat();
+    // Kind 0 is a rumor, and kind 23 an extension.
     assert!(sent.iter().all(|(_, frame)| !matches!(frame[0], 0 | 23)), "{sent:02x?}");
 }

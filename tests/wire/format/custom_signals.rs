@@ -50,6 +50,7 @@ fn signal_requires_peer_support() {
         let mut bench = with_example(Bench::unacquainted());
         assert_sent(&bench.feed(8, RUMOR), 10, CAPABILITY_PROBE);
         let sent = [bench.feed(10, reply), bench.pass(1_000)].concat();
+        // Frame kind 23 is an extension.
         let extensions: Vec<_> = sent.into_iter().filter(|(_, frame)| frame[0] == 23).collect();
         assert_eq!(extensions, Vec::from_iter(is_sent.then(|| (addr(10), hex(CUSTOM_SIGNAL)))));
     }

@@ -1,4 +1,5 @@
-//! Seed polls and advertised addresses.
+//! Advertised addresses, and seed polls: a node sends a seed a `discover` datagram, and the seed
+//! replies with an `identity`.
 
 use super::examples_shown::datagram;
 use super::*;
@@ -55,9 +56,9 @@ fn advertised_address_is_only_forwarded() {
     bench.feed(8, BEAT);
     bench.feed(8, "0f 01 08 00 cb007108 fb581b 01");
     let listed = hex("08 00 cb007108 fb581b");
-    let lists_it = |(to, frame): &Sent| {
+    let lists_address = |(to, frame): &Sent| {
         *to == addr(10) && frame[0] == 8 && frame.windows(listed.len()).any(|peer| peer == listed)
     };
-    assert!(bench.feed(10, ASKING).iter().any(lists_it));
+    assert!(bench.feed(10, ASKING).iter().any(lists_address));
     assert_eq!(bench.feed(8, PROBE), [(addr(8), hex(ANSWER))]);
 }

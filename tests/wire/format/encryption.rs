@@ -9,8 +9,8 @@ const INITIATION: &str = "17 0b 31";
 const RESPONSE: &str = "17 0c 30";
 
 impl Bench {
-    /// Sets the encryption of a node that has not run. Unless it is off, both neighbours initiate a
-    /// key exchange, which their next datagram confirms.
+    /// Sets the encryption mode of a node that has not run yet. Unless the mode is `Off`, both
+    /// neighbours initiate a key exchange, which their next datagram confirms.
     pub(super) fn secured(mut self, encryption: Encryption) -> Self {
         if encryption != Encryption::Off {
             self.secure(encryption, None);
@@ -45,6 +45,7 @@ impl Bench {
         self.feed_bytes(from, &bytes)
     }
 
+    /// The form byte of each datagram that the node last sent. Form 6 is encrypted.
     fn forms_sent(&self) -> Vec<u8> {
         self.out.datagrams().map(|(_, bytes)| bytes[3]).collect()
     }
@@ -106,6 +107,7 @@ fn required_encryption_rejects_clear_frames() {
 fn rejects_non_minimal_encrypted_header() {
     let mut bench = Bench::new().secured(Encryption::Required).joined();
     let good = bench.datagram(8, &[PROBE]);
+    // The offsets of the header's two varints: the sender and the counter.
     for at in [4, 11] {
         let longer = [&good[..at], &[0xfb, good[at], 0], &good[at + 1..]].concat();
         assert_eq!(bench.feed_bytes(8, &longer), []);

@@ -59,11 +59,11 @@ pub(crate) fn hello(sender: Instance, receiver: Instance, nonce: [u8; 16]) -> Ve
 pub(crate) fn hello_with_address(
     sender: Instance,
     receiver: Instance,
-    elsewhere: &str,
+    known_address: &str,
     nonce: [u8; 16],
 ) -> Vec<u8> {
     let header =
-        [hex("67c5 02 00"), encode_instance(sender), encode_instance(receiver), hex(elsewhere)]
+        [hex("67c5 02 00"), encode_instance(sender), encode_instance(receiver), hex(known_address)]
             .concat();
     tagged(&key().0, [&header, &nonce[..]].concat())
 }
@@ -91,7 +91,7 @@ pub(crate) struct Session {
     pub(crate) key: [u8; 32],
     pub(crate) id: [u8; 4],
     nonces: [[u8; 16]; 2],
-    /// The keys of its latest key exchange.
+    /// The keys from the session's latest key exchange, if it had one.
     pub(super) transport: Option<Arc<Transport>>,
 }
 
@@ -134,14 +134,16 @@ impl Session {
         Self { nonces: [hello_nonce, welcome_nonce], ..Self::of(&inputs) }
     }
 
-    /// The header once both ends have the session: form 6 after a key exchange, and form 3 before.
+    /// The header of a datagram in an established session. It has form 6 (encrypted) after a key
+    /// exchange, and form 3 (session) before.
     pub(crate) fn header(&self, sender: u32, counter: u64) -> Vec<u8> {
         let (form, key_id) = self.transport.as_ref().map_or((3, &[][..]), |it| (6, &it.id));
         let (sender, counter) = (varint(sender.into()), varint(counter));
         [&hex("67c5 02")[..], &[form], &sender, &self.id, key_id, &counter].concat()
     }
 
-    /// Tags or encrypts any bytes behind a header from [`Session::header`].
+    /// Builds a datagram from a header of [`Session::header`] and arbitrary bytes, which it
+    /// authenticates or, after a key exchange, encrypts.
     pub(crate) fn sealed(&self, header: &[u8], frames: &[u8]) -> Vec<u8> {
         let Some(transport) = &self.transport else {
             return tagged(&self.key, [header, frames].concat());

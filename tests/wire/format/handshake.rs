@@ -1,4 +1,8 @@
 //! Session handshakes, and resistance to replayed datagrams.
+//!
+//! The initiator sends a hello with a nonce, and the responder a welcome with a second nonce. The
+//! initiator's first datagrams in the session, called openings, repeat both nonces. The tests
+//! advance the clock by 9 s to let a nonce expire.
 
 use super::hand::{hello, hello_with_address, tagged, verify_welcome};
 use super::*;
@@ -171,11 +175,11 @@ fn follows_moved_peer_after_handshake() {
     assert_eq!(sent, [(addr(18), session.datagram(9, 0, &hex(ANSWER)))]);
 }
 
-/// Asserts that node 9 replied with one hello. `elsewhere` is the optional address, in hexadecimal,
+/// Asserts that node 9 replied with one hello. `known_address` is the optional address, in hexadecimal,
 /// at which it already knows the peer.
-fn assert_hello_reply(sent: &[Sent], to: (u32, u64), elsewhere: &str) {
+fn assert_hello_reply(sent: &[Sent], to: (u32, u64), known_address: &str) {
     let [(_, bytes)] = sent else { panic!("{sent:?}") };
-    assert_eq!(hello_with_address((9, 1), to, elsewhere, nonce_of(bytes)), *bytes);
+    assert_eq!(hello_with_address((9, 1), to, known_address, nonce_of(bytes)), *bytes);
 }
 
 #[test]
@@ -274,8 +278,8 @@ fn drops_misaddressed_and_unauthenticated_hellos() {
     assert_eq!(bench.feed_bytes(11, &hello((11, 1), (8, 0), [0x77; 16])), []);
     assert_eq!(count(&bench, "dropped_session"), 1);
     let good = hello((11, 1), (9, 0), [0x77; 16]);
-    let stranger = tagged(&[7; 32], good[..good.len() - 16].to_vec());
-    assert_eq!(bench.feed_bytes(11, &stranger), []);
+    let wrong_key = tagged(&[7; 32], good[..good.len() - 16].to_vec());
+    assert_eq!(bench.feed_bytes(11, &wrong_key), []);
     assert_eq!(count(&bench, "dropped_tag"), 1);
 }
 
@@ -339,6 +343,7 @@ proptest! {
             let mut sent = bench.feed_bytes(from, &bytes);
             sent.extend(bench.pass(ms));
             for (to, bytes) in sent {
+                // Only the attacker's addresses are above this port.
                 if to.port() > 7_060 {
                     balance.entry(u32::from(to.port()) - 7_000).or_default().1 += bytes.len();
                 }

@@ -1,4 +1,7 @@
 //! A message of three chunks passes from node 8 through node 9 to node 10.
+//!
+//! A copy frame carries the message's manifest (its length and hash) instead of its payload, and
+//! the receiver fetches the chunks. In the frames below, `HASH` stands for the payload's hash.
 
 use super::examples_shown::has;
 use super::*;
@@ -106,6 +109,7 @@ fn peer_without_chunks_gets_whole_rumor() {
         let sent = bench.feed(10, reply);
         let start = hex("00 09 01 01 fd15cd853dfe9c9717 03 00 01 01 09 fb0608");
         assert!(sent.contains(&(addr(10), [start, payload()].concat())), "{sent:02x?}");
+        // Frame kind 23 is an extension.
         assert!(sent.iter().all(|(_, frame)| frame[0] != 23));
     }
 }

@@ -1,4 +1,5 @@
-//! A neighbour that behaves like release 577b404, which drops datagrams with extension frames.
+//! A neighbour that behaves like release 577b404, which drops any datagram with an extension frame
+//! (kind 23).
 
 use std::time::Duration;
 
@@ -27,6 +28,7 @@ fn run_between_old_peers(bench: &mut Bench, seconds: u64) -> usize {
     probes
 }
 
+/// The peers that the node has reported as not supporting queries since the last call.
 fn reported(bench: &mut Bench) -> Vec<SocketAddr> {
     let addr = |notice| match notice {
         Notice::QueriesUnsupported { addr, .. } => addr,

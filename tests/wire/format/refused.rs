@@ -29,7 +29,7 @@ fn assert_refused(bytes: &[u8], counter: &str) {
 }
 
 /// The datagram that node 8 sends next to a bench whose neighbours have joined.
-fn next(frames: &[&str]) -> Vec<u8> {
+fn next_datagram(frames: &[&str]) -> Vec<u8> {
     Bench::new().joined().datagram(8, frames)
 }
 
@@ -47,7 +47,7 @@ fn rejects_other_protocols_and_versions() {
 
 #[test]
 fn rejects_invalid_tags() {
-    let good = next(&[RUMOR]);
+    let good = next_datagram(&[RUMOR]);
     assert_eq!(good[3..5], [3, 8]);
     // Starts at the datagram counter. Changes to earlier bytes are dropped for other reasons.
     for at in 9..good.len() {
@@ -84,7 +84,7 @@ fn rejects_bit_flips_when_encrypted() {
 
 #[test]
 fn rejects_unknown_sessions() {
-    let good = next(&[RUMOR]);
+    let good = next_datagram(&[RUMOR]);
     for at in 5..9 {
         let mut flipped = good.clone();
         flipped[at] ^= 1;

@@ -1,5 +1,5 @@
-//! Extension frames and surveys. Nodes of different releases exchange answers, so the tests check
-//! the exact bytes of each.
+//! Extension frames, and surveys: queries that one node routes to all members of its cluster. Nodes
+//! of different releases exchange answers, so the tests check the exact bytes of each answer.
 
 use std::time::Duration;
 
@@ -14,17 +14,21 @@ const ANSWER_FROM: usize = 22;
 const MESSAGE: &str = "02 08 01 01 01 09";
 const HELD: &str = "02 00 08 01 01 06 62616e616e61 fd15cd853dfe9c9717 fd15cd853dfe9c9717 01 03 01 00 \
                     01 01 02 01 08 01 09 01 01 00 1a 01 01 0a 00 01 01";
+/// The query for the full ids that the short id 8.1 may stand for.
 const NUMBERED: &str = "03 08 01";
+/// The query for the payload length of message 8.1.
 const PAYLOAD_BYTES: &str = "05 08 01 01";
 
 /// The fields of `Limits` and of `Counters`, in their order on the wire.
 const STATUS_FIELDS: &str = include_str!("status_fields.txt");
 
+/// Encodes bytes as a list, by prefixing their length.
 fn list(bytes: &[u8]) -> Vec<u8> {
     [&varint(bytes.len() as u64), bytes].concat()
 }
 
-/// A response with a page of `answer`, in the first snapshot.
+/// A response frame with the bytes `range` of `answer`, from the responder's first snapshot of that
+/// answer. `envelope` holds the route and the identifiers of the request.
 fn page(envelope: &[u8], answer: &[u8], range: std::ops::Range<usize>) -> Vec<u8> {
     let position = [1, answer.len() as u64, range.start as u64].map(varint).concat();
     let body = [envelope, &[0], &varint(SENT_AT), &position, &list(&answer[range])].concat();
@@ -47,7 +51,7 @@ fn member_info() -> Vec<u8> {
     response[ANSWER_FROM..response.len() - 1].to_vec()
 }
 
-/// The node of the document's response.
+/// Node 9 in the state that the document's example response describes.
 fn responder() -> Bench {
     let mut bench = Bench::named().joined();
     bench.feed(8, "08 01 00 01 09 00 7f000001 fb611b");

@@ -7,7 +7,7 @@ use super::*;
 const ANSWER_BYTES_MAX: usize = (64 << 10) + UDP_PAYLOAD_BYTES_MAX + 32_768;
 
 /// A joined node that holds its own messages and one from a peer.
-fn busy(mode: Encryption) -> Bench {
+fn busy_node(mode: Encryption) -> Bench {
     let mut bench = Bench::with(|config| config.limits_mut().packed_datagram_bytes_max = 8_192)
         .secured(mode)
         .joined();
@@ -82,7 +82,7 @@ proptest! {
         datagrams in prop::collection::vec((frames(), mutations(), any::<bool>()), 1..12),
         mode in prop::sample::select(&MODES),
     ) {
-        let mut bench = busy(mode);
+        let mut bench = busy_node(mode);
         for (frames, mutations, in_header) in datagrams {
             let (header, frames) = bench.unsealed(8, &frames);
             let good = [&header[..], &frames].concat();
@@ -103,7 +103,7 @@ proptest! {
     fn authenticated_garbage_is_harmless(
         body in prop::collection::vec(any::<u8>(), 0..400), mode in prop::sample::select(&MODES),
     ) {
-        let mut bench = busy(mode);
+        let mut bench = busy_node(mode);
         let (header, _) = bench.unsealed(8, &[]);
         let bad = resealed(&bench, &header, [&header[..], &body].concat());
         assert_bounded(&mut bench, &bad);
@@ -117,7 +117,7 @@ proptest! {
 fn every_truncation_is_refused_or_harmless() {
     for mode in MODES {
         for frame in ALL {
-            let (mut bench, mut target) = (Bench::new().secured(mode).joined(), busy(mode));
+            let (mut bench, mut target) = (Bench::new().secured(mode).joined(), busy_node(mode));
             let (good, before) = (bench.datagram(8, &[frame]), bench.state());
             for end in 0..good.len() {
                 assert_eq!(bench.feed_bytes(8, &good[..end]), []);
@@ -126,7 +126,7 @@ fn every_truncation_is_refused_or_harmless() {
                     // Use a fresh node for each length, except with encryption, where the key
                     // exchanges would make that too slow.
                     if mode == Encryption::Off {
-                        target = busy(mode);
+                        target = busy_node(mode);
                     }
                     let (header, frames) = target.unsealed(8, &[frame]);
                     let cut = [&header[..], &frames, &[0; TAG_BYTES]].concat()[..end].to_vec();
@@ -140,7 +140,7 @@ fn every_truncation_is_refused_or_harmless() {
 
 #[test]
 fn large_request_is_answered_in_batches() {
-    let mut bench = busy(Encryption::Off);
+    let mut bench = busy_node(Encryption::Off);
     // Node 10 announces no support for chunks, so it gets the five messages of 30,000 bytes whole.
     bench.feed(10, "17 00 01 01");
     let (mut frames, mut batches) = (String::from("03 01 09 01 01 fc00ffff00"), Vec::new());
