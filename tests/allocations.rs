@@ -1,5 +1,5 @@
-//! A duplicate needs no allocation, and a new message at most two. Nodes with many links exceed
-//! that by a few per cent, because the store also grows.
+//! Heap allocations on the receive path. A duplicate copy needs none, and a new message at most
+//! two. Nodes with many links exceed that by a few per cent, because the store also grows.
 //!
 //! Messages are flooded through a small complete graph, and one node is measured. The store grows
 //! in ever larger steps, so its allocations are averaged over many messages.
@@ -32,7 +32,7 @@ struct Network {
     nodes: Vec<Node>,
     outputs: Vec<Outputs>,
     in_flight: VecDeque<(u32, u32, Vec<u8>)>,
-    at: u64,
+    now_ns: u64,
     relays: u8,
 }
 
@@ -68,7 +68,7 @@ impl Network {
             nodes: (1..=nodes).map(node).collect(),
             outputs: (1..=nodes).map(|_| Outputs::default()).collect(),
             in_flight: VecDeque::new(),
-            at: 1,
+            now_ns: 1,
             relays,
         }
     }
@@ -84,8 +84,8 @@ impl Network {
 
     /// Floods one message, and adds to `allocations`.
     fn flood(&mut self, allocations: &mut Allocations) {
-        self.at += 10_000;
-        let now = now(self.at);
+        self.now_ns += 10_000;
+        let now = now(self.now_ns);
         let origin = &mut self.nodes[ORIGIN as usize - 1];
         origin.send_anyway(now, b"banana", self.relays).unwrap();
         origin.flush(&mut self.outputs[ORIGIN as usize - 1]);
@@ -123,9 +123,11 @@ fn now(nanos: u64) -> Now {
 }
 
 /// Counts allocations over 1,000 messages at each of the two store sizes in `held`. `links` is the
-/// degree of each node, and `new_max` bounds the total allocations for first copies. The first
-/// 1,000 messages are not measured: they set up congestion control, whose timestamps and echoes
-/// would be counted as allocations for duplicates.
+/// degree of each node, `relays` (R) the number of times it forwards a message, and `new_max`
+/// bounds the total allocations for first copies.
+///
+/// The first 1,000 messages are not measured: they set up congestion control, whose timestamps and
+/// echoes would be counted as allocations for duplicates.
 fn assert_allocations(links: u32, relays: u8, held: [u64; 2], new_max: u64) {
     let mut network = Network::new(links + 1, relays, Encryption::Off);
     for held in held {

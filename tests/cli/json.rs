@@ -66,9 +66,10 @@ const SESSION: &str = "\
 
 const STUDY: &str = "num-nodes = 10\nseeds = 2\n[[expect]]\nfigure = \"coverage\"\nis = 1\n";
 
-/// The name of a document, the command that printed it, and what it printed.
+/// A document's type name, the command that printed it, and the document.
 type Printed = (&'static str, &'static str, Value);
 
+/// Runs `SESSION` and the long-running commands, and returns every document that they print.
 fn session(lab: &Lab) -> Vec<Printed> {
     let read = |line: &str| serde_json::from_str::<Value>(line).unwrap();
     fs::write(lab.directory().join("study.toml"), STUDY).unwrap();

@@ -189,8 +189,8 @@ fn corrupt_state_advice_finds_the_nodes() {
     let lab = Lab::new();
     lab.start("circular -n 2");
     let path = lab.remembered("default").join("network.json");
-    let whole = fs::read_to_string(&path).unwrap();
-    fs::write(&path, &whole[..20]).unwrap();
+    let intact = fs::read_to_string(&path).unwrap();
+    fs::write(&path, &intact[..20]).unwrap();
     let error = lab.fails("stop-network");
     let pattern = error.split('\'').nth(1).unwrap();
     assert_eq!(pattern, "run-node --launched --network default$");
@@ -201,7 +201,7 @@ fn corrupt_state_advice_finds_the_nodes() {
     });
     assert_eq!(found.count(), 2, "{error}");
     assert!(error.contains(&format!("`rm -r {}`", path.parent().unwrap().display())), "{error}");
-    fs::write(&path, &whole).unwrap();
+    fs::write(&path, &intact).unwrap();
     lab.ok("stop-network");
 }
 

@@ -8,7 +8,7 @@ use crate::harness::{Lab, finish, path_to_program};
 use crate::help::commands;
 
 /// Types into an interactive shell with completions loaded, and returns the terminal's output.
-fn typed(lab: &Lab, shell: &str, keys: &str) -> String {
+fn type_into_shell(lab: &Lab, shell: &str, keys: &str) -> String {
     let mut terminal = lab.tool("script");
     terminal.args(["-qec", shell, "/dev/null"]).env("PATH", path_to_program()).env("TERM", "xterm");
     terminal.env("ZDOTDIR", lab.directory()).env("LANG", "C.UTF-8").stdin(Stdio::piped());
@@ -30,11 +30,11 @@ fn completion_works_in_real_shells() {
     lab.ok("send-message 3 apple");
     lab.ok("wait-message last");
     for shell in ["bash --rcfile ./bash -i", "zsh -i", "fish -N -i -C 'source ./fish'"] {
-        let seen = typed(&lab, shell, "gossip trace-m\t3\t --netw\tr\t --expect-c\t10%");
+        let seen = type_into_shell(&lab, shell, "gossip trace-m\t3\t --netw\tr\t --expect-c\t10%");
         assert!(seen.contains("infection tree"), "{shell}: {seen}");
-        // Of the nodes whose number starts with 1, only this one is down.
+        // Of the nodes whose number starts with 1, only node 11 is down, so `1` completes to `11`.
         lab.ok("kill-node 11");
-        let seen = typed(&lab, shell, "gossip start-nod\t1\t");
+        let seen = type_into_shell(&lab, shell, "gossip start-nod\t1\t");
         assert_eq!(lab.json("show-network")["nodes"][10]["state"], "up", "{shell}: {seen}");
     }
 }

@@ -268,13 +268,13 @@ fn unreadable_state_is_left_unchanged() {
     let lab = Lab::new();
     let bystander = Bystander::new();
     let record = record_of(ProcessId::of(bystander.pid()).unwrap(), lab.ports_origin() + 1);
-    let whole = serde_json::to_string(&record).unwrap();
+    let intact = serde_json::to_string(&record).unwrap();
     let start = format!("start-network -n 2 --ports-origin {}", lab.ports_origin());
     for (text, why) in [
-        (whole[..whole.len() / 2].to_owned(), "truncated or corrupt"),
+        (intact[..intact.len() / 2].to_owned(), "truncated or corrupt"),
         (String::new(), "truncated or corrupt"),
         ("\0\0\0".into(), "truncated or corrupt"),
-        (whole.replacen("\"version\":1", "\"version\":99", 1), "version 99"),
+        (intact.replacen("\"version\":1", "\"version\":99", 1), "version 99"),
     ] {
         write_state(&lab, &text);
         for line in NEED_A_NETWORK.into_iter().chain([start.as_str()]) {
@@ -349,11 +349,12 @@ fn stale_state_is_removed() {
     assert!(!lab.remembered("default").exists());
 }
 
-/// Runs `test` against a fake node, whose control port `serve` handles.
+/// Runs `test` against a fake node. `serve` handles the node's control port.
 fn with_control_port(serve: impl FnOnce(TcpListener) + Send + 'static, test: impl FnOnce(&Lab)) {
     let lab = Lab::new();
     let bystander = Bystander::new();
-    // A reserved port: another test could get an ephemeral one after `serve` has closed it.
+    // Use a reserved port, because another test could get an ephemeral port after `serve` has
+    // closed it.
     let port = lab.ports_origin() + 1;
     let listener = TcpListener::bind(("127.0.0.1", port)).unwrap();
     let record = record_of(ProcessId::of(bystander.pid()).unwrap(), port);

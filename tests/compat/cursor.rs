@@ -1,4 +1,4 @@
-//! The cursor files that releases have written are still read.
+//! The program still reads the cursor files that earlier releases wrote.
 
 use std::fs;
 
@@ -8,7 +8,7 @@ use crate::harness::Lab;
 const FORMAT_1: &str = include_str!("stored/cursor-1.json");
 
 #[test]
-fn a_cursor_of_format_1_is_read() {
+fn reads_format_1() {
     let lab = Lab::new();
     lab.start("circular -n 2");
     for text in ["apple", "pear", "plum"] {
@@ -18,8 +18,10 @@ fn a_cursor_of_format_1_is_read() {
         fs::write(lab.directory().join("cursor"), cursor).unwrap();
         lab.json("follow-messages 1 --topic fruit --cursor cursor --from now -n 1")["text"].clone()
     };
-    // The cursor's timestamps show that it is from an earlier network with the same message ids.
+    // The cursor's timestamps show that it is from an earlier network with the same message ids, so
+    // reading starts from the beginning.
     assert_eq!(first_after(FORMAT_1), "apple");
-    // If its timestamps are not older than this network, reading resumes at its positions.
+    // Move the hexadecimal timestamps into the future. Reading then resumes at the cursor's
+    // positions.
     assert_eq!(first_after(&FORMAT_1.replace(r#""stamp_time":"1"#, r#""stamp_time":"f"#)), "plum");
 }

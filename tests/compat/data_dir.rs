@@ -8,11 +8,11 @@ use gossip_node::{Builder, Item, Key, NodeId, StartAt};
 
 use crate::harness::Lab;
 
-/// `stored/README.md` says how it was made.
+/// A database in format 1. `stored/README.md` describes its contents.
 const FORMAT_1: &[u8] = include_bytes!("stored/data-dir-1.redb.gz");
 
 #[test]
-fn format_1_has_its_identity_messages_marks_and_evicted_ids() {
+fn format_1_opens_intact() {
     let lab = Lab::new();
     let path = lab.directory().join("data");
     fs::create_dir(&path).unwrap();
@@ -28,15 +28,20 @@ fn format_1_has_its_identity_messages_marks_and_evicted_ids() {
 
     let mut reader = node.reader(None, StartAt::Beginning).unwrap();
     let items = reader.read(Duration::from_secs(60)).unwrap().items;
-    let [Item::Gap(gap), .., Item::Message(topical), Item::Message(large), Item::Message(relayed)] =
-        &items[..]
+    let [
+        Item::Gap(gap),
+        ..,
+        Item::Message(with_topic),
+        Item::Message(large),
+        Item::Message(relayed),
+    ] = &items[..]
     else {
         panic!("{items:?}")
     };
     assert_eq!((gap.first.to_string(), gap.count(), items.len()), ("7.1@5".into(), 11, 33));
-    assert_eq!((topical.topic.as_str(), &topical.payload[..]), ("fruit", "äpple".as_bytes()));
+    assert_eq!((with_topic.topic.as_str(), &with_topic.payload[..]), ("fruit", "äpple".as_bytes()));
     assert_eq!(large.payload, [0xff; 100_000]);
     assert_eq!((relayed.id.to_string(), &relayed.payload[..]), ("8.1@6".into(), &b"relayed"[..]));
-    assert!(topical.stamp < large.stamp && large.stamp < relayed.stamp);
+    assert!(with_topic.stamp < large.stamp && large.stamp < relayed.stamp);
     assert!(node.send("", "next").unwrap().origin.incarnation > 5);
 }

@@ -6,10 +6,12 @@ use serde_json::{Value, json};
 
 use crate::harness::{Lab, finish};
 
+/// One field of each object in a list.
 fn column(list: &Value, key: &str) -> Value {
     list.as_array().unwrap().iter().map(|item| item.get(key).unwrap().clone()).collect()
 }
 
+/// The values of an object's `keys`, which are separated by spaces.
 fn pick(object: &Value, keys: &str) -> Value {
     keys.split(' ').map(|key| object.get(key).expect(key).clone()).collect()
 }
@@ -49,7 +51,7 @@ fn sending_lines_reports_seconds() {
 }
 
 #[test]
-fn show_network_reports_counts_limits_and_counters() {
+fn show_network_keeps_its_fields() {
     let lab = ring_with_message();
     lab.ok("get-messages 2");
     lab.ok("kill-node 5");
@@ -72,7 +74,7 @@ fn show_network_reports_counts_limits_and_counters() {
 }
 
 #[test]
-fn faults_and_plots_keep_their_fields() {
+fn faults_and_plots_keep_fields() {
     let lab = ring_with_message();
     let injected = lab.json("inject-faults --from 1-2 --delay 1ms");
     assert_eq!(pick(&injected["faults"][0], "from to"), json!([[[1, 2]], null]));
@@ -89,7 +91,7 @@ fn faults_and_plots_keep_their_fields() {
 }
 
 #[test]
-fn a_trace_counts_paused_nodes_and_the_origin_but_no_other_dead_nodes() {
+fn trace_keeps_node_counts() {
     let lab = ring_with_message();
     let whole = trace(&lab);
     assert_eq!(pick(&whole["figures"], "complete links"), json!([true, 6]));
@@ -98,6 +100,7 @@ fn a_trace_counts_paused_nodes_and_the_origin_but_no_other_dead_nodes() {
     assert_eq!(whole["partitions"], json!([]));
     let receipts = column(&whole["nodes"], "receipt");
     assert_eq!(column(&receipts, "paths"), column(&receipts, "path_count"));
+    // The node count includes paused nodes and a dead origin, but no other dead nodes.
     for (command, nodes) in [("pause-node 4", 6), ("kill-node 2", 5), ("kill-node 1", 5)] {
         lab.ok(command);
         assert_eq!(trace(&lab)["figures"]["coverage"]["nodes"], nodes, "{command}");
@@ -111,7 +114,7 @@ fn a_trace_counts_paused_nodes_and_the_origin_but_no_other_dead_nodes() {
 }
 
 #[test]
-fn a_node_restarted_behind_a_partition_is_cut_off() {
+fn restarted_node_is_cut_off() {
     let lab = ring_with_message();
     for command in ["kill-node 1", "partition-network 1 2-6", "start-node 1"] {
         lab.ok(command);
@@ -123,7 +126,7 @@ fn a_node_restarted_behind_a_partition_is_cut_off() {
 }
 
 #[test]
-fn a_simulation_has_the_values_that_d697a66_printed() {
+fn simulation_matches_d697a66() {
     let lab = Lab::new();
     let old = serde_json::from_str(include_str!("fixtures/simulation-d697a66.json")).unwrap();
     let new = lab.json("simulate circular -n 10 -m 3 --seed 1");

@@ -1,4 +1,4 @@
-//! Command lines, running networks and peers of release d697a66.
+//! Compatibility with release d697a66: its command lines, its running networks and its peers.
 
 use std::fs;
 use std::net::UdpSocket;
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::harness::{Bystander, Lab, wait_for};
 
 #[test]
-fn former_names_set_their_successors() {
+fn old_setting_names_work() {
     let lab = Lab::new();
     lab.start(
         "circular -n 2 --limit unsettled_max=7 --timing settle-timeout-max=9s \
@@ -27,7 +27,7 @@ fn former_names_set_their_successors() {
 }
 
 #[test]
-fn removed_names_and_low_values_are_accepted_with_a_warning() {
+fn obsolete_settings_only_warn() {
     let lab = Lab::new();
     let run = lab.run(&format!(
         "start-network circular -n 2 --ports-origin {} --limit messages-max=1 --limit sample-max=1 \
@@ -44,7 +44,7 @@ fn removed_names_and_low_values_are_accepted_with_a_warning() {
 }
 
 #[test]
-fn pictures_can_have_any_file_name() {
+fn pictures_accept_any_extension() {
     let lab = Lab::new();
     lab.start("circular -n 3 --plot start.txt");
     lab.ok("send-message 1 apple");
@@ -58,7 +58,7 @@ fn pictures_can_have_any_file_name() {
 }
 
 #[test]
-fn a_fault_from_a_node_to_itself_is_accepted() {
+fn accepts_fault_to_self() {
     let lab = Lab::new();
     lab.start("circular -n 2");
     assert_eq!(lab.json("inject-faults --from 1 --to 1 --loss 1%")["faults"][0]["loss"], 0.01);
@@ -84,7 +84,7 @@ fn start_old_network(lab: &Lab) -> (PathBuf, Value) {
 }
 
 #[test]
-fn an_old_network_is_listed_and_stopped() {
+fn lists_and_stops_old_network() {
     let lab = Lab::new();
     let (file, mut record) = start_old_network(&lab);
     for (stored, kind) in [
@@ -112,7 +112,7 @@ fn an_old_network_is_listed_and_stopped() {
 }
 
 #[test]
-fn an_old_record_never_ends_foreign_processes() {
+fn never_kills_unrelated_processes() {
     let lab = Lab::new();
     let (file, mut record) = start_old_network(&lab);
     let mut other_boot = record.clone();
@@ -132,7 +132,7 @@ fn an_old_record_never_ends_foreign_processes() {
 }
 
 #[test]
-fn a_peer_with_another_wire_version_is_reported_once() {
+fn reports_version_mismatch_once() {
     let lab = Lab::new();
     lab.start("circular -n 1");
     let peers = [(); 2].map(|()| UdpSocket::bind("127.0.0.1:0").unwrap());

@@ -1,5 +1,8 @@
 //! Checks the program against each release's record: commands, flags, settings, exit codes, JSON
 //! fields, CSV columns, metrics and stored files. Names and types are compared, values are not.
+//!
+//! The surface is the part of the program that scripts can depend on. A release's record is its
+//! `surface.json`. A break is an incompatible change to the surface.
 
 mod fields;
 mod record;
@@ -13,9 +16,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::harness::{Lab, finish};
 
-/// Expected differences from release d697a66. If it conflicts with 577b404, the program follows
-/// 577b404: see `docs/upgrading.md`.
-const D697A66_CONTRADICTIONS: [&str; 5] = [
+/// Expected differences from release d697a66. Where that release conflicts with 577b404, the
+/// program follows 577b404: see `docs/upgrading.md`.
+const D697A66_DIFFERENCES: [&str; 5] = [
     "plot-network: $.format is number, was string",
     "send-message 3 unnamed: exit code 0, was 1",
     "simulate circular -n 50 --seed 1 --time-limit 2ms: exit code 1, was 0",
@@ -56,7 +59,7 @@ struct Output {
 
 /// Defines the tests of one release, given the differences expected in its output.
 macro_rules! release {
-    ($module:ident, $commit:literal, $contradictions:expr) => {
+    ($module:ident, $commit:literal, $differences:expr) => {
         mod $module {
             use super::*;
 
@@ -71,10 +74,10 @@ macro_rules! release {
             }
 
             #[test]
-            fn exit_codes_fields_columns_and_metrics_are_kept() {
+            fn output_is_compatible() {
                 let surface = load($commit);
                 let now = script::run(&Lab::new(), &surface.script);
-                assert_breaks(surface.output.breaks(&now), &$contradictions);
+                assert_breaks(surface.output.breaks(&now), &$differences);
             }
 
             #[test]
@@ -85,7 +88,7 @@ macro_rules! release {
     };
 }
 
-release!(release_d697a66, "d697a66", D697A66_CONTRADICTIONS);
+release!(release_d697a66, "d697a66", D697A66_DIFFERENCES);
 release!(release_577b404, "577b404", []);
 release!(release_dc9e2ea, "dc9e2ea", []);
 

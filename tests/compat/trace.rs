@@ -22,7 +22,7 @@ fn store(lab: &Lab, text: impl ToString) {
 }
 
 #[test]
-fn a_replay_reports_the_measurements_that_the_file_records() {
+fn replay_reports_recorded_metrics() {
     let lab = Lab::new();
     for name in ["healthy", "partitioned", "dead-and-paused", "dead-origin"] {
         let file = fixture(name);
@@ -36,8 +36,9 @@ fn a_replay_reports_the_measurements_that_the_file_records() {
 }
 
 #[test]
-fn a_replay_floods_the_recorded_links_also_after_a_byte_order_mark() {
+fn replay_floods_recorded_links() {
     let lab = Lab::new();
+    // The file may start with a byte order mark.
     for prefix in ["", "\u{feff}"] {
         store(&lab, format!("{prefix}{:#}", fixture("healthy")));
         // Two copies each way on six links.
@@ -46,7 +47,7 @@ fn a_replay_floods_the_recorded_links_also_after_a_byte_order_mark() {
 }
 
 #[test]
-fn a_required_value_of_the_wrong_type_is_rejected() {
+fn rejects_wrong_types() {
     let (lab, mut rng) = (Lab::new(), Xoshiro256PlusPlus::seed_from_u64(1));
     let wrong = [json!(null), json!(true), json!(-1), json!([[]]), json!({})];
     let paths = ["", "/origin", "/nodes", "/nodes/#", "/nodes/#/node", "/links/#", "/links/#/u"];
@@ -60,7 +61,7 @@ fn a_required_value_of_the_wrong_type_is_rejected() {
 }
 
 #[test]
-fn a_syntax_error_is_reported_with_its_line() {
+fn syntax_error_reports_line() {
     let lab = Lab::new();
     store(&lab, format!("{}\n\n,", fixture("healthy")));
     let error = lab.run(REPLAY).misuses("a stray comma");

@@ -1,6 +1,7 @@
 //! The source layout: which code is pure, and which way dependencies point.
 //!
-//! Cargo enforces the dependencies between crates. These tests cover those inside a crate.
+//! Cargo enforces the dependencies between crates. These tests cover the dependencies between the
+//! modules of a crate. Pure code has no side effects, so its output depends on its input alone.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -168,7 +169,8 @@ fn pure_modules_have_no_side_effects() {
     for source in code_sources().iter().filter(|source| source.is_pure()) {
         // `env!` is evaluated at compile time, unlike `std::env`.
         let mut code = source.code().replace("env!(", "(");
-        // Strategies are registered by name. A slot is written once, before any node can use it.
+        // The strategy registry may use `OnceLock`: each slot is written once, before any node can
+        // use it.
         if source.path.ends_with("strategy/registry.rs") {
             code = code.replace("OnceLock", "");
         }

@@ -3,7 +3,8 @@
 use std::path::Path;
 use std::{env, fs};
 
-/// Separates a page's hand-written head from the rest. A file without it is entirely generated.
+/// Separates a page's hand-written start from the generated rest. A file without this mark is
+/// entirely generated.
 const MARK: &str =
     "<!-- The rest is generated: GOSSIP_WRITE_DOCS=1 cargo test --test docs up_to_date -->\n";
 

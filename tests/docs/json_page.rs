@@ -11,12 +11,13 @@ fn entries(object: &Value) -> impl Iterator<Item = (&String, &Value)> {
     object.as_object().into_iter().flatten()
 }
 
-fn choices(schema: &Value) -> impl Iterator<Item = &Value> {
+/// The schemas in `anyOf` and `oneOf`.
+fn alternatives(schema: &Value) -> impl Iterator<Item = &Value> {
     ["anyOf", "oneOf"].into_iter().filter_map(|key| schema[key].as_array()).flatten()
 }
 
 /// The name of the type that a schema refers to.
-fn referred(schema: &Value) -> Option<&str> {
+fn ref_name(schema: &Value) -> Option<&str> {
     schema["$ref"].as_str()?.rsplit('/').next()
 }
 
@@ -30,16 +31,18 @@ fn is_deprecated(field: &Value) -> bool {
 }
 
 /// Describes a type in words, such as `list of integer or null`.
-fn shape(schema: &Value) -> String {
-    if let Some(name) = referred(schema) {
+fn describe_type(schema: &Value) -> String {
+    if let Some(name) = ref_name(schema) {
         return format!("[{name}](#{})", name.to_lowercase());
     }
     if let Some(only) = schema.get("const") {
         return format!("`{only}`");
     }
-    let inner = |schema: &Value| match shape(schema) {
-        shape if shape.contains(" or ") && !shape.starts_with("list of (") => format!("({shape})"),
-        shape => shape,
+    let inner = |schema: &Value| match describe_type(schema) {
+        text if text.contains(" or ") && !text.starts_with("list of (") => {
+            format!("({text})")
+        }
+        text => text,
     };
     let one = |name: &str| match (name, schema.get("prefixItems")) {
         ("array", Some(items)) => format!("pair of {}", inner(&items[0])),
@@ -47,11 +50,15 @@ fn shape(schema: &Value) -> String {
         ("object", _) => format!("{} by name", inner(&schema["additionalProperties"])),
         _ => name.to_owned(),
     };
-    types(schema).map(one).chain(choices(schema).map(shape)).collect::<Vec<_>>().join(" or ")
+    types(schema)
+        .map(one)
+        .chain(alternatives(schema).map(describe_type))
+        .collect::<Vec<_>>()
+        .join(" or ")
 }
 
 /// The first paragraph of a description, without rustdoc syntax.
-fn about(schema: &Value) -> String {
+fn description(schema: &Value) -> String {
     let text = schema["description"].as_str().unwrap_or_default().split("\n\n").next().unwrap();
     let plain = [
         ("\n", " "),
@@ -64,44 +71,48 @@ fn about(schema: &Value) -> String {
     plain.iter().fold(text.to_owned(), |text, (from, to)| text.replace(from, to))
 }
 
+/// The Markdown section for one named type.
 fn section((name, schema): (&String, &Value)) -> String {
     let field = |(name, field): (&String, &Value)| {
         let is_required =
             schema["required"].as_array().is_some_and(|all| all.iter().any(|it| it == name));
         let mark = if is_required || is_deprecated(field) { "" } else { " (optional)" };
-        format!("| `{name}`{mark} | {} | {} |\n", shape(field), about(field))
+        format!("| `{name}`{mark} | {} | {} |\n", describe_type(field), description(field))
     };
     let choice = |choice: &Value| {
         let mut fields: Vec<_> = entries(&choice["properties"]).collect();
         fields.sort_by_key(|(_, field)| field.get("const").is_none());
         let fields = fields.iter().map(|(name, field)| {
-            let note = match about(field).trim_end_matches('.') {
+            let note = match description(field).trim_end_matches('.') {
                 "" => String::new(),
-                description => format!(" ({description})"),
+                text => format!(" ({text})"),
             };
-            format!("`{name}`: {}{note}", shape(field))
+            format!("`{name}`: {}{note}", describe_type(field))
         });
-        let parts: Vec<String> = fields.chain(choice.get("const").map(|_| shape(choice))).collect();
-        format!("| {} | {} |\n", parts.join("<br>"), about(choice))
+        let parts: Vec<String> =
+            fields.chain(choice.get("const").map(|_| describe_type(choice))).collect();
+        format!("| {} | {} |\n", parts.join("<br>"), description(choice))
     };
     let tables: [(&str, String); 2] = [
         (
             "| Field | Type | Meaning |\n|---|---|---|",
             entries(&schema["properties"]).map(field).collect(),
         ),
-        ("| One of | Meaning |\n|---|---|", choices(schema).map(choice).collect()),
+        ("| One of | Meaning |\n|---|---|", alternatives(schema).map(choice).collect()),
     ];
     let tables = tables.iter().filter(|(_, rows)| !rows.is_empty());
     let tables: String = tables.map(|(head, rows)| format!("\n{head}\n{rows}")).collect();
-    let body = if tables.is_empty() { format!("Type: {}.\n", shape(schema)) } else { tables };
-    format!("\n### {name}\n\n{}\n{body}", about(schema))
+    let body =
+        if tables.is_empty() { format!("Type: {}.\n", describe_type(schema)) } else { tables };
+    format!("\n### {name}\n\n{}\n{body}", description(schema))
 }
 
 #[test]
-fn page_and_schema_are_current() {
+fn json_docs_are_up_to_date() {
     let schema = json_schema();
-    let row = |one: &Value| format!("| {} | {} |\n", one["title"].as_str().unwrap(), shape(one));
-    let rows: String = choices(&schema).map(row).collect();
+    let row =
+        |one: &Value| format!("| {} | {} |\n", one["title"].as_str().unwrap(), describe_type(one));
+    let rows: String = alternatives(&schema).map(row).collect();
     let sections: String = entries(&schema["$defs"]).map(section).collect();
     let head = "\n## Documents\n\n| Command | Prints |\n|---|---|";
     generated::holds("docs/json.md", &format!("{head}\n{rows}\n## Types\n{sections}"));
@@ -116,34 +127,34 @@ fn page_and_schema_are_current() {
 }
 
 /// The JSON type of a field's non-null values.
-fn kind<'a>(all: &'a Value, schema: &'a Value) -> &'a str {
-    match (referred(schema), types(schema).next()) {
-        (Some(name), _) => kind(all, &all[name]),
+fn json_type<'a>(all: &'a Value, schema: &'a Value) -> &'a str {
+    match (ref_name(schema), types(schema).next()) {
+        (Some(name), _) => json_type(all, &all[name]),
         (_, Some("integer")) => "number",
-        (_, Some(kind)) => kind,
-        _ => kind(all, choices(schema).next().unwrap()),
+        (_, Some(name)) => name,
+        _ => json_type(all, alternatives(schema).next().unwrap()),
     }
 }
 
 #[test]
 fn field_names_have_one_type() {
-    let all = &json_schema()["$defs"];
-    let mut words: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+    let definitions = &json_schema()["$defs"];
+    let mut types_by_field: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     // `docs/json.md` exempts these two types, whose keys name metrics and parameters.
     for (_, schema) in
-        entries(all).filter(|(name, _)| !["Figures", "Topology"].contains(&name.as_str()))
+        entries(definitions).filter(|(name, _)| !["Figures", "Topology"].contains(&name.as_str()))
     {
-        for (word, field) in choices(schema)
+        for (field_name, field) in alternatives(schema)
             .chain([schema])
             .flat_map(|one| entries(&one["properties"]))
             .filter(|(_, field)| !is_deprecated(field))
         {
-            words.entry(word).or_default().insert(kind(all, field));
+            types_by_field.entry(field_name).or_default().insert(json_type(definitions, field));
         }
     }
-    assert!(words.len() > 200 && !words.contains_key("format"));
-    words.retain(|_, kinds| kinds.len() > 1);
-    assert!(words.is_empty(), "{words:?}");
+    assert!(types_by_field.len() > 200 && !types_by_field.contains_key("format"));
+    types_by_field.retain(|_, kinds| kinds.len() > 1);
+    assert!(types_by_field.is_empty(), "{types_by_field:?}");
 }
 
 /// Returns the path of every field in `schema` that lacks a description.
@@ -152,15 +163,15 @@ fn undescribed(path: &str, schema: &Value) -> Vec<String> {
     for (name, field) in entries(&schema["properties"]) {
         let path = format!("{path}.{name}");
         // The tag of an enum variant is explained by the variant's description.
-        let is_described_tag = field.get("const").is_some() && !about(schema).is_empty();
+        let is_described_tag = field.get("const").is_some() && !description(schema).is_empty();
         found.extend(undescribed(&path, field));
-        if about(field).is_empty() && !is_described_tag {
+        if description(field).is_empty() && !is_described_tag {
             found.push(path);
         }
     }
     let lists = ["allOf", "prefixItems"].into_iter().filter_map(|key| schema[key].as_array());
     let inline = ["items", "additionalProperties"].into_iter().filter_map(|key| schema.get(key));
-    for child in choices(schema).chain(lists.flatten()).chain(inline) {
+    for child in alternatives(schema).chain(lists.flatten()).chain(inline) {
         found.extend(undescribed(path, child));
     }
     found

@@ -71,7 +71,7 @@ fn minimum(field: &str) -> u64 {
 }
 
 #[test]
-fn the_tables_of_limits_and_intervals_are_up_to_date() {
+fn tables_are_up_to_date() {
     let (limits, timing) = (settings::<Limits>(), settings::<Timing>());
     // Descriptions refer to other options by field name, but the page is about the command line.
     let describe = |setting: &Setting| {
@@ -107,7 +107,7 @@ fn the_tables_of_limits_and_intervals_are_up_to_date() {
 }
 
 #[test]
-fn the_help_lists_every_option_with_its_default_and_counter() {
+fn help_lists_every_option() {
     let help = Lab::new().ok("help limits");
     for setting in settings::<Limits>().into_iter().chain(settings::<Timing>()) {
         let mut expected = vec![setting.name(), setting.default.replace(',', "")];

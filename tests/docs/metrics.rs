@@ -50,7 +50,7 @@ fn serves_metrics_that_pass_promtool() {
 }
 
 #[test]
-fn every_statistic_is_in_json_and_prometheus() {
+fn exports_every_statistic() {
     let lab = Lab::new();
     let port = start(&lab, 3);
     lab.ok("send-message 1 apple");
@@ -68,7 +68,7 @@ fn every_statistic_is_in_json_and_prometheus() {
 }
 
 #[test]
-fn the_list_of_series_is_up_to_date() {
+fn series_are_up_to_date() {
     let lab = Lab::new();
     let (_, text) = get(start(&lab, 1), "/metrics");
     let helps = text.lines().filter_map(|line| line.strip_prefix("# HELP ")?.split_once(' '));
@@ -77,7 +77,7 @@ fn the_list_of_series_is_up_to_date() {
 }
 
 #[test]
-fn manual_node_is_ready_with_a_neighbour() {
+fn readiness_needs_a_neighbour() {
     let lab = Lab::new();
     lab.ok("new-key my.key");
     let [one, two, port] = [1, 2, 3].map(|offset| lab.ports_origin() + offset);
@@ -98,7 +98,7 @@ fn manual_node_is_ready_with_a_neighbour() {
 }
 
 #[test]
-fn a_node_with_seeds_is_ready_alone_only_if_it_is_the_only_seed() {
+fn only_sole_seed_ready_alone() {
     let lab = Lab::new();
     lab.ok("new-key my.key");
     let [one, two, port] = [1, 2, 3].map(|offset| lab.ports_origin() + offset);

@@ -82,6 +82,7 @@ fn run(lab: &Lab, line: &str) -> Vec<String> {
     actual.lines().map(str::to_owned).collect()
 }
 
+/// Whether a command is a simulation with a fixed seed, whose output is the same in every run.
 fn is_seeded(command: &str) -> bool {
     command.contains("--seed")
         && [
@@ -94,7 +95,7 @@ fn is_seeded(command: &str) -> bool {
         .any(|it| command.contains(it))
 }
 
-/// Replaces the lab's ports, but not the same digits within a longer number.
+/// Renumbers the lab's ports to start at 7000. The same digits within a longer number are kept.
 fn with_ports_from_7000(text: &str, origin: u16) -> String {
     let runs = text.as_bytes().chunk_by(|a, b| a.is_ascii_digit() == b.is_ascii_digit());
     let shown = |run: &[u8]| {

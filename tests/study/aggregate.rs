@@ -38,25 +38,27 @@ fn processes_agree_on_aggregates() {
 fn start_aggregation(lab: &Lab, line: &str) -> Child {
     let child = lab.command(line).spawn().unwrap();
     let starter = Origin { node: NodeId(1), incarnation: 1 };
-    let ask = Request::Aggregation { id: AggregationId { starter, number: 1 }, end: false };
+    let request = Request::Aggregation { id: AggregationId { starter, number: 1 }, end: false };
     let mut client = lab.record().connect(NodeId(8)).unwrap();
     wait_for("node 8 to take part", || {
-        matches!(client.ask(&ask).unwrap(), Response::Aggregation(Some(_)))
+        matches!(client.ask(&request).unwrap(), Response::Aggregation(Some(_)))
     });
     child
 }
 
 #[test]
-fn mass_lost_in_a_crash_is_reported() {
+fn crash_reports_lost_mass() {
     let lab = Lab::new();
     lab.start("full -n 8");
     lab.ok("set-value 1 8");
     let pid = lab.json("show-network")["nodes"][7]["pid"].as_i64().unwrap();
     let child = start_aggregation(&lab, "aggregate-network average");
-    // Starting `kill-node` on a busy machine could take longer than the aggregation.
+    // Signal the process directly: on a busy machine, starting `kill-node` could take longer than
+    // the aggregation.
     signal(pid.try_into().unwrap(), Signal::KILL);
     let text = finish(child).ok("seven nodes continue");
-    // The survivors, the exact result, the crashed node and the total weight.
+    // The output must state the number of survivors, the exact result, the crashed node and the
+    // total weight.
     for value in ["7 nodes", "exact is 1\n", "node 8", " of 8 "] {
         assert!(text.contains(value), "{value}: {text}");
     }
@@ -107,8 +109,8 @@ fn errors_give_cause_and_advice() {
     let run = lab.run("aggregate-network sum --simulated line -n 50 --rounds 5 --seed 1");
     assert!(run.code == Some(1) && run.stdout.starts_with("sum between "), "{run:?}");
     assert!(run.stderr.contains("5 rounds"), "{run:?}");
-    let apart = "aggregate-network count --simulated line -n 50 --partition 26-50 --rounds 9";
-    let run = lab.run(&format!("{apart} --seed 1"));
+    let partitioned = "aggregate-network count --simulated line -n 50 --partition 26-50 --rounds 9";
+    let run = lab.run(&format!("{partitioned} --seed 1"));
     assert!([&run.stdout, &run.stderr].iter().all(|it| it.contains("reached 25 nodes")), "{run:?}");
     for line in [
         "set-value 1 pear",

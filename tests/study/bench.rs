@@ -1,5 +1,8 @@
 //! The benchmark's support code: the bare forwarder that serves as its baseline, the comparison of
 //! two reports, and option parsing. Nothing is measured here.
+//!
+//! The bare forwarder floods UDP datagrams with no protocol on top. A round is one repetition of a
+//! measurement.
 
 use std::fs;
 use std::net::UdpSocket;
@@ -32,7 +35,8 @@ use report::{MEGABITS_PER_SECOND, MESSAGES_PER_SECOND, Report, Rounds};
 /// The deadline for every wait.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// A report with these metrics: name, unit, and the rounds of `gossip` and of the bare forwarder.
+/// A report with these metrics. Each has a name, a unit, and one value per round for `gossip` and
+/// for the bare forwarder.
 fn document(figures: &[(&str, &str, &[f64], &[f64])]) -> Value {
     let rounds = |values: &[f64]| -> Rounds { values.iter().map(|value| vec![*value]).collect() };
     let figures: Vec<Value> = figures

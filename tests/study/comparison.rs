@@ -6,7 +6,8 @@ use crate::harness::Lab;
 use crate::simulate::datagrams;
 use serde_json::Value;
 
-const SIX: &str = "compare-strategies random 6 -n 100 --runs 5 --seed 1";
+/// The base command line: five runs on a random graph of 100 nodes and degree 6.
+const COMPARE: &str = "compare-strategies random 6 -n 100 --runs 5 --seed 1";
 
 fn cases(json: &Value) -> &[Value] {
     json["cases"].as_array().unwrap()
@@ -58,7 +59,7 @@ fn run_length_changes_no_cost() {
 
 #[test]
 fn costs_are_split_by_purpose() {
-    let json = Lab::new().json(SIX);
+    let json = Lab::new().json(COMPARE);
     // On 300 links, a flood sends 2·E − (n − 1) payloads and acknowledges 99 deliveries. A tree
     // announces the message in both directions on the 201 links that it does not use.
     for (strategy, payloads, signals) in
@@ -122,7 +123,7 @@ fn traffic_matches_the_capture() {
 
 #[test]
 fn truncated_run_has_unknown_cost() {
-    let json = Lab::new().json(&format!("{SIX} --strategies push-pull --until covered"));
+    let json = Lab::new().json(&format!("{COMPARE} --strategies push-pull --until covered"));
     let figures = &cases(&json)[0]["figures"];
     assert_eq!(figures["coverage"]["mean"], 1.0);
     for name in ["datagrams_per_message", "payloads_per_node", "idle_bytes_per_node_second"] {
@@ -133,18 +134,18 @@ fn truncated_run_has_unknown_cost() {
 #[test]
 fn repair_is_credited_with_missed_nodes() {
     let lab = Lab::new();
-    let line = format!("{SIX} --strategies flood,push,mongering");
-    let (repaired, alone) = (lab.json(&line), lab.json(&format!("{line} --repair off")));
-    for (repaired, alone) in cases(&repaired).iter().zip(cases(&alone)) {
-        let (by_repair, missed) = (mean(repaired, "repaired_share"), mean(alone, "residue"));
+    let line = format!("{COMPARE} --strategies flood,push,mongering");
+    let (repaired, unrepaired) = (lab.json(&line), lab.json(&format!("{line} --repair off")));
+    for (repaired, unrepaired) in cases(&repaired).iter().zip(cases(&unrepaired)) {
+        let (by_repair, missed) = (mean(repaired, "repaired_share"), mean(unrepaired, "residue"));
         assert!((by_repair - missed).abs() < 0.1, "{by_repair} and {missed}: {repaired}");
-        assert_eq!(mean(alone, "repaired_share"), 0.0);
-        assert_eq!(mean(alone, "repair_datagrams_per_message"), 0.0);
+        assert_eq!(mean(unrepaired, "repaired_share"), 0.0);
+        assert_eq!(mean(unrepaired, "repair_datagrams_per_message"), 0.0);
     }
     // The hub pushes to 3 of its 10 leaves, and repair reaches the rest.
     let star = lab.json("simulate star -n 11 --from 1 --strategy push:fanout=3 --seed 1");
     assert_eq!(star["repaired_share"], 0.7);
-    let text = lab.ok(&format!("{SIX} --strategies flood,mongering:round=20ms"));
+    let text = lab.ok(&format!("{COMPARE} --strategies flood,mongering:round=20ms"));
     let heading = text.lines().next().unwrap();
     assert!(heading.contains("repair on") && heading.contains("20ms"), "{heading}");
 }
@@ -152,8 +153,9 @@ fn repair_is_credited_with_missed_nodes() {
 #[test]
 fn confidence_intervals_stay_in_range() {
     let lab = Lab::new();
-    let line = format!("{SIX} --strategies flood,push:fanout=1,mongering --repair off");
+    let line = format!("{COMPARE} --strategies flood,push:fanout=1,mongering --repair off");
     let json = lab.json(&line);
+    // The 95 % Wilson intervals for 5 and for 0 successes in 5 trials.
     for (strategy, successes, low, high) in
         [("flood", 5, 0.5655, 1.0), ("mongering", 0, 0.0, 0.4345)]
     {

@@ -1,5 +1,5 @@
-//! A program with a custom strategy (`examples/hush.rs`), and how the stock program treats its
-//! networks and results.
+//! A program with a custom strategy (`examples/hush.rs`), and how the stock `gossip` program treats
+//! that program's networks and results.
 
 use std::fs;
 
@@ -30,7 +30,7 @@ fn runs_on_both_backends() {
         let mean = |metric: &str| case["figures"][metric]["mean"].as_f64().unwrap();
         assert_eq!(mean("coverage"), 1.0, "{case}");
         if case["values"]["strategy"] != "flood" {
-            // Without its signals it would send a payload on each of the 66 links.
+            // Without its signals, `hush` would send a payload on each of the 66 links.
             assert!(mean("payloads_per_node") * 12.0 < 66.0, "{case}");
         }
     }

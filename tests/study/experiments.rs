@@ -48,7 +48,7 @@ fn assert_mentions(text: &str, parts: &[&str]) {
     }
 }
 
-/// The files derived from the runs.
+/// The contents of the files in a results folder that are derived from the runs.
 fn results(lab: &Lab, folder: &str) -> Vec<String> {
     let read = |name| fs::read_to_string(lab.directory().join(folder).join(name)).unwrap();
     ["runs.csv", "messages.csv", "results.json", "report.md", "report.html"].map(read).to_vec()
@@ -66,7 +66,7 @@ fn strategies_share_conditions_and_table() {
     assert!(cases.iter().all(|case| case["figures"]["coverage"]["mean"] == 1.0), "{json}");
     let flood = &cases[0]["figures"]["copies_per_node"];
     assert_eq!((&flood["mean"], &flood["theory"]), (&4.0.into(), &4.0.into()));
-    // Each run of the flood is the one that `simulate` does from that seed.
+    // Each run of the flood equals a `simulate` with the same seed.
     let csv = fs::read_to_string(lab.directory().join("all.csv")).unwrap();
     assert_eq!(csv.lines().count(), 1 + 6 * 4, "{csv}");
     let alone = lab.json("simulate random 4 -n 60 --seed 10 --warm-up 1");
@@ -91,7 +91,7 @@ fn merged_shards_equal_whole_experiment() {
     }
     lab.ok("merge-results part-1 part-2 part-3 --out merged");
     assert_eq!(results(&lab, "merged"), results(&lab, "whole"));
-    // The folder's copy of the file reproduces the results.
+    // The folder's copy of the experiment file reproduces the results.
     lab.ok("run-experiment whole/experiment.toml --out again");
     assert_eq!(results(&lab, "again")[0], results(&lab, "whole")[0]);
     let error = lab.run("merge-results part-1 part-3 --out some");
@@ -123,7 +123,9 @@ fn sbatch(lab: &Lab, tasks: &[usize], command: &[&str]) -> Vec<Run> {
     jobs.into_iter().map(finish).collect()
 }
 
-const ARRAY: [&str; 2] =
+/// The command of each task in a Slurm array. The first submission pins the range of task ids, so
+/// that a resubmitted task gets the same shard.
+const ARRAY_JOB: [&str; 2] =
     [concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/slurm/array.sh"), "links.toml"];
 
 #[test]
@@ -132,7 +134,7 @@ fn resubmitted_slurm_tasks_keep_their_shards() {
         let lab = Lab::new();
         write(&lab, "links.toml", LINKS);
         let submit = |tasks: &[usize]| {
-            for run in sbatch(&lab, tasks, &ARRAY) {
+            for run in sbatch(&lab, tasks, &ARRAY_JOB) {
                 run.ok("a task");
             }
         };
@@ -150,7 +152,7 @@ fn resubmitted_slurm_tasks_keep_their_shards() {
         lab.ok(&format!("merge-results {folders}--out merged"));
         lab.ok("run-experiment links.toml --out whole");
         assert_eq!(results(&lab, "merged"), results(&lab, "whole"));
-        for run in sbatch(&lab, &[7, 9], &ARRAY) {
+        for run in sbatch(&lab, &[7, 9], &ARRAY_JOB) {
             assert_eq!(run.code, Some(2), "a task outside the pinned range: {run:?}");
         }
     }
@@ -160,7 +162,7 @@ fn resubmitted_slurm_tasks_keep_their_shards() {
 fn unpinned_partial_slurm_array_is_rejected() {
     let lab = Lab::new();
     write(&lab, "links.toml", LINKS);
-    for command in [&ARRAY[..], &["gossip", "run-experiment", "links.toml"]] {
+    for command in [&ARRAY_JOB[..], &["gossip", "run-experiment", "links.toml"]] {
         for run in [&[3][..], &[3, 6]].into_iter().flat_map(|tasks| sbatch(&lab, tasks, command)) {
             assert_eq!(run.code, Some(2), "{command:?}: {run:?}");
         }
@@ -327,13 +329,13 @@ fn ctrl_c_stops_the_processes() {
     let child = lab.command(&line).spawn().unwrap();
     let pid = i32::try_from(child.id()).unwrap();
     wait_for("the first run", || lab.processes().len() > 4);
-    let first = lab.processes();
-    let is_another = |running: &[i32]| {
-        running.len() > 4 && running.iter().all(|other| *other == pid || !first.contains(other))
+    let first_run = lab.processes();
+    let is_next_run = |running: &[i32]| {
+        running.len() > 4 && running.iter().all(|other| *other == pid || !first_run.contains(other))
     };
-    wait_for("another run", || is_another(&lab.processes()));
+    wait_for("another run", || is_next_run(&lab.processes()));
     let is_gone = |node: &i32| *node == pid || !Path::new(&format!("/proc/{node}")).exists();
-    wait_for("the first nodes to leave no zombies", || first.iter().all(is_gone));
+    wait_for("the first nodes to leave no zombies", || first_run.iter().all(is_gone));
     signal(pid, Signal::INT);
     let run = finish(child);
     assert!(run.code == Some(1) && run.stderr.contains("of 1000 runs"), "{run:?}");

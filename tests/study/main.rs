@@ -1,4 +1,7 @@
-//! Topologies, simulations, experiments, aggregation, their pages, and the benchmark.
+//! Topologies, simulations, experiments, aggregation, HTML pages, and the benchmark's support code.
+//!
+//! A backend (`--world`) is where an experiment runs: in the simulator or on node processes. A case
+//! is one combination of an experiment's parameter values, and `figures` are its metrics.
 
 #![expect(clippy::unwrap_used, reason = "a test may panic")]
 

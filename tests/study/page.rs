@@ -18,11 +18,12 @@ use gossip_sim::analysis::trace::{Faults, Lacks, NodeState, PassedOn, Past, Peri
 use gossip_sim::topology::{Kind, build};
 use serde_json::Value;
 
+/// A text that breaks the page unless it is escaped correctly.
 const HOSTILE: &str =
     "</script><img src=x onerror=alert(1)> <!-- \u{2028}\"'\\ 👩‍👩‍👧‍👦 \u{202e}drawkcab";
 
-/// The traces and page of two messages on a random network. The second has a hostile text and
-/// misses one node.
+/// The traces and the page of two messages on a random network. The second message has the text
+/// `HOSTILE`, and misses one node.
 fn synthetic_page(nodes: u32) -> (Vec<Trace>, String) {
     let kind = Kind::Random { degree: Some(3) };
     let (graph, _) = build(kind, nodes, 7).unwrap();
@@ -50,7 +51,7 @@ fn reached(trace: &Trace, time: f64) -> BTreeSet<u64> {
 }
 
 /// The nodes that the page shows as having the message.
-fn shown(browser: &Browser) -> BTreeSet<u64> {
+fn shown_nodes(browser: &Browser) -> BTreeSet<u64> {
     let nodes = browser.eval("return [...document.querySelectorAll('#graph .node.has')].map((node) => Number(node.dataset.node))");
     nodes.as_array().unwrap().iter().map(|node| node.as_u64().unwrap()).collect()
 }
@@ -63,7 +64,7 @@ fn scrub(browser: &Browser, time: f64) {
 }
 
 /// Lists the nodes that are crossed by a link or tree edge that does not end at them.
-const UNDER_NODES: &str = "
+const CROSSED_NODES: &str = "
     const under = new Set();
     for (const line of document.querySelectorAll('#graph .link, #graph .tree')) {
         const length = line.getTotalLength();
@@ -82,10 +83,10 @@ const UNDER_NODES: &str = "
 fn play(browser: &Browser, trace: &Trace) {
     browser.eval("const speed = document.getElementById('speed'); speed.selectedIndex = speed.options.length - 1");
     browser.press(HOME);
-    assert_eq!(shown(browser).len(), 1, "only the origin at first");
+    assert_eq!(shown_nodes(browser).len(), 1, "only the origin at first");
     browser.click("play");
     browser.until("document.getElementById('play').getAttribute('aria-label') === 'Play'");
-    assert_eq!(shown(browser), reached(trace, f64::INFINITY));
+    assert_eq!(shown_nodes(browser), reached(trace, f64::INFINITY));
 }
 
 /// Asserts that the browser fetched only `file`, and logged nothing to the console.
@@ -117,10 +118,10 @@ fn shows_deliveries_at_any_time() {
         // At the moment of a delivery, and just before it.
         for time in times.step_by(9).flat_map(|time| [time, (time - 0.01).max(0.0)]) {
             scrub(&browser, time);
-            assert_eq!(shown(&browser), reached(trace, time), "{} at {time} µs", trace.id);
+            assert_eq!(shown_nodes(&browser), reached(trace, time), "{} at {time} µs", trace.id);
         }
         play(&browser, trace);
-        assert_eq!(browser.eval(UNDER_NODES), serde_json::json!([]), "a line runs under a node");
+        assert_eq!(browser.eval(CROSSED_NODES), serde_json::json!([]), "a line runs under a node");
     }
     assert_eq!(browser.text("coverage"), "98.4 %", "63 of 64");
     browser.press("m");
@@ -148,9 +149,12 @@ fn end_position_survives_rounding(browser: &Browser) {
     let mut traces = vec![spread::trace(&graph, 1, 1, "banana", &[])];
     // With these times, the obvious formulas for the end of the timeline round to just before the
     // last delivery.
-    let (product, sum) = (1_310.742, 13_000.005);
-    assert!(product * 100.0 / 100.0 < product && SECOND_LAST + (sum - SECOND_LAST) < sum);
-    for (last, pace) in [(product, "time"), (sum, "even")] {
+    let (rounds_in_product, rounds_in_sum) = (1_310.742, 13_000.005);
+    assert!(
+        rounds_in_product * 100.0 / 100.0 < rounds_in_product
+            && SECOND_LAST + (rounds_in_sum - SECOND_LAST) < rounds_in_sum
+    );
+    for (last, pace) in [(rounds_in_product, "time"), (rounds_in_sum, "even")] {
         let receipts = traces[0].nodes.iter_mut().filter_map(|node| node.receipt.as_mut());
         let mut receipts: Vec<_> = receipts.filter(|receipt| receipt.hops > 0).collect();
         receipts.sort_by(|a, b| a.after_us.total_cmp(&b.after_us));
@@ -161,13 +165,13 @@ fn end_position_survives_rounding(browser: &Browser) {
         fs::write(&file, page(&traces, &Scene::default()).unwrap()).unwrap();
         browser.open_at(&file, "#100");
         assert_eq!(browser.eval("return document.getElementById('pace').value"), pace);
-        assert_eq!(shown(browser).len(), 4, "the last comes after {last} µs");
+        assert_eq!(shown_nodes(browser).len(), 4, "the last comes after {last} µs");
         assert_no_requests_or_errors(browser, &file);
     }
 }
 
 /// Counts the labels of the curve that overlap another.
-const COLLISIONS: &str = "
+const OVERLAPPING_LABELS: &str = "
     const boxes = [...document.querySelectorAll('#curve text')].map((label) => label.getBBox());
     const meet = (a, b) => a.x < b.x + b.width && b.x < a.x + a.width && a.y < b.y + b.height && b.y < a.y + a.height;
     return boxes.filter((a, at) => boxes.slice(at + 1).some((b) => meet(a, b))).length;
@@ -189,10 +193,10 @@ fn long_pauses_use_logarithmic_time(browser: &Browser) {
     browser.open(&file);
     let caption = browser.text("curve-caption");
     assert!(caption.contains("logarithmic"), "{caption}");
-    assert_eq!(browser.eval(COLLISIONS), 0, "labels of the time axis");
+    assert_eq!(browser.eval(OVERLAPPING_LABELS), 0, "labels of the time axis");
     let counts = ["2", "5", "7", END].map(|key| {
         browser.press(key);
-        shown(browser).len()
+        shown_nodes(browser).len()
     });
     assert!(counts.is_sorted_by(|a, b| a < b) && counts[3] == 16, "{counts:?}");
     assert_no_requests_or_errors(browser, &file);
@@ -234,7 +238,7 @@ fn shows_faults_at_any_time(browser: &Browser) {
         assert_eq!([count_of(".node.unknown"), count_of(".node.lacks")], [1, 0]);
     }
     browser.press(END);
-    assert_eq!(shown(browser).len(), 7, "node 2 counts, because it relayed to node 3");
+    assert_eq!(shown_nodes(browser).len(), 7, "node 2 counts, because it relayed to node 3");
     assert_eq!(browser.eval("return document.getElementById('untold').hidden"), false);
     assert_eq!(browser.text("have"), "7 of 7");
     let legend = browser.text("legend");
@@ -264,7 +268,7 @@ fn shows_node_with_unknown_delivery_time(browser: &Browser) {
     fs::write(&file, page(&[trace], &Scene { ring: true, ..Scene::default() }).unwrap()).unwrap();
     browser.open(&file);
     browser.press(END);
-    assert_eq!(shown(browser).len(), 8);
+    assert_eq!(shown_nodes(browser).len(), 8);
     let label = "return document.querySelector('[data-node=\"3\"]').ariaLabel";
     let label = browser.eval(label).as_str().unwrap().to_owned();
     assert!(label.contains("Time unknown, 2 hops from node 2"), "{label}");
@@ -287,17 +291,17 @@ fn works_by_keyboard(browser: &Browser) {
     browser.open(&file);
     for count in 2..=4 {
         browser.press(ARROW_RIGHT);
-        assert_eq!(shown(browser).len(), count, "one delivery further");
+        assert_eq!(shown_nodes(browser).len(), count, "one delivery further");
     }
     browser.press(ARROW_LEFT);
-    assert_eq!(shown(browser).len(), 3, "one back");
+    assert_eq!(shown_nodes(browser).len(), 3, "one back");
     browser.press(END);
-    assert_eq!(shown(browser).len(), 16);
+    assert_eq!(shown_nodes(browser).len(), 16);
     browser.press("5");
     let half =
         browser.eval("return Number(document.getElementById('seek').value)").as_f64().unwrap();
-    assert_eq!(shown(browser), reached(&traces[0], half));
-    assert!((4..16).contains(&shown(browser).len()), "half way");
+    assert_eq!(shown_nodes(browser), reached(&traces[0], half));
+    assert!((4..16).contains(&shown_nodes(browser).len()), "half way");
     // The lowest speed, so that playback cannot end before it is paused.
     browser.eval("document.getElementById('speed').selectedIndex = 0");
     browser.press(" ");
@@ -459,7 +463,7 @@ fn replays_a_real_message() {
     for time in &times {
         scrub(&browser, *time);
         let expected = times.iter().filter(|other| *other <= time).count();
-        assert_eq!(shown(&browser).len(), expected, "at {time} µs");
+        assert_eq!(shown_nodes(&browser).len(), expected, "at {time} µs");
     }
     browser.press(END);
     assert_eq!(browser.text("coverage"), "100 %");

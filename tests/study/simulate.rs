@@ -8,7 +8,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 /// The JSON of a command, without the seeds.
-fn measured(lab: &Lab, line: &str) -> Value {
+fn json_without_seeds(lab: &Lab, line: &str) -> Value {
     let mut json = lab.json(line);
     for name in ["seed", "graph_seed", "noise_seed"] {
         json[name].take();
@@ -30,7 +30,7 @@ fn seeds_are_reproducible_and_independent() {
         json["spreads"].as_array().unwrap().iter().map(|one| one["origin"].clone()).collect()
     };
     for other in ["--graph-seed 8", "--noise-seed 8"] {
-        let changed = measured(&lab, &format!("{line} {other}"));
+        let changed = json_without_seeds(&lab, &format!("{line} {other}"));
         assert_ne!(changed["latency_percentiles_us"], json["latency_percentiles_us"], "{other}");
         assert_eq!(origins(&changed), origins(&json), "{other}");
     }
@@ -148,8 +148,8 @@ fn page_matches_json_after_crashes() {
     let figures = &page_data(&page)["messages"][0]["figures"];
     assert_eq!((&json["coverage"], &figures["coverage"]["value"]), (&1.0.into(), &1.0.into()));
     assert_eq!(figures["coverage"]["have"], json["spreads"][0]["reached"], "{json}");
-    for (of_page, reported) in [("copies", "copies"), ("bytes", "bytes")] {
-        assert_eq!(figures[of_page]["value"], json[reported], "{of_page}");
+    for (page_field, reported) in [("copies", "copies"), ("bytes", "bytes")] {
+        assert_eq!(figures[page_field]["value"], json[reported], "{page_field}");
     }
     for percentile in ["p50", "p90", "p99", "p100"] {
         let time = figures["time_to_us"][percentile]["value"].as_f64();
@@ -208,7 +208,7 @@ fn restart_keeps_first_delivery_time() {
     assert!(json["everywhere_after_us"].as_u64().unwrap() > 6_000_000);
 }
 
-/// The datagrams in a little-endian capture, and whether each was lost.
+/// The UDP payloads in a little-endian pcapng capture, and whether each was lost.
 pub(crate) fn datagrams(capture: &[u8]) -> Vec<(&[u8], bool)> {
     let mut rest = capture;
     let mut found = Vec::new();
@@ -216,6 +216,8 @@ pub(crate) fn datagrams(capture: &[u8]) -> Vec<(&[u8], bool)> {
         let number = |at: usize| u32::from_le_bytes(rest[at..at + 4].try_into().unwrap()) as usize;
         let (kind, length) = (number(0), number(4));
         assert_eq!(number(length - 4), length, "each block ends with its length");
+        // An Enhanced Packet Block: the captured length is at offset 20, and the packet at 28. The
+        // IPv4 and UDP headers take another 28 bytes.
         if kind == 6 {
             let packet = &rest[28..28 + number(20)];
             assert!(packet[0] == 0x45 && packet[9] == 17, "UDP in IPv4");

@@ -30,7 +30,8 @@ impl Fields {
 
     /// Keeps the paths that `other` has too, with the types of both.
     pub(super) fn intersect(&mut self, other: &Self) {
-        self.0.retain(|path, types| other.0.get(path).map(|more| unite(types, more)).is_some());
+        self.0
+            .retain(|path, types| other.0.get(path).map(|more| merge_types(types, more)).is_some());
     }
 
     fn visit(&mut self, path: &str, value: &Value) {
@@ -50,11 +51,11 @@ impl Fields {
                 "object"
             }
         };
-        unite(self.0.entry(path.to_owned()).or_default(), name);
+        merge_types(self.0.entry(path.to_owned()).or_default(), name);
     }
 }
 
-fn unite(types: &mut String, more: &str) {
+fn merge_types(types: &mut String, more: &str) {
     let all: BTreeSet<_> = types.split_whitespace().chain(more.split_whitespace()).collect();
     *types = Vec::from_iter(all).join(" ");
 }
@@ -67,7 +68,7 @@ fn compare(was: Value, now: Value) -> Vec<String> {
 }
 
 #[test]
-fn removed_and_retyped_fields_are_breaks() {
+fn detects_removed_and_retyped_fields() {
     let was = json!({"a": {"b": 1}, "c": [{"d": 1, "e": null}]});
     let now = json!({"c": [{"d": 1}, {"d": "1"}]});
     let expected = ["$.a is missing", "$.c[].d is string, was number", "$.c[].e is missing"];
@@ -75,7 +76,7 @@ fn removed_and_retyped_fields_are_breaks() {
 }
 
 #[test]
-fn new_fields_nulls_and_empty_arrays_are_compatible() {
+fn additions_and_nulls_are_compatible() {
     let was = json!({"a": {"b": 1}, "c": [{"d": 1}], "e": null});
     let now = json!({"a": null, "c": [], "e": 1, "f": true});
     assert_eq!(compare(was, now), [""; 0]);

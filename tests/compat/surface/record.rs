@@ -12,7 +12,8 @@ const VALUES: &str = "1 4 info 1s 1% 1.1 1/2 2-3 flood on auto dot fixed everybo
                       simulated push-sum message skip 127.0.0.1:7001 2@127.0.0.1:7002 \
                       comma 1,2 yes utf-8 now 50Mbit 1%/s paths-max=2 probes=3";
 
-/// Only what all runs share is recorded, since some events depend on timing.
+/// How often the script runs for a release. Some events depend on timing, so only the output that
+/// all runs share is recorded.
 const RUNS: usize = 3;
 
 /// Records into `releases/$GOSSIP_RECORD_RELEASE`, or else into a temporary directory.
@@ -28,7 +29,7 @@ fn this_build_can_be_recorded() {
     record(&lab, &directory, runs);
 
     open_stored_files(&directory);
-    // Commands and flags are parsed from the help. Check that a new layout has not broken that.
+    // Commands and flags are parsed from the help. Check that its layout can still be parsed.
     let (new, old) = (Surface::read(&directory), load("577b404"));
     for command in old.commands.keys() {
         assert!(new.commands[command].iter().any(|flag| flag == "--help"), "{command}");

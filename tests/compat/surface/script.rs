@@ -47,6 +47,7 @@ pub(super) fn run(lab: &Lab, steps: &[String]) -> Output {
     output
 }
 
+/// Replaces each `{N}` in a step with the port `origin + N`.
 fn expand_ports(step: &str, origin: u16) -> String {
     let Some((before, rest)) = step.split_once('{') else { return step.to_owned() };
     let (offset, after) = rest.split_once('}').unwrap();
@@ -76,6 +77,7 @@ fn documents(text: &str) -> impl Iterator<Item = Value> {
     text.lines().filter_map(|line| serde_json::from_str(line).ok())
 }
 
+/// The names of the series at a metrics endpoint.
 fn series(port: &str) -> Vec<String> {
     let request = minreq::get(format!("http://127.0.0.1:{port}/metrics"));
     let response = request.with_timeout(PATIENCE.as_secs()).send().unwrap();

@@ -69,8 +69,8 @@ fn kill_and_recover(topology: &str, victims: &[u32]) {
     });
     eprintln!(
         "{topology}, {} killed: messages sent at once took {took:?}, the dead were declared dead \
-         {detection_time:?} later, messages sent then took {second_delivery_time:?}, all were linked again {relink_time:?} \
-         later; mean degree {:.2}",
+         {detection_time:?} later, messages sent then took {second_delivery_time:?}, all were \
+         linked again {relink_time:?} later; mean degree {:.2}",
         victims.len(),
         mean_degree(&mut lab),
     );

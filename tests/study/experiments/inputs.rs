@@ -88,7 +88,7 @@ fn paths_resolve_beside_the_experiment_file() {
     run("the results").ok("beside the file");
     assert_eq!(column(&lab, "the results/messages.csv", "nodes"), ["3", "3", "6"]);
     assert_eq!(read(&lab, "the results/inputs/2/a net.txt"), HEXAGON);
-    // The working directory takes precedence, but not silently.
+    // A file in the working directory takes precedence, with a warning.
     write(&lab, "a net.txt", TRIANGLE);
     assert_mentions(&run("shadowed").stderr, &["warning", "my study/a net.txt"]);
     assert_eq!(column(&lab, "shadowed/messages.csv", "nodes"), ["3"; 3]);

@@ -13,6 +13,7 @@ fn run_limited(lab: &Lab, line: &str) -> Run {
     finish(shell.spawn().unwrap())
 }
 
+/// A TOML line that sets `key` to the list of numbers from 1 to `count`.
 fn list(key: &str, count: u32) -> String {
     format!("{key} = {:?}\n", (1..=count).collect::<Vec<u32>>())
 }

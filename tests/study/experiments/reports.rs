@@ -37,7 +37,7 @@ fn reports_mention_early_die_outs() {
     write(&lab, "a.toml", text);
     let terminal = lab.ok("run-experiment a.toml --out out");
     for text in [terminal, read(&lab, "out/report.md"), read(&lab, "out/report.html")] {
-        // 1 in 64 messages dies out, and the others reach 63 of 64 nodes.
+        // One message in 64 dies out near its origin, and the others reach 63 of every 64 nodes.
         assert_mentions(&text, &["96.90 %", "die-outs", "1.56 %", "98.44 %"]);
     }
     write(&lab, "b.toml", &text.replace("20%", "0%"));

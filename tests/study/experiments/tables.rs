@@ -18,7 +18,8 @@ fn lab_with_results() -> Lab {
     lab
 }
 
-/// Edits a table in the standard dialect, and saves it with this delimiter, CRLF and a BOM.
+/// Reads a comma-separated table, applies `change`, and saves it as a spreadsheet would: with this
+/// delimiter, CRLF and a byte order mark.
 fn edit(lab: &Lab, file: &str, delimiter: u8, change: impl FnOnce(&mut Rows)) {
     let cells = |line: &str| line.split(',').map(String::from).collect();
     let mut rows: Rows = read(lab, file).lines().map(cells).collect();

@@ -241,7 +241,7 @@ fn results_folder_keeps_latency_matrix() {
 }
 
 /// Runs the flood once on both backends.
-fn on_both(lab: &Lab, options: &str) -> Value {
+fn on_both_backends(lab: &Lab, options: &str) -> Value {
     let origin = lab.ports_origin();
     let json = lab.json(&format!(
         "compare-strategies {options} --world both --strategies flood --warm-up 0 --runs 1 \
@@ -255,7 +255,7 @@ fn on_both(lab: &Lab, options: &str) -> Value {
 fn processes_apply_size_regions_and_relaying() {
     let lab = Lab::new();
     write(&lab, "r.csv", ",near,far\nnear,1ms,100ms\nfar,1ms,1ms\n");
-    let json = on_both(
+    let json = on_both_backends(
         &lab,
         "line -n 4 --from 1 --overlay fixed --repair off --size 100kB --non-relaying 3 \
          --regions r.csv --placement near:1,far",
@@ -269,7 +269,7 @@ fn processes_apply_size_regions_and_relaying() {
 fn processes_apply_protocol_options() {
     let lab = Lab::new();
     let line = "line -n 2 --from 1 -m 10 --interval 1ms --size 500 --batch 300ms";
-    let batched = on_both(&lab, &format!("{line} --timing summary-interval-max=200ms"));
+    let batched = on_both_backends(&lab, &format!("{line} --timing summary-interval-max=200ms"));
     assert!(
         means(&batched, "payload_datagrams_per_message").iter().all(|it| *it < 1.0),
         "{batched}"
@@ -279,7 +279,7 @@ fn processes_apply_protocol_options() {
         means(&batched, "idle_datagrams_per_node_second").iter().all(|it| *it > 2.0),
         "{batched}"
     );
-    let unpacked = on_both(
+    let unpacked = on_both_backends(
         &lab,
         &format!(
             "{line} --limit packed-datagram-bytes-max=600 --timing summary-interval-max=200ms"
@@ -294,7 +294,7 @@ fn processes_apply_protocol_options() {
 #[test]
 fn processes_apply_churn() {
     let lab = Lab::new();
-    let json = on_both(
+    let json = on_both_backends(
         &lab,
         "full -n 4 --from 1 -m 5 --interval 200ms --churn 100%/s --downtime 600ms \
          --timing suspect-after=500ms",

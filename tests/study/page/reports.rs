@@ -19,7 +19,8 @@ const CUT_OFF: &str = "
     return [...boxes, ...[...document.querySelectorAll('svg text')].filter(outside)].map((it) => it.textContent);
 ";
 
-/// Defines `chart`, the first figure whose caption has `title`, and helpers for its geometry.
+/// Evaluates `body` in the page. It can use `chart`, the first figure whose caption contains
+/// `title`, and the helpers defined here.
 fn in_chart(browser: &Browser, title: &str, body: &str) -> Value {
     browser.eval(&format!(
         "const chart = [...document.querySelectorAll('figure')].find((it) => it.firstElementChild.textContent.includes('{title}'));

@@ -6,24 +6,24 @@ use gossip_protocol::{
 use gossip_sim::analysis::trace::{Faults, NodeState, Said, Trace};
 use gossip_sim::topology::{Graph, measure, neighbours};
 
-const SENT: u64 = 1_785_499_402_000_000_000;
+const SENT_AT_NS: u64 = 1_785_499_402_000_000_000;
 
 /// The trace of message `sequence` from `origin`. Each node gets it from its first neighbour that
-/// is closer to the origin. The nodes in `without` miss it, and must be leaves of the tree.
+/// is closer to the origin. The nodes in `missed_by` miss it, and must be leaves of the tree.
 pub(crate) fn trace(
     graph: &Graph,
     origin: u32,
     sequence: u64,
     text: &str,
-    without: &[u32],
+    missed_by: &[u32],
 ) -> Trace {
     let id = MessageId::new(origin, 1, sequence);
-    let answers = answers(graph, id, text, without);
+    let answers = answers(graph, id, text, missed_by);
     Trace::of("made-up", id, answers, &Faults::default()).unwrap()
 }
 
 /// Each node's answer to a trace query for such a message.
-pub(crate) fn answers(graph: &Graph, id: MessageId, text: &str, without: &[u32]) -> Vec<Said> {
+pub(crate) fn answers(graph: &Graph, id: MessageId, text: &str, missed_by: &[u32]) -> Vec<Said> {
     let origin = id.origin.node.0;
     let distances = measure::distances(graph, origin);
     let path = |node: u32| {
@@ -40,7 +40,7 @@ pub(crate) fn answers(graph: &Graph, id: MessageId, text: &str, without: &[u32])
     let answers = graph.node_weights().map(|&node| Said {
         node: NodeId(node),
         state: NodeState::Up,
-        holding: Some(match without.contains(&node) {
+        holding: Some(match missed_by.contains(&node) {
             true => Holding::Unknown,
             false => {
                 let (path, neighbours) = (path(node), neighbours(graph, node));
@@ -69,8 +69,8 @@ fn info(id: MessageId, text: &str, path: &[u32], links: usize) -> MessageInfo {
     MessageInfo {
         id,
         payload: text.into(),
-        sent_at: Wall(SENT),
-        received_at: Wall(SENT + after),
+        sent_at: Wall(SENT_AT_NS),
+        received_at: Wall(SENT_AT_NS + after),
         unread: true,
         relays: 1,
         hops,

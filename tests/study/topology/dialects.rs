@@ -7,6 +7,7 @@ use super::imported::{gzip, latencies, links, read, refused, utf16};
 /// A triangle with a tail.
 const KITE: &str = "5-6 5-7 6-7 7-9";
 
+/// Asserts that each file gives the `expected` links, without changes or warnings.
 #[track_caller]
 fn assert_read(files: &[impl AsRef<[u8]>], expected: &str) {
     for file in files {

@@ -5,7 +5,8 @@ use std::fs;
 use super::imported::gzip;
 use crate::harness::Lab;
 
-/// An ambiguous file, the option and value that settle it, and the resulting number of nodes.
+/// Each entry has an ambiguous file, the option and value that resolve it, and the resulting number
+/// of nodes.
 const AMBIGUOUS: [(&[u8], &str, &str, u64); 7] = [
     (b"a,b;c,d\ne,f;g,h\n", "separator", "semicolon", 2),
     (b"Person,Friend\nAda,Bo\nBo,Cy\n", "header", "yes", 3),

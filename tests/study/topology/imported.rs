@@ -10,12 +10,14 @@ pub(super) fn try_read(file: impl AsRef<[u8]>) -> Result<Imported, ImportError> 
     import(file.as_ref(), "file", &ImportOptions::default())
 }
 
+/// Imports a file that must be valid.
 #[track_caller]
 pub(super) fn read(file: impl AsRef<[u8]>) -> Imported {
     let text = String::from_utf8_lossy(file.as_ref());
     try_read(&file).unwrap_or_else(|error| panic!("{error}:\n{text}"))
 }
 
+/// Imports a file that must be rejected, and returns the error.
 #[track_caller]
 pub(super) fn refused(file: impl AsRef<[u8]>) -> ImportError {
     let text = String::from_utf8_lossy(file.as_ref());

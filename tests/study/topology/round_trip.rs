@@ -20,12 +20,12 @@ fn random_graphs_survive_random_dialects() {
     let mut ambiguous = 0;
     for seed in 0..SEEDS {
         let mut writer = Writer::new(seed);
-        let (text, settled) = writer.text();
+        let (text, explicit_options) = writer.text();
         let file = writer.encode(&text);
         let mut result = import(&file, "file", &ImportOptions::default());
         // A table without a header may be refused as ambiguous, but never misread. If it is
         // refused, the options must resolve the ambiguity.
-        if let (Err(ImportError::Ambiguous { .. }), Some(options)) = (&result, &settled) {
+        if let (Err(ImportError::Ambiguous { .. }), Some(options)) = (&result, &explicit_options) {
             ambiguous += 1;
             result = import(&file, "file", options);
         }
@@ -53,9 +53,11 @@ fn links(imported: &Imported) -> Links {
     graph.raw_edges().iter().map(|it| link((graph[it.source()], graph[it.target()]))).collect()
 }
 
+/// A random graph, and an RNG that chooses how to write it.
 struct Writer {
     rng: Xoshiro256PlusPlus,
     names: Vec<String>,
+    /// Each link's two indices into `names`, and its latency in tenths of a millisecond.
     links: Vec<(usize, usize, Option<u32>)>,
 }
 
@@ -64,6 +66,7 @@ impl Writer {
     fn new(seed: u64) -> Self {
         let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
         let nodes = rng.random_range(3..30);
+        // Patterns for node names, in which `#` stands for the node's number.
         let patterns = ["#", "#", "n#", "node#", "Zürich #", "Town #, TX", "a;#|b", "\"R&D\" <#>"];
         let (pattern, first) = (patterns.choose(&mut rng).unwrap(), rng.random_range(0..3));
         let name = |node: usize| pattern.replace('#', &(first + node).to_string());
@@ -95,6 +98,7 @@ impl Writer {
         *choices.choose(&mut self.rng).unwrap()
     }
 
+    /// Encodes `text` with a random byte order mark, line ending, encoding and compression.
     fn encode(&mut self, text: &str) -> Vec<u8> {
         let text = self.pick(&["", "\u{feff}"]).to_owned()
             + &text.replace('\n', self.pick(&["\n", "\r\n", "\r"]));
@@ -106,7 +110,8 @@ impl Writer {
         if self.rng.random_bool(0.1) { gzip(&bytes) } else { bytes }
     }
 
-    /// The file, and for a table without a header the options that describe it.
+    /// Writes the graph in a random format. For a table without a header, also returns the options
+    /// that describe it.
     fn text(&mut self) -> (String, Option<ImportOptions>) {
         match self.rng.random_range(0..10) {
             0 => (self.dot(), None),

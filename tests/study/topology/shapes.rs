@@ -18,6 +18,7 @@ fn random(degree: u32) -> Kind {
 
 const DEFAULT: Kind = Kind::Random { degree: None };
 
+/// Builds a graph, and checks it with [`assert_valid`].
 fn built(kind: Kind, nodes: u32, seed: u64) -> Graph {
     let (graph, _) = build(kind, nodes, seed).unwrap();
     assert_valid(&graph, nodes, &format!("{kind}, {nodes} nodes, seed {seed}"));
@@ -25,7 +26,7 @@ fn built(kind: Kind, nodes: u32, seed: u64) -> Graph {
 }
 
 /// The eccentricity of node 1, or `None` if the graph is disconnected.
-fn farthest(graph: &Graph) -> Option<u32> {
+fn eccentricity(graph: &Graph) -> Option<u32> {
     measure::distances(graph, 1).into_iter().try_fold(0, |most, hops| Some(most.max(hops?)))
 }
 
@@ -38,7 +39,7 @@ fn assert_valid(graph: &Graph, nodes: u32, case: &str) {
     assert!(links.is_sorted_by(|a, b| a < b), "{case}: two nodes are linked twice");
     let ends: usize = (1..=nodes).map(|node| neighbours(graph, node).len()).sum();
     assert_eq!(ends, 2 * links.len(), "{case}: the sum of degrees");
-    assert!(farthest(graph).is_some(), "{case}: not connected");
+    assert!(eccentricity(graph).is_some(), "{case}: not connected");
 }
 
 fn links(graph: &Graph) -> Vec<(u32, u32)> {
@@ -60,7 +61,7 @@ mod structure {
         for nodes in [3, 4, 32, 1000] {
             let ring = built(Kind::Circular, nodes, 0);
             assert!(degrees(&ring).iter().all(|&degree| degree == 2));
-            assert_eq!(farthest(&ring), Some(nodes / 2));
+            assert_eq!(eccentricity(&ring), Some(nodes / 2));
         }
         assert_eq!(neighbours(&built(Kind::Circular, 32, 0), 1), [2, 32]);
     }
@@ -97,7 +98,7 @@ mod structure {
         for seed in 0..200 {
             // `built` asserts that the graph is connected, so it is a single ring.
             let ring = built(random(2), 40, seed);
-            assert_eq!(farthest(&ring), Some(20));
+            assert_eq!(eccentricity(&ring), Some(20));
         }
     }
 

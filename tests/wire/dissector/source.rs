@@ -9,14 +9,14 @@ fn read(path: &str) -> String {
 
 /// Converts a name to snake case: `ProbeFor` becomes `probe_for`.
 fn snake_case(name: &str) -> String {
-    let mut snake_case = String::new();
+    let mut result = String::new();
     for letter in name.chars() {
-        if letter.is_uppercase() && !snake_case.is_empty() {
-            snake_case.push('_');
+        if letter.is_uppercase() && !result.is_empty() {
+            result.push('_');
         }
-        snake_case.extend(letter.to_lowercase());
+        result.extend(letter.to_lowercase());
     }
-    snake_case
+    result
 }
 
 /// The number and name of each frame in `frame.rs`. The number comes from its doc comment.
@@ -63,7 +63,7 @@ fn frames_match_rust_source() {
 /// The name and value of each upper-case constant in the dissector.
 fn lua_constants() -> Vec<(String, String)> {
     let source = read("scripts/gossip.lua");
-    let mut lua_constants = Vec::new();
+    let mut constants = Vec::new();
     for line in source.lines().filter_map(|line| line.strip_prefix("local ")) {
         let Some((names, values)) = line.split_once(" = ") else { continue };
         if !names.chars().all(|c| c.is_ascii_uppercase() || "_, ".contains(c)) {
@@ -81,9 +81,9 @@ fn lua_constants() -> Vec<(String, String)> {
         let names: Vec<&str> = names.split(", ").collect();
         assert_eq!(names.len(), all.len(), "{line}");
         let named = names.into_iter().zip(all);
-        lua_constants.extend(named.map(|(name, value)| (name.to_owned(), value.trim().to_owned())));
+        constants.extend(named.map(|(name, value)| (name.to_owned(), value.trim().to_owned())));
     }
-    lua_constants
+    constants
 }
 
 /// The Lua table entry that maps the varint prefix of `number` to the `width` bytes that follow it.

@@ -175,8 +175,8 @@ fn follows_moved_peer_after_handshake() {
     assert_eq!(sent, [(addr(18), session.datagram(9, 0, &hex(ANSWER)))]);
 }
 
-/// Asserts that node 9 replied with one hello. `known_address` is the optional address, in hexadecimal,
-/// at which it already knows the peer.
+/// Asserts that node 9 replied with one hello. `known_address` is the optional address, in
+/// hexadecimal, at which it already knows the peer.
 fn assert_hello_reply(sent: &[Sent], to: (u32, u64), known_address: &str) {
     let [(_, bytes)] = sent else { panic!("{sent:?}") };
     assert_eq!(hello_with_address((9, 1), to, known_address, nonce_of(bytes)), *bytes);

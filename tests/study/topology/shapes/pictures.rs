@@ -2,6 +2,7 @@
 
 use super::*;
 
+/// A node as Graphviz placed it: its centre and its diameter, in inches.
 struct Drawn {
     number: u32,
     at: (f64, f64),
