@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use gossip_protocol::{Timing, TrafficCounters, Volume};
 
-/// Measurements of a run in addition to its [`Account`](super::summary::Account). By default, all
-/// are unknown.
+/// The traffic and repair measurements of a run, which supplement its raw results in
+/// [`Account`](super::summary::Account). The default value means that nothing was measured.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 #[non_exhaustive]
 pub struct Accounting {
@@ -35,9 +35,9 @@ impl Accounting {
     }
 }
 
-/// Returns how long a run must go on after anti-entropy last found a difference, for its cost to be
-/// complete. Nodes that got a message at different times may still compare their ids at their next
-/// heartbeat.
+/// Returns how long a run must continue after anti-entropy last found a difference, so that all
+/// repair traffic is counted. Nodes that received a message at different times may still exchange
+/// message IDs at their next heartbeat.
 #[must_use]
 pub fn anti_entropy_wait() -> Duration {
     Timing::default().summary_interval_max

@@ -1,8 +1,8 @@
 //! Convergence of the nodes' estimates during aggregation.
 //!
-//! A node holds a value and a weight, and its estimate is value / weight. Its error is defined as
-//! `value − exact · weight`, not `estimate − exact`, because the convergence rates in
-//! [`theory`](super::theory) are stated for the former.
+//! A node holds a value and a weight, and its estimate is value / weight. The node's error is
+//! `value − exact · weight` rather than `estimate − exact`, because the convergence rates in
+//! [`theory`](super::theory) use that definition.
 
 /// The value and the weight that a node holds.
 pub type Held = (f64, f64);

@@ -10,7 +10,8 @@ use super::metrics::{Message, STEPS, coverage};
 use super::statistics::{Estimate, rank};
 use super::summary::Measured;
 
-/// The number of intervals that the time axis is divided into. Each has at most one step.
+/// The number of intervals that the time axis is divided into. Each gets at most one sample, which
+/// limits the size of a curve.
 const INTERVALS: u32 = 200;
 /// The axis extends beyond the last step by this fraction of its length, to show the final level.
 const TAIL: f64 = 0.04;
@@ -35,17 +36,20 @@ impl Scale {
     /// Chooses an axis that shows every curve. Each group of runs is one curve.
     #[must_use]
     pub fn of(groups: &[Vec<&Measured>]) -> Self {
-        let rises = |runs: &Vec<&Measured>| -> Vec<Duration> {
+        let sorted_rises = |runs: &Vec<&Measured>| -> Vec<Duration> {
             let times = runs.iter().flat_map(|run| rises(run)).filter(|time| !time.is_zero());
             times.collect::<BTreeSet<_>>().into_iter().collect()
         };
-        let rises: Vec<Vec<Duration>> = groups.iter().map(rises).collect();
-        let ends = || rises.iter().filter_map(|times| times.last()).map(Duration::as_secs_f64);
-        let end = ends().fold(0.0, f64::max);
-        let is_log = end > ends().fold(end, f64::min) * LINEAR_RATIO_MAX;
-        let firsts = || rises.iter().filter_map(|times| times.first().copied());
-        let start = if is_log { firsts().min().unwrap_or_default() / 2 } else { Duration::ZERO };
-        let at = |fraction: f64| {
+        let rises: Vec<Vec<Duration>> = groups.iter().map(sorted_rises).collect();
+        let last_rises =
+            || rises.iter().filter_map(|times| times.last()).map(Duration::as_secs_f64);
+        let end = last_rises().fold(0.0, f64::max);
+        let is_log = end > last_rises().fold(end, f64::min) * LINEAR_RATIO_MAX;
+        let first_rises = || rises.iter().filter_map(|times| times.first().copied());
+        let start =
+            if is_log { first_rises().min().unwrap_or_default() / 2 } else { Duration::ZERO };
+        // The time at a fraction of the axis's length.
+        let time_at = |fraction: f64| {
             let start = start.as_secs_f64().max(1e-9);
             Duration::from_secs_f64(if is_log {
                 start * (end / start).powf(fraction)
@@ -53,14 +57,15 @@ impl Scale {
                 end * fraction
             })
         };
-        let mut moments: BTreeSet<Duration> = firsts().chain([start, at(1.0 + TAIL)]).collect();
-        let mut all: Vec<Duration> = rises.concat();
-        all.sort_unstable();
-        moments.extend(all.last());
+        let mut moments: BTreeSet<Duration> =
+            first_rises().chain([start, time_at(1.0 + TAIL)]).collect();
+        let mut all_rises: Vec<Duration> = rises.concat();
+        all_rises.sort_unstable();
+        moments.extend(all_rises.last());
         // Sampling at the last rise in each interval puts the steps where they happened.
         for interval in 1..INTERVALS {
-            let until = at(f64::from(interval) / f64::from(INTERVALS));
-            moments.extend(all[..all.partition_point(|time| *time <= until)].last());
+            let until = time_at(f64::from(interval) / f64::from(INTERVALS));
+            moments.extend(all_rises[..all_rises.partition_point(|time| *time <= until)].last());
         }
         Self { moments: moments.into_iter().collect(), is_log }
     }
@@ -69,19 +74,19 @@ impl Scale {
 /// Returns the coverage at each time, averaged over the messages of a run and then over runs.
 #[must_use]
 pub fn curve(runs: &[&Measured], moments: &[Duration]) -> Vec<Point> {
-    let at = |after: &Duration| {
+    let point_at = |after: &Duration| {
         let mean = |run: &&Measured| {
             let is_over = last_delivery(run).is_some_and(|last| last <= *after);
-            let of = |message: &Message| match is_over {
+            let coverage_of = |message: &Message| match is_over {
                 true => coverage(message.reached, message.nodes),
                 false => level_at(message, *after),
             };
-            run.messages.iter().map(of).sum::<f64>() / run.messages.len().max(1) as f64
+            run.messages.iter().map(coverage_of).sum::<f64>() / run.messages.len().max(1) as f64
         };
         let runs: Vec<f64> = runs.iter().map(mean).collect();
         Some((*after, Estimate::of(&runs)?))
     };
-    moments.iter().filter_map(at).collect()
+    moments.iter().filter_map(point_at).collect()
 }
 
 /// The times at which the curve of a run rises, in no order.

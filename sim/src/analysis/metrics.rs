@@ -115,10 +115,11 @@ impl Spread {
     #[must_use]
     pub fn time_to(&self, share: f64) -> Option<Duration> {
         let wanted = rank(self.nodes, share);
-        let Some(after) = wanted.checked_sub(self.origins + 1) else {
+        // The origins have the message from the start; each delivery adds one more node.
+        let Some(index) = wanted.checked_sub(self.origins + 1) else {
             return Some(Duration::ZERO);
         };
-        self.deliveries.get(usize::try_from(after).ok()?).map(|delivery| delivery.after)
+        self.deliveries.get(usize::try_from(index).ok()?).map(|delivery| delivery.after)
     }
 
     /// The number of nodes reached after this many deliveries, including origins.
@@ -145,7 +146,7 @@ pub struct Message {
 }
 
 impl Message {
-    /// The value of `reached` or `nodes` in a stored message that lacks it.
+    /// The placeholder for `reached` or `nodes` if stored results do not include that count.
     pub const UNKNOWN_COUNT: u64 = u64::MAX;
 
     /// Whether `reached` and `nodes` are both known.
@@ -190,7 +191,8 @@ impl Cost {
         Self::new(counters.rumors_sent, counters.rumor_payloads_sent, counters.repairs_sent, bytes)
     }
 
-    /// Adds repairs, which always carry the payload, to the copies that the strategy sent.
+    /// Combines the copies that the strategy sent (`rumors`, of which `rumor_payloads` carried the
+    /// payload) with the repairs, which always carry the payload.
     pub(super) fn new(rumors: u64, rumor_payloads: u64, repairs: u64, bytes: u64) -> Self {
         Self { copies: rumors + repairs, repairs, payloads: rumor_payloads + repairs, bytes }
     }

@@ -1,7 +1,8 @@
 //! All named metrics of a run, and their means over runs with confidence intervals.
 //!
-//! [`FIGURES`] and [`Measured`] have a fixed size, which is part of their API. [`metrics`] and
-//! [`RunMetrics`] include them and can grow: to add a metric, append it to `ADDED`.
+//! The basic metrics in [`FIGURES`] and [`Measured`] cannot be extended, because their number is
+//! part of the public API. [`metrics`] and [`RunMetrics`] cover the basic metrics and all later
+//! ones. To add a metric, append it to `ADDED`.
 
 use gossip_protocol::{Spreading, TrafficCounters, Volume};
 
@@ -15,53 +16,60 @@ type Formula = fn(&Account, &Accounting) -> Option<f64>;
 
 /// The metrics that follow [`FIGURES`] in results files.
 const ADDED: [(Figure, Formula); 15] = [
-    (figure("repaired_share", "delivered by repair", Unit::Share), |_, it| it.repaired_share),
-    (figure("payloads_per_node", "payloads per node", Unit::Number(2)), |run, it| {
+    (figure("repaired_share", "delivered by repair", Unit::Share), |_, accounting| {
+        accounting.repaired_share
+    }),
+    (figure("payloads_per_node", "payloads per node", Unit::Number(2)), |run, accounting| {
         Some(
-            it.per_message(Cost::of(&run.counters).payloads, run.messages.len())?
+            accounting.per_message(Cost::of(&run.counters).payloads, run.messages.len())?
                 / f64::from(run.nodes),
         )
     }),
-    (figure("payload_load", "maximum payload load", Unit::Number(1)), |run, it| {
-        it.per_message(it.payload_load, run.messages.len())
+    (figure("payload_load", "maximum payload load", Unit::Number(1)), |run, accounting| {
+        accounting.per_message(accounting.payload_load, run.messages.len())
     }),
-    (figure("datagrams_per_message", "datagrams per message", Unit::Number(0)), |run, it| {
-        datagrams(run, it, TrafficCounters::for_messages)
+    (
+        figure("datagrams_per_message", "datagrams per message", Unit::Number(0)),
+        |run, accounting| datagrams(run, accounting, TrafficCounters::for_messages),
+    ),
+    (
+        figure("payload_datagrams_per_message", "payload datagrams", Unit::Number(0)),
+        |run, accounting| datagrams(run, accounting, |traffic| traffic.payload),
+    ),
+    (
+        figure("signal_datagrams_per_message", "signal datagrams", Unit::Number(0)),
+        |run, accounting| datagrams(run, accounting, |traffic| traffic.signals),
+    ),
+    (
+        figure("repair_datagrams_per_message", "repair datagrams", Unit::Number(0)),
+        |run, accounting| datagrams(run, accounting, |traffic| traffic.repair),
+    ),
+    (figure("bytes_per_message", "bytes per message", Unit::Number(0)), |run, accounting| {
+        bytes(run, accounting, TrafficCounters::for_messages)
     }),
-    (figure("payload_datagrams_per_message", "payload datagrams", Unit::Number(0)), |run, it| {
-        datagrams(run, it, |traffic| traffic.payload)
+    (figure("payload_bytes_per_message", "payload bytes", Unit::Number(0)), |run, accounting| {
+        bytes(run, accounting, |traffic| traffic.payload)
     }),
-    (figure("signal_datagrams_per_message", "signal datagrams", Unit::Number(0)), |run, it| {
-        datagrams(run, it, |traffic| traffic.signals)
+    (figure("signal_bytes_per_message", "signal bytes", Unit::Number(0)), |run, accounting| {
+        bytes(run, accounting, |traffic| traffic.signals)
     }),
-    (figure("repair_datagrams_per_message", "repair datagrams", Unit::Number(0)), |run, it| {
-        datagrams(run, it, |traffic| traffic.repair)
+    (figure("repair_bytes_per_message", "repair bytes", Unit::Number(0)), |run, accounting| {
+        bytes(run, accounting, |traffic| traffic.repair)
     }),
-    (figure("bytes_per_message", "bytes per message", Unit::Number(0)), |run, it| {
-        bytes(run, it, TrafficCounters::for_messages)
-    }),
-    (figure("payload_bytes_per_message", "payload bytes", Unit::Number(0)), |run, it| {
-        bytes(run, it, |traffic| traffic.payload)
-    }),
-    (figure("signal_bytes_per_message", "signal bytes", Unit::Number(0)), |run, it| {
-        bytes(run, it, |traffic| traffic.signals)
-    }),
-    (figure("repair_bytes_per_message", "repair bytes", Unit::Number(0)), |run, it| {
-        bytes(run, it, |traffic| traffic.repair)
-    }),
-    (figure(IDLE_RATES[0], "idle datagrams per node per second", Unit::Number(1)), |_, it| {
-        Some(it.idle?.datagrams)
-    }),
-    (figure(IDLE_RATES[1], "idle bytes per node per second", Unit::Number(0)), |_, it| {
-        Some(it.idle?.bytes)
+    (
+        figure(IDLE_RATES[0], "idle datagrams per node per second", Unit::Number(1)),
+        |_, accounting| Some(accounting.idle?.datagrams),
+    ),
+    (figure(IDLE_RATES[1], "idle bytes per node per second", Unit::Number(0)), |_, accounting| {
+        Some(accounting.idle?.bytes)
     }),
     (figure("median_time_to_100_us", "median time to 100 %", Unit::Time), |run, _| {
         let to_all = |message: &Message| Some((*message.reached_after.last()?)?.as_nanos());
         let micros = run.messages.iter().map(|message| Some(to_all(message)? as f64 / 1e3));
         quantile(&micros.collect::<Option<Vec<f64>>>()?, 0.5, Method::Linear)
     }),
-    (figure("total_datagrams", "total datagrams", Unit::Number(0)), |_, it| {
-        it.is_complete.then_some(it.traffic.total().datagrams as f64)
+    (figure("total_datagrams", "total datagrams", Unit::Number(0)), |_, accounting| {
+        accounting.is_complete.then_some(accounting.traffic.total().datagrams as f64)
     }),
 ];
 
@@ -69,14 +77,16 @@ const ADDED: [(Figure, Formula); 15] = [
 pub const IDLE_RATES: &[&str] = &["idle_datagrams_per_node_second", "idle_bytes_per_node_second"];
 
 /// Selects a part of the traffic.
-type Part = fn(&TrafficCounters) -> Volume;
+type TrafficSelector = fn(&TrafficCounters) -> Volume;
 
-fn datagrams(run: &Account, accounting: &Accounting, part: Part) -> Option<f64> {
-    accounting.per_message(part(&accounting.traffic).datagrams, run.messages.len())
+/// The datagrams per message in the selected part of the traffic.
+fn datagrams(run: &Account, accounting: &Accounting, select: TrafficSelector) -> Option<f64> {
+    accounting.per_message(select(&accounting.traffic).datagrams, run.messages.len())
 }
 
-fn bytes(run: &Account, accounting: &Accounting, part: Part) -> Option<f64> {
-    accounting.per_message(part(&accounting.traffic).bytes, run.messages.len())
+/// The bytes per message in the selected part of the traffic.
+fn bytes(run: &Account, accounting: &Accounting, select: TrafficSelector) -> Option<f64> {
+    accounting.per_message(select(&accounting.traffic).bytes, run.messages.len())
 }
 
 /// Returns all metrics, in the column order of results files.
@@ -93,8 +103,9 @@ pub fn metric(name: &str) -> Option<Figure> {
 /// The value of each of the [`metrics`] in one run.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RunMetrics {
-    /// The metrics in [`FIGURES`], and those of each message.
+    /// The basic metrics of the run ([`FIGURES`]), and the metrics of each message.
     pub measured: Measured,
+    /// The value of each metric in `ADDED`.
     added: [Option<f64>; ADDED.len()],
 }
 
@@ -106,7 +117,8 @@ impl RunMetrics {
         Self { measured: Measured::of(account, spreading), added }
     }
 
-    /// Restores stored metrics, without messages. `value` is called with the name of each.
+    /// Restores the stored metrics of a run by calling `value` with each metric's name. The result
+    /// has no per-message metrics.
     #[must_use]
     pub fn from_values(mut value: impl FnMut(&str) -> Option<f64>) -> Self {
         let values = FIGURES.map(|figure| value(figure.name));
@@ -147,10 +159,10 @@ pub struct Summary {
     /// The 95 % confidence interval: Wilson's for a proportion, and otherwise Student's t, clamped
     /// to the metric's range. `None` for a mean of one run.
     pub interval: Option<Interval>,
-    /// The counts, if the metric is a proportion of trials. Only `atomic_share` is: coverage is a
-    /// mean over runs, because the nodes of one run do not succeed or fail independently.
+    /// The successes and trials, for `atomic_share` only. Coverage is treated as a mean over runs
+    /// instead, because the nodes of one run do not succeed or fail independently.
     pub proportion: Option<Proportion>,
-    /// The number of runs that lack the metric. If there are any, the mean is conditional: a run
+    /// The number of runs that lack the metric and are left out of the mean. For example, a run
     /// that misses a node has no time to 100 %.
     pub missing: usize,
 }
@@ -171,7 +183,7 @@ impl Summary {
         let proportion = proportion.flatten();
         let max = if figure.unit == Unit::Share { 1.0 } else { f64::INFINITY };
         let interval = proportion.map(|it| it.interval()).or_else(|| estimate.interval(0.0..=max));
-        // Runs may have sent different numbers of messages.
+        // A proportion pools all messages, because runs may have sent different numbers of them.
         let mean = proportion.map_or(estimate.mean, |it| it.fraction());
         let (estimate, missing) = (Estimate { mean, ..estimate }, runs.len() - values.len());
         Some(Self { figure, estimate, interval, proportion, missing })

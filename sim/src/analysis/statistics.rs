@@ -59,12 +59,13 @@ impl Estimate {
     /// Estimates the mean from one value per run. Returns `None` if there are no values.
     #[must_use]
     pub fn of(values: &[f64]) -> Option<Self> {
-        let freedom = values.len().checked_sub(1)?;
+        let degrees_of_freedom = values.len().checked_sub(1)?;
         let runs = values.len() as f64;
         let mean = values.iter().sum::<f64>() / runs;
         let squares: f64 = values.iter().map(|value| (value - mean).powi(2)).sum();
-        let error = (squares / freedom.max(1) as f64 / runs).sqrt();
-        let margin = (freedom > 0).then(|| critical_t(0.025, freedom) * error);
+        let error = (squares / degrees_of_freedom.max(1) as f64 / runs).sqrt();
+        let margin =
+            (degrees_of_freedom > 0).then(|| critical_t(0.025, degrees_of_freedom) * error);
         Some(Self { runs: values.len(), mean, margin, error })
     }
 
@@ -118,10 +119,11 @@ impl Proportion {
         let (z, trials) = (Normal::standard().inverse_cdf(0.975), self.trials as f64);
         let low = |successes: f64| {
             let spread = z * (successes * (trials - successes) / trials + z * z / 4.0).sqrt();
-            // Exactly 0 without successes, whatever the rounding.
+            // The clamp makes the bound exactly 0 if there are no successes, despite rounding.
             ((successes + z * z / 2.0 - spread) / (trials + z * z)).clamp(0.0, successes / trials)
         };
         let successes = self.successes as f64;
+        // By symmetry, the upper bound follows from the lower bound for the failures.
         Interval { low: low(successes), high: 1.0 - low(trials - successes) }
     }
 }
@@ -129,8 +131,8 @@ impl Proportion {
 /// Converts a tolerance of `errors` standard errors under the normal distribution to the equally
 /// probable tolerance under Student's t distribution for a mean of `runs` runs.
 ///
-/// Few runs estimate their own variance poorly, so the tolerance widens: 3 standard errors become
-/// 4.09 for 10 runs and 19.2 for 3. Fewer than 2 runs are treated as 2.
+/// A small sample gives a poor estimate of the variance, so the tolerance widens: 3 standard errors
+/// become 4.09 for 10 runs and 19.2 for 3 runs. Fewer than 2 runs are treated as 2.
 #[must_use]
 pub fn student_errors(errors: f64, runs: usize) -> f64 {
     if !errors.is_finite() {
@@ -141,8 +143,9 @@ pub fn student_errors(errors: f64, runs: usize) -> f64 {
 }
 
 /// The value that Student's t exceeds with probability `tail`, which must be from 0 to 0.5.
-fn critical_t(tail: f64, freedom: usize) -> f64 {
-    let t = StudentsT::new(0.0, 1.0, freedom as f64).expect("at least one degree of freedom");
+fn critical_t(tail: f64, degrees_of_freedom: usize) -> f64 {
+    let t = StudentsT::new(0.0, 1.0, degrees_of_freedom as f64)
+        .expect("at least one degree of freedom");
     if tail == 0.0 {
         return f64::INFINITY;
     }
@@ -177,7 +180,7 @@ mod tests {
 
     #[test]
     fn student_errors_match_t_distribution() {
-        // A two-sided probability of 0.27 %.
+        // Three standard errors correspond to a two-sided tail probability of 0.27 %.
         for (runs, expected) in
             [(2, 235.80), (3, 19.21), (10, 4.09), (30, 3.28), (500, 3.02), (100_000, 3.0)]
         {

@@ -1,8 +1,9 @@
 //! The basic named metrics of a run.
 //!
-//! A run produces an [`Account`], from a simulation's [`Outcome`] or from the reports of node
-//! processes. [`Measured`] holds the metrics derived from it. [`run_metrics`](super::run_metrics)
-//! extends them with costs per message and confidence intervals.
+//! An [`Account`] holds the raw results of a run, taken from a simulation's [`Outcome`] or from the
+//! reports of node processes. A [`Figure`] defines one metric, and [`Measured`] holds the values of
+//! the basic metrics for one run. [`run_metrics`](super::run_metrics) adds costs per message and
+//! confidence intervals.
 
 use std::time::Duration;
 
@@ -118,41 +119,42 @@ impl Measured {
     #[must_use]
     pub fn of(account: Account, spreading: &Spreading) -> Self {
         let Account { nodes, spread, messages, counters, load } = account;
-        let sent = messages.len() as f64;
-        let mean = |sum: f64| (sent > 0.0).then_some(sum / sent);
-        let last = spread.latency(1.0);
+        let message_count = messages.len() as f64;
+        let per_message = |sum: f64| (message_count > 0.0).then_some(sum / message_count);
+        let last_delivery = spread.latency(1.0);
         let cost = Cost::of(&counters);
         let copies = cost.copies as f64;
         let control = counters.control_bytes_sent as f64;
         let value = |name: &str| match name {
-            "coverage" => mean(sent).map(|_| spread.coverage()),
-            "residue" => mean(sent).map(|_| 1.0 - spread.coverage()),
-            "atomic_share" => {
-                mean(messages.iter().filter(|message| message.reached == message.nodes).count()
-                    as f64)
-            }
+            "coverage" => per_message(message_count).map(|_| spread.coverage()),
+            "residue" => per_message(message_count).map(|_| 1.0 - spread.coverage()),
+            "atomic_share" => per_message(
+                messages.iter().filter(|message| message.reached == message.nodes).count() as f64,
+            ),
             "time_to_50_us" => time_to(&messages, 0.5),
             "time_to_90_us" => time_to(&messages, 0.9),
             "time_to_95_us" => time_to(&messages, 0.95),
             "time_to_99_us" => time_to(&messages, 0.99),
             "time_to_100_us" => time_to(&messages, 1.0),
-            "last_delivery_us" => last.map(micros),
+            "last_delivery_us" => last_delivery.map(micros),
             // Rounds are only defined for a single message.
-            "rounds" => last.filter(|_| sent == 1.0).and_then(|last| rounds(last, spreading)),
-            "last_delivery_hop" => {
-                mean(messages.iter().map(|message| f64::from(message.last_delivery_hop)).sum())
-            }
+            "rounds" => last_delivery
+                .filter(|_| message_count == 1.0)
+                .and_then(|last_delivery| rounds(last_delivery, spreading)),
+            "last_delivery_hop" => per_message(
+                messages.iter().map(|message| f64::from(message.last_delivery_hop)).sum(),
+            ),
             "mean_delivery_hop" => spread.mean_delivery_hop(),
             "relative_message_redundancy" => spread.relative_message_redundancy(cost.payloads),
             "copies" => Some(copies),
-            "copies_per_node" => mean(copies / f64::from(nodes)),
+            "copies_per_node" => per_message(copies / f64::from(nodes)),
             "repairs" => Some(cost.repairs as f64),
             "with_text" => Some(cost.payloads as f64),
             "bytes" => Some(cost.bytes as f64),
             "control_datagrams" => Some(counters.control_datagrams_sent as f64),
             "control_bytes" => Some(control),
-            "control_bytes_per_node" => mean(control / f64::from(nodes)),
-            "load" => mean(load as f64),
+            "control_bytes_per_node" => per_message(control / f64::from(nodes)),
+            "load" => per_message(load as f64),
             _ => None,
         };
         let values = FIGURES.map(|figure| value(figure.name));
@@ -174,8 +176,9 @@ fn time_to(messages: &[Message], fraction: f64) -> Option<f64> {
     Some(micros(sum) / messages.len() as f64)
 }
 
-/// The number of rounds until `last`, if rounds are synchronous. Strategies that poll in every
-/// round start one at the moment the message is sent.
+/// The number of rounds until the `last` delivery, or `None` unless rounds are synchronous.
+/// Strategies that poll in every round count one more, because they start a round at the moment the
+/// message is sent.
 fn rounds(last: Duration, spreading: &Spreading) -> Option<f64> {
     let round = spreading.strategy.round().filter(|_| spreading.rounds == RoundPhase::Aligned)?;
     let whole = last.as_nanos() / round.as_nanos();

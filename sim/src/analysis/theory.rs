@@ -1,5 +1,7 @@
-//! Theoretical predictions, each with its source. A model is omitted if its assumptions do not
-//! hold.
+//! Theoretical predictions, each with its source.
+//!
+//! A [`Law`] is one model's prediction for one metric, and a [`Shape`] holds the properties of the
+//! graph that the models need. A model is omitted if its assumptions do not hold.
 
 use std::time::Duration;
 
@@ -50,32 +52,32 @@ pub struct Shape {
 #[must_use]
 pub fn laws(experiment: &Experiment, shape: &Shape) -> Vec<Law> {
     let effect = &experiment.effect;
-    let is_plain = experiment.until == Until::Quiet
+    let is_modelled = experiment.until == Until::Quiet
         && experiment.incidents.is_empty()
         && experiment.links.is_empty()
         && (effect.duplicate, effect.corrupt) == (0.0, 0.0);
-    if !is_plain {
+    if !is_modelled {
         return Vec::new();
     }
-    let text = experiment.spreading.strategy.to_string();
-    match text.split(':').next() {
-        Some("flood") => of_flood(experiment, shape),
-        Some("push") => of_push(experiment, shape, &text),
-        Some("mongering") => of_mongering(experiment, shape, &text),
-        Some("push-pull") => of_push_pull(experiment, shape),
-        Some("tree") => of_tree(experiment, shape),
+    let strategy_text = experiment.spreading.strategy.to_string();
+    match strategy_text.split(':').next() {
+        Some("flood") => flood_predictions(experiment, shape),
+        Some("push") => push_predictions(experiment, shape, &strategy_text),
+        Some("mongering") => mongering_predictions(experiment, shape, &strategy_text),
+        Some("push-pull") => push_pull_predictions(experiment, shape),
+        Some("tree") => tree_predictions(experiment, shape),
         _ => Vec::new(),
     }
 }
 
-/// The two outcomes of a message in a model that lets it die out near its origin. The predicted
-/// coverage is their mean, `(1 − probability) · coverage`.
+/// The prediction of a model in which a message either dies out near its origin or spreads widely.
+/// The expected coverage over both outcomes is `(1 − probability) · coverage`.
 #[derive(Clone, Copy, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct DieOut {
     /// The probability that a message dies out early.
     pub probability: f64,
-    /// The coverage of a message that does not.
+    /// The coverage of a message that does not die out early.
     pub coverage: f64,
 }
 
@@ -84,10 +86,10 @@ pub struct DieOut {
 #[must_use]
 pub fn die_out(experiment: &Experiment, shape: &Shape) -> Option<DieOut> {
     laws(experiment, shape).into_iter().find(|prediction| prediction.figure == "coverage")?;
-    let (text, loss) = (experiment.spreading.strategy.to_string(), experiment.effect.loss);
-    match text.split(':').next()? {
+    let (strategy_text, loss) = (experiment.spreading.strategy.to_string(), experiment.effect.loss);
+    match strategy_text.split(':').next()? {
         "flood" => Some(DieOut::of_flood(shape.degree_min as f64, loss)),
-        "push" => Some(DieOut::of_push(number(&text, "fanout")?, loss)),
+        "push" => Some(DieOut::of_push(parameter(&strategy_text, "fanout")?, loss)),
         _ => None,
     }
 }
@@ -154,12 +156,12 @@ fn is_uniform_gossip(experiment: &Experiment, shape: &Shape) -> bool {
 }
 
 /// Reads a numeric parameter from a strategy string such as `push:fanout=3`.
-fn number(text: &str, name: &str) -> Option<f64> {
-    let mut parts = text.split([':', ',']);
+fn parameter(strategy_text: &str, name: &str) -> Option<f64> {
+    let mut parts = strategy_text.split([':', ',']);
     parts.find_map(|part| part.strip_prefix(name)?.strip_prefix('='))?.parse().ok()
 }
 
-fn of_flood(experiment: &Experiment, shape: &Shape) -> Vec<Law> {
+fn flood_predictions(experiment: &Experiment, shape: &Shape) -> Vec<Law> {
     let mut predictions = Vec::new();
     if experiment.spreading.partners == PartnerChoice::Everybody {
         return predictions;
@@ -188,8 +190,9 @@ fn of_flood(experiment: &Experiment, shape: &Shape) -> Vec<Law> {
     predictions
 }
 
-fn of_push(experiment: &Experiment, shape: &Shape, text: &str) -> Vec<Law> {
-    let Some(fanout) = number(text, "fanout").filter(|_| is_uniform_gossip(experiment, shape))
+fn push_predictions(experiment: &Experiment, shape: &Shape, strategy_text: &str) -> Vec<Law> {
+    let Some(fanout) =
+        parameter(strategy_text, "fanout").filter(|_| is_uniform_gossip(experiment, shape))
     else {
         return Vec::new();
     };
@@ -201,20 +204,21 @@ fn of_push(experiment: &Experiment, shape: &Shape, text: &str) -> Vec<Law> {
     vec![prediction("coverage", coverage, source), copies]
 }
 
-fn of_mongering(experiment: &Experiment, shape: &Shape, text: &str) -> Vec<Law> {
-    let is_plain = text.contains(":mode=push,stop=counter,feedback=yes,digest=no,");
+fn mongering_predictions(experiment: &Experiment, shape: &Shape, strategy_text: &str) -> Vec<Law> {
+    let is_basic_variant =
+        strategy_text.contains(":mode=push,stop=counter,feedback=yes,digest=no,");
     let is_asynchronous = experiment.spreading.rounds == RoundPhase::Random;
-    let applies = is_plain
+    let applies = is_basic_variant
         && is_asynchronous
         && is_uniform_gossip(experiment, shape)
         && experiment.effect.loss == 0.0;
-    let k = number(text, "k").filter(|_| applies);
+    let k = parameter(strategy_text, "k").filter(|_| applies);
     // With z = 1 − s and r = k + 1, the equation for the residue s is that of `final_size`.
     let source = "residue s = e^(−(k+1)(1−s)): Demers et al. 1987";
     k.map(|k| prediction("coverage", final_size(k + 1.0), source)).into_iter().collect()
 }
 
-fn of_push_pull(experiment: &Experiment, shape: &Shape) -> Vec<Law> {
+fn push_pull_predictions(experiment: &Experiment, shape: &Shape) -> Vec<Law> {
     let is_aligned = experiment.spreading.rounds == RoundPhase::Aligned;
     if !is_aligned || !is_uniform_gossip(experiment, shape) || experiment.effect.loss > 0.0 {
         return Vec::new();
@@ -224,7 +228,7 @@ fn of_push_pull(experiment: &Experiment, shape: &Shape) -> Vec<Law> {
     vec![prediction("rounds", rounds, "log₃ n + log₂ ln n: Karp et al. 2000")]
 }
 
-fn of_tree(experiment: &Experiment, shape: &Shape) -> Vec<Law> {
+fn tree_predictions(experiment: &Experiment, shape: &Shape) -> Vec<Law> {
     // The warm-up must have built the tree.
     if experiment.warm_up == 0 || experiment.from.is_none() || experiment.effect.loss > 0.0 {
         return Vec::new();
@@ -234,20 +238,23 @@ fn of_tree(experiment: &Experiment, shape: &Shape) -> Vec<Law> {
     vec![prediction("copies_per_node", (nodes - 1.0) / nodes, source)]
 }
 
-/// The final size of an epidemic with reproduction number `r`: the positive solution of z = 1 −
-/// e^(−rz), or 0 if r ≤ 1.
+/// The number of fixed-point iterations used to solve the equations below.
+const ITERATIONS: u32 = 10_000;
+
+/// The final size of an epidemic with reproduction number `r`: the positive solution of
+/// z = 1 − e^(−rz), or 0 if r ≤ 1.
 fn final_size(r: f64) -> f64 {
     let mut z = 1.0;
-    for _ in 0..10_000 {
+    for _ in 0..ITERATIONS {
         z = 1.0 - (-r * z).exp();
     }
     if r > 1.0 { z } else { 0.0 }
 }
 
-/// The probability that a message dies out early, for fanout f and loss rate p: q = (p + (1 −
-/// p)q)^f.
+/// The probability q that a message dies out early, for fanout f and loss rate p: the smallest
+/// solution of q = (p + (1 − p)q)^f.
 fn extinction_probability(fanout: f64, loss: f64) -> f64 {
-    (0..10_000).fold(0.0, |q, _| (loss + (1.0 - loss) * q).powf(fanout))
+    (0..ITERATIONS).fold(0.0, |q, _| (loss + (1.0 - loss) * q).powf(fanout))
 }
 
 /// The coverage of a flood on a random d-regular graph with loss rate p. A link fails to deliver
@@ -255,7 +262,7 @@ fn extinction_probability(fanout: f64, loss: f64) -> f64 {
 fn flood_coverage(degree: f64, loss: f64) -> f64 {
     let mut h = 0.0;
     let link_fails = |h: f64| loss + (1.0 - loss) * h;
-    for _ in 0..10_000 {
+    for _ in 0..ITERATIONS {
         h = link_fails(h).powf(degree - 1.0);
     }
     1.0 - link_fails(h).powf(degree)

@@ -1,8 +1,11 @@
 //! The trace of one message: which nodes received it, from whom, when, and at what cost.
 //!
-//! [`Trace::of`] builds a [`Trace`] from one [`Said`] per node, real or simulated. It includes the
-//! [`Overlay`]'s links, the metrics ([`Figures`]) and the infection [`Tree`]. These types also
-//! define the JSON format of a trace.
+//! Each node, real or simulated, is asked about the message, and [`Trace::of`] combines their
+//! replies ([`Said`]). The [`Trace`] includes the [`Overlay`]'s links, the metrics ([`Figures`])
+//! and the infection [`Tree`]. These types also define the JSON format of a trace.
+//!
+//! A *holder* is a node that reports having the message. A *path* lists the nodes that one copy
+//! passed through; a long path is *truncated* by omitting nodes from its middle.
 
 use std::collections::BTreeMap;
 
@@ -120,43 +123,60 @@ impl Trace {
     ///
     /// `faults` describes the active faults and their history.
     #[must_use]
-    pub fn of(network: &str, id: MessageId, mut said: Vec<Said>, faults: &Faults) -> Option<Self> {
-        said.sort_by_key(|said| said.node);
-        let any = said.iter().find_map(held)?;
-        let (text, sent_at, relays) = (any.text().into_owned(), any.sent_at, any.relays);
-        let overlay = Overlay::of(&said, &[], faults);
+    pub fn of(
+        network: &str,
+        id: MessageId,
+        mut replies: Vec<Said>,
+        faults: &Faults,
+    ) -> Option<Self> {
+        replies.sort_by_key(|reply| reply.node);
+        let message = replies.iter().find_map(held_message)?;
+        let (text, sent_at, relays) =
+            (message.text().into_owned(), message.sent_at, message.relays);
+        let overlay = Overlay::of(&replies, &[], faults);
         let origin = id.origin.node;
         let distances = overlay.distances(&[origin]);
-        let holders: Vec<NodeId> =
-            said.iter().filter(|said| held(said).is_some()).map(|said| said.node).collect();
-        let (reached, uncut) = (overlay.distances(&holders), overlay.linked_but_for_cuts(&holders));
-        let node = |(at, said): (usize, &Said)| {
-            let receipt = held(said).map(|info| Receipt::of(info, sent_at));
-            let is_cut = |holder: &NodeId| faults.cut(said.node.0, holder.0);
-            let reachability = || (reached[at].is_some(), uncut[at] || holders.iter().any(is_cut));
-            let lacks = receipt.is_none().then(|| lacks(said, reachability()));
-            let (node, state, distance) = (said.node, said.state, distances[at]);
+        let holders: Vec<NodeId> = replies
+            .iter()
+            .filter(|reply| held_message(reply).is_some())
+            .map(|reply| reply.node)
+            .collect();
+        let (holder_distances, reachable_without_cuts) =
+            (overlay.distances(&holders), overlay.linked_but_for_cuts(&holders));
+        let node = |(index, reply): (usize, &Said)| {
+            let receipt = held_message(reply).map(|info| Receipt::of(info, sent_at));
+            let is_cut = |holder: &NodeId| faults.cut(reply.node.0, holder.0);
+            let reachability = || {
+                (
+                    holder_distances[index].is_some(),
+                    reachable_without_cuts[index] || holders.iter().any(is_cut),
+                )
+            };
+            let lacks = receipt.is_none().then(|| lacks(reply, reachability()));
+            let (node, state, distance) = (reply.node, reply.state, distances[index]);
             let away = faults.past.away((node, state), sent_at);
+            // `infer_delivery` fills these in below.
             let (has, passed_on) = (Has::Unknown, None);
             TraceNode { node, state, away, distance, has, receipt, passed_on, lacks }
         };
-        let mut nodes: Vec<TraceNode> = said.iter().enumerate().map(node).collect();
-        let paths = || said.iter().filter_map(held).flat_map(|info| &info.paths);
+        let mut nodes: Vec<TraceNode> = replies.iter().enumerate().map(node).collect();
+        let paths = || replies.iter().filter_map(held_message).flat_map(|info| &info.paths);
         let mut passed_on = tree::intermediate_nodes(paths());
-        // Prefer first copies, which have an arrival time.
+        // Deliveries inferred from first copies have an arrival time, so they take precedence.
         passed_on.extend(Tree::of(origin, &nodes).passed_on());
-        for (node, said) in nodes.iter_mut().zip(&said) {
+        for (node, reply) in nodes.iter_mut().zip(&replies) {
             node.infer_delivery(
                 passed_on.remove(&node.node),
-                said.holding == Some(Holding::Unknown),
+                reply.holding == Some(Holding::Unknown),
             );
         }
         let paths: Vec<&Path> = paths().map(|kept| &kept.path).collect();
-        let copies = (relays, any.copy_bytes_min());
+        let copies = (relays, message.copy_bytes_min());
         let figures = metrics::compute(id, copies, &nodes, &paths, &overlay);
         // Links to nodes that were not observed are omitted.
-        let known = |node| nodes.binary_search_by_key(&node, |node: &TraceNode| node.node).is_ok();
-        let links = overlay.links.iter().filter(|link| known(link.u) && known(link.v));
+        let is_observed =
+            |node| nodes.binary_search_by_key(&node, |node: &TraceNode| node.node).is_ok();
+        let links = overlay.links.iter().filter(|link| is_observed(link.u) && is_observed(link.v));
         let link = |&Link { u, v, state, .. }: &Link| TraceLink {
             u,
             v,
@@ -164,7 +184,7 @@ impl Trace {
             cut: faults.past.cuts(u, v, sent_at),
         };
         let links = links.map(link).collect();
-        let (sent, sent_known) = sent(&said);
+        let (sent, sent_known) = sent_frames(&replies);
         Some(Self {
             network: network.to_owned(),
             id,
@@ -271,18 +291,19 @@ impl Trace {
     }
 }
 
-fn held(said: &Said) -> Option<&MessageInfo> {
-    match &said.holding {
+/// The node's record of the message, if the node is a holder.
+fn held_message(reply: &Said) -> Option<&MessageInfo> {
+    match &reply.holding {
         Some(Holding::Held(info, _)) => Some(info),
         _ => None,
     }
 }
 
 /// Lists what the nodes report having sent, and whether every report is complete.
-fn sent(said: &[Said]) -> (Vec<TraceSent>, bool) {
-    let known = |node| said.binary_search_by_key(&node, |said| said.node).is_ok();
+fn sent_frames(replies: &[Said]) -> (Vec<TraceSent>, bool) {
+    let known = |node| replies.binary_search_by_key(&node, |reply| reply.node).is_ok();
     let (mut list, mut is_complete) = (Vec::new(), true);
-    for (from, holding) in said.iter().map(|said| (said.node, &said.holding)) {
+    for (from, holding) in replies.iter().map(|reply| (reply.node, &reply.holding)) {
         let Some(Holding::Held(_, sent)) = holding else { continue };
         let to_known = sent.list.iter().filter(|(to, ..)| known(*to));
         list.extend(to_known.map(|&(to, what, count)| TraceSent { from, to, what, count }));

@@ -1,6 +1,6 @@
 //! Injected faults, and their history while a message spread.
 //!
-//! Pictures of a trace use the history to show cut links and unavailable nodes at the right times.
+//! Diagrams of a trace use the history to show cut links and unavailable nodes at the right times.
 //! Anything that was not recorded is omitted or shown as unknown.
 
 use gossip_protocol::{FaultRule, NodeId, NodeRanges, Wall};
@@ -47,8 +47,8 @@ impl Faults {
 }
 
 fn group(groups: &[NodeRanges], node: u32) -> Option<usize> {
-    let holds = |(first, last): &(u32, u32)| (*first..=*last).contains(&node);
-    groups.iter().position(|ranges| ranges.iter().any(holds))
+    let contains_node = |(first, last): &(u32, u32)| (*first..=*last).contains(&node);
+    groups.iter().position(|ranges| ranges.iter().any(contains_node))
 }
 
 /// Whether a rule applies to traffic from one node to another.
@@ -102,12 +102,14 @@ impl Past {
         cut.filter_map(|(period, _)| period.since(sent_at)).collect()
     }
 
-    /// A node's outages since `sent_at`. An ongoing outage is ignored if the node responds, because
-    /// it was restored by other means than a command.
-    pub(super) fn away(&self, (node, now): (NodeId, NodeState), sent_at: Wall) -> Vec<Away> {
-        let ended = |period: &Period| period.until.is_some() || now != NodeState::Up;
-        let own = self.away.iter().filter(|(period, other, _)| *other == node && ended(period));
-        own.filter_map(|&(period, _, state)| Some(Away { state, span: period.since(sent_at)? }))
+    /// A node's outages since `sent_at`. An outage recorded as ongoing is ignored if the node is
+    /// up: the node was then restored without a command, so the end was not recorded.
+    pub(super) fn away(&self, (node, state_now): (NodeId, NodeState), sent_at: Wall) -> Vec<Away> {
+        let is_valid = |period: &Period| period.until.is_some() || state_now != NodeState::Up;
+        let outages =
+            self.away.iter().filter(|(period, other, _)| *other == node && is_valid(period));
+        outages
+            .filter_map(|&(period, _, state)| Some(Away { state, span: period.since(sent_at)? }))
             .collect()
     }
 }
@@ -128,7 +130,7 @@ impl Span {
     }
 
     /// Whether the interval began before the message was sent and is ongoing.
-    pub(super) fn is_all_along(&self) -> bool {
+    pub(super) fn covers_whole_trace(&self) -> bool {
         self.from_us <= 0.0 && self.until_us.is_none()
     }
 }

@@ -177,11 +177,12 @@ pub(super) fn compute(
         nodes.iter().filter_map(|node| Some((node.node, node.receipt.as_ref()?))).collect();
     let all = || receipts.values();
     // A restarted origin receives its own message like any other node.
-    let starts_here = receipts.get(&origin).is_some_and(|receipt| receipt.hops == 0);
+    let origin_has_original = receipts.get(&origin).is_some_and(|receipt| receipt.hops == 0);
     let coverage = coverage(nodes, origin, overlay);
     let (spread, timed) = spreads(nodes, coverage);
-    let delivered = coverage.have - 1;
-    let all_told = starts_here && coverage.all_known && have_all_reported(nodes, &receipts, paths);
+    let delivery_count = coverage.have - 1;
+    let all_told =
+        origin_has_original && coverage.all_known && have_all_reported(nodes, &receipts, paths);
     let sum = |field: fn(&Receipt) -> u64| all().map(|receipt| field(receipt)).sum();
     let Cost { copies, repairs, payloads: with_text, bytes } = Cost::new(
         sum(|receipt| receipt.copies_sent.into()),
@@ -189,15 +190,16 @@ pub(super) fn compute(
         sum(|receipt| receipt.repairs_sent.into()),
         sum(|receipt| receipt.bytes_sent),
     );
-    let hops = hop_latencies_us(&receipts);
+    let hop_latencies = hop_latencies_us(&receipts);
     // Whether the message travelled only over links that are still in use.
-    let still_linked = starts_here && paths.iter().all(|path| overlay.is_last_step_in_use(path));
+    let still_linked =
+        origin_has_original && paths.iter().all(|path| overlay.is_last_step_in_use(path));
     let is_plain_flood =
         still_linked && all_told && repairs == 0 && !all().any(|receipt| receipt.repaired);
     let flood = |at| flood_copies(&overlay.adjacent, at, relays) as f64;
-    let is_whole = is_plain_flood && !has_wasted_link(overlay, &receipts);
-    let expected = overlay.place(origin).filter(|_| is_whole).map(flood);
-    let copies_min = all_told.then_some(delivered as f64);
+    let matches_theory = is_plain_flood && !has_wasted_link(overlay, &receipts);
+    let flood_cost = overlay.place(origin).filter(|_| matches_theory).map(flood);
+    let copies_min = all_told.then_some(delivery_count as f64);
     let distances = nodes.iter().filter(|node| node.receipt.is_some()).map(|node| node.distance);
     let mut distances: Vec<u32> = distances.collect::<Option<_>>().unwrap_or_default();
     distances.sort_unstable();
@@ -207,13 +209,13 @@ pub(super) fn compute(
         coverage,
         all_told,
         time_to_us: match coverage.all_known {
-            true => times(&timed, if is_plain_flood { &distances } else { &[] }, &hops),
+            true => times(&timed, if is_plain_flood { &distances } else { &[] }, &hop_latencies),
             false => Times { p50: None, p90: None, p99: None, p100: None },
         },
-        hop_latency_us: nearest_rank(&hops, 0.5).copied().map(Figure::of),
+        hop_latency_us: nearest_rank(&hop_latencies, 0.5).copied().map(Figure::of),
         last_delivery_hop: Figure::of(timed.last_delivery_hop().into()).floor(farthest),
         deepest_path: Figure::of(deepest.into()),
-        copies: Figure::of(copies as f64).floor(copies_min).theory(expected),
+        copies: Figure::of(copies as f64).floor(copies_min).theory(flood_cost),
         repairs,
         with_text,
         relative_message_redundancy: spread
@@ -227,16 +229,17 @@ pub(super) fn compute(
     }
 }
 
-/// Returns two spreads. The first has all deliveries, with untimed ones last. The second has only
-/// timed deliveries and counts unknown nodes as not reached, so its times to coverage hold whatever
-/// those nodes received.
+/// Collects the deliveries in two ways. The first result has all deliveries, with untimed ones
+/// last. The second has only timed deliveries, and counts nodes whose delivery is unknown as not
+/// reached. Its times to each coverage level are therefore upper bounds, whether or not those nodes
+/// received the message.
 fn spreads(nodes: &[TraceNode], coverage: Coverage) -> (Spread, Spread) {
     let arrivals = nodes.iter().filter_map(TraceNode::arrival).filter(|(_, hops)| *hops > 0);
-    let span = |us: f64| Duration::from_nanos((us * 1e3).round() as u64);
+    let duration = |us: f64| Duration::from_nanos((us * 1e3).round() as u64);
     let (mut timed, mut untimed) = (Vec::new(), Vec::new());
     for (after_us, hops) in arrivals {
         match after_us {
-            Some(us) => timed.push(Delivery { after: span(us), hops }),
+            Some(us) => timed.push(Delivery { after: duration(us), hops }),
             None => untimed.push(hops),
         }
     }
@@ -251,13 +254,13 @@ fn spreads(nodes: &[TraceNode], coverage: Coverage) -> (Spread, Spread) {
 fn coverage(nodes: &[TraceNode], origin: NodeId, overlay: &Overlay) -> Coverage {
     let count = |is: fn(&&TraceNode) -> bool| nodes.iter().filter(is).count() as u64;
     let unknown = count(|node| node.has == Has::Unknown);
-    let without = count(|node| node.has == Has::No && node.state.lives());
+    let missed = count(|node| node.has == Has::No && node.state.lives());
     let is_known = |node| overlay.place(node).is_some();
     let all_known = overlay.links.iter().all(|link| is_known(link.u) && is_known(link.v));
     // The origin had the message even if it is not in the local record.
     let is_origin_remote = nodes.iter().all(|node| node.node != origin);
     let have = count(|node| node.has == Has::Yes) + u64::from(is_origin_remote);
-    let nodes = have + without;
+    let nodes = have + missed;
     let value = (unknown == 0 && all_known).then(|| metrics::coverage(have, nodes));
     Coverage { have, nodes, unknown, all_known, value }
 }
@@ -270,25 +273,25 @@ fn have_all_reported(
 ) -> bool {
     // These nodes may have received and relayed the message, but cannot report it.
     let unreported = |lacks| matches!(lacks, Lacks::Paused | Lacks::Silent | Lacks::Evicted);
-    let may_have = nodes.iter().filter(|node| node.has != Has::No);
-    if may_have.filter_map(|node| node.lacks).any(unreported) {
+    let possible_holders = nodes.iter().filter(|node| node.has != Has::No);
+    if possible_holders.filter_map(|node| node.lacks).any(unreported) {
         return false;
     }
     // A restarted node reports only what it sent since the restart.
-    let is_gone = |away: &Away| away.state != NodeState::Paused && away.span.from_us > 0.0;
-    if nodes.iter().any(|node| node.state.lives() && node.away.iter().any(is_gone)) {
+    let ended_process = |away: &Away| away.state != NodeState::Paused && away.span.from_us > 0.0;
+    if nodes.iter().any(|node| node.state.lives() && node.away.iter().any(ended_process)) {
         return false;
     }
     // An exited node matters only if it relayed the message. It is then on some receiver's path,
     // possibly in the truncated part.
-    let ended = nodes.iter().any(|node| !node.state.lives());
+    let any_exited = nodes.iter().any(|node| !node.state.lives());
     let has_reported =
-        |node: &Option<NodeId>| node.map_or(!ended, |node| receipts.contains_key(&node));
+        |node: &Option<NodeId>| node.map_or(!any_exited, |node| receipts.contains_key(&node));
     paths.iter().flat_map(|path| path.iter()).all(has_reported)
 }
 
-/// Whether a holder has a link that is cut or leads to a node without the message. Copies sent
-/// there before the failure was detected exceed the theoretical cost.
+/// Whether a holder has a link that is cut or leads to a node without the message. The theoretical
+/// cost does not include copies sent on such a link before the failure was detected.
 fn has_wasted_link(overlay: &Overlay, receipts: &BTreeMap<NodeId, &Receipt>) -> bool {
     overlay.links.iter().any(|link| {
         let ends = [link.u, link.v].map(|end| receipts.contains_key(&end));
@@ -320,23 +323,28 @@ fn hop_latencies_us(receipts: &BTreeMap<NodeId, &Receipt>) -> Vec<f64> {
     hops
 }
 
+/// Computes the time to each coverage level, with its lower bound and estimate.
+///
 /// `distances` are the sorted distances of the nodes reached, or empty if time does not depend on
-/// distance. `hops` are the sorted hop latencies.
-fn times(spread: &Spread, distances: &[u32], hops: &[f64]) -> Times {
-    let to = |fraction: f64| {
+/// distance. `hop_latencies` are sorted and in microseconds.
+fn times(spread: &Spread, distances: &[u32], hop_latencies: &[f64]) -> Times {
+    let time_to = |fraction: f64| {
         let value = micros(spread.time_to(fraction)?);
         let index = (rank(spread.nodes, fraction) as usize).saturating_sub(1);
         let distance = distances.get(index).copied().map(f64::from);
-        let with = |hop: Option<f64>| distance.zip(hop).map(|(distance, hop)| distance * hop);
-        // The minimum is only valid if every hop is known. `min` guards against rounding.
-        let shortest = hops.first().filter(|_| hops.len() + 1 == distances.len()).copied();
-        let floor = with(shortest).map(|floor| floor.min(value));
+        let times_distance =
+            |hop: Option<f64>| distance.zip(hop).map(|(distance, hop)| distance * hop);
+        // The shortest latency gives a lower bound only if the latency of every hop is known.
+        let shortest =
+            hop_latencies.first().filter(|_| hop_latencies.len() + 1 == distances.len()).copied();
+        // Rounding must not push the bound above the measured value.
+        let floor = times_distance(shortest).map(|floor| floor.min(value));
         Some(Figure {
-            estimate: with(nearest_rank(hops, 0.5).copied()),
+            estimate: times_distance(nearest_rank(hop_latencies, 0.5).copied()),
             ..Figure::of(value).floor(floor)
         })
     };
-    Times { p50: to(0.5), p90: to(0.9), p99: to(0.99), p100: to(1.0) }
+    Times { p50: time_to(0.5), p90: time_to(0.9), p99: time_to(0.99), p100: time_to(1.0) }
 }
 
 /// The number of links in use in the origin's connected component.
@@ -384,7 +392,7 @@ mod tests {
     }
 
     /// A history in which a node was in `state` for a period, given in microseconds after sending.
-    fn away(node: u32, state: NodeState, from_us: i64, until_us: Option<i64>) -> Faults {
+    fn outage(node: u32, state: NodeState, from_us: i64, until_us: Option<i64>) -> Faults {
         let at = |us: i64| Wall(SENT.checked_add_signed(us * 1_000).unwrap());
         let period = Period { from: at(from_us), until: until_us.map(at) };
         let past = Past { away: vec![(period, NodeId(node), state)], ..Past::default() };
@@ -393,7 +401,7 @@ mod tests {
 
     #[test]
     fn restart_makes_counts_partial() {
-        let restarted = away(5, NodeState::Down, 3_000_000, Some(4_000_000));
+        let restarted = outage(5, NodeState::Down, 3_000_000, Some(4_000_000));
         let mut nodes = ring(8, 1);
         nodes[4] = held(5, &[1, 2, 3, 4, 5], 0, &[4, 6]);
         let metrics = metrics_with(nodes, &restarted);
@@ -401,7 +409,7 @@ mod tests {
         assert_eq!(metrics.relative_message_redundancy, None);
         // A node that went down before the message was sent reports all its copies after
         // restarting.
-        let before = away(5, NodeState::Down, -3_000_000, Some(10));
+        let before = outage(5, NodeState::Down, -3_000_000, Some(10));
         assert!(metrics_with(ring(8, 1), &before).all_told);
     }
 
@@ -409,7 +417,7 @@ mod tests {
     fn unreached_node_keeps_counts_complete() {
         let mut nodes = ring(8, 1);
         nodes[4] = state(said(5, None, &[]), NodeState::Paused);
-        let metrics = metrics_with(nodes, &away(5, NodeState::Paused, -9, None));
+        let metrics = metrics_with(nodes, &outage(5, NodeState::Paused, -9, None));
         assert_eq!((metrics.coverage.have, metrics.coverage.nodes), (7, 8));
         assert!(metrics.all_told && metrics.relative_message_redundancy.is_some());
     }
@@ -444,6 +452,7 @@ mod tests {
             assert_eq!((rmr.value, rmr.floor), (expected / 31.0 - 1.0, Some(0.0)));
             let last = metrics.last_delivery_hop;
             assert_eq!((last.value, last.floor, last.to_floor), (16.0, Some(16.0), Some(1.0)));
+            // Each copy in the fixture has 40 bytes, and the smallest possible copy has 25.
             assert_eq!(
                 (metrics.bytes.value, metrics.bytes.floor),
                 (expected * 40.0, Some(31.0 * 25.0))
@@ -451,6 +460,7 @@ mod tests {
             assert_eq!(metrics.links, 32);
             assert_eq!(metrics.hop_latency_us.unwrap().value, 100.0);
             let times = metrics.time_to_us;
+            // Hops take 100 µs, and arrival adds 0.5 µs.
             // 16 of 32 nodes: the origin, seven on either side, and one more.
             let half = times.p50.unwrap();
             assert_eq!((half.value, half.floor, half.theory), (800.5, Some(800.0), None));

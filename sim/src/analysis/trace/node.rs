@@ -141,8 +141,8 @@ impl Lacks {
 }
 
 impl TraceNode {
-    /// Determines `has` from other nodes' paths and from whether this node reports never having
-    /// seen the message.
+    /// Sets `has` and `passed_on`. The argument `passed_on` is the delivery that other nodes' paths
+    /// imply, and `never_seen` is whether this node reports never having seen the message.
     pub(super) fn infer_delivery(&mut self, passed_on: Option<PassedOn>, never_seen: bool) {
         self.has = match self.lacks {
             None => Has::Yes,
@@ -152,9 +152,10 @@ impl TraceNode {
                 Has::Yes
             }
             Some(lacks) if never_seen || !lacks.is_inconclusive() => Has::No,
-            Some(_) if self.away.iter().any(|away| away.span.is_all_along()) => Has::No,
+            Some(_) if self.away.iter().any(|away| away.span.covers_whole_trace()) => Has::No,
             Some(_) => Has::Unknown,
         };
+        // Keep the inferred delivery only if the node reports no delivery, or a later one.
         let reported_us = self.receipt.as_ref().map(|receipt| receipt.after_us);
         self.passed_on = passed_on.filter(|passed| {
             reported_us
@@ -169,7 +170,7 @@ impl TraceNode {
         self.passed_on.map(|passed| (passed.by_us, passed.hops)).or_else(reported)
     }
 
-    /// The node that its first copy came from.
+    /// The sender of the first copy that this node received.
     pub fn from(&self) -> Option<NodeId> {
         self.passed_on.map_or_else(|| self.receipt.as_ref()?.from, |passed| passed.from)
     }
@@ -201,15 +202,18 @@ impl Receipt {
 
 /// Classifies a missing message, given whether a holder is reachable now and whether one would be
 /// without faults.
-pub(super) fn lacks(said: &Said, (linked, linked_but_for_faults): (bool, bool)) -> Lacks {
+pub(super) fn lacks(
+    said: &Said,
+    (is_reachable, is_reachable_without_faults): (bool, bool),
+) -> Lacks {
     match (said.state, &said.holding) {
         (NodeState::Removed, _) => Lacks::Removed,
         (NodeState::Down, _) => Lacks::Down,
         (NodeState::Paused, _) => Lacks::Paused,
         (NodeState::Silent, _) | (NodeState::Up, None) => Lacks::Silent,
         (NodeState::Up, Some(Holding::Gone)) => Lacks::Evicted,
-        (NodeState::Up, Some(_)) if linked => Lacks::NotYet,
-        (NodeState::Up, Some(_)) if linked_but_for_faults => Lacks::CutOff,
+        (NodeState::Up, Some(_)) if is_reachable => Lacks::NotYet,
+        (NodeState::Up, Some(_)) if is_reachable_without_faults => Lacks::CutOff,
         (NodeState::Up, Some(_)) => Lacks::Unlinked,
     }
 }

@@ -93,9 +93,9 @@ impl Overlay {
         let planned: BTreeSet<(NodeId, NodeId)> = planned.collect();
         let mut reported: BTreeMap<(NodeId, NodeId), Vec<PeerState>> =
             planned.iter().map(|ends| (*ends, Vec::new())).collect();
-        for one in said {
-            for peer in &one.peers {
-                reported.entry(ordered(one.node, peer.node)).or_default().push(peer.state);
+        for reply in said {
+            for peer in &reply.peers {
+                reported.entry(ordered(reply.node, peer.node)).or_default().push(peer.state);
             }
         }
         let mut overlay = Self { adjacent: vec![Vec::new(); nodes.len()], nodes, links: vec![] };
@@ -108,6 +108,7 @@ impl Overlay {
         overlay
     }
 
+    /// Classifies and adds a link, given the state that each replying end `reported` for the other.
     fn add(
         &mut self,
         ends: (NodeId, NodeId),
@@ -116,23 +117,24 @@ impl Overlay {
         faults: &Faults,
     ) {
         use PeerState::{Alive, Cut, Dead, Joining, Suspected};
-        let any = |wanted: &[PeerState]| wanted.iter().any(|wanted| reported.contains(wanted));
+        let any_reports =
+            |wanted: &[PeerState]| wanted.iter().any(|wanted| reported.contains(wanted));
         let (u, v) = ends;
         let indices = (self.place(u), self.place(v));
-        let lives = |at: Option<usize>| at.is_none_or(|at| self.nodes[at].1.lives());
-        let both_live = lives(indices.0) && lives(indices.1);
-        let used = both_live && any(&[Joining, Alive, Suspected]);
+        let is_member = |at: Option<usize>| at.is_none_or(|at| self.nodes[at].1.lives());
+        let both_members = is_member(indices.0) && is_member(indices.1);
+        let used = both_members && any_reports(&[Joining, Alive, Suspected]);
         let state = match () {
-            () if !both_live => LinkState::Lost,
+            () if !both_members => LinkState::Lost,
             () if faults.cut(u.0, v.0) => LinkState::Cut,
             // One end may notice a recovery before the other.
-            () if any(&[Alive]) && !any(&[Suspected]) => LinkState::Alive,
+            () if any_reports(&[Alive]) && !any_reports(&[Suspected]) => LinkState::Alive,
             // Planned links carry messages before they are confirmed.
             () if used => LinkState::Suspected,
-            () if any(&[Cut]) => LinkState::Cut,
+            () if any_reports(&[Cut]) => LinkState::Cut,
             () => LinkState::Lost,
         };
-        let suspected = used && any(&[Suspected, Dead, Cut]);
+        let suspected = used && any_reports(&[Suspected, Dead, Cut]);
         let faulty = faults.affect(u.0, v.0);
         self.links.push(Link { u, v, state, planned, used, suspected, faulty });
         if let (true, (Some(u), Some(v))) = (state.is_in_use(), indices) {

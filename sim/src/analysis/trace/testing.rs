@@ -8,7 +8,7 @@ use gossip_protocol::{
 
 use super::{Faults, NodeState, Said, Trace};
 
-/// When the message was sent.
+/// When the message was sent, in nanoseconds since the Unix epoch.
 pub const SENT: u64 = 1_785_499_402_000_000_000;
 /// The latency of one hop, in nanoseconds.
 const HOP: u64 = 100_000;
@@ -38,6 +38,7 @@ pub fn state(said: Said, state: NodeState) -> Said {
 /// The reply of a node that received message 1.1 over `path`, and sent `copies` of 40 bytes each.
 pub fn held(node: u32, path: &[u32], copies: u32, peers: &[u32]) -> Said {
     let hops = u32::try_from(path.len() - 1).unwrap();
+    // Arrival takes an extra 500 ns, so times are not whole microseconds.
     let after = if hops == 0 { 0 } else { u64::from(hops) * HOP + 500 };
     let info = MessageInfo {
         id: MessageId::new(path[0], 1, 1),
@@ -70,23 +71,24 @@ pub fn keep(said: &mut Said, path: &[Option<u32>]) {
 /// together, the one travelling in ascending order is first.
 pub fn ring(nodes: u32, relays: u8) -> Vec<Said> {
     let next = |node: u32| node % nodes + 1;
-    let before = |node: u32| (node + nodes - 2) % nodes + 1;
+    let previous = |node: u32| (node + nodes - 2) % nodes + 1;
     let path = |node: u32| -> Vec<u32> {
-        let up = node - 1;
-        if up * 2 <= nodes {
+        let hops_ascending = node - 1;
+        if hops_ascending * 2 <= nodes {
             (1..=node).collect()
         } else {
             [1].into_iter().chain((node..=nodes).rev()).collect()
         }
     };
-    let one = |node| {
-        let mut said = held(node, &path(node), 2 * u32::from(relays), &[before(node), next(node)]);
+    let reply = |node| {
+        let mut said =
+            held(node, &path(node), 2 * u32::from(relays), &[previous(node), next(node)]);
         if let Some(Holding::Held(info, _)) = &mut said.holding {
             info.relays = relays;
         }
         said
     };
-    (1..=nodes).map(one).collect()
+    (1..=nodes).map(reply).collect()
 }
 
 /// The trace of message 1.1 from these replies, without faults.

@@ -47,21 +47,22 @@ impl Tree {
             nodes.iter().filter_map(|node| Some((node.node, node.receipt.as_ref()?))).collect();
         receipts
             .sort_by(|(_, a), (_, b)| a.after_us.total_cmp(&b.after_us).then(a.hops.cmp(&b.hops)));
-        let mut builder = TreeBuilder::from(origin);
+        let mut builder = TreeBuilder::new(origin);
         for (node, receipt) in receipts {
             builder.add(node, receipt);
         }
         Self { branches: builder.branches }
     }
 
-    /// The nodes that delivered first copies but do not report the message.
+    /// The inferred deliveries: nodes that relayed a first copy but do not report having received
+    /// it. The earliest arrival among its descendants bounds the arrival time of each node.
     pub(super) fn passed_on(&self) -> BTreeMap<NodeId, PassedOn> {
         let mut from = vec![None; self.branches.len()];
         let mut by_us: Vec<f64> =
             self.branches.iter().map(|branch| branch.after_us.unwrap_or(f64::INFINITY)).collect();
         by_us[0] = 0.0;
         let mut passed_on = BTreeMap::new();
-        // Parents come before their children.
+        // Reverse order visits children before their parents, so times propagate upwards.
         for (at, branch) in self.branches.iter().enumerate().rev() {
             for child in &branch.children {
                 // After a truncated path, the real parent may be another node.
@@ -114,14 +115,14 @@ pub(super) fn intermediate_nodes<'a>(
 /// A tree under construction, indexed by node.
 struct TreeBuilder {
     branches: Vec<Branch>,
-    /// The nodes that report the message themselves.
+    /// The index in `branches` of each node that reports the message itself.
     reported: BTreeMap<NodeId, usize>,
-    /// Inferred nodes, also keyed by hop count because a node may be on several paths.
+    /// The index of each inferred node, keyed also by hop count since it may be on several paths.
     inferred: BTreeMap<(NodeId, u32), usize>,
 }
 
 impl TreeBuilder {
-    fn from(origin: NodeId) -> Self {
+    fn new(origin: NodeId) -> Self {
         let root = Branch::inferred(origin, 0);
         let inferred = BTreeMap::from([((origin, 0), 0)]);
         Self { branches: vec![root], reported: BTreeMap::new(), inferred }
@@ -142,29 +143,30 @@ impl TreeBuilder {
             self.reported.insert(node, 0);
             return;
         }
-        let before = receipt.path.split_last().map_or(&[][..], |(_, before)| before);
-        let parent = self.parent(before, receipt.hops);
+        let ancestors = receipt.path.split_last().map_or(&[][..], |(_, ancestors)| ancestors);
+        let parent = self.parent(ancestors, receipt.hops);
         let (after_us, repaired) = (Some(receipt.after_us), receipt.repaired);
         let branch = Branch { after_us, repaired, ..Branch::inferred(node, receipt.hops) };
         let at = self.attach(branch, parent);
         self.reported.insert(node, at);
     }
 
-    /// Finds or adds the last node of `before`. The remainder of a truncated path is attached to
-    /// the origin.
-    fn parent(&mut self, before: &[Option<NodeId>], hops: u32) -> usize {
-        let Some((Some(node), rest)) = before.split_last() else { return 0 };
-        let own_hops = hops.saturating_sub(1);
+    /// Returns the index of the parent of a node at depth `hops`, adding inferred ancestors as
+    /// needed. `ancestors` is the node's path without the node itself. If the path is truncated,
+    /// the part after the gap is attached to the origin.
+    fn parent(&mut self, ancestors: &[Option<NodeId>], hops: u32) -> usize {
+        let Some((Some(node), rest)) = ancestors.split_last() else { return 0 };
+        let parent_hops = hops.saturating_sub(1);
         let reported = self.reported.get(node).filter(|at| self.branches[**at].hops < hops);
-        if let Some(at) = reported.or_else(|| self.inferred.get(&(*node, own_hops))) {
+        if let Some(at) = reported.or_else(|| self.inferred.get(&(*node, parent_hops))) {
             return *at;
         }
-        if own_hops == 0 {
+        if parent_hops == 0 {
             return 0;
         }
-        let parent = self.parent(rest, own_hops);
-        let at = self.attach(Branch::inferred(*node, own_hops), parent);
-        self.inferred.insert((*node, own_hops), at);
+        let parent = self.parent(rest, parent_hops);
+        let at = self.attach(Branch::inferred(*node, parent_hops), parent);
+        self.inferred.insert((*node, parent_hops), at);
         at
     }
 }
