@@ -45,8 +45,9 @@ pub struct Bounds {
     pub max: u32,
 }
 
-/// By default the minimum degree is 2, and the maximum is 2 above the minimum.
+/// The default minimum degree.
 const DEGREE_MIN_DEFAULT: u32 = 2;
+/// The default difference between the maximum and the minimum degree.
 const DEGREE_RANGE_DEFAULT: u32 = 2;
 
 impl Bounds {
@@ -239,11 +240,11 @@ pub fn build(kind: Kind, nodes: u32, seed: u64) -> Result<(Graph, Vec<Adapted>),
             links
         }
     };
-    let (links, before) = stochastic::connected(nodes, &mut generate)
+    let (links, discarded) = stochastic::connected(nodes, &mut generate)
         .map_err(|draws| Error::Apart { kind: kind.for_nodes(nodes), nodes, draws })?;
     let sides = deterministic::sides(kind, nodes).filter(|_| kind != Kind::Hypercube);
     adapted.extend(sides.map(|sides| Adapted::Sides { sides }));
-    adapted.extend((before > 0).then_some(Adapted::DrawnAnew { before }));
+    adapted.extend((discarded > 0).then_some(Adapted::DrawnAnew { before: discarded }));
     Ok((graph(nodes, links), adapted))
 }
 
@@ -297,8 +298,9 @@ pub fn neighbours(graph: &Graph, node: u32) -> Vec<u32> {
 /// Samples `count` of the nodes 1 to `nodes` uniformly, excluding `node`. Returns all others if
 /// there are too few.
 ///
-/// The result and its order are deterministic. Samples of different nodes are independent, so they
-/// can reconnect a network even after half of it has failed.
+/// The result and its order are deterministic. Each node's sample is independent of the others, so
+/// nodes that use their samples as contacts can reconnect a network even after half of it has
+/// failed.
 #[must_use]
 pub fn sample(nodes: u32, node: u32, count: usize, seed: u64) -> Vec<u32> {
     // The generator scrambles its seed, so similar seeds give unrelated streams. The node number
@@ -314,6 +316,7 @@ pub fn sample(nodes: u32, node: u32, count: usize, seed: u64) -> Vec<u32> {
         .collect()
 }
 
+/// Checks that the topology exists for this number of nodes and is within [`LINKS_MAX`].
 fn check(kind: Kind, nodes: u32) -> Result<(), Error> {
     if nodes == 0 {
         return Err(Error::NoNodes);
@@ -370,13 +373,15 @@ fn expected_links(kind: Kind, nodes: u32) -> u64 {
         Kind::Full => return pairs as u64,
         Kind::ErdosRenyi { probability } => return (pairs * probability.unwrap_or(1.0)) as u64,
         Kind::Geometric { radius } => {
-            let near = radius.map_or(1.0, |radius| std::f64::consts::PI * radius * radius);
-            return (pairs * near.min(1.0)) as u64;
+            let link_probability =
+                radius.map_or(1.0, |radius| std::f64::consts::PI * radius * radius);
+            return (pairs * link_probability.min(1.0)) as u64;
         }
     };
     (f64::from(nodes) * links_per_node) as u64
 }
 
+/// Builds the [`Graph`], with its links in ascending order.
 fn graph(nodes: u32, mut links: Vec<Link>) -> Graph {
     for link in &mut links {
         *link = ordered(*link);

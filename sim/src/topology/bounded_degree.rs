@@ -1,8 +1,9 @@
 //! Random graphs with a minimum and maximum degree.
 //!
 //! Start with a connected graph of the minimum degree: a regular graph, or a tree if the minimum is
-//! one. Each node then draws a target degree, and free stubs are paired at random. Self-loops and
-//! parallel links are dropped, so a node may miss its target but never the minimum.
+//! one. Each node then draws a target degree and gets one *stub* (half a link) for each link that
+//! it still lacks. The stubs are paired at random. Self-loops and parallel links are dropped, so a
+//! node may miss its target but never the minimum.
 
 use std::collections::HashSet;
 
@@ -24,7 +25,7 @@ pub(super) fn links(nodes: u32, min: u32, max: u32, rng: &mut Generator) -> Vec<
         let extra_link_at = odd.then(|| rng.random_range(0..nodes));
         regular::links(nodes, min, extra_link_at, rng)
     };
-    fill(nodes, min, max, &mut links, rng);
+    add_random_links(nodes, min, max, &mut links, rng);
     links
 }
 
@@ -55,7 +56,7 @@ fn tree(nodes: u32, max: u32, rng: &mut Generator) -> Vec<Link> {
 }
 
 /// Draws a target degree for each node, and adds random links to approach it.
-fn fill(nodes: u32, min: u32, max: u32, links: &mut Vec<Link>, rng: &mut Generator) {
+fn add_random_links(nodes: u32, min: u32, max: u32, links: &mut Vec<Link>, rng: &mut Generator) {
     let mut free: Vec<u32> = (0..nodes).map(|_| rng.random_range(min..=max)).collect();
     for &(a, b) in &*links {
         free[a as usize] = free[a as usize].saturating_sub(1);
@@ -132,10 +133,11 @@ mod tests {
     #[test]
     fn degrees_cover_the_range() {
         let graph = built(1_000, 2, 6, 7).unwrap();
-        let with = |degree| (1..=1_000).filter(|&n| neighbours(&graph, n).len() == degree).count();
+        let count_with =
+            |degree| (1..=1_000).filter(|&n| neighbours(&graph, n).len() == degree).count();
         // About 200 each; the seed is fixed, so this cannot fail by chance.
         for degree in 2..=6 {
-            assert!((100..300).contains(&with(degree)), "{degree}: {}", with(degree));
+            assert!((100..300).contains(&count_with(degree)), "{degree}: {}", count_with(degree));
         }
     }
 

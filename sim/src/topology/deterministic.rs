@@ -7,12 +7,12 @@ use super::{Kind, Link};
 
 /// The links of a deterministic topology, numbered row by row; `None` for a random one.
 pub(super) fn links(kind: Kind, nodes: u32) -> Option<Vec<Link>> {
-    let all = 1..nodes;
+    let after_first = 1..nodes;
     Some(match kind {
-        Kind::Line => all.map(|node| (node - 1, node)).collect(),
+        Kind::Line => after_first.map(|node| (node - 1, node)).collect(),
         Kind::Circular => ring(nodes),
-        Kind::Star => all.map(|node| (0, node)).collect(),
-        Kind::Tree { children } => all.map(|node| ((node - 1) / children, node)).collect(),
+        Kind::Star => after_first.map(|node| (0, node)).collect(),
+        Kind::Tree { children } => after_first.map(|node| ((node - 1) / children, node)).collect(),
         Kind::Full => (0..nodes).flat_map(|a| (a + 1..nodes).map(move |b| (a, b))).collect(),
         Kind::Grid { .. } | Kind::ImperfectGrid { .. } => grid(&sides(kind, nodes)?, false),
         Kind::Torus { .. } => grid(&sides(kind, nodes)?, true),
@@ -70,13 +70,15 @@ fn factors(number: u32, count: u32, min: u32) -> Option<Vec<u32>> {
     if count <= 1 {
         return (number >= min).then(|| vec![number]);
     }
-    let first = (min..).take_while(|side| side.checked_pow(count).is_some_and(|it| it <= number));
-    let with = |side: u32| {
+    let smallest_factors =
+        (min..).take_while(|side| side.checked_pow(count).is_some_and(|it| it <= number));
+    let factorise_with = |side: u32| {
         let others = factors(number / side, count - 1, side)?;
         Some([vec![side], others].concat())
     };
-    let found = first.filter(|side| number.is_multiple_of(*side)).filter_map(with);
-    found.min_by_key(|sides| sides.iter().sum::<u32>())
+    let factorisations =
+        smallest_factors.filter(|side| number.is_multiple_of(*side)).filter_map(factorise_with);
+    factorisations.min_by_key(|sides| sides.iter().sum::<u32>())
 }
 
 /// The nearest valid node counts below and above `nodes`, each with its side lengths.
@@ -129,21 +131,24 @@ mod tests {
 
     #[test]
     fn small_graphs_have_expected_links() {
-        let of = |kind, nodes| {
+        let sorted_links = |kind, nodes| {
             let mut links = links(kind, nodes).unwrap();
             links.sort_unstable();
             links
         };
-        assert_eq!(of(Kind::Line, 3), [(0, 1), (1, 2)]);
-        assert_eq!(of(Kind::Star, 4), [(0, 1), (0, 2), (0, 3)]);
-        assert_eq!(of(Kind::Tree { children: 2 }, 6), [(0, 1), (0, 2), (1, 3), (1, 4), (2, 5)]);
-        assert_eq!(of(Kind::Full, 3), [(0, 1), (0, 2), (1, 2)]);
+        assert_eq!(sorted_links(Kind::Line, 3), [(0, 1), (1, 2)]);
+        assert_eq!(sorted_links(Kind::Star, 4), [(0, 1), (0, 2), (0, 3)]);
+        assert_eq!(
+            sorted_links(Kind::Tree { children: 2 }, 6),
+            [(0, 1), (0, 2), (1, 3), (1, 4), (2, 5)]
+        );
+        assert_eq!(sorted_links(Kind::Full, 3), [(0, 1), (0, 2), (1, 2)]);
         let two_by_three = [(0, 1), (0, 3), (1, 2), (1, 4), (2, 5), (3, 4), (4, 5)];
-        assert_eq!(of(GRID, 6), two_by_three);
-        assert_eq!(of(Kind::Hypercube, 4), [(0, 1), (0, 2), (1, 3), (2, 3)]);
+        assert_eq!(sorted_links(GRID, 6), two_by_three);
+        assert_eq!(sorted_links(Kind::Hypercube, 4), [(0, 1), (0, 2), (1, 3), (2, 3)]);
         // Each node of a torus has two links in each dimension.
         for (dimensions, nodes) in [(2, 9), (2, 12), (3, 27), (3, 60)] {
-            let torus = of(Kind::Torus { dimensions }, nodes);
+            let torus = sorted_links(Kind::Torus { dimensions }, nodes);
             assert_eq!(torus.len() as u32, dimensions * nodes);
             let degree = |node| torus.iter().filter(|(a, b)| *a == node || *b == node).count();
             assert!((0..nodes).all(|node| degree(node) as u32 == 2 * dimensions));

@@ -2,7 +2,7 @@
 //!
 //! [`import`] decodes the bytes, detects the format, numbers the nodes from 1, merges duplicate
 //! links and checks connectivity. It reports how it read the file and everything that it changed or
-//! ignored. If a file can be read in two ways, it fails and names the option that decides.
+//! ignored. If a file is ambiguous, the import fails and the error names the option to set.
 //!
 //! ```
 //! use gossip_sim::topology::file::{ImportOptions, import};
@@ -55,7 +55,7 @@ pub struct Imported {
     pub graph: Graph,
     /// Node labels and link properties.
     pub particulars: Particulars,
-    /// The bandwidths of the hosts that have any, by node number. Only GML has them.
+    /// Host bandwidths by node number, for the nodes that specify one. Only GML supports them.
     pub hosts: Vec<(u32, HostBandwidth)>,
     /// How the file was read.
     pub dialect: Dialect,
@@ -78,7 +78,7 @@ pub struct Network {
     pub told: Vec<Told>,
 }
 
-/// The contents of a topology file other than its graph.
+/// The metadata of a topology file: its name, node labels and link properties.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Particulars {
     /// The name of the file.
@@ -98,7 +98,7 @@ pub struct Particulars {
 pub fn import(bytes: &[u8], name: &str, options: &ImportOptions) -> Result<Imported, ImportError> {
     let decoded = decode::decode(bytes, options.encoding)?;
     let text = decoded.text();
-    // Choosing columns declares the file an edge list, whatever it resembles.
+    // If the options select columns, the file is read as an edge list without format detection.
     let format =
         if options.columns.is_some() { FileFormat::EdgeList } else { detect::format(text, name)? };
     let mut builder = Builder::default();

@@ -338,11 +338,12 @@ impl Entry {
         let parameter = &self.parameters[at];
         let (min, max) = parameter.range;
         let fits = |value: &f64| {
+            // A parameter without a fixed default must be above 0; see `range_text`.
             let meets_minimum = *value >= min && (*value > 0.0 || parameter.default.is_some());
             meets_minimum && *value <= max && (!parameter.is_whole || value.fract() == 0.0)
         };
-        let is_plain = text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
-        let value = text.parse().ok().filter(fits).filter(|_| is_plain);
+        let is_plain_decimal = text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
+        let value = text.parse().ok().filter(fits).filter(|_| is_plain_decimal);
         value.ok_or_else(|| KindError::Value {
             name: self.name,
             parameter: parameter.name,
@@ -426,7 +427,7 @@ impl Kind {
     }
 }
 
-/// Rounds to three significant digits, for display and retyping.
+/// Rounds to three significant digits, so that the displayed value reproduces the same graph.
 fn round_for_display(value: f64) -> f64 {
     format!("{value:.2e}").parse().expect("a formatted number parses")
 }

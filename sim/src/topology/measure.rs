@@ -91,10 +91,12 @@ impl Figures {
     }
 }
 
-/// The shortest paths from some sources to all nodes.
+/// A summary of the shortest paths from some sources to all nodes.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Distances {
+    /// The total length of the paths, in hops.
     sum: u64,
+    /// The length of the longest path.
     longest: u32,
     /// The lowest node index at distance `longest`, from the first source that has such a node.
     farthest: usize,

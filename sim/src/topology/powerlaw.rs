@@ -23,7 +23,7 @@ pub(super) fn links(
     triangle_probability: f64,
     rng: &mut Generator,
 ) -> Vec<Link> {
-    let mut growing = GrowingGraph::with_first_nodes(nodes, links_per_node);
+    let mut growing = GrowingGraph::with_initial_clique(nodes, links_per_node);
     for new_node in links_per_node..nodes {
         growing.add(new_node, links_per_node, triangle_probability, rng);
     }
@@ -39,15 +39,15 @@ struct GrowingGraph {
 }
 
 impl GrowingGraph {
-    fn with_first_nodes(nodes: u32, first: u32) -> Self {
-        let links = nodes as usize * first as usize;
+    fn with_initial_clique(nodes: u32, initial_nodes: u32) -> Self {
+        let links = nodes as usize * initial_nodes as usize;
         let mut growing = Self {
             links: Vec::with_capacity(links),
             ends: Vec::with_capacity(2 * links),
             neighbours: vec![Vec::new(); nodes as usize],
         };
-        for a in 0..first {
-            for b in a + 1..first {
+        for a in 0..initial_nodes {
+            for b in a + 1..initial_nodes {
                 growing.link(a, b);
             }
         }
@@ -57,8 +57,8 @@ impl GrowingGraph {
     fn add(&mut self, new_node: u32, links: u32, triangle_probability: f64, rng: &mut Generator) {
         let mut attached = self.attach(new_node, rng);
         for _ in 1..links {
-            let closes = rng.random_bool(triangle_probability);
-            match closes.then(|| self.triangle(new_node, attached, rng)).flatten() {
+            let closes_triangle = rng.random_bool(triangle_probability);
+            match closes_triangle.then(|| self.triangle(new_node, attached, rng)).flatten() {
                 Some(third) => self.link(new_node, third),
                 // Also the fallback if the new node is already linked to all neighbours of
                 // `attached`.

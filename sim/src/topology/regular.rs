@@ -1,12 +1,13 @@
 //! Random regular graphs.
 //!
-//! Each node gets one stub per link, and stubs are paired at random (the pairing model: Bollobás,
-//! "A probabilistic proof of an asymptotic formula for the number of labelled regular graphs",
-//! 1980). From degree 5 the result is rarely simple, so rejection sampling is too slow. Instead,
-//! self-loops and parallel links are removed by degree-preserving edge swaps (McKay and Wormald,
-//! "Uniform generation of random regular graphs of moderate degree", 1990). The same swap between
-//! cycles of two components joins them (Viger and Latapy, "Efficient and simple generation of
-//! random simple connected graphs with prescribed degree sequence", 2005).
+//! Each node gets one stub (half a link) per link, and stubs are paired at random (the pairing
+//! model: Bollobás, "A probabilistic proof of an asymptotic formula for the number of labelled
+//! regular graphs", 1980). From degree 5 the result is rarely simple (free of self-loops and
+//! parallel links), so rejection sampling is too slow. Instead, self-loops and parallel links are
+//! removed by degree-preserving edge swaps (McKay and Wormald, "Uniform generation of random
+//! regular graphs of moderate degree", 1990). The same swap between cycles of two components joins
+//! them (Viger and Latapy, "Efficient and simple generation of random simple connected graphs with
+//! prescribed degree sequence", 2005).
 //!
 //! The swaps make the distribution slightly non-uniform, but every connected regular graph can
 //! occur.

@@ -101,10 +101,11 @@ pub(super) fn geometric(nodes: u32, radius: f64, rng: &mut Generator) -> Vec<Lin
     // Sorted by x, so that the search for close nodes can stop early.
     points.sort_by(|a, b| a.0.total_cmp(&b.0));
     let mut links = Vec::new();
-    for (a, here) in (0..).zip(&points) {
-        let reach = points[a as usize + 1..].iter().take_while(|there| there.0 - here.0 < radius);
-        let near = (a + 1..).zip(reach).filter(|(_, there)| {
-            let (x, y) = (there.0 - here.0, there.1 - here.1);
+    for (a, point) in (0..).zip(&points) {
+        let within_x_range =
+            points[a as usize + 1..].iter().take_while(|other| other.0 - point.0 < radius);
+        let near = (a + 1..).zip(within_x_range).filter(|(_, other)| {
+            let (x, y) = (other.0 - point.0, other.1 - point.1);
             x * x + y * y < radius * radius
         });
         links.extend(near.map(|(b, _)| (a, b)));
@@ -114,10 +115,11 @@ pub(super) fn geometric(nodes: u32, radius: f64, rng: &mut Generator) -> Vec<Lin
 
 /// Generates random regular clusters of nearly equal size, joined in a ring by single links.
 pub(super) fn islands(nodes: u32, islands: u32, rng: &mut Generator) -> Vec<Link> {
-    let first = |island: u32| (u64::from(nodes) * u64::from(island) / u64::from(islands)) as u32;
+    let first_node =
+        |island: u32| (u64::from(nodes) * u64::from(island) / u64::from(islands)) as u32;
     let mut links = Vec::new();
     for island in 0..islands {
-        let (start, size) = (first(island), first(island + 1) - first(island));
+        let (start, size) = (first_node(island), first_node(island + 1) - first_node(island));
         let degree = DEGREE_DEFAULT.min(size - 1);
         let odd = size % 2 == 1 && degree % 2 == 1;
         let extra_link_at = odd.then(|| rng.random_range(0..size));
@@ -126,7 +128,7 @@ pub(super) fn islands(nodes: u32, islands: u32, rng: &mut Generator) -> Vec<Link
         // If there are only two islands, they get a single link.
         if island > 0 || islands > 2 {
             let previous = (island + islands - 1) % islands;
-            let bridge_end = rng.random_range(first(previous)..first(previous + 1));
+            let bridge_end = rng.random_range(first_node(previous)..first_node(previous + 1));
             links.push((bridge_end, start + rng.random_range(0..size)));
         }
     }

@@ -1,15 +1,19 @@
-//! What the attributes of a link mean, in any format.
+//! Interprets the attributes of a link in the same way for every file format.
+//!
+//! An *attribute* is any named value in a file. A *link property* is an attribute that the network
+//! applies: latency, jitter, packet loss or bandwidth.
 
 use super::link_traits::{Properties, Property};
 
 /// Attributes with longer names are not recognised.
 const NAME_BYTES_MAX: usize = 64;
 
-/// Parts of names that suggest a link property, in lower case and without punctuation.
-const RELATED: [&str; 8] =
+/// Substrings of a name that suggest a link property, in lower case and without punctuation.
+const RELATED_SUBSTRINGS: [&str; 8] =
     ["latency", "jitter", "packetloss", "bandwidth", "delay", "linkspeed", "throughput", "bitrate"];
 /// Words that suggest a link property at the start of a name.
-const RELATED_WORDS: [&str; 7] = ["rtt", "ping", "bw", "loss", "capacity", "speed", "datarate"];
+const RELATED_FIRST_WORDS: [&str; 7] =
+    ["rtt", "ping", "bw", "loss", "capacity", "speed", "datarate"];
 /// Units that suggest a link property at the end of a name.
 const RELATED_UNITS: [&str; 11] =
     ["ms", "msec", "millis", "milliseconds", "bps", "kbps", "mbps", "gbps", "kbit", "mbit", "gbit"];
@@ -19,10 +23,11 @@ const RELATED_UNITS: [&str; 11] =
 pub(super) enum Direction {
     #[default]
     Undirected,
-    /// The syntax of the format makes it directed. The file is refused.
+    /// The syntax of the format makes the link directed. The file is rejected unless the
+    /// `undirected` option is set.
     Declared,
-    /// An attribute or comment marks it as directed, often just by a program's default. The file is
-    /// read with a warning.
+    /// An attribute or comment marks the link as directed, often just by a program's default. The
+    /// file is read with a warning.
     Marked,
 }
 
@@ -33,9 +38,9 @@ pub(super) enum Meaning {
     Property(Property, String),
     /// `directed`, `direction` or `dir`.
     Direction,
-    /// `type`, which Gephi uses for the direction and others for anything.
+    /// `type`, which holds the direction in Gephi's files but may hold anything in others.
     Type,
-    /// It resembles a link property but is not one, such as `delay`. Holds the name.
+    /// A name that resembles a link property but is not supported, such as `delay`.
     Related(String),
     Other,
 }
@@ -46,7 +51,7 @@ impl Meaning {
             return Self::Other;
         }
         let letters = name.chars().filter(char::is_ascii_alphanumeric);
-        let plain: String = letters.map(|c| c.to_ascii_lowercase()).collect();
+        let normalised: String = letters.map(|c| c.to_ascii_lowercase()).collect();
         let property = |property: Property| {
             let unit = strip_name(name, property.name())?;
             (unit.is_empty() || property.has_unit(unit))
@@ -57,11 +62,11 @@ impl Meaning {
         // Skip the `s` in units such as `Mbit/s`.
         let last_word = words.rfind(|word| !matches!(*word, "" | "s")).unwrap_or_default();
         let is_related = || {
-            RELATED.iter().any(|part| plain.contains(part))
-                || RELATED_WORDS.iter().any(|word| first_word.eq_ignore_ascii_case(word))
+            RELATED_SUBSTRINGS.iter().any(|part| normalised.contains(part))
+                || RELATED_FIRST_WORDS.iter().any(|word| first_word.eq_ignore_ascii_case(word))
                 || RELATED_UNITS.iter().any(|unit| last_word.eq_ignore_ascii_case(unit))
         };
-        match plain.as_str() {
+        match normalised.as_str() {
             "directed" | "isdirected" | "direction" | "dir" => Self::Direction,
             "type" | "edgetype" => Self::Type,
             _ if is_related() => {
@@ -71,7 +76,7 @@ impl Meaning {
         }
     }
 
-    /// Whether it is or resembles a link property.
+    /// Whether the attribute is or resembles a link property.
     pub(super) fn is_property_like(&self) -> bool {
         matches!(self, Self::Property(..) | Self::Related(_))
     }

@@ -1,4 +1,7 @@
-//! Collects the nodes and links that a reader finds, and builds a network from them.
+//! Collects the nodes and links that a format's reader finds, and builds a network from them.
+//!
+//! A node has an *id*, the text that identifies it in the file, and an *index*, counted from 0 in
+//! order of first appearance. [`Builder::finish`] gives each node that it keeps a *number* from 1.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,10 +21,10 @@ use crate::topology::{Graph, LINKS_MAX, Link, graph, ordered};
 
 /// The maximum number of names in a warning.
 const EXAMPLES_MAX: usize = 5;
-/// The value of [`Entry::properties`] for a link that has none.
+/// The value of [`RawLink::properties`] for a link that has none.
 const NO_PROPERTIES: u32 = u32::MAX;
 
-/// A graph under construction. A node is known by its index, in order of first appearance.
+/// A graph under construction. Its nodes are referred to by index.
 #[derive(Debug, Default)]
 pub(super) struct Builder {
     ids: Ids,
@@ -32,19 +35,24 @@ pub(super) struct Builder {
     groups: BTreeSet<u32>,
     /// The number of nodes that were declared rather than just named by a link.
     declared: usize,
+    /// The first node that was declared more than once.
     duplicate_id: Option<u32>,
-    links: Vec<Entry>,
-    /// Kept apart from `links` because they are large, and most links have none.
+    links: Vec<RawLink>,
+    /// Stored separately from `links` because properties are large, and most links have none.
     properties: Vec<Properties>,
+    /// The number of links with [`Direction::Declared`].
     declared_directed: usize,
+    /// The number of links with [`Direction::Marked`].
     marked_directed: usize,
+    /// Descriptions of ignored attributes that resemble link properties, for a warning.
     unapplied: BTreeSet<String>,
     changes: Vec<Told>,
     warnings: Vec<Warning>,
 }
 
+/// A link as read from the file, before duplicates and self-loops are removed.
 #[derive(Clone, Copy, Debug)]
-struct Entry {
+struct RawLink {
     ends: Link,
     /// An index into [`Builder::properties`].
     properties: u32,
@@ -110,14 +118,15 @@ impl Builder {
         }
     }
 
-    /// Records an attribute of a node or graph if it looks like a link property.
+    /// Records for a warning that a node, graph or other `owner` has an attribute that looks like a
+    /// link property. Such attributes are applied only on links.
     pub(super) fn foreign_attribute(&mut self, owner: &str, name: &str) {
         if Meaning::of(name).is_property_like() {
             self.unapplied(|| format!("`{}` of a {owner}", excerpt(name)));
         }
     }
 
-    /// Records something that looks like a link property but is not applied.
+    /// Records for a warning that a value looks like a link property but is not applied.
     pub(super) fn unapplied(&mut self, description: impl FnOnce() -> String) {
         if self.unapplied.len() < EXAMPLES_MAX {
             self.unapplied.insert(description());
@@ -147,7 +156,7 @@ impl Builder {
         }
         self.declared_directed += usize::from(link.direction == Direction::Declared);
         self.marked_directed += usize::from(link.direction == Direction::Marked);
-        self.links.push(Entry { ends, properties });
+        self.links.push(RawLink { ends, properties });
         Ok(())
     }
 
@@ -180,7 +189,7 @@ impl Builder {
         for (number, index) in (0..).zip(&order) {
             numbers[*index as usize] = Some(number);
         }
-        self.links.retain_mut(|Entry { ends, .. }| {
+        self.links.retain_mut(|RawLink { ends, .. }| {
             let renumbered = numbers[ends.0 as usize].zip(numbers[ends.1 as usize]);
             *ends = renumbered.map_or(*ends, ordered);
             renumbered.is_some()
@@ -192,6 +201,7 @@ impl Builder {
         Ok(Built { graph, labels, links, hosts, changes: self.changes, warnings: self.warnings })
     }
 
+    /// Reports directed links as a change if they are allowed, and otherwise as a warning or error.
     fn check_direction(&mut self, is_allowed: bool) -> Result<(), Unread> {
         match Count(self.declared_directed + self.marked_directed) {
             Count(0) => {}
@@ -202,6 +212,7 @@ impl Builder {
         Ok(())
     }
 
+    /// Warns of duplicate ids, undeclared nodes and attributes that were not applied.
     fn warn_of_declarations(&mut self) {
         if let Some(index) = self.duplicate_id {
             self.warn(Warning::DuplicateId(excerpt(self.ids.get(index))));
@@ -245,7 +256,8 @@ impl Builder {
         self.warnings.extend(count(conflicts).map(Warning::ConflictingDuplicates));
     }
 
-    /// The indices of the nodes to keep.
+    /// Returns the indices of the nodes in the largest component. Fails if there are other
+    /// components, unless `may_drop` is set.
     fn largest_component(
         &mut self,
         components: &[u32],
@@ -285,8 +297,9 @@ impl Builder {
         nodes
     }
 
+    /// The valid link properties, by node numbers. Reports those that are invalid.
     fn link_properties(&mut self) -> Vec<((u32, u32), LinkTraits)> {
-        let given = self.links.iter().filter_map(|Entry { ends: (a, b), properties }| {
+        let given = self.links.iter().filter_map(|RawLink { ends: (a, b), properties }| {
             Some(((a + 1, b + 1), self.properties.get(*properties as usize)?))
         });
         self.changes.extend(link_traits::not_applied(given.clone().map(|link| link.1)));
@@ -299,8 +312,8 @@ impl Builder {
 
     /// The host bandwidths of `nodes`, by node number.
     fn hosts(&mut self, nodes: &[u32]) -> Vec<(u32, HostBandwidth)> {
-        let of = |(number, node)| Some((number, *self.hosts.get(node)?));
-        let hosts: Vec<_> = (1..).zip(nodes).filter_map(of).collect();
+        let host_of = |(number, node)| Some((number, *self.hosts.get(node)?));
+        let hosts: Vec<_> = (1..).zip(nodes).filter_map(host_of).collect();
         let invalid = self.invalid_host_bandwidths;
         self.warnings.extend((invalid > 0).then_some(Warning::InvalidHostBandwidths(invalid)));
         self.warnings.extend((!hosts.is_empty()).then_some(Warning::HostBandwidths(hosts.len())));
@@ -309,10 +322,11 @@ impl Builder {
 
     /// The labels of `nodes`, or none if they would only repeat the node numbers.
     fn labels(&mut self, nodes: &[u32]) -> Labels {
-        let of =
+        let label_of =
             |node: &u32| self.labels.remove(node).unwrap_or_else(|| label(self.ids.get(*node)));
-        let labels: Vec<String> = nodes.iter().map(of).collect();
-        let is_plain = (1u32..).zip(&labels).all(|(number, label)| *label == number.to_string());
-        Labels(if is_plain { Vec::new() } else { labels })
+        let labels: Vec<String> = nodes.iter().map(label_of).collect();
+        let repeats_numbers =
+            (1u32..).zip(&labels).all(|(number, label)| *label == number.to_string());
+        Labels(if repeats_numbers { Vec::new() } else { labels })
     }
 }

@@ -15,7 +15,7 @@ const PREFIX_BYTES: usize = 1024;
 /// How much is decompressed or converted between checks of the size limit.
 const CHUNK_BYTES: usize = 1 << 16;
 
-/// The offset and magic bytes of binary formats.
+/// The offset, magic bytes and description of each unsupported binary format.
 const SIGNATURES: [(usize, &[u8], &str); 20] = [
     (0, b"PK\x03\x04", "a ZIP archive or an Excel or OpenDocument workbook"),
     (0, b"\xd0\xcf\x11\xe0", "an Excel workbook"),
@@ -50,6 +50,9 @@ pub(super) struct Decoded<'a> {
 }
 
 /// Decodes a file. Lines of the result end in `\n` or `\r\n`.
+///
+/// A byte order mark takes precedence over the `given` encoding. Without either, this tries UTF-16,
+/// UTF-8 and the encoding in an XML declaration, and finally guesses windows-1252.
 pub(super) fn decode(bytes: &[u8], given: Option<Encoding>) -> Result<Decoded<'_>, ImportError> {
     if bytes.len() > BYTES_MAX {
         return Err(Limit::Bytes.into());
@@ -63,8 +66,9 @@ pub(super) fn decode(bytes: &[u8], given: Option<Encoding>) -> Result<Decoded<'_
     let known = known.or(given.map(|given| given.0)).or_else(|| unmarked_utf16(&bytes));
     let is_utf16 = known.is_some_and(|known| known == UTF_16LE || known == UTF_16BE);
     // Zero bytes indicate binary data, except at the end, where some programs add them as padding.
-    let content = bytes.iter().rposition(|byte| *byte != 0).map_or(bytes.len(), |last| last + 1);
-    if !is_utf16 && bytes[..content.min(PREFIX_BYTES)].contains(&0) {
+    let content_len =
+        bytes.iter().rposition(|byte| *byte != 0).map_or(bytes.len(), |last| last + 1);
+    if !is_utf16 && bytes[..content_len.min(PREFIX_BYTES)].contains(&0) {
         return Err(ImportError::Unsupported("binary data".into()));
     }
     let (text, encoding, guessed_at) = match known.filter(|known| *known != UTF_8) {
@@ -78,7 +82,7 @@ pub(super) fn decode(bytes: &[u8], given: Option<Encoding>) -> Result<Decoded<'_
                         return Err(ImportError::Encoding { encoding: UTF_8.name(), line });
                     }
                     Some(declared) => (transcode(&bytes, declared)?.into(), declared, None),
-                    None => (repair(&bytes)?.into(), WINDOWS_1252, Some(line)),
+                    None => (decode_with_fallback(&bytes)?.into(), WINDOWS_1252, Some(line)),
                 }
             }
         },
@@ -94,7 +98,7 @@ impl Decoded<'_> {
     }
 
     /// Checks a guessed encoding against the decoded node ids. Western names have isolated accented
-    /// letters, whereas other scripts misread as windows-1252 give runs of them.
+    /// letters, whereas text in another script has runs of them when misread as windows-1252.
     pub(super) fn check_guess<'i>(
         &self,
         mut ids: impl Iterator<Item = &'i str>,
@@ -154,6 +158,8 @@ fn binary_format(bytes: &[u8]) -> Option<&'static str> {
 fn unmarked_utf16(bytes: &[u8]) -> Option<&'static encoding_rs::Encoding> {
     let units = || bytes[..bytes.len().min(PREFIX_BYTES)].chunks_exact(2);
     let is_text = |byte: u8| byte.is_ascii_graphic() || byte.is_ascii_whitespace();
+    // `low` is the offset of the low byte in a code unit. Over an eighth of the units must be
+    // ASCII.
     let fits = |low: usize| {
         let ascii = units().filter(|unit| is_text(unit[low]) && unit[1 - low] == 0).count();
         let has_controls = units().any(|unit| unit[1 - low] == 0 && unit[low] < b'\t');
@@ -206,9 +212,9 @@ fn transcode(
     }
 }
 
-/// Keeps valid UTF-8 and reads all other bytes as windows-1252. Unlike replacement characters, this
-/// keeps different names different.
-fn repair(bytes: &[u8]) -> Result<String, Limit> {
+/// Keeps valid UTF-8 and reads all other bytes as windows-1252. Using replacement characters
+/// instead could merge distinct node names.
+fn decode_with_fallback(bytes: &[u8]) -> Result<String, Limit> {
     if bytes.len() > STREAM_BYTES_MAX {
         return Err(Limit::StreamBytes);
     }
@@ -230,7 +236,7 @@ fn append(text: &mut String, more: &str) -> Result<(), Limit> {
     Ok(())
 }
 
-/// Replaces carriage returns that end a line by themselves.
+/// Replaces each `\r` that is not part of `\r\n` with `\n`, except at the very end of the text.
 fn with_line_feeds(text: Cow<'_, str>) -> Result<Cow<'_, str>, Limit> {
     let is_alone = |bytes: &[u8], at: usize| bytes.get(at + 1).is_some_and(|next| *next != b'\n');
     if !text.match_indices('\r').any(|(at, _)| is_alone(text.as_bytes(), at)) {

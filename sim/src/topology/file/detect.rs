@@ -1,7 +1,8 @@
 //! Detects the format of a text from its start. File names are unreliable, and a pipe has none.
 //!
-//! Formats that have a signature are named here. Those that are just rows of words are left to
-//! `edge_list::lookalike`.
+//! This module recognises formats that have a signature, including unsupported ones, so that the
+//! error can name the format. `edge_list::lookalike` recognises formats that are just rows of
+//! words.
 
 use super::error::ImportError;
 use super::format::FileFormat;
@@ -10,7 +11,7 @@ use super::{dot, gml, xml};
 /// How much of a text, after its leading comments, is searched for signatures.
 const HEAD_BYTES: usize = 4096;
 
-/// How the first line of other formats starts, in lower case.
+/// The start of the first line, in lower case, and the name of each unsupported format.
 const SIGNATURES: [(&str, &str); 20] = [
     ("*vertices", "Pajek"),
     ("*network", "Pajek"),

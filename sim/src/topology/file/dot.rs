@@ -42,12 +42,12 @@ pub(super) fn is_dot(text: &str) -> bool {
 
 /// Reads the first graph in `text`.
 pub(super) fn read(text: &str, builder: &mut Builder) -> Result<(), ReadError> {
-    builder.check_room(edge_operators(text))?;
+    builder.check_room(count_edge_operators(text))?;
     let mut lexer = Lexer::new(text)?;
     skip_header(&mut lexer)?;
     lexer.expect('{')?;
-    let mut parser = Parser { lexer, builder, pending: 0, entries: 0, subgraphs: 0 };
-    parser.statements(&mut Scope::default(), Style::default(), 0)?;
+    let mut parser = Parser { lexer, builder, pending_links: 0, entries: 0, subgraphs: 0 };
+    parser.statements(&mut Scope::default(), EdgeAttributes::default(), 0)?;
     if parser.lexer.token != Token::Symbol('}') {
         return Err(parser.lexer.error("expected `}`"));
     }
@@ -58,13 +58,15 @@ pub(super) fn read(text: &str, builder: &mut Builder) -> Result<(), ReadError> {
     Ok(())
 }
 
-/// Counts `--` and `->`, in strings and comments too, which is much faster than parsing them.
-fn edge_operators(text: &str) -> u64 {
+/// Counts `--` and `->`, to reject an oversized graph before parsing it. For speed, occurrences in
+/// strings and comments count too.
+fn count_edge_operators(text: &str) -> u64 {
     let is_operator =
         |bytes: &&[u8]| bytes[1] == b'-' && bytes[0] != b'-' && matches!(bytes[2], b'-' | b'>');
     text.as_bytes().windows(3).filter(is_operator).take(LINKS_MAX as usize + 1).count() as u64
 }
 
+/// Skips the keywords and the graph's name before the opening brace.
 fn skip_header(lexer: &mut Lexer<'_>) -> Result<(), ReadError> {
     (0..HEADER_TOKENS_MAX).try_for_each(|_| lexer.id().map(drop))
 }
@@ -75,19 +77,20 @@ struct Scope<'a> {
     /// The nodes of a subgraph. Shared with the edge statement that has it as an operand.
     members: Rc<IndexSet<u32>>,
     /// The attributes set by this scope's own `edge [...]` statements.
-    defaults: Style,
+    defaults: EdgeAttributes,
     subgraphs: BTreeMap<Cow<'a, str>, Box<Scope<'a>>>,
 }
 
-/// The edge attributes that matter here.
+/// The edge attributes that the import uses.
 #[derive(Clone, Copy, Default)]
-struct Style {
+struct EdgeAttributes {
     properties: Properties,
-    /// Whether `dir` gives the edge one arrowhead, if it is set.
+    /// Whether `dir` gives the edge exactly one arrowhead; `None` if `dir` is not set.
     is_one_way: Option<bool>,
 }
 
-impl Style {
+impl EdgeAttributes {
+    /// Fills in unset attributes from `defaults`.
     fn or(mut self, defaults: Self) -> Self {
         self.properties.fill(&defaults.properties);
         Self { is_one_way: self.is_one_way.or(defaults.is_one_way), ..self }
@@ -122,8 +125,9 @@ impl Operand {
 struct Parser<'a, 'b> {
     lexer: Lexer<'a>,
     builder: &'b mut Builder,
-    /// The number of links that wait for the attributes at the end of their statement.
-    pending: u64,
+    /// The number of links parsed but not yet added, because their attributes come at the end of
+    /// the statement.
+    pending_links: u64,
     /// The total size of all subgraphs and node lists so far.
     entries: usize,
     /// The number of named subgraphs.
@@ -135,7 +139,7 @@ impl<'a> Parser<'a, '_> {
     fn statements(
         &mut self,
         scope: &mut Scope<'a>,
-        inherited: Style,
+        inherited: EdgeAttributes,
         depth: usize,
     ) -> Result<(), ReadError> {
         while !matches!(self.lexer.token, Token::Symbol('}') | Token::End) {
@@ -158,7 +162,7 @@ impl<'a> Parser<'a, '_> {
     fn statement(
         &mut self,
         scope: &mut Scope<'a>,
-        defaults: Style,
+        defaults: EdgeAttributes,
         depth: usize,
     ) -> Result<(), ReadError> {
         let mut left = if self.is_at_subgraph() {
@@ -183,8 +187,8 @@ impl<'a> Parser<'a, '_> {
                 let id = self.lexer.expect_id("a node")?;
                 self.node_list(&id, scope, depth)?
             };
-            self.pending += left.len() as u64 * right.len() as u64;
-            self.builder.check_room(self.pending)?;
+            self.pending_links += left.len() as u64 * right.len() as u64;
+            self.builder.check_room(self.pending_links)?;
             if right.len() > 0 {
                 for a in left.nodes() {
                     links.extend(right.nodes().map(|b| ((a, b), is_directed)));
@@ -192,8 +196,8 @@ impl<'a> Parser<'a, '_> {
             }
             left = right;
         }
-        let Style { properties, is_one_way } = self.edge_attributes()?.or(defaults);
-        self.pending -= links.len() as u64;
+        let EdgeAttributes { properties, is_one_way } = self.edge_attributes()?.or(defaults);
+        self.pending_links -= links.len() as u64;
         for (ends, is_directed) in links {
             let direction = match (is_directed, is_one_way) {
                 (true, None | Some(true)) => Direction::Declared,
@@ -212,7 +216,7 @@ impl<'a> Parser<'a, '_> {
     fn subgraph(
         &mut self,
         parent: &mut Scope<'a>,
-        inherited: Style,
+        inherited: EdgeAttributes,
         depth: usize,
     ) -> Result<Operand, ReadError> {
         if depth == DEPTH_MAX {
@@ -245,7 +249,7 @@ impl<'a> Parser<'a, '_> {
         Ok(Operand::Subgraph(members))
     }
 
-    /// Reads the rest of a list of nodes whose first id is consumed.
+    /// Reads the rest of a list of nodes, after the caller has consumed the `first` id.
     fn node_list(
         &mut self,
         first: &str,
@@ -307,7 +311,7 @@ impl<'a> Parser<'a, '_> {
         Ok(())
     }
 
-    fn edge_attributes(&mut self) -> Result<Style, ReadError> {
+    fn edge_attributes(&mut self) -> Result<EdgeAttributes, ReadError> {
         let (mut link, mut is_one_way) = (LinkAttributes::default(), None);
         self.attributes(|builder, name, value| {
             let value = match value {
@@ -322,7 +326,7 @@ impl<'a> Parser<'a, '_> {
             }
         })?;
         let is_one_way = is_one_way.or((link.direction == Direction::Marked).then_some(true));
-        Ok(Style { properties: link.properties, is_one_way })
+        Ok(EdgeAttributes { properties: link.properties, is_one_way })
     }
 
     /// Reads any number of attribute lists, and passes each name and value to `on_attribute`.

@@ -2,7 +2,10 @@
 //!
 //! The dialect is decided once, from the first rows: [`separator`] finds what separates the
 //! columns, and [`layout`] finds the titles, the header and the node columns. Every row is then
-//! read in that dialect, and one that does not fit is an error.
+//! read in that dialect, and a row that does not fit is an error.
+//!
+//! A *title* is a row of free text above the table, and the *header* is the row that names the
+//! columns. The *ends* of a link are its source and target, and the *sample* is the first rows.
 
 use std::borrow::Cow;
 
@@ -136,6 +139,8 @@ impl<'r> Reader<'r> {
         {
             return Ok(());
         }
+        // A marker such as `NA` may be a node's name, so it counts as missing only next to a
+        // number.
         let is_absent = |id: &str, other| {
             id.is_empty() || line::is_spreadsheet_error(id) || is_missing(id) && is_number(other)
         };
@@ -170,6 +175,8 @@ impl<'r> Reader<'r> {
         cell: &str,
         link: &mut LinkAttributes,
     ) -> Result<(), ReadError> {
+        // A cell beyond the header suggests that a name or value contains the separator. It is
+        // harmless if the row is all numbers, starts with the nodes and has no link properties.
         let is_extra = || {
             let is_harmless = self.layout.ends == [0, 1]
                 && row.cells().all(is_number)
@@ -190,6 +197,7 @@ impl<'r> Reader<'r> {
             _ if is_number_like(cell) && is_quantity(cell) => {
                 self.builder.unapplied(|| format!("column {}", self.layout.column(column)));
             }
+            // An unnamed column may still say `Directed`, as in Gephi's files.
             _ => link.set(&Meaning::Type, cell),
         }
         Ok(())
@@ -201,7 +209,8 @@ impl<'r> Reader<'r> {
         }
     }
 
-    /// The id of the node in a cell, on the given `side` of a bipartite graph.
+    /// The id of the node in a cell. In a bipartite graph, the id is prefixed with `side`, because
+    /// the two sides number their nodes independently.
     fn id<'c>(&self, cell: &'c str, side: &str) -> Cow<'c, str> {
         match () {
             () if self.banner.is_bipartite => format!("{side} {cell}").into(),
@@ -282,6 +291,7 @@ impl<'r> Reader<'r> {
             .then(|| [source, target].into_iter().filter(is_alone).count())
     }
 
+    /// Describes how the file was read, for the user.
     fn table(&self, separator: Separator) -> Table {
         let layout = self.layout;
         let property = |(column, meaning): (usize, &Meaning)| match meaning {

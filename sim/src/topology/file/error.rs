@@ -1,4 +1,4 @@
-//! Why a file is refused.
+//! The errors of importing a topology file.
 
 use super::format::{FileFormat, Format};
 use super::limits::Limit;
@@ -68,11 +68,11 @@ pub enum Ambiguity {
     /// This row could be a header or a link. Set [`header`](super::ImportOptions::header).
     #[error("`{0}` could be a header or a link")]
     Header(String),
-    /// The header has these names. Set [`columns`](super::ImportOptions::columns), as for all the
-    /// following variants.
+    /// The header's names, listed here, do not identify the node columns. Set
+    /// [`columns`](super::ImportOptions::columns), which also resolves all the following variants.
     #[error("it is unclear which two columns hold the nodes: {}", .0.join(", "))]
     Columns(Vec<String>),
-    /// The first column counts the rows, and the next two also look like nodes.
+    /// The first column could be row numbers, and the next two also look like nodes.
     #[error("the first column could be nodes or row numbers")]
     RowNumbers,
     /// The file looks like this unsupported format.
@@ -110,7 +110,7 @@ pub enum Unread {
     TooManyLinks,
 }
 
-/// `34, 2, 1 and 1`, or only the largest of many.
+/// Formats component sizes as `34, 2, 1 and 1`. If there are many, only the largest are listed.
 fn sizes(components: &[usize]) -> String {
     const SHOWN: usize = 5;
     let mut shown: Vec<String> = components.iter().take(SHOWN).map(usize::to_string).collect();
@@ -150,7 +150,7 @@ impl ReadError {
         Self::Other(ImportError::Unsupported(what.into()))
     }
 
-    /// Converts the offset into a line of `text`.
+    /// Converts to an [`ImportError`], replacing the byte offset with its line number in `text`.
     pub(super) fn locate(self, text: &str, format: FileFormat) -> ImportError {
         let line = |at| line_at(text.as_bytes(), at);
         match self {

@@ -25,6 +25,7 @@ pub enum FileFormat {
 }
 
 impl FileFormat {
+    /// The most similar of the formats that the older [`Format`] type can express.
     pub(super) fn closest(self) -> Format {
         match self {
             Self::EdgeList | Self::NodeLinkJson => Format::EdgeList,

@@ -39,8 +39,8 @@ pub(super) fn read(text: &str, builder: &mut Builder) -> Result<(), ReadError> {
     let mut has_graph = false;
     while let Some(entry) = parser.entry()? {
         if entry.is_list("graph") && !std::mem::replace(&mut has_graph, true) {
-            let direction = nodes(&mut parser.clone(), builder)?;
-            edges(&mut parser, direction, builder)?;
+            let direction = read_nodes(&mut parser.clone(), builder)?;
+            read_edges(&mut parser, direction, builder)?;
             continue;
         }
         if entry.is_list("graph") {
@@ -52,11 +52,11 @@ pub(super) fn read(text: &str, builder: &mut Builder) -> Result<(), ReadError> {
 }
 
 /// Reads the nodes of a graph, and returns the direction of its edges.
-fn nodes(parser: &mut Parser<'_>, builder: &mut Builder) -> Result<Direction, ReadError> {
+fn read_nodes(parser: &mut Parser<'_>, builder: &mut Builder) -> Result<Direction, ReadError> {
     let mut direction = Direction::Undirected;
     while let Some(entry) = parser.entry()? {
         if entry.is_list("node") {
-            node(parser, entry.at, builder)?;
+            read_node(parser, entry.at, builder)?;
             continue;
         }
         match entry.value {
@@ -70,7 +70,7 @@ fn nodes(parser: &mut Parser<'_>, builder: &mut Builder) -> Result<Direction, Re
     Ok(direction)
 }
 
-fn node(parser: &mut Parser<'_>, at: usize, builder: &mut Builder) -> Result<(), ReadError> {
+fn read_node(parser: &mut Parser<'_>, at: usize, builder: &mut Builder) -> Result<(), ReadError> {
     let (mut id, mut label, mut name, mut is_group) = (None, None, None, false);
     let (mut up, mut down) = (None, None);
     while let Some(entry) = parser.entry()? {
@@ -79,7 +79,7 @@ fn node(parser: &mut Parser<'_>, at: usize, builder: &mut Builder) -> Result<(),
             value if entry.is("id") => id = id.or(value),
             value if entry.is("label") => label = label.or(value),
             value if entry.is("name") => name = name.or(value),
-            // The Shadow network simulator has these.
+            // Extensions of the Shadow network simulator.
             value if entry.is("host_bandwidth_up") => up = up.or(value),
             value if entry.is("host_bandwidth_down") => down = down.or(value),
             // An extension of the yEd editor.
@@ -96,7 +96,7 @@ fn node(parser: &mut Parser<'_>, at: usize, builder: &mut Builder) -> Result<(),
     Ok(())
 }
 
-fn edges(
+fn read_edges(
     parser: &mut Parser<'_>,
     direction: Direction,
     builder: &mut Builder,
@@ -135,7 +135,7 @@ fn is_true(value: &str) -> bool {
 struct Entry<'a> {
     at: usize,
     key: &'a str,
-    /// `None` for a list, which the parser has entered.
+    /// `None` if the value is a list. The parser is then positioned inside that list.
     value: Option<&'a str>,
 }
 

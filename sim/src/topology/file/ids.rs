@@ -10,16 +10,21 @@ use super::limits::{Limit, NODES_MAX};
 /// Integer ids with at most this many digits are looked up in an array, of at most 40 MB. Large
 /// files nearly always have such ids, and hashing them would be most of the work.
 const INDEXED_DIGITS_MAX: usize = 7;
+/// Marks a slot of `Ids::by_number` whose id has not occurred.
 const UNUSED: u32 = u32::MAX;
 /// Longer ids are not normalised.
 const NORMALISED_BYTES_MAX: usize = 1024;
 
+/// A set of node ids that maps each id to its index and back.
 #[derive(Debug, Default)]
 pub(super) struct Ids {
-    /// All ids, one after the other, and where each ends.
+    /// All ids, concatenated in index order.
     text: String,
+    /// The offset in `text` at which each id ends.
     ends: Vec<usize>,
+    /// The index of each id that is a small integer, stored at that integer's position.
     by_number: Vec<u32>,
+    /// The index of every other id.
     by_name: IndexMap<Box<str>, u32>,
 }
 

@@ -28,7 +28,7 @@ pub(super) fn read(text: &str, builder: &mut Builder) -> Result<(), ReadError> {
     let mut reader = Reader { builder, document: Document::default(), item: Item::default() };
     scan(text, |path, event| reader.on_first_pass(path, event))?;
     if !reader.document.has_links {
-        return Err(not_node_link(reader.document.layout.unwrap_or("JSON")));
+        return Err(not_node_link(reader.document.other_format.unwrap_or("JSON")));
     }
     scan(text, |path, event| reader.on_second_pass(path, event))
 }
@@ -38,7 +38,8 @@ fn not_node_link(what: &str) -> ReadError {
 }
 
 /// Passes each event to `on_event`, with the keys of the enclosing objects. An element of a list
-/// has the key `[]`. The offsets of syntax errors from `on_event` are filled in.
+/// has the key `[]`. If `on_event` returns a syntax error, its offset is replaced with that of the
+/// current line.
 fn scan<'a>(
     text: &'a str,
     mut on_event: impl FnMut(&[Cow<'a, str>], Event<'a>) -> Result<(), ReadError>,
@@ -62,8 +63,8 @@ struct Document {
     has_links: bool,
     direction: Direction,
     /// The name of another JSON graph format, if one of the keys suggests it.
-    layout: Option<&'static str>,
-    /// The nodes by position, unless one has an `id`.
+    other_format: Option<&'static str>,
+    /// The builder's index of each element of `nodes`. Empty if the nodes have ids.
     positions: Vec<u32>,
     has_ids: bool,
 }
@@ -79,7 +80,8 @@ struct Item<'a> {
 }
 
 impl<'a> Item<'a> {
-    /// Sets a field. networkx writes tuples as lists, whose elements are joined.
+    /// Sets `fields[field]`. `path` is the position of `value` within the field. If the field is a
+    /// list, which is how networkx writes a tuple, its elements are joined with commas.
     fn set(&mut self, field: usize, path: &[Cow<'a, str>], value: Cow<'a, str>, is_number: bool) {
         match (&mut self.fields[field], path) {
             (slot, []) => (*slot, self.is_number[field]) = (Some(value), is_number),
@@ -102,9 +104,9 @@ impl<'a> Reader<'a, '_> {
         let Some((key, inner)) = path.split_first() else { return Ok(()) };
         match (key.as_ref(), inner, event) {
             ("links" | "edges", [], Event::EndOfList) => self.document.has_links = true,
-            ("adjacency", [], _) => self.document.layout = Some("adjacency JSON"),
-            ("elements", [], _) => self.document.layout = Some("Cytoscape JSON"),
-            ("children", [], _) => self.document.layout = Some("tree JSON"),
+            ("adjacency", [], _) => self.document.other_format = Some("adjacency JSON"),
+            ("elements", [], _) => self.document.other_format = Some("Cytoscape JSON"),
+            ("children", [], _) => self.document.other_format = Some("tree JSON"),
             ("directed", [], Event::Value { text, .. }) if text == "true" || text == "1" => {
                 self.document.direction = Direction::Declared;
             }

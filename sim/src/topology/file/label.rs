@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 const LABEL_CHARS_MAX: usize = 40;
 /// Longer quotations in messages are truncated.
 const EXCERPT_CHARS_MAX: usize = 60;
-/// Bounds the search for an entity's `;`, which keeps text full of `&` linear.
+/// How far to search for an entity's `;`. The limit keeps the time linear for text full of `&`.
 const ENTITY_BYTES_MAX: usize = 12;
 
 /// The label of each node, in order of node number. Empty if nodes are known by number only.
@@ -21,7 +21,7 @@ impl Labels {
     }
 }
 
-/// Makes a label of `name`: one short line without control characters.
+/// Converts `name` to a label: one short line without control characters.
 pub(super) fn label(name: &str) -> String {
     one_line(name).take(LABEL_CHARS_MAX).collect()
 }

@@ -3,17 +3,20 @@
 /// The maximum size of a file in bytes.
 pub const BYTES_MAX: usize = 1 << 30;
 
-/// The maximum size in bytes of input that must be buffered to learn its size, or copied: a pipe,
-/// the contents of a gzip file, and text that is not UTF-8 or has carriage returns as line ends.
+/// The maximum size in bytes of input that has to be buffered or converted: a pipe, the contents of
+/// a gzip file, and text that is not UTF-8 or has carriage returns as line ends.
 pub const STREAM_BYTES_MAX: usize = 256 << 20;
 
 pub(super) const NODES_MAX: usize = 4_000_000;
 pub(super) const LINKS_WITH_PROPERTIES_MAX: usize = 4_000_000;
 pub(super) const ROW_BYTES_MAX: usize = 1 << 20;
-/// Generous for any graph, and small enough for a recursive parser on any thread's stack.
+/// The maximum nesting depth: ample for any graph, and safe for a recursive parser on any thread.
 pub(super) const DEPTH_MAX: usize = 64;
+/// The maximum total size of all DOT subgraphs and node lists.
 pub(super) const SUBGRAPH_ENTRIES_MAX: usize = 10_000_000;
+/// The maximum number of named DOT subgraphs.
 pub(super) const SUBGRAPHS_MAX: usize = 500_000;
+/// The maximum number of attribute declarations in an XML file, for nodes and for links.
 pub(super) const KEYS_MAX: usize = 100_000;
 
 /// A limit that a file exceeds. The limit on links is [`Unread::TooManyLinks`].

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::notice::{Count, Told};
 
-/// The maximum latency or jitter. No request waits longer for its response.
+/// The maximum latency or jitter. On a slower link, every request would time out.
 const LINK_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// The minimum bandwidth in bits per second. Heartbeats and probes alone would fill a slower link.
@@ -34,9 +34,9 @@ pub struct LinkTraits {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct HostBandwidth {
-    /// The rate at which it can send; `None` is unlimited.
+    /// The rate at which the host can send; `None` is unlimited.
     pub up: Option<NonZeroU64>,
-    /// The rate at which it can receive; `None` is unlimited.
+    /// The rate at which the host can receive; `None` is unlimited.
     pub down: Option<NonZeroU64>,
 }
 
@@ -113,7 +113,7 @@ impl<T: Copy + PartialEq> Value<T> {
         if let Self::Valid(value) = self { Some(value) } else { None }
     }
 
-    /// Takes `other` if absent. Returns whether both are present and differ.
+    /// Copies `other` if `self` is absent. Returns whether both are present and differ.
     fn fill(&mut self, other: Self) -> bool {
         if *self == Self::Absent {
             *self = other;
@@ -144,7 +144,7 @@ impl Properties {
         }
     }
 
-    /// Takes the absent properties from `other`. Returns whether the two disagree about any.
+    /// Copies absent properties from `other`. Returns whether any property has conflicting values.
     pub(super) fn fill(&mut self, other: &Self) -> bool {
         self.latency.fill(other.latency)
             | self.jitter.fill(other.jitter)
@@ -205,6 +205,7 @@ fn quantity(text: &str) -> Option<(f64, &str)> {
     Some((number.ok()?, unit.trim()))
 }
 
+/// The length of a time unit in seconds. A final `s` is stripped first, so `ms` matches `m`.
 fn seconds_per(unit: &str) -> Option<f64> {
     let unit = unit.to_ascii_lowercase();
     match unit.strip_suffix('s').unwrap_or(&unit) {

@@ -1,4 +1,4 @@
-//! What the user should know about a file that was read.
+//! Notices and warnings about a file that was imported successfully.
 
 use std::fmt;
 
@@ -112,7 +112,7 @@ pub enum Warning {
     TableOptionsUnused,
 }
 
-/// `a, b, c and 7 more`.
+/// Formats the `first` few of `count` items as `a, b, c and 7 more`.
 fn examples(first: &[String], count: usize) -> String {
     match count.saturating_sub(first.len()) {
         0 => first.join(", "),

@@ -22,7 +22,7 @@ pub struct ImportOptions {
     pub encoding: Option<Encoding>,
 }
 
-/// Options for [`read`](super::read).
+/// Options that let [`read`](super::read) accept a directed or disconnected graph.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Leave {
     /// Treat directed links as undirected.
@@ -41,13 +41,13 @@ impl From<Leave> for ImportOptions {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum OptionError {
-    /// It names no [`Separator`].
+    /// The value is not a known [`Separator`].
     #[error("expected one of: {}", Separator::ALL.map(Separator::name).join(", "))]
     Separator,
-    /// It is not two different columns.
+    /// The value does not specify two different columns.
     #[error("expected two different column names or numbers, such as from,to or 2,3")]
     Columns,
-    /// It names no [`Encoding`].
+    /// The value is not a known [`Encoding`].
     #[error("expected an encoding such as utf-8, utf-16le, windows-1251 or shift_jis")]
     Encoding,
 }

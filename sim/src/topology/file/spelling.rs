@@ -8,11 +8,13 @@ use super::ids::Ids;
 use super::label::excerpt;
 use super::notice::Warning;
 
-/// Longer ids were not typed by hand.
+/// Longer ids are assumed to be generated rather than typed, and are not compared.
 const TYPED_BYTES_MAX: usize = 256;
-/// A non-numeric id is suspicious only if there are more than this many ids for each such id.
-const NUMBERS_PER_ODD_ID: usize = 5;
-const ODD_IDS_MAX: usize = 2;
+/// Non-numeric ids are suspicious only if the total number of ids is more than this many times
+/// their number.
+const IDS_PER_NON_NUMERIC: usize = 5;
+/// With more non-numeric ids than this, they are assumed to be intentional.
+const NON_NUMERIC_IDS_MAX: usize = 2;
 
 /// Returns the first likely typo. If a file does not declare its nodes, a typo creates a new node.
 pub(super) fn likely_mistake(ids: &Ids) -> Option<Warning> {
@@ -24,10 +26,12 @@ pub(super) fn likely_mistake(ids: &Ids) -> Option<Warning> {
             return Some(Warning::SimilarIds(excerpt(id), excerpt(other)));
         }
     }
-    let odd = ids.iter().filter(|id| id.parse::<i64>().is_err() && id.parse::<u64>().is_err());
-    let odd: Vec<_> = odd.take(ODD_IDS_MAX + 1).collect();
-    let stands_out = odd.len() <= ODD_IDS_MAX && ids.len() > odd.len() * NUMBERS_PER_ODD_ID;
-    odd.first().filter(|_| stands_out).map(|id| Warning::OddId(excerpt(id)))
+    let non_numeric =
+        ids.iter().filter(|id| id.parse::<i64>().is_err() && id.parse::<u64>().is_err());
+    let non_numeric: Vec<_> = non_numeric.take(NON_NUMERIC_IDS_MAX + 1).collect();
+    let stands_out = non_numeric.len() <= NON_NUMERIC_IDS_MAX
+        && ids.len() > non_numeric.len() * IDS_PER_NON_NUMERIC;
+    non_numeric.first().filter(|_| stands_out).map(|id| Warning::OddId(excerpt(id)))
 }
 
 /// Normalises an id's case, character width, spacing, leading zeros and final full stop. Returns

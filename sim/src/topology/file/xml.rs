@@ -74,8 +74,9 @@ struct Reader<'a, 'b> {
     pass: Pass,
     /// The names of the attributes of nodes and graphs, by id.
     node_keys: BTreeMap<String, String>,
+    /// The meanings of the attributes of edges, by id.
     edge_keys: BTreeMap<String, Meaning>,
-    /// The declared default values.
+    /// The default values that the declarations of edge attributes specify.
     edge_defaults: LinkAttributes,
     builder: &'b mut Builder,
 }
@@ -109,7 +110,8 @@ impl Reader<'_, '_> {
         if graphs == 0 { Err(missing()) } else { Ok(()) }
     }
 
-    /// Reads the declaration of an attribute of the elements that `domain` names.
+    /// Reads an attribute declaration. `domain` is the kind of element that the attribute applies
+    /// to, such as `node`, `edge` or `all`.
     fn key(&mut self, key: &Element<'_>, domain: &str) -> Result<(), ReadError> {
         if self.node_keys.len().max(self.edge_keys.len()) == KEYS_MAX {
             return Err(Limit::Keys.into());
@@ -238,9 +240,9 @@ impl Reader<'_, '_> {
     fn edge(&mut self, edge: &Element<'_>, inherited: Direction) -> Result<(), ReadError> {
         let direction = self.direction(edge, ["directed", "type"])?.unwrap_or(inherited);
         let mut link = LinkAttributes { direction, ..self.edge_defaults };
-        let mut mark = self.edge_defaults.direction;
+        let mut default_direction = self.edge_defaults.direction;
         if self.pass == Pass::Nodes {
-            return self.edge_contents(&mut link, &mut mark, inherited);
+            return self.edge_contents(&mut link, &mut default_direction, inherited);
         }
         let source = self.builder.node(&edge.required("source")?)?;
         let target = self.builder.node(&edge.required("target")?)?;
@@ -250,31 +252,31 @@ impl Reader<'_, '_> {
                 self.builder.attribute(&mut link, &Meaning::of(name), &value);
             }
         }
-        self.edge_contents(&mut link, &mut mark, inherited)?;
+        self.edge_contents(&mut link, &mut default_direction, inherited)?;
         if link.direction == Direction::Undirected {
-            link.direction = mark;
+            link.direction = default_direction;
         }
         Ok(self.builder.link((source, target), &link)?)
     }
 
-    /// Reads the children of an edge. Resets `mark` to undirected if a child overrides the default
-    /// direction.
+    /// Reads the children of an edge. Resets `default_direction` to undirected if a child overrides
+    /// the default direction.
     fn edge_contents(
         &mut self,
         link: &mut LinkAttributes,
-        mark: &mut Direction,
+        default_direction: &mut Direction,
         direction: Direction,
     ) -> Result<(), ReadError> {
         while let Some(child) = self.parser.child()? {
             match child.name() {
                 "graph" => self.graph(&child, direction)?,
-                "attvalues" => self.edge_contents(link, mark, direction)?,
+                "attvalues" => self.edge_contents(link, default_direction, direction)?,
                 "data" | "attvalue" | "att" if self.pass == Pass::Edges => {
                     let (id, value) = (key_id(&child)?, self.value(&child)?);
                     let meaning = self.edge_keys.get(&id).cloned();
                     let meaning = meaning.unwrap_or_else(|| Meaning::of(&id));
                     if matches!(meaning, Meaning::Direction | Meaning::Type) {
-                        *mark = Direction::Undirected;
+                        *default_direction = Direction::Undirected;
                     }
                     self.builder.attribute(link, &meaning, &value);
                 }
@@ -290,7 +292,7 @@ impl Reader<'_, '_> {
         Ok(self.node_keys.get(&id).cloned().unwrap_or(id))
     }
 
-    /// Leaves `data`, and returns the value that it sets.
+    /// Consumes the rest of the `data` element, and returns the value that it sets.
     fn value(&mut self, data: &Element<'_>) -> Result<String, ReadError> {
         let text = self.parser.text()?;
         Ok(data.attribute("value")?.map_or(text, String::from))

@@ -85,18 +85,19 @@ impl<'a> Lexer<'a> {
         self.token_at = self.position;
         let rest = self.rest();
         // Read `10ms` or `a.b` as one token, as the author meant. Graphviz would split it and warn.
-        let is_part =
+        let is_id_byte =
             |byte: u8| byte.is_ascii_alphanumeric() || b"_.".contains(&byte) || byte > 127;
         let (token, length) = match *rest.as_bytes() {
             [] => (Token::End, 0),
             [b'"', ..] => (Token::Quoted(self.concatenation()?), 0),
             [b'<', ..] => {
-                let length = html(rest).ok_or_else(|| self.error("unterminated HTML string"))?;
+                let length =
+                    html_len(rest).ok_or_else(|| self.error("unterminated HTML string"))?;
                 (Token::Html(&rest[1..length - 1]), length)
             }
             [b'-', next @ (b'-' | b'>'), ..] => (Token::Edge { is_directed: next == b'>' }, 2),
-            [first, ..] if is_part(first) || first == b'-' => {
-                let length = 1 + rest.bytes().skip(1).take_while(|byte| is_part(*byte)).count();
+            [first, ..] if is_id_byte(first) || first == b'-' => {
+                let length = 1 + rest.bytes().skip(1).take_while(|byte| is_id_byte(*byte)).count();
                 (Token::Bare(&rest[..length]), length)
             }
             [symbol, ..] => (Token::Symbol(symbol.into()), 1),
@@ -165,7 +166,7 @@ fn quoted(text: &str) -> Option<(Cow<'_, str>, usize)> {
 }
 
 /// The length of the HTML string that starts `text`, with its brackets.
-fn html(text: &str) -> Option<usize> {
+fn html_len(text: &str) -> Option<usize> {
     let mut open = 0;
     let end = text.bytes().position(|byte| {
         open += i64::from(byte == b'<') - i64::from(byte == b'>');

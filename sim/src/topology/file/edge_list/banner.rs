@@ -1,8 +1,9 @@
-//! What the comments of SNAP, KONECT and Matrix Market files say about their links.
+//! Reads the metadata in the comments of SNAP, KONECT and Matrix Market files.
 
 use super::rows::Row;
 use crate::topology::file::attribute::Direction;
 
+/// What the comments read so far declare about the links.
 #[derive(Default)]
 pub(super) struct Banner {
     pub(super) direction: Direction,
@@ -15,22 +16,25 @@ pub(super) struct Banner {
 impl Banner {
     /// Reads the comments above a row.
     pub(super) fn on_comments(&mut self, row: &Row<'_>) {
-        let is_first = row.at == row.above.len();
+        let is_first_row = row.at == row.above.len();
         for (index, comment) in row.comments().enumerate() {
             let mut words = comment.split_whitespace();
-            let first = words.next().unwrap_or_default();
-            let is_first = is_first && index == 0 && row.above.starts_with('%');
-            match first {
-                "asym" if is_first => self.direction = Direction::Marked,
-                "bip" if is_first => self.is_bipartite = true,
-                "MatrixMarket" if is_first => {
+            let first_word = words.next().unwrap_or_default();
+            let is_banner_line = is_first_row && index == 0 && row.above.starts_with('%');
+            match first_word {
+                // KONECT starts with `% asym` for a directed graph and `% bip` for a bipartite one.
+                "asym" if is_banner_line => self.direction = Direction::Marked,
+                "bip" if is_banner_line => self.is_bipartite = true,
+                // A matrix that is not square is bipartite; a `general` one is not symmetric.
+                "MatrixMarket" if is_banner_line => {
                     self.has_size_row = true;
                     self.is_bipartite = row.cell(0) != row.cell(1);
                     if !self.is_bipartite && words.any(|it| it.eq_ignore_ascii_case("general")) {
                         self.direction = Direction::Marked;
                     }
                 }
-                _ if first.eq_ignore_ascii_case("directed") => {
+                // SNAP writes `# Directed graph`.
+                _ if first_word.eq_ignore_ascii_case("directed") => {
                     let noun = words.next().and_then(|word| word.get(..5));
                     if noun.is_some_and(|noun| noun.eq_ignore_ascii_case("graph")) {
                         self.direction = Direction::Declared;

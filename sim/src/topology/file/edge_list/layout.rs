@@ -1,4 +1,7 @@
 //! Finds the titles, the header and the node columns of an edge list.
+//!
+//! Titles are rows of free text above the table, and the header names the columns. Together they
+//! form the *preamble*. The *body* is the rest: one link per row.
 
 use std::collections::BTreeSet;
 
@@ -14,13 +17,15 @@ use crate::topology::file::options::{Column, ImportOptions, Separator};
 /// The maximum number of column names in an error.
 const LISTED_COLUMNS_MAX: usize = 8;
 
+/// The positions of an edge list's preamble and columns.
 pub(super) struct Layout {
     /// The number of rows above the first link, including the header unless it is a comment.
     pub(super) skipped: usize,
-    /// The number of those rows that are not the header.
+    /// The number of title rows.
     pub(super) titles: usize,
     /// The column names. Empty without a header.
     pub(super) names: Vec<String>,
+    /// The indices of the source and target columns.
     pub(super) ends: [usize; 2],
     /// The column between the nodes that holds an arrow.
     pub(super) arrow: Option<usize>,
@@ -61,7 +66,7 @@ impl Layout {
         };
         let ends = match (&options.columns, named) {
             (Some(columns), _) => {
-                let find = |column| position(column, &names, &rows[titles..]);
+                let find = |column| column_index(column, &names, &rows[titles..]);
                 [find(&columns.0[0])?, find(&columns.0[1])?]
             }
             _ if arrow.is_some() => [0, 2],
@@ -91,45 +96,48 @@ impl Layout {
     }
 }
 
-/// The number of title rows, and the header if the next row is one.
+/// Returns the number of title rows, and the header row that follows them, if any.
 fn preamble<'r, 'a>(
     rows: &'r [Row<'a>],
     separator: Separator,
     options: &ImportOptions,
 ) -> (usize, Option<&'r Row<'a>>) {
     let candidates = rows.len().min(PREAMBLE_ROWS_MAX + 1);
+    // Prefer a header with requested or well-known names. All rows above it are titles.
     let is_header = |at: &usize| {
         is_named_header(&rows[*at], &rows[at + 1..], separator, options)
-            && !rows[..*at].iter().any(|title| is_link_of(title, &rows[at + 1..]))
+            && !rows[..*at].iter().any(|title| resembles_link(title, &rows[at + 1..]))
     };
     let named = (0..candidates).rev().find(is_header).filter(|_| options.header != Some(false));
     if let Some(at) = named {
         return (at, Some(&rows[at]));
     }
-    let is_above = |at: &usize| {
+    // Otherwise skip the leading rows that are not links. The last of them may be the header.
+    let is_preamble = |at: &usize| {
         let (row, below) = (&rows[*at], &rows[at + 1..]);
-        row.filled().count() < 2 && !is_link_of(row, below)
+        row.filled().count() < 2 && !resembles_link(row, below)
             || options.header != Some(false) && is_heading(row, below)
     };
-    let above = (0..candidates.min(rows.len() - 1)).take_while(is_above).count();
+    let preamble_len = (0..candidates.min(rows.len() - 1)).take_while(is_preamble).count();
     let is_header = |header: &Row<'_>| {
         // A header may be one cell short, because R omits the first column's name. A row with more
         // words than there are columns is a title.
-        let width = rows[above..].iter().map(Row::width).max().unwrap_or(0);
+        let width = rows[preamble_len..].iter().map(Row::width).max().unwrap_or(0);
         let is_too_wide = header.width() > width && separator.delimiter().is_none();
         header.filled().count() >= 2 && header.width() + 1 >= width && !is_too_wide
     };
-    match rows[..above].last().filter(|last| is_header(last)) {
-        Some(header) => (above - 1, Some(header)),
-        None if options.header == Some(true) && above == 0 => (0, Some(&rows[0])),
-        None if options.header == Some(true) && rows[above - 1].filled().count() < 2 => {
-            (above, Some(&rows[above]))
+    match rows[..preamble_len].last().filter(|last| is_header(last)) {
+        Some(header) => (preamble_len - 1, Some(header)),
+        None if options.header == Some(true) && preamble_len == 0 => (0, Some(&rows[0])),
+        None if options.header == Some(true) && rows[preamble_len - 1].filled().count() < 2 => {
+            (preamble_len, Some(&rows[preamble_len]))
         }
-        None => (above, None),
+        None => (preamble_len, None),
     }
 }
 
-/// Whether `row` has the names that the options ask for, or else well-known ones.
+/// Whether `row` is a header, judging by its names: the column names in the options if there are
+/// any, and otherwise well-known names that do not also occur as nodes in the rows `below`.
 fn is_named_header(
     row: &Row<'_>,
     below: &[Row<'_>],
@@ -145,10 +153,12 @@ fn is_named_header(
     // Concatenated files repeat their header.
     let links = || below.iter().filter(|other| !other.cells().eq(row.cells()));
     let mut nodes = links().flat_map(|link| ends.map(|column| link.cell(column)));
+    // `node1` is a node rather than a column name if the rows below have `node2` and so on.
     let stem = source.trim_end_matches(|c: char| c.is_ascii_digit());
     let is_numbered_alike = |node: &str| {
         stem != source && node.strip_prefix(stem).is_some_and(|it| it.parse::<u64>().is_ok())
     };
+    // A title such as `Links from A to B` contains well-known names too.
     let is_sentence = separator.delimiter().is_none()
         && ends != [0, 1]
         && !names::are_all_known(row.cells())
@@ -158,7 +168,7 @@ fn is_named_header(
         && !nodes.any(|node| node == source || node == target || is_numbered_alike(node))
 }
 
-/// Whether `row` has all the column names in the options. `None` if they have none.
+/// Whether `row` has all the column names in the options. `None` if the options name no column.
 fn has_requested_names(row: &Row<'_>, options: &ImportOptions) -> Option<bool> {
     let names = options.columns.iter().flat_map(|columns| &columns.0);
     let found = names.filter_map(|column| match column {
@@ -168,8 +178,9 @@ fn has_requested_names(row: &Row<'_>, options: &ImportOptions) -> Option<bool> {
     found.reduce(|one, other| one && other)
 }
 
-/// Whether a row above `links` looks like one of them, so that it must not be skipped.
-fn is_link_of(row: &Row<'_>, links: &[Row<'_>]) -> bool {
+/// Whether `row` looks like a link and so must not be skipped: it starts with two numbers, or has
+/// a name that recurs in the `links` below it.
+fn resembles_link(row: &Row<'_>, links: &[Row<'_>]) -> bool {
     let recurs = |name| links.iter().any(|link| link.cells().take(3).any(|cell| cell == name));
     let mut cells = row.filled();
     match (cells.next(), cells.next()) {
@@ -203,7 +214,7 @@ fn is_heading(row: &Row<'_>, below: &[Row<'_>]) -> bool {
     is_text
         && row.tail.is_none()
         && row.cells().take(64).enumerate().any(is_name)
-        && !is_link_of(row, below)
+        && !resembles_link(row, below)
 }
 
 /// The names in the comment above the first link, as SNAP and NumPy write them.
@@ -226,7 +237,7 @@ fn commented_header(
     (fits && header.width() == first.width()).then(|| header.cells().map(String::from).collect())
 }
 
-/// The names of `source -> target`, or of a header without an arrow.
+/// The column names of an arrow-separated file. The arrow in `source -> target` gets an empty name.
 fn arrow_header(header: &Row<'_>) -> Vec<String> {
     header
         .cells()
@@ -248,23 +259,23 @@ fn has_row_names(header: &Row<'_>, body: &[Row<'_>]) -> bool {
 }
 
 /// The index of a column that the options select. `rows` starts with the header, if any.
-fn position(column: &Column, names: &[String], rows: &[Row<'_>]) -> Result<usize, ImportError> {
+fn column_index(column: &Column, names: &[String], rows: &[Row<'_>]) -> Result<usize, ImportError> {
     let found = match column {
         Column::Number(number) => rows.iter().any(|row| row.width() >= *number).then(|| number - 1),
         Column::Name(name) => names.iter().position(|other| other.to_lowercase() == *name),
     };
     found.ok_or_else(|| ImportError::NoColumn {
         column: column.clone(),
-        found: listed(rows[0].cells()),
+        found: quoted_names(rows[0].cells()),
     })
 }
 
-fn listed<'n>(names: impl Iterator<Item = &'n str>) -> Vec<String> {
+fn quoted_names<'n>(names: impl Iterator<Item = &'n str>) -> Vec<String> {
     names.take(LISTED_COLUMNS_MAX).map(|name| format!("`{}`", excerpt(name))).collect()
 }
 
-/// The node columns of a table whose header, if any, does not name them. An error may hold the row
-/// of `body` that shows the problem.
+/// Guesses the node columns of a table that has no header, or whose header does not identify them.
+/// An error includes the index of the row in `body` that shows the problem, if there is one.
 fn unnamed_ends(
     names: &[String],
     body: &[Row<'_>],
@@ -292,6 +303,7 @@ fn unnamed_ends(
             columns.retain(|column| !is_excluded(name(*column)));
         }
     }
+    // Take the first two remaining columns, unless a further column could also hold nodes.
     let [source, target, ref others @ ..] = columns[..] else { return Ok([0, 1]) };
     let ends: BTreeSet<&str> = &values(body, source) | &values(body, target);
     let could_be_nodes = |column: &usize| values(body, *column).iter().any(|it| ends.contains(it));
@@ -299,6 +311,6 @@ fn unnamed_ends(
         || share_values(body, source, target)
             && !counts_rows(body, source)
             && !others.iter().any(could_be_nodes);
-    let unclear = || (None, Ambiguity::Columns(listed(names.iter().map(String::as_str))));
+    let unclear = || (None, Ambiguity::Columns(quoted_names(names.iter().map(String::as_str))));
     if is_clear { Ok([source, target]) } else { Err(unclear()) }
 }

@@ -23,7 +23,7 @@ pub(super) fn has_content(line: &str) -> bool {
     !is_comment && !line.chars().all(|c| is_any_separator(c) || c == '"')
 }
 
-/// Whether `text` starts with the result of a failed formula.
+/// Whether `text` starts with a spreadsheet's error value, such as `#REF!`.
 pub(super) fn is_spreadsheet_error(text: &str) -> bool {
     const ERRORS: [&str; 7] = ["N/A", "REF!", "VALUE!", "DIV/0!", "NAME?", "NUM!", "NULL!"];
     text.strip_prefix('#').is_some_and(|rest| ERRORS.iter().any(|error| rest.starts_with(error)))
@@ -71,26 +71,28 @@ pub(super) fn split_tail(line: &str) -> (&str, Option<&str>) {
 /// Splits a line at runs of separators. Quotes and parentheses, as in the tuple `(0, 1)`, keep a
 /// word together, and a value keeps its unit.
 pub(super) fn words(line: &str, is_separator: fn(char) -> bool) -> impl Iterator<Item = &str> {
-    let (mut rest, mut count) = (line, 0);
+    let (mut rest, mut word_count) = (line, 0);
     // Cleared after an unclosed bracket, so that later words do not repeat the search for its end.
     let mut may_group = true;
     std::iter::from_fn(move || {
         rest = rest.trim_start_matches(is_separator);
-        if rest.is_empty() || count >= 2 && rest.starts_with('#') {
+        // After the two nodes, a `#` starts a comment.
+        if rest.is_empty() || word_count >= 2 && rest.starts_with('#') {
             return None;
         }
-        count += 1;
+        word_count += 1;
         let word_end =
             |from: usize| rest[from..].find(is_separator).map_or(rest.len(), |it| from + it);
         let mut end = word_end(0);
         let opening = rest[..end].find('"').or(rest.starts_with('(').then_some(0));
-        if let Some(opening) = opening.filter(|at| may_group && (*at == 0 || count > 2)) {
+        if let Some(opening) = opening.filter(|at| may_group && (*at == 0 || word_count > 2)) {
             let closing = if rest[opening..].starts_with('"') { '"' } else { ')' };
             let length = rest[opening + 1..].find(closing);
             may_group = length.is_some();
             end = length.map_or(end, |length| word_end(opening + 1 + length));
         }
-        if count > 2 {
+        // After the two nodes, keep a value and its unit together, as in `4 ms`.
+        if word_count > 2 {
             let next_at = rest.len() - rest[end..].trim_start_matches(' ').len();
             let next = &rest[next_at..word_end(next_at)];
             let unit = next.trim_matches(['(', ')', '[', ']']);
@@ -110,7 +112,7 @@ pub(super) fn unquote(text: &str) -> &str {
     text.strip_prefix('"').and_then(|text| text.strip_suffix('"')).unwrap_or(text)
 }
 
-/// Whether a cell is an arrow, and if so, whether it has a direction.
+/// Returns whether the arrow in `cell` is directed, or `None` if the cell is not an arrow.
 pub(super) fn arrow_direction(cell: &str) -> Option<bool> {
     let is_directed = || cell.contains(['<', '←']) != cell.contains(['>', '→']);
     ARROWS.contains(&cell).then(is_directed)
@@ -149,6 +151,8 @@ pub(super) fn attributes(cell: &str) -> impl Iterator<Item = (&str, &str)> {
     let is_list = cell.starts_with(['{', '[']);
     let is_dictionary = cell.starts_with('{');
     let (mut quote, mut depth, mut is_escaped, mut previous) = (None, 0usize, false, ' ');
+    // Entries end at separators outside quotes and nested brackets. Except in a dictionary, a space
+    // is a separator too, unless it follows `=`.
     let is_boundary = move |c: char| {
         let is_outside = quote.is_none() && depth <= 1;
         let was_value = previous != '=';

@@ -1,6 +1,6 @@
 //! Recognises files that consist of rows of words but are not edge lists, or not plain ones.
 //!
-//! Reading one of these as an edge list would give another graph without any error. Each test asks
+//! Reading such a file as an edge list would silently give the wrong graph. Each check looks
 //! for structure that an edge list is unlikely to have by chance.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,7 +9,8 @@ use super::line::{has_attributes, is_number};
 use super::rows::Row;
 use super::sample::{Sample, counts_rows, share_values, values};
 
-/// A row with this many numbers is not a link with a few attributes.
+/// Rows with at least this many numbers are too wide to be links with attributes, so they can be
+/// recognised as a matrix even if the sample does not include all rows.
 const MATRIX_WIDTH: usize = 16;
 
 /// Relations that Cytoscape's documentation and exports use in SIF.
@@ -61,7 +62,7 @@ pub(super) fn is_matrix(rows: &[Row<'_>], labels: usize, is_complete: bool) -> b
     is_binary && labels == 0 || is_square && (has_zero_diagonal || width > 3 && is_symmetric())
 }
 
-/// Whether the rows start with the names of the columns, in the same order.
+/// Whether the rows are a matrix whose row labels repeat the column `names` in the same order.
 pub(super) fn is_labelled_matrix(names: &[String], rows: &[Row<'_>]) -> bool {
     let is_entry = |cell: &str| cell.is_empty() || is_number(cell);
     let matches = |names: &[String]| {
@@ -105,7 +106,7 @@ fn is_tgf(rows: &[Row<'_>]) -> bool {
 
 /// METIS starts with the numbers of nodes and links, then has a row of neighbours for each node.
 fn is_metis(rows: &[Row<'_>]) -> bool {
-    let ends: usize = rows[1..].iter().map(Row::width).sum();
+    let link_ends: usize = rows[1..].iter().map(Row::width).sum();
     let neighbours: Vec<BTreeSet<usize>> =
         rows.iter().map(|row| row.cells().filter_map(|cell| cell.parse().ok()).collect()).collect();
     let is_mutual = |node: usize| {
@@ -114,7 +115,7 @@ fn is_metis(rows: &[Row<'_>]) -> bool {
         !neighbours[node].contains(&node) && neighbours[node].iter().all(lists_node)
     };
     rows[0].cell(0).parse() == Ok(rows.len() - 1)
-        && rows[0].cell(1).parse() == Ok(ends / 2)
+        && rows[0].cell(1).parse() == Ok(link_ends / 2)
         && (1..rows.len()).all(is_mutual)
 }
 
@@ -142,6 +143,7 @@ fn is_adjacency_list(rows: &[Row<'_>]) -> bool {
     };
     let extras = || rows.iter().flat_map(|row| plain_cells(row).skip(2));
     let is_id = |cell: &str| nodes.contains(cell) || cell.parse::<u64>().is_ok();
+    // The more the row lengths vary, the less evidence is needed that the further cells are nodes.
     let has_only_nodes = match widths.len() {
         1 => false,
         2 => extras().all(|cell| nodes.contains(cell) && is_number(cell)),
@@ -167,13 +169,15 @@ fn is_sif(rows: &[Row<'_>]) -> bool {
         && (is_known || share_values(rows, 0, 2) && values(rows, 2).len() > 1)
 }
 
-/// Whether the first of three columns counts the rows, and the other two look like links.
+/// Whether the column `index` holds row numbers, and `source` and `target` look like the ends of
+/// links. The alternative is that `index` holds nodes, as in `source target weight`.
 pub(super) fn has_row_numbers(rows: &[Row<'_>], [index, source, target]: [usize; 3]) -> bool {
     if rows.len() < 3 || !counts_rows(rows, index) {
         return false;
     }
     let number = |row: &Row<'_>, column| row.cell(column).parse::<u32>().ok().map(u64::from);
-    let is_chain = |from: usize, to: usize| {
+    // Whether column `to` is column `from` plus 1 in every row but the last.
+    let is_one_more = |from: usize, to: usize| {
         rows[..rows.len() - 1]
             .iter()
             .all(|row| number(row, from).is_some_and(|from| Some(from + 1) == number(row, to)))
@@ -183,14 +187,19 @@ pub(super) fn has_row_numbers(rows: &[Row<'_>], [index, source, target]: [usize;
     let is_parent = |row: &Row<'_>| {
         number(row, target).is_some_and(|parent| Some(parent) < number(row, source))
     };
-    if number(&rows[0], index) == Some(0) && is_chain(index, source) && rows.iter().all(is_parent) {
+    if number(&rows[0], index) == Some(0)
+        && is_one_more(index, source)
+        && rows.iter().all(is_parent)
+    {
         return true;
     }
     // A weighted ring or path also counts up in its first column.
     let is_ring = rows[rows.len() - 1].cell(source) == rows[0].cell(index);
-    if is_chain(index, source) && (is_ring || !is_chain(source, target)) {
+    if is_one_more(index, source) && (is_ring || !is_one_more(source, target)) {
         return false;
     }
+    // The target column holds nodes rather than weights if it has many distinct values, and these
+    // are names or often occur as sources too, or if the other reading would give self-loops.
     let (sources, targets) = (values(rows, source), values(rows, target));
     let is_link =
         |row: &Row<'_>| !row.cell(target).is_empty() && row.cell(source) != row.cell(target);

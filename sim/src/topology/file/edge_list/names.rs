@@ -1,4 +1,4 @@
-//! The column names that programs and people use.
+//! Recognises common column names in the header of an edge list.
 
 use crate::topology::file::attribute::Meaning;
 
@@ -67,19 +67,22 @@ const COLUMNS_MAX: usize = 1024;
 /// The columns that a header names as source and target.
 pub(super) fn ends<'n>(names: impl Iterator<Item = &'n str>) -> Option<[usize; 2]> {
     let names: Vec<&str> = names.take(COLUMNS_MAX).collect();
-    let plain: Vec<String> = names.iter().copied().map(plain).collect();
-    let cores: Vec<&str> = plain.iter().map(|name| core(name)).collect();
+    let normalised: Vec<String> = names.iter().copied().map(normalise).collect();
+    let stems: Vec<&str> = normalised.iter().map(|name| strip_node_words(name)).collect();
     // `source` is preferred to `source_label`.
     let find = |wanted: &[&str]| {
-        let matching = (0..cores.len()).filter(|column| wanted.contains(&cores[*column]));
-        matching.min_by_key(|column| plain[*column].len())
+        let matching = (0..stems.len()).filter(|column| wanted.contains(&stems[*column]));
+        matching.min_by_key(|column| normalised[*column].len())
     };
     let strong = ENDS.iter().find_map(|(source, target)| Some([find(source)?, find(target)?]));
-    let first = plain.iter().position(|name| !ROW_NUMBERS.contains(&name.as_str())).unwrap_or(0);
+    // The first column that is not a row number.
+    let first =
+        normalised.iter().position(|name| !ROW_NUMBERS.contains(&name.as_str())).unwrap_or(0);
+    // Finds a weak pair whose names have the same node word, as in `node_a` and `node_b`.
     let qualified = |[source, target]: &[&str; 2]| {
         let ends = [find(&[source])?, find(&[target])?];
-        let affixes =
-            [(ends[0], source), (ends[1], target)].map(|(at, it)| plain[at].replacen(it, "", 1));
+        let affixes = [(ends[0], source), (ends[1], target)]
+            .map(|(at, it)| normalised[at].replacen(it, "", 1));
         (!affixes[0].is_empty() && affixes[0] == affixes[1]).then_some(ends)
     };
     let weak = |pair @ [source, target]: &[&str; 2]| {
@@ -96,7 +99,8 @@ pub(super) fn ends<'n>(names: impl Iterator<Item = &'n str>) -> Option<[usize; 2
     leading.or(strong).or_else(|| WEAK_ENDS.iter().find_map(weak))
 }
 
-/// Whether every name has a meaning, unlike the words of a title that has `from` and `to` in it.
+/// Whether every name is a known column name. This distinguishes a header from a title that happens
+/// to contain `from` and `to`.
 pub(super) fn are_all_known<'n>(names: impl Iterator<Item = &'n str> + Clone) -> bool {
     let Some(ends) = ends(names.clone()) else { return false };
     let is_known = |name| is_row_number(name) || is_attribute(name);
@@ -105,28 +109,29 @@ pub(super) fn are_all_known<'n>(names: impl Iterator<Item = &'n str> + Clone) ->
 
 /// Whether a header's source column has a name that could also be a node id, such as `node1`.
 pub(super) fn could_be_nodes(source: &str) -> bool {
-    let plain = plain(source);
-    !ENDS.iter().any(|(names, _)| names.contains(&core(&plain)))
+    let normalised = normalise(source);
+    !ENDS.iter().any(|(names, _)| names.contains(&strip_node_words(&normalised)))
 }
 
 pub(super) fn is_row_number(name: &str) -> bool {
-    let plain = plain(name);
-    ROW_NUMBERS.contains(&plain.as_str()) && (!plain.is_empty() || name.is_ascii())
+    let normalised = normalise(name);
+    ROW_NUMBERS.contains(&normalised.as_str()) && (!normalised.is_empty() || name.is_ascii())
 }
 
 pub(super) fn is_attribute(name: &str) -> bool {
     let is_value = name.contains(['=', '{']);
-    !is_value && (ATTRIBUTES.contains(&plain(name).as_str()) || Meaning::of(name) != Meaning::Other)
+    !is_value
+        && (ATTRIBUTES.contains(&normalise(name).as_str()) || Meaning::of(name) != Meaning::Other)
 }
 
 /// A name in lower case and without punctuation.
-fn plain(name: &str) -> String {
+fn normalise(name: &str) -> String {
     let characters = name.chars().take(NAME_BYTES_MAX).filter(|c| c.is_alphanumeric());
     characters.flat_map(char::to_lowercase).collect()
 }
 
-/// A plain name without the words of [`NODE_WORDS`] around it.
-fn core(mut name: &str) -> &str {
+/// Strips any [`NODE_WORDS`] from both ends of a normalised name: `fromnodeid` becomes `from`.
+fn strip_node_words(mut name: &str) -> &str {
     loop {
         let strip = |word: &&str| name.strip_prefix(word).or(name.strip_suffix(word));
         match NODE_WORDS.iter().find_map(strip) {

@@ -14,13 +14,15 @@ use crate::topology::file::options::Separator;
 pub(super) struct Row<'a> {
     /// The offset of the row in the file.
     pub(super) at: usize,
-    /// Its first line.
+    /// The row's first line. A quoted CSV cell may continue on further lines.
     pub(super) line: &'a str,
     /// The comments and empty lines between the previous row and this one.
     pub(super) above: &'a str,
-    /// The attribute list at its end, which is not one of the cells.
+    /// The attribute list at the end of the row, which is not one of the cells.
     pub(super) tail: Option<&'a str>,
+    /// The contents of all cells, concatenated.
     text: String,
+    /// The range of each cell in `text`.
     cells: Vec<Range<usize>>,
 }
 
@@ -59,13 +61,15 @@ impl<'a> Row<'a> {
     }
 }
 
+/// A reader that yields the rows of an edge list one at a time.
 pub(super) struct Rows<'a> {
     text: &'a str,
     position: usize,
     separator: Separator,
     csv: csv_core::Reader,
-    /// The unquoted cells of a CSV record, and the offset at which each ends.
+    /// The unquoted cells of the current CSV record, concatenated.
     record: Vec<u8>,
+    /// The offset in `record` at which each cell ends.
     ends: Vec<usize>,
 }
 
@@ -132,7 +136,8 @@ impl<'a> Rows<'a> {
             .map(|end| &record[std::mem::replace(&mut start, *end)..*end]);
         let mut may_join = true;
         while let Some(cell) = cells.next() {
-            // The CSV parser handles neither `a, "b, c"` nor the tuples in `(0, 0),(0, 1)`.
+            // The CSV parser wrongly splits the quoted cell in `a, "b, c"` and the tuples in
+            // `(0, 0),(0, 1)`. Rejoin the parts up to the closing character.
             let closing = match cell.trim_start().as_bytes() {
                 [b'"', ..] if cell.starts_with(' ') && cell.matches('"').count() == 1 => '"',
                 [b'(', ..] if !cell.contains(')') && !head.contains('"') => ')',
@@ -156,8 +161,8 @@ impl<'a> Rows<'a> {
         Ok(())
     }
 
-    /// Passes `input` to the CSV parser. Returns whether that completes the record. `filled` counts
-    /// what `record` and `ends` hold.
+    /// Passes `input` to the CSV parser. Returns whether that completes the record. `filled` holds
+    /// the used lengths of `record` and `ends`.
     fn feed(&mut self, input: &str, filled: &mut (usize, usize)) -> Result<bool, Limit> {
         let mut input = input.as_bytes();
         // The parser would take empty input for the end of the file.
@@ -184,7 +189,7 @@ impl<'a> Rows<'a> {
     }
 }
 
-/// Makes the cells source, arrow, target and attributes. Names may contain spaces.
+/// Splits a row into the cells source, arrow, target and attributes. Names may contain spaces.
 fn split_arrow_row(head: &str, row: &mut Row<'_>) {
     let Some([source, arrow, rest]) = line::split_at_arrow(head) else { return row.push(head) };
     row.push(unquote(source));

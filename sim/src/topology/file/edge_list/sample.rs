@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 use super::rows::{Row, Rows};
 use crate::topology::file::error::ReadError;
 
-/// The maximum number of rows and bytes in a sample.
+/// The maximum number of rows in a sample.
 pub(super) const SAMPLE_ROWS: usize = 1000;
+/// The size in bytes after which a sample ends, provided that it has a few rows.
 pub(super) const SAMPLE_BYTES: usize = 256 << 10;
 /// The maximum number of rows above the first link: titles and the header.
 pub(super) const PREAMBLE_ROWS_MAX: usize = 20;
@@ -43,7 +44,7 @@ pub(super) fn share_values(rows: &[Row<'_>], one: usize, other: usize) -> bool {
     !values(rows, one).is_disjoint(&values(rows, other))
 }
 
-/// Whether a column counts the rows, from 0 or 1.
+/// Whether a column holds consecutive row numbers, starting from 0 or 1.
 pub(super) fn counts_rows(rows: &[Row<'_>], column: usize) -> bool {
     let counts_from = |first: usize| {
         (first..).zip(rows).all(|(number, row)| row.cell(column).parse() == Ok(number))
@@ -51,7 +52,7 @@ pub(super) fn counts_rows(rows: &[Row<'_>], column: usize) -> bool {
     counts_from(0) || counts_from(1)
 }
 
-/// The columns that are not empty in all rows.
+/// The first columns that have a value in at least one row, up to [`COMPARED_COLUMNS_MAX`].
 pub(super) fn used_columns(rows: &[Row<'_>]) -> Vec<usize> {
     let width = rows.iter().map(Row::width).max().unwrap_or(0);
     let is_used = |column: &usize| rows.iter().any(|row| !row.cell(*column).is_empty());

@@ -1,4 +1,7 @@
-//! Decides, once per file, what separates the columns.
+//! Detects, once per file, what separates the columns.
+//!
+//! Each candidate separator is tried on the first lines. These are *masked* first: separators
+//! inside quotes and parentheses are replaced with `_`, so that they do not count.
 
 use std::collections::BTreeSet;
 
@@ -35,13 +38,13 @@ pub(super) fn detect(text: &str) -> Result<Separator, Ambiguity> {
         return Ok(Separator::Arrow);
     }
     let spaces = Split::new(&lines, Separator::Space);
-    let mut fitting: Vec<Split<'_>> =
+    let mut candidates: Vec<Split<'_>> =
         CSV_SEPARATORS.iter().filter_map(|separator| Split::new(&lines, *separator)).collect();
-    if let Some(split) = fitting.iter().chain(&spaces).find(|split| split.has_header) {
+    if let Some(split) = candidates.iter().chain(&spaces).find(|split| split.has_header) {
         return Ok(split.separator);
     }
-    fitting.retain(|split| !spaces.as_ref().is_some_and(|spaces| split.is_inside_words(spaces)));
-    if fitting.is_empty() {
+    candidates.retain(|split| !spaces.as_ref().is_some_and(|spaces| split.is_inside_words(spaces)));
+    if candidates.is_empty() {
         return Ok(without_delimiter(&lines, spaces));
     }
     // Each test narrows the choice, unless no candidate passes it.
@@ -51,14 +54,15 @@ pub(super) fn detect(text: &str) -> Result<Separator, Ambiguity> {
         |split| split.separator == Separator::Tab,
     ];
     for test in tests {
-        if fitting.iter().any(test) {
-            fitting.retain(test);
+        if candidates.iter().any(test) {
+            candidates.retain(test);
         }
     }
-    let rival = spaces.filter(|spaces| spaces.has_clean_ends() && spaces.has_shared_nodes());
-    match (&fitting[0], fitting.get(1)) {
+    let plausible_spaces =
+        spaces.filter(|spaces| spaces.has_clean_ends() && spaces.has_shared_nodes());
+    match (&candidates[0], candidates.get(1)) {
         (one, Some(other)) => Err(Ambiguity::Separator(one.separator, other.separator)),
-        (one, None) if rival.is_some() && !one.has_shared_nodes() => {
+        (one, None) if plausible_spaces.is_some() && !one.has_shared_nodes() => {
             Err(Ambiguity::Separator(one.separator, Separator::Space))
         }
         (one, None) => Ok(one.separator),
@@ -81,17 +85,20 @@ fn without_delimiter(lines: &[String], spaces: Option<Split<'_>>) -> Separator {
     CSV_SEPARATORS.into_iter().find(fits_most).unwrap_or(Separator::Space)
 }
 
-/// The sample as one separator splits it.
+/// The result of splitting the sample with one candidate separator.
 struct Split<'l> {
     separator: Separator,
-    /// The lines below any titles, and their non-empty cells.
+    /// The lines below any titles.
     lines: &'l [String],
+    /// The non-empty cells of each of `lines`.
     rows: Vec<Vec<&'l str>>,
     has_header: bool,
 }
 
 impl<'l> Split<'l> {
-    /// Returns `None` unless every line below the titles has two cells.
+    /// Splits `lines`, treating all up to the last line with fewer than two cells as titles.
+    /// Returns `None` if there are too many titles, if nothing else remains, or if a title looks
+    /// like a link.
     fn new(lines: &'l [String], separator: Separator) -> Option<Self> {
         let mut rows: Vec<Vec<&str>> = lines.iter().map(|line| cells(line, separator)).collect();
         let titles = rows.iter().rposition(|row| row.len() < 2).map_or(0, |last| last + 1);
@@ -118,7 +125,8 @@ impl<'l> Split<'l> {
         fits.then(|| Self { separator, lines: &lines[titles..], rows, has_header })
     }
 
-    /// The first two cells of each row. The first row is left out, since it may be a title.
+    /// The first two cells of each row. With more than two rows, the first is left out, since it
+    /// may be a title.
     fn ends(&self) -> impl Iterator<Item = [&'l str; 2]> {
         self.rows.iter().skip(usize::from(self.rows.len() > 2)).map(|row| [row[0], row[1]])
     }

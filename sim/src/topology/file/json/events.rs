@@ -26,7 +26,8 @@ pub(super) struct Events<'a, 'h> {
     /// The keys that lead to the current value. An element of a list has the key `[]`.
     pub(super) path: Vec<Cow<'a, str>>,
     pub(super) on_event: &'h mut Handler<'a, 'h>,
-    /// The error that stopped the deserializer, which can only carry a message.
+    /// The error that stopped the deserializer. It is kept here because a serde error can only
+    /// carry a message.
     pub(super) error: Option<ReadError>,
 }
 

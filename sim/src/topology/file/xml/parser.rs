@@ -68,8 +68,8 @@ impl<'a> Parser<'a> {
         Self { reader, depth: 0 }
     }
 
-    /// Enters the next child of the innermost open element, or leaves that element and returns
-    /// `None`.
+    /// Opens the next child of the innermost open element. If there is none, consumes the element's
+    /// end tag and returns `None`.
     pub(super) fn child(&mut self) -> Result<Option<Element<'a>>, ReadError> {
         self.next(None)
     }
@@ -82,7 +82,7 @@ impl<'a> Parser<'a> {
         self.next(Some(text))
     }
 
-    /// Leaves the innermost open element.
+    /// Consumes the rest of the innermost open element.
     pub(super) fn skip(&mut self) -> Result<(), ReadError> {
         let depth = self.depth;
         while self.depth >= depth.max(1) {
@@ -91,7 +91,7 @@ impl<'a> Parser<'a> {
         Ok(())
     }
 
-    /// Leaves the innermost open element, and returns its text without that of its children.
+    /// Consumes the rest of the innermost open element, and returns its text, excluding children.
     pub(super) fn text(&mut self) -> Result<String, ReadError> {
         let mut text = String::new();
         while self.child_after(&mut text)?.is_some() {
