@@ -8,6 +8,12 @@
 //! Use [`experiment`] to measure broadcasts, or drive a [`Simulation`] directly for other
 //! scenarios. Nodes are numbered from 1; most methods panic on a number that does not exist.
 
+// Conventions in this module and its children:
+// - A *member* is the simulated machine that a node runs on. It outlives crashes and restarts.
+// - A member's *index* is its node number minus 1.
+// - Times of type `u64` are virtual nanoseconds since the start. An `at: u64` is such a time, but
+//   an `at: usize` is a member's index.
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -63,7 +69,7 @@ pub use regions::Regions;
 pub use virtual_network::Traffic;
 use virtual_network::{Addresses, Network};
 
-/// A placeholder, replaced for each node.
+/// A placeholder in the shared configuration. Each node gets its own value when it starts.
 const START: Start = Start { incarnation: 0, nonce: [0; 16] };
 /// The key of all simulated networks.
 const KEY: Key = Key(*b"the simulated net has no secrets");
@@ -81,7 +87,7 @@ pub struct Options {
     pub spreading: Spreading,
     /// The one-way latency of a link, before faults.
     pub latency: Duration,
-    /// Measured latencies to use instead: see [`experiment::Experiment::hop_times`].
+    /// Measured latencies to use instead of `latency`: see [`experiment::Experiment::hop_times`].
     pub hop_times: Arc<[Vec<Duration>]>,
     /// Per-link properties, keyed by node pair with the lower number first.
     pub links: Vec<((u32, u32), LinkTraits)>,
@@ -126,7 +132,7 @@ enum Event {
     Packet(Packet),
     /// The node's timer expires, unless it has been rearmed.
     Deadline,
-    /// The node empties its receive buffer.
+    /// The node reads its receive buffer.
     Drain,
     /// A scheduled action, by index.
     Act(usize),
@@ -135,6 +141,7 @@ enum Event {
 /// A simulated network.
 #[derive(Debug)]
 pub struct Simulation {
+    /// The current virtual time.
     at: u64,
     queue: EventQueue,
     /// All scheduled actions, including those already applied.
@@ -153,7 +160,7 @@ pub struct Simulation {
     non_relaying: BTreeSet<u32>,
     /// The size to which [`Action::Send`] cuts or pads its text.
     payload_bytes: Option<usize>,
-    /// The part that the configurations of all nodes share.
+    /// The configuration shared by all nodes, from which each node's own is derived.
     config: Config,
     checker: Checker,
     applications: Option<Box<Applications>>,
@@ -181,10 +188,11 @@ pub struct Simulation {
     last_arrival_at: Option<u64>,
     /// The fault rules that nodes apply to outgoing datagrams.
     node_faults: Vec<FaultRule>,
-    /// The counters of nodes that have exited.
+    /// The summed counters of nodes that have exited.
     past: Counters,
+    /// The summed traffic of nodes that have exited.
     past_traffic: TrafficCounters,
-    /// How many nodes run, paused or not.
+    /// The number of running and paused nodes.
     living: u64,
     /// Scratch buffers shared by all nodes. Each node borrows them until its next flush.
     buffers: Buffers,
@@ -359,8 +367,8 @@ impl Simulation {
         self.drive(at, |node, now, _| node.tick(now));
     }
 
-    /// Gives a node an input, then does what the socket loop does: tick if due, flush, send and
-    /// rearm the timer.
+    /// Calls `act` with the node of the member at index `at`, then does what the socket loop does:
+    /// tick if due, flush, send and rearm the timer.
     fn drive(&mut self, at: usize, act: impl FnOnce(&mut Node, Now, &mut Outputs)) {
         let member = &mut self.members[at];
         let now = member.now(self.at);
@@ -400,9 +408,11 @@ impl Simulation {
             self.last_activity_at = *time;
         }
         *buffers = node.take_buffers();
+        // A leaving node exits once it has left and its fault injector holds no delayed datagrams,
+        // or its deadline for leaving has passed.
         let has_left = member.leaving && node.has_left(now);
-        let is_over = node.leaves_by().is_some_and(|by| by <= now.monotonic);
-        let mut ended = ((!member.treat(now, out) || is_over) && has_left).then_some(Life::Left);
+        let is_overdue = node.leaves_by().is_some_and(|by| by <= now.monotonic);
+        let mut ended = ((!member.treat(now, out) || is_overdue) && has_left).then_some(Life::Left);
         member.note_incarnation();
         for event in &out.events {
             note(trace, *time, || format!("{} {event:?}", members[at].id));
@@ -481,7 +491,8 @@ impl Simulation {
         self.send_on(node, &self.topic_of(node), payload, relays)
     }
 
-    /// Like [`Simulation::send_bytes`], on this topic instead of that of the node's [`Application`].
+    /// Like [`Simulation::send_bytes`], on `topic` instead of the default topic of the node's
+    /// [`Application`].
     ///
     /// # Errors
     ///
@@ -552,7 +563,8 @@ impl Simulation {
         self.members[node as usize - 1].node.as_deref()
     }
 
-    /// Like [`Simulation::node`], but returns the final state of a node that died.
+    /// Returns a node's last known state: like [`Simulation::node`], but a node that has crashed or
+    /// left is returned as it was when it stopped.
     #[must_use]
     pub fn node_at_last(&self, node: u32) -> Option<&Node> {
         let member = &self.members[node as usize - 1];

@@ -18,7 +18,7 @@ use super::member::Member;
 use super::{Event, Life, Simulation, nanos, note};
 use crate::topology::{self, Bounds};
 
-/// The size of the address sample that a node starts with, as in the launcher.
+/// The number of random peer addresses that a node knows at its start, as in the launcher.
 const SAMPLE: usize = 16;
 
 /// An operation on a simulation. Nodes are identified by number.
@@ -125,7 +125,7 @@ impl Simulation {
         match action {
             Action::Send { node, text, relays } => {
                 if self.life(*node) == Life::Up {
-                    // Ignore refusals, such as that of a node that is leaving.
+                    // Ignore a refusal, for example by a node that is leaving.
                     let _ = self.send_bytes(*node, &sized(text, self.payload_bytes), *relays);
                 }
             }
@@ -211,7 +211,7 @@ impl Simulation {
             let others = nodes.iter().filter(|node| **node != number.0);
             others.map(|node| self.addresses.peer(*node)).collect()
         };
-        // Each start draws another seed, so it has a nonce of its own.
+        // Each start draws a new seed, which also makes its nonce unique.
         let seed = self.rng.next_u64();
         let nonce = (u128::from(seed) << 64 | u128::from(self.at)).to_le_bytes();
         let start = Start { incarnation, nonce };
@@ -283,7 +283,8 @@ impl Simulation {
         }
     }
 
-    /// Makes a node leave gracefully, after the hand-over if its application makes one.
+    /// Makes a node leave gracefully. If its application has a hand-over timeout, the node first
+    /// hands its unshared messages over to its peers.
     pub fn leave(&mut self, node: u32) {
         let at = node as usize - 1;
         if self.members[at].life == Life::Up && !self.hand_over(at) {
@@ -304,13 +305,13 @@ impl Simulation {
     fn rewire(&mut self, bounds: Bounds, seed: u64) {
         let up: Vec<u32> = (1..=self.nodes()).filter(|node| self.life(*node) == Life::Up).collect();
         let Ok(graph) = topology::build_within(up.len() as u32, bounds, seed) else { return };
-        for (place, node) in (1..).zip(&up) {
-            let peers = topology::neighbours(&graph, place).into_iter();
-            let peers: Vec<u32> = peers.map(|place| up[place as usize - 1]).collect();
+        for (position, node) in (1..).zip(&up) {
+            let peers = topology::neighbours(&graph, position).into_iter();
+            let peers: Vec<u32> = peers.map(|position| up[position as usize - 1]).collect();
             let at = *node as usize - 1;
-            let there: Vec<_> = peers.iter().map(|node| self.addresses.peer(*node)).collect();
+            let addresses: Vec<_> = peers.iter().map(|node| self.addresses.peer(*node)).collect();
             self.members[at].neighbours = peers.into();
-            self.drive(at, |node, now, _| node.rewire(now, &there));
+            self.drive(at, |node, now, _| node.rewire(now, &addresses));
         }
     }
 
@@ -335,6 +336,7 @@ impl Simulation {
                 node.set_options(with_relaying(&self.node_options, member.is_relaying));
             }
         }
+        // Flush each node and rearm its timer, since the new options may change its deadline.
         for node in self.living() {
             self.ask(node, |_, _| ());
         }
@@ -405,8 +407,8 @@ impl Simulation {
         let recorded = self.eavesdropper.as_ref();
         let chosen = recorded.and_then(|recorded| recorded.recorded().nth(back as usize).cloned());
         let Some((sender, receiver, bytes)) = chosen else { return };
-        let place = |node: u32| node - 1;
-        self.inject((from.map_or(sender, place), to.map_or(receiver, place), bytes));
+        let index_of = |node: u32| node - 1;
+        self.inject((from.map_or(sender, index_of), to.map_or(receiver, index_of), bytes));
     }
 
     /// Sends a datagram as the eavesdropper.

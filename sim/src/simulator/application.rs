@@ -1,4 +1,7 @@
-//! The application on each node: what it sends, how it reads, and how it stops.
+//! The simulated application on each node: what it sends, how it reads, and how it stops.
+//!
+//! A *replica* is a copy of a message that another node has confirmed. In a *hand-over*, a node
+//! that is about to leave first passes on the messages that no other node has.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -22,7 +25,8 @@ const AUDIT_INTERVAL: Duration = Duration::from_millis(100);
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Application {
-    /// The topic of its messages, unless [`Simulation::send_on`] names another.
+    /// The topic of the messages that the application sends, unless [`Simulation::send_on`] names
+    /// another.
     pub sends_on: Topic,
     /// The topic that it subscribes to; `None` for all.
     pub filter: Option<Topic>,
@@ -32,10 +36,10 @@ pub struct Application {
     pub forgets_cursor: bool,
     /// Whether it keeps what it reads for [`Simulation::take_items`].
     pub keeps_items: bool,
-    /// Makes the node durable: the minimum time between two saves of its store. A crash loses what
-    /// arrived since the last one, and a graceful leave loses nothing.
+    /// The minimum time between two saves of the node's store; setting it makes the node durable. A
+    /// crash loses what arrived since the last save, and a graceful leave loses nothing.
     pub save_interval: Option<Duration>,
-    /// How many replicas it asks for, for up to three seconds after each send.
+    /// The number of replicas to wait for after each send. The wait lasts up to three seconds.
     pub replicas: usize,
     /// How long it may take to hand messages over before it leaves.
     pub hand_over_timeout: Duration,
@@ -49,10 +53,11 @@ pub(super) struct Running {
     disk: Disk,
     /// The messages that lack replicas, each with the deadline for getting them.
     unconfirmed: Vec<(MessageId, u64)>,
-    /// The counts of replicas that have yet to be checked.
+    /// The final replica count of each message whose wait has ended, until it is checked.
     counted: Vec<(MessageId, usize)>,
     /// When the hand-over times out, if one is in progress.
     leaves_by: Option<u64>,
+    /// When the next expensive checks are due; see [`AUDIT_INTERVAL`].
     audit_at: u64,
 }
 
@@ -70,6 +75,7 @@ impl Applications {
         (checks == Checks::All).then(Box::default)
     }
 
+    /// The application of the member at index `at`. A member without one gets the default.
     fn of(&mut self, at: usize) -> &mut Running {
         if self.running.len() <= at {
             self.running.resize_with(at + 1, Running::default);
@@ -83,9 +89,9 @@ impl Applications {
         let Running { behaviour, unconfirmed, counted, leaves_by, .. } = self.of(at);
         unconfirmed.retain(|&(id, until)| {
             let count = node.replicas(now, id, behaviour.replicas);
-            let is_open = count < behaviour.replicas && time < until;
-            counted.extend((!is_open).then_some((id, count)));
-            is_open
+            let is_waiting = count < behaviour.replicas && time < until;
+            counted.extend((!is_waiting).then_some((id, count)));
+            is_waiting
         });
         let leaves = leaves_by.take_if(|by| *by <= time || node.unshared().next().is_none());
         leaves.map(|_| node.leave(now)).is_some()
@@ -125,8 +131,9 @@ impl Simulation {
         count
     }
 
-    /// Describes the first message that a node or one of its neighbours knows, and that the node's
-    /// subscriber has neither read nor found in a gap. Nodes without a neighbour are exempt.
+    /// Describes the first undelivered message, if any: a message known to a node or its neighbours
+    /// that the node's subscriber has neither read nor been told is lost. Nodes without a neighbour
+    /// are exempt.
     #[must_use]
     pub fn undelivered(&self) -> Option<String> {
         let all = self.applications.as_ref()?;
@@ -178,7 +185,7 @@ impl Simulation {
         }
     }
 
-    /// Starts the hand-over if the member's application makes one. Returns whether it does.
+    /// Starts a hand-over and returns true, unless the application's hand-over timeout is zero.
     pub(super) fn hand_over(&mut self, at: usize) -> bool {
         let Some(running) = self.applications.as_mut().map(|all| all.of(at)) else { return false };
         let timeout = running.behaviour.hand_over_timeout;
@@ -190,7 +197,7 @@ impl Simulation {
         true
     }
 
-    /// Lets a member's application read and save after a flush, and checks what it learns.
+    /// Lets a member's application read and save after a flush, and checks the results.
     pub(super) fn run_application(&mut self, at: usize) {
         if let Err(what) = self.try_application(at) {
             self.checker.violated(self.at, self.members[at].id, what);

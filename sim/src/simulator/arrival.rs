@@ -8,7 +8,7 @@ use super::{Event, Life, Simulation, eavesdropper, note, secrecy};
 const DRAIN_MAX: usize = 64;
 
 impl Simulation {
-    /// A datagram arrives.
+    /// Delivers or buffers a datagram. `from` and `to` are member indices.
     pub(super) fn arrive(&mut self, from: u32, to: u32, bytes: &[u8]) {
         let at = self.at;
         note(&mut self.trace, at, || {
@@ -20,25 +20,26 @@ impl Simulation {
             Life::Up if self.drain_after == 0 => {
                 let sender = NodeId(from + 1);
                 let from = self.addresses.of(sender).into();
-                let mut counted = false;
-                let is_watched = self.eavesdropper.is_some();
-                let (is_strict, mut refused) =
+                let mut accepted = false;
+                let has_eavesdropper = self.eavesdropper.is_some();
+                let (requires_encryption, mut clear_text_check) =
                     (self.checker.requires_encryption(member.id), Ok(()));
                 self.drive(to as usize, |node, now, out| {
                     let mut receive =
                         |node: &mut Node| node.receive_alone(now, from, bytes, out, &mut |_| ());
-                    if is_watched {
-                        counted = eavesdropper::receive_checked(node, bytes, receive);
+                    if has_eavesdropper {
+                        accepted = eavesdropper::receive_checked(node, bytes, receive);
                     } else {
                         receive(node);
                     }
-                    if is_strict {
-                        refused = secrecy::check_refused(node, bytes);
+                    if requires_encryption {
+                        clear_text_check = secrecy::check_refused(node, bytes);
                     }
                 });
-                refused.unwrap_or_else(|what| self.checker.violated(at, NodeId(to + 1), what));
+                clear_text_check
+                    .unwrap_or_else(|what| self.checker.violated(at, NodeId(to + 1), what));
                 self.checker.on_receive(at, sender, NodeId(to + 1), bytes);
-                if counted {
+                if accepted {
                     self.note_counted(to as usize, bytes);
                 }
             }
@@ -59,29 +60,30 @@ impl Simulation {
         while self.members[at].life == Life::Up && !self.members[at].buffer.is_empty() {
             let member = &mut self.members[at];
             let batch: Vec<_> = std::iter::from_fn(|| member.unbuffer()).take(DRAIN_MAX).collect();
-            let (mut counted, addresses) = (Vec::new(), self.addresses);
-            let is_watched = self.eavesdropper.is_some();
+            let (mut accepted, addresses) = (Vec::new(), self.addresses);
+            let has_eavesdropper = self.eavesdropper.is_some();
             let id = member.id;
-            let (is_strict, mut refused) = (self.checker.requires_encryption(id), Ok(()));
+            let (requires_encryption, mut clear_text_check) =
+                (self.checker.requires_encryption(id), Ok(()));
             self.drive(at, |node, now, _| {
                 for (from, bytes) in &batch {
                     let from = addresses.of(NodeId(from + 1)).into();
                     let receive = |node: &mut Node| node.receive(now, from, bytes);
-                    if !is_watched {
+                    if !has_eavesdropper {
                         receive(node);
                     } else if eavesdropper::receive_checked(node, bytes, receive) {
-                        counted.push(bytes);
+                        accepted.push(bytes);
                     }
-                    if is_strict && refused.is_ok() {
-                        refused = secrecy::check_refused(node, bytes);
+                    if requires_encryption && clear_text_check.is_ok() {
+                        clear_text_check = secrecy::check_refused(node, bytes);
                     }
                 }
             });
-            refused.unwrap_or_else(|what| self.checker.violated(self.at, id, what));
+            clear_text_check.unwrap_or_else(|what| self.checker.violated(self.at, id, what));
             for (from, bytes) in &batch {
                 self.checker.on_receive(self.at, NodeId(from + 1), self.members[at].id, bytes);
             }
-            counted.into_iter().for_each(|bytes| self.note_counted(at, bytes));
+            accepted.into_iter().for_each(|bytes| self.note_counted(at, bytes));
         }
     }
 

@@ -18,7 +18,8 @@ pub(super) struct Cluster {
 }
 
 impl Cluster {
-    /// Starts a node that, unlike a launched one, has no sessions and no sample.
+    /// Starts a node that, unlike one from the launcher, has no pre-established sessions and no
+    /// sample of peer addresses.
     pub(super) fn start(&self, config: Config, now: Now) -> Node {
         let config = Config { launch: None, sample: Vec::new(), ..config };
         let mut node = Node::with_cluster(&config, &self.options, now);
@@ -30,15 +31,15 @@ impl Cluster {
 }
 
 impl Simulation {
-    /// Starts all nodes from now on independently and with these options. Use it with
-    /// [`Simulation::waiting`].
+    /// Makes nodes that start from now on join as independent processes with these options. Use it
+    /// with [`Simulation::waiting`].
     pub fn use_cluster_options(&mut self, options: ClusterOptions) {
         let seeds = self.cluster.take().and_then(|cluster| cluster.seeds);
         self.cluster = Some(Cluster { options, seeds });
     }
 
     /// Sets the seeds of all running and future nodes, like a change to a DNS name. An empty list
-    /// is a name that does not resolve. Paused nodes keep their seeds.
+    /// simulates a name that does not resolve. Paused nodes keep their seeds.
     pub fn set_seeds(&mut self, nodes: &[u32]) {
         let seeds: Vec<_> = nodes.iter().map(|node| self.addresses.peer(*node).addr).collect();
         for node in self.living() {
@@ -49,7 +50,7 @@ impl Simulation {
     }
 
     /// Runs a [survey](Node::survey) from a node until it finishes. Returns `None` if the node is
-    /// not up, is busy, or stops before that.
+    /// not up, is busy, or stops before the survey finishes.
     ///
     /// # Errors
     ///

@@ -37,6 +37,7 @@ impl Simulation {
         let (from, nodes) = (members[at].id, members.len() as u32);
         for (to, bytes) in out.datagrams() {
             let Some(to) = node_at(to) else { continue };
+            // Addresses beyond the last node belong to the eavesdropper.
             if let (Some(eavesdropper), true) = (eavesdropper.as_mut(), to.0 > nodes) {
                 eavesdropper.on_receive(*time, from, to.0 - 1, bytes.len(), checker);
             }
@@ -56,6 +57,7 @@ impl Simulation {
                 let ends = (self.addresses.of(from), self.addresses.of(to));
                 capture.add(member::wall(*time), ends, bytes, !passes);
             }
+            // On hosts, `paths.send` has already scheduled the packets.
             let (Some(decision), None) = (decision, &self.paths) else { continue };
             let bytes = decision.changed.as_deref().unwrap_or(bytes);
             for _ in 0..decision.copies {

@@ -8,8 +8,9 @@ use gossip_protocol::{Node, Now, RestoreError};
 #[derive(Debug, Default)]
 pub(super) struct Disk {
     pub(super) saved_at: u64,
+    /// The node's saved record of the messages that it has evicted, if there are any.
     evicted: Option<Vec<u8>>,
-    /// The index of the first of `messages`.
+    /// The index in the node's store of the first entry of `messages`.
     first: u64,
     messages: VecDeque<Vec<u8>>,
 }
@@ -19,6 +20,7 @@ impl Disk {
         self.evicted.is_some() || !self.messages.is_empty()
     }
 
+    /// Drops the messages that the node has evicted since the last save, and appends the new ones.
     pub(super) fn save(&mut self, node: &Node, at: u64) {
         let stored = node.stored();
         if stored.start > self.first {

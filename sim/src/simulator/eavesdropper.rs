@@ -18,8 +18,9 @@ use super::virtual_network::node_at;
 pub const EARS: u32 = 2;
 /// The number of most recent datagrams that are kept.
 const RECENT_MAX: usize = 256;
-/// The size of a sparse sample that reaches further back: one in every `SAMPLE_INTERVAL` datagrams.
+/// The maximum size of the sparse sample, which keeps older datagrams available for replay.
 const SAMPLE_MAX: usize = 256;
+/// The sparse sample takes one datagram out of this many.
 const SAMPLE_INTERVAL: u64 = 37;
 /// The maximum ratio of bytes received to bytes sent at one of the eavesdropper's addresses.
 const AMPLIFICATION_MAX: usize = 3;
@@ -74,10 +75,10 @@ impl Eavesdropper {
         bytes: usize,
         checker: &mut Checker,
     ) {
-        let (sent, got) = self.balance.entry(to).or_default();
-        *got += bytes;
-        if *got > AMPLIFICATION_MAX * *sent {
-            let what = format!("sent {got} bytes to an address that sent only {sent}");
+        let (sent, received) = self.balance.entry(to).or_default();
+        *received += bytes;
+        if *received > AMPLIFICATION_MAX * *sent {
+            let what = format!("sent {received} bytes to an address that sent only {sent}");
             checker.violated(at, from, what);
         }
     }

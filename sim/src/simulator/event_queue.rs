@@ -48,11 +48,13 @@ pub(super) struct EventQueue {
     later: BTreeMap<u64, Vec<Entry>>,
     /// The current bucket, sorted with the next event last.
     current: Vec<Entry>,
+    /// The number of the current bucket: its start time shifted right by [`BUCKET_BITS`].
     bucket: u64,
     /// Events scheduled for the current bucket after it was sorted.
     added: BinaryHeap<Reverse<Entry>>,
     /// The empty buffer of the largest finished bucket, kept for reuse.
     spare: Vec<Entry>,
+    /// The number of events scheduled so far, from which each gets its `sequence`.
     scheduled: u64,
 }
 
@@ -140,8 +142,8 @@ mod tests {
             schedule_and_drain(&mut queue, &later, 3 * bucket),
             [(8, 6), (9, 5), (3 * bucket, 1)]
         );
-        // An event is added ahead of those already in its bucket, then one after that bucket was
-        // sorted.
+        // Add an event that precedes the others in its bucket, then add another after the bucket
+        // has been sorted.
         assert_eq!(
             schedule_and_drain(&mut queue, &[(7 * bucket, 3)], 7 * bucket + 1),
             [(7 * bucket, 3), (7 * bucket + 1, 9)]

@@ -96,7 +96,7 @@ pub enum Until {
     #[default]
     Quiet,
     /// Every live node has every message. Copies not yet sent are not counted, and the handshakes
-    /// may not be either: see [`Experiment::skips_greetings`].
+    /// may be skipped: see [`Experiment::skips_greetings`].
     Covered,
 }
 
@@ -145,10 +145,11 @@ impl Experiment {
         }
     }
 
-    /// Whether links start established, without handshakes. In a large network, handshakes are most
-    /// of the traffic until full coverage. They are skipped only if they cannot affect the spread
-    /// and complete costs are not needed: a flood without faults or warm-up that runs
-    /// [`Until::Covered`].
+    /// Whether the handshakes are skipped, so that links start established.
+    ///
+    /// In a large network, handshakes are most of the traffic until full coverage. They are skipped
+    /// only if they cannot affect the spread and complete costs are not needed: a flood without
+    /// faults or warm-up that runs [`Until::Covered`].
     #[must_use]
     pub fn skips_greetings(&self) -> bool {
         let are_links_plain = self.links.is_empty() && self.hop_times.is_empty();

@@ -1,4 +1,6 @@
 //! Senders that keep their send window full.
+//!
+//! A *feed* is a queue of messages at one node, which sends each as soon as flow control allows.
 
 use std::time::Duration;
 
@@ -12,10 +14,11 @@ const TEXT: &str = "one of many";
 /// The messages that a node has yet to send.
 #[derive(Debug)]
 pub(super) struct Feed {
+    /// The number of messages left.
     texts: u32,
     /// The length of each random payload; `None` for [`TEXT`].
     bytes: Option<usize>,
-    /// The time at which it began to wait for its send window.
+    /// The time at which the node began to wait for its send window.
     since: u64,
 }
 
@@ -72,7 +75,7 @@ impl Simulation {
 
     /// Sends as many queued messages as the window allows.
     pub(super) fn offer(&mut self, at: usize) {
-        // Removed first, because sending re-enters this function.
+        // Take the feed out of the map first, because sending re-enters this function.
         let Some(mut feed) = self.feeds.remove(&at) else { return };
         let node = self.members[at].id.0;
         self.held_up = self.held_up.max(Duration::from_nanos(self.at - feed.since));
@@ -96,7 +99,7 @@ impl Simulation {
         }
     }
 
-    /// Excludes the time a node was paused from the time it was blocked.
+    /// Records that a node has resumed, so that the pause does not count as time spent blocked.
     pub(super) fn on_resume(&mut self, at: usize) {
         self.checker.resumed.insert(self.members[at].id, self.at);
         if let Some(feed) = self.feeds.get_mut(&at) {

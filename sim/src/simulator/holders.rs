@@ -11,7 +11,7 @@ use super::member::Member;
 pub(super) struct Holders {
     /// For each message, the nodes that had it when they stopped, as `(member ID, node number)`.
     ended: BTreeMap<MessageId, BTreeSet<(NodeId, NodeId)>>,
-    /// By member index, the messages that it accepted and no other member had at the last check.
+    /// For each member index, the member's own messages that no other member had at the last check.
     unshared: BTreeMap<usize, Vec<MessageId>>,
 }
 

@@ -134,7 +134,7 @@ pub struct LinkTraffic {
 /// An IP packet on its way to a downlink.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Packet {
-    /// `None` if another packet of the datagram was lost.
+    /// The datagram that the packet is part of; `None` if another of its packets was lost.
     datagram: Option<Ticket>,
     bytes: u32,
     is_last: bool,
@@ -144,7 +144,7 @@ pub(super) struct Packet {
 #[derive(Debug)]
 pub(super) struct Paths {
     hosts: Hosts,
-    /// Indexed by node number, up to the highest that has sent or received.
+    /// Each host and its queues, indexed by node number. Grows when a node first sends or receives.
     ends: Vec<End>,
     intact: Intact,
     /// The longest delays so far, in nanoseconds. The first is uplink queueing plus both hosts'
@@ -290,12 +290,19 @@ impl Paths {
 
 /// The sizes of the IPv4 packets that carry a UDP payload of `bytes` (RFC 791).
 fn packet_sizes(bytes: usize, mtu: usize) -> impl ExactSizeIterator<Item = usize> {
-    let (total, room) = (UDP_HEADER_BYTES + bytes, mtu - IP_HEADER_BYTES);
-    // Fragment offsets count in units of 8 bytes, so only the last fragment can use all the room.
-    let step = room / 8 * 8;
-    let full = total.saturating_sub(room).div_ceil(step);
-    (0..full + 1)
-        .map(move |index| IP_HEADER_BYTES + if index < full { step } else { total - full * step })
+    let (total, payload_max) = (UDP_HEADER_BYTES + bytes, mtu - IP_HEADER_BYTES);
+    // Fragment offsets count in units of 8 bytes, so all fragments but the last carry a multiple of
+    // 8.
+    let fragment_bytes = payload_max / 8 * 8;
+    let full_fragments = total.saturating_sub(payload_max).div_ceil(fragment_bytes);
+    (0..full_fragments + 1).map(move |index| {
+        IP_HEADER_BYTES
+            + if index < full_fragments {
+                fragment_bytes
+            } else {
+                total - full_fragments * fragment_bytes
+            }
+    })
 }
 
 #[cfg(test)]

@@ -1,4 +1,7 @@
 //! The protocol invariants checked after every step, and the records needed to check them.
+//!
+//! A *member* is the simulated machine that a node runs on, and its *start count* tells its
+//! restarts apart. Times of type `u64` are virtual nanoseconds since the start of the simulation.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
@@ -40,7 +43,7 @@ pub enum Checks {
     Deliveries,
 }
 
-/// The time of an order stamp, and its tie-break.
+/// A message's order stamp: its time, and the message ID that breaks ties.
 pub(super) type Stamp = (u64, MessageId);
 
 /// The record of a message that its origin accepted.
@@ -49,8 +52,9 @@ pub(super) struct Sent {
     pub(super) at: u64,
     pub(super) payload: Payload,
     pub(super) topic: Topic,
-    /// The origin's wall clock, and the time of the order stamp.
+    /// The send time by the origin's wall clock.
     pub(super) sent_at: Wall,
+    /// The time of the message's order stamp.
     pub(super) stamp_time: u64,
     relays: u8,
     /// The time of its latest delivery to any member.
@@ -268,8 +272,8 @@ impl Checker {
         }
     }
 
-    /// Checks that the first stored path agrees with the sender and hop count of the delivery,
-    /// `via`.
+    /// Checks that the first stored path agrees with `via`, the sender and hop count that the
+    /// delivery event reported.
     fn check_first_path(&mut self, at: u64, member: &Member, id: MessageId, via: (NodeId, u32)) {
         // With very small limits, the message may already be evicted.
         let Some(info) = member.node.as_ref().and_then(|node| node.message(id)) else { return };
@@ -293,9 +297,9 @@ impl Checker {
         let Some(info) = member.node.as_ref().and_then(|node| node.message(id)) else { return };
         for path in &info.paths {
             let ends = (path.path.first().copied().flatten(), path.path.last().copied().flatten());
-            let whole = path.path.iter().all(Option::is_some);
-            let fits = !whole || path.path.len() == path.hops as usize + 1;
-            if ends != (Some(id.origin.node), Some(member.number)) || !fits {
+            let is_untruncated = path.path.iter().all(Option::is_some);
+            let matches_hops = !is_untruncated || path.path.len() == path.hops as usize + 1;
+            if ends != (Some(id.origin.node), Some(member.number)) || !matches_hops {
                 self.violated(at, member.id, format!("{id} has an invalid path: {path:?}"));
             }
         }
@@ -311,7 +315,8 @@ impl Checker {
         (from, to): (usize, NodeId),
         bytes: &[u8],
     ) {
-        // A node that delays datagrams ticks for each of them, which is not a busy loop.
+        // A node that delays datagrams ticks for each of them, which is not a busy loop. Each
+        // datagram sent therefore discounts two ticks.
         members[from].ticks.1 = members[from].ticks.1.saturating_sub(2);
         if self.checks != Checks::All {
             return;

@@ -8,7 +8,8 @@ use gossip_protocol::{
 use rand::Rng;
 use rand::rngs::Xoshiro256PlusPlus;
 
-/// When the wall clocks of all nodes begin: 2026-01-01.
+/// The wall-clock time at which a simulation starts, 2026-01-01, in nanoseconds since the Unix
+/// epoch.
 const WALL_START: u64 = 1_767_225_600_000_000_000;
 /// The reading of an accurate wall clock at a simulated time.
 pub(super) fn wall(at: u64) -> u64 {
@@ -49,20 +50,23 @@ pub(super) struct Member {
     pub(super) number: NodeId,
     /// Its latest incarnation; 0 before the first start.
     pub(super) incarnation: Incarnation,
-    /// How often it started.
+    /// The number of times that a node has started on this member.
     pub(super) starts: u32,
-    /// How many incarnations it had. A running node may raise its own.
+    /// The number of incarnations so far. This can exceed `starts`, because a running node may
+    /// raise its incarnation.
     pub(super) lives: u32,
     /// Whether it has no subscriber, and so emits no message events.
     pub(super) is_silent: bool,
     /// Whether its node passes on the messages of others.
     pub(super) is_relaying: bool,
-    /// Its initial neighbours, and the seed of its initial address sample.
+    /// The neighbours that its node starts with.
     pub(super) neighbours: Box<[u32]>,
+    /// The seed for the random peer addresses that its node starts with.
     pub(super) sample_seed: u64,
     /// Whether it has begun a graceful shutdown.
     pub(super) leaving: bool,
-    /// How far its monotonic clock is ahead of the simulation's. As on real hosts, all differ.
+    /// How far its monotonic clock is ahead of the simulation's, in nanoseconds. As on real hosts,
+    /// every member's clock differs.
     pub(super) ahead: u64,
     /// The error of its wall clock, in nanoseconds.
     pub(super) wall_off: i64,
@@ -72,7 +76,7 @@ pub(super) struct Member {
     pub(super) buffer: VecDeque<(u32, Vec<u8>)>,
     pub(super) buffered_bytes: usize,
     pub(super) drain_scheduled: bool,
-    /// The start of the current one-second window, and the number of ticks in it.
+    /// The current second of virtual time, and the number of ticks in it, to detect busy loops.
     pub(super) ticks: (u64, u32),
 }
 
@@ -172,7 +176,7 @@ impl Member {
         self.buffered_bytes = 0;
     }
 
-    /// Whether it runs, paused or not.
+    /// Whether the member's node is running or paused.
     pub(super) fn is_alive(&self) -> bool {
         matches!(self.life, Life::Up | Life::Paused)
     }

@@ -6,6 +6,10 @@
 
 use std::net::{Ipv4Addr, SocketAddrV4};
 
+/// The block types.
+const SECTION_HEADER_BLOCK: u32 = 0x0a0d_0d0a;
+const INTERFACE_BLOCK: u32 = 1;
+const ENHANCED_PACKET_BLOCK: u32 = 6;
 /// Packets begin with their IP header: `LINKTYPE_RAW`.
 const LINK_TYPE: u32 = 101;
 /// The option that sets the timestamp unit to 10⁻⁹ s (`if_tsresol`, one byte and three of padding).
@@ -30,12 +34,14 @@ impl Capture {
         let mut capture = Self { bytes: Vec::new() };
         let (byte_order, version, unknown_length) = (0x1a2b_3c4d_u32, 1u32, u64::MAX);
         capture.block(
-            0x0a0d_0d0a,
+            SECTION_HEADER_BLOCK,
             &[&byte_order.to_le_bytes(), &version.to_le_bytes(), &unknown_length.to_le_bytes()],
         );
         // A snapshot length of 0 means that packets are not truncated.
-        capture
-            .block(1, &[&LINK_TYPE.to_le_bytes(), &[0; 4], &TIMES_IN_NANOSECONDS, &END_OF_OPTIONS]);
+        capture.block(
+            INTERFACE_BLOCK,
+            &[&LINK_TYPE.to_le_bytes(), &[0; 4], &TIMES_IN_NANOSECONDS, &END_OF_OPTIONS],
+        );
         capture
     }
 
@@ -63,7 +69,7 @@ impl Capture {
             datagram,
             padding,
         ];
-        self.block(6, &[&packet[..], options].concat());
+        self.block(ENHANCED_PACKET_BLOCK, &[&packet[..], options].concat());
     }
 
     /// Appends a block: its type, its length, its body, and its length again.

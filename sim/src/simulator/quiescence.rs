@@ -20,8 +20,8 @@ impl Simulation {
             .or_else(|| self.incomplete_message())
     }
 
-    /// Describes the first node with an incomplete message. If no node can supply the rest, the
-    /// message has to be abandoned.
+    /// Describes the first node that has only part of a message. Even if no peer can supply the
+    /// rest, the node must eventually abandon the message.
     fn incomplete_message(&self) -> Option<String> {
         let is_fetching = |node: &Node| node.transport_status().incomplete_messages > 0;
         let member = self.alive().find(|member| member.node.as_deref().is_some_and(is_fetching))?;
@@ -32,7 +32,7 @@ impl Simulation {
     /// without evictions, `None` means that every node has every message.
     #[must_use]
     pub fn lacking(&self) -> Option<String> {
-        let is_at = |sent: &Sent, id, member: &Member| {
+        let has_message = |sent: &Sent, id, member: &Member| {
             let knows = || member.node.as_ref().is_some_and(|node| node.knows(id));
             sent.is_at(member) || member.is_silent && knows()
         };
@@ -41,9 +41,9 @@ impl Simulation {
                 let node = self.members[*node as usize - 1].node.as_ref();
                 node.is_some_and(|node| node.holds(*id))
             };
-            self.alive().filter(|member| !is_at(sent, *id, member)).find_map(|lacks| {
-                let holder = self.neighbours(lacks.id.0).into_iter().find(holds)?;
-                Some(format!("node {} lacks {id}, which node {holder} holds", lacks.id))
+            self.alive().filter(|member| !has_message(sent, *id, member)).find_map(|member| {
+                let holder = self.neighbours(member.id.0).into_iter().find(holds)?;
+                Some(format!("node {} lacks {id}, which node {holder} holds", member.id))
             })
         })
     }
@@ -126,8 +126,8 @@ impl Simulation {
         links(member).iter().filter(|(_, state)| *state != PeerState::Removed).count()
     }
 
-    /// Describes the first live node that is disconnected although not all its possible links are
-    /// permanently broken.
+    /// Describes the first live node that is disconnected from the network, if any. A node is
+    /// exempt if its links to all connected nodes are permanently broken.
     #[must_use]
     pub fn apart(&self) -> Option<String> {
         let adjacency_list = |member: &Member| {

@@ -22,7 +22,8 @@ pub struct Regions {
 
 impl Regions {
     /// `latencies[a][b]` is the latency from region `a` to region `b`. `of_nodes` has the region of
-    /// each node, node 1 first. Later nodes are in no region, and have the network's latency.
+    /// each node, node 1 first. Nodes beyond the end of that list are in no region, and use the
+    /// network's default latency.
     ///
     /// # Panics
     ///

@@ -1,4 +1,6 @@
-//! The invariants of encryption, and what the other invariants need to know of encrypted datagrams.
+//! Checks the invariants of encryption: no nonce is reused, and a node that requires encryption
+//! neither sends nor accepts clear text. Also records the contents of encrypted datagrams, so that
+//! the other invariants can be checked on them.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
@@ -22,8 +24,8 @@ pub(super) struct Secrecy {
     requiring: BTreeSet<NodeId>,
     /// The nonces used with each key, by key hash, across all nodes and restarts.
     nonces: HashMap<[u8; 32], HashSet<u64>>,
-    /// Keyed by authentication tag. Stored because the sender's key may be gone by the time that a
-    /// datagram leaves or arrives.
+    /// The contents of each encrypted datagram, by authentication tag. They are stored because the
+    /// sender's key may be gone by the time that a datagram leaves or arrives.
     contents: HashMap<[u8; TAG_BYTES], Contents>,
 }
 

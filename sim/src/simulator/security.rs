@@ -4,7 +4,7 @@ use gossip_protocol::{Config, Encryption, Key, Keys, Node, Now, Security, Securi
 
 use super::{KEY, Life, Simulation};
 
-/// What one node is started with, like its options and its key file.
+/// The security settings of one node. They stand in for a real node's options and key file.
 #[derive(Debug)]
 pub(super) struct Settings {
     security: Security,

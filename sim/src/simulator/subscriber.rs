@@ -1,4 +1,7 @@
 //! A member's subscriber, and the invariants on what it reads.
+//!
+//! A subscriber must read each sender's messages once and in order. A missing message holds back
+//! the sender's later ones until the *gap timeout* expires, and is then reported as a *gap*.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,9 +13,10 @@ use gossip_protocol::{
 
 use super::invariants::{Sent, Stamp};
 
-/// How many gap timeouts a missing message may delay its sender's later ones, if no peer offers it.
+/// The longest wait for a missing message that no peer offers, in gap timeouts.
 const TIMEOUTS_MAX: u32 = 2;
-/// The limit for any missing message: the usual wait, plus 60 timeouts while it is being fetched.
+/// The longest wait for any missing message, in gap timeouts: the usual wait, plus 60 while the
+/// message is being fetched.
 const EXTENDED_TIMEOUTS_MAX: u32 = 60 + TIMEOUTS_MAX;
 /// The extra delay allowed while a node that has just started catches up.
 const CATCH_UP_MAX: Duration = Duration::from_secs(5);
@@ -27,7 +31,7 @@ pub(super) struct Subscriber {
     positions: BTreeMap<Origin, Position>,
     /// The senders for which the node knows of a message that this subscriber has not reached yet.
     delayed: BTreeMap<Origin, Delay>,
-    /// The longest gap timeout that the node has had. It follows the RTT.
+    /// The longest gap timeout that the node has had. The timeout varies with the RTT.
     timeout: Duration,
     /// The highest stamp that the node has sent, received or restored since it started.
     pub(super) latest_seen: Option<Stamp>,
@@ -56,6 +60,7 @@ impl Subscriber {
         }
     }
 
+    /// Whether the subscriber has read or skipped this message, or read a gap that includes it.
     pub(super) fn has_passed(&self, id: MessageId) -> bool {
         id.sequence <= self.position(id.origin)
     }
@@ -64,6 +69,7 @@ impl Subscriber {
         self.positions.get(&origin).map_or(0, |position| position.id.sequence)
     }
 
+    /// Raises `latest_seen` to the stamp of this message.
     fn see(&mut self, sent: &AllSent, id: MessageId) {
         self.latest_seen = self.latest_seen.max(sent.get(&id).map(|it| (it.stamp_time, id)));
     }

@@ -63,14 +63,14 @@ pub(super) fn node_at(addr: SocketAddr) -> Option<NodeId> {
     }
     let ip = u32::from(*addr.ip()).checked_sub(u32::from(Ipv4Addr::LOCALHOST))?;
     let port = u32::from(addr.port()).checked_sub(FIRST_PORT)?;
-    let before = ip.checked_mul(NODES_PER_ADDRESS)?;
-    (port < NODES_PER_ADDRESS).then(|| before.checked_add(port + 1).map(NodeId))?
+    let earlier_nodes = ip.checked_mul(NODES_PER_ADDRESS)?;
+    (port < NODES_PER_ADDRESS).then(|| earlier_nodes.checked_add(port + 1).map(NodeId))?
 }
 
 /// Carries datagrams between nodes.
 #[derive(Debug)]
 pub(super) struct Network {
-    /// The minimum latency of links that have none of their own.
+    /// The latency, before faults, of links that do not set their own.
     pub(super) latency: Duration,
     /// Measured hop times, which replace `latency` unless empty. Each list comes from one real
     /// message and is sorted.
@@ -160,9 +160,9 @@ impl Network {
     /// The latency of a datagram to a node, if neither its link nor a region sets one.
     ///
     /// The excess of a measured time over the shortest one is time that the receiver waited for a
-    /// CPU. Once it runs, it reads everything that arrived meanwhile, so those datagrams share one
-    /// arrival time. With an independent time for each, the node would get the minimum of several
-    /// samples, and be faster than was measured.
+    /// CPU. Once the receiver runs, it reads everything that arrived meanwhile, so those datagrams
+    /// share one arrival time. With an independent time for each, the node would get the minimum of
+    /// several samples, and be faster than was measured.
     fn hop_time(&mut self, now: u64, to: NodeId) -> Duration {
         let times = self.hop_times.get(self.hop_list).map_or(&[][..], Vec::as_slice);
         let Some(shortest) = times.first() else { return self.latency };
@@ -188,17 +188,18 @@ impl Network {
         }
         let applies = |rule: &&FaultRule| rule.concerns_sender(from) && rule.concerns_receiver(to);
         let properties = self.links.get(&(from.0.min(to.0), from.0.max(to.0)));
-        let of_link = properties.map(|&LinkTraits { jitter, loss, bandwidth, .. }| Effect {
+        let link_effect = properties.map(|&LinkTraits { jitter, loss, bandwidth, .. }| Effect {
             bandwidth,
             jitter,
             loss,
             ..Effect::default()
         });
-        let effects = self.rules.iter().filter(applies).map(|rule| rule.effect).chain(of_link);
+        let effects = self.rules.iter().filter(applies).map(|rule| rule.effect).chain(link_effect);
         let decision = decide(effects, bytes, &mut self.rng)?;
-        let of_link = properties.and_then(|properties| properties.latency);
-        let of_regions = || self.regions.as_ref()?.latency(from.0, to.0);
-        let latency = of_link.or_else(of_regions).unwrap_or_else(|| self.hop_time(now, to));
+        let link_latency = properties.and_then(|properties| properties.latency);
+        let region_latency = || self.regions.as_ref()?.latency(from.0, to.0);
+        let latency =
+            link_latency.or_else(region_latency).unwrap_or_else(|| self.hop_time(now, to));
         let mut delay = decision.delay + latency;
         if let Some(bandwidth) = decision.bandwidth {
             let queue = self.queues.entry((from, to)).or_default();

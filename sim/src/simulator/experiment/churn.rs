@@ -26,9 +26,10 @@ pub(super) struct ChurnSchedule {
     period: Duration,
     /// The time of the next crash; `None` after the period.
     crash_at: Option<Duration>,
-    /// In order of time, because the downtime is fixed.
+    /// The pending restarts. Appending keeps them in order of time, because the downtime is fixed.
     restarts: VecDeque<(Duration, u32)>,
-    /// When each node that is down through churn restarts.
+    /// The restart time of each node that churn has crashed. An entry in `restarts` that does not
+    /// match this map has been cancelled.
     down: BTreeMap<u32, Duration>,
     rng: Xoshiro256PlusPlus,
 }
@@ -47,8 +48,9 @@ impl ChurnSchedule {
         schedule
     }
 
-    /// Returns the next step, if it is due by `until`. Crashes are drawn over all `nodes`. The
-    /// caller skips those that are not running, so the crash rate per running node is constant.
+    /// Returns the next step, if it is due by `until`. A crash may hit any of the `nodes`. The
+    /// caller skips crashes of nodes that are not running, so the crash rate per running node is
+    /// constant.
     pub(super) fn next(&mut self, until: Duration, nodes: u32) -> Option<(Duration, Step)> {
         let limit = self.crash_at.map_or(until, |at| at.min(until));
         while let Some((at, node)) = self.restarts.front().copied().filter(|(at, _)| *at <= limit) {
@@ -74,6 +76,7 @@ impl ChurnSchedule {
         self.down.remove(&node);
     }
 
+    /// Draws the time of the next crash, an exponentially distributed wait from `after`.
     fn draw_crash(&mut self, after: Duration, nodes: u32) {
         let rate = self.churn.rate_per_second * f64::from(nodes);
         let seconds = -(1.0 - self.rng.random::<f64>()).ln() / rate;

@@ -9,7 +9,8 @@ use super::{Experiment, Incident, Workload};
 #[non_exhaustive]
 pub struct IdleWindow {
     /// The wait before measuring. Heartbeats are faster after startup and after a repair, and back
-    /// off within this time. If nodes failed, it also lets their neighbours replace them.
+    /// off within this time. If nodes failed, the wait includes the time to detect and replace
+    /// them.
     pub settle: Duration,
     /// The time to measure for: one heartbeat interval, rounded up to whole rounds.
     pub length: Duration,

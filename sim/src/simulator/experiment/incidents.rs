@@ -89,6 +89,7 @@ pub struct Plan {
     pub warm_up: Vec<u32>,
     /// The number of messages that will be sent. None is sent while a fixed origin is down.
     pub messages: u32,
+    /// The state of each node at the point that planning has reached.
     lives: Vec<Life>,
     /// The fixed origin, which random choices exclude.
     sender: Option<u32>,
@@ -132,7 +133,7 @@ impl Plan {
         for number in 0..experiment.messages {
             let after = experiment.interval * number;
             while let Some((at, incident)) = incidents.next_if(|(at, _)| *at <= after) {
-                plan.happen(at, incident);
+                plan.plan_incident(at, incident);
             }
             plan.churn_until(after);
             if let Some(node) = plan.origin(experiment.from, &mut origins) {
@@ -141,7 +142,7 @@ impl Plan {
                 plan.messages += 1;
             }
         }
-        incidents.for_each(|(after, incident)| plan.happen(after, incident));
+        incidents.for_each(|(after, incident)| plan.plan_incident(after, incident));
         plan.churn_until(Duration::MAX);
         plan
     }
@@ -180,7 +181,8 @@ impl Plan {
         std::iter::repeat_with(|| rng.random_range(1..=nodes)).find(is_up)
     }
 
-    fn happen(&mut self, after: Duration, incident: Incident) {
+    /// Converts an incident into actions, and records it with its random choices resolved.
+    fn plan_incident(&mut self, after: Duration, incident: Incident) {
         use Life::{Crashed, Left, Paused, Up};
         self.churn_until(after);
         // A node that is killed or removed by name stays down, even if churn has just crashed it.
@@ -193,24 +195,27 @@ impl Plan {
             named.iter().flat_map(|(a, b)| *a..=last.min(*b)).for_each(|node| churn.release(node));
         }
         let incident = match incident {
-            Incident::Kill(chosen) => {
-                Incident::Kill(self.turn(after, &chosen, (&[Up, Paused], Crashed), Action::Crash))
-            }
+            Incident::Kill(chosen) => Incident::Kill(self.transition(
+                after,
+                &chosen,
+                (&[Up, Paused], Crashed),
+                Action::Crash,
+            )),
             Incident::Start(chosen) => {
-                Incident::Start(self.turn(after, &chosen, (&[Crashed], Up), Action::Start))
+                Incident::Start(self.transition(after, &chosen, (&[Crashed], Up), Action::Start))
             }
             Incident::Add(count) => {
                 self.add(after, count);
                 Incident::Add(count)
             }
             Incident::Pause(chosen) => {
-                Incident::Pause(self.turn(after, &chosen, (&[Up], Paused), Action::Pause))
+                Incident::Pause(self.transition(after, &chosen, (&[Up], Paused), Action::Pause))
             }
             Incident::Resume(chosen) => {
-                Incident::Resume(self.turn(after, &chosen, (&[Paused], Up), Action::Resume))
+                Incident::Resume(self.transition(after, &chosen, (&[Paused], Up), Action::Resume))
             }
             Incident::Remove(chosen) => {
-                Incident::Remove(self.turn(after, &chosen, (&[Up], Left), Action::Leave))
+                Incident::Remove(self.transition(after, &chosen, (&[Up], Left), Action::Leave))
             }
             Incident::Rewire(bounds) => {
                 let seed = self.rng.next_u64();
@@ -250,8 +255,9 @@ impl Plan {
         }
     }
 
-    /// Applies an action to each eligible chosen node and returns those nodes.
-    fn turn(
+    /// Plans `action` for each chosen node whose state is in `from`, changes its state to `to`, and
+    /// returns those nodes.
+    fn transition(
         &mut self,
         after: Duration,
         chosen: &Chosen,
@@ -267,9 +273,10 @@ impl Plan {
         Chosen::Nodes(ranges(&nodes))
     }
 
-    /// Resolves `chosen` among the nodes whose state is in `of`. The result is in ascending order.
-    fn choose(&mut self, chosen: &Chosen, of: &[Life]) -> Vec<u32> {
-        let all = (1..).zip(&self.lives).filter(|(_, life)| of.contains(life));
+    /// Resolves `chosen` among the nodes whose state is in `states`. The result is in ascending
+    /// order.
+    fn choose(&mut self, chosen: &Chosen, states: &[Life]) -> Vec<u32> {
+        let all = (1..).zip(&self.lives).filter(|(_, life)| states.contains(life));
         let mut nodes: Vec<u32> = all.map(|(node, _)| node).collect();
         match chosen {
             Chosen::Nodes(named) => {

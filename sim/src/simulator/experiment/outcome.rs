@@ -43,7 +43,7 @@ pub struct Outcome {
     pub load: u64,
 }
 
-/// The counters at the end of the warm-up.
+/// A snapshot of the counters at the end of the warm-up, which is subtracted from the results.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Before {
     at: u64,
@@ -65,7 +65,7 @@ impl Before {
         Self { at, counters, traffic, costs: costs(simulation).collect() }
     }
 
-    /// The most that one node has sent since this snapshot.
+    /// The largest increase of `count` at any one node since this snapshot.
     fn load(&self, simulation: &Simulation, count: fn(Cost) -> u64) -> u64 {
         let before = |index: usize| self.costs.get(index).copied().map_or(0, count);
         let since = |(index, cost)| count(cost).saturating_sub(before(index));
@@ -167,8 +167,8 @@ impl Simulation {
         self.spread_of(self.checker.sent.values())
     }
 
-    /// A node that died without the message is excluded. One that received it counts, even if it
-    /// restarted since.
+    /// The deliveries of the `sent` messages. A node that died without a message is excluded from
+    /// its coverage. A node that received the message counts, even if it has restarted since.
     fn spread_of<'a>(&self, sent: impl Iterator<Item = &'a Sent>) -> Spread {
         let (mut origins, mut nodes, mut deliveries) = (0, 0, Vec::new());
         for sent in sent {

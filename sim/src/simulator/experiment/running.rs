@@ -10,10 +10,11 @@ use crate::simulator::member::{Life, Member};
 use crate::simulator::{Action, Simulation, Violation, nanos};
 
 /// The interval between checks of the stop condition, in nanoseconds.
-const LOOK_EVERY: u64 = 1_000_000;
-/// Bounds the work of one step to a fraction of a second.
-const EVENTS_AT_ONCE: usize = 10_000;
-const STARTS_AT_ONCE: u32 = 1_000;
+const CHECK_INTERVAL: u64 = 1_000_000;
+/// The maximum number of events in one step, which keeps a step to a fraction of a second.
+const EVENTS_PER_STEP: usize = 10_000;
+/// The maximum number of nodes started in one step.
+const STARTS_PER_STEP: u32 = 1_000;
 /// The time by which handshakes are complete without faults, in nanoseconds.
 const SETTLED_AFTER: u64 = 100_000_000;
 
@@ -44,9 +45,11 @@ pub struct Running {
     sends_warm_up: bool,
     skips_greetings: bool,
     relays: u8,
+    /// The virtual time at which the run times out. The warm-up and the measurement each get the
+    /// full time limit.
     within: u64,
     /// When to check the stop condition next.
-    look_at: u64,
+    check_at: u64,
     /// How many nodes have started.
     started: u32,
 }
@@ -68,7 +71,7 @@ impl Running {
             skips_greetings: workload.skips_greetings(experiment),
             relays: experiment.relays,
             within: nanos(experiment.within),
-            look_at: 0,
+            check_at: 0,
             started: 0,
         };
         if running.plan.warm_up.is_empty() {
@@ -87,7 +90,7 @@ impl Running {
             self.start_some();
             return Ok(None);
         }
-        if !self.simulation.advance(self.look_at, EVENTS_AT_ONCE)? {
+        if !self.simulation.advance(self.check_at, EVENTS_PER_STEP)? {
             return Ok(None);
         }
         let ending = match self.before {
@@ -97,12 +100,13 @@ impl Running {
                 None
             }
         };
-        self.look_at = (self.look_at + LOOK_EVERY).min(self.within.max(self.simulation.at + 1));
+        self.check_at =
+            (self.check_at + CHECK_INTERVAL).min(self.within.max(self.simulation.at + 1));
         Ok(ending)
     }
 
     /// Sends the next warm-up message once the previous one has settled, and starts measuring after
-    /// the last. If there is nothing to warm up, it only waits for the handshakes.
+    /// the last. If the warm-up needs no messages, this only waits for the handshakes.
     fn warm_up(&mut self) {
         if !self.sends_warm_up {
             if self.simulation.at >= SETTLED_AFTER {
@@ -112,7 +116,7 @@ impl Running {
         }
         let simulation = &mut self.simulation;
         let is_done = simulation.is_everywhere() || !self.repair;
-        // A network that never settles is measured as it is.
+        // If the warm-up times out, start measuring anyway.
         let is_late = simulation.at >= self.within;
         if simulation.sent() > 0 && !(is_done && simulation.is_quiet() || is_late) {
             return;
@@ -136,7 +140,7 @@ impl Running {
 
     /// Starts the next batch of nodes.
     fn start_some(&mut self) {
-        let last = self.simulation.first_nodes.min(self.started + STARTS_AT_ONCE);
+        let last = self.simulation.first_nodes.min(self.started + STARTS_PER_STEP);
         for node in self.started + 1..=last {
             self.simulation.start(node);
             if self.skips_greetings {
@@ -226,7 +230,7 @@ impl Simulation {
         self.to_do == 0 && self.checker.held == self.sent() as u64 * self.living
     }
 
-    /// Whether the messages cause no more traffic: there was none within the longest RTT,
+    /// Whether the messages cause no more traffic: no node sent any within the longest RTT,
     /// anti-entropy has settled, and no node has a copy to send or awaits an acknowledgement.
     pub(super) fn is_quiet(&self) -> bool {
         let is_busy = |member: &Member| {

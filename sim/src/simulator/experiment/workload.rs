@@ -1,4 +1,4 @@
-//! What an experiment sends and what it runs on, beyond the fields of [`Experiment`].
+//! Further settings of an [`Experiment`]: message size, node settings, hosts, regions and churn.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use crate::simulator::{Hosts, Regions};
 
 /// Message size, node settings, bandwidths, regions and churn; see [`Experiment::run_with`].
 ///
-/// The default changes nothing.
+/// The default workload leaves the experiment unchanged.
 ///
 /// ```
 /// use std::time::Duration;

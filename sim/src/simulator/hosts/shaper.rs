@@ -58,7 +58,8 @@ impl Shaper {
 pub(super) struct Queue {
     /// When the bucket is full again, in nanoseconds.
     refilled_at: u64,
-    /// When the last packet leaves. No later one overtakes it, even if the shaper changes.
+    /// When the last queued packet leaves. Later packets never overtake it, even if the shaper
+    /// changes.
     empty_at: u64,
     pub(super) traffic: LinkTraffic,
 }
