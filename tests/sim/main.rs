@@ -109,6 +109,13 @@ fn random_faults() {
     }
 }
 
+/// In this scenario, congestion control probed neighbours that had no session, which cost a
+/// handshake attempt every second. It is drawn with the first 13 hazards.
+#[test]
+fn peer_without_session_is_not_probed() {
+    run(60_402, &gossip_sim::hostile::plan::draw::hazards::ALL[..13]);
+}
+
 /// The invariants hold for every broadcast strategy.
 #[test]
 fn random_faults_with_every_strategy() {

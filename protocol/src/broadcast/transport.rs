@@ -231,8 +231,9 @@ impl Transport {
             if is_due {
                 let mut due = Due::default();
                 channel.flush(fx, links, payloads, &mut due);
-                // A reply to the capability probe does not pass through the channel.
-                let skip = if channel.probing.is_some() { Duration::ZERO } else { SKIP_MAX };
+                // Neither a new session nor the peer's features pass through the channel.
+                let is_waiting = channel.probing.is_some() || !channel.has_session(fx);
+                let skip = if is_waiting { Duration::ZERO } else { SKIP_MAX };
                 channel.deadline = due.earliest();
                 channel.skip_until =
                     channel.deadline.map_or(fx.now + skip, |at| at.min(fx.now + skip));
@@ -303,6 +304,7 @@ impl Channel {
         payloads: &mut dyn Payloads,
         timer: &mut Due,
     ) {
+        let awaits_handshake = !self.has_session(fx) && links.to(self.node).is_some();
         let Self { node, flight, uploads, .. } = self;
         if let Some(ack) = self.received.take_ack() {
             fx.send_transfer(*node, &TransferFrame::Ack(ack));
@@ -321,6 +323,10 @@ impl Channel {
                 flight.end_batch(fx, *node, true);
             }
         }
+        // Membership repeats the handshake with a neighbour. Each probe would add an attempt.
+        if awaits_handshake {
+            return;
+        }
         let initial_timeout = |timing: &Timing| links.answer_timeout(*node, timing);
         if let Some(deadline) = flight.poll(fx, *node, is_blocked, initial_timeout) {
             timer.at(deadline);
@@ -337,6 +343,10 @@ impl Channel {
             fx.send(self.node, &fx.capability_probe());
         }
         timer.at(*next);
+    }
+
+    fn has_session(&self, fx: &Effects) -> bool {
+        fx.sessions.addr_of(self.node).is_some()
     }
 
     fn is_sending(&self) -> bool {
