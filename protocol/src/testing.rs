@@ -1,6 +1,8 @@
 //! Fuzz targets, test fixtures, and tests that run whole nodes on the in-memory network in `table`.
 
 #[cfg(test)]
+mod ages;
+#[cfg(test)]
 mod bad_paths;
 #[cfg(test)]
 mod broken_links;

@@ -7,12 +7,13 @@ use super::gaps::Gaps;
 use super::receipts::{self, Receipts};
 use super::store::RestoreError;
 use crate::config::DeliveryOptions;
+use crate::datagram::frame::Rumor;
 use crate::effects::Effects;
 use crate::ids::set::IdRange;
 use crate::ids::{MessageId, NodeId};
 use crate::report::delivery::Gap;
+use crate::time::Monotonic;
 use crate::time::timers::Due;
-use crate::time::{Monotonic, Wall};
 
 const GAP_TIMEOUT_MIN: Duration = Duration::from_millis(10);
 /// Finding and fetching a message takes four round trips. Four more allow for retries.
@@ -89,6 +90,20 @@ impl Broadcast {
         }
     }
 
+    pub(super) fn retention_age(&self) -> Option<Duration> {
+        self.delivery.as_ref()?.options.retention_age
+    }
+
+    /// Refuses a new message that is older than the retention age, and returns whether it did.
+    /// Eviction is in arrival order, so it would otherwise live on behind younger messages.
+    pub(super) fn refuse_if_expired(&mut self, fx: &Effects, rumor: &Rumor<'_>) -> bool {
+        let is_expired = self.retention_age().is_some_and(|age_max| rumor.age() > age_max);
+        if is_expired {
+            self.refuse(fx, rumor.id);
+        }
+        is_expired
+    }
+
     /// Starts or continues the catch-up if a comparison has found messages.
     pub(super) fn check_history(&mut self, fx: &Effects) {
         if self.history.on_comparison(fx.now) && self.missing() > 0 {
@@ -146,12 +161,8 @@ impl Broadcast {
             && let Some(age) = delivery.options.retention_age
         {
             delivery.expiry.at(fx.now + EXPIRY_INTERVAL);
-            let age = u64::try_from(age.as_nanos()).unwrap_or(u64::MAX);
-            store.expires_before = Wall(fx.wall.0.saturating_sub(age));
+            store.expire(fx.now, age);
             self.evict(fx);
-            // Clear the threshold, or it would evict new messages at once if the wall clock went
-            // back.
-            self.store.expires_before = Wall(0);
         }
     }
 
@@ -168,6 +179,7 @@ impl Broadcast {
                 self.store.restore_message(fx.config.node, fx.now, bytes.as_ref(), is_read)?;
             self.stamp_floor = self.stamp_floor.max(stamp.saturating_add(1));
         }
+        self.store.restored = (self.store.messages.end, fx.wall);
         self.recovery.on_restored(&self.store);
         self.evict(fx);
         let known: Vec<IdRange> = self.store.known().iter().collect();

@@ -120,7 +120,7 @@ impl Broadcast {
         // The message is new. Complete the request for it, if there was one.
         let (catching_up, asked) = self.recovery.repair.on_message(fx, &self.links, from, rumor);
         self.cancel_download(rumor.id);
-        if self.may_keep(fx, rumor.id, rumor.payload.len()) {
+        if self.may_keep(fx, rumor.id, rumor.payload.len()) && !self.refuse_if_expired(fx, rumor) {
             let passed = self.relay_first(fx, rumor, Some(link), catching_up);
             if let Some(send_now) = send_now {
                 send_now(fx);

@@ -4,6 +4,7 @@
 //! Beyond these, the oldest are evicted. Their ids stay known, so that they are neither delivered
 //! again nor counted as missing. The store knows nothing about neighbours or timeouts.
 
+mod age;
 mod large;
 mod log;
 mod origins;
@@ -45,8 +46,10 @@ pub(crate) struct Store {
     pub(crate) account: Account,
     /// The count and fingerprint of the known ids whose messages are not stored.
     gone: Account,
-    /// Messages that arrived before this time are evicted.
-    pub(crate) expires_before: Wall,
+    /// The messages before this index have expired.
+    expired_before: u64,
+    /// The index after the messages that were restored from a disk, and when they were.
+    pub(crate) restored: (u64, Wall),
     /// Bytes retained.
     pub(crate) bytes: usize,
     /// The number of stored messages that are unread.
@@ -268,9 +271,7 @@ impl Store {
         } else if self.bytes > limits.retained_bytes_max && self.len() > 1 {
             // A single message may exceed the byte limit, or nothing could be sent.
             counters.limit_bytes_evicted += 1;
-        } else if self.expires_before == Wall(0)
-            || self.at(Slot(self.messages.first))?.received_at >= self.expires_before
-        {
+        } else if self.messages.first >= self.expired_before {
             return None;
         }
         let record = self.messages.pop_first()?;

@@ -159,11 +159,14 @@ impl Broadcast {
         let Some((id, _)) = actions.first() else { return };
         let copies = actions.iter().map(|(_, it)| *it).filter(|it| matches!(it, Action::Copy(_)));
         let Found::Held(slot) = self.store.find(*id) else { return };
+        // A strategy sends recent messages, whose age is worth its bytes only if they can expire.
+        let aged = self.retention_age().map(|_| self.store.annotation_at(slot, fx.now).to_vec());
         let Self { store, links, signals, transport, recovery, .. } = self;
         // The links that get their first copy of this message.
         let mut first = Vec::new();
         store.update_at(slot, |record| {
-            let (rumor, on_links) = record.first_copy_mut();
+            let (mut rumor, on_links) = record.first_copy_mut();
+            rumor.annotation = aged.as_deref().unwrap_or(rumor.annotation);
             let components = Components { links, transport, signals, acks: &mut recovery.acks };
             let mut copier = Copier::new(&rumor, components);
             copier.execute(fx, copies, on_links, |link| first.push(link));

@@ -27,16 +27,14 @@ pub(super) fn encode(
     is_repair: bool,
 ) -> Option<Encoded> {
     let manifest = if form == Form::Manifest { store.manifest(slot) } else { None };
-    store.update_at(slot, |record| {
-        let first = record.first_copy();
-        let rumor = Rumor { repaired: first.repaired || is_repair, ..first };
-        let frame = match manifest {
-            Some(manifest) => fx.encode_manifest(&rumor, manifest),
-            None => fx.encode_onward(&form.of(&rumor)),
-        };
-        record.bytes_sent += frame.len() as u64;
-        frame
-    })
+    let (first, annotation) = (store.at(slot)?.first_copy(), &store.annotation_at(slot, fx.now));
+    let rumor = Rumor { repaired: first.repaired || is_repair, annotation, ..first };
+    let frame = match manifest {
+        Some(manifest) => fx.encode_manifest(&rumor, manifest),
+        None => fx.encode_onward(&form.of(&rumor)),
+    };
+    store.update_at(slot, |record| record.bytes_sent += frame.len() as u64);
+    Some(frame)
 }
 
 impl Broadcast {
@@ -76,7 +74,8 @@ impl Broadcast {
         if !channel.may_send(fx.now) {
             return false;
         }
-        let rumor = record.first_copy();
+        let annotation = &self.store.annotation_at(slot, fx.now);
+        let rumor = Rumor { annotation, ..record.first_copy() };
         let form = match () {
             () if copy.is_bare || on_link.peer_has_payload(repair) => Some(Form::Bare),
             () => Form::for_channel(fx, channel, &rumor, false),

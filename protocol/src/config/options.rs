@@ -34,8 +34,8 @@ pub struct NodeOptions {
     /// A shorter timeout reports gaps for messages that would still have arrived. The default is
     /// 5 s, and values below 10 ms count as 10 ms.
     pub gap_timeout: Duration,
-    /// How long after its arrival a message is evicted, by the wall clock. By default, only the
-    /// limits on messages and bytes evict.
+    /// How long after it was sent a message is evicted. Its age travels with it, and one that
+    /// arrives too old becomes a gap. By default, only the limits on messages and bytes evict.
     pub retention_age: Option<Duration>,
     /// Whether the node passes on the messages of others. The default is `true`.
     ///

@@ -1,10 +1,14 @@
 //! Annotations: what a copy of a message carries beyond the fields of wire version 2, namely its
-//! topic and its clock lead.
+//! topic, its clock lead and its age.
 //!
 //! On the wire, a copy's time field holds its *order stamp*, the timestamp by which messages are
 //! ordered, so even nodes of release 577b404 pass the stamp on. The stamp normally equals the send
 //! time. If the origin had seen a later stamp, the *lead* says by how much the stamp is ahead of
 //! the send time.
+//!
+//! The age is an optional last field, which nodes of release dc9e2ea relay unchanged.
+
+use std::time::Duration;
 
 use crate::datagram::codec;
 use crate::ids::topic::Topic;
@@ -41,13 +45,37 @@ impl<'a> Annotation<'a> {
         Self::decode(bytes).unwrap_or_default()
     }
 
-    fn decode(bytes: &'a [u8]) -> Option<Self> {
-        if bytes.is_empty() {
-            return Some(Self::default());
-        }
-        let ((lead_ns, topic), _) = codec::decode_prefix(bytes).ok()?;
-        Some(Self { lead_ns, topic })
+    /// Returns the age that the message had when this copy was sent; zero if it states none.
+    pub(crate) fn age(bytes: &[u8]) -> Duration {
+        Duration::from_millis(Annotation::split(bytes).map_or(0, |(_, rest)| split_age(rest).0))
     }
+
+    /// Returns `bytes` with another age, or `None` if that would exceed the size limit.
+    pub(crate) fn with_age(bytes: &[u8], age: Duration) -> Option<Vec<u8>> {
+        let (Annotation { lead_ns, topic }, rest) = Annotation::split(bytes)?;
+        let age_ms = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
+        let mut aged = codec::encode(&(lead_ns, topic, age_ms));
+        aged.extend_from_slice(split_age(rest).1);
+        (aged.len() <= ANNOTATION_BYTES_MAX).then_some(aged)
+    }
+
+    fn decode(bytes: &'a [u8]) -> Option<Self> {
+        Self::split(bytes).map(|(annotation, _)| annotation)
+    }
+
+    /// Also returns the bytes after the topic.
+    fn split(bytes: &'a [u8]) -> Option<(Self, &'a [u8])> {
+        if bytes.is_empty() {
+            return Some((Self::default(), bytes));
+        }
+        let ((lead_ns, topic), used) = codec::decode_prefix(bytes).ok()?;
+        Some((Self { lead_ns, topic }, &bytes[used..]))
+    }
+}
+
+/// Splits the bytes after the topic into the age in milliseconds and any later fields.
+fn split_age(bytes: &[u8]) -> (u64, &[u8]) {
+    codec::decode_prefix(bytes).map_or((0, &[]), |(age_ms, used)| (age_ms, &bytes[used..]))
 }
 
 #[cfg(test)]
@@ -71,6 +99,13 @@ mod tests {
             bytes.iter_mut().take(2).for_each(|byte| *byte %= 8);
             let parsed = Annotation::parse(&bytes);
             assert!(parsed.is_none_or(|it| it.topic.parse::<Topic>().is_ok()), "{bytes:?}");
+
+            let age = Duration::from_millis(rng.random::<u64>() >> rng.random_range(0..64));
+            for bytes in [annotation.encode()].into_iter().chain(parsed.map(|_| bytes.clone())) {
+                let aged = Annotation::with_age(&bytes, age).unwrap();
+                assert_eq!(Annotation::parse(&aged), Annotation::parse(&bytes));
+                assert_eq!(Annotation::age(&aged), age);
+            }
         }
     }
 
@@ -80,6 +115,8 @@ mod tests {
         let mut bytes = annotation.encode();
         bytes.resize(ANNOTATION_BYTES_MAX, 9);
         assert_eq!(Annotation::parse(&bytes), Some(annotation));
+        let aged = |millis| Annotation::with_age(&bytes, Duration::from_millis(millis));
+        assert_eq!([aged(9), aged(1_000)], [Some(bytes.clone()), None]);
         bytes.push(9);
         assert_eq!(Annotation::parse(&bytes), None);
     }

@@ -366,6 +366,11 @@ impl<'a> Rumor<'a> {
         self.sent_at.0.saturating_add(Annotation::of(self.annotation).lead_ns)
     }
 
+    /// The age of the message when this copy was sent, as far as the copy states it.
+    pub(crate) fn age(&self) -> std::time::Duration {
+        Annotation::age(self.annotation)
+    }
+
     pub(crate) fn topic(&self) -> &'a str {
         Annotation::of(self.annotation).topic
     }

@@ -12,7 +12,7 @@ use crate::broadcast::links::in_flight::RttEstimates;
 use crate::broadcast::store::{Found, Store};
 use crate::broadcast::transmit;
 use crate::broadcast::transport::Transport;
-use crate::datagram::frame::Frame;
+use crate::datagram::frame::{Frame, Rumor};
 use crate::datagram::outbox::FRAME_BYTES_MAX;
 use crate::datagram::purpose::Purpose;
 use crate::effects::Effects;
@@ -140,7 +140,8 @@ impl Replies {
                 if let Found::Held(slot) = store.find(id)
                     && let Some(record) = store.at(slot)
                 {
-                    let rumor = record.first_copy();
+                    let annotation = &store.annotation_at(slot, fx.now);
+                    let rumor = Rumor { annotation, ..record.first_copy() };
                     let may_send = channel.may_send(fx.now);
                     let form = may_send.then(|| Form::for_channel(fx, channel, &rumor, true));
                     let Some(form) = form.flatten() else { return true };

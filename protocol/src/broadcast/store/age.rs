@@ -1,0 +1,40 @@
+//! How long ago a stored message was sent.
+//!
+//! No two clocks are compared. Each holder adds the time for which it has held a message to the age
+//! that it arrived with, so the result is a lower bound.
+
+use std::borrow::Cow;
+use std::time::Duration;
+
+use super::{Slot, Store};
+use crate::datagram::annotation::Annotation;
+use crate::time::Monotonic;
+
+/// A younger message travels without its age, so that a fresh copy needs no annotation.
+const TRAVELLING_AGE_MIN: Duration = Duration::from_secs(1);
+
+impl Store {
+    /// Returns the age of a stored message.
+    pub(crate) fn age(&self, slot: Slot, now: Monotonic) -> Option<Duration> {
+        let record = self.at(slot)?;
+        // Only the wall clock spans a restart.
+        let (restored_end, restored_at) = self.restored;
+        let before_restart = (slot.0 < restored_end).then(|| restored_at.since(record.received_at));
+        let held = now.since(record.arrived) + before_restart.unwrap_or_default();
+        Some(record.first_copy().age().saturating_add(held))
+    }
+
+    /// Returns the annotation for a copy of a stored message that is sent at `now`.
+    pub(crate) fn annotation_at(&self, slot: Slot, now: Monotonic) -> Cow<'_, [u8]> {
+        let stored = self.at(slot).map_or(&[][..], |record| record.first_copy().annotation);
+        let age = self.age(slot, now).filter(|age| *age >= TRAVELLING_AGE_MIN);
+        age.and_then(|age| Annotation::with_age(stored, age)).map_or(stored.into(), Cow::Owned)
+    }
+
+    /// Marks the messages at the front that are older than `age_max` for eviction.
+    pub(crate) fn expire(&mut self, now: Monotonic, age_max: Duration) {
+        let is_kept = |at: &u64| self.age(Slot(*at), now).is_none_or(|age| age <= age_max);
+        let (first, end) = (self.messages.first, self.messages.end);
+        self.expired_before = (first..end).find(is_kept).unwrap_or(end);
+    }
+}
