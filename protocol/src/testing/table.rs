@@ -17,6 +17,7 @@ use crate::broadcast::store::Arrival;
 use crate::config::{Config, Encryption, Key, Security};
 use crate::datagram::frame::{Frame, Rumor};
 use crate::datagram::outbox::Outputs;
+use crate::datagram::transfer::TransferFrame;
 use crate::datagram::{codec, discovery};
 use crate::effects::Effects;
 use crate::ids::link::LinkId;
@@ -283,6 +284,7 @@ impl Table {
                 let is_discovery = discovery::matches(bytes);
                 let frames =
                     if is_discovery { <_>::default() } else { inspect::parse(bytes).unwrap().1 };
+                let frames: Vec<_> = frames.into_iter().map(|it| without_age(number, it)).collect();
                 if !(self.passes)(number, to, &frames) || receiver.is_none() {
                     continue;
                 }
@@ -338,6 +340,16 @@ impl Table {
     /// The number of recorded events that match.
     pub(crate) fn count_events(&self, what: impl Fn(u32, &Event) -> bool) -> usize {
         self.events.iter().filter(|(node, event)| what(*node, event)).count()
+    }
+}
+
+/// Turns a copy that is annotated with an age into a rumor, so that a filter for rumors still matches
+/// a message as it gets older.
+fn without_age(sender: u32, frame: Frame<'_>) -> Frame<'_> {
+    let Frame::Extension { kind, body } = frame else { return frame };
+    match TransferFrame::decode(NodeId(sender), kind, body) {
+        Some(TransferFrame::Annotated(rumor)) if !rumor.age().is_zero() => Frame::Rumor(rumor),
+        _ => frame,
     }
 }
 

@@ -46,7 +46,8 @@ fn request_is_refused_during_spreading() {
 fn reply_queue_is_windowed_and_bounded() {
     let mut fixture = Fixture::with(&[2, 3], |config| config.limits_mut().repair_replies_max = 40);
     for number in 1..=80 {
-        let arrival = crate::broadcast::store::Arrival::of(id(number), &[7; 1_024], 1, &[9]);
+        let mut arrival = crate::broadcast::store::Arrival::of(id(number), &[7; 1_024], 1, &[9]);
+        arrival.arrived = fixture.table.now;
         fixture.node().broadcast.store.insert(&arrival, Default::default());
     }
     let replies = |sent: Sent| receivers!(sent, Frame::Rumor(_)).len();
