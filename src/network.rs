@@ -39,7 +39,7 @@ mod state;
 pub(crate) mod statistics;
 mod stop;
 #[cfg(test)]
-mod test_support;
+pub(crate) mod test_support;
 pub(crate) mod trace;
 
 pub use changes::Changes;

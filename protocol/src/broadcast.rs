@@ -47,6 +47,7 @@ mod chunk_set;
 mod delivery;
 pub(crate) mod downloads;
 mod flow_control;
+mod forgetting;
 mod form;
 mod gaps;
 mod history;
@@ -162,6 +163,7 @@ impl Broadcast {
             self.release_orphans();
         }
         self.tick_delivery(fx);
+        self.make_room(fx);
     }
 
     /// Returns when the next tick is due.

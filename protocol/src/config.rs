@@ -307,10 +307,10 @@ table! {
     ///
     /// Default: 67,108,864. Counter: `limit_bytes_evicted`.
     retained_bytes_max = 64 << 20, at most usize::MAX;
-    /// Maximum ranges of known message ids. A message that needs one more range is refused.
+    /// Maximum ranges of known message ids. At the limit, the oldest senders are forgotten.
     ///
-    /// A complete history takes one range, of 16 bytes or more, per incarnation that ever sent a
-    /// message. Allow about ten times that number.
+    /// Each incarnation that has sent a message takes one range, and each hole in its ids another.
+    /// If no sender can be forgotten, a message that needs one more range is refused.
     ///
     /// Default: 100,000. Counter: `limit_ranges_refused`.
     id_ranges_max = 100_000;

@@ -242,6 +242,22 @@ impl Node {
         ranges.map(|range| MessageId { origin: range.origin, sequence: range.first + range.more })
     }
 
+    /// Like [`Node::last_known`], for the ids that anti-entropy tells peers about.
+    pub fn last_listed(&self) -> impl Iterator<Item = MessageId> {
+        let ranges = self.broadcast.store.origins.listed().iter();
+        ranges.map(|range| MessageId { origin: range.origin, sequence: range.first + range.more })
+    }
+
+    /// Returns whether anti-entropy offers a message to peers.
+    pub fn offers(&self, id: MessageId) -> bool {
+        self.broadcast.store.origins.offered().contains(id)
+    }
+
+    /// Returns whether a message with this stamp is as old as those of forgotten senders.
+    pub fn is_behind_horizon(&self, id: MessageId, stamp_time: u64) -> bool {
+        self.broadcast.store.is_behind_horizon(id.origin, stamp_time)
+    }
+
     /// Returns the gap timeout, as adjusted to the RTT and the strategy.
     pub fn gap_timeout(&self) -> Duration {
         self.broadcast.gap_timeout(&self.fx)

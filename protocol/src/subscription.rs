@@ -49,6 +49,8 @@ pub struct Batch {
     /// The positions past messages that were skipped because they are on other topics or precede
     /// [`StartAt::Now`]. Add them to a saved [`Cursor`] once all `items` are handled. Otherwise a
     /// resumed subscription reports those messages as a gap once they are evicted.
+    ///
+    /// A position with sequence number 0 removes a sender that the node has forgotten.
     pub skipped: Vec<Position>,
 }
 
@@ -75,6 +77,8 @@ pub struct Subscription {
     seen: Option<(u64, u64)>,
     /// The end of the store when the subscription began.
     live_from: u64,
+    /// The number of positions that the cursor had after it was last pruned.
+    pruned_to: usize,
 }
 
 /// What comes next from one sender. Gaps sort first.
@@ -116,16 +120,44 @@ impl Subscription {
         }
     }
 
-    pub(crate) fn read(&mut self, now: Monotonic, broadcast: &Broadcast) -> Batch {
+    pub(crate) fn read(
+        &mut self,
+        now: Monotonic,
+        broadcast: &Broadcast,
+        senders_max: usize,
+    ) -> Batch {
         let mut batch = Batch::default();
         // The consumer applies skipped positions after a batch's items. So those left over from
         // earlier batches must be reported before any new item.
         if self.skipped.positions().len() == 0 && !broadcast.history.holds_subscriptions(now) {
             self.find_pending(broadcast);
             self.merge(broadcast, &mut batch.items);
+            self.prune(broadcast, senders_max);
         }
         batch.skipped.extend(std::iter::from_fn(|| self.skipped.pop_first()).take(SKIPPED_MAX));
         batch
+    }
+
+    /// Once the cursor is a tenth above `senders_max`, drops the oldest of the senders that the node
+    /// does not know. Until then, their positions prevent a gap if they send again.
+    fn prune(&mut self, broadcast: &Broadcast, senders_max: usize) {
+        let count = self.cursor.positions().len();
+        if count.saturating_sub(self.pruned_to.max(senders_max)) <= senders_max / 10 {
+            return;
+        }
+        let gaps = broadcast.delivery.as_ref().map(|it| &it.gaps);
+        let is_unknown = |&Position { id: MessageId { origin, .. }, .. }: &Position| {
+            broadcast.store.origins.listing(origin).is_none()
+                && gaps.is_none_or(|gaps| gaps.given_up(origin) == 0)
+        };
+        let mut unknown: Vec<Position> = self.cursor.positions().filter(is_unknown).collect();
+        unknown.sort_unstable_by_key(|it| (it.stamp_time, it.id.origin.incarnation, it.id));
+        for Position { id, .. } in unknown.into_iter().take(count - senders_max) {
+            self.cursor.remove(id.origin);
+            self.unverified.remove(&id.origin);
+            self.skipped.set(Position::new(MessageId { sequence: 0, ..id }, None));
+        }
+        self.pruned_to = self.cursor.positions().len();
     }
 
     /// Marks as pending the senders with new messages or gaps since the last call.

@@ -12,6 +12,8 @@ mod custom_strategies;
 #[cfg(test)]
 mod encryption;
 mod erratic;
+#[cfg(test)]
+mod forgetting;
 pub mod fuzzing;
 #[cfg(test)]
 mod hostile_chunks;

@@ -39,6 +39,17 @@ pub(crate) const READ_WAIT: Duration = Duration::from_millis(500);
 /// The most senders in the cursor of a [`Follower`].
 pub const CURSOR_SENDERS_MAX: usize = 1_000_000;
 
+/// The name of the request that sets the [`FollowOptions`] of a connection.
+pub(crate) const FOLLOW_OPTIONS: &str = "follow-options";
+
+/// What a client asks of the subscription that it is about to begin.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct FollowOptions {
+    /// Whether the client takes the positions that remove a sender from its cursor. Release 0.1.1
+    /// would save them in a file that it cannot read.
+    pub(crate) prunes_cursor: bool,
+}
+
 /// A response whose payloads are cut to [`EXCERPT_BYTES_MAX`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]

@@ -87,6 +87,17 @@ impl Context<'_> {
         form::withheld_from(self.fx, self.store, node)
     }
 
+    /// Records a peer's offers, and returns whether they include something new. Senders that may
+    /// have been forgotten are fetched but do not count, or every listing would cause another.
+    fn add_offers(&mut self, from: NodeId, ranges: &[IdRange]) -> bool {
+        let store = self.store;
+        let (old, new): (Vec<IdRange>, Vec<IdRange>) =
+            ranges.iter().partition(|range| store.may_have_forgotten(range.origin));
+        let has_news = self.repair.add_offers(self.fx, store, from, &new);
+        self.repair.add_offers(self.fx, store, from, &old);
+        has_news
+    }
+
     fn request(&mut self, from: NodeId) {
         self.repair.request(self.fx, self.store, self.links, from);
     }
@@ -241,7 +252,7 @@ impl AntiEntropy {
     /// Answers a peer's listing with an offer.
     pub(super) fn on_ranges(&mut self, cx: &mut Context<'_>, from: NodeId, theirs: &Ranges) {
         // First, note what the peer holds and this node lacks.
-        let wanting = cx.repair.add_offers(cx.fx, cx.store, from, &theirs.held);
+        let wanting = cx.add_offers(from, &theirs.held);
         let mut listed = IdSet::default();
         // Evicted ids count as listed, because the peer would not accept their messages again.
         for range in theirs.held.iter().chain(&theirs.gone) {
@@ -254,7 +265,7 @@ impl AntiEntropy {
         }
         // Second, find what this node holds within the page and the peer did not list. Ids that do
         // not fit the answer are found by a later listing.
-        let held = cx.store.held().between(theirs.page.first, theirs.page.end);
+        let held = cx.store.origins.offered().between(theirs.page.first, theirs.page.end);
         let mut held: Vec<IdRange> = held
             .flat_map(|range| listed.ids().missing_in(range))
             .take(RANGES_PER_FRAME_MAX)
@@ -262,9 +273,9 @@ impl AntiEntropy {
         let list_bytes_max = list_bytes_max(cx.fx, from);
         held.truncate(set::fitting(&held, list_bytes_max));
         // Third, find the evicted messages that the peer never saw, so that it can report the gap.
-        let known = cx.store.known().between(theirs.page.first, theirs.page.end);
+        let known = cx.store.origins.listed().between(theirs.page.first, theirs.page.end);
         let unlisted = known.flat_map(|range| listed.ids().missing_in(range));
-        let gone = unlisted.flat_map(|range| cx.store.held().missing_in(range));
+        let gone = unlisted.flat_map(|range| cx.store.origins.offered().missing_in(range));
         let mut gone: Vec<IdRange> = gone.take(RANGES_PER_FRAME_MAX).collect();
         gone.truncate(set::fitting(&gone, list_bytes_max));
         // `Lacks` is not retransmitted, so do not agree on the difference if one is sent. This node
@@ -286,7 +297,7 @@ impl AntiEntropy {
 
     /// Handles the answer to a listing.
     pub(super) fn on_offer(&mut self, cx: &mut Context<'_>, from: NodeId, offer: &Offer) {
-        let found = cx.repair.add_offers(cx.fx, cx.store, from, &offer.held) || offer.wanting;
+        let found = cx.add_offers(from, &offer.held) || offer.wanting;
         if found {
             self.out_of_step = true;
         }
@@ -364,11 +375,11 @@ fn page_of_ranges(
     list_bytes_max: usize,
 ) -> (Page, Vec<IdRange>, Vec<IdRange>) {
     let (mut held, mut gone, mut bytes) = (Vec::new(), Vec::new(), 0);
-    for range in store.known().between(first, None) {
+    for range in store.origins.listed().between(first, None) {
         // A known range splits into stored and evicted parts. Sort them by sequence number, so that
         // a page can end between any two.
         let mut parts: Vec<(u64, bool, IdRange)> = Vec::new();
-        let all = store.held();
+        let all = store.origins.offered();
         // Take one extra part to find where the next page begins.
         let one_more = RANGES_PER_FRAME_MAX + 1;
         parts.extend(all.common_with(range).take(one_more).map(|r| (r.first, true, r)));

@@ -28,6 +28,8 @@ pub(crate) struct Delivery {
     pub(crate) gaps: Gaps,
     receipts: Option<Receipts>,
     expiry: Due,
+    /// No sender is forgotten before this time.
+    pub(super) make_room_after: Monotonic,
     /// What the driver has reported about its disk.
     pub(crate) storage: Option<Result<(), String>>,
 }
@@ -58,7 +60,7 @@ impl Broadcast {
         if Gaps::precede(&self.store, id) {
             let due = fx.now + self.gap_timeout(fx);
             let gaps = &mut self.delivery.get_or_insert_default().gaps;
-            gaps.expect(id, due, fx.config.limits.id_ranges_max);
+            gaps.expect(&self.store, id, due, fx.config.limits.id_ranges_max);
         }
     }
 
@@ -79,14 +81,16 @@ impl Broadcast {
     }
 
     /// Marks a message as known without storing it, and reports it as a gap.
-    pub(super) fn refuse(&mut self, fx: &Effects, id: MessageId) {
+    pub(super) fn refuse(&mut self, fx: &mut Effects, rumor: &Rumor<'_>) {
+        let id = rumor.id;
         if !self.store.knows(id) {
-            self.store.refuse(id);
+            self.store.refuse_copy(rumor);
             let gaps = &mut self.delivery.get_or_insert_default().gaps;
             if id.sequence > gaps.given_up(id.origin) {
                 gaps.report(Gap::new(id.origin, id.sequence, id.sequence));
             }
             self.expect(fx, id);
+            self.make_room(fx);
         }
     }
 
@@ -96,10 +100,10 @@ impl Broadcast {
 
     /// Refuses a new message that is older than the retention age, and returns whether it did.
     /// Eviction is in arrival order, so it would otherwise live on behind younger messages.
-    pub(super) fn refuse_if_expired(&mut self, fx: &Effects, rumor: &Rumor<'_>) -> bool {
+    pub(super) fn refuse_if_expired(&mut self, fx: &mut Effects, rumor: &Rumor<'_>) -> bool {
         let is_expired = self.retention_age().is_some_and(|age_max| rumor.age() > age_max);
         if is_expired {
-            self.refuse(fx, rumor.id);
+            self.refuse(fx, rumor);
         }
         is_expired
     }

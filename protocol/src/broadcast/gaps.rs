@@ -17,6 +17,8 @@ use crate::time::Monotonic;
 const TIMEOUTS_MAX: u8 = 60;
 /// The maximum number of gap reports queued for the driver. Older ones are dropped but counted.
 const REPORTS_MAX: usize = 1_024;
+/// The pause after a search of a full table that found few senders to drop.
+const SEARCH_PAUSE: Duration = Duration::from_millis(500);
 
 /// The missing messages of all senders.
 #[derive(Debug, Default)]
@@ -24,6 +26,8 @@ pub(crate) struct Gaps {
     senders: BTreeMap<Origin, Missing>,
     /// One deadline for each sender whose missing messages are still awaited.
     timers: BTreeSet<(Monotonic, Origin)>,
+    /// The table is searched again only for a deadline from this time on.
+    search_from: Monotonic,
     pub(crate) reports: VecDeque<Gap>,
     /// The totals of reported gaps, of the messages in them, and of such messages that arrived
     /// later.
@@ -44,6 +48,8 @@ struct Missing {
     /// The lowest missing number at the last timeout, and how many timeouts it has outlasted.
     first: u64,
     timeouts: u8,
+    /// The latest deadline that it was given.
+    due: Monotonic,
 }
 
 /// Returns the unknown ids of `origin` above `after` and up to `last`.
@@ -60,16 +66,58 @@ impl Gaps {
     }
 
     /// Records that `id` exists, and schedules a check at `due` for missing ids up to `id`.
-    pub(super) fn expect(&mut self, id: MessageId, due: Monotonic, senders_max: usize) {
-        if self.senders.len() >= senders_max && !self.senders.contains_key(&id.origin) {
+    /// `senders_max` does not apply to the senders in `store`, which has its own limit.
+    pub(super) fn expect(
+        &mut self,
+        store: &Store,
+        id: MessageId,
+        due: Monotonic,
+        senders_max: usize,
+    ) {
+        if self.senders.len() >= senders_max
+            && !self.senders.contains_key(&id.origin)
+            && !self.drop_oldest(store, due)
+            && store.origins.listing(id.origin).is_none()
+        {
             return;
         }
         let sender = self.senders.entry(id.origin).or_default();
         sender.highest = sender.highest.max(id.sequence);
         if sender.timed == 0 && sender.highest > sender.given_up {
-            sender.timed = sender.highest;
+            (sender.timed, sender.due) = (sender.highest, due);
             self.timers.insert((due, id.origin));
         }
+    }
+
+    /// Drops up to a tenth of the senders: the oldest of which only reported gaps are known.
+    /// Returns whether there were any.
+    fn drop_oldest(&mut self, store: &Store, due: Monotonic) -> bool {
+        if due < self.search_from {
+            return false;
+        }
+        let finished = self.senders.iter().filter(|(origin, sender)| {
+            sender.timed == 0 && store.origins.listing(**origin).is_none()
+        });
+        let mut oldest: Vec<_> = finished.map(|(origin, sender)| (sender.due, *origin)).collect();
+        oldest.sort_unstable();
+        let count = self.senders.len().div_ceil(10);
+        if oldest.len() < count {
+            self.search_from = due + SEARCH_PAUSE;
+        }
+        oldest.iter().take(count).for_each(|(_, origin)| self.forget(*origin));
+        !oldest.is_empty()
+    }
+
+    pub(super) fn forget(&mut self, origin: Origin) {
+        if let Some(sender) = self.senders.remove(&origin) {
+            self.timers.remove(&(sender.due, origin));
+        }
+    }
+
+    /// Returns whether any message of `origin` is missing and not yet given up.
+    pub(super) fn awaits(&self, store: &Store, origin: Origin) -> bool {
+        let sender = self.senders.get(&origin);
+        sender.is_some_and(|it| unknown(store, origin, it.given_up, it.highest).next().is_some())
     }
 
     pub(super) fn on_stored(&mut self, id: MessageId) {
@@ -113,8 +161,8 @@ impl Gaps {
                 self.report(Gap::new(origin, range.first, sender.given_up));
             }
             if unknown(store, origin, sender.given_up, sender.highest).next().is_some() {
-                sender.timed = sender.highest;
-                self.timers.insert((now + timeout, origin));
+                (sender.timed, sender.due) = (sender.highest, now + timeout);
+                self.timers.insert((sender.due, origin));
             } else {
                 (sender.highest, sender.timed) = (sender.given_up, 0);
             }

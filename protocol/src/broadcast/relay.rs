@@ -120,7 +120,7 @@ impl Broadcast {
         // The message is new. Complete the request for it, if there was one.
         let (catching_up, asked) = self.recovery.repair.on_message(fx, &self.links, from, rumor);
         self.cancel_download(rumor.id);
-        if self.may_keep(fx, rumor.id, rumor.payload.len()) && !self.refuse_if_expired(fx, rumor) {
+        if self.may_keep(fx, rumor, rumor.payload.len()) && !self.refuse_if_expired(fx, rumor) {
             let passed = self.relay_first(fx, rumor, Some(link), catching_up);
             if let Some(send_now) = send_now {
                 send_now(fx);
@@ -164,16 +164,22 @@ impl Broadcast {
     }
 
     /// Returns whether a new message is within the limits, and counts it if not.
-    pub(super) fn may_keep(&mut self, fx: &mut Effects, id: MessageId, bytes: usize) -> bool {
+    pub(super) fn may_keep(&mut self, fx: &mut Effects, rumor: &Rumor<'_>, bytes: usize) -> bool {
         let limits = &fx.config.limits;
-        if self.store.is_beyond_ranges(id, limits) {
+        if self.store.is_beyond_ranges(rumor.id, limits) {
             fx.counters.limit_ranges_refused += 1;
             return false;
         }
         if bytes > limits.message_bytes_max() {
             // Mark it as known, or every summary would cause another request.
             fx.counters.dropped_oversize += 1;
-            self.refuse(fx, id);
+            self.refuse(fx, rumor);
+            return false;
+        }
+        if self.store.is_behind_horizon(rumor.id.origin, rumor.stamp()) {
+            // It may have been delivered already.
+            fx.counters.messages_behind_horizon += 1;
+            self.refuse(fx, rumor);
             return false;
         }
         true
@@ -346,6 +352,7 @@ impl Broadcast {
     /// Evicts the oldest messages until all limits hold.
     pub(super) fn evict(&mut self, fx: &mut Effects) {
         self.flow.evict(fx, &mut self.store, &mut self.links);
+        self.make_room(fx);
     }
 }
 

@@ -1,20 +1,23 @@
-//! The message store: payloads, their paths, and the ids of all messages ever seen.
+//! The message store: payloads, their paths, and the ids of the messages seen.
 //!
 //! Messages are retained in arrival order, up to a limit on their number and one on their bytes.
 //! Beyond these, the oldest are evicted. Their ids stay known, so that they are neither delivered
-//! again nor counted as missing. The store knows nothing about neighbours or timeouts.
+//! again nor counted as missing, until their sender is forgotten. The store knows nothing about
+//! neighbours or timeouts.
 
 mod age;
+mod horizon;
 mod large;
 mod log;
 mod origins;
 mod record;
 mod saved;
 
+use horizon::Horizon;
 use large::Large;
 use log::Log;
 use origins::Origins;
-pub(crate) use origins::{Found, OfOrigin, Slot};
+pub(crate) use origins::{Found, Listing, OfOrigin, Sender, Slot};
 pub(crate) use record::{Arrival, Record, SentCopies, in_flight_bytes};
 pub use saved::RestoreError;
 
@@ -40,9 +43,10 @@ const SPARE_PERIOD_MESSAGES: u64 = 1_024;
 #[derive(Debug, Default)]
 pub(crate) struct Store {
     pub(crate) messages: Log,
-    origins: Origins,
+    pub(crate) origins: Origins,
+    horizon: Option<Box<Horizon>>,
     large: Option<Box<Large>>,
-    /// The count and fingerprint of all known ids.
+    /// The count and fingerprint of all known and forgotten ids.
     pub(crate) account: Account,
     /// The count and fingerprint of the known ids whose messages are not stored.
     gone: Account,
@@ -83,8 +87,8 @@ impl Store {
         self.origins.known().contains(id)
     }
 
-    /// Returns whether adding this unknown id would exceed the limit on id ranges. Ids are never
-    /// forgotten, so without the limit a member that skips numbers could grow the list for ever.
+    /// Returns whether adding this unknown id would exceed the limit on id ranges. That happens
+    /// only if no sender can be forgotten, as when a member skips numbers.
     pub(crate) fn is_beyond_ranges(&self, id: MessageId, limits: &Limits) -> bool {
         self.known().ranges() >= limits.id_ranges_max && self.known().needs_range_for(id)
     }
@@ -249,6 +253,7 @@ impl Store {
         }
         let slot = self.messages.push(record);
         self.origins.insert_stored(id, slot);
+        self.origins.on_heard(id.origin, arrival.rumor.stamp(), Listing::Full);
         self.track_extended(&arrival.rumor);
         slot
     }

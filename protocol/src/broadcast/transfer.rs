@@ -79,7 +79,7 @@ impl Broadcast {
         let is_oversize = manifest.length as usize > fx.config.limits.message_bytes_max();
         match copy {
             Some(copy) if self.store.knows(id) => return self.on_rumor(fx, from, copy, None),
-            Some(_) if !self.may_keep(fx, id, manifest.length as usize) => {
+            Some(copy) if !self.may_keep(fx, copy, manifest.length as usize) => {
                 return self.recovery.repair.cancel(id);
             }
             None if is_oversize || self.store.knows(id) => return,

@@ -603,6 +603,11 @@ impl Sessions {
         session.features.map(|features| features & feature != 0)
     }
 
+    /// The incarnation of a peer, if there is a session with it.
+    pub(crate) fn incarnation_of(&self, node: NodeId) -> Option<Incarnation> {
+        Some(self.peers[self.index_of(node).ok()?].newest.as_ref()?.incarnation)
+    }
+
     /// Records the features of a peer, which hold until it restarts.
     pub(crate) fn set_features(&mut self, node: NodeId, features: u64) {
         let Ok(at) = self.index_of(node) else { return };

@@ -29,6 +29,13 @@ impl<T> ByOrigin<T> {
         Self::Few(Vec::new())
     }
 
+    pub(crate) fn len(&self) -> usize {
+        match self {
+            Self::Few(list) => list.len(),
+            Self::Many(tree) => tree.len(),
+        }
+    }
+
     pub(crate) fn get(&self, origin: Origin) -> Option<&T> {
         match self {
             Self::Few(list) => search(list, origin).ok().map(|at| &list[at].1),

@@ -71,7 +71,7 @@ impl Node {
     /// Messages that are stored together come in stamp order. If a node that has just started has
     /// earlier messages to fetch, it yields nothing until they arrive, for at most five seconds.
     pub fn read(&self, now: Now, subscription: &mut Subscription) -> Batch {
-        subscription.read(now.monotonic, &self.broadcast)
+        subscription.read(now.monotonic, &self.broadcast, self.fx.config.limits.id_ranges_max)
     }
 
     /// Removes and returns the oldest gap that the node has found.

@@ -40,6 +40,10 @@ with_statistics! {
     #[derive(Debug, Default)]
     pub struct Recorded {
         released: Counters,
+        /// Senders forgotten to stay within the limit on id ranges.
+        pub senders_forgotten: u64 as Counter,
+        /// Messages refused, and reported as a gap, because they are as old as forgotten ones.
+        pub messages_behind_horizon: u64 as Counter,
     }
 }
 

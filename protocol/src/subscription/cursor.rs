@@ -11,7 +11,8 @@ use crate::report::delivery::Item;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Position {
-    /// The id of that message.
+    /// The id of that message. Sequence number 0 is the position before the first message, which a
+    /// [`Cursor`] does not keep.
     pub id: MessageId,
     /// The time of its stamp, if known. A recreated network may reuse ids, and this distinguishes
     /// its messages from the earlier ones.
@@ -56,6 +57,11 @@ impl Cursor {
         self.0.get(&origin).copied()
     }
 
+    /// Replaces a sender's position, also with one before its first message.
+    pub(super) fn set(&mut self, position: Position) {
+        self.0.insert(position.id.origin, position);
+    }
+
     pub(super) fn remove(&mut self, origin: Origin) {
         self.0.remove(&origin);
     }
@@ -68,7 +74,12 @@ impl Cursor {
 impl Extend<Position> for Cursor {
     /// Replaces the positions of these senders.
     fn extend<T: IntoIterator<Item = Position>>(&mut self, positions: T) {
-        self.0.extend(positions.into_iter().map(|position| (position.id.origin, position)));
+        for position in positions {
+            match position.id.sequence {
+                0 => self.remove(position.id.origin),
+                _ => self.set(position),
+            }
+        }
     }
 }
 

@@ -14,8 +14,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::{
-    EXCERPT_BYTES_MAX, Excerpt, Follower, PayloadRequest, PayloadResponse, REPLICAS_WAIT_MAX,
-    VERSION,
+    EXCERPT_BYTES_MAX, Excerpt, FOLLOW_OPTIONS, FollowOptions, Follower, PayloadRequest,
+    PayloadResponse, REPLICAS_WAIT_MAX, VERSION,
 };
 use crate::control::client::{Client, Error, Subscription, failed};
 use crate::control::fields::Fields;
@@ -219,6 +219,7 @@ impl PayloadClient {
         if self.is_old {
             return Ok(None);
         }
+        self.ask_named::<()>(FOLLOW_OPTIONS, &FollowOptions { prunes_cursor: true })?;
         self.client.raise_timeout(STEP_TIMEOUT_MIN)?;
         let positions: Vec<Position> = match start {
             StartAt::Cursor(cursor) => cursor.positions().collect(),

@@ -10,8 +10,8 @@ use gossip_protocol::{Batch, Cursor, Holding, MessageId, Node, Refused, StartAt,
 use super::{IDLE_TIMEOUT, SUBSCRIBER_TIMEOUT, Service};
 use crate::control::fields::Fields;
 use crate::control::payloads::{
-    CURSOR_SENDERS_MAX, EXCERPT_BYTES_MAX, Excerpt, PayloadRequest, PayloadResponse, Permit,
-    Permits, REPLICAS_WAIT_MAX,
+    CURSOR_SENDERS_MAX, EXCERPT_BYTES_MAX, Excerpt, FOLLOW_OPTIONS, FollowOptions, PayloadRequest,
+    PayloadResponse, Permit, Permits, REPLICAS_WAIT_MAX,
 };
 use crate::control::{RESPONSE_BYTES_MAX, Request, Response, StorageFailure, Unanswered, frame};
 
@@ -76,7 +76,7 @@ pub(crate) trait PayloadService: Service {
 
 /// Serves requests until the connection closes or sends an invalid frame.
 pub(super) fn serve(stream: &mut TcpStream, service: &dyn PayloadService) -> io::Result<()> {
-    let mut cursor = Cursor::default();
+    let (mut cursor, mut options) = (Cursor::default(), FollowOptions::default());
     loop {
         let answered = match frame::read(stream)? {
             PayloadRequest::Seek(positions) if cursor.positions().len() < CURSOR_SENDERS_MAX => {
@@ -87,7 +87,7 @@ pub(super) fn serve(stream: &mut TcpStream, service: &dyn PayloadService) -> io:
                 let cursor = std::mem::take(&mut cursor);
                 let start = if from_now { StartAt::Now } else { StartAt::Cursor(cursor) };
                 match service.follow(topic, start) {
-                    Ok(read) => return follow(stream, read),
+                    Ok(read) => return follow(stream, read, &options),
                     Err(unanswered) => Err(unanswered),
                 }
             }
@@ -105,6 +105,10 @@ pub(super) fn serve(stream: &mut TcpStream, service: &dyn PayloadService) -> io:
             }
             PayloadRequest::Delivery => {
                 service.inspect(|node| PayloadResponse::Delivery(node.delivery_status()))
+            }
+            PayloadRequest::Named { name, fields } if name == FOLLOW_OPTIONS => {
+                options = fields.decode().ok_or(io::ErrorKind::InvalidData)?;
+                Ok(PayloadResponse::Named(Some(Fields::of(&()))))
             }
             PayloadRequest::Named { name, fields } => {
                 service.named(name, fields).map(PayloadResponse::Named)
@@ -155,11 +159,16 @@ fn subscribe(stream: &mut TcpStream, service: &dyn PayloadService) -> io::Result
 }
 
 /// Answers each request for a batch. The client sets the pace, so nothing queues up.
-fn follow(stream: &mut TcpStream, mut read: ReadBatch<'_>) -> io::Result<()> {
+fn follow(
+    stream: &mut TcpStream,
+    mut read: ReadBatch<'_>,
+    options: &FollowOptions,
+) -> io::Result<()> {
     stream.set_read_timeout(Some(FOLLOWER_TIMEOUT))?;
     frame::write(stream, &PayloadResponse::Proceed)?;
     while frame::read::<PayloadRequest>(stream)? == PayloadRequest::Read {
-        let Ok(batch) = read() else { break };
+        let Ok(mut batch) = read() else { break };
+        batch.skipped.retain(|position| options.prunes_cursor || position.id.sequence > 0);
         frame::write_up_to(stream, &[PayloadResponse::Batch(batch)], RESPONSE_BYTES_MAX)?;
     }
     Ok(())

@@ -6,14 +6,17 @@
 //! cause cache misses.
 
 use std::collections::VecDeque;
+use std::sync::LazyLock;
 
-use crate::ids::MessageId;
 use crate::ids::by_origin::ByOrigin;
 use crate::ids::numbers::Numbers;
 use crate::ids::set::Ids;
+use crate::ids::{MessageId, NodeId, Origin};
 
 /// A non-empty list with at most this capacity is never shrunk.
 const CAPACITY_KEPT: usize = 64;
+
+static NO_NUMBERS: LazyLock<Numbers> = LazyLock::new(Numbers::default);
 
 /// The index of a message in arrival order, starting at 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,6 +31,31 @@ pub(crate) struct OfOrigin {
     held: Numbers,
     /// The sequence number and slot of each stored message, sorted by sequence number.
     slots: VecDeque<(u64, u64)>,
+    /// See [`Sender`].
+    stamp: u64,
+    heard: u64,
+    listing: Listing,
+}
+
+/// What anti-entropy tells peers about a sender's ids.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Listing {
+    #[default]
+    Full,
+    /// They are listed as evicted, even if they are stored.
+    Evicted,
+    None,
+}
+
+/// The facts that decide when a sender is forgotten.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Sender {
+    pub(crate) origin: Origin,
+    /// The highest stamp of its messages; 0 if it was saved without one.
+    pub(crate) stamp: u64,
+    /// Orders the senders by their last arrival at this node.
+    pub(crate) heard: u64,
+    pub(crate) listing: Listing,
 }
 
 /// The index of all messages.
@@ -36,6 +64,9 @@ pub(crate) struct Origins {
     origins: ByOrigin<OfOrigin>,
     known_ranges: usize,
     held_ranges: usize,
+    listed_ranges: usize,
+    /// The highest [`Sender::heard`].
+    heard: u64,
 }
 
 /// The result of looking up a message id.
@@ -62,6 +93,66 @@ impl Origins {
         Ids::new(&self.origins, self.held_ranges, |entry| &entry.held)
     }
 
+    /// Returns the known ids that anti-entropy lists.
+    pub(crate) fn listed(&self) -> Ids<'_, OfOrigin> {
+        Ids::new(&self.origins, self.listed_ranges, OfOrigin::listed)
+    }
+
+    /// Returns the stored ids that anti-entropy offers. Their range count is an upper bound.
+    pub(crate) fn offered(&self) -> Ids<'_, OfOrigin> {
+        Ids::new(&self.origins, self.held_ranges, |entry| match entry.listing {
+            Listing::Full => &entry.held,
+            Listing::Evicted | Listing::None => &NO_NUMBERS,
+        })
+    }
+
+    /// Returns the number of senders.
+    pub(crate) fn len(&self) -> usize {
+        self.origins.len()
+    }
+
+    pub(crate) fn senders(&self) -> impl Iterator<Item = Sender> {
+        let all = self.origins.iter_from(Origin { node: NodeId(0), incarnation: 0 });
+        all.map(|(origin, &OfOrigin { stamp, heard, listing, .. })| Sender {
+            origin,
+            stamp,
+            heard,
+            listing,
+        })
+    }
+
+    /// Returns `None` for an unknown sender.
+    pub(crate) fn listing(&self, origin: Origin) -> Option<Listing> {
+        self.origins.get(origin).map(|entry| entry.listing)
+    }
+
+    pub(crate) fn set_listing(&mut self, origin: Origin, listing: Listing) {
+        self.change(origin, |entry| entry.listing = listing);
+    }
+
+    pub(super) fn stamp(&self, origin: Origin) -> u64 {
+        self.origins.get(origin).map_or(0, |entry| entry.stamp)
+    }
+
+    /// Notes the arrival of a message whose id has just become known.
+    pub(super) fn on_heard(&mut self, origin: Origin, stamp: u64, listing: Listing) {
+        self.heard += 1;
+        let heard = self.heard;
+        self.change(origin, |entry| {
+            (entry.stamp, entry.heard, entry.listing) = (entry.stamp.max(stamp), heard, listing);
+        });
+    }
+
+    /// Returns the slot of the sender's stored message that arrived last.
+    pub(super) fn last_slot(&self, origin: Origin) -> Option<Slot> {
+        self.origins.get(origin)?.slots.iter().map(|(_, slot)| *slot).max().map(Slot)
+    }
+
+    pub(super) fn remove(&mut self, origin: Origin) {
+        self.change(origin, |entry| *entry = OfOrigin::default());
+        self.origins.remove(origin);
+    }
+
     /// Looks up a message id.
     pub(crate) fn find(&self, id: MessageId) -> Found {
         let Some(entry) = self.origins.get(id.origin) else { return Found::Unknown };
@@ -75,7 +166,7 @@ impl Origins {
     /// Records the slot of a message, whose id must be new. Insertion, like eviction, moves at most
     /// half of the list, so the retention limit bounds the cost of out-of-order sequence numbers.
     pub(crate) fn insert_stored(&mut self, id: MessageId, slot: Slot) {
-        self.change(id, |entry| {
+        self.change(id.origin, |entry| {
             // Allocate only one entry at first, since many origins send only one message.
             entry.slots.reserve_exact(usize::from(entry.slots.capacity() == 0));
             // Fast path: the highest sequence number is appended without a search.
@@ -92,17 +183,17 @@ impl Origins {
 
     /// Marks an id as known without storing its message.
     pub(crate) fn insert_known(&mut self, id: MessageId) {
-        self.change(id, |entry| entry.known.insert(id.sequence));
+        self.change(id.origin, |entry| entry.known.insert(id.sequence));
     }
 
     /// Marks a range of ids as known without storing their messages.
     pub(crate) fn insert_known_range(&mut self, first: MessageId, last: u64) {
-        self.change(first, |entry| entry.known.insert_range(first.sequence, last));
+        self.change(first.origin, |entry| entry.known.insert_range(first.sequence, last));
     }
 
     /// Removes the slot of an evicted message. Its id stays known.
     pub(crate) fn mark_evicted(&mut self, id: MessageId) {
-        self.change(id, |entry| {
+        self.change(id.origin, |entry| {
             let Ok(at) = entry.search(id.sequence) else { return };
             entry.slots.remove(at);
             entry.held.remove(id.sequence);
@@ -111,18 +202,25 @@ impl Origins {
     }
 
     /// Modifies an origin's entry and updates the range counts.
-    fn change(&mut self, id: MessageId, change: impl FnOnce(&mut OfOrigin)) {
-        let entry = self.origins.or_default(id.origin);
-        let ranges = |entry: &OfOrigin| (entry.known.ranges().len(), entry.held.ranges().len());
+    fn change(&mut self, origin: Origin, change: impl FnOnce(&mut OfOrigin)) {
+        let entry = self.origins.or_default(origin);
+        let ranges = |entry: &OfOrigin| {
+            [&entry.known, &entry.held, entry.listed()].map(|numbers| numbers.ranges().len())
+        };
         let before = ranges(entry);
         change(entry);
         let after = ranges(entry);
-        self.known_ranges = self.known_ranges + after.0 - before.0;
-        self.held_ranges = self.held_ranges + after.1 - before.1;
+        self.known_ranges = self.known_ranges + after[0] - before[0];
+        self.held_ranges = self.held_ranges + after[1] - before[1];
+        self.listed_ranges = self.listed_ranges + after[2] - before[2];
     }
 }
 
 impl OfOrigin {
+    fn listed(&self) -> &Numbers {
+        if self.listing == Listing::None { &NO_NUMBERS } else { &self.known }
+    }
+
     /// Frees unused capacity, so that an origin that was once busy does not keep its peak memory.
     fn shrink(&mut self) {
         // Halve the list only when it is three quarters empty, so that it does not alternate

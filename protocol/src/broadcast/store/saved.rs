@@ -2,7 +2,7 @@
 //!
 //! These bytes outlive releases. Append fields to the end of a tuple, and change none.
 
-use super::{Arrival, SentCopies, Slot, Store};
+use super::{Arrival, Horizon, Listing, SentCopies, Slot, Store};
 use crate::config::RELAYS_MAX;
 use crate::datagram::frame::Rumor;
 use crate::datagram::{codec, path};
@@ -31,6 +31,9 @@ pub enum RestoreError {
 type MessageHead<'a> = (Rumor<'a>, &'a [u8], Wall, u32);
 /// The lowest stamp for the next message, and the account and ranges of the evicted ids.
 type Evicted = (u64, Account, Vec<IdRange>);
+/// What follows [`Evicted`] since release 0.1.2: the horizon, and the highest stamp of the sender
+/// of each range.
+type Senders = (Horizon, Vec<u64>);
 
 impl Store {
     pub(crate) fn save_message(&self, slot: Slot) -> Option<Vec<u8>> {
@@ -48,7 +51,9 @@ impl Store {
     pub(crate) fn save_evicted(&self, stamp_floor: u64) -> Vec<u8> {
         let gone = self.known().iter().flat_map(|range| self.held().missing_in(range));
         let evicted: Evicted = (stamp_floor, self.gone, gone.collect());
-        codec::encode(&evicted)
+        let stamps = evicted.2.iter().map(|range| self.origins.stamp(range.origin)).collect();
+        let senders: Senders = (self.horizon.as_deref().copied().unwrap_or_default(), stamps);
+        codec::encode(&(evicted, senders))
     }
 
     /// Sets the evicted ids of an empty store, and the index of its next message. Returns the saved
@@ -61,17 +66,19 @@ impl Store {
         if self.known().ranges() > 0 {
             return Err(RestoreError::NotEmpty);
         }
-        let decode = |bytes| codec::decode_prefix(bytes).map(|(evicted, _)| evicted);
-        let decoded = bytes.map_or(Ok(Evicted::default()), decode);
-        let (stamp_floor, account, ranges) = decoded.map_err(|_| RestoreError::Evicted)?;
+        let decoded = bytes.map_or(Some(Default::default()), decode_evicted);
+        let ((stamp_floor, account, ranges), (horizon, stamps)) =
+            decoded.ok_or(RestoreError::Evicted)?;
         // The index must have room to grow.
         if first > u64::MAX / 2 {
             return Err(RestoreError::Evicted);
         }
-        for range in ranges {
+        for (range, stamp) in ranges.into_iter().zip(stamps) {
             self.origins
                 .insert_known_range(range.first_id(), range.last().ok_or(RestoreError::Evicted)?);
+            self.origins.on_heard(range.origin, stamp, Listing::Full);
         }
+        self.horizon = (horizon != Horizon::default()).then(|| Box::new(horizon));
         (self.account, self.gone) = (account, account);
         (self.messages.first, self.messages.end, self.acknowledged_before) = (first, first, first);
         Ok(stamp_floor)
@@ -93,6 +100,15 @@ impl Store {
         }
         Ok(arrival.rumor.stamp())
     }
+}
+
+fn decode_evicted(bytes: &[u8]) -> Option<(Evicted, Senders)> {
+    let (evicted, used): (Evicted, _) = codec::decode_prefix(bytes).ok()?;
+    let senders: Senders = match &bytes[used..] {
+        [] => (Horizon::unstamped(evicted.0), vec![0; evicted.2.len()]),
+        rest => codec::decode_prefix(rest).ok()?.0,
+    };
+    (senders.1.len() == evicted.2.len()).then_some((evicted, senders))
 }
 
 fn decode_message(me: NodeId, now: Monotonic, bytes: &[u8]) -> Option<Arrival<'_>> {

@@ -2,11 +2,13 @@
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, ErrorKind, Read, Write};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
 use std::path::{self, Path, PathBuf};
 use std::time::Duration;
 
 use gossip_node::runtime::clock;
 use gossip_protocol::{Cursor, Monotonic, Topic};
+use rustix::io::Errno;
 
 use super::cursor_format::{self, BYTES_MAX, FormatError};
 use crate::cli::Error;
@@ -22,6 +24,9 @@ pub(super) struct CursorFile {
     topic: Option<Topic>,
     saved: Option<Cursor>,
     checked_at: Monotonic,
+    /// Why stdout could not be synced. The kernel reports lost data only once, so a later sync that
+    /// succeeds proves nothing.
+    output_error: Option<Errno>,
     /// `FILE.lock`. A lock on the file itself would be lost with the first rename.
     _lock: File,
 }
@@ -40,7 +45,17 @@ impl CursorFile {
         // Another follower may have written it until now.
         let saved = read(path, topic)?;
         let (topic, checked_at) = (topic.cloned(), clock::monotonic());
-        Ok((Self { path: resolved, topic, saved: saved.clone(), checked_at, _lock: lock }, saved))
+        Ok((
+            Self {
+                path: resolved,
+                topic,
+                saved: saved.clone(),
+                checked_at,
+                output_error: None,
+                _lock: lock,
+            },
+            saved,
+        ))
     }
 
     /// Whether the last call of [`CursorFile::save`] was a while ago.
@@ -50,6 +65,14 @@ impl CursorFile {
 
     /// Returns once the cursor is on disk. A crash leaves either the old file or the new one.
     pub(super) fn save(&mut self, cursor: &Cursor) -> Result<(), Error> {
+        self.save_after(cursor, || rustix::fs::fdatasync(io::stdout()))
+    }
+
+    fn save_after(
+        &mut self,
+        cursor: &Cursor,
+        sync_output: impl Fn() -> Result<(), Errno>,
+    ) -> Result<(), Error> {
         self.checked_at = clock::monotonic();
         if self.saved.as_ref() == Some(cursor) {
             return Ok(());
@@ -62,8 +85,17 @@ impl CursorFile {
                 "remove it, and start again with --from now",
             ));
         }
-        // Output that goes to a file must reach the disk first. This fails for a pipe or terminal.
-        let _ = rustix::fs::fdatasync(io::stdout());
+        // Output that goes to a file must reach the disk first. A pipe or terminal has no sync.
+        let is_loss = |error: &Errno| ![Errno::INVAL, Errno::NOTSUP, Errno::BADF].contains(error);
+        let sync = || rustix::io::retry_on_intr(&sync_output).err().filter(is_loss);
+        self.output_error = self.output_error.or_else(sync);
+        if let Some(error) = self.output_error {
+            return Err(Error::failed(
+                "cannot sync the output to disk",
+                io::Error::from(error).to_string(),
+                "check that disk and run the command again; the cursor has not advanced",
+            ));
+        }
         replace(&self.path, &text).map_err(|error| Error::file("write", &self.path, &error))?;
         self.saved = Some(cursor.clone());
         Ok(())
@@ -125,8 +157,16 @@ fn replace(path: &Path, text: &str) -> io::Result<()> {
     let new = beside(path, ".gossip-new");
     // A crash may have left it. Creating it anew also never follows a symbolic link.
     let _ = fs::remove_file(&new);
-    let mut file = File::create_new(&new)?;
-    let written = file.write_all(text.as_bytes()).and_then(|()| file.sync_data());
+    let old = fs::metadata(path).ok();
+    let mode = if old.is_some() { 0o600 } else { 0o666 };
+    let mut file = File::options().write(true).create_new(true).mode(mode).open(&new)?;
+    if let Some(old) = old {
+        // Both are best effort: only root may give a file away, and some file systems have no modes.
+        let _ = fchown(&file, Some(old.uid()), Some(old.gid()))
+            .or_else(|_| fchown(&file, None, Some(old.gid())));
+        let _ = file.set_permissions(old.permissions());
+    }
+    let written = file.write_all(text.as_bytes()).and_then(|()| file.sync_all());
     written.and_then(|()| fs::rename(&new, path)).inspect_err(|_| drop(fs::remove_file(&new)))?;
     File::open(path.parent().unwrap_or(path))?.sync_all()
 }
@@ -135,4 +175,43 @@ fn beside(path: &Path, suffix: &str) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(suffix);
     name.into()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
+    use gossip_protocol::{MessageId, Position};
+
+    use super::*;
+    use crate::network::test_support::TempDir;
+
+    fn after(sequence: u64) -> Cursor {
+        vec![Position::new(MessageId::new(1, 1, sequence), None)].into()
+    }
+
+    #[test]
+    fn failed_sync_of_output_stops_the_cursor() {
+        let directory = TempDir::new();
+        let path = directory.path().join("cursor");
+        let (mut file, _) = CursorFile::open(&path, None).unwrap();
+        file.save_after(&after(1), || Err(Errno::INVAL)).unwrap();
+        file.save_after(&after(2), || Err(Errno::IO)).unwrap_err();
+        file.save_after(&after(2), || Ok(())).unwrap_err();
+        drop(file);
+        assert_eq!(CursorFile::open(&path, None).unwrap().1, Some(after(1)));
+    }
+
+    #[test]
+    fn replacing_keeps_the_mode() {
+        let directory = TempDir::new();
+        let path = directory.path().join("cursor");
+        let (mut file, _) = CursorFile::open(&path, None).unwrap();
+        file.save_after(&after(1), || Ok(())).unwrap();
+        for mode in [0o600, 0o664] {
+            fs::set_permissions(&path, fs::Permissions::from_mode(mode)).unwrap();
+            file.save_after(&after(mode.into()), || Ok(())).unwrap();
+            assert_eq!(fs::metadata(&path).unwrap().mode() & 0o777, mode);
+        }
+    }
 }

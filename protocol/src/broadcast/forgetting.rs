@@ -1,0 +1,118 @@
+//! Forgets the oldest senders, so that restarts never fill the table of known ids.
+//!
+//! A node cannot tell a forgotten id from one that it has missed, and has to report both as a gap.
+//! So a sender ages in two steps, a tenth of all senders at a time. At three quarters of
+//! `id_ranges_max`, anti-entropy stops listing it. At the limit it is forgotten, and by then no
+//! peer with the same limit mentions it. Senders are ordered by stamp, on which all nodes agree.
+//!
+//! Each step keeps a sender back as a gap, so that whoever missed the others learns of a loss.
+
+use std::time::Duration;
+
+use super::Broadcast;
+use super::store::{Listing, Sender};
+use crate::effects::Effects;
+use crate::ids::Origin;
+
+/// Each step affects this fraction of the senders.
+const STEP_DIVISOR: usize = 10;
+/// The pause after a search that left the table crowded, per sender searched.
+const PAUSE_PER_SENDER: Duration = Duration::from_micros(10);
+
+impl Broadcast {
+    /// Unlists and forgets senders until the table has room.
+    pub(super) fn make_room(&mut self, fx: &mut Effects) {
+        let limit = fx.config.limits.id_ranges_max;
+        if !(self.is_full(limit) || self.lists_too_many(limit))
+            || fx.now < self.delivery.get_or_insert_default().make_room_after
+        {
+            return;
+        }
+        let mut senders: Vec<Sender> = self.store.origins.senders().collect();
+        senders.sort_unstable_by_key(|sender| (sender.stamp, sender.origin));
+        // The message that has just arrived stays, whatever its stamp.
+        let latest = senders.iter().map(|sender| sender.heard).max();
+        senders.retain(|sender| Some(sender.heard) != latest);
+        self.unlist_oldest(&senders, limit);
+        while self.is_full(limit) && self.forget_oldest(fx, &senders) {
+            senders.retain(|sender| self.store.origins.listing(sender.origin).is_some());
+        }
+        if self.is_full(limit) || self.lists_too_many(limit) {
+            let pause = PAUSE_PER_SENDER * u32::try_from(senders.len()).unwrap_or(u32::MAX);
+            self.delivery.get_or_insert_default().make_room_after = fx.now + pause;
+        }
+    }
+
+    /// If a few senders fill the table with holes, forgetting them is no remedy.
+    fn has_many_senders(&self, limit: usize) -> bool {
+        self.store.origins.len() > limit / STEP_DIVISOR
+    }
+
+    fn is_full(&self, limit: usize) -> bool {
+        self.store.known().ranges() >= limit && self.has_many_senders(limit)
+    }
+
+    fn lists_too_many(&self, limit: usize) -> bool {
+        self.store.origins.listed().ranges() > limit - limit / 4 && self.has_many_senders(limit)
+    }
+
+    fn step(&self) -> usize {
+        self.store.origins.len().div_ceil(STEP_DIVISOR)
+    }
+
+    /// Stops listing the oldest of `senders`. The last of them is still listed, as evicted.
+    fn unlist_oldest(&mut self, senders: &[Sender], limit: usize) {
+        if !self.lists_too_many(limit) {
+            return;
+        }
+        let target = (limit - limit / 4).saturating_sub(self.step());
+        let (origins, mut last) = (&mut self.store.origins, None);
+        for sender in senders.iter().filter(|sender| sender.listing != Listing::None) {
+            if origins.listed().ranges() >= target || sender.listing == Listing::Evicted {
+                origins.set_listing(sender.origin, Listing::None);
+                last = Some(sender.origin);
+            }
+        }
+        if let Some(origin) = last {
+            origins.set_listing(origin, Listing::Evicted);
+        }
+    }
+
+    /// Forgets some of the oldest of `senders`. Returns whether there were any.
+    fn forget_oldest(&mut self, fx: &mut Effects, senders: &[Sender]) -> bool {
+        let count = self.step() + 2;
+        let finished = senders.iter().filter(|sender| self.is_finished(fx, sender.origin));
+        // Eviction is in arrival order, so one old message that arrived late would take all others
+        // with it. Choose the earliest arrivals among twice as many.
+        let mut oldest: Vec<Sender> = finished.take(2 * count - 2).copied().collect();
+        oldest.sort_unstable_by_key(|sender| sender.heard);
+        oldest.truncate(count);
+        if oldest.len() <= 2 {
+            return false;
+        }
+        self.store.expire_senders(&oldest);
+        self.flow.evict(fx, &mut self.store, &mut self.links);
+        // Two stay known: a subscription to this node that is behind has yet to read the last to
+        // arrive, and a cursor from elsewhere the one with the highest stamp.
+        oldest.pop();
+        oldest.sort_unstable_by_key(|sender| (sender.stamp, sender.origin));
+        oldest.pop();
+        let gaps = &mut self.delivery.get_or_insert_default().gaps;
+        for sender in &oldest {
+            self.store.forget(sender);
+            gaps.forget(sender.origin);
+        }
+        fx.counters.senders_forgotten += oldest.len() as u64;
+        true
+    }
+
+    /// Returns whether a sender is neither this node nor a neighbour, and none of its messages is
+    /// awaited.
+    fn is_finished(&self, fx: &Effects, origin: Origin) -> bool {
+        let is_neighbour = self.links.to(origin.node).is_some()
+            && fx.sessions.incarnation_of(origin.node) == Some(origin.incarnation);
+        let is_awaited =
+            self.delivery.as_ref().is_some_and(|it| it.gaps.awaits(&self.store, origin));
+        origin != fx.me() && !is_neighbour && !is_awaited
+    }
+}

@@ -1,0 +1,83 @@
+//! What remains of the senders that a node has forgotten.
+//!
+//! Their ids stay in the store's account, so summaries still match those of peers that remember
+//! them.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Listing, Sender, Store};
+use crate::datagram::frame::Rumor;
+use crate::ids::{Incarnation, MessageId, Origin};
+
+/// Bounds on the messages of all forgotten senders.
+///
+/// Either bound alone would refuse new messages: the stamp those of a host whose clock is behind,
+/// and the incarnations those of a node that has been running for long.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Horizon {
+    /// The highest stamp.
+    stamp: u64,
+    /// The lowest and highest incarnation; `None` until a sender is forgotten.
+    incarnations: Option<(Incarnation, Incarnation)>,
+    /// A bound on the stamps of the senders that release dc9e2ea saved without any.
+    unstamped: u64,
+}
+
+impl Horizon {
+    /// The horizon of a store that was saved without stamps, all of which were below `stamp_floor`.
+    pub(super) fn unstamped(stamp_floor: u64) -> Self {
+        Self { unstamped: stamp_floor, ..Self::default() }
+    }
+
+    fn spans(&self, origin: Origin) -> bool {
+        self.incarnations.is_some_and(|(low, high)| (low..=high).contains(&origin.incarnation))
+    }
+}
+
+impl Store {
+    /// Returns whether an unknown message with this stamp may be one that was forgotten.
+    pub(crate) fn is_behind_horizon(&self, origin: Origin, stamp: u64) -> bool {
+        self.horizon.as_ref().is_some_and(|it| it.spans(origin) && stamp <= it.stamp)
+    }
+
+    /// Returns whether a sender may have been forgotten, as far as that shows without a stamp.
+    pub(crate) fn may_have_forgotten(&self, origin: Origin) -> bool {
+        self.horizon.as_ref().is_some_and(|horizon| horizon.spans(origin))
+            && self.origins.listing(origin) != Some(Listing::Full)
+    }
+
+    /// Marks a message from behind the horizon as known. The account does not change, because it
+    /// usually includes the id already.
+    pub(super) fn refuse_forgotten(&mut self, id: MessageId, stamp: u64) {
+        let listing = self.origins.listing(id.origin).unwrap_or(Listing::None);
+        self.origins.insert_known(id);
+        self.origins.on_heard(id.origin, stamp, listing);
+    }
+
+    /// Marks a message as known without storing it.
+    pub(crate) fn refuse_copy(&mut self, rumor: &Rumor<'_>) {
+        let (id, stamp) = (rumor.id, rumor.stamp());
+        if self.is_behind_horizon(id.origin, stamp) {
+            self.refuse_forgotten(id, stamp);
+        } else {
+            self.refuse(id);
+            self.origins.on_heard(id.origin, stamp, Listing::Full);
+        }
+    }
+
+    /// Marks the messages of `senders` for eviction, and with them all that arrived earlier.
+    pub(crate) fn expire_senders(&mut self, senders: &[Sender]) {
+        let slots = senders.iter().filter_map(|sender| self.origins.last_slot(sender.origin));
+        self.expired_before = slots.map(|slot| slot.0 + 1).fold(self.expired_before, u64::max);
+    }
+
+    /// Folds a sender, none of whose messages may be stored, into the horizon.
+    pub(crate) fn forget(&mut self, sender: &Sender) {
+        let (horizon, new) = (self.horizon.get_or_insert_default(), sender.origin.incarnation);
+        let (low, high) = horizon.incarnations.unwrap_or((new, new));
+        horizon.incarnations = Some((low.min(new), high.max(new)));
+        let stamp = if sender.stamp == 0 { horizon.unstamped } else { sender.stamp };
+        horizon.stamp = horizon.stamp.max(stamp);
+        self.origins.remove(sender.origin);
+    }
+}
