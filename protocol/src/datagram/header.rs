@@ -28,6 +28,7 @@
 
 use std::net::SocketAddr;
 
+use constant_time_eq::constant_time_eq_16;
 use serde::de::DeserializeOwned;
 
 use crate::datagram::codec;
@@ -49,8 +50,15 @@ const ENCRYPTED_FIXED_BYTES: usize = 10;
 const DATAGRAM_BYTES_MAX: usize = u16::MAX as usize;
 
 /// A handshake nonce, bound to one peer and address. Its creator can verify it without state.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Eq)]
 pub(crate) struct Nonce(pub(crate) [u8; 16]);
+
+impl PartialEq for Nonce {
+    /// Compares in constant time, because a nonce is a keyed hash that proves an address.
+    fn eq(&self, other: &Self) -> bool {
+        constant_time_eq_16(&self.0, &other.0)
+    }
+}
 
 /// The nonces of both ends of a session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -195,7 +203,7 @@ impl<'a> Sealed<'a> {
 
     /// Whether the tag was made with this key.
     pub(crate) fn is_tagged(&self, key: &[u8; 32]) -> bool {
-        tags_match(tag(self.signed, key), *self.tag)
+        constant_time_eq_16(&tag(self.signed, key), self.tag)
     }
 }
 
@@ -210,12 +218,9 @@ fn varint_bytes(number: u64) -> usize {
 
 /// Whether a datagram of any form ends with a tag made with this key.
 pub(crate) fn has_valid_tag(bytes: &[u8], key: &[u8; 32]) -> bool {
-    bytes.split_last_chunk().is_some_and(|(signed, found)| tags_match(tag(signed, key), *found))
-}
-
-/// Compares in constant time. `blake3::Hash` does that only for whole hashes.
-fn tags_match(a: [u8; TAG_BYTES], b: [u8; TAG_BYTES]) -> bool {
-    a.into_iter().zip(b).fold(0, |differing, (a, b)| differing | (a ^ b)) == 0
+    bytes
+        .split_last_chunk()
+        .is_some_and(|(signed, found)| constant_time_eq_16(&tag(signed, key), found))
 }
 
 /// Reads a header. Its fields are untrusted until the tag has been verified.

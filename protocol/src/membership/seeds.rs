@@ -7,6 +7,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use constant_time_eq::constant_time_eq_16;
 use rand::seq::SliceRandom;
 
 use crate::datagram::discovery::{Discover, Discovery};
@@ -145,7 +146,9 @@ impl Seeds {
         node: NodeId,
         is_self: bool,
     ) -> Option<SocketAddr> {
-        let is_awaited = |seed: &&mut Seed| seed.pending.is_some_and(|(sent, _)| sent == nonce);
+        let is_awaited = |seed: &&mut Seed| {
+            seed.pending.is_some_and(|(sent, _)| constant_time_eq_16(&sent, &nonce))
+        };
         let seed = self.list.iter_mut().find(is_awaited)?;
         (seed.pending, seed.node, seed.is_self) = (None, Some(node), is_self);
         self.has_answered = true;

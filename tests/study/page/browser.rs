@@ -8,6 +8,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 
 use crate::harness::{Lines, PATIENCE, wait_for};
@@ -157,7 +158,7 @@ impl Browser {
             minreq::get(format!("{}/screenshot", self.session.as_ref().unwrap())),
             None,
         );
-        from_base64(picture.as_str().unwrap())
+        BASE64_STANDARD.decode(picture.as_str().unwrap()).unwrap()
     }
 
     /// The URLs requested since the last call.
@@ -218,22 +219,4 @@ fn send_request(request: minreq::Request, body: Option<&Value>) -> Value {
     let mut value: Value = serde_json::from_str(answer.as_str().unwrap()).unwrap();
     assert_eq!(answer.status_code, 200, "WebDriver error: {value}");
     value["value"].take()
-}
-
-/// Decodes Base64 (RFC 4648) without line breaks.
-fn from_base64(text: &str) -> Vec<u8> {
-    let value = |symbol: u8| match symbol {
-        b'A'..=b'Z' => u32::from(symbol - b'A'),
-        b'a'..=b'z' => u32::from(symbol - b'a') + 26,
-        b'0'..=b'9' => u32::from(symbol - b'0') + 52,
-        b'+' => 62,
-        _ => 63,
-    };
-    let mut bytes = Vec::new();
-    for group in text.trim_end_matches('=').as_bytes().chunks(4) {
-        let joined = group.iter().fold(0, |joined, symbol| joined << 6 | value(*symbol));
-        let joined = joined << (6 * (4 - group.len()));
-        bytes.extend(&joined.to_be_bytes()[1..group.len()]);
-    }
-    bytes
 }
