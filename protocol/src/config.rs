@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use cluster::{ClusterOptions, ClusterOptionsError};
-pub(crate) use keys::Wiped;
 pub use keys::{Keys, ParseKeysError};
+pub(crate) use keys::{Wiped, scrubbed};
 pub use options::{DeliveryOptions, NodeOptions, SlowPeers};
 pub use security::{Encryption, Security, SecurityError};
 use serde::{Deserialize, Serialize};

@@ -17,6 +17,18 @@ impl Drop for Wiped {
     }
 }
 
+/// Runs `work`, then zeroes `BYTES` of the stack that it used. Moves and third-party code leave
+/// copies of keys there that no destructor reaches. The result must hold its secrets on the heap.
+pub(crate) fn scrubbed<const BYTES: usize, T>(work: impl FnOnce() -> T) -> T {
+    #[inline(never)]
+    fn call<T>(work: impl FnOnce() -> T) -> T {
+        work()
+    }
+    let result = call(work);
+    zeroize::zeroize_stack::<BYTES>();
+    result
+}
+
 /// One to [`Keys::MAX`] network keys. A node uses the first and accepts all.
 ///
 /// They are zeroed on drop, and `Debug` shows only their fingerprints. The text form has one key of

@@ -1,8 +1,8 @@
 //! The node's interface for encryption, cluster labels and key rotation.
 
 use super::Node;
-use crate::config::{Keys, Security, SecurityError};
-use crate::datagram::sessions::keyring::{self, KeySerial, Keyring};
+use crate::config::{Keys, Security, SecurityError, scrubbed};
+use crate::datagram::sessions::keyring::{self, DERIVATION_STACK_BYTES, KeySerial, Keyring};
 use crate::effects::Effects;
 use crate::report::security::SecurityStatus;
 use crate::time::Now;
@@ -11,16 +11,24 @@ impl Node {
     /// Sets the node's encryption and cluster label. Call it once, before any other method.
     ///
     /// `entropy` must be secret random bytes from the operating system, drawn anew for every start.
-    /// All ephemeral keys derive from it, so never take it from [`Config::seed`](crate::Config).
+    /// All ephemeral keys derive from it, so never take it from [`Config::seed`](crate::Config),
+    /// and erase your own copies of it.
     ///
     /// # Errors
     ///
     /// Fails, and changes nothing, if [`Security::validate`] does.
-    pub fn secure(&mut self, security: &Security, entropy: [u8; 32]) -> Result<(), SecurityError> {
+    pub fn secure(
+        &mut self,
+        security: &Security,
+        mut entropy: [u8; 32],
+    ) -> Result<(), SecurityError> {
         security.validate()?;
         let Effects { config, sessions, .. } = &mut self.fx;
-        let entropy = keyring::seed_entropy(entropy, &config.start.nonce);
-        sessions.set_keyring(config, Keyring::new(security, &config.key, entropy));
+        let ring = scrubbed::<DERIVATION_STACK_BYTES, _>(|| {
+            let entropy = keyring::seed_entropy(&mut entropy, &config.start.nonce);
+            Box::new(Keyring::new(security, &config.key, entropy))
+        });
+        sessions.set_keyring(config, ring);
         Ok(())
     }
 
@@ -53,7 +61,7 @@ impl Node {
         let Effects { config, sessions, .. } = &mut self.fx;
         sessions.keyring.get_or_insert_with(|| {
             // Without encryption, the entropy is never used.
-            let entropy = keyring::seed_entropy([0; 32], &config.start.nonce);
+            let entropy = keyring::seed_entropy(&mut [0; 32], &config.start.nonce);
             Box::new(Keyring::new(&Security::default(), &config.key, entropy))
         })
     }

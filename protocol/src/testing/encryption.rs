@@ -5,6 +5,8 @@ use std::time::Duration;
 use super::table::{KEY, MODES, Table, addr};
 use crate::{Encryption, Event, Key, Keys, NodeId, Notice, Security};
 
+#[cfg(target_os = "linux")]
+mod erasure;
 mod rekeying;
 mod rotation;
 mod secrets;

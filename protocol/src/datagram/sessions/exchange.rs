@@ -9,9 +9,9 @@
 
 use std::time::Duration;
 
-use super::keyring::{Keyring, derive};
+use super::keyring::{DERIVATION_STACK_BYTES, Keyring, derive};
 use super::noise::{self, Ciphers, Initiator, Message};
-use crate::config::{Encryption, Wiped};
+use crate::config::{Encryption, Wiped, scrubbed};
 use crate::datagram::codec;
 use crate::datagram::frame::Frame;
 use crate::datagram::header::{KeyId, Sealed};
@@ -29,7 +29,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// In transitional mode, a peer that ignores this many initiations is not sent another until
 /// `rekey_after` has passed.
 const TRANSITION_ATTEMPTS: u8 = 3;
-/// How long keys that neither end uses are kept.
+/// How long keys that neither end uses, and the secret of an unanswered initiation, are kept.
 const UNUSED_KEPT: Duration = Duration::from_secs(30);
 /// How long keys outlive `rekey_after` if no exchange replaces them, as in WireGuard.
 const EXPIRY_MARGIN: Duration = Duration::from_secs(60);
@@ -96,6 +96,13 @@ struct Generation {
     used: Monotonic,
 }
 
+/// An initiation that awaits its response.
+struct Pending {
+    initiator: Initiator,
+    message: Message,
+    created_at: Monotonic,
+}
+
 /// The state of encryption in one session.
 #[derive(Default)]
 pub(super) struct Exchange {
@@ -104,8 +111,9 @@ pub(super) struct Exchange {
     /// The generations that this end and the peer last sent with.
     sending: Option<u64>,
     receiving: Option<u64>,
-    pending: Option<(Initiator, Message)>,
+    pending: Option<Pending>,
     asked_at: Option<Monotonic>,
+    /// The initiations in a row that were sent without keys to send with.
     attempts: u8,
     /// Whether nothing has been sent yet with keys that this end initiated.
     pub(super) owes_confirmation: bool,
@@ -141,6 +149,7 @@ impl Exchange {
             now.since(it.created_at) < age_max
                 && (current.contains(&Some(it.number)) || now.since(it.used) < UNUSED_KEPT)
         });
+        self.pending.take_if(|it| now.since(it.created_at) >= UNUSED_KEPT);
     }
 
     pub(super) fn awaits_response(&self) -> bool {
@@ -161,14 +170,18 @@ impl Exchange {
         if self.asked_at.is_some_and(|at| now.since(at) < interval) {
             return None;
         }
-        (self.asked_at, self.attempts) = (Some(now), self.attempts % TRANSITION_ATTEMPTS + 1);
+        self.asked_at = Some(now);
+        if self.sending_generation().is_none() {
+            self.attempts = self.attempts % TRANSITION_ATTEMPTS + 1;
+        }
         // A retry resends the same message, so a late response to an earlier attempt is valid.
         if self.pending.is_none() {
-            self.pending = Initiator::new(&psk(key), ring.draw_secret());
+            let (initiator, message) = scrubbed::<DERIVATION_STACK_BYTES, _>(|| {
+                Initiator::new(&psk(key), ring.draw_secret())
+            })?;
+            self.pending = Some(Pending { initiator, message, created_at: now });
         }
-        self.pending
-            .as_ref()
-            .map(|(_, message)| Step::Initiation { message: *message, is_required })
+        self.pending.as_ref().map(|it| Step::Initiation { message: it.message, is_required })
     }
 
     /// Handles a step of the peer, and returns the reply.
@@ -187,15 +200,19 @@ impl Exchange {
                         return (!earlier.is_confirmed).then_some(Step::Response(response));
                     }
                 }
-                let (ciphers, response) = noise::respond(&psk(key), ring.draw_secret(), &message)?;
+                let (ciphers, response) = scrubbed::<DERIVATION_STACK_BYTES, _>(|| {
+                    noise::respond(&psk(key), ring.draw_secret(), &message)
+                })?;
                 self.add(now, ciphers, Some((message, response)));
                 // Postpone our own initiation, which would not finish sooner than this exchange.
                 self.asked_at = Some(now);
                 Some(Step::Response(response))
             }
             Step::Response(response) => {
-                let ciphers = self.pending.as_mut()?.0.finish(&response)?;
-                self.pending = None;
+                let initiator = &self.pending.as_ref()?.initiator;
+                let ciphers =
+                    scrubbed::<DERIVATION_STACK_BYTES, _>(|| initiator.finish(&response))?;
+                (self.pending, self.attempts) = (None, 0);
                 self.add(now, ciphers, None);
                 (self.sending, self.owes_confirmation) = (Some(self.count), true);
                 ring.key_exchanges += 1;
@@ -205,7 +222,7 @@ impl Exchange {
         }
     }
 
-    fn add(&mut self, now: Monotonic, ciphers: Ciphers, messages: Option<(Message, Message)>) {
+    fn add(&mut self, now: Monotonic, ciphers: Box<Ciphers>, messages: Option<(Message, Message)>) {
         let current = [self.sending, self.receiving];
         if self.generations.len() >= GENERATIONS_MAX
             && let Some(oldest) =
@@ -216,7 +233,7 @@ impl Exchange {
         self.count += 1;
         self.generations.push(Generation {
             number: self.count,
-            ciphers: Box::new(ciphers),
+            ciphers,
             messages,
             is_confirmed: messages.is_none(),
             created_at: now,
@@ -256,9 +273,8 @@ impl Exchange {
         if confirms {
             // A late confirmation must not bring older keys back.
             self.sending = self.sending.max(Some(number));
-            // Drop any pending initiation, or its ephemeral secret would stay in memory until the
-            // next rekeying.
-            self.pending = None;
+            // These keys make any initiation of our own unnecessary.
+            (self.pending, self.attempts) = (None, 0);
         }
         confirms
     }
@@ -267,5 +283,66 @@ impl Exchange {
     #[cfg(any(test, feature = "inspect"))]
     pub(super) fn with_id(&self, id: KeyId) -> impl Iterator<Item = &Ciphers> {
         self.generations.iter().map(|it| &*it.ciphers).filter(move |ciphers| ciphers.id == id)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::{Key, Security};
+
+    const KEY: Wiped = Wiped(Key([1; 32]));
+
+    /// One end of a session in transitional mode.
+    struct End(Exchange, Keyring);
+
+    impl End {
+        fn new(entropy: u8) -> Self {
+            let security = Security { encryption: Encryption::Transitional, ..Security::default() };
+            Self(Exchange::default(), Keyring::new(&security, &KEY.0, Wiped(Key([entropy; 32]))))
+        }
+
+        fn poll(&mut self, second: u64) -> Option<Step> {
+            self.0.expire(at(second), self.1.security.rekey_after);
+            self.0.poll(at(second), &KEY, &mut self.1)
+        }
+
+        fn on_step(&mut self, second: u64, step: Option<Step>) -> Option<Step> {
+            self.0.on_step(at(second), step.unwrap(), &KEY, &mut self.1)
+        }
+    }
+
+    fn at(second: u64) -> Monotonic {
+        Monotonic(0) + Duration::from_secs(second)
+    }
+
+    #[test]
+    fn unanswered_initiation_expires() {
+        let (mut ours, mut theirs) = (End::new(2), End::new(3));
+        let first = ours.poll(0);
+        assert_eq!(ours.poll(29), first);
+        let second = ours.poll(30);
+        assert_ne!(second, first);
+        assert_eq!(ours.on_step(30, theirs.on_step(30, first)), None);
+        assert_eq!(ours.on_step(30, theirs.on_step(30, second)), Some(Step::Confirmation));
+    }
+
+    /// Earlier attempts do not count, whichever end succeeded and however often rekeying failed.
+    #[test]
+    fn expired_keys_get_all_attempts() {
+        for (is_initiator, rekeyings) in [(true, 0), (false, 0), (true, 1), (true, 2), (true, 3)] {
+            let (mut ours, mut theirs) = (End::new(2), End::new(3));
+            let [.., third] = [0, 1, 2].map(|second| ours.poll(second));
+            if is_initiator {
+                ours.on_step(2, theirs.on_step(2, third));
+            } else {
+                ours.on_step(2, theirs.poll(2));
+                ours.0.on_received(at(2), 1, true);
+            }
+            assert!(ours.0.ciphers().is_some());
+            assert!((0..rekeyings).all(|attempt| ours.poll(170 + attempt).is_some()));
+            let attempts = (182..190).filter_map(|second| ours.poll(second)).count();
+            assert_eq!(attempts, usize::from(TRANSITION_ATTEMPTS), "{is_initiator} {rekeyings}");
+        }
     }
 }

@@ -4,6 +4,9 @@ use zeroize::{Zeroize, Zeroizing};
 
 use crate::config::{Key, Keys, Security, Wiped};
 
+/// The stack that is erased after deriving keys or running a step of the Noise handshake.
+pub(crate) const DERIVATION_STACK_BYTES: usize = 32 << 10;
+
 /// Identifies a network key while this node has it. The configured key has serial 0.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct KeySerial(u32);
@@ -98,8 +101,8 @@ pub(crate) fn retire(key: &mut Key) {
 }
 
 /// Mixes in the start nonce, so that ephemeral secrets differ even if a driver reuses its entropy.
-pub(crate) fn seed_entropy(mut entropy: [u8; 32], nonce: &[u8; 16]) -> Wiped {
-    let seeded = derive("gossip-network 2026 entropy v1", &[&entropy, nonce]);
+pub(crate) fn seed_entropy(entropy: &mut [u8; 32], nonce: &[u8; 16]) -> Wiped {
+    let seeded = derive("gossip-network 2026 entropy v1", &[entropy, nonce]);
     entropy.zeroize();
     seeded
 }

@@ -1,4 +1,8 @@
 //! The Noise handshake and the AEAD. All primitives come from third-party crates.
+//!
+//! `snow` zeroes nothing. Its state, with the chaining key, therefore exists only on the stack,
+//! which the caller erases after each step of a handshake. What it keeps on the heap is in types of
+//! ours that zero themselves.
 
 use chacha20poly1305::{AeadInOut, ChaCha20Poly1305, KeyInit, Nonce};
 use snow::params::{CipherChoice, DHChoice, HashChoice};
@@ -9,19 +13,22 @@ use x25519_dalek::{PublicKey, StaticSecret};
 use zeroize::Zeroizing;
 
 #[cfg(test)]
-pub(crate) use self::tests::OPERATIONS;
-use crate::config::{Key, Wiped};
+pub(crate) use self::tests::{OPERATIONS, SECRETS};
+use crate::config::{Key, Wiped, scrubbed};
 use crate::datagram::header::{KeyId, TAG_BYTES};
 
 /// Two ephemeral keys, authenticated by the pre-shared key. Nodes have no static keys.
 const PATTERN: &str = "Noise_NNpsk0_25519_ChaChaPoly_BLAKE2s";
 const PROLOGUE: &[u8] = b"gossip-network 2026 key exchange v1";
+/// The stack that is erased after encrypting or decrypting a datagram.
+const AEAD_STACK_BYTES: usize = 4 << 10;
 
 /// Either message of the handshake: an ephemeral public key, and the tag of an empty payload.
 pub(crate) type Message = [u8; 48];
 
-/// A handshake that waits for its response.
-pub(crate) struct Initiator(Box<HandshakeState>);
+/// A handshake that waits for its response. It keeps only the pre-shared key and the ephemeral
+/// secret, from which `snow`'s state is computed again.
+pub(crate) struct Initiator(Box<(Wiped, Wiped)>);
 
 /// The result of a handshake: one key for each direction.
 pub(crate) struct Ciphers {
@@ -33,29 +40,41 @@ pub(crate) struct Ciphers {
 impl Initiator {
     /// Returns the first message. `secret` becomes the ephemeral key, and must never be used again.
     pub(crate) fn new(psk: &Wiped, secret: Wiped) -> Option<(Self, Message)> {
-        let mut state = Box::new(builder(psk, secret)?.build_initiator().ok()?);
-        let message = write(&mut state)?;
-        Some((Self(state), message))
+        let initiator = Self(Box::new((psk.clone(), secret)));
+        let (_, message) = initiator.begin()?;
+        Some((initiator, message))
     }
 
-    /// Returns `None`, and changes nothing, if `response` does not answer this handshake.
-    pub(crate) fn finish(&mut self, response: &Message) -> Option<Ciphers> {
-        self.0.read_message(response, &mut []).ok()?;
-        Ciphers::of(&mut self.0)
+    /// Returns `None` if `response` does not answer this handshake.
+    pub(crate) fn finish(&self, response: &Message) -> Option<Box<Ciphers>> {
+        let (mut state, _) = self.begin()?;
+        state.read_message(response, &mut []).ok()?;
+        Ciphers::of(&mut state)
+    }
+
+    fn begin(&self) -> Option<(HandshakeState, Message)> {
+        let (psk, secret) = &*self.0;
+        let mut state = builder(PROLOGUE, psk, secret.clone())?.build_initiator().ok()?;
+        let message = write(&mut state)?;
+        Some((state, message))
     }
 }
 
 /// Answers the first message of a handshake.
-pub(crate) fn respond(psk: &Wiped, secret: Wiped, first: &Message) -> Option<(Ciphers, Message)> {
-    let mut state = builder(psk, secret)?.build_responder().ok()?;
+pub(crate) fn respond(
+    psk: &Wiped,
+    secret: Wiped,
+    first: &Message,
+) -> Option<(Box<Ciphers>, Message)> {
+    let mut state = builder(PROLOGUE, psk, secret)?.build_responder().ok()?;
     state.read_message(first, &mut []).ok()?;
     let response = write(&mut state)?;
     Some((Ciphers::of(&mut state)?, response))
 }
 
-fn builder(psk: &Wiped, secret: Wiped) -> Option<Builder<'_>> {
+fn builder<'a>(prologue: &'a [u8], psk: &'a Wiped, secret: Wiped) -> Option<Builder<'a>> {
     let builder = Builder::with_resolver(PATTERN.parse().ok()?, Box::new(Primitives(secret)));
-    builder.prologue(PROLOGUE).ok()?.psk(0, &psk.0.0).ok()
+    builder.prologue(prologue).ok()?.psk(0, &psk.0.0).ok()
 }
 
 fn write(state: &mut HandshakeState) -> Option<Message> {
@@ -66,25 +85,23 @@ fn write(state: &mut HandshakeState) -> Option<Message> {
 impl Ciphers {
     /// Extracts the keys from `snow`, whose transport mode neither encrypts in place nor zeroes
     /// keys.
-    fn of(state: &mut HandshakeState) -> Option<Self> {
+    fn of(state: &mut HandshakeState) -> Option<Box<Self>> {
         let id = KeyId(*state.get_handshake_hash().first_chunk()?);
         let keys = Zeroizing::new(state.dangerously_get_raw_split());
         let [first, second] = [&keys.0, &keys.1].map(|key| Wiped(Key(*key)));
         let (sending, receiving) =
             if state.is_initiator() { (first, second) } else { (second, first) };
-        Some(Self { id, sending, receiving })
+        Some(Box::new(Self { id, sending, receiving }))
     }
 
     /// Encrypts `frames` in place and returns the tag. No counter may be used twice.
     pub(crate) fn encrypt(&self, counter: u64, frames: &mut [u8]) -> [u8; TAG_BYTES] {
-        let tag = aead(&self.sending).encrypt_inout_detached(&nonce(counter), &[], frames.into());
-        tag.expect("a datagram is far shorter than the cipher's limit").into()
+        scrubbed::<AEAD_STACK_BYTES, _>(|| encrypt(&self.sending, counter, &[], frames))
     }
 
     /// Decrypts `frames` in place if the tag is valid.
     pub(crate) fn decrypt(&self, counter: u64, frames: &mut [u8], tag: &[u8; TAG_BYTES]) -> bool {
-        let aead = aead(&self.receiving);
-        aead.decrypt_inout_detached(&nonce(counter), &[], frames.into(), tag.into()).is_ok()
+        scrubbed::<AEAD_STACK_BYTES, _>(|| decrypt(&self.receiving, counter, &[], frames, tag))
     }
 
     /// Returns the ciphers of the other end, and a hash of the key with which this end sends.
@@ -93,6 +110,21 @@ impl Ciphers {
         let (sending, receiving) = (self.receiving.clone(), self.sending.clone());
         (Self { id: self.id, sending, receiving }, blake3::hash(&self.sending.0.0).into())
     }
+}
+
+fn encrypt(key: &Wiped, counter: u64, associated: &[u8], text: &mut [u8]) -> [u8; TAG_BYTES] {
+    let tag = aead(key).encrypt_inout_detached(&nonce(counter), associated, text.into());
+    tag.expect("a datagram is far shorter than the cipher's limit").into()
+}
+
+fn decrypt(
+    key: &Wiped,
+    counter: u64,
+    associated: &[u8],
+    text: &mut [u8],
+    tag: &[u8; TAG_BYTES],
+) -> bool {
+    aead(key).decrypt_inout_detached(&nonce(counter), associated, text.into(), tag.into()).is_ok()
 }
 
 fn aead(key: &Wiped) -> ChaCha20Poly1305 {
@@ -106,12 +138,12 @@ fn nonce(counter: u64) -> Nonce {
     nonce
 }
 
-/// Supplies snow with our randomness, and with an X25519 that zeroes its secret.
+/// Supplies snow with our randomness, and with an X25519 and a cipher that zero their keys.
 struct Primitives(Wiped);
 
 impl CryptoResolver for Primitives {
     fn resolve_rng(&self) -> Option<Box<dyn Random>> {
-        Some(Box::new(OneSecret(Some(self.0.clone()))))
+        Some(Box::new(OneSecret { secret: self.0.clone(), is_used: false }))
     }
 
     fn resolve_dh(&self, choice: &DHChoice) -> Option<Box<dyn Dh>> {
@@ -124,18 +156,58 @@ impl CryptoResolver for Primitives {
     }
 
     fn resolve_cipher(&self, choice: &CipherChoice) -> Option<Box<dyn Cipher>> {
-        DefaultResolver.resolve_cipher(choice)
+        (*choice == CipherChoice::ChaChaPoly)
+            .then(|| Box::new(ChaChaPoly(Wiped(Key([0; 32])))) as _)
+    }
+}
+
+struct ChaChaPoly(Wiped);
+
+/// `snow` checks that the output buffers are long enough.
+impl Cipher for ChaChaPoly {
+    fn name(&self) -> &'static str {
+        "ChaChaPoly"
+    }
+
+    fn set(&mut self, key: &[u8; 32]) {
+        #[cfg(test)]
+        tests::record(key);
+        self.0.0.0 = *key;
+    }
+
+    fn encrypt(&self, counter: u64, associated: &[u8], plain: &[u8], out: &mut [u8]) -> usize {
+        let (text, tag) = out[..plain.len() + TAG_BYTES].split_at_mut(plain.len());
+        text.copy_from_slice(plain);
+        tag.copy_from_slice(&encrypt(&self.0, counter, associated, text));
+        plain.len() + TAG_BYTES
+    }
+
+    fn decrypt(
+        &self,
+        counter: u64,
+        associated: &[u8],
+        sealed: &[u8],
+        out: &mut [u8],
+    ) -> Result<usize, Error> {
+        let (text, tag) = sealed.split_last_chunk().ok_or(Error::Decrypt)?;
+        let out = &mut out[..text.len()];
+        out.copy_from_slice(text);
+        decrypt(&self.0, counter, associated, out, tag).then_some(text.len()).ok_or(Error::Decrypt)
     }
 }
 
 /// Yields its 32 bytes once, and fails after that.
-struct OneSecret(Option<Wiped>);
+struct OneSecret {
+    secret: Wiped,
+    is_used: bool,
+}
 
 impl Random for OneSecret {
     fn try_fill_bytes(&mut self, to: &mut [u8]) -> Result<(), Error> {
-        let secret = self.0.as_ref().filter(|secret| secret.0.0.len() == to.len());
-        to.copy_from_slice(&secret.ok_or(Error::Rng)?.0.0);
-        self.0 = None;
+        if std::mem::replace(&mut self.is_used, true) {
+            return Err(Error::Rng);
+        }
+        *<&mut [u8; 32]>::try_from(to).map_err(|_| Error::Rng)? = self.secret.0.0;
         Ok(())
     }
 }
@@ -160,6 +232,8 @@ impl Dh for X25519 {
 
     fn set(&mut self, secret: &[u8]) {
         if let Some(secret) = secret.first_chunk::<32>() {
+            #[cfg(test)]
+            tests::record(secret);
             self.secret = (*secret).into();
             #[cfg(test)]
             OPERATIONS.set(OPERATIONS.get() + 1);
@@ -190,6 +264,8 @@ impl Dh for X25519 {
         // Reject a low-order point, which would give a publicly known shared secret.
         let out = out.first_chunk_mut().filter(|_| shared.was_contributory()).ok_or(Error::Dh)?;
         *out = *shared.as_bytes();
+        #[cfg(test)]
+        tests::record(out);
         Ok(())
     }
 }
@@ -201,12 +277,79 @@ mod tests {
     thread_local! {
         /// The number of scalar multiplications on this thread.
         pub(crate) static OPERATIONS: std::cell::Cell<u64> = const { std::cell::Cell::new(0) };
+        /// If set, collects the secrets of this thread's handshakes. Their bits are inverted, so
+        /// that a search of memory does not find the list.
+        pub(crate) static SECRETS: std::cell::RefCell<Option<Vec<[u8; 32]>>> = const { std::cell::RefCell::new(None) };
+    }
+
+    pub(super) fn record(secret: &[u8; 32]) {
+        SECRETS
+            .with_borrow_mut(|all| all.iter_mut().for_each(|all| all.push(secret.map(|it| !it))));
+    }
+
+    fn hex(digits: &str) -> Vec<u8> {
+        let byte = |at| u8::from_str_radix(&digits[at..at + 2], 16).unwrap();
+        (0..digits.len()).step_by(2).map(byte).collect()
+    }
+
+    /// The vector `Noise_NNpsk0_25519_ChaChaPoly_BLAKE2s` of Cacophony, an implementation in Haskell:
+    /// `vectors/cacophony.txt` in <https://github.com/haskell-cryptography/cacophony> at commit
+    /// 18b7348c, which is in the public domain.
+    #[test]
+    fn matches_published_vector() {
+        let key = |digits| Wiped(Key(hex(digits).try_into().unwrap()));
+        let prologue = hex("4a6f686e2047616c74");
+        let psk = key("54686973206973206d7920417573747269616e20706572737065637469766521");
+        let [initiator, responder] = [
+            "893e28b9dc6ca8d611ab664754b8ceb7bac5117349a4439a6b0569da977c464a",
+            "bbdb4cdbd309f1a1f2e1456967fe288cadd6f712d65dc7b7793d5e63da6b375b",
+        ]
+        .map(|secret| builder(&prologue, &psk, key(secret)).unwrap());
+        let hash = hex("b3e9c846d264120a4211e18307da91157a21e92e69b639c50f027f101db3e1a6");
+        // Payloads and ciphertexts, sent by the initiator and the responder in turn.
+        let messages = [
+            (
+                "4c756477696720766f6e204d69736573",
+                "ca35def5ae56cec33dc2036731ab14896bc4c75dbb07a61f879f8e3afa4c7944\
+                 fda936bec35a8adfdff198386f7d5475880897edaaf7495314c99095a2e4d66a",
+            ),
+            (
+                "4d757272617920526f746862617264",
+                "95ebc60d2b1fa672c1f46a8aa265ef51bfe38e7ccb39ec5be34069f144808843\
+                 4cd2a371993ba41ea11448024fca32766b169183c9e691a7a433279da7e729",
+            ),
+            ("462e20412e20486179656b", "bc44da303ae0beb08075fc4eb4e58235c67c2d1f53a4f2fff0bca7"),
+            ("4361726c204d656e676572", "416d1af83e9fa6966ce4e871156b131aa9bd7e9a1d6f8794f4872a"),
+            (
+                "4a65616e2d426170746973746520536179",
+                "8a7d81b77bcc6c072f2b807da066efba6b5fab9edf71a7faceb2c8454b0cfef608",
+            ),
+        ]
+        .map(|(payload, ciphertext)| (hex(payload), hex(ciphertext)));
+
+        let mut ends = [initiator.build_initiator().unwrap(), responder.build_responder().unwrap()];
+        for (from, (payload, ciphertext)) in messages[..2].iter().enumerate() {
+            let mut buffer = [0; 64];
+            let length = ends[from].write_message(payload, &mut buffer).unwrap();
+            assert_eq!(buffer[..length], ciphertext[..]);
+            let length = ends[1 - from].read_message(ciphertext, &mut buffer).unwrap();
+            assert_eq!(buffer[..length], payload[..]);
+        }
+        assert!(ends.iter().all(|end| end.get_handshake_hash() == hash));
+
+        let ends = ends.map(|mut end| Ciphers::of(&mut end).unwrap());
+        for (at, (payload, ciphertext)) in messages[2..].iter().enumerate() {
+            let (from, counter, mut text) = (at % 2, at as u64 / 2, payload.clone());
+            let tag = ends[from].encrypt(counter, &mut text);
+            assert_eq!([&text[..], &tag].concat(), *ciphertext);
+            assert!(ends[1 - from].decrypt(counter, &mut text, &tag) && text == *payload);
+        }
     }
 
     #[test]
     fn handshake_survives_invalid_response() {
         let key = |byte| Wiped(Key([byte; 32]));
-        let (mut initiator, first) = Initiator::new(&key(1), key(2)).unwrap();
+        let (initiator, first) = Initiator::new(&key(1), key(2)).unwrap();
         assert!(respond(&key(9), key(3), &first).is_none(), "another pre-shared key");
         let (theirs, response) = respond(&key(1), key(3), &first).unwrap();
         for at in [0, 47] {

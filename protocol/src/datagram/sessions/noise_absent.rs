@@ -20,12 +20,12 @@ impl Initiator {
         None
     }
 
-    pub(crate) fn finish(&mut self, _: &Message) -> Option<Ciphers> {
+    pub(crate) fn finish(&self, _: &Message) -> Option<Box<Ciphers>> {
         match self.0 {}
     }
 }
 
-pub(crate) fn respond(_: &Wiped, _: Wiped, _: &Message) -> Option<(Ciphers, Message)> {
+pub(crate) fn respond(_: &Wiped, _: Wiped, _: &Message) -> Option<(Box<Ciphers>, Message)> {
     None
 }
 

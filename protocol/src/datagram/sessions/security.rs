@@ -95,8 +95,8 @@ impl Sessions {
 
     /// Installs the keyring before the node first runs, and binds the sessions created at launch to
     /// the cluster label.
-    pub(crate) fn set_keyring(&mut self, config: &Config, ring: Keyring) {
-        self.keyring = Some(Box::new(ring));
+    pub(crate) fn set_keyring(&mut self, config: &Config, ring: Box<Keyring>) {
+        self.keyring = Some(ring);
         let Some(launch) = &config.launch else { return };
         for entry in std::mem::take(&mut self.peers) {
             let Some(session) = &entry.newest else { continue };
