@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Read};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use gossip_protocol::Keys;
@@ -19,9 +20,29 @@ const FILE_BYTES_MAX: usize = 16 << 10;
 /// Fails if the file cannot be read, or with `InvalidData` if it is not a list of [`Keys`] or is
 /// larger than 16 KiB. The error names the file.
 pub fn read_keys(path: impl AsRef<Path>) -> io::Result<Keys> {
-    File::open(&path).and_then(read_keys_from).map_err(|error| {
-        let path = path.as_ref().display();
-        io::Error::new(error.kind(), format!("cannot read the key in {path}: {error}"))
+    read_opened(path.as_ref(), File::open(&path))
+}
+
+/// Like [`read_keys`], but fails for a pipe or a device, which could block for ever.
+pub(crate) fn reread_keys(path: &Path) -> io::Result<Keys> {
+    let open = || {
+        if is_special(path) {
+            return Err(io::Error::new(ErrorKind::InvalidInput, "it is not a regular file"));
+        }
+        // It may have been replaced since that check.
+        File::options().read(true).custom_flags(nix::libc::O_NONBLOCK).open(path)
+    };
+    read_opened(path, open())
+}
+
+/// Whether `path` exists and is not a regular file.
+pub(crate) fn is_special(path: &Path) -> bool {
+    path.metadata().is_ok_and(|found| !found.is_file())
+}
+
+fn read_opened(path: &Path, file: io::Result<File>) -> io::Result<Keys> {
+    file.and_then(read_keys_from).map_err(|error| {
+        io::Error::new(error.kind(), format!("cannot read the key in {}: {error}", path.display()))
     })
 }
 

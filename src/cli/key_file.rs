@@ -5,25 +5,49 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
+use std::os::fd::AsFd;
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
 use blake3::Hash; // 32 bytes, and their digits
 use gossip_node::read_keys_from;
 use gossip_protocol::{Key, Keys};
-use rustix::fs::{StatVfsMountFlags, fstatvfs};
+use rustix::fs::{StatVfsMountFlags, fstatvfs, fsync, syncfs};
+use rustix::io::Errno;
 
 use super::error::reason;
 use super::{Error, output};
 
+/// Creates a key file that survives a power failure.
 pub(crate) fn write(path: &Path, key: &Key) -> io::Result<()> {
+    write_with(path, key, |file| sync(file))
+}
+
+fn write_with(
+    path: &Path,
+    key: &Key,
+    mut sync: impl FnMut(&File) -> io::Result<()>,
+) -> io::Result<()> {
     let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
-    let written = file.write_all(format!("{}\n", to_hex(key)).as_bytes());
-    if written.is_err() {
-        // A partial file would block the next attempt.
-        let _ = fs::remove_file(path);
+    let mut write = || {
+        file.write_all(format!("{}\n", to_hex(key)).as_bytes())?;
+        sync(&file)?;
+        match File::open(Path::new(".").join(path).with_file_name("")) {
+            // A directory can be writable without being readable.
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(syncfs(&file)?),
+            directory => sync(&directory?),
+        }
+    };
+    // A partial file would block the next attempt.
+    write().inspect_err(|_| _ = fs::remove_file(path))
+}
+
+/// Syncs a file or directory. Succeeds for one that has nothing to sync, such as a pipe.
+pub(crate) fn sync(file: impl AsFd) -> io::Result<()> {
+    match fsync(file) {
+        Err(Errno::INVAL | Errno::NOTSUP) => Ok(()),
+        result => Ok(result?),
     }
-    written
 }
 
 /// Reads a key file, with a warning if other users can read it. Any error has exit code 1.
@@ -94,5 +118,27 @@ mod tests {
         for text in ["", "0", &long[1..64], &long, &"+0".repeat(32), &"ä".repeat(32)] {
             assert_eq!(parse_key(text), None, "{text}");
         }
+    }
+
+    #[test]
+    fn syncs_the_file_and_then_its_directory() {
+        use std::os::unix::fs::MetadataExt;
+
+        let directory = std::env::temp_dir().join(format!("gossip-key-{}", std::process::id()));
+        let path = directory.join("my.key");
+        fs::create_dir_all(&directory).unwrap();
+        for failing in [1, 2, 3] {
+            let mut synced = Vec::new();
+            let written = write_with(&path, &Key([1; 32]), |file| {
+                assert_eq!(fs::read(&path)?.len(), 65);
+                synced.push(file.metadata()?.ino());
+                if synced.len() == failing { Err(Errno::IO.into()) } else { sync(file) }
+            });
+            assert_eq!((written.is_ok(), path.exists()), (failing == 3, failing == 3));
+            if written.is_ok() {
+                assert_eq!(synced, [&path, &directory].map(|it| it.metadata().unwrap().ino()));
+            }
+        }
+        fs::remove_dir_all(directory).unwrap();
     }
 }

@@ -125,12 +125,13 @@ fn apply_options(runtime: &mut Runtime, node: NodeId, configured: Key) -> Result
     options.node.relaying &= !options.non_relaying.contains(&node.0);
     runtime.set_options(options.node);
     runtime.secure(options.security).map_err(|error| error.to_string())?;
-    let Some(path) = options.key_file.filter(|path| path.is_file()) else { return Ok(()) };
+    let Some(path) = options.key_file else { return Ok(()) };
     runtime.set_keys(configured.into());
     let changes = runtime.key_changes();
     // The launcher confirms the node with the key in its configuration. If the file has changed
     // since, or is unreadable, the first reload deals with that.
-    if let Ok(keys) = gossip_node::read_keys(&path)
+    if path.is_file()
+        && let Ok(keys) = gossip_node::read_keys(&path)
         && keys.iter().any(|key| *key == configured)
     {
         runtime.set_keys(keys);

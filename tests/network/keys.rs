@@ -49,6 +49,11 @@ fn reloads_key_file() {
         });
         lab.ok("add-node");
         until_all_members(&lab, 4, |it| it["fingerprints"][0] != old_fingerprint);
+        // A node that starts while the file is missing watches it too.
+        fs::remove_file(&path).unwrap();
+        lab.ok("add-node");
+        fs::write(&path, format!("{new}{old}")).unwrap();
+        until_all_members(&lab, 5, |it| it["fingerprints"][1] == old_fingerprint);
     });
 }
 

@@ -227,6 +227,9 @@ impl Runtime {
         if self.secured.apply(now, &mut node).is_err() {
             return false;
         }
+        if let Some(error) = self.node.security_status().key_error {
+            node.report_key_error(error);
+        }
         // Subscriptions and the data directory expect indexes to keep rising.
         let none = std::iter::empty::<(&[u8], bool)>();
         node.restore(now, None, self.node.stored().end, none).expect("a new node is empty");
@@ -424,6 +427,16 @@ mod tests {
         assert!(runtime.redraw_number(crate::runtime::clock::now()));
         assert_eq!(*runtime.node.options(), options);
         assert_eq!(runtime.node.transport_status().slow_peers, SlowPeers::Skip);
+    }
+
+    #[test]
+    fn key_error_survives_a_new_number() {
+        let cluster = ClusterConfig { redraw_number: true, ..ClusterConfig::default() };
+        let mut runtime = bind(&config(1), &cluster).unwrap();
+        runtime.set_keys(KEY.into());
+        runtime.node.report_key_error("missing".into());
+        assert!(runtime.redraw_number(crate::runtime::clock::now()));
+        assert_eq!(runtime.node.security_status().key_error.as_deref(), Some("missing"));
     }
 
     #[test]

@@ -12,11 +12,13 @@ use gossip_protocol::{Key, Keys, Node, Now, Security};
 
 use super::command_queue::CommandQueue;
 use super::{Error, Runtime};
-use crate::key::{random, read_keys};
+use crate::key::{is_special, random, reread_keys};
 
 /// How often the key file is read. Comparing its content, rather than watching its inode, also
 /// follows a symbolic link that is swapped.
 const RELOAD_INTERVAL: Duration = Duration::from_millis(500);
+/// Covers the frames that pass the seed on. [`Node::secure`] erases what lies beyond them.
+const SEED_STACK_BYTES: usize = 8 << 10;
 
 /// The security settings, kept so that a replacement node gets the same ones.
 #[derive(Debug, Default)]
@@ -30,12 +32,21 @@ pub(super) struct Secured {
 
 impl Secured {
     pub(super) fn apply(&self, now: Now, node: &mut Node) -> io::Result<()> {
-        let secured = node.secure(&self.security, random()?);
-        secured.map_err(|error| io::Error::new(ErrorKind::InvalidInput, error))?;
+        let seeded = self.seed(node);
+        // The seed would reproduce every ephemeral key of the node.
+        zeroize::zeroize_stack::<SEED_STACK_BYTES>();
+        seeded?;
         if let Some(keys) = &self.keys {
             node.set_keys(now, keys);
         }
         Ok(())
+    }
+
+    /// Not inlined, so that its copies of the seed are in the part of the stack that is erased.
+    #[inline(never)]
+    fn seed(&self, node: &mut Node) -> io::Result<()> {
+        let secured = node.secure(&self.security, random()?);
+        secured.map_err(|error| io::Error::new(ErrorKind::InvalidInput, error))
     }
 }
 
@@ -81,13 +92,14 @@ impl Runtime {
     }
 
     /// Reloads the keys whenever this file changes. While it is missing or invalid, the keys from
-    /// before stay in force and the node reports that. A pipe or device is not reloaded.
+    /// before stay in force and the node reports that. The file need not exist yet. A path that is
+    /// a pipe or device now is not watched.
     ///
     /// # Errors
     ///
     /// Fails if the thread cannot be started.
     pub fn watch_key_file(&mut self, path: &Path) -> Result<(), Error> {
-        if !path.is_file() {
+        if is_special(path) {
             return Ok(());
         }
         let io = |error| Error::Io("watch the key file", error);
@@ -108,7 +120,7 @@ fn reload(
 ) {
     let (mut applied, mut last_read) = (keys.map(Ok), None);
     while stopped.recv_timeout(RELOAD_INTERVAL) == Err(RecvTimeoutError::Timeout) {
-        let read = read_keys(path).map_err(|error| error.to_string());
+        let read = reread_keys(path).map_err(|error| error.to_string());
         // A file that is being written may look valid with a key missing, so wait until it is stable.
         let is_stable = last_read.replace(read.clone()).as_ref() == Some(&read);
         if !is_stable || applied.as_ref() == Some(&read) {

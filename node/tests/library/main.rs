@@ -4,6 +4,7 @@
 
 mod config_map;
 mod harness;
+mod key_file;
 mod options;
 mod sending;
 mod shutdown;

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use gossip_protocol::Key;
 
 use crate::api;
-use crate::cli::key_file::{to_hex, write};
+use crate::cli::key_file::{sync, to_hex, write};
 use crate::cli::{Error, Global, args, output};
 
 pub(crate) const EXAMPLES: &str = "\
@@ -33,7 +33,9 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let json = ("JSON", "--json", global.json);
     output::alone_on_stdout(("the key", "FILE", Some(&args.file)), json)?;
     if output::is_stdout(&args.file) {
-        return output::result(&format!("{}\n", to_hex(&key)));
+        output::result(&format!("{}\n", to_hex(&key)))?;
+        // A rotation appends it to a key file.
+        return sync(io::stdout()).map_err(|error| Error::output(&error));
     }
     write(&args.file, &key).map_err(|error| match error.kind() {
         io::ErrorKind::AlreadyExists => Error::failed(
