@@ -4,9 +4,10 @@
 //! little-endian `u32` length of at most [`FRAME_BYTES_MAX`], followed by that many bytes of
 //! bincode. Only a response with a large payload is longer, by up to the size of that payload.
 //!
-//! The client first sends a [`Hello`], which the node accepts with [`Response::Done`] or rejects.
-//! Requests and responses then alternate. After [`Request::Subscribe`], the node streams events
-//! until either side disconnects.
+//! Client and node first prove to each other that they have the [`Token`]. The client's proof is in
+//! a [`Hello`], which the node accepts with [`Response::Done`] or rejects. Requests and responses
+//! then alternate. After [`Request::Subscribe`], the node streams events until either side
+//! disconnects.
 //!
 //! Use [`payloads::PayloadClient`], which makes every request and works with nodes of all releases
 //! since 577b404. It selects the protocol by the version in its `Hello`:
@@ -38,6 +39,8 @@ pub mod frame;
 #[cfg(feature = "control")]
 #[doc(hidden)]
 pub mod fuzzing_frames;
+#[cfg(feature = "control")]
+mod handshake;
 #[cfg(feature = "control")]
 pub mod payloads;
 #[cfg(feature = "control")]
@@ -97,12 +100,13 @@ pub(crate) enum Unanswered {
     Closed,
 }
 
-/// The first frame of a connection.
+/// The frame that authenticates a client and selects the protocol.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
     /// The client's [`VERSION`].
     pub version: u32,
-    /// The network's token.
+    /// A proof that the client has the network's token. Up to release 0.1.1 it is the token itself,
+    /// which nodes still accept.
     pub token: Token,
 }
 

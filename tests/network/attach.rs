@@ -1,5 +1,8 @@
 //! `attach-node`, with a node that is embedded in the test's own process.
 
+use std::net::TcpListener;
+
+use gossip_node::control::{Hello, Response, Token, frame};
 use gossip_node::{Builder, Handle, NodeId, read_keys};
 use rustix::process::Signal;
 
@@ -60,4 +63,40 @@ fn inspects_embedded_node_across_restarts() {
     assert!(lab.ok("stop-network").contains("detached"));
     finish(child).ok("attach-node");
     node.send("cache", "still running").unwrap();
+}
+
+#[test]
+fn withholds_token_from_the_next_listener() {
+    let lab = Lab::new();
+    lab.ok("new-key my.key");
+    let token = Token::of(read_keys(lab.directory().join("my.key")).unwrap().first());
+    let (node, port) = (embed(&lab, 7), lab.ports_origin() + 1);
+    let mut child = lab.command(&format!("attach-node {port} --key-file my.key")).spawn().unwrap();
+    let mut attached = Lines::of(child.stdout.take().unwrap());
+    attached.next("the node to be attached");
+    node.shutdown().unwrap();
+    drop(node);
+
+    let mut listener = None;
+    wait_until("the port to be free", PATIENCE, || {
+        listener = Some(TcpListener::bind(("127.0.0.1", port)).map_err(|it| it.to_string())?);
+        Ok(())
+    });
+    let (listener, mut hellos) = (listener.unwrap(), Vec::new());
+    listener.set_nonblocking(true).unwrap();
+    wait_until("three connections", PATIENCE, || {
+        let (mut stream, _) = listener.accept().map_err(|error| error.to_string())?;
+        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        hellos.push(frame::read::<Hello>(&mut stream).unwrap());
+        // This is how release 0.1.1 answers the handshake.
+        frame::write(&mut stream, &Response::NotAllowed).unwrap();
+        if hellos.len() < 3 { Err(format!("{} so far", hellos.len())) } else { Ok(()) }
+    });
+    assert!(hellos.iter().all(|hello| hello.token != token));
+    drop(listener);
+
+    let _node = embed(&lab, 8);
+    attached.next("the node to be attached again");
+    lab.ok("stop-network");
+    finish(child).ok("attach-node");
 }

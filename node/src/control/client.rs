@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use crossbeam_channel::after;
 
-use super::frame;
 use super::{FRAME_BYTES_MAX, Hello, RESPONSE_BYTES_MAX, Request, Response, Token, VERSION};
+use super::{frame, handshake};
 
 /// The delay before reconnecting to a busy node.
 const TRY_AGAIN_AFTER: Duration = Duration::from_millis(5);
@@ -92,9 +92,15 @@ impl Client {
     /// If the node is busy or closes the connection, this retries until `timeout` expires. That is
     /// safe because no request has been sent yet.
     ///
+    /// Both ends prove that they have `token` without sending it. The proofs cover the addresses of
+    /// the connection, so it must not pass through a proxy. A program that answers like a node of
+    /// release 0.1.1 or earlier is sent the token itself, unless a later node has proved itself to
+    /// this process at the same address.
+    ///
     /// # Errors
     ///
-    /// Fails if the node is unreachable or stays busy, or rejects the token or protocol version.
+    /// Fails if the node is unreachable or stays busy, or rejects the token or protocol version. If
+    /// the token is withheld, the error is [`Error::Io`] with [`ErrorKind::PermissionDenied`].
     pub fn connect(addr: SocketAddr, token: &Token, timeout: Duration) -> Result<Self, Error> {
         Self::connect_as(VERSION, addr, token, timeout)
     }
@@ -130,9 +136,9 @@ impl Client {
             stream.set_write_timeout(Some(timeout))?;
             Ok(stream)
         };
-        let stream = connect().map_err(failed(addr, timeout))?;
-        let mut client = Self { stream, addr, timeout };
-        client.write(hello)?;
+        let connect =
+            || Ok(Self { stream: connect().map_err(failed(addr, timeout))?, addr, timeout });
+        let mut client = handshake::authenticate(connect, hello)?;
         let response = client.read_frame()?;
         match client.accept(response)? {
             Response::Done => Ok(client),
@@ -202,9 +208,10 @@ impl Client {
 pub(super) fn failed(addr: SocketAddr, timeout: Duration) -> impl Fn(io::Error) -> Error {
     move |error| match error.kind() {
         ErrorKind::ConnectionRefused => Error::Refused(addr),
-        ErrorKind::ConnectionReset | ErrorKind::BrokenPipe | ErrorKind::UnexpectedEof => {
-            Error::Closed(addr)
-        }
+        ErrorKind::ConnectionReset
+        | ErrorKind::NotConnected
+        | ErrorKind::BrokenPipe
+        | ErrorKind::UnexpectedEof => Error::Closed(addr),
         ErrorKind::InvalidData => Error::Rubbish(addr),
         ErrorKind::InvalidInput => Error::TooLong,
         // A read timeout has either kind, depending on the platform.

@@ -13,7 +13,8 @@ use std::time::Duration;
 use crossbeam_channel::{Receiver, never};
 
 use super::cluster::{self, ClusterService};
-use super::{Hello, RESPONSE_BYTES_MAX, Request, Response, Token, VERSION, frame};
+use super::handshake::Opening;
+use super::{RESPONSE_BYTES_MAX, Request, Response, Token, VERSION, frame};
 use crate::listener::{Listening, STACK_BYTES, listen};
 
 mod payloads;
@@ -28,9 +29,6 @@ pub const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a subscriber may stop reading before it is disconnected. Events that it misses in the
 /// meantime are counted.
 pub const SUBSCRIBER_TIMEOUT: Duration = Duration::from_secs(30);
-/// The time and frame size allowed for authentication.
-const HELLO_TIMEOUT: Duration = Duration::from_secs(1);
-const HELLO_BYTES_MAX: u32 = 256;
 
 /// Handles control requests. Shared by all connection threads.
 pub trait Service: Send + Sync + 'static {
@@ -68,7 +66,7 @@ pub fn spawn(
 /// The tokens that a control port accepts: one for each of the node's keys.
 pub(crate) type Tokens = Arc<[Token]>;
 
-/// What a control port serves. The version in the [`Hello`] selects one.
+/// What a control port serves. The version in the [`Hello`](super::Hello) selects one.
 #[derive(Clone)]
 pub(crate) struct Services {
     pub(crate) node: Arc<dyn Service>,
@@ -106,7 +104,7 @@ pub struct Accepting {
 
 /// The accepting thread's handle to a connection that has not yet authenticated.
 struct Unauthenticated {
-    /// Set by whichever comes first: the end of authentication, or eviction.
+    /// Set by whichever comes first: the end of its first frame, or eviction.
     is_decided: Arc<AtomicBool>,
     stream: TcpStream,
 }
@@ -141,14 +139,12 @@ fn connection(
     let (services, open, members) = (services.clone(), Arc::clone(open), Weak::clone(members));
     let named = thread::Builder::new().name("connection".into()).stack_size(STACK_BYTES);
     named.spawn(move || {
-        let version = authenticate(&mut stream, &tokens);
+        let opening = Opening::read(&mut stream, &tokens);
         let was_closed = is_decided.swap(true, Ordering::AcqRel);
         // On any error the connection closes, which the client reports.
-        let _ = version.and_then(|version| match version {
-            _ if was_closed => Ok(()),
-            Some(version) => serve_member(&mut stream, version, &services, &members),
-            None => frame::write(&mut stream, &Response::NotAllowed),
-        });
+        if !was_closed && let Ok(Some(version)) = opening.and_then(|it| it.answer(&mut stream)) {
+            let _ = serve_member(&mut stream, version, &services, &members);
+        }
         // The accepting thread may still hold a clone of the stream.
         let _ = stream.shutdown(Shutdown::Both);
         drop(open);
@@ -182,16 +178,6 @@ fn serve_member(
         (_, Some(service)) => payloads::serve(stream, service.as_ref()),
         _ => serve(stream, services),
     }
-}
-
-/// Reads the [`Hello`], and returns its version if its token is right.
-fn authenticate(stream: &mut TcpStream, tokens: &Tokens) -> io::Result<Option<u32>> {
-    stream.set_read_timeout(Some(HELLO_TIMEOUT))?;
-    let mut timed = frame::timed(stream, HELLO_TIMEOUT);
-    let hello: Hello = frame::read_up_to(&mut timed, HELLO_BYTES_MAX)?;
-    // `Hash` compares in constant time.
-    let is_given = |token: &Token| blake3::Hash::from(token.0) == blake3::Hash::from(hello.token.0);
-    Ok(tokens.iter().any(is_given).then_some(hello.version))
 }
 
 /// Serves requests until the connection closes or sends an invalid frame.

@@ -3,6 +3,7 @@
 //! The record names this command's process instead of the application's. No command of any release
 //! can therefore signal the application, and its pid need not be visible from here.
 
+use std::io::ErrorKind;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -55,6 +56,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         interrupt: interrupt::watch()?,
     };
     let mut found = Some(attachment.find().map_err(|error| unreachable(args.port, &error))?);
+    let mut was_withheld = false;
     loop {
         if let Some((client, record)) = found
             && !attachment.keep(client, record)?
@@ -65,7 +67,13 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
             return Ok(());
         }
         attachment.reload_keys();
-        found = attachment.find().ok();
+        let result = attachment.find();
+        let withheld = result.as_ref().err().filter(|error| is_token_withheld(error));
+        if let Some(error) = withheld.filter(|_| !was_withheld) {
+            output::note(&format!("warning: {error}"));
+        }
+        was_withheld = withheld.is_some();
+        found = result.ok();
     }
 }
 
@@ -135,6 +143,11 @@ impl Attachment<'_> {
         let _ = self.interrupt.signals.recv_timeout(CHECK_INTERVAL);
         !self.interrupt.seen()
     }
+}
+
+/// Whether the port now has an older release than before, or a program that poses as one.
+fn is_token_withheld(error: &client::Error) -> bool {
+    matches!(error, client::Error::Io(_, error) if error.kind() == ErrorKind::PermissionDenied)
 }
 
 fn unreachable(port: u16, error: &client::Error) -> Error {

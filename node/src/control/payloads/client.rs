@@ -534,7 +534,7 @@ impl ExcerptSubscription {
 
 #[cfg(test)]
 mod tests {
-    use std::net::{TcpListener, TcpStream};
+    use std::net::TcpStream;
     use std::{io, thread};
 
     use gossip_protocol::testing::start;
@@ -565,6 +565,9 @@ mod tests {
 
     fn serve(release: Release, node: &Node, mut stream: TcpStream) -> io::Result<()> {
         let hello: Hello = frame::read(&mut stream)?;
+        if hello.token != Token::of(&KEY) {
+            return frame::write(&mut stream, &Response::NotAllowed);
+        }
         if release == Release::Of577b404 && hello.version != control::VERSION {
             return frame::write(&mut stream, &Response::OtherVersion(control::VERSION));
         }
@@ -594,12 +597,13 @@ mod tests {
         }
     }
 
-    /// Fetches the statistics from a mock node that exits after this many connections.
+    /// Fetches the statistics from a mock node that exits after this many connections, each
+    /// of which follows a refused handshake.
     fn statistics_of(release: Release, connections: usize) -> Result<Statistics, Error> {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let listener = control::handshake::tests::listener();
         let addr = listener.local_addr().unwrap();
         let run = move || {
-            for stream in listener.incoming().take(connections) {
+            for stream in listener.incoming().take(2 * connections) {
                 // The client ends the exchange by disconnecting.
                 let _ = serve(release, &node(), stream.unwrap());
             }

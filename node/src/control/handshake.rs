@@ -1,0 +1,194 @@
+//! Authentication of a control connection, without sending the token.
+//!
+//! | From | Frames | Purpose |
+//! |---|---|---|
+//! | Client | A [`Hello`] of version 0, with a nonce and a tag in place of the token | Selects a token, and exempts the connection from eviction |
+//! | Node | [`Response::Done`], then its nonce and proof, or `None` if it lacks that token | Authenticates the node |
+//! | Client | A `Hello` of the version that it wants, with its proof in place of the token | Authenticates the client |
+//!
+//! The tag and the proofs cover both addresses of the connection, so a program that has taken a
+//! stopped node's port cannot relay them to another node.
+//!
+//! Releases up to 0.1.1 take the first frame for a wrong token, and the client then reconnects and
+//! sends the token itself. Any program can imitate that refusal, so a process never falls back at
+//! an address where a node has proved itself before.
+
+use std::collections::BTreeSet;
+use std::io::{self, ErrorKind};
+use std::net::{IpAddr, SocketAddr, TcpStream};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use constant_time_eq::{constant_time_eq, constant_time_eq_32};
+
+use super::client::{Client, Error, failed};
+use super::{Hello, Response, Token, frame};
+use crate::key::random;
+
+/// The version in a [`Hello`] that begins the handshake.
+const VERSION: u32 = 0;
+/// The time and size that the node allows for each [`Hello`].
+const HELLO_TIMEOUT: Duration = Duration::from_secs(1);
+const HELLO_BYTES_MAX: u32 = 256;
+
+const OPENING: &str = "gossip-network 2026 control opening v1";
+const NODE_PROOF: &str = "gossip-network 2026 control node v1";
+const CLIENT_PROOF: &str = "gossip-network 2026 control client v1";
+
+const NONCE_BYTES: usize = 16;
+type Nonce = [u8; NONCE_BYTES];
+/// The node's nonce and proof.
+type Challenge = Option<(Nonce, [u8; 32])>;
+
+/// The addresses at which a node has proved itself to this process: at most one entry per port
+/// and loopback address. It is global so that it covers every reconnection of every client.
+fn proven() -> MutexGuard<'static, BTreeSet<SocketAddr>> {
+    static PROVEN: Mutex<BTreeSet<SocketAddr>> = Mutex::new(BTreeSet::new());
+    PROVEN.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// What the tag and both proofs of a connection depend on.
+#[derive(Clone, Copy)]
+pub(super) struct Transcript {
+    token: Token,
+    client: SocketAddr,
+    node: SocketAddr,
+    client_nonce: Nonce,
+}
+
+impl Transcript {
+    fn hash(&self, context: &str, rest: &[&[u8]]) -> [u8; 32] {
+        let mut hasher = blake3::Hasher::new_keyed(&blake3::derive_key(context, &self.token.0));
+        for addr in [self.client, self.node] {
+            let ip = match addr.ip() {
+                IpAddr::V4(ip) => ip.to_ipv6_mapped(),
+                IpAddr::V6(ip) => ip,
+            };
+            hasher.update(&ip.octets()).update(&addr.port().to_le_bytes());
+        }
+        hasher.update(&self.client_nonce).update(&rest.concat());
+        hasher.finalize().into()
+    }
+
+    /// The client's nonce, followed by a tag.
+    fn opening(&self) -> Token {
+        let mut opening = self.hash(OPENING, &[]);
+        opening.copy_within(..NONCE_BYTES, NONCE_BYTES);
+        opening[..NONCE_BYTES].copy_from_slice(&self.client_nonce);
+        Token(opening)
+    }
+
+    fn node_proof(&self, node_nonce: &Nonce) -> [u8; 32] {
+        self.hash(NODE_PROOF, &[node_nonce])
+    }
+
+    fn client_proof(&self, node_nonce: &Nonce, version: u32) -> Token {
+        Token(self.hash(CLIENT_PROOF, &[node_nonce, &version.to_le_bytes()]))
+    }
+}
+
+/// Authenticates a connection made by `connect`. The node's next frame accepts or rejects it.
+pub(super) fn authenticate(
+    connect: impl Fn() -> Result<Client, Error>,
+    &Hello { version, token }: &Hello,
+) -> Result<Client, Error> {
+    let mut client = connect()?;
+    let (addr, failed) = (client.addr, failed(client.addr, client.timeout));
+    let transcript = Transcript {
+        token,
+        client: client.stream.local_addr().map_err(&failed)?,
+        node: client.stream.peer_addr().map_err(&failed)?,
+        client_nonce: random().map_err(|error| Error::Io(addr, error))?,
+    };
+    client.write(&Hello { version: VERSION, token: transcript.opening() })?;
+    let response = client.read_frame()?;
+    let token = match client.accept(response) {
+        Ok(Response::Done) => {
+            let (nonce, proof) =
+                client.read_frame::<Challenge>()?.ok_or(Error::NotAllowed(addr))?;
+            if !constant_time_eq_32(&proof, &transcript.node_proof(&nonce)) {
+                return Err(Error::Rubbish(addr));
+            }
+            proven().insert(transcript.node);
+            transcript.client_proof(&nonce, version)
+        }
+        Ok(_) => return Err(Error::Rubbish(addr)),
+        Err(Error::NotAllowed(_)) if proven().contains(&transcript.node) => {
+            let why = "the program there asks for the control token, which the node before it did \
+                       not; if that node was downgraded, run this command again";
+            return Err(Error::Io(addr, io::Error::new(ErrorKind::PermissionDenied, why)));
+        }
+        Err(Error::NotAllowed(_)) => {
+            drop(client);
+            client = connect()?;
+            token
+        }
+        Err(error) => return Err(error),
+    };
+    client.write(&Hello { version, token })?;
+    Ok(client)
+}
+
+/// What the node has learnt from a connection's first frame.
+pub(super) enum Opening {
+    /// A client of an earlier release has sent a valid token, and wants this version.
+    Token(u32),
+    /// It has sent a wrong token.
+    WrongToken,
+    /// The client has begun the handshake with this token.
+    Tag(Transcript),
+    /// It has begun the handshake with a token that the node does not have.
+    WrongTag,
+}
+
+impl Opening {
+    /// Reads the first frame.
+    pub(super) fn read(stream: &mut TcpStream, tokens: &[Token]) -> io::Result<Self> {
+        stream.set_read_timeout(Some(HELLO_TIMEOUT))?;
+        let Hello { version, token: Token(given) } = read_hello(stream)?;
+        let is_given = |token: &Token| constant_time_eq(&token.0, &given);
+        if version != VERSION {
+            let is_valid = tokens.iter().any(is_given);
+            return Ok(if is_valid { Self::Token(version) } else { Self::WrongToken });
+        }
+        let (client, node) = (stream.peer_addr()?, stream.local_addr()?);
+        let client_nonce = std::array::from_fn(|at| given[at]);
+        let mut all = tokens.iter().map(|&token| Transcript { token, client, node, client_nonce });
+        Ok(all.find(|it| is_given(&it.opening())).map_or(Self::WrongTag, Self::Tag))
+    }
+
+    /// Completes the authentication. Returns the version that the client wants, or `None` after
+    /// rejecting it.
+    pub(super) fn answer(self, stream: &mut TcpStream) -> io::Result<Option<u32>> {
+        let transcript = match self {
+            Self::Token(version) => return Ok(Some(version)),
+            Self::WrongToken => return reject(stream),
+            // `NotAllowed` would make the client send its token.
+            Self::WrongTag => return write_challenge(stream, None).map(|()| None),
+            Self::Tag(transcript) => transcript,
+        };
+        let nonce = random()?;
+        write_challenge(stream, Some((nonce, transcript.node_proof(&nonce))))?;
+        let Hello { version, token: proof } = read_hello(stream)?;
+        let is_valid = constant_time_eq_32(&proof.0, &transcript.client_proof(&nonce, version).0);
+        if is_valid { Ok(Some(version)) } else { reject(stream) }
+    }
+}
+
+fn read_hello(stream: &mut TcpStream) -> io::Result<Hello> {
+    frame::read_up_to(&mut frame::timed(stream, HELLO_TIMEOUT), HELLO_BYTES_MAX)
+}
+
+fn write_challenge(stream: &mut TcpStream, challenge: Challenge) -> io::Result<()> {
+    let mut frames = Vec::new();
+    frame::write(&mut frames, &Response::Done)?;
+    frame::write(&mut frames, &challenge)?;
+    io::Write::write_all(stream, &frames)
+}
+
+fn reject(stream: &mut TcpStream) -> io::Result<Option<u32>> {
+    frame::write(stream, &Response::NotAllowed).map(|()| None)
+}
+
+#[cfg(test)]
+pub(super) mod tests;

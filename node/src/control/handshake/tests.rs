@@ -1,0 +1,153 @@
+use std::net::{Ipv4Addr, TcpListener};
+use std::sync::atomic::{AtomicU8, Ordering};
+use std::thread;
+
+use super::*;
+
+const TOKEN: Token = Token([1; 32]);
+const OTHER: Token = Token([2; 32]);
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Listens on a loopback address of its own, because the process remembers where it found a node.
+pub(in crate::control) fn listener() -> TcpListener {
+    static COUNT: AtomicU8 = AtomicU8::new(1);
+    let ip = Ipv4Addr::new(127, 0, 1, COUNT.fetch_add(1, Ordering::Relaxed));
+    TcpListener::bind((ip, 0)).unwrap()
+}
+
+fn accept(listener: &TcpListener) -> TcpStream {
+    listener.accept().unwrap().0
+}
+
+/// Runs a client against `serve`, and checks that it leaves no further connection behind.
+fn connect(listener: &TcpListener, token: Token, serve: impl FnOnce()) -> Result<(), Error> {
+    let addr = listener.local_addr().unwrap();
+    let result = thread::scope(|scope| {
+        let client = scope.spawn(|| Client::connect(addr, &token, TIMEOUT).map(drop));
+        serve();
+        client.join().unwrap()
+    });
+    listener.set_nonblocking(true).unwrap();
+    assert!(listener.accept().is_err(), "the client connected again");
+    listener.set_nonblocking(false).unwrap();
+    result
+}
+
+/// Serves one connection as this release does, and returns the version if it is accepted.
+fn node(listener: &TcpListener, tokens: &[Token]) -> Option<u32> {
+    let mut stream = accept(listener);
+    let version = Opening::read(&mut stream, tokens).unwrap().answer(&mut stream).unwrap();
+    version.inspect(|_| frame::write(&mut stream, &Response::Done).unwrap())
+}
+
+/// Serves one connection as release 0.1.1 does, and returns the token that it was sent.
+fn released_node(listener: &TcpListener) -> Token {
+    let mut stream = accept(listener);
+    let Hello { token, .. } = frame::read(&mut stream).unwrap();
+    let response = if token == TOKEN { Response::Done } else { Response::NotAllowed };
+    frame::write(&mut stream, &response).unwrap();
+    token
+}
+
+/// Connects without a client, and returns the transcript that one would use.
+fn dial(listener: &TcpListener) -> (TcpStream, Transcript) {
+    let node = listener.local_addr().unwrap();
+    let stream = TcpStream::connect(node).unwrap();
+    let client = stream.local_addr().unwrap();
+    (stream, Transcript { token: TOKEN, client, node, client_nonce: [3; 16] })
+}
+
+#[test]
+fn accepts_any_token_of_the_node() {
+    let listener = listener();
+    for token in [TOKEN, OTHER] {
+        let serve = || assert_eq!(node(&listener, &[TOKEN, OTHER]), Some(crate::control::VERSION));
+        connect(&listener, token, serve).unwrap();
+    }
+}
+
+#[test]
+fn another_key_causes_no_fallback() {
+    let listener = listener();
+    let result = connect(&listener, TOKEN, || assert_eq!(node(&listener, &[OTHER]), None));
+    assert!(matches!(result, Err(Error::NotAllowed(_))), "{result:?}");
+}
+
+#[test]
+fn serves_released_clients() {
+    let listener = listener();
+    for (token, version) in [(TOKEN, Some(13)), (OTHER, None)] {
+        let (mut stream, _) = dial(&listener);
+        frame::write(&mut stream, &Hello { version: 13, token }).unwrap();
+        assert_eq!(node(&listener, &[TOKEN]), version);
+        let expected = version.map_or(Response::NotAllowed, |_| Response::Done);
+        assert_eq!(frame::read::<Response>(&mut stream).unwrap(), expected);
+    }
+}
+
+#[test]
+fn falls_back_until_a_node_proves_itself() {
+    let listener = listener();
+    for _ in 0..2 {
+        let serve =
+            || assert_eq!([(); 2].map(|()| released_node(&listener) == TOKEN), [false, true]);
+        connect(&listener, TOKEN, serve).unwrap();
+    }
+    connect(&listener, TOKEN, || assert!(node(&listener, &[TOKEN]).is_some())).unwrap();
+    // Nor does a rotated key make it fall back.
+    for token in [TOKEN, OTHER] {
+        let result = connect(&listener, token, || assert_ne!(released_node(&listener), token));
+        assert!(matches!(result, Err(Error::Io(..))), "{result:?}");
+    }
+}
+
+#[test]
+fn sends_nothing_after_a_wrong_proof() {
+    let listener = listener();
+    let result = connect(&listener, TOKEN, || {
+        let mut stream = accept(&listener);
+        let opening: Hello = frame::read(&mut stream).unwrap();
+        write_challenge(&mut stream, Some(([0; 16], opening.token.0))).unwrap();
+        let next = frame::read::<Hello>(&mut stream);
+        assert_eq!(next.unwrap_err().kind(), ErrorKind::UnexpectedEof);
+    });
+    assert!(matches!(result, Err(Error::Rubbish(_))), "{result:?}");
+}
+
+#[test]
+fn an_opening_is_useless_on_another_connection() {
+    let (first, second) = (listener(), listener());
+    let opening = dial(&first).1.opening();
+    for version in [VERSION, crate::control::VERSION] {
+        let (mut stream, _) = dial(&second);
+        frame::write(&mut stream, &Hello { version, token: opening }).unwrap();
+        assert_eq!(node(&second, &[TOKEN]), None);
+    }
+}
+
+#[test]
+fn an_opening_alone_admits_nobody() {
+    let listener = listener();
+    let (mut stream, transcript) = dial(&listener);
+    let opening = Hello { version: VERSION, token: transcript.opening() };
+    let stale = Hello { version: 13, token: transcript.client_proof(&[0; 16], 13) };
+    frame::write_all(&mut stream, &[opening, stale]).unwrap();
+    assert_eq!(node(&listener, &[TOKEN]), None);
+}
+
+/// Computes the three values independently, as the documentation specifies.
+#[test]
+fn hashes_match_docs() {
+    let [client, node] = ["127.0.0.1:258", "[::1]:772"].map(|addr| addr.parse().unwrap());
+    let transcript = Transcript { token: TOKEN, client, node, client_nonce: [5; 16] };
+    let hash = |name: &str, rest: &[u8]| {
+        let key = blake3::derive_key(&format!("gossip-network 2026 control {name} v1"), &[1; 32]);
+        let client = [&[0; 10][..], &[255, 255, 127, 0, 0, 1, 2, 1]].concat();
+        let node = [&[0; 15][..], &[1, 4, 3]].concat();
+        *blake3::keyed_hash(&key, &[&client[..], &node, &[5; 16], rest].concat()).as_bytes()
+    };
+    assert_eq!(transcript.opening().0[..], [&[5; 16], &hash("opening", &[])[..16]].concat());
+    assert_eq!(transcript.node_proof(&[6; 16]), hash("node", &[6; 16]));
+    let rest = [&[6; 16][..], &[13, 0, 0, 0]].concat();
+    assert_eq!(transcript.client_proof(&[6; 16], 13).0, hash("client", &rest));
+}
