@@ -122,6 +122,9 @@ pub(crate) struct Failure {
     pub(crate) next: String,
     /// The exit code: 1 for a failure, 2 for invalid arguments or an invalid file.
     pub(crate) exit_code: u8,
+    /// The messages that may have spread despite the error. Sending them again makes duplicates.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) message_ids: Vec<String>,
 }
 
 /// Returns the JSON Schema of all `--json` output. Each document's title lists its commands.

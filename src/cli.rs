@@ -33,6 +33,7 @@ pub(crate) mod program;
 mod progress;
 mod render;
 mod stop;
+mod stopping;
 mod study;
 #[cfg(test)]
 mod test_record;

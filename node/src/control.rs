@@ -74,9 +74,9 @@ impl Token {
     }
 }
 
-/// A node could not write to its data directory, for example because the disk is full.
+/// A node could not write to its data directory, for example because the disk is full or hangs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[error("{reason}")]
+#[error("{reason}{}", relayed_text(.ids))]
 #[non_exhaustive]
 pub struct StorageFailure {
     /// The cause, which names the directory.
@@ -84,6 +84,24 @@ pub struct StorageFailure {
     /// Whether the message was relayed before the write failed. It is then delivered unless the
     /// nodes that have it crash. Otherwise it was refused.
     pub was_relayed: bool,
+    /// The messages that were relayed, which are a prefix of the request. Sending them again makes
+    /// duplicates. A node of release 0.1.1 does not report them.
+    // The encoding is released, so a client fetches them with a request of its own.
+    #[serde(skip)]
+    pub ids: Vec<MessageId>,
+}
+
+impl StorageFailure {
+    pub(crate) fn new(reason: String, ids: Vec<MessageId>) -> Self {
+        Self { reason, was_relayed: !ids.is_empty(), ids }
+    }
+}
+
+fn relayed_text(ids: &[MessageId]) -> String {
+    if ids.is_empty() {
+        return String::new();
+    }
+    format!("; the node has already relayed {}", crate::runtime::shutdown::list(ids))
 }
 
 /// The maximum length of a short payload, in bytes. Longer ones are called large.
@@ -223,5 +241,8 @@ pub enum Response {
     /// The node uses this other protocol version. It closes the connection.
     OtherVersion(u32),
     /// The node is overloaded or has too many connections. Retry later.
+    ///
+    /// After [`Request::Send`] it can also mean a [`StorageFailure`], so the messages may have been
+    /// relayed. [`payloads::PayloadClient::send_texts`] distinguishes these cases.
     Busy,
 }

@@ -38,7 +38,8 @@ pub enum Error {
     /// The message was not sent. [`Refused::Full`] means that the send window stayed closed.
     #[error(transparent)]
     Refused(#[from] Refused),
-    /// The node cannot write to its data directory.
+    /// The node cannot write to its data directory. [`StorageFailure::ids`] has the messages that
+    /// it had already relayed.
     #[error(transparent)]
     Storage(#[from] StorageFailure),
     /// The message was sent and keeps spreading, but too few nodes confirmed it in time.
@@ -51,7 +52,7 @@ pub enum Error {
         /// The number that was asked for.
         wanted: usize,
     },
-    /// The node or its disk did not answer within ten seconds. A message may have been sent.
+    /// The node did not answer within ten seconds. A message may have been sent.
     #[error("the node is overloaded")]
     Busy,
     /// The node has stopped. [`Handle::wait`] says why.
@@ -134,7 +135,8 @@ impl Handle {
     ///
     /// # Errors
     ///
-    /// Fails if the topic or the payload is invalid, the disk is full, or the node is stopping.
+    /// Fails if the topic or the payload is invalid, the disk is full or hangs, or the node is
+    /// stopping.
     pub fn send(&self, topic: &str, payload: impl AsRef<[u8]>) -> Result<MessageId, Error> {
         loop {
             match self.send_one(topic, payload.as_ref(), WaitPolicy::RefuseIfHeld) {
@@ -371,6 +373,7 @@ impl Handle {
     }
 
     /// Stops the node for all clones, and waits until it has released its port and data directory.
+    /// A disk that hangs is given up, and the directory then stays locked until it responds.
     ///
     /// The node first hands over the messages that no other node has, for up to the
     /// [handover timeout](crate::Builder::handover_timeout). Subscriptions end after the messages

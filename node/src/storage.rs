@@ -18,7 +18,7 @@ mod overlay;
 mod row;
 mod tables;
 #[cfg(test)]
-mod testing;
+pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
 
@@ -39,6 +39,9 @@ use self::overlay::Overlay;
 
 /// Commits touch only the ends of each table, and the kernel caches the file anyway.
 const CACHE_BYTES: usize = 2 << 20;
+/// The database is reopened after this many commits. Before redb 4.4, the eviction queue of the
+/// page cache grows with each commit, and only closing the database frees it.
+const COMMITS_PER_OPEN: u32 = 10_000;
 
 /// Everything that a data directory holds.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
@@ -87,6 +90,8 @@ pub(crate) struct DataDir {
     directory: Directory,
     /// The size of the last batch that failed.
     failed_bytes: usize,
+    /// The commits since the database was opened.
+    commits: u32,
 }
 
 impl DataDir {
@@ -140,9 +145,14 @@ impl DataDir {
                     (open_database(device.backend())?, contents)
                 }
             };
-            Ok((Self { database: Some(database), device, directory, failed_bytes: 0 }, contents))
+            let database = Some(database);
+            Ok((Self { database, device, directory, failed_bytes: 0, commits: 0 }, contents))
         };
         open().map_err(|fault: Fault| fault.at(path))
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        self.directory.path()
     }
 
     /// Applies `batch` atomically. It is durable when this returns `Ok`.
@@ -156,22 +166,29 @@ impl DataDir {
     }
 
     fn try_commit(&mut self, batch: &Batch) -> Result<(), Fault> {
-        // Reopening scans the whole file, so first check that space has been freed. Skip the check
-        // for a smaller batch, which may fit where the last one did not.
+        if self.commits >= COMMITS_PER_OPEN {
+            self.database = None;
+        }
+        // Reopening after a failure scans the whole file, so first check that space has been
+        // freed. Skip the check for a smaller batch, which may fit where the last one did not.
         if self.database.is_none() && batch.bytes() >= self.failed_bytes {
             self.device.probe()?;
         }
         let database = self.database.take().map_or_else(|| self.reopen(), Ok);
         let result = database.and_then(|database| {
-            transact(&database, |transaction| tables::apply(transaction, batch))?;
-            self.database = Some(database);
+            // Before redb 4.2, closing commits once more, even if a failed commit has left the
+            // state in memory inconsistent. Make it look like a crash, which reopening repairs.
+            transact(&database, |transaction| tables::apply(transaction, batch))
+                .inspect_err(|_| self.device.block_writes())?;
+            (self.database, self.commits) = (Some(database), self.commits + 1);
             Ok(())
         });
         result.inspect_err(|_| self.failed_bytes = batch.bytes())
     }
 
     /// Pages need no [`verify`] here: redb's own repair checks them if anything was committed.
-    fn reopen(&self) -> Result<Database, Fault> {
+    fn reopen(&mut self) -> Result<Database, Fault> {
+        self.commits = 0;
         tracing::debug!(path = %self.directory.path().display(), "reopening the database");
         Header::read(self.device.file().as_ref())?;
         open_database(self.device.backend())

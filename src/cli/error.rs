@@ -9,7 +9,7 @@ use std::process::ExitCode;
 
 use gossip_node::control::client;
 use gossip_node::runtime;
-use gossip_protocol::{NodeId, Refused};
+use gossip_protocol::{MessageId, NodeId, Refused};
 
 use super::args::network_choice;
 use super::{output, render};
@@ -27,6 +27,8 @@ pub struct Error {
     what: String,
     why: String,
     next: String,
+    /// The messages that may have spread despite the error.
+    message_ids: Vec<MessageId>,
 }
 
 /// The kind of error. The discriminant is the exit code.
@@ -47,7 +49,8 @@ impl Error {
         why: impl Into<String>,
         next: impl Into<String>,
     ) -> Self {
-        Self { kind: Kind::Failed, what: what.into(), why: why.into(), next: next.into() }
+        let (what, why, next) = (what.into(), why.into(), next.into());
+        Self { kind: Kind::Failed, what, why, next, message_ids: Vec::new() }
     }
 
     /// Creates a usage error (exit code 2).
@@ -62,6 +65,27 @@ impl Error {
     /// Replaces the advice of a usage error.
     pub(super) fn with_usage_advice(self, next: String) -> Self {
         if self.kind == Kind::Usage { Self { next, ..self } } else { self }
+    }
+
+    /// Records the messages that may have spread despite the error.
+    pub(super) fn with_message_ids(self, ids: &[MessageId]) -> Self {
+        Self { message_ids: ids.to_vec(), ..self }
+    }
+
+    /// Says that these messages were sent, although their ids could not be printed.
+    pub(super) fn after_sending(self, ids: &[MessageId]) -> Self {
+        let sent = match ids {
+            [] => return self,
+            [id] => format!("message {id} was"),
+            [first, .., last] => format!("{} messages, from {first} to {last}, were", ids.len()),
+        };
+        Self { why: format!("{}; {sent} sent", self.why), ..self }.with_message_ids(ids)
+    }
+
+    /// Says that `what` may have been sent, because the node's response to it is missing.
+    pub(super) fn maybe_sent(self, what: &str) -> Self {
+        let why = format!("{}; {what} may have been sent", self.why);
+        Self { why, next: format!("{}; resending may make a duplicate", self.next), ..self }
     }
 
     /// Adds `--network` to the suggested commands, so that they work as printed.
@@ -80,6 +104,7 @@ impl Error {
                 why: self.why.clone(),
                 next: self.next.clone(),
                 exit_code: self.kind as u8,
+                message_ids: self.message_ids.iter().map(ToString::to_string).collect(),
             }),
             _ => output::error(&self.to_string()),
         }
@@ -109,6 +134,7 @@ impl Error {
             what: "cannot write the result".into(),
             why: reason(error),
             next: "check where stdout is redirected, and that there is free space".into(),
+            message_ids: Vec::new(),
         }
     }
 
@@ -127,7 +153,7 @@ impl Error {
 
     /// A node rejected a message.
     pub(super) fn refused(node: NodeId, refused: &Refused) -> Self {
-        let (kind, next) = match refused {
+        let (kind, next): (_, String) = match refused {
             Refused::Empty => (Kind::Usage, "send at least one character".into()),
             Refused::TooLong { bytes_max, .. } => (
                 Kind::Failed,
@@ -143,7 +169,7 @@ impl Error {
             Refused::Empty => "cannot send an empty message".into(),
             _ => format!("node {node} did not accept the message"),
         };
-        Self { kind, what, why: refused.to_string(), next }
+        Self { kind, ..Self::failed(what, refused.to_string(), next) }
     }
 
     /// A request to a node's control port failed.

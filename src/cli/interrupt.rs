@@ -10,7 +10,10 @@ use nix::sys::signal::{SigSet, Signal};
 use procfs::process::Process;
 use rustix::process::{WaitOptions, wait};
 
-use crate::cli::Error;
+use crate::cli::{Error, stopping};
+
+/// How long a command may take to stop after a signal, unless it chooses otherwise.
+pub(crate) const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How long to sleep when there are no children to reap.
 const CHILDREN_INTERVAL: Duration = Duration::from_secs(1);
@@ -61,19 +64,35 @@ pub(crate) fn wait_for_children() {
 
 /// Catches termination signals from now on. Call at most once per process.
 pub(crate) fn watch() -> Result<Interrupt, Error> {
+    watch_with_timeout(STOP_TIMEOUT)
+}
+
+/// Like [`watch`], for a command that may take up to `timeout` to stop.
+pub(crate) fn watch_with_timeout(timeout: Duration) -> Result<Interrupt, Error> {
     let seen = Arc::new(AtomicBool::new(false));
     let (sender, signals) = bounded(1);
     let flag = Arc::clone(&seen);
-    call(move || {
+    call(timeout, move || {
         flag.store(true, Ordering::SeqCst);
         let _ = sender.try_send(());
     })?;
     Ok(Interrupt { seen, signals })
 }
 
-/// Runs `what` on a separate thread for each termination signal. Call at most once per process.
-pub(crate) fn call(what: impl FnMut() + Send + 'static) -> Result<(), Error> {
-    ctrlc::set_handler(what).map_err(|error| {
+/// Runs `what` on a separate thread for each termination signal, and ends the process `timeout`
+/// after the first. Call at most once per process.
+pub(crate) fn call(
+    timeout: Duration,
+    mut what: impl FnMut() + Send + 'static,
+) -> Result<(), Error> {
+    let mut timeout = Some(timeout);
+    let on_signal = move || {
+        if let Some(timeout) = timeout.take() {
+            stopping::begin(timeout);
+        }
+        what();
+    };
+    ctrlc::set_handler(on_signal).map_err(|error| {
         Error::failed(
             "cannot install the signal handler",
             error.to_string(),

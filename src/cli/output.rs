@@ -1,23 +1,21 @@
 //! Output: results go to stdout, and errors, warnings and hints to stderr.
 
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, IsTerminal};
 use std::path::Path;
 use std::sync::OnceLock;
 
 use crossbeam_channel::Receiver;
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::event::{PollFd, PollFlags, poll};
 use rustix::fs::{self, OFlags};
 use rustix::io::Errno;
 
 use crate::api::Document;
 use crate::cli::interrupt::{self, Interrupt};
 use crate::cli::render::{Style, columns, count, escape};
-use crate::cli::{Error, Global};
+use crate::cli::{Error, Global, stopping};
 
 /// The line width if stdout is not a terminal.
 const WIDTH_ELSEWHERE: usize = 100;
-/// A writable pipe accepts this many bytes without blocking (`PIPE_BUF` on Linux).
-const CHUNK_BYTES: usize = 4096;
 /// The minimum width that the layout supports.
 const WIDTH_MIN: usize = 40;
 
@@ -66,15 +64,8 @@ pub(crate) fn result_until(text: &str, interrupt: &Interrupt) -> Result<(), Erro
 
 /// Like [`result_until`], with any reason to stop. Returns whether all of `text` was written.
 pub(crate) fn result_unless(text: &str, gives_up: &dyn Fn() -> bool) -> Result<bool, Error> {
-    const POLL_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 100_000_000 };
-    for chunk in text.as_bytes().chunks(CHUNK_BYTES) {
-        let has_room = || {
-            let stdout = io::stdout();
-            let mut waiting = [PollFd::new(&stdout, PollFlags::OUT)];
-            // If `poll` fails, the write reports the error.
-            !matches!(poll(&mut waiting, Some(&POLL_INTERVAL)), Ok(0) | Err(Errno::INTR))
-        };
-        while !has_room() {
+    for chunk in text.as_bytes().chunks(stopping::CHUNK_BYTES) {
+        while !stopping::poll_room(&io::stdout()) {
             if gives_up() {
                 return Ok(false);
             }
@@ -125,8 +116,12 @@ impl Drop for Lossy {
 
 /// Writes raw bytes to stdout.
 pub(crate) fn bytes(bytes: &[u8]) -> Result<(), Error> {
-    let mut stdout = io::stdout().lock();
-    stdout.write_all(bytes).and_then(|()| stdout.flush()).map_err(|error| Error::output(&error))
+    stopping::write_stdout(bytes).map_err(|error| Error::output(&error))
+}
+
+fn to_stderr(text: &str) {
+    // A failure to write to stderr cannot be reported.
+    let _ = stopping::write_stderr(text.as_bytes());
 }
 
 /// Writes a JSON document and a newline to stdout.
@@ -182,8 +177,7 @@ pub(crate) fn note(text: &str) {
     if is_quiet() {
         return;
     }
-    // A failure to write to stderr cannot be reported.
-    let _ = writeln!(io::stderr().lock(), "{}", escape::lines(text));
+    to_stderr(&(escape::lines(text) + "\n"));
 }
 
 /// Writes a warning to stderr.
@@ -203,15 +197,13 @@ pub(crate) fn hint(text: &str) {
     let stderr = io::stderr();
     if !is_quiet() && io::stdout().is_terminal() && stderr.is_terminal() {
         let style = Style { colour: wants_colour(&stderr) };
-        // A failure to write to stderr cannot be reported.
-        let _ = writeln!(stderr.lock(), "{}", style.dim(&escape::lines(text)));
+        to_stderr(&format!("{}\n", style.dim(&escape::lines(text))));
     }
 }
 
 /// Writes an error to stderr as JSON.
 pub(crate) fn error_document(document: &impl Document) {
-    // A failure to write to stderr cannot be reported.
-    let _ = write!(io::stderr().lock(), "{}", escape::json(&document.written()));
+    to_stderr(&escape::json(&document.written()));
 }
 
 /// Writes an error to stderr, with `error:` in red if colour is enabled.
@@ -221,8 +213,7 @@ pub(crate) fn error(text: &str) {
         Some(rest) if wants_colour(&io::stderr()) => format!("\x1b[1;31merror:\x1b[0m{rest}"),
         _ => safe,
     };
-    // A failure to write to stderr cannot be reported.
-    let _ = writeln!(io::stderr().lock(), "{shown}");
+    to_stderr(&(shown + "\n"));
 }
 
 /// Returns the style for stdout.

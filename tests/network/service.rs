@@ -1,7 +1,7 @@
 //! Nodes as daemons: inherited descriptors and signals, unwritable output, and running as pid 1.
 
 use std::fs::{self, File};
-use std::io::Write;
+use std::io::{PipeReader, PipeWriter, Write};
 use std::process::{Child, Stdio};
 
 use crate::harness::{Lab, Lines, finish, signal, wait_for};
@@ -27,6 +27,42 @@ fn run_node_line(lab: &Lab) -> String {
 
 fn pids(lab: &Lab) -> Vec<i32> {
     lab.record().nodes.iter().map(|node| i32::try_from(node.process.pid).unwrap()).collect()
+}
+
+fn full_pipe() -> (PipeReader, PipeWriter) {
+    let (unread, mut full) = std::io::pipe().unwrap();
+    fcntl_setfl(&full, OFlags::NONBLOCK).unwrap();
+    while full.write(&[b'x'; 4096]).is_ok() {}
+    fcntl_setfl(&full, OFlags::empty()).unwrap();
+    (unread, full)
+}
+
+/// Sends SIGTERM, and returns the exit code.
+fn terminate(mut child: Child) -> Option<i32> {
+    signal(child.id().try_into().unwrap(), Signal::TERM);
+    wait_for("the exit", || child.try_wait().unwrap().is_some());
+    child.wait().unwrap().code()
+}
+
+#[test]
+fn node_stops_with_blocked_output() {
+    let lab = Lab::new();
+    let (_unread, full) = full_pipe();
+    let mut command = lab.command(&run_node_line(&lab));
+    let node = command.stdout(full.try_clone().unwrap()).stderr(full).spawn().unwrap();
+    wait_for("a message to be taken", || lab.run("send-message 1 apple").code == Some(0));
+    assert_eq!(terminate(node), Some(0));
+}
+
+#[test]
+fn foreground_network_stops_with_blocked_output() {
+    let lab = Lab::new();
+    let (_unread, full) = full_pipe();
+    let mut command = lab.command(&format!("{} --foreground", start_line(&lab)));
+    let network = command.stdout(full.try_clone().unwrap()).stderr(full).spawn().unwrap();
+    wait_for("the network", || lab.run("send-message 1 apple").code == Some(0));
+    assert_eq!(terminate(network), Some(1));
+    assert!(lab.processes().is_empty());
 }
 
 #[test]
@@ -111,10 +147,7 @@ fn survives_unwritable_stdout() {
 fn survives_blocked_stderr() {
     let lab = Lab::new();
     lab.ok("new-key my.key");
-    let (_unread, mut full) = std::io::pipe().unwrap();
-    fcntl_setfl(&full, OFlags::NONBLOCK).unwrap();
-    while full.write(&[b'x'; 4096]).is_ok() {}
-    fcntl_setfl(&full, OFlags::empty()).unwrap();
+    let (_unread, full) = full_pipe();
     let origin = lab.ports_origin();
     let nodes = [1, 2].map(|node| {
         let (port, seed) = (origin + node, origin + 1);

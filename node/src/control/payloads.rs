@@ -32,6 +32,9 @@ pub(super) const VERSION: u32 = 13;
 /// The most bytes of each payload in an [`Excerpt`]. A longer payload is called large.
 pub const EXCERPT_BYTES_MAX: usize = SHORT_BYTES_MAX;
 
+/// The named request for [`StorageFailure::ids`] of the previous response on the same connection.
+pub(super) const UNSAVED: &str = "unsaved";
+
 /// The longest that a node waits for replicas in one request.
 pub(super) const REPLICAS_WAIT_MAX: Duration = Duration::from_secs(20);
 /// How long a node waits for a subscription's next items before it answers with none.

@@ -198,11 +198,11 @@ impl Admission {
                 refused
             };
             if let Some(Waiting { reply, ids, .. }) = self.waiting.remove(at) {
-                let failure = self
-                    .storage_error
-                    .clone()
-                    .map(|reason| StorageFailure { reason, was_relayed: !ids.is_empty() });
-                self.done.push((reply, failure.map_or(Ok((ids, refused)), Err)));
+                let admitted = match &self.storage_error {
+                    Some(reason) => Err(StorageFailure::new(reason.clone(), ids)),
+                    None => Ok((ids, refused)),
+                };
+                self.done.push((reply, admitted));
             }
         }
     }

@@ -3,22 +3,29 @@
 //! One transaction is in progress at a time, and the next one takes whatever has arrived meanwhile.
 //! That is group commit, and the store itself is the queue, so a slow disk costs no memory and never
 //! delays relaying. Only the replies to senders wait.
+//!
+//! A write that takes too long is *stalled*. It cannot be cancelled, so it counts as failed until
+//! it returns.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::ops::Range;
+use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use crossbeam_channel::{Receiver, Sender, bounded};
+use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
 use gossip_protocol::{Monotonic, Node, PeerState};
 
-use super::Runtime;
 use super::admission::{Admission, Admitted};
 use super::command_queue::CommandQueue;
+use super::{Runtime, clock};
 use crate::control::StorageFailure;
 use crate::storage::{Batch, DataDir, Identity, StorageError};
+
+#[cfg(test)]
+mod tests;
 
 /// How long changes that no sender waits for may accumulate. Peers have them too.
 const LAZY_INTERVAL: Duration = Duration::from_millis(100);
@@ -30,12 +37,18 @@ const PRUNE_DIVISOR: u64 = 8;
 /// The maximum messages and bytes per transaction. The loop relays nothing while it copies them.
 const BATCH_MESSAGES: usize = 16_384;
 const BATCH_BYTES: usize = 4 << 20;
-/// How long a stopping node waits for one transaction.
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
+/// A transaction is stalled after this time.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(8);
+/// It is also stalled once a sender has waited this long, so that the sender learns its ids before
+/// its own timeout.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(4);
+/// How long a stopping node may take to save its backlog and close the database.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The loop's side of the data directory.
 #[derive(Debug)]
 pub(super) struct Journal {
+    path: PathBuf,
     batches: Sender<Batch>,
     results: Receiver<Result<(), StorageError>>,
     worker: JoinHandle<()>,
@@ -52,9 +65,18 @@ pub(super) struct Journal {
     identity_checked_at: Monotonic,
     /// The read marks that are not on disk.
     read: BTreeSet<u64>,
-    /// The replies, each with the index that `saved` must reach.
-    replies: VecDeque<(u64, Sender<Admitted>, Admitted)>,
+    replies: VecDeque<Reply>,
     error: Option<String>,
+}
+
+/// A reply that waits until its messages are on disk.
+#[derive(Debug)]
+struct Reply {
+    /// The index that `saved` must reach.
+    end: u64,
+    until: Monotonic,
+    sender: Sender<Admitted>,
+    admitted: Admitted,
 }
 
 impl Runtime {
@@ -65,25 +87,8 @@ impl Runtime {
         identity: Identity,
         saved: Range<u64>,
     ) -> io::Result<()> {
-        let ((batches, to_write), (written, results)) = (bounded(1), bounded(1));
-        let queue = Arc::downgrade(&self.queue);
-        let write = move || write(directory, &to_write, &written, &queue);
-        self.journal = Some(Box::new(Journal {
-            batches,
-            results,
-            worker: thread::Builder::new().name("storage".into()).spawn(write)?,
-            saved,
-            writing: None,
-            written_at: Monotonic(0),
-            unsaved_since: None,
-            pruned_at: Monotonic(0),
-            identity,
-            is_identity_saved: true,
-            identity_checked_at: Monotonic(0),
-            read: BTreeSet::new(),
-            replies: VecDeque::new(),
-            error: None,
-        }));
+        let journal = Journal::open(directory, identity, saved, Arc::downgrade(&self.queue))?;
+        self.journal = Some(Box::new(journal));
         self.admission.is_durable = true;
         self.node.report_storage(Ok(()));
         Ok(())
@@ -107,6 +112,34 @@ fn write(
 }
 
 impl Journal {
+    fn open(
+        directory: DataDir,
+        identity: Identity,
+        saved: Range<u64>,
+        queue: Weak<CommandQueue>,
+    ) -> io::Result<Self> {
+        let ((batches, to_write), (written, results)) = (bounded(1), bounded(1));
+        let path = directory.path().to_owned();
+        let write = move || write(directory, &to_write, &written, &queue);
+        Ok(Self {
+            path,
+            batches,
+            results,
+            worker: thread::Builder::new().name("storage".into()).spawn(write)?,
+            saved,
+            writing: None,
+            written_at: Monotonic(0),
+            unsaved_since: None,
+            pruned_at: Monotonic(0),
+            identity,
+            is_identity_saved: true,
+            identity_checked_at: Monotonic(0),
+            read: BTreeSet::new(),
+            replies: VecDeque::new(),
+            error: None,
+        })
+    }
+
     #[cfg(feature = "control")]
     pub(super) fn mark_read(&mut self, indexes: impl Iterator<Item = u64>) {
         self.read.extend(indexes);
@@ -134,11 +167,16 @@ impl Journal {
             admitted.as_ref().is_ok_and(|(ids, _)| !ids.is_empty())
         };
         let (end, done) = (node.stored().end, admission.done.extract_if(.., has_ids));
-        self.replies.extend(done.map(|(reply, admitted)| (end, reply, admitted)));
-        if self.writing.is_some()
-            && let Ok(result) = self.results.try_recv()
-        {
-            self.on_written(result.map_err(|error| describe(&error)));
+        let until = now + REPLY_TIMEOUT;
+        self.replies.extend(done.map(|(sender, admitted)| Reply { end, until, sender, admitted }));
+        if self.writing.is_some() {
+            match self.results.try_recv() {
+                Ok(result) => self.on_written(result.map_err(|error| describe(&error))),
+                Err(_) if self.error.is_none() && self.stalls_at() <= now => self.on_stalled(),
+                Err(_) => {}
+            }
+        }
+        if admission.storage_error != self.error {
             node.report_storage(self.error.clone().map_or(Ok(()), Err));
             admission.storage_error.clone_from(&self.error);
         }
@@ -150,13 +188,27 @@ impl Journal {
         if self.writing.is_none() && self.has_unsaved(node) {
             self.unsaved_since.get_or_insert(now);
         }
-        if self.deadline(node).is_some_and(|due| due <= now) {
+        if self.next_write(node).is_some_and(|due| due <= now) {
             self.start(now, node);
         }
     }
 
-    /// Returns when the next transaction is due.
+    /// Returns when to call [`Journal::serve`] at the latest.
     pub(super) fn deadline(&self, node: &Node) -> Option<Monotonic> {
+        match self.writing {
+            Some(_) => self.error.is_none().then(|| self.stalls_at()),
+            None => self.next_write(node),
+        }
+    }
+
+    /// Returns when the transaction in progress counts as stalled.
+    fn stalls_at(&self) -> Monotonic {
+        let until = self.written_at + WRITE_TIMEOUT;
+        self.replies.front().map_or(until, |reply| reply.until.min(until))
+    }
+
+    /// Returns when the next transaction is due.
+    fn next_write(&self, node: &Node) -> Option<Monotonic> {
         let stored = node.stored();
         let backlog = stored.end - self.saved.end;
         match () {
@@ -214,12 +266,7 @@ impl Journal {
 
     fn on_written(&mut self, result: Result<(), String>) {
         let Some((saved, read)) = self.writing.take() else { return };
-        match (&result, &self.error) {
-            (Ok(()), Some(_)) => tracing::info!("the data directory is writable again"),
-            (Err(error), None) => tracing::error!("refusing new messages: {error}"),
-            _ => {}
-        }
-        self.error = result.err();
+        self.set_error(result.err());
         if self.error.is_none() {
             self.saved = saved;
         } else {
@@ -228,11 +275,25 @@ impl Journal {
         }
     }
 
+    fn on_stalled(&mut self) {
+        let path = self.path.display();
+        self.set_error(Some(format!("a write to data directory {path} has not finished in time")));
+    }
+
+    fn set_error(&mut self, error: Option<String>) {
+        match (&error, &self.error) {
+            (None, Some(_)) => tracing::info!("the data directory is writable again"),
+            (Some(error), None) => tracing::error!("refusing new messages: {error}"),
+            _ => {}
+        }
+        self.error = error;
+    }
+
     fn send_replies(&mut self) {
-        let count = self.replies.partition_point(|(end, ..)| *end <= self.saved.end);
-        for (_, reply, admitted) in self.replies.drain(..count) {
+        let count = self.replies.partition_point(|reply| reply.end <= self.saved.end);
+        for reply in self.replies.drain(..count) {
             // The client may have hung up.
-            let _ = reply.try_send(admitted);
+            let _ = reply.sender.try_send(reply.admitted);
         }
         if let Some(reason) = self.error.clone().filter(|_| !self.replies.is_empty()) {
             self.fail_replies(&reason);
@@ -240,37 +301,52 @@ impl Journal {
     }
 
     fn fail_replies(&mut self, reason: &str) {
-        for (_, reply, _) in self.replies.drain(..) {
-            let _ =
-                reply.try_send(Err(StorageFailure { reason: reason.into(), was_relayed: true }));
+        for Reply { sender, admitted, .. } in self.replies.drain(..) {
+            let failed = admitted.and_then(|(ids, _)| Err(StorageFailure::new(reason.into(), ids)));
+            let _ = sender.try_send(failed);
         }
     }
 
-    /// Saves everything and releases the directory.
-    pub(super) fn close(mut self, node: &Node) -> Result<(), String> {
+    /// Saves everything and releases the directory. After a stall, the worker keeps the directory
+    /// until its write returns.
+    pub(super) fn close(self, node: &Node) -> Result<(), String> {
+        self.close_by(node, clock::monotonic() + CLOSE_TIMEOUT)
+    }
+
+    fn close_by(mut self, node: &Node, until: Monotonic) -> Result<(), String> {
         // One more attempt is made even if the transaction in progress fails.
-        self.await_write()?;
-        while self.deadline(node).is_some() {
+        let mut is_stalled = !self.await_write(until);
+        while !is_stalled && self.next_write(node).is_some() {
+            // At this time, all periodic work is due.
             self.start(Monotonic(u64::MAX), node);
-            self.await_write()?;
+            self.written_at = clock::monotonic();
+            is_stalled = !self.await_write(until);
             if self.error.is_some() {
                 break;
             }
         }
         drop(self.batches);
-        // The panic hook has already reported any panic.
-        let _ = self.worker.join();
+        if !is_stalled {
+            // Closing the database syncs too, so it can hang like a commit.
+            match self.results.recv_timeout(until.since(clock::monotonic()).min(WRITE_TIMEOUT)) {
+                // The panic hook has already reported any panic.
+                Err(RecvTimeoutError::Disconnected) => drop(self.worker.join()),
+                _ => tracing::warn!("timed out closing data directory {}", self.path.display()),
+            }
+        }
         self.error.map_or(Ok(()), Err)
     }
 
-    fn await_write(&mut self) -> Result<(), String> {
+    /// Waits for the transaction in progress, if there is one. Returns `false` if it is stalled.
+    fn await_write(&mut self, until: Monotonic) -> bool {
         if self.writing.is_some() {
-            let result = self.results.recv_timeout(CLOSE_TIMEOUT);
-            let result = result.map_err(|_| "timed out writing to the data directory")?;
-            self.on_written(result.map_err(|error| describe(&error)));
+            match self.results.recv_timeout(until.min(self.stalls_at()).since(clock::monotonic())) {
+                Ok(result) => self.on_written(result.map_err(|error| describe(&error))),
+                Err(_) => self.on_stalled(),
+            }
         }
         self.send_replies();
-        Ok(())
+        self.writing.is_none()
     }
 }
 

@@ -32,7 +32,7 @@ pub enum ShutdownError {
 }
 
 /// Lists sorted ids, with consecutive ones as a range.
-fn list(ids: &[MessageId]) -> String {
+pub(crate) fn list(ids: &[MessageId]) -> String {
     let runs = ids.chunk_by(|a, b| a.origin == b.origin && a.sequence + 1 == b.sequence);
     let mut ranges: Vec<String> = runs
         .take(RANGES_SHOWN_MAX + 1)

@@ -5,6 +5,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use crossbeam_channel::{Receiver, Sender, bounded};
 use redb::StorageBackend;
@@ -18,6 +19,8 @@ pub(super) struct Device {
     backend: Backend,
     /// Holds the first operation that ran out of space since the database was opened.
     shortage: Receiver<Shortage>,
+    /// Shared with the backend of the open database.
+    is_blocked: Arc<AtomicBool>,
 }
 
 /// Seals each header that redb writes, and records where space ran out.
@@ -25,6 +28,7 @@ pub(super) struct Device {
 struct Backend {
     file: Arc<dyn StorageBackend>,
     shortage: Sender<Shortage>,
+    is_blocked: Arc<AtomicBool>,
 }
 
 /// An operation that failed for lack of space.
@@ -37,7 +41,8 @@ enum Shortage {
 impl Device {
     pub(super) fn new(file: Arc<dyn StorageBackend>) -> Self {
         let (sender, shortage) = bounded(1);
-        Self { backend: Backend { file, shortage: sender }, shortage }
+        let backend = Backend { file, shortage: sender, is_blocked: Arc::default() };
+        Self { backend, shortage, is_blocked: Arc::default() }
     }
 
     pub(super) fn file(&self) -> &Arc<dyn StorageBackend> {
@@ -47,7 +52,13 @@ impl Device {
     /// Returns the backend for a new database handle. The previous one must have been dropped.
     pub(super) fn backend(&self) -> impl StorageBackend {
         let _ = self.shortage.try_recv();
-        self.backend.clone()
+        self.is_blocked.store(false, Ordering::Relaxed);
+        Backend { is_blocked: Arc::clone(&self.is_blocked), ..self.backend.clone() }
+    }
+
+    /// Keeps the open database from changing the file any more.
+    pub(super) fn block_writes(&self) {
+        self.is_blocked.store(true, Ordering::Relaxed);
     }
 
     /// Retries the operation that ran out of space, and fails if there is still none. No stored
@@ -76,6 +87,13 @@ impl Drop for Device {
 }
 
 impl Backend {
+    fn check_writable(&self) -> io::Result<()> {
+        if self.is_blocked.load(Ordering::Relaxed) {
+            return Err(io::Error::other("an earlier commit failed"));
+        }
+        Ok(())
+    }
+
     fn on_error(&self, error: &io::Error, operation: Shortage) {
         if is_full(error) {
             let _ = self.shortage.try_send(operation);
@@ -93,6 +111,7 @@ impl StorageBackend for Backend {
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
+        self.check_writable()?;
         if len <= self.file.len()? {
             return self.file.set_len(len);
         }
@@ -107,6 +126,7 @@ impl StorageBackend for Backend {
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        self.check_writable()?;
         let result = match (offset, data.try_into()) {
             (0, Ok(header)) => self.file.write(0, &header::seal(header)),
             // Fail now rather than leave a file that the next start refuses.

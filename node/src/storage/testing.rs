@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicI32, AtomicU32, AtomicU64, AtomicUsize};
 use std::{env, fs, io, process};
 
+use crossbeam_channel::{Receiver, Sender, bounded, unbounded};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng, RngExt};
 use redb::StorageBackend;
@@ -19,10 +20,10 @@ use super::{Batch, Contents, DataDir, StorageError};
 pub(super) type Files = BTreeMap<OsString, Vec<u8>>;
 
 /// An empty directory that is removed when dropped.
-pub(super) struct TempDir(pub(super) PathBuf);
+pub(crate) struct TempDir(pub(crate) PathBuf);
 
 impl TempDir {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         static COUNT: AtomicU64 = AtomicU64::new(0);
         let number = COUNT.fetch_add(1, Relaxed);
         let path = env::temp_dir().join(format!("gossip-storage-{}-{number}", process::id()));
@@ -58,7 +59,7 @@ impl Drop for TempDir {
 
 /// Controls the faults of a database file. Syncs are counted, and skipped for speed.
 #[derive(Debug, Default, Clone)]
-pub(super) struct Disk(Arc<DiskState>);
+pub(crate) struct Disk(Arc<DiskState>);
 
 #[derive(Debug, Default)]
 struct DiskState {
@@ -67,10 +68,22 @@ struct DiskState {
     operations_left: AtomicU32,
     syncs: AtomicU32,
     bytes_read: AtomicUsize,
+    hangs: Hangs,
+}
+
+/// Channels that the next sync waits on until they are disconnected.
+#[derive(Debug)]
+struct Hangs(Sender<Receiver<()>>, Receiver<Receiver<()>>);
+
+impl Default for Hangs {
+    fn default() -> Self {
+        let (sender, receiver) = unbounded();
+        Self(sender, receiver)
+    }
 }
 
 impl Disk {
-    pub(super) fn open(&self, path: &Path) -> Result<(DataDir, Contents), StorageError> {
+    pub(crate) fn open(&self, path: &Path) -> Result<(DataDir, Contents), StorageError> {
         DataDir::open_with(path, |file| Arc::new(FaultyFile { file, disk: self.clone() }))
     }
 
@@ -78,6 +91,13 @@ impl Disk {
     pub(super) fn fail_after(&self, operations: u32, errno: Errno) {
         self.0.operations_left.store(operations, Relaxed);
         self.0.errno.store(errno.raw_os_error(), Relaxed);
+    }
+
+    /// Makes the next sync hang until the result is dropped.
+    pub(crate) fn hang(&self) -> Sender<()> {
+        let (sender, receiver) = bounded(0);
+        self.0.hangs.0.send(receiver).unwrap();
+        sender
     }
 
     pub(super) fn heal(&self) {
@@ -128,6 +148,7 @@ impl StorageBackend for FaultyFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
+        self.disk.0.hangs.1.try_iter().flatten().for_each(drop);
         self.disk.0.syncs.fetch_add(1, Relaxed);
         self.disk.on_operation()
     }

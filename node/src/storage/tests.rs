@@ -376,3 +376,44 @@ fn a_stream_keeps_the_file_size_flat_with_two_syncs_per_commit() {
     assert!(peaks[9] <= peaks[1].max(peaks[2]), "{peaks:?}");
     assert_eq!(u64::from(disk.take_syncs()), 2 * RETAINED / BATCH);
 }
+
+#[test]
+fn closing_after_a_failed_commit_writes_nothing() {
+    let dir = TempDir::new();
+    let (mut data, mut contents) = dir.open().unwrap();
+    let before = dir.files();
+    // This fails without an I/O error, so redb still considers the database writable.
+    data.commit(&Batch { first: 7, messages: vec![vec![1]], ..Batch::default() }).unwrap_err();
+    assert!(dir.files() == before);
+
+    let batch = appending(&mut rng(1), &contents, 10);
+    data.commit(&batch).unwrap();
+    contents.apply(&batch);
+    assert!(open_copy(&dir.files()).unwrap() == contents);
+}
+
+#[test]
+fn periodic_reopening_survives_a_failure_at_any_step() {
+    for operations in 0.. {
+        let (dir, disk) = (TempDir::new(), Disk::default());
+        let (mut data, mut contents) = disk.open(&dir.0).unwrap();
+        data.commits = super::COMMITS_PER_OPEN - 1;
+        let first = appending(&mut rng(1), &contents, 10);
+        data.commit(&first).unwrap();
+        contents.apply(&first);
+        let (second, before) = (appending(&mut rng(2), &contents, 10), contents.clone());
+        contents.apply(&second);
+
+        disk.fail_after(operations, Errno::IO);
+        let result = data.commit(&second);
+        let killed = open_copy(&dir.files()).unwrap();
+        assert!(killed == contents || (result.is_err() && killed == before), "{operations}");
+        if result.is_ok() {
+            assert_eq!(data.commits, 1);
+            break;
+        }
+        disk.heal();
+        data.commit(&second).unwrap();
+        assert!(open_copy(&dir.files()).unwrap() == contents, "{operations}");
+    }
+}

@@ -20,7 +20,9 @@ use crate::cli::args::node_options::NodeOptionFlags;
 use crate::cli::args::security::SecurityChoice;
 use crate::cli::args::strategy_options;
 use crate::cli::logging::{Log, LogLevel};
-use crate::cli::{Error, Global, args, interrupt, key_changes, key_file, limit_options, output};
+use crate::cli::{
+    Error, Global, args, interrupt, key_changes, key_file, limit_options, output, stopping,
+};
 use crate::experiment::node_options;
 use crate::network::{self, NodeRecord, ProcessId, StateDir};
 
@@ -48,6 +50,9 @@ Exit code 2 means that the configuration is invalid, so a restart will not help.
 without a number, that includes an unusable key file.";
 
 const CANNOT_RUN: &str = "cannot run this node";
+
+/// How long the process may take to exit once its node has stopped.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, clap::Args)]
 #[command(mut_args(args::with_variable))]
@@ -135,7 +140,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let json = global.json || json_variable()?;
     let seed = args::seed(args.seed)?;
     let mut node = args.node.unwrap_or_else(|| runtime::draw_number(seed));
-    let (builder, keys) = configure(args, node)?;
+    let (builder, keys, stop_timeout) = configure(args, node)?;
     let state = StateDir::from_env()?;
     // Another node on this host may have been given the same seed.
     let is_taken = |node| state.load(&global.network).is_ok_and(|it| it.find_up(node).is_ok());
@@ -152,7 +157,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         .map_err(|error| Error::no_thread(CANNOT_RUN, &error))?;
     // Before others can find the node, so that their signals make it leave.
     let stopper = runtime.stopper();
-    interrupt::call(move || stopper.stop())?;
+    interrupt::call(stop_timeout, move || stopper.stop())?;
 
     let process = ProcessId::current().map_err(|error| Error::no_proc(CANNOT_RUN, &error))?;
     let (addr, peers) = (runtime.local_addr(), args.peers.iter().map(|peer| peer.node).collect());
@@ -186,6 +191,8 @@ fn live(json: bool, node: NodeId, mut runtime: Runtime, log: &Log) -> Result<(),
     let events = runtime.subscribe_with_gaps();
     let printer = printer::print(json, node, runtime.redrawn_numbers(), events)?;
     let ended = runtime.spawn()?.wait();
+    // The node may have stopped without a signal.
+    stopping::begin(EXIT_TIMEOUT);
     // The panic hook has already reported any panic.
     let _ = printer.join();
     ended.map_err(error::stopped)
@@ -203,8 +210,8 @@ fn json_variable() -> Result<bool, Error> {
     }
 }
 
-/// Checks the options, and returns them with the keys.
-fn configure(args: &Args, node: NodeId) -> Result<(Builder, Keys), Error> {
+/// Checks the options, and returns them with the keys and the time that a stop may take.
+fn configure(args: &Args, node: NodeId) -> Result<(Builder, Keys, Duration), Error> {
     if args.join.len() > SEEDS_MAX {
         let why = format!("it has {} seeds, but the limit is {SEEDS_MAX}", args.join.len());
         return Err(Error::usage(CANNOT_RUN, why, "use a host name that has several addresses"));
@@ -238,6 +245,11 @@ fn configure(args: &Args, node: NodeId) -> Result<(Builder, Keys), Error> {
     // Release 577b404 exits with 1 for the command lines that it accepts.
     let read = if args.is_for_cluster() { key_file::read_for_service } else { key_file::read };
     let (keys, security) = (read(&args.key_file)?, args.security.security());
+    let stop_timeout = args
+        .handover_timeout
+        .unwrap_or(runtime::HANDOVER_TIMEOUT)
+        .saturating_add(settings.timing.leave_timeout)
+        .saturating_add(interrupt::STOP_TIMEOUT);
     let mut builder = Builder::new(keys.clone())
         .watch_key_file(&args.key_file)
         .encryption(security.encryption)
@@ -259,7 +271,7 @@ fn configure(args: &Args, node: NodeId) -> Result<(Builder, Keys), Error> {
     builder = args.metrics.into_iter().fold(builder, Builder::metrics);
     builder = args.data_dir.iter().fold(builder, Builder::data_dir);
     builder = args.handover_timeout.into_iter().fold(builder, Builder::handover_timeout);
-    Ok((builder, keys))
+    Ok((builder, keys, stop_timeout))
 }
 
 /// Writes each redrawn number to the state, on a separate thread because that takes a lock. The

@@ -113,7 +113,9 @@ fn send(
     });
     let id = match sent {
         Ok(id) => Ok(id),
-        Err(SendError::Control(error)) => Err(crate::network::Error::Control(node, error).into()),
+        Err(SendError::Control(error)) => {
+            Err(Error::from(crate::network::Error::Control(node, error)).maybe_sent(WHAT))
+        }
         Err(SendError::Storage(failure)) => Err(error::unsaved(node, WHAT, &failure)),
         Err(SendError::Refused(Refused::Full)) => Err(error::held(node, WHAT)),
         Err(SendError::Refused(refused)) if !matches!(refused, Refused::TooLong { .. }) => {
@@ -130,6 +132,7 @@ fn send(
     let replicas = confirmation.as_ref().map(|confirmation| confirmation.replicas);
     let document = api::MessageSent { id: id.to_string(), replicas };
     let printed = output::answer(global, &document, &format!("{id}\n"));
+    let printed = printed.map_err(|error| error.after_sending(&[id]));
     confirmation.map_or(Ok(()), |confirmation| confirmation.result).and(printed)
 }
 

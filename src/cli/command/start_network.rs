@@ -116,7 +116,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         program: launched::this_program()?,
         settings: network::Settings { metrics: args.metrics, ..settings },
     };
-    let interrupt = interrupt::watch()?;
+    let interrupt = interrupt::watch_with_timeout(STOP_TIMEOUT)?;
     let record = started(&mut spec, cluster.as_ref(), args, &interrupt)?;
     if let Some((plot, picture)) = plot {
         match plot.write(&picture) {
@@ -172,6 +172,9 @@ fn cluster(args: &Args, spreading: &Spreading) -> Result<Option<(Join, Key)>, Er
     }
     Ok(Some((Join::draw(args.join.clone())?, *key_file::read(path)?.first())))
 }
+
+/// The time to stop after a signal. Stopping a network waits up to two minutes for handovers.
+const STOP_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(150);
 
 /// The default port origin, the step to the next origin to try, and the last origin to try.
 const PORTS_ORIGIN: u16 = 7000;

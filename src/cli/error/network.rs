@@ -21,7 +21,7 @@ impl From<E> for Error {
             E::Name(_) | E::Ports(..) => Kind::Usage,
             _ => Kind::Failed,
         };
-        Self { kind, what: error.to_string(), why: why(&error), next: next(&error) }
+        Self { kind, ..Self::failed(error.to_string(), why(&error), next(&error)) }
     }
 }
 

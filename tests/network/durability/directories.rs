@@ -111,6 +111,30 @@ fn full_disk_still_relays() {
 }
 
 #[test]
+fn errors_name_the_messages_that_were_relayed() {
+    let lab = lab();
+    let node = start(&lab, 1, "1 --data-dir data");
+    let failure = |line: &str| {
+        let run = lab.run(&format!("send-message 1 {line} --json"));
+        assert_eq!(run.code, Some(1), "{run:?}");
+        serde_json::from_str::<serde_json::Value>(&run.stderr).unwrap()
+    };
+    let unconfirmed = failure("apple --replicas 1 --timeout 10ms");
+    let limit = Rlimit { current: Some(1), maximum: None };
+    prlimit(Pid::from_raw(node.pid()), Resource::Fsize, limit).unwrap();
+    let unsaved = failure("pear");
+    assert_eq!(failure("plum").get("message_ids"), None);
+
+    let messages = lab.json("get-messages 1 all")["messages"].take();
+    assert_eq!(messages.as_array().unwrap().len(), 2);
+    for (index, failure) in [unconfirmed, unsaved].into_iter().enumerate() {
+        let id = messages[index]["id"].as_str().unwrap();
+        assert_eq!(failure["message_ids"], serde_json::json!([id]));
+        assert!(format!("{} {}", failure["error"], failure["why"]).contains(id), "{failure}");
+    }
+}
+
+#[test]
 fn rejects_unusable_directory() {
     let lab = lab();
     let directory = lab.directory().join("my-data");

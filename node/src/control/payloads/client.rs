@@ -15,7 +15,7 @@ use serde::de::DeserializeOwned;
 
 use super::{
     EXCERPT_BYTES_MAX, Excerpt, FOLLOW_OPTIONS, FollowOptions, Follower, PayloadRequest,
-    PayloadResponse, REPLICAS_WAIT_MAX, VERSION,
+    PayloadResponse, REPLICAS_WAIT_MAX, UNSAVED, VERSION,
 };
 use crate::control::client::{Client, Error, Subscription, failed};
 use crate::control::fields::Fields;
@@ -24,6 +24,9 @@ use crate::runtime::clock;
 
 /// The shortest timeout for a step of a transfer. The node responds at least every two seconds.
 const STEP_TIMEOUT_MIN: Duration = Duration::from_secs(5);
+/// The shortest timeout for a send. The node waits up to two seconds for the send window, and then
+/// up to four for its disk.
+const SEND_TIMEOUT_MIN: Duration = Duration::from_secs(8);
 /// How long a download is retried. Within this time the node disconnects any client that has
 /// stalled in a download, which frees its permit.
 const DOWNLOAD_WAIT_MAX: Duration = Duration::from_secs(30);
@@ -127,7 +130,7 @@ impl PayloadClient {
         texts: Vec<String>,
         relays: u8,
     ) -> Result<(Vec<MessageId>, Option<Refused>), SendError> {
-        self.client.raise_timeout(STEP_TIMEOUT_MIN)?;
+        self.client.raise_timeout(SEND_TIMEOUT_MIN)?;
         if self.is_old && !self.topic.is_empty() {
             return Err(SendError::Unsupported);
         }
@@ -143,7 +146,7 @@ impl PayloadClient {
             topic: self.topic.clone(),
         })? {
             PayloadResponse::SentTexts { ids, refused } => Ok((ids, refused)),
-            PayloadResponse::StorageFailed(failure) => Err(failure.into()),
+            PayloadResponse::StorageFailed(failure) => Err(self.with_ids(failure)),
             _ => Err(self.rubbish().into()),
         }
     }
@@ -250,7 +253,7 @@ impl PayloadClient {
         relays: u8,
         keep_waiting: &mut dyn FnMut() -> bool,
     ) -> Result<MessageId, SendError> {
-        self.client.raise_timeout(STEP_TIMEOUT_MIN)?;
+        self.client.raise_timeout(SEND_TIMEOUT_MIN)?;
         if payload.len() <= EXCERPT_BYTES_MAX
             && let Ok(text) = std::str::from_utf8(payload)
         {
@@ -280,11 +283,19 @@ impl PayloadClient {
                 }
                 PayloadResponse::Held => self.exchange(&keep_waiting())?,
                 PayloadResponse::Sent(id) => return Ok(id),
-                PayloadResponse::StorageFailed(failure) => return Err(failure.into()),
+                PayloadResponse::StorageFailed(failure) => return Err(self.with_ids(failure)),
                 PayloadResponse::Refused(refused) => return Err(refused.into()),
                 _ => return Err(self.rubbish().into()),
             };
         }
+    }
+
+    /// Adds the ids of the relayed messages, if the node reports them.
+    fn with_ids(&mut self, mut failure: StorageFailure) -> SendError {
+        if failure.was_relayed {
+            failure.ids = self.ask_named(UNSAVED, &()).ok().flatten().unwrap_or_default();
+        }
+        failure.into()
     }
 
     /// Asks whether the node accepts a payload of this length, without sending one. The node counts

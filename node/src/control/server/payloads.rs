@@ -11,7 +11,7 @@ use super::{IDLE_TIMEOUT, SUBSCRIBER_TIMEOUT, Service};
 use crate::control::fields::Fields;
 use crate::control::payloads::{
     CURSOR_SENDERS_MAX, EXCERPT_BYTES_MAX, Excerpt, FOLLOW_OPTIONS, FollowOptions, PayloadRequest,
-    PayloadResponse, Permit, Permits, REPLICAS_WAIT_MAX,
+    PayloadResponse, Permit, Permits, REPLICAS_WAIT_MAX, UNSAVED,
 };
 use crate::control::{RESPONSE_BYTES_MAX, Request, Response, StorageFailure, Unanswered, frame};
 
@@ -77,6 +77,7 @@ pub(crate) trait PayloadService: Service {
 /// Serves requests until the connection closes or sends an invalid frame.
 pub(super) fn serve(stream: &mut TcpStream, service: &dyn PayloadService) -> io::Result<()> {
     let (mut cursor, mut options) = (Cursor::default(), FollowOptions::default());
+    let mut unsaved: Vec<MessageId> = Vec::new();
     loop {
         let answered = match frame::read(stream)? {
             PayloadRequest::Seek(positions) if cursor.positions().len() < CURSOR_SENDERS_MAX => {
@@ -110,6 +111,9 @@ pub(super) fn serve(stream: &mut TcpStream, service: &dyn PayloadService) -> io:
                 options = fields.decode().ok_or(io::ErrorKind::InvalidData)?;
                 Ok(PayloadResponse::Named(Some(Fields::of(&()))))
             }
+            PayloadRequest::Named { name, .. } if name == UNSAVED => {
+                Ok(PayloadResponse::Named(Some(Fields::of(&unsaved))))
+            }
             PayloadRequest::Named { name, fields } => {
                 service.named(name, fields).map(PayloadResponse::Named)
             }
@@ -140,6 +144,10 @@ pub(super) fn serve(stream: &mut TcpStream, service: &dyn PayloadService) -> io:
                 Err(Unanswered::Busy) => Ok(PayloadResponse::Wait),
                 Err(closed) => Err(closed),
             },
+        };
+        unsaved = match &answered {
+            Ok(PayloadResponse::StorageFailed(failure)) => failure.ids.clone(),
+            _ => Vec::new(),
         };
         match answered {
             Ok(response) => frame::write(stream, &response)?,

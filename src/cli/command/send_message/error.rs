@@ -28,4 +28,5 @@ pub(super) fn unsaved(node: NodeId, what: &str, failure: &StorageFailure) -> Err
             "{remedy}; it is lost only if all its holders crash, and resending may duplicate it"
         ),
     )
+    .with_message_ids(&failure.ids)
 }

@@ -61,7 +61,8 @@ impl Wait<'_> {
                 let mut replicas = surveyor.map_or(0, |surveyor| holders(surveyor, id));
                 let waited = self.wait(client, id, wanted, deadline, &mut replicas);
                 if replicas < wanted {
-                    let result = Err(self.shortfall(id, replicas, wanted, waited.err()));
+                    let error = self.shortfall(id, replicas, wanted, waited.err());
+                    let result = Err(error.with_message_ids(ids));
                     return Some(Confirmation { replicas, result });
                 }
                 fewest = fewest.min(replicas);

@@ -213,13 +213,14 @@ impl Sending<'_> {
         let (ids, refused) = match sent {
             Ok(accepted) => accepted,
             Err(SendError::Refused(refused)) => (Vec::new(), Some(refused)),
-            Err(SendError::Control(error)) => return Err(self.unanswered(&error)),
+            Err(SendError::Control(error)) => {
+                return Err(self.unanswered(&error).maybe_sent(&lines_text(*number, offered)));
+            }
             Err(SendError::Storage(failure)) => {
-                let what = match offered - 1 {
-                    more @ 1.. if failure.was_relayed => {
-                        format!("line {number} (and up to {more} more)")
-                    }
-                    _ => format!("line {number}"),
+                let what = match failure.ids.len() {
+                    0 if failure.was_relayed => lines_text(*number, offered),
+                    0 | 1 => format!("line {number}"),
+                    relayed => format!("{relayed} lines from line {number} on"),
                 };
                 return Err(error::unsaved(self.node, &what, &failure));
             }
@@ -257,7 +258,7 @@ impl Sending<'_> {
             return Ok(());
         }
         let text: String = ids.iter().map(|id| format!("{id}\n")).collect();
-        output::result_until(&text, self.interrupt)
+        output::result_until(&text, self.interrupt).map_err(|error| error.after_sending(ids))
     }
 
     /// Explains a lost connection by the state of the node's process, if possible.
@@ -270,6 +271,14 @@ impl Sending<'_> {
             Ok(there) if record.is_paused(there) => network::Error::NodePaused(self.node).into(),
             Ok(_) => Error::no_answer(self.node, error),
         }
+    }
+}
+
+/// Describes an unknown prefix of the `offered` lines that begin with line `number`.
+fn lines_text(number: u64, offered: usize) -> String {
+    match offered - 1 {
+        0 => format!("line {number}"),
+        more => format!("line {number} (and up to {more} more)"),
     }
 }
 

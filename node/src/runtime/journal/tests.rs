@@ -1,0 +1,122 @@
+//! Tests of a journal whose disk hangs. Time is simulated.
+
+use gossip_protocol::testing::start;
+use gossip_protocol::{Config, Key, MessageId, NodeId, Now, Topic};
+
+use super::*;
+use crate::runtime::admission::{Texts, WaitPolicy};
+use crate::storage::testing::{Disk, TempDir};
+
+struct Fixture {
+    journal: Journal,
+    node: Node,
+    admission: Admission,
+    now: Now,
+    disk: Disk,
+    _directory: TempDir,
+}
+
+impl Fixture {
+    /// Returns a node whose syncs hang until the sender is dropped.
+    fn hanging() -> (Self, Sender<()>) {
+        let (directory, disk) = (TempDir::new(), Disk::default());
+        let (data, _) = disk.open(&directory.0).unwrap();
+        let identity = Identity { node: NodeId(1), incarnation: 1, peers: Vec::new() };
+        let journal = Journal::open(data, identity, 0..0, Weak::new()).unwrap();
+        let now = Now { monotonic: Monotonic(0), ..clock::now() };
+        let node = Node::new(&Config::new(NodeId(1), start(1), Key([1; 32]), 1), now);
+        let mut admission = Admission::default();
+        admission.is_durable = true;
+        let hang = disk.hang();
+        (Self { journal, node, admission, now, disk, _directory: directory }, hang)
+    }
+
+    /// Runs one iteration of the loop.
+    fn serve(&mut self) {
+        self.admission.open(self.now, &mut self.node);
+        self.journal.serve(self.now.monotonic, &mut self.node, &mut self.admission);
+        for (reply, admitted) in self.admission.done.drain(..) {
+            reply.try_send(admitted).unwrap();
+        }
+    }
+
+    fn serve_at_deadline(&mut self) {
+        self.now.monotonic = self.journal.deadline(&self.node).unwrap();
+        self.serve();
+    }
+
+    fn serve_after_write(&mut self) {
+        let mut select = crossbeam_channel::Select::new();
+        select.recv(&self.journal.results);
+        select.ready_timeout(Duration::from_secs(60)).unwrap();
+        self.serve();
+    }
+
+    fn send(&mut self, texts: &[&str]) -> Receiver<Admitted> {
+        let (reply, answer) = bounded(1);
+        let texts = Texts::new(texts.to_vec(), Topic::default(), 1, WaitPolicy::RefuseIfHeld);
+        self.admission.put(self.now.monotonic, texts, reply, &self.node);
+        self.serve();
+        answer
+    }
+
+    fn is_failing(&self) -> bool {
+        self.node.statistics().get("storage_failing") == Some(1)
+    }
+}
+
+#[test]
+fn stall_names_relayed_messages_and_refuses_new_ones() {
+    let (mut fixture, hang) = Fixture::hanging();
+    let waiting = fixture.send(&["apple", "pear"]);
+    assert!(waiting.is_empty() && !fixture.is_failing());
+    fixture.serve_at_deadline();
+    assert_eq!(fixture.now.monotonic, Monotonic(0) + REPLY_TIMEOUT);
+    let failure = waiting.try_recv().unwrap().unwrap_err();
+    assert_eq!(failure.ids, [1, 2].map(|sequence| MessageId::new(1, 1, sequence)));
+    assert!(failure.was_relayed && failure.to_string().contains("1.1 to 1.2"), "{failure}");
+    assert!(fixture.is_failing());
+    assert_eq!(fixture.journal.deadline(&fixture.node), None, "the loop must not spin");
+
+    let failure = fixture.send(&["plum"]).try_recv().unwrap().unwrap_err();
+    assert!(!failure.was_relayed && failure.ids.is_empty());
+    assert_eq!(fixture.node.status().counters.accepted, 2);
+
+    drop(hang);
+    fixture.serve_after_write();
+    assert!(!fixture.is_failing());
+    let saved = fixture.send(&["fig"]);
+    fixture.serve_after_write();
+    assert!(saved.try_recv().unwrap().is_ok());
+    assert_eq!(fixture.journal.saved, 0..3);
+}
+
+#[test]
+fn stall_shows_without_a_sender() {
+    let (mut fixture, _hang) = Fixture::hanging();
+    fixture.node.send(fixture.now, b"apple", 1).unwrap();
+    fixture.serve();
+    fixture.serve_at_deadline();
+    assert!(!fixture.is_failing());
+    fixture.serve_at_deadline();
+    assert!(fixture.is_failing());
+    assert!(fixture.now.monotonic <= Monotonic(0) + Duration::from_secs(10));
+}
+
+#[test]
+fn close_gives_up_a_stalled_write() {
+    let (mut fixture, _hang) = Fixture::hanging();
+    let waiting = fixture.send(&["apple"]);
+    assert!(fixture.journal.close(&fixture.node).is_err());
+    assert_eq!(waiting.try_recv().unwrap().unwrap_err().ids, [MessageId::new(1, 1, 1)]);
+}
+
+#[test]
+fn close_gives_up_a_database_that_does_not_close() {
+    let (mut fixture, hang) = Fixture::hanging();
+    drop(hang);
+    fixture.send(&["apple"]);
+    fixture.serve_after_write();
+    let _hang = fixture.disk.hang();
+    assert_eq!(fixture.journal.close_by(&fixture.node, Monotonic(0)), Ok(()));
+}

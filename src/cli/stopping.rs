@@ -1,0 +1,114 @@
+//! Deadlines for a process that has been asked to stop.
+//!
+//! Catching a signal takes away its default effect, so any blocked call could keep the process
+//! alive. Output is therefore given up soon, which lets the command finish its cleanup. For anything
+//! else, such as a disk that hangs, a watchdog ends the process.
+
+use std::io::{self, Write};
+use std::os::fd::AsFd;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::thread;
+use std::time::Duration;
+
+use crossbeam_channel::after;
+use gossip_node::runtime::clock;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::fs::{FileType, fstat};
+use rustix::io::Errno;
+
+use super::render::time;
+
+/// How long a stopping process waits for the readers of stdout and stderr, in total.
+const OUTPUT_TIMEOUT: Duration = Duration::from_secs(3);
+/// How often a blocked writer checks whether the process is stopping.
+const POLL_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 100_000_000 };
+/// A writable pipe accepts this many bytes without blocking (`PIPE_BUF` on Linux).
+pub(super) const CHUNK_BYTES: usize = 4096;
+
+static IS_STOPPING: AtomicBool = AtomicBool::new(false);
+/// The part of [`OUTPUT_TIMEOUT`] that is used up, in microseconds.
+static WAITED_US: AtomicU64 = AtomicU64::new(0);
+
+/// Notes that the process is stopping, and exits with 1 if it is still running after `timeout`.
+pub(crate) fn begin(timeout: Duration) {
+    IS_STOPPING.store(true, Ordering::SeqCst);
+    let watch = move || {
+        let _ = after(timeout).recv();
+        let text = format!("error: did not stop within {}; exiting\n", time::span(timeout));
+        // Even a file can block, so the exit must not depend on this write.
+        let (done, written) = crossbeam_channel::bounded(1);
+        let report = move || drop(done.send(write_stderr(text.as_bytes())));
+        let _ = thread::Builder::new().name("report".into()).spawn(report);
+        let _ = written.recv_timeout(Duration::from_secs(1));
+        #[expect(clippy::disallowed_methods, reason = "the main thread is blocked")]
+        std::process::exit(1)
+    };
+    // Without the thread, the command still stops unless it is blocked.
+    let _ = thread::Builder::new().name("watchdog".into()).spawn(watch);
+}
+
+/// Writes to stdout and flushes it. Fails if it is blocked and the process is stopping.
+pub(super) fn write_stdout(bytes: &[u8]) -> io::Result<()> {
+    write(&mut io::stdout().lock(), bytes)
+}
+
+/// Like [`write_stdout`]. It bypasses std's lock, which a blocked log thread may hold.
+pub(super) fn write_stderr(bytes: &[u8]) -> io::Result<()> {
+    write(&mut Unlocked(io::stderr()), bytes)
+}
+
+fn write(stream: &mut (impl Write + AsFd), bytes: &[u8]) -> io::Result<()> {
+    // A file is always writable, and one write keeps lines whole if other processes append too.
+    if fstat(&*stream).is_ok_and(|it| FileType::from_raw_mode(it.st_mode).is_file()) {
+        return stream.write_all(bytes).and_then(|()| stream.flush());
+    }
+    bytes.chunks(CHUNK_BYTES).try_for_each(|chunk| {
+        await_room(stream)?;
+        stream.write_all(chunk).and_then(|()| stream.flush())
+    })
+}
+
+fn await_room(stream: &impl AsFd) -> io::Result<()> {
+    let mut is_writable = has_room(stream, &Timespec::default());
+    while !is_writable {
+        if Duration::from_micros(WAITED_US.load(Ordering::Relaxed)) >= OUTPUT_TIMEOUT {
+            return Err(io::Error::other("its reader is blocked, and the command is stopping"));
+        }
+        let began = clock::monotonic();
+        is_writable = poll_room(stream);
+        if IS_STOPPING.load(Ordering::SeqCst) {
+            let waited = clock::monotonic().since(began);
+            WAITED_US.fetch_add(waited.as_micros() as u64, Ordering::Relaxed);
+        }
+    }
+    Ok(())
+}
+
+/// Waits briefly, and returns whether `stream` accepts [`CHUNK_BYTES`] without blocking.
+pub(super) fn poll_room(stream: &impl AsFd) -> bool {
+    has_room(stream, &POLL_INTERVAL)
+}
+
+fn has_room(stream: &impl AsFd, timeout: &Timespec) -> bool {
+    // If `poll` fails, the write reports the error.
+    let polled = poll(&mut [PollFd::new(stream, PollFlags::OUT)], Some(timeout));
+    !matches!(polled, Ok(0) | Err(Errno::INTR))
+}
+
+struct Unlocked(io::Stderr);
+
+impl AsFd for Unlocked {
+    fn as_fd(&self) -> std::os::fd::BorrowedFd<'_> {
+        self.0.as_fd()
+    }
+}
+
+impl Write for Unlocked {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        Ok(rustix::io::write(&self.0, bytes)?)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
