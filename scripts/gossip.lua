@@ -615,7 +615,7 @@ local function has_bit(number, bit)
 end
 
 -- The feature bits of a capabilities frame, by position.
-local feature_names = { [0] = "queries", [1] = "chunks", [2] = "signals" }
+local feature_names = { [0] = "queries", [1] = "chunks", [2] = "signals", [3] = "clocks" }
 
 local features = {
   declare = function(abbr, name)
@@ -637,6 +637,7 @@ local features = {
 
 local function say_capabilities(e)
   local more = e.features.signals and ", and custom signals" or ""
+  if e.features.clocks then more = more .. ", and clocks" end
   if e.features.queries then
     return (e.features.chunks and "supports queries and chunks" or "supports queries") .. more
   end
@@ -683,12 +684,15 @@ local topic = leaf(ProtoField.string, function(reader)
   return value
 end)
 
--- The clock lead and the topic of a message, in a list of bytes. `given` is nil if the list is
+-- The clock lead, topic and age of a message, in a list of bytes. `given` is nil if the list is
 -- empty, or if it is optional and the body ends before it.
 local function annotation(is_optional)
   local content = struct({ { "lead", u64 }, { "topic", topic } })
   return {
-    declare = content.declare,
+    declare = function(abbr, name)
+      content.declare(abbr, name)
+      u64.declare(abbr .. ".age", "age")
+    end,
     read = function(part, reader)
       if is_optional and reader.at == reader.upto then return end
       local length = reader:length()
@@ -696,9 +700,13 @@ local function annotation(is_optional)
       local from = reader:take(length)
       local within = setmetatable({ bytes = reader.bytes, at = from, upto = from + length }, Reader)
       if length > 0 then part.given = read(content, within) end
+      -- An age that is missing or invalid counts as none.
+      local has_age, age = pcall(read, u64, within)
+      part.age = has_age and age or nil
     end,
     show = function(part, tree, tvb, abbr)
       if part.given then content.show(part.given, tree, tvb, abbr) end
+      if part.age then u64.show(part.age, tree, tvb, abbr .. ".age") end
     end,
   }
 end
@@ -715,9 +723,10 @@ end
 local function say_annotation(rumor)
   local given = rumor.annotation.given
   if not given then return "" end
-  local name, lead = given.topic.value, given.lead.value
+  local name, lead, age = given.topic.value, given.lead.value, rumor.annotation.age
   return (name == "" and "" or ", topic " .. quoted(name))
     .. (lead == UInt64.new(0) and "" or (", stamped %s ns ahead"):format(tostring(lead)))
+    .. (age and (", %s ms old"):format(tostring(age.value)) or "")
 end
 
 local function check_copy(copy, reader)
@@ -900,6 +909,12 @@ local extensions = {
     if #e.about > ABOUT_MAX then refuse("a signal about %d messages", #e.about) end
     if e.data.count > SIGNAL_DATA_BYTES_MAX then refuse("a signal with %d bytes", e.data.count) end
   end),
+  [14] = extension_kind("clock", {
+    { "reply", flag },
+    { "asked_at", u64 },
+    { "wall", time },
+    { "stamp", time },
+  }, function(e) return e.reply.value and "replies with the time" or "asks for the time" end),
 }
 
 -- The body of an extension. Nodes skip an unknown kind, an invalid body and bytes after the known

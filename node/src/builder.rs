@@ -8,7 +8,7 @@ use std::time::Duration;
 use gossip_protocol::{
     ClusterOptions, ClusterOptionsError, Config, ConfigError, Encryption, Incarnation, Key, Keys,
     Limits, NodeId, NodeOptions, PeerAddr, Security, SecurityError, SlowPeers, Spreading, Start,
-    Timing, incarnation_at,
+    Timing, fresh_incarnation,
 };
 
 use crate::discovery::{self, ParseSeedError};
@@ -189,7 +189,8 @@ impl Builder {
         Self { first_number: Some(number), ..self }
     }
 
-    /// Sets the incarnation, which must rise with each restart. The default is from the clock.
+    /// Sets the incarnation, which must rise with each restart. The default comes from the
+    /// clock, the data directory and fresh randomness.
     pub fn incarnation(self, incarnation: Incarnation) -> Self {
         Self { incarnation: Some(incarnation), ..self }
     }
@@ -318,8 +319,8 @@ impl Builder {
     fn settle(&self) -> Result<(Options, ClusterConfig), SpawnError> {
         let seed = self.rng_seed.map_or_else(|| random().map(u64::from_le_bytes), Ok)?;
         let node = self.number.or(self.first_number).unwrap_or_else(|| runtime::draw_number(seed));
-        let incarnation = self.incarnation.unwrap_or_else(|| incarnation_at(self.clock.now().wall));
-        let start = Start { incarnation, nonce: random()? };
+        let nonce = random()?;
+        let start = Start { incarnation: self.incarnation_after(0, &nonce), nonce };
         let config = Config { node, start, seed, key: *self.keys.first(), ..self.config.clone() };
         config.validate()?;
         self.security.validate()?;
@@ -334,6 +335,11 @@ impl Builder {
         let cluster = ClusterConfig { options, seeds, redraw_number: self.number.is_none() };
         let listen = self.listen.unwrap_or_else(discovery::default_listen);
         Ok((Options { config, faults: Vec::new(), listen, confirm_within: None }, cluster))
+    }
+
+    /// Returns the given incarnation, or else a fresh one above `stored`.
+    fn incarnation_after(&self, stored: Incarnation, nonce: &[u8; 16]) -> Incarnation {
+        self.incarnation.unwrap_or_else(|| fresh_incarnation(self.clock.now().wall, stored, nonce))
     }
 
     fn bind_ports(

@@ -30,6 +30,7 @@ use history::History;
 use links::Links;
 use recovery::Recovery;
 use signals::Signals;
+use stamp_clock::StampClock;
 use store::Store;
 use strategy::Instance;
 use transport::Transport;
@@ -56,6 +57,7 @@ mod receipts;
 mod recovery;
 mod relay;
 mod signals;
+pub(crate) mod stamp_clock;
 pub(crate) mod store;
 pub mod strategy;
 mod strategy_driver;
@@ -82,9 +84,7 @@ pub(crate) struct Broadcast {
     pub(crate) emits_messages: bool,
     /// The sequence number of the last message that this incarnation accepted.
     pub(crate) sequence: u64,
-    /// The hybrid logical clock: the lowest stamp that the next message may have. It may equal
-    /// that of this node's last message, because the id breaks the tie.
-    pub(crate) stamp_floor: u64,
+    pub(crate) stamps: StampClock,
     pub(crate) history: History,
     pub(crate) delivery: Option<Box<Delivery>>,
 }

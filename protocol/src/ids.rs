@@ -30,16 +30,50 @@ impl fmt::Display for NodeId {
 
 /// Distinguishes the runs of one node, so that message ids are never reused.
 ///
-/// It starts at 1 and must increase with each restart. Use a persistent counter or
-/// [`incarnation_at`].
+/// It starts at 1 and must increase with each restart. Use [`fresh_incarnation`], because
+/// both a clock and a persistent counter can go back.
 pub type Incarnation = u64;
 
 /// Returns an incarnation for a node started at `start`: microseconds since the Unix epoch.
 ///
-/// Call it for every start. The clock must not be set back between starts.
+/// The clock must not be set back between starts. [`fresh_incarnation`] has no such condition.
 #[must_use]
 pub fn incarnation_at(start: Wall) -> Incarnation {
     (start.0 / 1_000).max(1)
+}
+
+/// Returns an incarnation that no other start is likely to have, even if the clock was set back or
+/// the disk was restored from a backup.
+///
+/// It is higher than `stored`, the last incarnation on the node's disk, or 0 if there is none.
+/// `nonce` is the random [`Start::nonce`] of this start. The result is [`incarnation_at`] plus up to
+/// 4 ms. If the clock is before 2020 or behind `stored`, it is one of the next 2³⁰ numbers instead.
+#[must_use]
+pub fn fresh_incarnation(start: Wall, stored: Incarnation, nonce: &[u8; 16]) -> Incarnation {
+    let micros = incarnation_at(start);
+    if micros > stored && PLAUSIBLE_CLOCKS.contains(&micros) {
+        return micros + random_of(nonce) % (1 << 12);
+    }
+    let least = stored.max(micros.min(PLAUSIBLE_CLOCKS.end));
+    incarnation_after(least, nonce).unwrap_or(Incarnation::MAX)
+}
+
+/// Incarnations stay below this, so that JSON parsers that use doubles read them exactly.
+const INCARNATION_END: Incarnation = 1 << 53;
+/// The years 2020 to 2246, in microseconds. A host without a clock starts in 1970 every time.
+const PLAUSIBLE_CLOCKS: std::ops::Range<u64> = 1_577_836_800_000_000..INCARNATION_END - (1 << 48);
+
+/// Returns a random incarnation above `known`. The steps shrink near the end of the range, which a
+/// long crash loop would otherwise reach.
+pub(crate) fn incarnation_after(known: Incarnation, nonce: &[u8; 16]) -> Option<Incarnation> {
+    let choices = INCARNATION_END.checked_sub(known).map_or(u64::MAX, |left| left >> 16);
+    known.checked_add(1 + random_of(nonce) % choices.clamp(1, 1 << 30))
+}
+
+/// Hashes the nonce, because an incarnation is public.
+fn random_of(nonce: &[u8; 16]) -> u64 {
+    let hash = blake3::derive_key("gossip-network 2026 incarnation v1", nonce);
+    u64::from_le_bytes(*hash.first_chunk().expect("a hash has 32 bytes"))
 }
 
 /// Identifies one run of a node.
@@ -147,6 +181,21 @@ pub type Path = Vec<Option<NodeId>>;
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn equal_clock_and_disk_give_distinct_incarnations() {
+        let today = 1_795_902_959_123_456;
+        for (clock, stored) in
+            [(today, 0), (today, today), (0, 0), (0, today), (u64::MAX / 1_000, 0), (0, 1 << 52)]
+        {
+            let fresh = |it: u8| fresh_incarnation(Wall(clock * 1_000), stored, &[it; 16]);
+            let all: std::collections::BTreeSet<_> = (0..8).map(fresh).collect();
+            assert_eq!(all.len(), 8, "{clock}, {stored}");
+            assert!(all.iter().all(|it| (stored + 1..1 << 53).contains(it)), "{all:?}");
+        }
+        assert_eq!(incarnation_after((1 << 53) - 2, &[0; 16]), Some((1 << 53) - 1));
+        assert_eq!(incarnation_after(u64::MAX, &[0; 16]), None);
+    }
 
     #[test]
     fn incarnations_have_microsecond_resolution() {

@@ -31,7 +31,7 @@
 //!
 //! let addr = |node: u16| ([127, 0, 0, 1], 7000 + node).into();
 //! let key = Key([7; 32]);
-//! // In production, use `incarnation_at` and a random key and nonce.
+//! // In production, use `fresh_incarnation` and a random key and nonce.
 //! let start = Start { incarnation: 1, nonce: [1; 16] };
 //! let mut now = Now { monotonic: Monotonic(0), wall: Wall(0) };
 //! let mut nodes: Vec<Node> = [(1u32, 2u16), (2, 1)]
@@ -204,9 +204,12 @@ pub use datagram::header::{MAGIC, TAG_BYTES, VERSION};
 pub use datagram::outbox::Outputs;
 pub use effects::Buffers;
 pub use ids::{
-    Incarnation, MessageId, NodeId, Origin, ParseIdError, Path, PeerAddr, Start, incarnation_at,
+    Incarnation, MessageId, NodeId, Origin, ParseIdError, Path, PeerAddr, Start, fresh_incarnation,
+    incarnation_at,
 };
 pub use node::Node;
+#[doc(hidden)]
+pub use node::clocks::CLOCK_TOLERANCE;
 pub use report::survey::{
     Answer, Member, MemberInfo, MemberState, Query, QueryResult, Survey, SurveyBusyError, SurveyId,
 };

@@ -22,8 +22,9 @@ use crate::datagram::outbox::Outputs;
 use crate::datagram::purpose::Purpose;
 use crate::datagram::transfer::{ANNOTATED, TransferFrame};
 use crate::effects::{Buffers, Effects};
+use crate::ids::link::{LinkChange, LinkState};
 use crate::ids::topic::Topic;
-use crate::ids::{Incarnation, MessageId, NodeId, PeerAddr};
+use crate::ids::{Incarnation, MessageId, NodeId, PeerAddr, incarnation_after};
 use crate::membership::Membership;
 use crate::report::{Event, Notice, Refused};
 use crate::survey::Surveys;
@@ -31,6 +32,7 @@ use crate::time::{Monotonic, Now};
 
 mod accounts;
 mod aggregating;
+pub(crate) mod clocks;
 mod cluster;
 mod delivery;
 mod driver_counts;
@@ -60,6 +62,8 @@ pub struct Node {
     surveys: Option<Box<Surveys>>,
     /// `None` for the defaults, for the same reason.
     options: Option<Box<NodeOptions>>,
+    /// `None` until the node compares clocks with its neighbours.
+    clocks: Option<Box<clocks::Clocks>>,
     report_once: ReportOnce,
     last_was_in_session: bool,
 }
@@ -85,6 +89,7 @@ impl Node {
             aggregation,
             surveys: None,
             options: None,
+            clocks: None,
             report_once,
             last_was_in_session: false,
         };
@@ -227,9 +232,7 @@ impl Node {
     /// an earlier start, or is behind now. Messages already accepted keep their ids.
     fn raise_incarnation(&mut self, known: Incarnation) {
         // Skip ahead at random: another start, unknown here, may have used the next number.
-        let [a, b, ..] = self.fx.config.start.nonce;
-        let later = known.checked_add(1 + u64::from(u16::from_le_bytes([a, b])));
-        let Some(now) = later else { return };
+        let Some(now) = incarnation_after(known, &self.fx.config.start.nonce) else { return };
         let before = std::mem::replace(&mut self.fx.config.start.incarnation, now);
         self.fx.events.push(Event::IncarnationRaised { before, known, now });
         self.fx.sessions.on_new_incarnation();
@@ -309,8 +312,13 @@ impl Node {
 
     /// Reports link changes to broadcast, and signs of missing messages to membership.
     fn sync_layers(&mut self) {
+        let mut has_live_link = false;
         for change in std::mem::take(&mut self.membership.changes) {
+            has_live_link |= matches!(change, LinkChange::Up(it) if it.state == LinkState::Alive);
             self.broadcast.on_link_change(self.fx.now, change);
+        }
+        if has_live_link {
+            self.compare_clocks();
         }
         if std::mem::take(&mut self.broadcast.anti_entropy.out_of_step) {
             self.membership.reset_trickle(&mut self.fx);
@@ -349,6 +357,7 @@ impl Node {
             for addr in self.membership.silent_seeds(now.monotonic) {
                 self.report_once.on_silent_seed(addr);
             }
+            self.compare_clocks();
             self.report_once.check_limits(&mut self.fx);
         }
     }

@@ -254,6 +254,8 @@ pub(crate) enum Health {
         slow_peers: Box<SlowPeerReport>,
         /// Each node's gaps and storage.
         delivery: Box<DeliveryReport>,
+        /// The wrong clocks.
+        clocks: Box<ClockReport>,
         /// The members that the command could see; absent unless the network is a cluster.
         #[serde(skip_serializing_if = "Option::is_none")]
         cluster: Option<ClusterView>,
@@ -265,6 +267,29 @@ pub(crate) enum Health {
         /// Why the network's record cannot be read.
         broken: String,
     },
+}
+
+/// The clocks of a network's nodes.
+#[derive(Debug, Default, Serialize, JsonSchema)]
+pub(crate) struct ClockReport {
+    /// The nodes whose wall clock is more than a second from those of most of their neighbours.
+    pub(crate) wrong: Vec<WrongClock>,
+    /// How far new stamps are ahead of the other nodes' clocks; 0 if by less than a second.
+    pub(crate) stamp_lead_us: u64,
+    /// The live nodes that did not report, because they are silent, or run or are behind an older
+    /// release.
+    pub(crate) unknown_at: Vec<NodeId>,
+}
+
+/// A node whose wall clock differs from those of its neighbours.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct WrongClock {
+    /// The node's number.
+    pub(crate) node: NodeId,
+    /// The node's name; null if it has none.
+    pub(crate) name: Option<String>,
+    /// How far its clock is ahead; negative if it is behind.
+    pub(crate) offset_us: i64,
 }
 
 /// The gaps and storage of a network's nodes.

@@ -10,6 +10,7 @@ use crate::api;
 use crate::network::Record;
 use crate::picture::look::terminal_colour;
 
+pub(crate) mod clocks;
 pub(crate) mod cluster;
 pub(crate) mod columns;
 pub(crate) mod delivery;

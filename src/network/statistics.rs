@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use gossip_protocol::{NodeId, Query, QueryResult, Reports, Statistic, Statistics};
 
-use super::cluster::{Cluster, Member};
-use super::{Record, fan_out};
+use super::cluster::{Cluster, Member, Observed};
+use super::{Record, fan_out, query};
 
 /// Returns the statistics of the remote members that answered the [`Query::Status`] of `cluster`.
 ///
@@ -44,6 +44,23 @@ pub(crate) fn of_remote(
         Some((member.node, reports.statistics()))
     };
     cluster.remote().filter_map(statistics).collect()
+}
+
+/// Asks the local nodes and the remote members of `cluster`, in one survey. Remote members of
+/// release 0.1.1, and those behind them, have no answer.
+pub(crate) fn survey(
+    record: &Record,
+    cluster: &Cluster,
+    timeout: Duration,
+) -> Vec<Observed<Statistics>> {
+    let is_needed = cluster.remote().any(|member| member.remote.is_some());
+    let asked = is_needed.then(|| Cluster::query(record, Query::Statistics, timeout));
+    let local = query::all(record, |client| client.statistics().map(Some));
+    let remote = |member: &Member| match asked.as_ref()?.get(member.node)?.result()? {
+        QueryResult::Statistics(statistics) => Some(statistics.clone()),
+        _ => None,
+    };
+    cluster.merge(local, remote)
 }
 
 /// Sums each counter that all of `nodes` report. The sum of any other is unknown.

@@ -18,14 +18,14 @@ mod clocks;
 pub(crate) use clocks::Clocks;
 use clocks::Offset;
 
-/// How many recent messages to request from each node when looking for the newest one. Messages
-/// can arrive out of order, so one is not enough.
-const RECENT_MESSAGES: u64 = 4;
+/// The recent messages to request from each node. They can arrive out of order, so one is not
+/// enough to find the newest.
+const RECENT: MessageQuery = MessageQuery { which: Which::All, last: Some(4), after: None };
 
 /// Selects a message to trace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Selector {
-    /// The most recently sent message that a local node stores, by its origin's clock.
+    /// The message that was accepted last: the one with the highest stamp on any local node.
     Last,
     /// The message with this id. The incarnation may be omitted if that is unambiguous.
     Id(MessageId),
@@ -274,8 +274,7 @@ fn observations(local: &[NodeAnswer<'_, Report>], index: usize, cluster: &Cluste
 
 /// The most recent few messages of every node.
 pub(crate) fn recent_messages(record: &Record) -> Result<Vec<Retained>, QueryError> {
-    let recent = MessageQuery { which: Which::All, last: Some(RECENT_MESSAGES), after: None };
-    let nodes = query::all(record, move |client| messages::list(client, recent));
+    let nodes = query::all(record, |client| messages::list(client, RECENT));
     let pages: Vec<_> = nodes.into_iter().filter_map(|node| node.answer).collect();
     if pages.is_empty() {
         return Err(QueryError::no_response(record));
@@ -284,8 +283,16 @@ pub(crate) fn recent_messages(record: &Record) -> Result<Vec<Retained>, QueryErr
 }
 
 fn newest(record: &Record) -> Result<Option<MessageId>, QueryError> {
-    let recent = recent_messages(record)?.into_iter().map(|it| (it.info.sent_at, it.info.id));
-    Ok(recent.max().map(|(_, id)| id))
+    let nodes = query::all(record, |client| match client.highest_stamp()? {
+        Some(stamp) => Ok(Some(Some((stamp.time, stamp.id)))),
+        // An older release reports only send times.
+        None => {
+            let key = |it: &Retained| (it.info.sent_at.0, it.info.id);
+            Ok(messages::list(client, RECENT)?.map(|recent| recent.iter().map(key).max()))
+        }
+    });
+    let highest = nodes.into_iter().filter_map(|node| node.answer).max();
+    Ok(highest.ok_or_else(|| QueryError::no_response(record))?.map(|(_, id)| id))
 }
 
 fn report(client: &mut Client, ids: &[MessageId]) -> Reply<Report> {

@@ -9,6 +9,7 @@
 use gossip_protocol::{Gap, Item, Message};
 use gossip_sim::simulator::{Application, Simulation};
 
+mod clocks;
 mod gaps;
 mod holders;
 mod stamps;

@@ -85,9 +85,22 @@ fn run(seed: u64, hazards: &[Hazard]) {
 fn random_faults() {
     let Some(seed) = seed_from_env() else {
         SEEDS.for_each(|seed| run(seed, &hazards::enabled()));
-        let hazards = hazards::enabled_except(&["applications", "encryption", "batching"]);
+        let hazards = hazards::enabled_except(&[
+            "applications",
+            "encryption",
+            "batching",
+            "stepping-clocks",
+            "restored-backups",
+        ]);
         REGRESSION_SEEDS_WITH_HOSTS.into_iter().for_each(|seed| run(seed, &hazards));
-        let hazards = hazards::enabled_except(&["hosts", "applications", "encryption", "batching"]);
+        let hazards = hazards::enabled_except(&[
+            "hosts",
+            "applications",
+            "encryption",
+            "batching",
+            "stepping-clocks",
+            "restored-backups",
+        ]);
         REGRESSION_SEEDS_WITH_HAZARDS.into_iter().for_each(|seed| run(seed, &hazards));
         REGRESSION_SEEDS.into_iter().for_each(|seed| run(seed, &[]));
         return;

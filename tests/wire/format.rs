@@ -223,7 +223,7 @@ const ECHO: &str = "16 00";
 const ADVERTISED: &str = "0f 01 09 00 cb007109 fb581b 01";
 const CAPABILITY_PROBE: &str = "0b 01 09 00 00000000 00";
 const OLD_ANSWER: &str = "0c 01 09 00 00000000 00";
-const CAPABILITIES: &str = "17 00 01 07";
+const CAPABILITIES: &str = "17 00 01 0f";
 const UNKNOWN_EXTENSION: &str = "17 63 02 abcd";
 const REQUEST: &str = "17 01 08 02 08 09 07 05 00 01 00";
 const REQUEST_FOR_10: &str = "17 01 09 03 08 09 0a 07 05 00 01 00";
@@ -551,6 +551,7 @@ mod golden {
 }
 
 mod annotations;
+mod clocks;
 
 mod missing_messages;
 

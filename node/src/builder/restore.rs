@@ -16,16 +16,16 @@ impl Builder {
         let corrupt = |detail: String| StorageError::Corrupt { path: path.to_owned(), detail };
         let (mut directory, contents) = DataDir::open_for(path, self.number)?;
         let config = &mut options.config;
-        let mut peers = Vec::new();
+        let (mut peers, mut clock) = (Vec::new(), Vec::new());
         if let Some(bytes) = &contents.identity {
             let before = Identity::decode(bytes);
             let before = before.ok_or_else(|| corrupt("the node's identity is invalid".into()))?;
             if self.incarnation.is_some_and(|given| given <= before.incarnation) {
                 return Err(SpawnError::Incarnation(before.incarnation));
             }
-            // Exceed the stored incarnation even if the clock went back, so that no id is reused.
-            let incarnation = &mut config.start.incarnation;
-            *incarnation = before.incarnation.saturating_add(1).max(*incarnation);
+            config.start.incarnation =
+                self.incarnation_after(before.incarnation, &config.start.nonce);
+            clock = before.clock;
             // Keep the stored number. A collision then means that the directory was copied, so the
             // node fails instead of drawing a new number.
             (config.node, cluster.redraw_number, peers) = (before.node, false, before.peers);
@@ -34,7 +34,8 @@ impl Builder {
             }
             config.validate()?;
         }
-        let identity = Identity { node: config.node, incarnation: config.start.incarnation, peers };
+        let identity =
+            Identity { node: config.node, incarnation: config.start.incarnation, peers, clock };
 
         let mut runtime = self.bind_ports(&options, &cluster)?;
         runtime.poll_former_peers();
@@ -42,6 +43,7 @@ impl Builder {
         let (now, evicted) = (runtime.clock.now(), contents.evicted.as_deref());
         let restored = runtime.node.restore(now, evicted, contents.first, contents.messages);
         restored.map_err(|error| corrupt(error.to_string()))?;
+        runtime.node.restore_clock(now, &identity.clock);
         // The incarnation must be on disk before any message uses it.
         directory.commit(&Batch { identity: Some(identity.encode()), ..Batch::default() })?;
         let opened = runtime.open_storage(directory, identity, saved);

@@ -9,7 +9,7 @@ use std::time::Duration;
 use crossbeam_channel::{Receiver, Sender, bounded};
 use gossip_protocol::{
     ClusterOptions, Config, Faults, MessageInfo, MessageQuery, Monotonic, Node, NodeId, Now, Query,
-    Start, Survey, Which, incarnation_at,
+    Start, Survey, Which, fresh_incarnation,
 };
 use serde::{Deserialize, Serialize};
 use tracing::{error, warn};
@@ -218,7 +218,7 @@ impl Runtime {
         let random = blake3::derive_key("gossip-network 2026 redraw v1", &config.start.nonce);
         let (nonce, rest) = random.split_first_chunk().expect("a hash has 32 bytes");
         config.seed = u64::from_le_bytes(*rest.first_chunk().expect("a hash has 32 bytes"));
-        config.start = Start { incarnation: incarnation_at(now.wall), nonce: *nonce };
+        config.start = Start { incarnation: fresh_incarnation(now.wall, 0, nonce), nonce: *nonce };
         config.node = draw_number(config.seed);
         config.launch = None;
         warn!(before = self.number.0, node = config.node.0, "continuing with a new node number");
@@ -233,6 +233,7 @@ impl Runtime {
         // Subscriptions and the data directory expect indexes to keep rising.
         let none = std::iter::empty::<(&[u8], bool)>();
         node.restore(now, None, self.node.stored().end, none).expect("a new node is empty");
+        node.restore_clock(now, &self.node.save_clock());
         node.set_options(self.node.options().clone());
         #[cfg(feature = "storage")]
         if let Some(journal) = &mut self.journal {

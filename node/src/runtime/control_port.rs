@@ -96,6 +96,7 @@ impl Runtime {
     fn answer_named(&mut self, name: &str, _fields: &Fields) -> Option<Fields> {
         Some(match name {
             "statistics" => Fields::of(&self.node.statistics()),
+            "highest-stamp" => Fields::of(&self.node.highest_stamp()),
             "options" => Fields::of(self.node.options()),
             _ => return None,
         })

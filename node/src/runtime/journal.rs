@@ -145,11 +145,11 @@ impl Journal {
         self.read.extend(indexes);
     }
 
-    /// Notes the node's number, incarnation and neighbours, which may have changed.
+    /// Notes the node's number, incarnation, stamp clock and neighbours, which may have changed.
     pub(super) fn update_identity(&mut self, node: &Node) {
         let info = node.member_info();
         let alive = info.peers.iter().filter(|peer| peer.state == PeerState::Alive);
-        let identity = self.identity.updated(info.node, info.incarnation, alive);
+        let identity = self.identity.updated(info.node, info.incarnation, node.save_clock(), alive);
         if identity != self.identity {
             (self.identity, self.is_identity_saved) = (identity, false);
         }

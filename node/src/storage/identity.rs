@@ -11,17 +11,21 @@ pub(crate) struct Identity {
     pub(crate) node: NodeId,
     pub(crate) incarnation: Incarnation,
     pub(crate) peers: Vec<PeerAddr>,
+    /// The result of `Node::save_clock`. Release 0.1.1 ignores it and writes none.
+    pub(crate) clock: Vec<u8>,
 }
 
 impl Identity {
     /// Later releases may append fields.
     pub(crate) fn encode(&self) -> Vec<u8> {
-        codec::encode(&(self.node, self.incarnation, &self.peers))
+        codec::encode(&(self.node, self.incarnation, &self.peers, &self.clock))
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
-        let ((node, incarnation, peers), _) = codec::decode_prefix(bytes).ok()?;
-        Some(Self { node, incarnation, peers })
+        let ((node, incarnation, peers), used) = codec::decode_prefix(bytes).ok()?;
+        let clock =
+            codec::decode_prefix(&bytes[used..]).map(|(clock, _)| clock).unwrap_or_default();
+        Some(Self { node, incarnation, peers, clock })
     }
 
     /// Returns the identity with `neighbours` in front. Former ones stay while there is room,
@@ -30,6 +34,7 @@ impl Identity {
         &self,
         node: NodeId,
         incarnation: Incarnation,
+        clock: Vec<u8>,
         neighbours: impl Iterator<Item = &'a PeerInfo>,
     ) -> Self {
         let neighbours = neighbours.map(|peer| PeerAddr { node: peer.node, addr: peer.addr });
@@ -41,6 +46,6 @@ impl Identity {
                 peers.push(peer);
             }
         }
-        Self { node, incarnation, peers }
+        Self { node, incarnation, peers, clock }
     }
 }

@@ -100,6 +100,43 @@ fn data_directory_restores_state() {
 }
 
 #[test]
+fn restored_backup_reuses_no_id() {
+    let directory = TempDir::new();
+    let ahead = builder().data_dir(directory.path()).clock_skew_secs(86_400);
+    ahead.spawn().unwrap().shutdown().unwrap();
+    let ids = [TempDir::new(), TempDir::new()].map(|restored| {
+        std::fs::create_dir_all(restored.path()).unwrap();
+        for file in std::fs::read_dir(directory.path()).unwrap().map(Result::unwrap) {
+            std::fs::copy(file.path(), restored.path().join(file.file_name())).unwrap();
+        }
+        let node = builder().data_dir(restored.path()).spawn().unwrap();
+        let id = node.send("", "value").unwrap();
+        node.shutdown().unwrap();
+        id
+    });
+    assert_eq!(ids[0].origin.node, ids[1].origin.node);
+    assert_ne!(ids[0], ids[1]);
+}
+
+#[test]
+fn stamp_clock_survives_restart_without_messages() {
+    let ahead = builder().clock_skew_secs(86_400).retention_age(BRIEF).spawn().unwrap();
+    ahead.send("", "ahead").unwrap();
+    wait_until("the message is evicted", || ahead.status().unwrap().messages == 0);
+    let directory = TempDir::new();
+    let durable = builder().data_dir(directory.path());
+    let has_lead = |node: &gossip_node::Handle| {
+        node.statistics().unwrap().get("stamp_lead_us") > Some(86_000_000_000)
+    };
+    let node = durable.clone().join([ahead.local_addr()]).spawn().unwrap();
+    wait_until("the node learns the stamp clock", || has_lead(&node));
+    node.shutdown().unwrap();
+    drop(ahead);
+    let node = durable.spawn().unwrap();
+    wait_until("the node continues the stamp clock", || has_lead(&node));
+}
+
+#[test]
 fn becomes_ready_without_former_peers() {
     let directory = TempDir::new();
     let durable = builder().data_dir(directory.path());

@@ -177,11 +177,12 @@ impl Broadcast {
         first: u64,
         messages: impl IntoIterator<Item = (M, bool)>,
     ) -> Result<(), RestoreError> {
-        self.stamp_floor = self.store.restore_evicted(evicted, first)?;
+        let floor = self.store.restore_evicted(evicted, first)?;
+        self.stamps.observe(fx.now, floor.saturating_sub(1));
         for (bytes, is_read) in messages {
             let stamp =
                 self.store.restore_message(fx.config.node, fx.now, bytes.as_ref(), is_read)?;
-            self.stamp_floor = self.stamp_floor.max(stamp.saturating_add(1));
+            self.stamps.observe(fx.now, stamp);
         }
         self.store.restored = (self.store.messages.end, fx.wall);
         self.recovery.on_restored(&self.store);

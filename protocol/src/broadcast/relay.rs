@@ -42,8 +42,8 @@ impl Broadcast {
     ) -> MessageId {
         let id = self.next_id(fx);
         let (sent_at, repaired, hops) = (fx.wall, false, 0);
-        self.stamp_floor = self.stamp_floor.max(sent_at.0);
-        let annotation = &Annotation { lead_ns: self.stamp_floor - sent_at.0, topic }.encode();
+        let lead_ns = self.stamps.next(fx.now()) - sent_at.0;
+        let annotation = &Annotation { lead_ns, topic }.encode();
         let rumor = Rumor { id, sent_at, relays, repaired, hops, path: &[], payload, annotation };
         // Copies go into the outbox first; the record then notes the links that they took.
         let passed = self.relay_first(fx, &rumor, None, false);
@@ -195,7 +195,7 @@ impl Broadcast {
         catching_up: bool,
     ) {
         self.record(fx, rumor, passed);
-        self.stamp_floor = self.stamp_floor.max(rumor.stamp().saturating_add(1));
+        self.stamps.observe(fx.now, rumor.stamp());
         self.check_order(fx, rumor.id);
         if self.emits_messages {
             let latency = fx.wall.since(rumor.sent_at).as_micros();

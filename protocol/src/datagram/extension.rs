@@ -19,8 +19,10 @@ pub(crate) const QUERIES: u8 = 1;
 pub(crate) const CHUNKS: u8 = 2;
 /// The feature bit for custom signals.
 pub(crate) const SIGNALS: u8 = 4;
+/// The feature bit for comparing clocks.
+pub(crate) const CLOCKS: u8 = 8;
 /// All features of this release.
-pub(crate) const SUPPORTED: u8 = QUERIES | CHUNKS | SIGNALS;
+pub(crate) const SUPPORTED: u8 = QUERIES | CHUNKS | SIGNALS | CLOCKS;
 
 /// The maximum number of nodes on a route, including both ends.
 pub(crate) const ROUTE_NODES_MAX: usize = 32;
@@ -37,6 +39,8 @@ pub(crate) type StrategyTag = [u8; 4];
 
 /// The kind of [`Extension::Signal`].
 pub(crate) const CUSTOM_SIGNAL: u32 = 13;
+/// The kind of [`Extension::Clock`].
+const CLOCK: u32 = 14;
 
 /// A decoded extension frame. The numbers are extension kinds.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,6 +53,18 @@ pub(crate) enum Extension {
     Response(Response),
     /// 13: a signal that a strategy defines itself.
     Signal(CustomSignal),
+    /// 14: the sender's clocks, as a request for the receiver's or as the reply.
+    Clock(ClockReading),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ClockReading {
+    pub(crate) is_reply: bool,
+    /// When the request was sent, by the asking node's monotonic clock.
+    pub(crate) asked_at: Monotonic,
+    pub(crate) wall: Wall,
+    /// The time that the sender's stamp clock has run to, or 0 if it has seen no stamp.
+    pub(crate) stamp: u64,
 }
 
 /// A signal of a kind that only one strategy understands.
@@ -121,6 +137,7 @@ impl Extension {
             Self::Request(request) => (1, codec::encode(request)),
             Self::Response(response) => (2, codec::encode(response)),
             Self::Signal(signal) => (CUSTOM_SIGNAL, codec::encode(signal)),
+            Self::Clock(reading) => (CLOCK, codec::encode(reading)),
         }
     }
 
@@ -134,6 +151,7 @@ impl Extension {
             1 => Self::Request(prefix(body)?),
             2 => Self::Response(prefix(body)?),
             CUSTOM_SIGNAL => Self::Signal(prefix(body)?),
+            CLOCK => Self::Clock(prefix(body)?),
             _ => return None,
         };
         extension.is_valid().then_some(extension)
@@ -141,7 +159,7 @@ impl Extension {
 
     fn is_valid(&self) -> bool {
         let (envelope, fits) = match self {
-            Self::Capabilities(_) => return true,
+            Self::Capabilities(_) | Self::Clock(_) => return true,
             Self::Signal(CustomSignal { about, data, .. }) => {
                 return about.len() <= ABOUT_MAX && data.len() <= SIGNAL_DATA_BYTES_MAX;
             }

@@ -165,6 +165,7 @@ impl Node {
 
     fn on_features(&mut self, from: NodeId, features: u64) {
         self.fx.sessions.set_features(from, features);
+        self.compare_clock_with(from);
         if let (Some(from), Some(surveys)) = (self.peer_addr(from), &mut self.surveys) {
             surveys.capabilities.on_reply(&mut self.fx, from);
         }
@@ -177,6 +178,7 @@ impl Node {
         };
         match extension {
             Extension::Capabilities(features) => self.on_features(from.node, features),
+            Extension::Clock(reading) => self.on_clock(from, reading),
             Extension::Signal(signal) if !is_registered_tag(signal.strategy) => {
                 self.report_once.on_unknown_strategy(from.addr);
             }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use crate::effects::Effects;
 use crate::report::{Event, Notice};
@@ -30,6 +31,9 @@ enum Condition {
     UnknownStrategy(SocketAddr),
     ClearText(SocketAddr),
     Encrypted(SocketAddr),
+    ClockOffset(SocketAddr),
+    NoClocks(SocketAddr),
+    StampsAhead,
 }
 
 impl ReportOnce {
@@ -102,6 +106,24 @@ impl ReportOnce {
     pub(super) fn on_encryption_required(&mut self, addr: SocketAddr) {
         if self.insert_bounded(Condition::Encrypted(addr)) {
             self.notices.insert(0, Notice::PeerRequiresEncryption { addr });
+        }
+    }
+
+    pub(super) fn on_clock_offset(&mut self, addr: SocketAddr, is_ahead: bool, by: Duration) {
+        if self.insert_bounded(Condition::ClockOffset(addr)) {
+            self.notices.insert(0, Notice::ClockOffset { addr, is_ahead, by });
+        }
+    }
+
+    pub(super) fn on_clocks_unsupported(&mut self, addr: SocketAddr) {
+        if self.insert_bounded(Condition::NoClocks(addr)) {
+            self.notices.insert(0, Notice::ClocksUnsupported { addr });
+        }
+    }
+
+    pub(super) fn on_stamps_ahead(&mut self, by: Duration) {
+        if self.reported.insert(Condition::StampsAhead) {
+            self.notices.insert(0, Notice::StampsAhead { by });
         }
     }
 

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 /// A condition to log; see [`Node::next_notice`](crate::Node::next_notice).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -72,11 +73,52 @@ pub enum Notice {
         /// The peer's address.
         addr: SocketAddr,
     },
+    /// This node's wall clock differs from a neighbour's by more than a second. Reported once per
+    /// address, for at most 16 addresses.
+    #[non_exhaustive]
+    ClockOffset {
+        /// The neighbour's address.
+        addr: SocketAddr,
+        /// Whether this node's clock is the one that is ahead.
+        is_ahead: bool,
+        /// The least difference.
+        by: Duration,
+    },
+    /// New stamps are more than a second ahead of this node's wall clock. Reported once.
+    #[non_exhaustive]
+    StampsAhead {
+        /// The lead.
+        by: Duration,
+    },
+    /// Stamps are ahead of the wall clock, and a peer runs a release whose stamps stand still then.
+    /// Reported once per address, for at most 16 addresses.
+    #[non_exhaustive]
+    ClocksUnsupported {
+        /// The peer's address.
+        addr: SocketAddr,
+    },
 }
 
 impl fmt::Display for Notice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::ClockOffset { addr, is_ahead, by } => write!(
+                f,
+                "is {:.1} s {} the peer at {addr}; synchronise the clocks of the two hosts",
+                by.as_secs_f64(),
+                if *is_ahead { "ahead of" } else { "behind" }
+            ),
+            Self::StampsAhead { by } => write!(
+                f,
+                "stamps messages {:.1} s ahead of its own time to keep them in order, because \
+                 the clocks of some hosts differ or have differed",
+                by.as_secs_f64()
+            ),
+            Self::ClocksUnsupported { addr } => write!(
+                f,
+                "cannot compare clocks with the peer at {addr}, which runs an older \
+                 release; upgrade it, or its messages may be ordered before earlier ones"
+            ),
             Self::OtherWireVersion { addr, version } => write!(
                 f,
                 "cannot link to the peer at {addr}, which uses wire version {version}; upgrade the \

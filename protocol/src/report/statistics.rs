@@ -44,6 +44,12 @@ with_statistics! {
         pub senders_forgotten: u64 as Counter,
         /// Messages refused, and reported as a gap, because they are as old as forgotten ones.
         pub messages_behind_horizon: u64 as Counter,
+        /// How far the wall clock is ahead of those of most neighbours, at least.
+        pub clock_ahead_us: u64 as Gauge,
+        /// How far the wall clock is behind those of most neighbours, at least.
+        pub clock_behind_us: u64 as Gauge,
+        /// How far new order stamps are ahead of the wall clock; 0 if by less than 0.1 s.
+        pub stamp_lead_us: u64 as Gauge,
     }
 }
 

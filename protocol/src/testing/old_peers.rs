@@ -5,6 +5,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
+use crate::broadcast::stamp_clock::advance_in;
 use crate::datagram::frame::Frame;
 use crate::testing::table::{Table, addr};
 use crate::{Item, Message, NodeId, Notice, Now, StartAt, Wall};
@@ -91,10 +92,17 @@ fn stamp_lead_survives_old_relay() {
     let [sent, old, behind] = [1, 2, 3].map(|node| messages(&mut table, node));
     let stamps = |all: &[Message]| all.iter().map(|it| it.stamp).collect::<Vec<_>>();
     assert_eq!([stamps(&old), stamps(&behind)], [stamps(&sent), stamps(&sent)]);
-    assert_eq!((&*behind[1].payload, behind[1].stamp.time), (&b"second"[..], ahead.wall.0 + 1));
+    // Node 1's stamp clock has run since "first" arrived, two hops after it was sent.
+    let stamp = ahead.wall.0 + advance_in(SECOND / 10 - table.latency * 2);
+    assert_eq!((&*behind[1].payload, behind[1].stamp.time), (&b"second"[..], stamp));
     assert!(sent[1].sent_at < ahead.wall);
     assert_eq!(behind[1].sent_at.0, behind[1].stamp.time, "the old node drops the lead");
-    assert_eq!((counts.get().0, table.node(1).next_notice()), (0, None));
+    table.run(SECOND * 3);
+    let notices: Vec<Notice> = std::iter::from_fn(|| table.node(1).next_notice()).collect();
+    let [Notice::ClocksUnsupported { .. }, Notice::StampsAhead { .. }] = notices[..] else {
+        panic!("{notices:?}")
+    };
+    assert_eq!(counts.get().0, 0);
 }
 
 #[test]

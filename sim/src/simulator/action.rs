@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use gossip_protocol::{
     Config, DeliveryOptions, FaultRule, Incarnation, Node, NodeId, NodeOptions, NodeRanges, Now,
-    SlowPeers, Start, StrategyChoice, Timing, incarnation_at,
+    SlowPeers, Start, StrategyChoice, Timing, fresh_incarnation,
 };
 use rand::Rng;
 
@@ -131,7 +131,7 @@ impl Simulation {
             }
             Action::Start(node) => self.start(*node),
             Action::Add(neighbours) => self.add(neighbours),
-            Action::Run { node, number } => self.run_node(*node, NodeId(*number)),
+            Action::Run { node, number } => self.start_as(*node, NodeId(*number), None),
             Action::Crash(node) => self.crash(*node),
             Action::Pause(node) => self.pause(*node),
             Action::Resume(node) => self.resume(*node),
@@ -170,7 +170,7 @@ impl Simulation {
     /// [`Application`](super::Application) has saved messages.
     pub fn start(&mut self, node: u32) {
         let incarnation = self.members[node as usize - 1].incarnation + 1;
-        self.start_as(node, NodeId(node), incarnation);
+        self.start_as(node, NodeId(node), Some(incarnation));
     }
 
     /// Starts a node with the next number.
@@ -182,24 +182,20 @@ impl Simulation {
         self.start(node);
     }
 
-    /// Starts a node that is not running, with an incarnation taken from its wall clock. `number`
-    /// may belong to another node.
-    fn run_node(&mut self, node: u32, number: NodeId) {
-        let at = node as usize - 1;
-        let mut incarnation = incarnation_at(self.members[at].now(self.at).wall);
-        // A durable node remembers its last incarnation.
-        if self.has_saved(at) {
-            incarnation = incarnation.max(self.members[at].incarnation + 1);
-        }
-        self.start_as(node, number, incarnation);
-    }
-
-    fn start_as(&mut self, node: u32, number: NodeId, incarnation: Incarnation) {
+    /// Starts a node that is not running. `number` may belong to another node. Without an
+    /// incarnation, it takes a fresh one, as `run-node` does.
+    fn start_as(&mut self, node: u32, number: NodeId, incarnation: Option<Incarnation>) {
         let (at, nodes) = (node as usize - 1, self.nodes());
-        let member = &mut self.members[at];
-        if member.is_alive() {
+        if self.members[at].is_alive() {
             return;
         }
+        let stored = self.open_disk(at);
+        let member = &mut self.members[at];
+        // Each start draws a new seed, which also makes its nonce unique.
+        let seed = self.rng.next_u64();
+        let nonce = (u128::from(seed) << 64 | u128::from(self.at)).to_le_bytes();
+        let wall = member.now(self.at).wall;
+        let incarnation = incarnation.unwrap_or_else(|| fresh_incarnation(wall, stored, &nonce));
         let sample = topology::sample(nodes, node, SAMPLE, member.sample_seed);
         (member.number, member.incarnation) = (number, incarnation);
         self.numbers_taken.extend((number != member.id).then_some((member.id, number)));
@@ -211,9 +207,6 @@ impl Simulation {
             let others = nodes.iter().filter(|node| **node != number.0);
             others.map(|node| self.addresses.peer(*node)).collect()
         };
-        // Each start draws a new seed, which also makes its nonce unique.
-        let seed = self.rng.next_u64();
-        let nonce = (u128::from(seed) << 64 | u128::from(self.at)).to_le_bytes();
         let start = Start { incarnation, nonce };
         // The initial nodes share a launch ID, from which their first sessions derive.
         let is_launched = self.at == 0 && incarnation == 1 && node <= self.first_nodes;

@@ -6,7 +6,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use gossip_protocol::{Item, MessageId, Node, Now, Topic};
+use gossip_protocol::{Incarnation, Item, MessageId, Node, Now, Topic};
 
 use super::disk::Disk;
 use super::holders::Holders;
@@ -39,6 +39,9 @@ pub struct Application {
     /// The minimum time between two saves of the node's store; setting it makes the node durable. A
     /// crash loses what arrived since the last save, and a graceful leave loses nothing.
     pub save_interval: Option<Duration>,
+    /// The virtual time during which its disk is restored from a backup at every start. The backup
+    /// is taken just before the first of these starts.
+    pub restores_backup: Range<Duration>,
     /// The number of replicas to wait for after each send. The wait lasts up to three seconds.
     pub replicas: usize,
     /// How long it may take to hand messages over before it leaves.
@@ -51,6 +54,7 @@ pub(super) struct Running {
     behaviour: Application,
     subscriber: Subscriber,
     disk: Disk,
+    backup: Option<Disk>,
     /// The messages that lack replicas, each with the deadline for getting them.
     unconfirmed: Vec<(MessageId, u64)>,
     /// The final replica count of each message whose wait has ended, until it is checked.
@@ -152,10 +156,18 @@ impl Simulation {
         running.map(|it| it.behaviour.sends_on.clone()).unwrap_or_default()
     }
 
-    /// Returns whether a member has saved messages.
-    pub(super) fn has_saved(&self, at: usize) -> bool {
-        let running = self.applications.as_ref().and_then(|all| all.running.get(at));
-        running.is_some_and(|it| it.disk.is_used())
+    /// Prepares the disk of a member that is about to start, and returns the incarnation on it, or 0.
+    pub(super) fn open_disk(&mut self, at: usize) -> Incarnation {
+        let Some(all) = &mut self.applications else { return 0 };
+        let Running { behaviour, disk, backup, .. } = all.of(at);
+        // A real node saves its incarnation at once, whatever else it loses.
+        if disk.is_used() || behaviour.save_interval.is_some() {
+            disk.incarnation = self.members[at].incarnation;
+        }
+        if behaviour.restores_backup.contains(&Duration::from_nanos(self.at)) {
+            *disk = backup.get_or_insert_with(|| disk.clone()).clone();
+        }
+        disk.incarnation
     }
 
     /// Restores the messages of a node that has just started.
@@ -223,7 +235,7 @@ impl Simulation {
         if is_audit {
             *audit_at = time + nanos(AUDIT_INTERVAL);
         }
-        subscriber.on_step(node, &checker.sent, &out.events);
+        subscriber.on_step(node, time, &checker.sent, &out.events);
         if !behaviour.stalled.contains(&Duration::from_nanos(time)) {
             let Application { filter, keeps_items, .. } = &*behaviour;
             subscriber.read(

@@ -2,13 +2,15 @@
 
 use std::collections::VecDeque;
 
-use gossip_protocol::{Node, Now, RestoreError};
+use gossip_protocol::{Incarnation, Node, Now, RestoreError};
 
 /// A copy of a node's store as it was at the last save.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Disk {
     pub(super) saved_at: u64,
     /// The node's saved record of the messages that it has evicted, if there are any.
+    pub(super) incarnation: Incarnation,
+    stamp_clock: Vec<u8>,
     evicted: Option<Vec<u8>>,
     /// The index in the node's store of the first entry of `messages`.
     first: u64,
@@ -30,11 +32,12 @@ impl Disk {
         }
         let unsaved = self.first + self.messages.len() as u64..stored.end;
         self.messages.extend(unsaved.filter_map(|index| node.save_message(index)));
-        self.saved_at = at;
+        (self.saved_at, self.stamp_clock) = (at, node.save_clock());
     }
 
     pub(super) fn restore(&self, node: &mut Node, now: Now) -> Result<(), RestoreError> {
         let messages = self.messages.iter().map(|bytes| (bytes, false));
+        node.restore_clock(now, &self.stamp_clock);
         node.restore(now, self.evicted.as_deref(), self.first, messages)
     }
 }

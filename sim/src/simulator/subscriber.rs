@@ -20,6 +20,9 @@ const TIMEOUTS_MAX: u32 = 2;
 const EXTENDED_TIMEOUTS_MAX: u32 = 60 + TIMEOUTS_MAX;
 /// The extra delay allowed while a node that has just started catches up.
 const CATCH_UP_MAX: Duration = Duration::from_secs(5);
+/// How far a stamp may fall short of the time that has passed, in nanoseconds: a smaller lead is
+/// left to the wall clock, and each reading is rounded.
+const STAMP_SLACK_NS: i128 = 101_000_000;
 
 type AllSent = BTreeMap<MessageId, Sent>;
 
@@ -35,6 +38,9 @@ pub(super) struct Subscriber {
     timeout: Duration,
     /// The highest stamp that the node has sent, received or restored since it started.
     pub(super) latest_seen: Option<Stamp>,
+    /// Of the messages that the node has sent or received since it started, the highest difference
+    /// between the stamp and the [slow time](slow_time) then.
+    stamp_offset: Option<i128>,
     pub(super) items: Vec<Item>,
 }
 
@@ -54,7 +60,7 @@ impl Subscriber {
 
     pub(super) fn on_start(&mut self, forgets_cursor: bool) {
         self.unsubscribe();
-        (self.latest_seen, self.timeout) = (None, Duration::ZERO);
+        (self.latest_seen, self.stamp_offset, self.timeout) = (None, None, Duration::ZERO);
         if forgets_cursor {
             self.positions.clear();
         }
@@ -75,18 +81,28 @@ impl Subscriber {
     }
 
     /// Notes what the node did in a step, whether or not the subscriber is stalled.
-    pub(super) fn on_step(&mut self, node: &Node, sent: &AllSent, events: &[Event]) {
+    pub(super) fn on_step(&mut self, node: &Node, at: u64, sent: &AllSent, events: &[Event]) {
         self.timeout = self.timeout.max(node.gap_timeout());
         for event in events {
             if let Event::Delivered { id, .. } = event {
                 self.see(sent, *id);
+                let offset = sent.get(id).map(|it| i128::from(it.stamp_time) - slow_time(at));
+                self.stamp_offset = self.stamp_offset.max(offset);
             }
         }
     }
 
-    /// Checks that the node's new message has a higher stamp than all that it has seen.
+    /// Checks that the node's new message has a higher stamp than all that it has seen, by about
+    /// the time that has passed since, whatever the wall clocks did.
     pub(super) fn on_accepted(&mut self, sent: &AllSent, id: MessageId) -> Result<(), String> {
         self.see(sent, id);
+        let offset = sent.get(&id).map(|it| i128::from(it.stamp_time) - slow_time(it.at));
+        self.stamp_offset = self.stamp_offset.max(offset);
+        if let Some((offset, highest)) = offset.zip(self.stamp_offset)
+            && offset + STAMP_SLACK_NS < highest
+        {
+            return Err(format!("stamped {id} too early by {} ns", highest - offset));
+        }
         match self.latest_seen {
             Some((_, seen)) if seen != id => Err(format!("stamped {id} below {seen}")),
             _ => Ok(()),
@@ -192,6 +208,11 @@ impl Subscriber {
         }
         Ok(())
     }
+}
+
+/// The virtual time on the slowest clock that may stamp messages.
+fn slow_time(at: u64) -> i128 {
+    (at - at / 1_024).into()
 }
 
 fn check_message(message: &Message, filter: Option<&Topic>, sent: &AllSent) -> Result<(), String> {

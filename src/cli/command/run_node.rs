@@ -96,7 +96,7 @@ pub(crate) struct Args {
     /// Seed for the node's RNG [default: random]
     #[arg(long, value_name = "S")]
     seed: Option<u64>,
-    /// Incarnation number; must increase with each restart [default: microseconds since 1970]
+    /// Incarnation number; must increase with each restart [default: from the clock, plus random bits]
     #[arg(long, value_name = "I", value_parser = args::integer::<u64>(1..=INCARNATION_MAX))]
     incarnation: Option<Incarnation>,
     #[command(flatten)]

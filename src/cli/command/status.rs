@@ -7,7 +7,9 @@ use crate::cli::cluster_view::SurveyOptions;
 use crate::cli::network_text::{ports_text, states_text};
 use crate::cli::render::payload::Payload;
 use crate::cli::render::trace::covered;
-use crate::cli::render::{cluster, count, delivery, escape, faults, links_text, slow_peers};
+use crate::cli::render::{
+    clocks, cluster, count, delivery, escape, faults, links_text, slow_peers,
+};
 use crate::cli::{Error, Global, output};
 use crate::compat::networks::OldNetwork;
 use crate::network::cluster::Cluster;
@@ -22,7 +24,7 @@ Examples:
 Summarises each of your networks, or the one given with --network: how many nodes are up, whether
 the overlay has split into components, the active faults, and the coverage of the newest message.
 If senders are held for a slow peer, it names that peer. It also names the nodes that have had
-gaps, those that keep their messages on disk, and those whose disk is failing.
+gaps, those that keep their messages on disk, and those whose disk is failing or clock is wrong.
 
 In a cluster, it covers the nodes on all hosts and names those that did not answer.";
 
@@ -65,7 +67,14 @@ pub(crate) fn run(global: &Global, options: &SurveyOptions) -> Result<(), Error>
 fn one(record: &Record, options: &SurveyOptions) -> (String, api::Health) {
     let (cluster, transports) = network::slow_peers::survey(record, options.timeout);
     let slow = slow_peers::json(&transports, &cluster.names());
-    let deliveries = network::delivery::survey(record, &cluster, options.timeout);
+    // Concurrently, because each survey waits for any silent member.
+    let (deliveries, statistics) = std::thread::scope(|scope| {
+        let survey = || network::statistics::survey(record, &cluster, options.timeout);
+        let spawned = std::thread::Builder::new().spawn_scoped(scope, survey);
+        let deliveries = network::delivery::survey(record, &cluster, options.timeout);
+        (deliveries, spawned.ok().and_then(|thread| thread.join().ok()).unwrap_or_else(survey))
+    });
+    let clocks = clocks::json(&statistics, &cluster.names());
     let delivery = delivery::json(&deliveries, &cluster.names());
     let overlay = trace::overlay(record, &cluster, &[], &trace::faults(record));
     let (states, components) =
@@ -75,7 +84,7 @@ fn one(record: &Record, options: &SurveyOptions) -> (String, api::Health) {
     // The first line already shows if no node responds.
     let last = trace::last(record, options.timeout).ok().flatten();
     let text = format!(
-        "{}  {}, {}, ports {}\n{}{}{}  faults        {}\n  last message  {}\n",
+        "{}  {}, {}, ports {}\n{}{}{}{}  faults        {}\n  last message  {}\n",
         record.name,
         links_text(record),
         states_text(states.clone()) + &pieces,
@@ -83,6 +92,7 @@ fn one(record: &Record, options: &SurveyOptions) -> (String, api::Health) {
         cluster_text(&cluster),
         slow_peers::text(&slow, &transports),
         delivery::text(&delivery, &deliveries),
+        clocks::text(&clocks),
         faults_text(record),
         last.as_ref().map_or("none".into(), last_text),
     );
@@ -95,6 +105,7 @@ fn one(record: &Record, options: &SurveyOptions) -> (String, api::Health) {
         last_message: last.as_ref().map(|last| api::Reach::of(&last.trace)),
         slow_peers: Box::new(slow),
         delivery: Box::new(delivery),
+        clocks: Box::new(clocks),
         cluster: cluster::json(&cluster),
     };
     (text, document)

@@ -27,6 +27,7 @@ fn info_shows_topic_and_lead() {
         ("04 00 02 c3a4", ", topic “ä”"),
         ("02 05 00", ", stamped 5 ns ahead"),
         ("04 00 01 74 ff ff", ", topic “t”"),
+        ("05 00 00 fbd007", ", 2000 ms old"),
         ("00", ""),
     ];
     let long_topic = format!("fb0401 00 fb0001 {}", "74".repeat(256));

@@ -30,7 +30,7 @@ const RELAYED: &str = "00 08 01 01 fd15cd853dfe9c9717 03 00 02 02 08 09 06 62616
 const HAVE: &str = "01 01 08 01 01 00";
 
 /// Frames from node 9, each with the text that follows "node 9" in the Info column.
-const INFO_TEXTS: [(&str, &str); 47] = [
+const INFO_TEXTS: [(&str, &str); 50] = [
     (RELAYED, "passes on 8.1 “banana”, hop 2 (8 ➜ 9)"),
     (
         "00 08 02 01 fd15cd853dfe9c9717 03 01 fb2c01 03 08 00 09 06 62616e616e61",
@@ -81,9 +81,12 @@ const INFO_TEXTS: [(&str, &str); 47] = [
     ("0b 01 09 00 00000000 00", "asks for capabilities"),
     ("17 00 01 01", "supports queries"),
     ("17 00 01 07", "supports queries and chunks, and custom signals"),
+    ("17 00 01 0f", "supports queries and chunks, and custom signals, and clocks"),
+    ("17 0e 04 00 05 06 07", "asks for the time"),
+    ("17 0e 04 01 05 06 07", "replies with the time"),
     ("17 0d 0b 9796546c 05 01 08 01 01 02 00", "sends custom signal 5 about 8.1"),
     ("17 0d 09 9796546c 06 00 02 abcd", "sends custom signal 6 with 2 bytes"),
-    ("17 00 03 08 abcd", "supports no queries"),
+    ("17 00 05 fb0001 abcd", "supports no queries"),
     ("17 01 09 03 08 09 0a 07 05 00 01 00", "queries members (8 ➜ 9 ➜ 10)"),
     ("17 01 07 02 09 0a 07 05 00 00", "queries something unknown (9 ➜ 10)"),
     ("17 02 08 03 08 09 0a 07 05 01 0a", "responds (8 ➜ 9 ➜ 10): unsupported by node 10"),

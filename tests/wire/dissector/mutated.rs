@@ -197,6 +197,7 @@ fn skips_same_extensions_as_node() {
         "gossip.key_initiation",
         "gossip.key_response",
         "gossip.custom_signal",
+        "gossip.clock",
     ];
     let rows = Pcap::of(&corpus).into_tshark(lab.directory()).fields("gossip", &fields);
     assert_eq!(rows.len(), corpus.len());

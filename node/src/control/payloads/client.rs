@@ -7,8 +7,8 @@ use std::time::Duration;
 use crossbeam_channel::after;
 use gossip_protocol::{
     DeliveryStatus, Holding, MESSAGE_BYTES_MAX, MemberInfo, MessageId, NodeOptions, Position,
-    Query, Refused, Reports, SecurityStatus, StartAt, Statistics, StrategyChoice, Survey, Topic,
-    TrafficCounters, TransportStatus,
+    Query, Refused, Reports, SecurityStatus, Stamp, StartAt, Statistics, StrategyChoice, Survey,
+    Topic, TrafficCounters, TransportStatus,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -409,6 +409,16 @@ impl PayloadClient {
     /// The same as [`Client::ask`].
     pub fn options(&mut self) -> Result<Option<NodeOptions>, Error> {
         self.ask_named("options", &())
+    }
+
+    /// Returns the highest stamp of the stored messages, or `None` if there are none or the node's
+    /// release does not report it.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`Client::ask`].
+    pub fn highest_stamp(&mut self) -> Result<Option<Stamp>, Error> {
+        Ok(self.ask_named::<Option<Stamp>>("highest-stamp", &())?.flatten())
     }
 
     /// Returns the node's description of itself, or `None` if it runs release 577b404.

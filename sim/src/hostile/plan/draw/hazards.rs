@@ -14,6 +14,7 @@ use crate::simulator::Action;
 use crate::topology::Bounds;
 
 mod applications;
+mod clocks;
 pub mod encryption;
 pub(in crate::hostile) mod hosts;
 
@@ -28,7 +29,7 @@ pub struct Hazard {
 }
 
 /// All hazards. Append new ones, because a hazard's RNG depends on its index.
-pub const ALL: [Hazard; 13] = [
+pub const ALL: [Hazard; 15] = [
     Hazard { name: "broken-links", one_in: 3, draw: break_links },
     Hazard { name: "links-made", one_in: 3, draw: make_links },
     Hazard { name: "least-limits", one_in: 6, draw: take_least_limits },
@@ -42,6 +43,8 @@ pub const ALL: [Hazard; 13] = [
     Hazard { name: "applications", one_in: 2, draw: applications::draw },
     Hazard { name: "encryption", one_in: 3, draw: encryption::draw },
     Hazard { name: "batching", one_in: 4, draw: batch },
+    Hazard { name: "stepping-clocks", one_in: 4, draw: clocks::step },
+    Hazard { name: "restored-backups", one_in: 4, draw: clocks::restore_backup },
 ];
 
 impl Hazard {

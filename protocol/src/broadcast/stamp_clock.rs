@@ -1,0 +1,107 @@
+//! The hybrid logical clock that stamps messages.
+//!
+//! A plain hybrid logical clock stands still while the highest stamp is ahead of the wall clock, so
+//! one message from a clock that is a year ahead would stop time for a year. This one runs on from
+//! the highest stamp with the monotonic clock. It runs slightly slow, so that the lead decays.
+
+use std::time::Duration;
+
+use crate::time::{Monotonic, Now};
+
+/// A smaller lead is left to the wall clock to catch up with. Otherwise the ordinary differences
+/// between synchronised clocks would give every message an annotation.
+const LEAD_MIN: Duration = Duration::from_millis(100);
+/// The clock loses one part in this many. That is more than the 500 ppm by which NTP slews a clock,
+/// so the fastest host cannot make the lead grow.
+const DECAY_DIVISOR: u64 = 1_024;
+
+#[derive(Debug, Default)]
+pub(crate) struct StampClock {
+    /// The lowest stamp that the next message may have. It may equal that of this node's last
+    /// message, because the id breaks the tie.
+    pub(crate) floor: u64,
+    /// The stamp that the clock runs on from, or 0, and since when.
+    base: u64,
+    since: Monotonic,
+}
+
+/// Returns the nanoseconds by which a stamp clock advances in `elapsed`.
+pub(crate) fn advance_in(elapsed: Duration) -> u64 {
+    let nanos = u64::try_from(elapsed.as_nanos()).unwrap_or(u64::MAX);
+    nanos - nanos / DECAY_DIVISOR
+}
+
+impl StampClock {
+    /// Returns the stamp for a new message of this node.
+    pub(crate) fn next(&mut self, now: Now) -> u64 {
+        let running = self.lead(now).map_or(now.wall.0, |_| self.running(now.monotonic));
+        self.floor = self.floor.max(running);
+        self.advance_to(now.monotonic, self.floor);
+        self.floor
+    }
+
+    /// Makes later stamps higher than that of another message.
+    pub(crate) fn observe(&mut self, now: Monotonic, stamp: u64) {
+        self.floor = self.floor.max(stamp.saturating_add(1));
+        self.advance_to(now, stamp);
+    }
+
+    /// Sets the running clock to `time`, unless it is later already.
+    pub(crate) fn advance_to(&mut self, now: Monotonic, time: u64) {
+        if time > self.running(now) {
+            (self.base, self.since) = (time, now);
+        }
+    }
+
+    /// Returns the time that follows from the stamps alone, or 0 if there has been none. A wrong
+    /// wall clock does not enter it until its node sends a message.
+    pub(crate) fn running(&self, now: Monotonic) -> u64 {
+        if self.base == 0 { 0 } else { self.base.saturating_add(advance_in(now.since(self.since))) }
+    }
+
+    /// Returns how far new stamps are ahead of the wall clock, unless that is negligible.
+    pub(crate) fn lead(&self, now: Now) -> Option<Duration> {
+        let lead = Duration::from_nanos(self.running(now.monotonic).saturating_sub(now.wall.0));
+        (lead > LEAD_MIN).then_some(lead)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::rngs::Xoshiro256PlusPlus;
+    use rand::{RngExt, SeedableRng};
+
+    use super::*;
+    use crate::time::Wall;
+
+    const SECOND: u64 = 1_000_000_000;
+
+    #[test]
+    fn lead_decays_to_wall_clock() {
+        let at = |secs: u64| Now { monotonic: Monotonic(secs * SECOND), wall: Wall(secs * SECOND) };
+        let mut clock = StampClock::default();
+        clock.observe(at(0).monotonic, 2 * SECOND);
+        assert_eq!(clock.next(at(1_024)), 1_025 * SECOND);
+        assert_eq!(clock.next(at(2_000)), 2_000 * SECOND);
+    }
+
+    #[test]
+    fn stamps_are_causal_under_any_clock() {
+        for seed in 0..200 {
+            let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
+            let (mut clock, mut monotonic, mut least) = (StampClock::default(), Monotonic(0), 0);
+            for _ in 0..100 {
+                monotonic.0 += rng.random_range(0..SECOND) >> rng.random_range(0..32);
+                let time = monotonic.0 + rng.random_range(0..SECOND);
+                if rng.random() {
+                    clock.observe(monotonic, time);
+                    least = least.max(time + 1);
+                } else {
+                    let stamp = clock.next(Now { monotonic, wall: Wall(time) });
+                    assert!(stamp >= least.max(time), "seed {seed}");
+                    least = stamp;
+                }
+            }
+        }
+    }
+}

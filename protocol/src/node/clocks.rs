@@ -1,0 +1,196 @@
+//! Compares clocks with the neighbours.
+//!
+//! The exchange passes on the stamp clock, which a node that joins after the messages are gone could
+//! not learn otherwise. It also measures each neighbour's wall clock as NTP does, to name a wrong
+//! one. Nodes of a cluster always take part. Others usually share one host's clock, so they begin
+//! only when their stamps run ahead of it or a peer asks.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::Node;
+use crate::broadcast::stamp_clock::advance_in;
+use crate::broadcast::store::Slot;
+use crate::datagram::codec;
+use crate::datagram::extension::{CLOCKS, ClockReading, Extension};
+use crate::effects::Effects;
+use crate::ids::link::LinkId;
+use crate::ids::{NodeId, PeerAddr};
+use crate::report::delivery::Stamp;
+use crate::time::{Monotonic, Now, Wall};
+
+/// Clocks that differ by more than this are reported.
+pub const CLOCK_TOLERANCE: Duration = Duration::from_secs(1);
+/// How often each neighbour is asked, and how soon again if it does not reply.
+const INTERVAL: Duration = Duration::from_secs(60);
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// A saved clock is rounded down to these, so that its bytes rarely change.
+const SAVED_WALL_STEP_NS: u64 = 60_000_000_000;
+const SAVED_LEAD_STEP_NS: u64 = 100_000_000;
+/// The most time by which a saved clock is advanced. The wall clock measures it, and may be wrong.
+const DOWNTIME_MAX: Duration = Duration::from_secs(600);
+
+/// The state of the exchange with each live neighbour.
+#[derive(Debug, Default)]
+pub(super) struct Clocks {
+    peers: BTreeMap<NodeId, PeerClock>,
+    /// When a peer last moved the stamp clock far ahead. Earlier requests did not pass that on.
+    jumped_at: Monotonic,
+}
+
+#[derive(Debug, Default)]
+struct PeerClock {
+    link: LinkId,
+    due: Monotonic,
+    sample: Option<Sample>,
+}
+
+/// A peer's wall clock, which it read between two instants of this node's monotonic clock.
+#[derive(Clone, Copy, Debug)]
+struct Sample {
+    wall: Wall,
+    asked_at: Monotonic,
+    replied_at: Monotonic,
+}
+
+impl Sample {
+    /// Returns the least that this node's wall clock is ahead of the peer's, in nanoseconds; negative
+    /// if it is behind. Delay therefore never looks like a wrong clock.
+    fn offset(self, now: Now) -> i128 {
+        let peer = |at| i128::from(self.wall.0) + now.monotonic.since(at).as_nanos() as i128;
+        let own = i128::from(now.wall.0);
+        own - own.clamp(peer(self.replied_at), peer(self.asked_at))
+    }
+}
+
+impl Node {
+    /// Returns the highest stamp of the stored messages.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn highest_stamp(&self) -> Option<Stamp> {
+        let records = self.stored().filter_map(|index| self.broadcast.store.at(Slot(index)));
+        records.map(|record| Stamp { time: record.first_copy().stamp(), id: record.id }).max()
+    }
+
+    /// Encodes the stamp clock for [`Node::restore_clock`]. The result is empty unless stamps are
+    /// ahead of the wall clock, and then changes about once a minute.
+    #[must_use]
+    pub fn save_clock(&self) -> Vec<u8> {
+        let Some(lead) = self.broadcast.stamps.lead(self.fx.now()) else { return Vec::new() };
+        let (wall, lead) = (self.fx.wall.0, u64::try_from(lead.as_nanos()).unwrap_or(u64::MAX));
+        codec::encode(&(wall - wall % SAVED_WALL_STEP_NS, lead - lead % SAVED_LEAD_STEP_NS))
+    }
+
+    /// Continues the stamp clock of an earlier start, advanced by up to ten minutes of downtime.
+    /// Invalid bytes are ignored, because the neighbours supply the clock too.
+    pub fn restore_clock(&mut self, now: Now, bytes: &[u8]) {
+        self.fx.set_time(now);
+        if let Ok(((wall, lead), _)) = codec::decode_prefix::<(Wall, u64)>(bytes) {
+            let downtime = advance_in(now.wall.since(wall).min(DOWNTIME_MAX));
+            let time = wall.0.saturating_add(lead).saturating_add(downtime);
+            self.broadcast.stamps.advance_to(now.monotonic, time);
+        }
+    }
+
+    /// Asks the neighbours that are new or due, and updates the reports.
+    pub(super) fn compare_clocks(&mut self) {
+        let Self { fx, membership, broadcast, clocks, report_once, .. } = self;
+        let lead = broadcast.stamps.lead(fx.now());
+        let is_in_cluster = membership.cluster.is_some() && fx.config.launch.is_none();
+        if clocks.is_none() && lead.is_none() && !is_in_cluster {
+            return;
+        }
+        let clocks = clocks.get_or_insert_default();
+        let is_far_ahead = lead.filter(|lead| *lead > CLOCK_TOLERANCE);
+        clocks.peers.retain(|_, peer| broadcast.links.get(peer.link).is_some());
+        for link in broadcast.links.alive() {
+            let new = || PeerClock { link: link.id, ..PeerClock::default() };
+            let peer = clocks.peers.entry(link.node).or_insert_with(new);
+            let Some(addr) = fx.sessions.addr_of(link.node) else { continue };
+            let offset = peer.sample.map_or(0, |sample| sample.offset(fx.now()));
+            if magnitude(offset) > CLOCK_TOLERANCE {
+                report_once.on_clock_offset(addr, offset > 0, magnitude(offset));
+            }
+            if peer.due > fx.now {
+                continue;
+            }
+            peer.due = fx.now + RETRY_INTERVAL;
+            match fx.sessions.supports(link.node, CLOCKS) {
+                None => fx.send(link.node, &fx.capability_probe()),
+                Some(true) => {
+                    let (to, stamp) =
+                        (PeerAddr { node: link.node, addr }, broadcast.stamps.running(fx.now));
+                    send_reading(fx, to, None, stamp);
+                }
+                Some(false) if is_far_ahead.is_some() => report_once.on_clocks_unsupported(addr),
+                Some(false) => {}
+            }
+        }
+        if let Some(lead) = is_far_ahead {
+            report_once.on_stamps_ahead(lead);
+        }
+        let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
+        let offset = clocks.offset_from_majority(fx.now());
+        fx.counters.clock_ahead_us = micros(magnitude(offset.max(0)));
+        fx.counters.clock_behind_us = micros(magnitude(offset.min(0)));
+        fx.counters.stamp_lead_us = micros(lead.unwrap_or_default());
+    }
+
+    /// Asks a neighbour whose features have just become known.
+    pub(super) fn compare_clock_with(&mut self, node: NodeId) {
+        let peer = self.clocks.as_mut().and_then(|clocks| clocks.peers.get_mut(&node));
+        if let Some(peer) = peer.filter(|peer| peer.sample.is_none()) {
+            peer.due = self.fx.now;
+            self.compare_clocks();
+        }
+    }
+
+    pub(super) fn on_clock(&mut self, from: PeerAddr, reading: ClockReading) {
+        let Self { fx, broadcast, clocks, .. } = self;
+        let (clocks, stamps) = (clocks.get_or_insert_default(), &mut broadcast.stamps);
+        let before = stamps.lead(fx.now()).unwrap_or_default();
+        stamps.advance_to(fx.now, reading.stamp);
+        if stamps.lead(fx.now()).is_some_and(|lead| lead > before + CLOCK_TOLERANCE) {
+            clocks.jumped_at = fx.now;
+            clocks.peers.values_mut().for_each(|peer| peer.due = fx.now);
+        }
+        if !reading.is_reply {
+            send_reading(fx, from, Some(reading.asked_at), stamps.running(fx.now));
+        } else if let Some(peer) = clocks.peers.get_mut(&from.node)
+            && reading.asked_at <= fx.now
+        {
+            let ClockReading { wall, asked_at, .. } = reading;
+            peer.sample = Some(Sample { wall, asked_at, replied_at: fx.now });
+            if asked_at >= clocks.jumped_at {
+                peer.due = fx.now + INTERVAL;
+            }
+        }
+        // Otherwise the next heartbeat is soon enough.
+        if clocks.jumped_at == fx.now {
+            self.compare_clocks();
+        }
+    }
+}
+
+impl Clocks {
+    /// Returns the offset that more than half of the measured neighbours confirm, so that a node
+    /// with one wrong neighbour among right ones is not blamed.
+    fn offset_from_majority(&self, now: Now) -> i128 {
+        let samples = self.peers.values().filter_map(|peer| peer.sample);
+        let mut offsets: Vec<i128> = samples.map(|sample| sample.offset(now)).collect();
+        offsets.sort_unstable();
+        let Some(last) = offsets.len().checked_sub(1) else { return 0 };
+        0.clamp(offsets[last / 2], offsets[last.div_ceil(2)])
+    }
+}
+
+/// Sends a request, or the reply to the one that was sent at `asked_at`.
+fn send_reading(fx: &mut Effects, to: PeerAddr, asked_at: Option<Monotonic>, stamp: u64) {
+    let (is_reply, asked_at) = (asked_at.is_some(), asked_at.unwrap_or(fx.now));
+    let reading = ClockReading { is_reply, asked_at, wall: fx.wall, stamp };
+    fx.send_extension(to, &Extension::Clock(reading));
+}
+
+fn magnitude(nanos: i128) -> Duration {
+    Duration::from_nanos(u64::try_from(nanos.unsigned_abs()).unwrap_or(u64::MAX))
+}

@@ -1,0 +1,117 @@
+//! Wrong clocks and restored backups.
+
+use std::time::Duration;
+
+use gossip_protocol::{Node, NodeOptions, Notice};
+use gossip_sim::simulator::{Action, Simulation};
+use gossip_sim::topology::Kind;
+
+use super::set_application;
+use crate::cluster::formed;
+use crate::harness::{await_delivery, millis, secs, started};
+
+const YEAR_MS: i64 = 365 * 86_400_000;
+
+/// Makes node 3 send one message with a clock that is a year ahead, and lets that message expire.
+fn poison(simulation: &mut Simulation) {
+    let mut options = NodeOptions::default();
+    options.retention_age = Some(secs(2));
+    simulation.set_node_options(options);
+    simulation.act(&Action::StepWall { node: 3, by_ms: YEAR_MS });
+    simulation.send(3, "ahead", 1).unwrap();
+    simulation.run_for(secs(1)).unwrap();
+    simulation.crash(3);
+    simulation.run_for(secs(100)).unwrap();
+}
+
+/// Checks that each write has a higher stamp than the one a second before, which its node has not
+/// seen.
+fn assert_later_write_wins(simulation: &mut Simulation, writers: &[u32]) {
+    for node in writers {
+        simulation.act(&Action::Partition(vec![(*node, *node)]));
+    }
+    let write = |node: &u32| {
+        simulation.run_for(secs(1)).unwrap();
+        let id = simulation.send(*node, "value", 1).unwrap();
+        simulation.node(*node).unwrap().stamp_time(id).unwrap()
+    };
+    let stamps: Vec<u64> = writers.iter().map(write).collect();
+    assert!(stamps.is_sorted_by(|a, b| a < b), "{stamps:?}");
+}
+
+#[test]
+fn later_write_wins_after_future_stamp() {
+    for mut simulation in [started(Kind::Full, 4, 1), formed(4, &[1], 1)] {
+        poison(&mut simulation);
+        simulation.act(&Action::Add(vec![1]));
+        simulation.run_for(millis(500)).unwrap();
+        assert_later_write_wins(&mut simulation, &[2, 1, 5, 4, 2, 5]);
+    }
+}
+
+#[test]
+fn stamp_clock_spreads_beyond_new_link() {
+    let mut simulation = formed(8, &[1], 1);
+    simulation.act(&Action::Partition(vec![(1, 3)]));
+    poison(&mut simulation);
+    simulation.act(&Action::Heal);
+    let is_whole = |it: &Simulation| it.apart().is_none();
+    simulation.run_until(secs(90), millis(100), is_whole).unwrap().unwrap();
+    simulation.run_for(secs(1)).unwrap();
+    assert_later_write_wins(&mut simulation, &[1, 8, 7, 6, 5, 4]);
+}
+
+#[test]
+fn stamp_clock_survives_restart_in_partition() {
+    let mut simulation = started(Kind::Full, 3, 1);
+    set_application(&mut simulation, 1, |it| it.save_interval = Some(millis(50)));
+    poison(&mut simulation);
+    simulation.act(&Action::Partition(vec![(1, 1)]));
+    simulation.crash(1);
+    simulation.run_for(secs(20)).unwrap();
+    simulation.start(1);
+    assert_later_write_wins(&mut simulation, &[2, 1, 2]);
+}
+
+#[test]
+fn only_wrong_clock_is_named_and_it_moves_no_stamp() {
+    let gauges = |simulation: &Simulation, node| {
+        let statistics = simulation.node(node).unwrap().statistics();
+        let seconds = |name| (statistics.get(name).unwrap() + 500_000) / 1_000_000;
+        ["clock_ahead_us", "clock_behind_us", "stamp_lead_us"].map(seconds)
+    };
+    let mut simulation = formed(5, &[1], 1);
+    for (by_ms, expected) in [(60_000, [60, 0, 0]), (-90_000, [0, 30, 0]), (30_000, [0; 3])] {
+        simulation.act(&Action::StepWall { node: 3, by_ms });
+        simulation.run_for(secs(65)).unwrap();
+        for node in 1..=5 {
+            assert_eq!(gauges(&simulation, node), if node == 3 { expected } else { [0; 3] });
+        }
+    }
+    let neighbour = simulation.neighbours(3)[0];
+    for (node, expected) in [(3, true), (neighbour, false)] {
+        let notice = simulation.ask(node, |node: &mut Node, _| node.next_notice()).flatten();
+        let is_named =
+            matches!(notice, Some(Notice::ClockOffset { is_ahead, .. }) if is_ahead == expected);
+        assert!(is_named, "{notice:?}");
+    }
+}
+
+#[test]
+fn restored_backup_reuses_no_id_and_is_heard() {
+    for seed in 1..=8 {
+        let mut simulation = started(Kind::Full, 3, seed);
+        set_application(&mut simulation, 3, |it| {
+            (it.save_interval, it.restores_backup) = (Some(millis(50)), secs(1)..Duration::MAX);
+        });
+        for by_ms in [YEAR_MS, -YEAR_MS, 0, 0] {
+            simulation.crash(3);
+            simulation.act(&Action::StepWall { node: 3, by_ms });
+            simulation.act(&Action::Run { node: 3, number: 3 });
+            // The simulator checks that the id is new.
+            let id = simulation.send(3, "value", 1).unwrap();
+            await_delivery(&mut simulation, &[id], secs(1));
+            simulation.run_for(secs(2)).unwrap();
+        }
+    }
+}
