@@ -615,7 +615,7 @@ local function has_bit(number, bit)
 end
 
 -- The feature bits of a capabilities frame, by position.
-local feature_names = { [0] = "queries", [1] = "chunks", [2] = "signals", [3] = "clocks" }
+local feature_names = { [0] = "queries", [1] = "chunks", [2] = "signals", [3] = "clocks", [4] = "receipts" }
 
 local features = {
   declare = function(abbr, name)
@@ -638,6 +638,7 @@ local features = {
 local function say_capabilities(e)
   local more = e.features.signals and ", and custom signals" or ""
   if e.features.clocks then more = more .. ", and clocks" end
+  if e.features.receipts then more = more .. ", and receipts" end
   if e.features.queries then
     return (e.features.chunks and "supports queries and chunks" or "supports queries") .. more
   end
@@ -816,6 +817,9 @@ local lowest_bit = leaf(function(abbr, name)
   return ProtoField.bool(abbr, name, 8, nil, 0x01)
 end, function(reader) return reader:byte() % 2 == 1 end, true)
 
+-- What a receipt says about its messages.
+local verdicts = { [0] = "does not store", [1] = "is stopping, and has", [2] = "keeps" }
+
 -- The kinds of extension. Each is described like a frame, and its fields are `gossip.NAME.PART` too.
 local extension_kind = frame
 local extensions = {
@@ -915,6 +919,14 @@ local extensions = {
     { "wall", time },
     { "stamp", time },
   }, function(e) return e.reply.value and "replies with the time" or "asks for the time" end),
+  [15] = extension_kind("receipt", { { "verdict", u32 }, { "range", list(id_range) } }, function(e)
+    return ("%s %s"):format(verdicts[e.verdict.value], enumerated(e.range, "nothing"))
+  end, function(e)
+    if not verdicts[e.verdict.value] then refuse("a verdict %d", e.verdict.value) end
+  end),
+  [16] = extension_kind("large_back_pressure", { { "wave", u64 } }, function()
+    return "asks all to hold large messages"
+  end),
 }
 
 -- The body of an extension. Nodes skip an unknown kind, an invalid body and bytes after the known

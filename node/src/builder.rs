@@ -260,7 +260,7 @@ impl Builder {
         self
     }
 
-    /// Sets how long a shutdown tries to hand over messages that no other node has. The default is
+    /// Sets how long a shutdown serves the neighbours and hands over messages. The default is
     /// [`HANDOVER_TIMEOUT`].
     pub fn handover_timeout(self, handover_timeout: Duration) -> Self {
         Self { handover_timeout, ..self }

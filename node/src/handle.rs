@@ -375,7 +375,7 @@ impl Handle {
     /// Stops the node for all clones, and waits until it has released its port and data directory.
     /// A disk that hangs is given up, and the directory then stays locked until it responds.
     ///
-    /// The node first hands over the messages that no other node has, for up to the
+    /// The node first serves its neighbours and hands over its stored messages, for up to the
     /// [handover timeout](crate::Builder::handover_timeout). Subscriptions end after the messages
     /// that it has stored, except those that still wait for an earlier one of their sender.
     ///

@@ -186,7 +186,7 @@ impl std::fmt::Debug for Runtime {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     Running,
-    /// Refusing new messages, and running until peers have those that this node originated.
+    /// Refusing new messages, and running until the stored ones are handed over.
     HandingOver {
         until: Monotonic,
     },

@@ -17,7 +17,7 @@
 //! | [`Downloads`] | Fetches the chunks of large messages |
 //! | [`Transport`] | Paces copies, repairs and chunks with one congestion controller per peer |
 //! | [`FlowControl`] | Limits new messages with a send window and back-pressure |
-//! | [`Delivery`] | Reports gaps, counts the holders of a message, and expires old messages |
+//! | [`Delivery`] | Reports gaps, counts holders, hands messages over, and expires old ones |
 //! | [`History`] | Tracks the catch-up after the start |
 //!
 //! Anti-entropy calls into recovery, and recovery into flow control, never the other way round.
@@ -31,7 +31,7 @@ use links::Links;
 use recovery::Recovery;
 use signals::Signals;
 use stamp_clock::StampClock;
-use store::Store;
+use store::{Answer, Store};
 use strategy::Instance;
 use transport::Transport;
 
@@ -51,6 +51,7 @@ mod flow_control;
 mod forgetting;
 mod form;
 mod gaps;
+mod handover;
 mod history;
 pub(crate) mod links;
 mod receipts;
@@ -85,6 +86,8 @@ pub(crate) struct Broadcast {
     /// The sequence number of the last message that this incarnation accepted.
     pub(crate) sequence: u64,
     pub(crate) stamps: StampClock,
+    /// Of the messages before this index, a peer has stored or refused all that originated here.
+    answered_before: u64,
     pub(crate) history: History,
     pub(crate) delivery: Option<Box<Delivery>>,
 }
@@ -107,6 +110,7 @@ impl Broadcast {
 
     /// Applies a link change from membership.
     pub(crate) fn on_link_change(&mut self, now: Monotonic, change: LinkChange) {
+        self.track_link(now, change);
         match change {
             LinkChange::Up(link) => {
                 let before = self.links.up(link);
@@ -141,10 +145,10 @@ impl Broadcast {
         links.watched = links.watched.saturating_sub(membership_ticked.into());
         probes.discount_local_pause(fx, links);
         // These two timers fire together, and each component then sets its own again.
-        let is_due = repair.timer.take_if_due(fx.now) || flow.back_pressure.is_due(fx.now);
+        let is_due =
+            repair.timer.take_if_due(fx.now) || flow.deadline().is_some_and(|at| at <= fx.now);
         if is_due {
             repair.timer = Default::default();
-            flow.back_pressure.clear_timer();
         }
         if probes.take_timeout(fx.now) || is_due || membership_ticked {
             let is_congested = |node| transport.has_backlog(node) || replies.is_pending_for(node);
@@ -153,7 +157,7 @@ impl Broadcast {
         }
         if is_due {
             repair.retry(fx, store, links);
-            flow.back_pressure.set_timer(fx.now);
+            flow.reset_timers(fx.now);
         }
         self.tick_strategy(fx);
         self.transport.tick(fx.now);
@@ -170,7 +174,7 @@ impl Broadcast {
     pub(crate) fn deadline(&self) -> Option<Monotonic> {
         Monotonic::earliest([
             self.recovery.deadline(),
-            self.flow.back_pressure.deadline(),
+            self.flow.deadline(),
             self.strategy.deadline(),
             self.transport.deadline(),
             self.downloads.as_ref().and_then(|downloads| downloads.deadline()),
@@ -208,7 +212,10 @@ impl Broadcast {
 
     /// Returns how many more messages of `bytes` this node may originate now.
     pub(crate) fn send_window(&mut self, fx: &Effects, bytes: usize) -> usize {
-        if bytes > WHOLE_BYTES_MAX && self.holds_large_messages(fx) {
+        if bytes > WHOLE_BYTES_MAX
+            && (self.holds_large_messages(fx)
+                || self.flow.has_lag(&fx.config.limits, &mut self.store, &self.links))
+        {
             return 0;
         }
         let is_short = bytes <= fx.config.limits.short_text_bytes_max;
@@ -242,8 +249,9 @@ impl Broadcast {
     }
 
     pub(crate) fn on_got(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
-        self.on_receipt(from.node, ids);
-        self.recovery.on_got(fx, &mut self.store, &mut self.links, &mut self.flow, from, ids);
+        self.on_stored_at(fx, from.node, ids);
+        let Self { store, links, flow, recovery, .. } = self;
+        recovery.on_got(fx, store, links, flow, from, (Answer::Stored, ids));
     }
 
     pub(crate) fn on_want(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
@@ -264,7 +272,9 @@ impl Broadcast {
 
     pub(crate) fn on_summary(&mut self, fx: &mut Effects, from: Sender, summary: &Summary) {
         let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
-        anti_entropy.on_summary(&mut cx, from.node, summary);
+        if let Some(before) = anti_entropy.on_summary(&mut cx, from.node, summary) {
+            self.on_equal_summary(fx, from, before);
+        }
         self.history.on_comparison(fx.now);
     }
 
@@ -285,6 +295,10 @@ impl Broadcast {
 
     pub(crate) fn on_back_pressure(&mut self, fx: &mut Effects, from: NodeId, frame: BackPressure) {
         self.flow.on_back_pressure(fx, &self.links, from, frame);
+    }
+
+    pub(crate) fn on_large_back_pressure(&mut self, fx: &mut Effects, from: NodeId, wave: u64) {
+        self.flow.on_large_back_pressure(fx, &self.links, from, wave);
     }
 
     /// Frees the memory that is kept for the next messages.

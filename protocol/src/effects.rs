@@ -11,7 +11,7 @@ use rand::rngs::Xoshiro256PlusPlus;
 use crate::config::Config;
 use crate::datagram::batches::Batches;
 use crate::datagram::discovery::Discovery;
-use crate::datagram::extension::{CHUNKS, Extension};
+use crate::datagram::extension::{CHUNKS, Extension, Verdict};
 use crate::datagram::frame::{Frame, RUMOR_FIELDS_BYTES_MAX, Rumor};
 use crate::datagram::outbox::{Encoded, FRAME_BYTES_MAX, Outbox, Outputs, is_near};
 use crate::datagram::purpose::{MessageTraffic, Purpose};
@@ -29,6 +29,8 @@ pub(crate) mod payload_pool;
 
 /// The size of an id frame without its ids: the frame type and the count.
 const IDS_OVERHEAD_BYTES: usize = 4;
+/// The same for a receipt: the frame type, the kind, the length, the verdict and the count.
+const RECEIPT_OVERHEAD_BYTES: usize = 9;
 
 /// A heartbeat may wait in a batch for this fraction of the time until its sender is suspected.
 const HEARTBEAT_SLACK_DIVISOR: u32 = 8;
@@ -258,6 +260,21 @@ impl Effects {
             self.send(to, &kind(ids));
             ids = rest;
         }
+    }
+
+    /// Like [`Effects::send_ids`], for receipts to a peer that is known to support them.
+    pub(crate) fn send_receipt(&mut self, to: NodeId, verdict: Verdict, mut ids: Vec<IdRange>) {
+        while !ids.is_empty() {
+            let rest = ids.split_off(set::fitting(&ids, FRAME_BYTES_MAX - RECEIPT_OVERHEAD_BYTES));
+            self.send_signal(to, &Extension::Receipt(verdict, ids));
+            ids = rest;
+        }
+    }
+
+    /// Sends an extension frame about messages to a peer that is known to support it.
+    pub(crate) fn send_signal(&mut self, to: NodeId, extension: &Extension) {
+        let (kind, body) = extension.encode();
+        self.send_for(Purpose::Signal, to, &Frame::Extension { kind, body: &body });
     }
 
     /// Sends a probe or a request, preceded by a timestamp whose echo measures the RTT.

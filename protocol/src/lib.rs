@@ -125,8 +125,10 @@
 //!
 //! # Shutting down
 //!
-//! Call [`Node::hand_over`], and drive the node until [`Node::unshared`] is empty or you can wait
-//! no longer. Then call [`Node::leave`], which lets the neighbours repair the overlay at once. Keep
+//! Call [`Node::hand_over`], and drive the node until [`Node::is_handed_over`] or you can wait no
+//! longer. The messages in [`Node::unshared`] may then be lost.
+//!
+//! Then call [`Node::leave`], which lets the neighbours repair the overlay at once. Keep
 //! driving the node until [`Node::has_left`] returns `true`: its messages are then acknowledged, or
 //! [`Timing::leave_timeout`] has expired. If a node just stops, its neighbours detect the failure
 //! within seconds.

@@ -533,6 +533,7 @@ impl Node {
         self.fx.set_time(now);
         self.set_batch(Duration::ZERO);
         self.membership.leave(&mut self.fx);
+        self.broadcast.on_leave();
         self.sync_layers();
     }
 

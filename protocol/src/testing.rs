@@ -16,6 +16,8 @@ mod erratic;
 mod forgetting;
 pub mod fuzzing;
 #[cfg(test)]
+mod handover;
+#[cfg(test)]
 mod hostile_chunks;
 #[cfg(test)]
 mod identities;

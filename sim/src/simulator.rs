@@ -35,6 +35,7 @@ mod arrival;
 mod cluster;
 mod departure;
 mod disk;
+mod drain;
 mod eavesdropper;
 mod event_queue;
 pub mod experiment;
@@ -158,6 +159,8 @@ pub struct Simulation {
     node_options: NodeOptions,
     /// The nodes that relay nothing after their next start.
     non_relaying: BTreeSet<u32>,
+    /// The limits of the nodes that differ from the rest.
+    own_limits: BTreeMap<u32, Arc<Limits>>,
     /// The size to which [`Action::Send`] cuts or pads its text.
     payload_bytes: Option<usize>,
     /// The configuration shared by all nodes, from which each node's own is derived.
@@ -234,6 +237,7 @@ impl Simulation {
             paths,
             node_options: NodeOptions::default(),
             non_relaying: BTreeSet::new(),
+            own_limits: BTreeMap::new(),
             payload_bytes: None,
             config: Config {
                 directory: match options.spreading.partners {
@@ -520,7 +524,7 @@ impl Simulation {
             (id, topic, payload, relays),
             self.members.len(),
         );
-        self.on_accepted(at, id);
+        self.on_accepted(at, id, payload.len());
         self.network.draw_hop_times();
         self.drive(at, |_, _, _| ());
         Ok(id)

@@ -34,8 +34,11 @@ fn wait_holds_senders() {
     assert_eq!((&slow["waiting_for"], &slow["unknown_at"]), (&named, &json!([2])));
     assert!(lab.ok("status").contains(&addr));
 
-    let lines = ["send-message 1 --file sent", "send-message 1 apple", "send-message 1 -f sent"];
-    let [large, short, interrupted] =
+    // The lag is due to large messages, so it holds no short one.
+    lab.ok("send-message 1 apple --timeout 60s");
+    sent += 1;
+    let lines = ["send-message 1 --file sent", "send-message 1 -f sent"];
+    let [large, interrupted] =
         lines.map(|line| lab.command(line).spawn().unwrap()).map(|mut it| {
             let mut notes = Lines::of(it.stderr.take().unwrap());
             assert!(notes.next("the reason for waiting").contains("node 2"));
@@ -43,14 +46,12 @@ fn wait_holds_senders() {
         });
     signal(interrupted.0.id().try_into().unwrap(), Signal::INT);
     assert_ne!(finish(interrupted.0).code, Some(0));
-    assert!(lab.fails("send-message 1 pear --timeout 1ms").contains("not sent"));
+    assert!(lab.fails("send-message 1 --file sent --timeout 1ms").contains("not sent"));
     assert_eq!(lab.json("show-network")["nodes"][0]["status"]["counters"]["accepted"], sent);
 
     lab.ok("resume-node 2");
-    for (sender, _notes) in [large, short] {
-        finish(sender).ok("a sender that was held");
-    }
-    lab.until_messages(2, sent + 2);
+    finish(large.0).ok("a sender that was held");
+    lab.until_messages(2, sent + 1);
     lab.until("status", |reply| reply["networks"][0]["slow_peers"]["waiting_for"] == json!([]));
 }
 

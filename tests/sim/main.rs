@@ -91,6 +91,8 @@ fn random_faults() {
             "batching",
             "stepping-clocks",
             "restored-backups",
+            "mixed-limits",
+            "drains",
         ]);
         REGRESSION_SEEDS_WITH_HOSTS.into_iter().for_each(|seed| run(seed, &hazards));
         let hazards = hazards::enabled_except(&[
@@ -100,6 +102,8 @@ fn random_faults() {
             "batching",
             "stepping-clocks",
             "restored-backups",
+            "mixed-limits",
+            "drains",
         ]);
         REGRESSION_SEEDS_WITH_HAZARDS.into_iter().for_each(|seed| run(seed, &hazards));
         REGRESSION_SEEDS.into_iter().for_each(|seed| run(seed, &[]));

@@ -223,7 +223,7 @@ const ECHO: &str = "16 00";
 const ADVERTISED: &str = "0f 01 09 00 cb007109 fb581b 01";
 const CAPABILITY_PROBE: &str = "0b 01 09 00 00000000 00";
 const OLD_ANSWER: &str = "0c 01 09 00 00000000 00";
-const CAPABILITIES: &str = "17 00 01 0f";
+const CAPABILITIES: &str = "17 00 01 1f";
 const UNKNOWN_EXTENSION: &str = "17 63 02 abcd";
 const REQUEST: &str = "17 01 08 02 08 09 07 05 00 01 00";
 const REQUEST_FOR_10: &str = "17 01 09 03 08 09 0a 07 05 00 01 00";
@@ -238,8 +238,12 @@ const PING: &str = "17 08 01 04";
 const ACK: &str = "17 09 12 03 fe f9ffffffffffffffffffffffffffffff";
 const CUSTOM_SIGNAL: &str = "17 0d 0b 9796546c 05 01 08 01 01 02 00";
 const CUSTOM_DATA: &str = "17 0d 09 9796546c 06 00 02 abcd";
+const RECEIPT_REFUSED: &str = "17 0f 06 00 01 08 01 01 00";
+const RECEIPT_STOPPING: &str = "17 0f 06 01 01 08 01 01 00";
+const RECEIPT_KEPT: &str = "17 0f 06 02 01 08 01 01 00";
+const LARGE_BACK_PRESSURE: &str = "17 10 01 07";
 
-const ALL: [&str; 52] = [
+const ALL: [&str; 56] = [
     RUMOR,
     RELAYED,
     REPAIRED,
@@ -292,6 +296,10 @@ const ALL: [&str; 52] = [
     ACK,
     CUSTOM_SIGNAL,
     CUSTOM_DATA,
+    RECEIPT_REFUSED,
+    RECEIPT_STOPPING,
+    RECEIPT_KEPT,
+    LARGE_BACK_PRESSURE,
 ];
 
 pub(crate) mod examples_shown;
@@ -566,6 +574,7 @@ mod large_messages;
 
 mod old_peer;
 
+mod receipts;
 mod refused;
 
 mod surveys;

@@ -1,4 +1,4 @@
-//! Graceful shutdown: hand over the messages that only this node has, then leave.
+//! Graceful shutdown: hand over the stored messages, then leave.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -16,8 +16,9 @@ const RANGES_SHOWN_MAX: usize = 20;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ShutdownError {
-    /// The node accepted these messages, but no other node confirmed them in time, and they are not
-    /// on disk. They may be lost.
+    /// The node may have been the last to hold these messages: no node that keeps running confirmed
+    /// them in time, and they are not on disk. They may be lost. They include other nodes' messages
+    /// that a peer still lacked.
     #[error("no other node has confirmed {}", list(.0))]
     Undelivered(Vec<MessageId>),
     /// The last write to the data directory failed. Other nodes have the messages that it lacks.
@@ -63,7 +64,7 @@ impl From<Error> for ShutdownError {
 }
 
 impl Runtime {
-    /// Sets how long a stopping node tries to hand over the messages that no other node has. The
+    /// Sets how long a stopping node serves its neighbours and hands over its messages. The
     /// default is [`HANDOVER_TIMEOUT`].
     pub fn set_handover_timeout(&mut self, timeout: Duration) {
         self.handover_timeout = timeout;
@@ -87,7 +88,7 @@ impl Runtime {
     /// Leaves once the handover has succeeded or timed out.
     pub(super) fn check_handover(&mut self, now: Now) {
         let State::HandingOver { until } = self.state else { return };
-        if until <= now.monotonic || self.node.unshared().next().is_none() {
+        if until <= now.monotonic || self.node.is_handed_over(now) {
             self.unshared = self.node.unshared().collect();
             self.node.leave(now);
             self.state = State::Leaving;

@@ -52,8 +52,6 @@ pub(crate) struct AntiEntropy {
     comparisons: BTreeMap<NodeId, Comparison>,
     /// Set when either side lacked a message, so that the next heartbeat and summary come sooner.
     pub(crate) out_of_step: bool,
-    /// Some peer has every message that arrived here before this time.
-    pub(super) shared_before: Monotonic,
 }
 
 /// The state of the comparison with one peer.
@@ -192,7 +190,13 @@ impl AntiEntropy {
     }
 
     /// Compares a peer's summary with the local ids, and starts a listing if they differ.
-    pub(super) fn on_summary(&mut self, cx: &mut Context<'_>, from: NodeId, summary: &Summary) {
+    /// If they are equal, the peer knows all messages that arrived here before the returned time.
+    pub(super) fn on_summary(
+        &mut self,
+        cx: &mut Context<'_>,
+        from: NodeId,
+        summary: &Summary,
+    ) -> Option<Monotonic> {
         let difference = self.difference(cx, summary);
         let agreed = self.comparisons.get(&from).map_or(Account::default(), |peer| peer.agreed);
         // Both sets are equal again, so the agreed difference no longer applies.
@@ -200,13 +204,12 @@ impl AntiEntropy {
             self.comparison(cx, from).agreed = difference;
         }
         if difference == Account::default() {
-            self.shared_before = self.shared_before.max(cx.fx.now - cx.recent_window());
-            return;
+            return Some(cx.fx.now - cx.recent_window());
         }
-        // An agreed difference does not advance `shared_before`, because the peer may still be
-        // fetching a large message.
+        // An agreed difference proves nothing, because the peer may still be fetching a large
+        // message.
         if difference == agreed {
-            return;
+            return None;
         }
         cx.fx.counters.summaries_differing += 1;
         // Fetch offered messages before listing, because they may be the whole difference.
@@ -221,6 +224,7 @@ impl AntiEntropy {
             peer.found = false;
             self.list_ranges(cx, from, START);
         }
+        None
     }
 
     /// Sends a peer one page of the known ids, starting at `first`.

@@ -1,15 +1,18 @@
-//! Connects gap detection, receipts and expiry to the other components.
+//! Connects gap detection, receipts, the handover and expiry to the other components.
 
 use std::time::Duration;
 
 use super::Broadcast;
 use super::gaps::Gaps;
+use super::handover::{self, Evidence, Handover};
 use super::receipts::{self, Receipts};
-use super::store::RestoreError;
+use super::store::{Answer, Record, RestoreError, Slot};
 use crate::config::DeliveryOptions;
-use crate::datagram::frame::Rumor;
+use crate::datagram::extension::Verdict;
+use crate::datagram::frame::{Frame, Rumor};
 use crate::effects::Effects;
-use crate::ids::set::IdRange;
+use crate::ids::link::{LinkChange, LinkState, Sender};
+use crate::ids::set::{IdRange, IdSet};
 use crate::ids::{MessageId, NodeId};
 use crate::report::delivery::Gap;
 use crate::time::Monotonic;
@@ -20,6 +23,8 @@ const GAP_TIMEOUT_MIN: Duration = Duration::from_millis(10);
 const GAP_ROUND_TRIPS: u32 = 8;
 /// How often messages are checked for their age.
 const EXPIRY_INTERVAL: Duration = Duration::from_millis(500);
+/// The most lost neighbours that a handover considers. Beyond that, the oldest is forgotten.
+const LOST_MAX: usize = 256;
 
 /// Allocated on first use, to keep simulated nodes small.
 #[derive(Debug, Default)]
@@ -27,6 +32,9 @@ pub(crate) struct Delivery {
     pub(crate) options: DeliveryOptions,
     pub(crate) gaps: Gaps,
     receipts: Option<Receipts>,
+    handover: Option<Box<Handover>>,
+    /// The neighbours that were lost, oldest first.
+    lost: Vec<Evidence>,
     expiry: Due,
     /// No sender is forgotten before this time.
     pub(super) make_room_after: Monotonic,
@@ -37,7 +45,8 @@ pub(crate) struct Delivery {
 impl Delivery {
     pub(super) fn deadline(&self) -> Option<Monotonic> {
         let receipts = self.receipts.as_ref().map(Receipts::deadline);
-        Monotonic::earliest([self.gaps.deadline(), receipts, self.expiry.earliest()])
+        let handover = self.handover.as_deref().and_then(Handover::deadline);
+        Monotonic::earliest([self.gaps.deadline(), receipts, handover, self.expiry.earliest()])
     }
 }
 
@@ -120,20 +129,125 @@ impl Broadcast {
         receipts.watch(fx, &self.store, id, wanted)
     }
 
-    pub(super) fn on_receipt(&mut self, from: NodeId, ids: &[IdRange]) {
-        if let Some(receipts) = self.delivery.as_mut().and_then(|it| it.receipts.as_mut()) {
-            receipts.on_got(&self.store, from, ids);
+    /// Notes that a peer has said that it stores these messages.
+    pub(super) fn on_stored_at(&mut self, fx: &Effects, from: NodeId, ids: &[IdRange]) {
+        let Some(delivery) = &mut self.delivery else { return };
+        if let Some(receipts) = &mut delivery.receipts {
+            receipts.on_got(fx, &self.store, from, ids);
+        }
+        if let Some(handover) = &mut delivery.handover {
+            handover.on_got(fx, &self.store, from, ids);
         }
     }
 
-    pub(crate) fn hand_over(&mut self, now: Monotonic) {
-        if self.only_here().next().is_some() {
-            self.delivery.get_or_insert_default().receipts.get_or_insert_default().hand_over(now);
+    pub(crate) fn on_receipt(
+        &mut self,
+        fx: &mut Effects,
+        from: Sender,
+        (verdict, ids): (Verdict, &[IdRange]),
+        is_leaving: bool,
+    ) {
+        let Self { store, links, flow, recovery, delivery, .. } = self;
+        if verdict == Verdict::Refused {
+            recovery.on_got(fx, store, links, flow, from, (Answer::Refused, ids));
+        }
+        if let Some(handover) = delivery.as_mut().and_then(|it| it.handover.as_mut()) {
+            handover.on_receipt(fx, store, from.node, (verdict, ids));
+        } else if verdict == Verdict::Stopping && !is_leaving {
+            let kept =
+                handover::stored_among(store, ids).filter(|it| fx.may_pass_on(it.first_id()));
+            fx.send_receipt(from.node, Verdict::Kept, kept.collect());
         }
     }
 
-    pub(crate) fn only_here(&self) -> impl Iterator<Item = MessageId> {
-        receipts::only_here(&self.store, self.anti_entropy.shared_before)
+    /// Handles a summary which shows that a peer knows all messages that arrived `before`. It may
+    /// have refused them, so it is asked about this node's own that no peer has answered for.
+    pub(super) fn on_equal_summary(&mut self, fx: &mut Effects, from: Sender, before: Monotonic) {
+        let Self { store, links, answered_before, .. } = self;
+        let Some(link) = links.get_mut(from.link) else { return };
+        link.known_before = link.known_before.max(before);
+        let is_open = |it: &&Record| it.is_only_here() && it.answer == Answer::None;
+        *answered_before = store.messages.first.max(*answered_before);
+        while store.at(Slot(*answered_before)).is_some_and(|record| !is_open(&record)) {
+            *answered_before += 1;
+        }
+        let rest = (*answered_before..store.messages.end).filter_map(|at| store.at(Slot(at)));
+        let open = rest.take_while(|record| record.arrived < before).filter(is_open);
+        let ids: Vec<MessageId> = open.take(receipts::IDS_MAX).map(|record| record.id).collect();
+        if !ids.is_empty() {
+            fx.counters.haves_sent += 1;
+            fx.send_timed(from.node, Frame::Have, ids);
+        }
+    }
+
+    fn handover(&self) -> Option<&Handover> {
+        self.delivery.as_ref()?.handover.as_deref()
+    }
+
+    fn handover_mut(&mut self) -> Option<&mut Handover> {
+        self.delivery.as_mut()?.handover.as_deref_mut()
+    }
+
+    pub(super) fn on_accepted(&mut self, id: MessageId) {
+        if let Some(handover) = self.handover_mut() {
+            handover.on_accepted(id);
+        }
+    }
+
+    pub(crate) fn on_leave(&mut self) {
+        if let Some(handover) = self.handover_mut() {
+            handover.on_leave();
+        }
+    }
+
+    /// Tracks the peers that a handover has to consider. Call it before the change is applied.
+    pub(super) fn track_link(&mut self, now: Monotonic, change: LinkChange) {
+        match change {
+            LinkChange::Up(link) => {
+                let Some(delivery) = &mut self.delivery else { return };
+                if link.state == LinkState::Alive {
+                    delivery.lost.retain(|lost| lost.node != link.node);
+                }
+                if let Some(handover) = &mut delivery.handover {
+                    handover.on_link(now, link);
+                }
+            }
+            LinkChange::Down(node) | LinkChange::Gone(node) => {
+                let Some(record) = self.links.to(node) else { return };
+                let is_lost = change == LinkChange::Gone(node) && record.is_retained_for();
+                if is_lost {
+                    let lost = &mut self.delivery.get_or_insert_default().lost;
+                    if lost.len() == LOST_MAX {
+                        lost.remove(0);
+                    }
+                    lost.push(Evidence::of(record));
+                }
+                if let Some(handover) = self.handover_mut() {
+                    handover.on_link_down(node, is_lost);
+                }
+            }
+        }
+    }
+
+    pub(crate) fn hand_over(&mut self, fx: &mut Effects) {
+        let Self { delivery, store, links, .. } = self;
+        let Delivery { handover, lost, .. } = &mut **delivery.get_or_insert_default();
+        // Probe now, because the node may leave before its next tick.
+        let new = || Box::new(Handover::new(fx, store, links, lost));
+        handover.get_or_insert_with(new).tick(fx, store, links);
+    }
+
+    /// Returns whether a handover has begun and is complete.
+    pub(crate) fn is_handed_over(&self, now: Monotonic, is_dead: &dyn Fn(NodeId) -> bool) -> bool {
+        self.handover().is_some_and(|it| it.is_done(now, &self.store, &self.links, is_dead))
+    }
+
+    /// Returns the messages that may be lost if the node stops now.
+    pub(crate) fn at_risk(&self, is_dead: &dyn Fn(NodeId) -> bool) -> IdSet {
+        match self.handover() {
+            Some(handover) => handover.at_risk(&self.store, &self.links, is_dead).collect(),
+            None => receipts::only_here(&self.store).map(IdRange::one).collect(),
+        }
     }
 
     pub(super) fn tick_delivery(&mut self, fx: &mut Effects) {
@@ -159,8 +273,10 @@ impl Broadcast {
                 .min()
         };
         delivery.gaps.tick(fx.now, timeout, store, first_awaited);
-        let shared_before = self.anti_entropy.shared_before;
-        delivery.receipts.take_if(|receipts| !receipts.tick(fx, store, links, shared_before));
+        if let Some(handover) = &mut delivery.handover {
+            handover.tick(fx, store, links);
+        }
+        delivery.receipts.take_if(|receipts| !receipts.tick(fx, store, links));
         if delivery.expiry.take_if_due(fx.now)
             && let Some(age) = delivery.options.retention_age
         {

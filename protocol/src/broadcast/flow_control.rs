@@ -2,8 +2,8 @@
 //!
 //! The [`SendWindow`] stops a node from outrunning the neighbours that keep up. A slower neighbour
 //! falls behind and reads from the store at its own pace. Only when it is about to fall out of
-//! retention does [`BackPressureState`] pause all senders. Both limit new messages only; relaying
-//! never waits for them.
+//! retention does [`BackPressureState`] pause all senders, or only those of large messages if these
+//! make up the lag. Both limit new messages only; relaying never waits for them.
 
 use back_pressure::BackPressureState;
 use send_window::{LAG_DIVISOR, SendWindow, window_max};
@@ -11,6 +11,7 @@ use send_window::{LAG_DIVISOR, SendWindow, window_max};
 use super::links::{LinkRecord, Links};
 use super::store::{Mark, Slot, Store};
 use crate::config::{Limits, SlowPeers};
+use crate::datagram::extension::RECEIPTS;
 use crate::datagram::frame::BackPressure;
 use crate::effects::Effects;
 use crate::ids::{MessageId, NodeId};
@@ -25,7 +26,9 @@ pub(super) mod send_window;
 pub(crate) struct FlowControl {
     pub(crate) slow_peers: SlowPeers,
     pub(crate) window: SendWindow,
-    pub(super) back_pressure: BackPressureState,
+    back_pressure: BackPressureState,
+    /// The back-pressure on large messages. Allocated with its first wave.
+    large: Option<Box<BackPressureState>>,
 }
 
 impl FlowControl {
@@ -42,7 +45,7 @@ impl FlowControl {
         self.window.on_poll(fx.now, window_max(limits));
         let backlog = backlog(store, links);
         // Closed during back-pressure, and when this node is about to signal it.
-        if self.back_pressure.is_active(fx.now) || self.is_lagging(limits, store, backlog) {
+        if self.back_pressure.is_active(fx.now) || self.holds_all(limits, store, backlog) {
             return 0;
         }
         self.window.available(fx, store, links, backlog, next)
@@ -53,9 +56,45 @@ impl FlowControl {
         self.slow_peers == SlowPeers::Wait && store.exceeds_fraction(limits, backlog, LAG_DIVISOR)
     }
 
+    /// Returns whether that includes the senders of messages that are not large: these lag by
+    /// themselves, or more of them would soon evict what the neighbour lacks.
+    fn holds_all(&self, limits: &Limits, store: &Store, backlog: Mark) -> bool {
+        let nearly_all = limits.retained_bytes_max as u64 / LAG_DIVISOR * (LAG_DIVISOR - 1);
+        self.is_lagging(limits, store, backlog)
+            && (self.is_lagging(limits, store, store.without_large(backlog))
+                || store.since(backlog).1 > nearly_all)
+    }
+
+    /// Returns whether a neighbour of this node lags, for whatever reason.
+    pub(super) fn has_lag(&self, limits: &Limits, store: &mut Store, links: &Links) -> bool {
+        let backlog = backlog(store, links);
+        self.is_lagging(limits, store, backlog)
+    }
+
     /// Returns whether any node has recently asked senders to pause.
     pub(super) fn holds_large_messages(&self, now: Monotonic) -> bool {
-        self.back_pressure.holds_large_messages(now)
+        self.states().any(|state| state.holds_large_messages(now))
+    }
+
+    fn states(&self) -> impl Iterator<Item = &BackPressureState> {
+        [&self.back_pressure].into_iter().chain(self.large.as_deref())
+    }
+
+    /// Repeats the active waves along with an acknowledgement.
+    pub(super) fn repeat(&self, fx: &mut Effects, to: NodeId) {
+        self.states().for_each(|state| state.repeat(fx, to));
+    }
+
+    pub(super) fn deadline(&self) -> Option<Monotonic> {
+        self.states().filter_map(BackPressureState::deadline).min()
+    }
+
+    /// Replaces the timers, which may have expired, with those that are still needed.
+    pub(super) fn reset_timers(&mut self, now: Monotonic) {
+        for state in [&mut self.back_pressure].into_iter().chain(self.large.as_deref_mut()) {
+            state.clear_timer();
+            state.set_timer(now);
+        }
     }
 
     /// Returns the neighbours that senders have to wait for. Scans the backlog.
@@ -78,9 +117,51 @@ impl FlowControl {
             return;
         }
         let backlog = backlog(store, links);
-        if self.is_lagging(&fx.config.limits, store, backlog) {
+        if self.holds_all(&fx.config.limits, store, backlog) {
             self.start_wave(fx, links, self.back_pressure.wave().saturating_add(1), None);
             self.back_pressure.renew_in_time(fx.now);
+        } else if self.is_lagging(&fx.config.limits, store, backlog) {
+            let large = self.large.get_or_insert_with(BackPressureState::for_large_messages);
+            if large.may_renew(fx.now) {
+                let wave = large.wave().saturating_add(1);
+                large.renew_in_time(fx.now);
+                self.start_large_wave(fx, links, wave, None);
+            }
+        }
+    }
+
+    /// Like [`FlowControl::on_back_pressure`], for large messages.
+    pub(super) fn on_large_back_pressure(
+        &mut self,
+        fx: &mut Effects,
+        links: &Links,
+        from: NodeId,
+        wave: u64,
+    ) {
+        let large = self.large.get_or_insert_with(BackPressureState::for_large_messages);
+        if wave > large.wave() {
+            self.start_large_wave(fx, links, wave, Some(from));
+        } else if wave < large.wave() && !large.is_active(fx.now) {
+            large.send(fx, from);
+        }
+    }
+
+    /// Like [`FlowControl::start_wave`], for large messages.
+    fn start_large_wave(
+        &mut self,
+        fx: &mut Effects,
+        links: &Links,
+        wave: u64,
+        from: Option<NodeId>,
+    ) {
+        let large = self.large.get_or_insert_with(BackPressureState::for_large_messages);
+        large.activate(fx.now);
+        large.forward(fx, links, wave, from);
+        // An earlier release can only be asked to hold all messages.
+        let has_old =
+            links.alive().any(|it| fx.sessions.supports(it.node, RECEIPTS) == Some(false));
+        if has_old && self.back_pressure.may_renew(fx.now) {
+            self.start_wave(fx, links, self.back_pressure.wave().saturating_add(1), None);
         }
     }
 

@@ -52,6 +52,8 @@ pub(crate) struct Links {
 pub(crate) struct LinkRecord {
     pub(crate) link: Link,
     pub(crate) in_flight: InFlight,
+    /// The neighbour has stored or refused every message that arrived here before this time.
+    pub(super) known_before: Monotonic,
     /// See [`LinkRecord::is_retained_for`].
     is_retained_for: bool,
 }
@@ -91,7 +93,8 @@ impl Links {
         // Most nodes get all their links at once and keep them.
         self.list.reserve_exact(1);
         let at = self.place(link.id).unwrap_or_else(|at| at);
-        self.list.insert(at, LinkRecord { link, in_flight: InFlight::default(), is_retained_for });
+        let (in_flight, known_before) = (InFlight::default(), Monotonic(0));
+        self.list.insert(at, LinkRecord { link, in_flight, known_before, is_retained_for });
         None
     }
 

@@ -1,4 +1,4 @@
-//! Finds out which peers hold a message: for confirmed sends, and before the node stops.
+//! Finds out which peers store a message, for confirmed sends.
 //!
 //! Ordinary acknowledgements may be implicit or late, and a repair gets none. So the neighbours
 //! are probed until they answer.
@@ -8,8 +8,9 @@ use std::time::Duration;
 
 use super::form::withheld_from;
 use super::links::Links;
-use super::store::{Slot, Store};
+use super::store::Store;
 use crate::config::WHOLE_BYTES_MAX;
+use crate::datagram::extension::RECEIPTS;
 use crate::datagram::frame::Frame;
 use crate::effects::Effects;
 use crate::ids::set::IdRange;
@@ -17,20 +18,17 @@ use crate::ids::{MessageId, NodeId};
 use crate::time::Monotonic;
 
 /// The bounds of the interval between probes, which doubles.
-const PROBE_INTERVAL_MIN: Duration = Duration::from_millis(10);
-const PROBE_INTERVAL_MAX: Duration = Duration::from_millis(320);
+pub(super) const PROBE_INTERVAL_MIN: Duration = Duration::from_millis(10);
+pub(super) const PROBE_INTERVAL_MAX: Duration = Duration::from_millis(320);
 /// A message is no longer watched if the driver has not asked about it for this long.
 const WATCHED_FOR: Duration = Duration::from_secs(2);
-/// The maximum number of watched messages, and of unwatched ones in one probe.
-const IDS_MAX: usize = 1_024;
+/// The maximum number of watched messages.
+pub(super) const IDS_MAX: usize = 1_024;
 
 /// The messages whose holders are wanted.
 #[derive(Debug, Default)]
 pub(super) struct Receipts {
     watched: BTreeMap<MessageId, Watch>,
-    is_handing_over: bool,
-    /// The newest message that only this node held at the last probe.
-    newest_unshared: Option<MessageId>,
     probe_at: Monotonic,
     interval: Duration,
 }
@@ -42,15 +40,9 @@ struct Watch {
     until: Monotonic,
 }
 
-/// Returns the node's own messages that no peer is known to have, newest first.
-pub(super) fn only_here(
-    store: &Store,
-    shared_before: Monotonic,
-) -> impl Iterator<Item = MessageId> {
-    let records =
-        (store.messages.first..store.messages.end).rev().filter_map(|at| store.at(Slot(at)));
-    let recent = records.take_while(move |record| record.arrived >= shared_before);
-    recent.filter(|record| record.is_only_here()).map(|record| record.id)
+/// Returns the node's own messages that no peer is known to have stored, newest first.
+pub(super) fn only_here(store: &Store) -> impl Iterator<Item = MessageId> {
+    store.newest_first().filter(|record| record.is_only_here()).map(|record| record.id)
 }
 
 impl Receipts {
@@ -80,24 +72,20 @@ impl Receipts {
         watch.holders.len()
     }
 
-    pub(super) fn hand_over(&mut self, now: Monotonic) {
-        self.is_handing_over = true;
-        self.restart(now);
-    }
-
     fn restart(&mut self, now: Monotonic) {
         (self.probe_at, self.interval) = (now, PROBE_INTERVAL_MIN);
     }
 
-    pub(super) fn on_got(&mut self, store: &Store, from: NodeId, ranges: &[IdRange]) {
+    pub(super) fn on_got(&mut self, fx: &Effects, store: &Store, from: NodeId, ranges: &[IdRange]) {
+        let is_exact = fx.sessions.supports(from, RECEIPTS) == Some(true);
         for range in ranges.iter().take(IDS_MAX) {
             let Some(sequence) = range.last() else { continue };
             let last = MessageId { origin: range.origin, sequence };
             for (id, watch) in self.watched.range_mut(range.first_id()..=last) {
-                // A peer also acknowledges a message that it refuses as too large.
+                // An earlier release also acknowledges a message that it refuses as too large.
                 let is_short =
                     store.get(*id).is_some_and(|it| it.payload().len() <= WHOLE_BYTES_MAX);
-                if is_short && watch.holders.len() < watch.wanted {
+                if (is_exact || is_short) && watch.holders.len() < watch.wanted {
                     watch.holders.insert(from);
                 }
             }
@@ -109,25 +97,11 @@ impl Receipts {
     }
 
     /// Sends the probes that are due. Returns whether anything is left to find out.
-    pub(super) fn tick(
-        &mut self,
-        fx: &mut Effects,
-        store: &Store,
-        links: &Links,
-        shared_before: Monotonic,
-    ) -> bool {
+    pub(super) fn tick(&mut self, fx: &mut Effects, store: &Store, links: &Links) -> bool {
         if fx.now < self.probe_at {
             return true;
         }
         self.watched.retain(|_, watch| watch.until > fx.now);
-        let own = self.is_handing_over.then(|| only_here(store, shared_before));
-        let own: Vec<MessageId> = own.into_iter().flatten().take(IDS_MAX).collect();
-        self.is_handing_over = !own.is_empty();
-        // A long backlog takes many probes. Back off only while they achieve nothing.
-        let newest = own.first().copied();
-        if std::mem::replace(&mut self.newest_unshared, newest) != newest {
-            self.interval = PROBE_INTERVAL_MIN;
-        }
         let mut interval = self.interval;
         for link in links.alive().filter(|_| fx.config.spreading.repair).collect::<Vec<_>>() {
             let is_open = |(id, watch): &(&MessageId, &Watch)| {
@@ -136,7 +110,7 @@ impl Receipts {
                     && store.get(**id).is_some()
             };
             let watched = self.watched.iter().filter(is_open).map(|(id, _)| *id);
-            let mut ids: Vec<MessageId> = watched.chain(own.iter().copied()).collect();
+            let mut ids: Vec<MessageId> = watched.collect();
             if let Some(withheld) = withheld_from(fx, store, link.node) {
                 ids.retain(|id| !withheld.ids().contains(*id));
             }
@@ -148,6 +122,6 @@ impl Receipts {
         }
         self.probe_at = fx.now + interval;
         self.interval = (self.interval * 2).min(PROBE_INTERVAL_MAX);
-        self.is_handing_over || !self.watched.is_empty()
+        !self.watched.is_empty()
     }
 }

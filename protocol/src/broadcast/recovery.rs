@@ -5,6 +5,9 @@
 //! the neighbour is alive. The neighbour answers [`Frame::Got`], or requests the message with
 //! [`Frame::Want`] ([`Repair`]), and the sender retransmits it ([`Replies`]).
 //!
+//! `Got` names only stored messages. Those that the neighbour has refused or evicted are answered
+//! with a receipt, which ends the wait too.
+//!
 //! Flow control does not wait for a message that a peer cannot receive for lack of chunk support.
 
 use acks::{Acks, Settled};
@@ -16,7 +19,7 @@ use replies::{Failure, Replies, Spread};
 use super::flow_control::FlowControl;
 use super::links::Links;
 use super::links::copies::LinkCopies;
-use super::store::{Slot, Store};
+use super::store::{Answer, Slot, Store};
 use super::transport::Transport;
 use crate::datagram::frame::Frame;
 use crate::effects::Effects;
@@ -88,10 +91,17 @@ impl Recovery {
         ranges: &[IdRange],
     ) {
         // The peer has these messages, so its probe also acknowledges them.
-        self.acks.on_ack(fx.now, store, links, &mut self.probes, from.link, ranges);
+        self.acks.on_ack(
+            fx.now,
+            store,
+            links,
+            &mut self.probes,
+            from.link,
+            (Answer::Stored, ranges),
+        );
         flow.evict(fx, store, links);
         let (known, limits) = (store.known(), &fx.config.limits);
-        // Evicted and refused messages are acknowledged too: they would not be accepted again.
+        // Evicted and refused messages are answered too: they would not be accepted again.
         let refused = |part: &IdRange| store.is_beyond_ranges(part.first_id(), limits);
         let got = ranges.iter().flat_map(|range| {
             let missing = known.missing_in(*range).take(IDS_PER_FRAME_MAX);
@@ -101,8 +111,8 @@ impl Recovery {
         let lacks_any = self.repair.add_offers(fx, store, from.node, ranges);
         self.probes.on_losses(links, fx.now, lacks_any.into());
         let knows_any = !got.is_empty();
-        fx.send_ids(from.node, Frame::Got, got);
-        flow.back_pressure.repeat(fx, from.node);
+        acks::send(fx, store, from.node, got);
+        flow.repeat(fx, from.node);
         let requested = self.repair.request(fx, store, links, from.node);
         if !knows_any && !requested {
             // Everything is requested already. An empty answer shows that the link still works.
@@ -110,7 +120,7 @@ impl Recovery {
         }
     }
 
-    /// Handles an explicit acknowledgement.
+    /// Handles an explicit acknowledgement or a refusal.
     pub(super) fn on_got(
         &mut self,
         fx: &mut Effects,
@@ -118,14 +128,14 @@ impl Recovery {
         links: &mut Links,
         flow: &mut FlowControl,
         from: Sender,
-        ranges: &[IdRange],
+        answer: (Answer, &[IdRange]),
     ) {
         let was_probed = probes::on_answer(store, links, from.link);
         if links.health_mut(from.link).is_some_and(|health| health.on_round_trip(fx.now)) {
             store.rescan_in_flight();
         }
         let before = links.in_flight;
-        let had_some = self.acks.on_ack(fx.now, store, links, &mut self.probes, from.link, ranges);
+        let had_some = self.acks.on_ack(fx.now, store, links, &mut self.probes, from.link, answer);
         // Recording acknowledgements can grow the store.
         flow.evict(fx, store, links);
         if links.in_flight < before {

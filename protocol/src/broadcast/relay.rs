@@ -54,6 +54,7 @@ impl Broadcast {
             fx.events.push(Event::Accepted { id, payload: payload.into() });
         }
         self.record(fx, &rumor, passed);
+        self.on_accepted(id);
         self.anti_entropy.on_relayed(fx, &self.links, &self.strategy, id);
         self.evict(fx);
         id

@@ -18,7 +18,7 @@ use large::Large;
 use log::Log;
 use origins::Origins;
 pub(crate) use origins::{Found, Listing, OfOrigin, Sender, Slot};
-pub(crate) use record::{Arrival, Record, SentCopies, in_flight_bytes};
+pub(crate) use record::{Answer, Arrival, Record, SentCopies, in_flight_bytes};
 pub use saved::RestoreError;
 
 use crate::config::Limits;
@@ -103,6 +103,11 @@ impl Store {
         self.origins.held()
     }
 
+    /// Iterates over the stored messages, from the last to arrive.
+    pub(crate) fn newest_first(&self) -> impl Iterator<Item = &Record> {
+        (self.messages.first..self.messages.end).rev().filter_map(|at| self.at(Slot(at)))
+    }
+
     /// Returns the number of stored messages.
     pub(crate) fn len(&self) -> usize {
         self.messages.len()
@@ -182,6 +187,11 @@ impl Store {
                 || bytes > limits.retained_bytes_max as u64 / divisor)
     }
 
+    /// Returns `mark` with the bytes of its large messages left out.
+    pub(crate) fn without_large(&self, mark: Mark) -> Mark {
+        Mark { bytes_before: mark.bytes_before + self.large_bytes_from(mark.first), ..mark }
+    }
+
     /// Looks up a message. Slots are never reused, so a stale slot cannot refer to another message.
     pub(crate) fn find(&self, id: MessageId) -> Found {
         // Fast path: most copies are duplicates of the newest message.
@@ -254,7 +264,7 @@ impl Store {
         let slot = self.messages.push(record);
         self.origins.insert_stored(id, slot);
         self.origins.on_heard(id.origin, arrival.rumor.stamp(), Listing::Full);
-        self.track_extended(&arrival.rumor);
+        self.track_extended(slot, &arrival.rumor);
         slot
     }
 

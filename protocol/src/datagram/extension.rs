@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::datagram::codec;
 use crate::datagram::frame::{ABOUT_MAX, About};
 use crate::ids::NodeId;
+use crate::ids::set::IdRange;
 use crate::time::{Monotonic, Wall};
 
 /// The feature bit for forwarding and answering queries.
@@ -21,8 +22,10 @@ pub(crate) const CHUNKS: u8 = 2;
 pub(crate) const SIGNALS: u8 = 4;
 /// The feature bit for comparing clocks.
 pub(crate) const CLOCKS: u8 = 8;
+/// The feature bit for receipts, and for back-pressure that holds only large messages.
+pub(crate) const RECEIPTS: u8 = 16;
 /// All features of this release.
-pub(crate) const SUPPORTED: u8 = QUERIES | CHUNKS | SIGNALS | CLOCKS;
+pub(crate) const SUPPORTED: u8 = QUERIES | CHUNKS | SIGNALS | CLOCKS | RECEIPTS;
 
 /// The maximum number of nodes on a route, including both ends.
 pub(crate) const ROUTE_NODES_MAX: usize = 32;
@@ -55,6 +58,21 @@ pub(crate) enum Extension {
     Signal(CustomSignal),
     /// 14: the sender's clocks, as a request for the receiver's or as the reply.
     Clock(ClockReading),
+    /// 15: what the sender does with these messages.
+    Receipt(Verdict, Vec<IdRange>),
+    /// 16: a wave of back-pressure that holds only large messages.
+    LargeBackPressure(u64),
+}
+
+/// What a receipt says about its messages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Verdict {
+    /// 0: the sender has refused or evicted them. It neither stores nor wants them.
+    Refused,
+    /// 1: the sender stores them, but is stopping.
+    Stopping,
+    /// 2: the answer to that. The sender stores them, passes them on, and is not stopping.
+    Kept,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -138,6 +156,8 @@ impl Extension {
             Self::Response(response) => (2, codec::encode(response)),
             Self::Signal(signal) => (CUSTOM_SIGNAL, codec::encode(signal)),
             Self::Clock(reading) => (CLOCK, codec::encode(reading)),
+            Self::Receipt(verdict, ids) => (15, codec::encode(&(verdict, ids))),
+            Self::LargeBackPressure(wave) => (16, codec::encode(wave)),
         }
     }
 
@@ -152,6 +172,8 @@ impl Extension {
             2 => Self::Response(prefix(body)?),
             CUSTOM_SIGNAL => Self::Signal(prefix(body)?),
             CLOCK => Self::Clock(prefix(body)?),
+            15 => prefix(body).map(|(verdict, ids)| Self::Receipt(verdict, ids))?,
+            16 => Self::LargeBackPressure(prefix(body)?),
             _ => return None,
         };
         extension.is_valid().then_some(extension)
@@ -159,7 +181,8 @@ impl Extension {
 
     fn is_valid(&self) -> bool {
         let (envelope, fits) = match self {
-            Self::Capabilities(_) | Self::Clock(_) => return true,
+            Self::Capabilities(_) | Self::Clock(_) | Self::LargeBackPressure(_) => return true,
+            Self::Receipt(_, ids) => return ids.iter().all(|range| range.last().is_some()),
             Self::Signal(CustomSignal { about, data, .. }) => {
                 return about.len() <= ABOUT_MAX && data.len() <= SIGNAL_DATA_BYTES_MAX;
             }

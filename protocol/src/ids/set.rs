@@ -114,6 +114,25 @@ pub(crate) struct IdSet {
     ranges: usize,
 }
 
+impl Extend<IdRange> for IdSet {
+    /// Adds the valid ranges.
+    fn extend<T: IntoIterator<Item = IdRange>>(&mut self, ranges: T) {
+        for range in ranges {
+            if let Some(last) = range.last() {
+                self.insert_range(range.origin, range.first, last);
+            }
+        }
+    }
+}
+
+impl FromIterator<IdRange> for IdSet {
+    fn from_iter<T: IntoIterator<Item = IdRange>>(ranges: T) -> Self {
+        let mut set = Self::default();
+        set.extend(ranges);
+        set
+    }
+}
+
 impl IdSet {
     /// The number of ranges.
     pub(crate) fn ranges(&self) -> usize {

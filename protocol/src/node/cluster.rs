@@ -187,6 +187,12 @@ impl Node {
                     self.broadcast.on_custom_signal(&mut self.fx, sender, &signal);
                 }
             }
+            Extension::Receipt(verdict, ids) => self.on_receipt(from.node, verdict, &ids),
+            Extension::LargeBackPressure(wave) => {
+                if self.fx.config.spreading.repair {
+                    self.broadcast.on_large_back_pressure(&mut self.fx, from.node, wave);
+                }
+            }
             Extension::Response(response) => {
                 self.surveys.get_or_insert_default().on_response(&mut self.fx, from.node, response);
             }

@@ -1,10 +1,12 @@
 //! The node's interface for applications: topics, subscriptions, gaps, replicas and handover.
 
 use super::Node;
-use crate::ids::MessageId;
+use crate::datagram::extension::Verdict;
+use crate::ids::set::IdRange;
 use crate::ids::topic::Topic;
-use crate::report::Refused;
+use crate::ids::{MessageId, NodeId};
 use crate::report::delivery::{DeliveryStatus, Gap};
+use crate::report::{PeerState, Refused};
 use crate::subscription::{Batch, StartAt, Subscription};
 use crate::time::Now;
 
@@ -98,29 +100,67 @@ impl Node {
     /// Returns how many other nodes are known to hold a message. Also probes the neighbours for two
     /// more seconds, or until `wanted` nodes hold it. Call it again after each input.
     ///
-    /// It counts neighbours that acknowledge and nodes that the message has passed. To count
+    /// It counts neighbours that store it and nodes that the message has passed. To count
     /// further nodes, [survey](Node::survey) them with [`Query::PayloadBytes`](crate::Query).
     pub fn replicas(&mut self, now: Now, id: MessageId, wanted: usize) -> usize {
         self.fx.set_time(now);
         self.broadcast.count_replicas(&self.fx, id, wanted)
     }
 
-    /// Starts offering the [unshared](Node::unshared) messages to the neighbours until one has each.
+    /// Starts the handover of all stored messages: the node offers its neighbours what they may
+    /// lack, and asks them to keep the rest. It no longer keeps messages for other stopping nodes.
     ///
-    /// Call it before [`Node::leave`], and keep driving the node for as long as you can afford.
+    /// Call it before [`Node::leave`], and drive the node until [`Node::is_handed_over`] or for as
+    /// long as you can afford. It cannot be undone.
     pub fn hand_over(&mut self, now: Now) {
         self.fx.set_time(now);
-        self.broadcast.hand_over(now.monotonic);
+        if self.fx.config.spreading.repair {
+            self.broadcast.hand_over(&mut self.fx);
+        }
     }
 
-    /// Returns this node's own stored messages that no other node is known to have, newest first.
+    /// Returns whether the [handover](Node::hand_over) is complete: no live neighbour lacks a
+    /// message, and none is [unshared](Node::unshared).
+    #[must_use]
+    pub fn is_handed_over(&self, now: Now) -> bool {
+        !self.needs_handover()
+            || self.broadcast.is_handed_over(now.monotonic, &|node| self.is_dead(node))
+    }
+
+    /// Returns the stored messages that may be lost if this node stops now, newest first.
+    ///
+    /// These are its own messages that no other node is known to have stored. Once the
+    /// [handover](Node::hand_over) has begun, they include any message that a neighbour or a dead
+    /// peer may lack, unless a neighbour that is not stopping has confirmed that it keeps it.
     ///
     /// There are none if the node is meant to be alone, or if repair is off, because nothing is
     /// acknowledged then.
     pub fn unshared(&self) -> impl Iterator<Item = MessageId> {
+        let at_risk = self.needs_handover().then(|| self.broadcast.at_risk(&|it| self.is_dead(it)));
+        at_risk.filter(|ids| !ids.is_empty()).into_iter().flat_map(|at_risk| {
+            let stored = self.broadcast.store.newest_first().map(|record| record.id);
+            stored.filter(move |id| at_risk.ids().contains(*id))
+        })
+    }
+
+    fn needs_handover(&self) -> bool {
         let is_alone =
             self.is_ready() && self.membership.peers.iter().all(|it| it.state().is_none());
-        let applies = self.fx.config.spreading.repair && !is_alone;
-        applies.then(|| self.broadcast.only_here()).into_iter().flatten()
+        self.fx.config.spreading.repair && !is_alone
+    }
+
+    /// Whether a lost neighbour has neither left nor been heard of. An isolated node tries to join
+    /// dead peers again.
+    fn is_dead(&self, node: NodeId) -> bool {
+        let state = self.membership.peers.get(node).and_then(|peer| peer.state());
+        matches!(state, Some(PeerState::Dead | PeerState::Joining | PeerState::Suspected))
+    }
+
+    pub(super) fn on_receipt(&mut self, from: NodeId, verdict: Verdict, ids: &[IdRange]) {
+        let is_leaving = self.is_leaving();
+        if let Some(from) = self.membership.sender(from).filter(|_| self.fx.config.spreading.repair)
+        {
+            self.broadcast.on_receipt(&mut self.fx, from, (verdict, ids), is_leaving);
+        }
     }
 }

@@ -7,7 +7,7 @@ use crate::datagram::codec;
 use crate::datagram::discovery::{CONTACTS_MAX, Discover, Discovery, Identity};
 use crate::datagram::extension::{
     CustomSignal, Envelope, Extension, Outcome, PAGE_BYTES, Page, QUERY_BYTES_MAX, ROUTE_NODES_MAX,
-    Request, Response, SIGNAL_DATA_BYTES_MAX,
+    Request, Response, SIGNAL_DATA_BYTES_MAX, Verdict,
 };
 use crate::datagram::frame::{About, Component, Frame};
 use crate::ids::{NodeId, Origin, PeerAddr};
@@ -77,7 +77,15 @@ impl Input<'_> {
 
     /// Appends an extension frame for the node under test, which runs the surveys with these ids.
     pub(super) fn put_extension(&mut self, sender: NodeId, surveys: &[u64], to: &mut Vec<u8>) {
-        let extension = match self.below(7) {
+        let extension = match self.below(9) {
+            8 => Extension::LargeBackPressure(self.skewed_u64()),
+            7 => {
+                let verdict = [Verdict::Refused, Verdict::Stopping, Verdict::Kept];
+                Extension::Receipt(
+                    verdict[usize::from(self.byte()) % 3],
+                    self.several(3, Self::range),
+                )
+            }
             6 => Extension::Signal(self.custom_signal()),
             0 => Extension::Capabilities(self.skewed_u64()),
             1 | 2 => Extension::Request(self.request(sender)),

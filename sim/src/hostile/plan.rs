@@ -5,11 +5,12 @@
 //! 90 s the network must be at rest, as [`Simulation::unrest`] defines it, and stay idle.
 
 use std::error::Error;
+use std::sync::Arc;
 use std::time::Duration;
 
 use draw::Draw;
 use draw::hazards::{Hazard, hosts};
-use gossip_protocol::{Keys, NodeOptions, Security};
+use gossip_protocol::{Keys, Limits, NodeOptions, Security};
 
 use crate::simulator::{Action, Application, Hosts, Options, Simulation};
 
@@ -49,6 +50,8 @@ pub struct Plan {
     pub hosts: Option<Hosts>,
     /// The application of each node, node 1 first.
     pub applications: Vec<Application>,
+    /// The nodes that have limits of their own.
+    pub limits: Vec<(u32, Arc<Limits>)>,
     /// The options of all nodes.
     pub node_options: NodeOptions,
     /// The encryption and label of each node, node 1 first; empty for the defaults.
@@ -99,6 +102,9 @@ impl Plan {
         for (node, security) in (1..).zip(&self.security) {
             simulation.set_security(node, security).expect("only valid options are drawn");
         }
+        for (node, limits) in &self.limits {
+            simulation.set_limits(*node, Arc::clone(limits));
+        }
         simulation.set_node_options(self.node_options.clone());
         for node in (1..=simulation.nodes()).filter(|node| !self.late.contains(node)) {
             simulation.start(node);
@@ -128,8 +134,8 @@ impl Plan {
         simulation.check_paths()?;
         check_delivered(simulation, allowance)?;
         // With tiny limits on retention or messages in flight, long waits are normal.
-        let limits = &self.options.limits;
-        let has_room = limits.messages_max >= 1_000 && limits.in_flight_max >= 8;
+        let mut limits = self.limits.iter().map(|(_, limits)| limits).chain([&self.options.limits]);
+        let has_room = limits.all(|it| it.messages_max >= 1_000 && it.in_flight_max >= 8);
         if has_room && simulation.held_up() > HELD_UP_FOR + allowance {
             return Err(format!("a sender was held up for {:?}", simulation.held_up()).into());
         }

@@ -211,8 +211,11 @@ impl Simulation {
         // The initial nodes share a launch ID, from which their first sessions derive.
         let is_launched = self.at == 0 && incarnation == 1 && node <= self.first_nodes;
         let security = self.security.get(&node);
+        let limits = Arc::clone(self.own_limits.get(&node).unwrap_or(&self.config.limits));
+        member.message_bytes_max = limits.message_bytes_max();
         let config = Config {
             node: number,
+            limits,
             key: security.map_or(self.config.key, |settings| settings.first_key()),
             start,
             launch: is_launched.then_some(self.launch),
@@ -246,6 +249,11 @@ impl Simulation {
             self.drive(at, |node, now, _| answer = Some(ask(node, now)));
         }
         answer
+    }
+
+    /// Gives a node limits of its own, from its next start on.
+    pub(crate) fn set_limits(&mut self, node: u32, limits: Arc<gossip_protocol::Limits>) {
+        self.own_limits.insert(node, limits);
     }
 
     /// Kills a node.

@@ -1,14 +1,16 @@
 //! The simulated application on each node: what it sends, how it reads, and how it stops.
 //!
 //! A *replica* is a copy of a message that another node has confirmed. In a *hand-over*, a node
-//! that is about to leave first passes on the messages that no other node has.
+//! that is about to leave first passes on the messages that its peers lack.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
-use gossip_protocol::{Incarnation, Item, MessageId, Node, Now, Topic};
+use gossip_protocol::{Event, Incarnation, Item, MessageId, Node, NodeId, Now, Topic};
 
 use super::disk::Disk;
+use super::drain::Drain;
 use super::holders::Holders;
 use super::subscriber::Subscriber;
 use super::{Checks, Simulation, nanos};
@@ -61,6 +63,9 @@ pub(super) struct Running {
     counted: Vec<(MessageId, usize)>,
     /// When the hand-over times out, if one is in progress.
     leaves_by: Option<u64>,
+    drain: Option<Drain>,
+    /// The peers that have been alive since the node started.
+    met: BTreeSet<NodeId>,
     /// When the next expensive checks are due; see [`AUDIT_INTERVAL`].
     audit_at: u64,
 }
@@ -90,14 +95,17 @@ impl Applications {
     /// Makes the application's calls that may produce output, before the node's tick and flush.
     /// Returns whether the node has begun to leave.
     pub(super) fn drive(&mut self, at: usize, time: u64, node: &mut Node, now: Now) -> bool {
-        let Running { behaviour, unconfirmed, counted, leaves_by, .. } = self.of(at);
+        let Running { behaviour, unconfirmed, counted, leaves_by, drain, .. } = self.of(at);
         unconfirmed.retain(|&(id, until)| {
             let count = node.replicas(now, id, behaviour.replicas);
             let is_waiting = count < behaviour.replicas && time < until;
             counted.extend((!is_waiting).then_some((id, count)));
             is_waiting
         });
-        let leaves = leaves_by.take_if(|by| *by <= time || node.unshared().next().is_none());
+        let leaves = leaves_by.take_if(|by| *by <= time || node.is_handed_over(now));
+        if let Some(drain) = drain.as_mut().filter(|_| leaves.is_some()) {
+            drain.on_leave(node);
+        }
         leaves.map(|_| node.leave(now)).is_some()
     }
 }
@@ -185,9 +193,9 @@ impl Simulation {
     }
 
     /// Checks the stamp of a message that a node has just accepted, and watches its replicas.
-    pub(super) fn on_accepted(&mut self, at: usize, id: MessageId) {
+    pub(super) fn on_accepted(&mut self, at: usize, id: MessageId, bytes: usize) {
         let Some(all) = &mut self.applications else { return };
-        all.holders.on_accepted(at, id);
+        all.holders.on_accepted(at, id, bytes);
         let running = all.of(at);
         if running.behaviour.replicas > 0 {
             running.unconfirmed.push((id, self.at + nanos(REPLICAS_TIMEOUT)));
@@ -199,12 +207,22 @@ impl Simulation {
 
     /// Starts a hand-over and returns true, unless the application's hand-over timeout is zero.
     pub(super) fn hand_over(&mut self, at: usize) -> bool {
-        let Some(running) = self.applications.as_mut().map(|all| all.of(at)) else { return false };
-        let timeout = running.behaviour.hand_over_timeout;
+        let Some(all) = &mut self.applications else { return false };
+        let timeout = all.of(at).behaviour.hand_over_timeout;
         if timeout.is_zero() {
             return false;
         }
-        running.leaves_by.get_or_insert(self.at + nanos(timeout));
+        if !self.members[at].leaving && all.of(at).leaves_by.is_none() {
+            all.of(at).leaves_by = Some(self.at + nanos(timeout));
+            let node = self.members[at].node.as_ref();
+            let held = self.checker.sent.keys().filter(|id| node.is_some_and(|it| it.holds(**id)));
+            let unavailable = self.members.iter().enumerate().filter(|(at, member)| {
+                let is_handing_over = all.running.get(*at).is_some_and(|it| it.leaves_by.is_some());
+                !member.is_alive() || member.leaving || is_handing_over
+            });
+            let drain = Drain::new(held.copied().collect(), unavailable.map(|(_, it)| it));
+            all.of(at).drain = Some(drain);
+        }
         self.drive(at, |node, now, _| node.hand_over(now));
         true
     }
@@ -224,6 +242,15 @@ impl Simulation {
         let Some(node) = member.node.as_deref() else { return Ok(()) };
         for (id, count) in std::mem::take(&mut all.of(at).counted) {
             all.holders.check_replicas(members, at, id, count)?;
+        }
+        all.of(at).met.extend(out.events.iter().filter_map(|event| match event {
+            Event::PeerAlive { node } => Some(*node),
+            _ => None,
+        }));
+        if let Some(drain) = all.of(at).drain.take_if(|drain| drain.is_over())
+            && self.config.spreading.repair
+        {
+            drain.check(&all.holders, (members, at), &all.running[at].met)?;
         }
         let Running { behaviour, subscriber, disk, audit_at, .. } = all.of(at);
         if behaviour.save_interval.is_some_and(|interval| disk.saved_at + nanos(interval) <= time)
@@ -269,6 +296,7 @@ impl Simulation {
             running.disk.save(node, self.at);
         }
         running.unconfirmed.clear();
-        running.leaves_by = None;
+        running.met.clear();
+        (running.leaves_by, running.drain) = (None, None);
     }
 }

@@ -9,14 +9,17 @@ use super::member::Member;
 /// The history needed for these checks, which the running nodes do not keep.
 #[derive(Debug, Default)]
 pub(super) struct Holders {
-    /// For each message, the nodes that had it when they stopped, as `(member ID, node number)`.
+    /// For each message, the nodes that knew it when they stopped, as `(member ID, node number)`.
     ended: BTreeMap<MessageId, BTreeSet<(NodeId, NodeId)>>,
+    /// The length of each message. A node that knows a message has stored it unless it is too long.
+    bytes: BTreeMap<MessageId, usize>,
     /// For each member index, the member's own messages that no other member had at the last check.
     unshared: BTreeMap<usize, Vec<MessageId>>,
 }
 
 impl Holders {
-    pub(super) fn on_accepted(&mut self, at: usize, id: MessageId) {
+    pub(super) fn on_accepted(&mut self, at: usize, id: MessageId, bytes: usize) {
+        self.bytes.insert(id, bytes);
         self.unshared.entry(at).or_default().push(id);
     }
 
@@ -26,14 +29,30 @@ impl Holders {
         }
     }
 
-    /// Returns `(member ID, node number)` for each node that has or had a message.
+    /// Returns `(member ID, node number)` for each node that has stored or refused a message.
     fn of(&self, members: &[Member], id: MessageId) -> impl Iterator<Item = (NodeId, NodeId)> {
         let running = members.iter().filter(move |member| knows(member, id));
         let ended = self.ended.get(&id).into_iter().flatten().copied();
         running.map(|member| (member.id, member.number)).chain(ended)
     }
 
-    /// Checks that at least `count` other nodes got a message.
+    /// Like [`Holders::of`], without those that refused it.
+    pub(super) fn storing(
+        &self,
+        members: &[Member],
+        id: MessageId,
+    ) -> impl Iterator<Item = (NodeId, NodeId)> {
+        let bytes = self.bytes.get(&id).copied().unwrap_or(0);
+        self.of(members, id)
+            .filter(move |(it, _)| bytes <= members[it.0 as usize - 1].message_bytes_max)
+    }
+
+    /// Returns whether a node with this number has ever stored or refused a message.
+    pub(super) fn has_seen(&self, members: &[Member], number: NodeId, id: MessageId) -> bool {
+        self.of(members, id).any(|(_, it)| it == number)
+    }
+
+    /// Checks that at least `count` other nodes stored a message.
     pub(super) fn check_replicas(
         &self,
         members: &[Member],
@@ -41,20 +60,20 @@ impl Holders {
         id: MessageId,
         count: usize,
     ) -> Result<(), String> {
-        let mut numbers: BTreeSet<NodeId> = self.of(members, id).map(|(_, it)| it).collect();
+        let mut numbers: BTreeSet<NodeId> = self.storing(members, id).map(|(_, it)| it).collect();
         numbers.remove(&members[at].number);
         if count > numbers.len() {
-            return Err(format!("counts {count} replicas of {id}, but {numbers:?} got it"));
+            return Err(format!("counts {count} replicas of {id}, but {numbers:?} stored it"));
         }
         Ok(())
     }
 
     /// Checks that a node reports as unshared each stored message that it accepted and no other
-    /// member received.
+    /// member stored.
     pub(super) fn check_unshared(&mut self, members: &[Member], at: usize) -> Result<(), String> {
         let (me, Some(node)) = (members[at].id, &members[at].node) else { return Ok(()) };
         let Some(mut ids) = self.unshared.remove(&at) else { return Ok(()) };
-        ids.retain(|id| self.of(members, *id).all(|(member, _)| member == me));
+        ids.retain(|id| self.storing(members, *id).all(|(member, _)| member == me));
         if ids.is_empty() {
             return Ok(());
         }
@@ -63,7 +82,7 @@ impl Holders {
         self.unshared.insert(at, ids);
         // A node without peers is standalone, so it needs no handover.
         match omitted.filter(|_| !node.links().is_empty()) {
-            Some(id) => Err(format!("reports {id} as shared, but no other node received it")),
+            Some(id) => Err(format!("reports {id} as shared, but no other node stored it")),
             None => Ok(()),
         }
     }

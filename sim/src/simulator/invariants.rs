@@ -51,6 +51,7 @@ pub(super) type Stamp = (u64, MessageId);
 pub(super) struct Sent {
     pub(super) at: u64,
     pub(super) payload: Payload,
+    pub(super) bytes: usize,
     pub(super) topic: Topic,
     /// The send time by the origin's wall clock.
     pub(super) sent_at: Wall,
@@ -202,10 +203,12 @@ impl Checker {
         members: usize,
     ) {
         let receipts = vec![Receipt::default(); members];
+        let bytes = payload.len();
         let (payload, copies) = (Payload::of(payload), HashMap::default());
         let mut sent = Sent {
             at,
             payload,
+            bytes,
             topic: topic.clone(),
             sent_at: member.now(at).wall,
             stamp_time: member.node.as_ref().and_then(|node| node.stamp_time(id)).unwrap_or(0),

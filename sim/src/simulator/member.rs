@@ -59,6 +59,8 @@ pub(super) struct Member {
     pub(super) is_silent: bool,
     /// Whether its node passes on the messages of others.
     pub(super) is_relaying: bool,
+    /// Its node refuses longer messages.
+    pub(super) message_bytes_max: usize,
     /// The neighbours that its node starts with.
     pub(super) neighbours: Box<[u32]>,
     /// The seed for the random peer addresses that its node starts with.
@@ -95,6 +97,7 @@ impl Member {
             lives: 0,
             is_silent: false,
             is_relaying: true,
+            message_bytes_max: usize::MAX,
             neighbours: neighbours.into(),
             sample_seed: rng.next_u64(),
             leaving: false,

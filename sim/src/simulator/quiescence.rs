@@ -34,7 +34,8 @@ impl Simulation {
     pub fn lacking(&self) -> Option<String> {
         let has_message = |sent: &Sent, id, member: &Member| {
             let knows = || member.node.as_ref().is_some_and(|node| node.knows(id));
-            sent.is_at(member) || member.is_silent && knows()
+            let is_refused = sent.bytes > member.message_bytes_max;
+            sent.is_at(member) || (member.is_silent || is_refused) && knows()
         };
         self.checker.sent.iter().find_map(|(id, sent)| {
             let holds = |node: &u32| {

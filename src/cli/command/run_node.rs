@@ -84,7 +84,7 @@ pub(crate) struct Args {
     /// Keep the node's number, peers, messages and read marks in this directory [default: memory]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// How long a stopping node tries to hand over its own messages [default: 8s]
+    /// How long a stopping node serves its neighbours and hands over messages [default: 8s]
     #[arg(long, value_name = "TIME", value_parser = node_options::positive)]
     handover_timeout: Option<Duration>,
     /// Serve /metrics, /health and /ready over HTTP: PORT on loopback, or IP:PORT

@@ -49,3 +49,31 @@ fn data_directory_defers_delivery() {
     lab.ok("heal-network");
     lab.until_messages(2, 2);
 }
+
+#[test]
+fn last_holder_names_messages_of_others() {
+    let lab = lab();
+    let options = "--handover-timeout 200ms --timing suspect-after=10min";
+    let _third = start(&lab, 3, "3 --timing suspect-after=10min");
+    let second = start(&lab, 2, &format!("2 --peer 3@{} {options}", addr(&lab, 3)));
+    let first = start(&lab, 1, &format!("1 --peer 2@{}", addr(&lab, 2)));
+    lab.ok("send-message 1 everywhere --replicas 2 --timeout 60s");
+    lab.ok("pause-node 3");
+    let id = lab.ok("send-message 1 confirmed --replicas 1 --timeout 60s");
+    assert_eq!(first.stop().0, Some(0));
+    let (code, log) = second.stop();
+    lab.ok("resume-node 3");
+    assert!(code == Some(1) && log.contains(id.trim()), "{code:?}: {log}");
+}
+
+#[test]
+fn refusing_neighbour_is_no_holder() {
+    let lab = lab();
+    let _second = start(&lab, 2, "2 --limit text-bytes-max=5");
+    let first = start(&lab, 1, &format!("1 --peer 2@{} --handover-timeout 200ms", addr(&lab, 2)));
+    lab.ok("send-message 1 short --replicas 1 --timeout 60s");
+    let run = lab.run("send-message 1 too-long --replicas 1 --timeout 200ms");
+    assert_eq!(run.code, Some(1), "{run:?}");
+    let (code, log) = first.stop();
+    assert!(code == Some(1) && log.contains(run.stdout.trim()), "{code:?}: {log}");
+}

@@ -78,3 +78,26 @@ fn saved_messages_survive_total_crash() {
         assert_eq!((texts(&messages), gaps), (vec!["shared", "only on one disk"], vec![]));
     }
 }
+
+#[test]
+fn healthy_network_stops_at_once() {
+    for (kind, seed) in [(Kind::Circular, 1), (Kind::Full, 2), (RANDOM_3, 3), (RANDOM_3, 4)] {
+        for interval in [0, 1, 10, 300].map(millis) {
+            let mut simulation = started(kind, 8, seed);
+            for node in 1..=8 {
+                set_application(&mut simulation, node, |it| it.hand_over_timeout = secs(8));
+                simulation.send(node, "just before the stop", 1).unwrap();
+            }
+            for node in 1..=8 {
+                simulation.leave(node);
+                simulation.run_for(interval).unwrap();
+            }
+            let took = simulation.run_until(secs(2), millis(10), |s| s.living().is_empty());
+            assert!(took.unwrap().is_some(), "{kind:?}, {interval:?}: {:?}", simulation.living());
+            for node in 1..=8 {
+                let named = simulation.node_at_last(node).unwrap().unshared().count();
+                assert_eq!(named, 0, "{kind:?}, {interval:?}, node {node}");
+            }
+        }
+    }
+}

@@ -30,7 +30,7 @@ const RELAYED: &str = "00 08 01 01 fd15cd853dfe9c9717 03 00 02 02 08 09 06 62616
 const HAVE: &str = "01 01 08 01 01 00";
 
 /// Frames from node 9, each with the text that follows "node 9" in the Info column.
-const INFO_TEXTS: [(&str, &str); 50] = [
+const INFO_TEXTS: [(&str, &str); 55] = [
     (RELAYED, "passes on 8.1 “banana”, hop 2 (8 ➜ 9)"),
     (
         "00 08 02 01 fd15cd853dfe9c9717 03 01 fb2c01 03 08 00 09 06 62616e616e61",
@@ -84,6 +84,11 @@ const INFO_TEXTS: [(&str, &str); 50] = [
     ("17 00 01 0f", "supports queries and chunks, and custom signals, and clocks"),
     ("17 0e 04 00 05 06 07", "asks for the time"),
     ("17 0e 04 01 05 06 07", "replies with the time"),
+    ("17 00 01 1f", "supports queries and chunks, and custom signals, and clocks, and receipts"),
+    ("17 0f 06 00 01 08 01 01 00", "does not store 8.1"),
+    ("17 0f 06 01 01 08 01 01 00", "is stopping, and has 8.1"),
+    ("17 0f 06 02 01 08 01 01 00", "keeps 8.1"),
+    ("17 10 01 07", "asks all to hold large messages"),
     ("17 0d 0b 9796546c 05 01 08 01 01 02 00", "sends custom signal 5 about 8.1"),
     ("17 0d 09 9796546c 06 00 02 abcd", "sends custom signal 6 with 2 bytes"),
     ("17 00 05 fb0001 abcd", "supports no queries"),

@@ -198,6 +198,8 @@ fn skips_same_extensions_as_node() {
         "gossip.key_response",
         "gossip.custom_signal",
         "gossip.clock",
+        "gossip.receipt",
+        "gossip.large_back_pressure",
     ];
     let rows = Pcap::of(&corpus).into_tshark(lab.directory()).fields("gossip", &fields);
     assert_eq!(rows.len(), corpus.len());

@@ -4,10 +4,13 @@
 //! ([`BackPressure`]) is flooded. It expires quickly unless it is renewed. Requests are numbered in
 //! waves, and a node obeys and forwards only a wave that is newer than all it has seen. No request
 //! therefore circulates forever, and simultaneous requests merge.
+//!
+//! A lag that is due to large messages holds only large messages. Its waves are numbered separately.
 
 use std::time::Duration;
 
 use crate::broadcast::links::Links;
+use crate::datagram::extension::{Extension, RECEIPTS};
 use crate::datagram::frame::{BackPressure, Frame};
 use crate::effects::Effects;
 use crate::ids::NodeId;
@@ -26,6 +29,8 @@ const LARGE_MESSAGES_WAIT: Duration = Duration::from_millis(900);
 /// The back-pressure that this node is under.
 #[derive(Debug, Default)]
 pub(in crate::broadcast) struct BackPressureState {
+    /// Whether it holds only large messages.
+    is_for_large: bool,
     /// The send window is closed until this time.
     until: Monotonic,
     /// When the last wave that this node started has to be renewed.
@@ -37,6 +42,10 @@ pub(in crate::broadcast) struct BackPressureState {
 }
 
 impl BackPressureState {
+    pub(super) fn for_large_messages() -> Box<Self> {
+        Box::new(Self { is_for_large: true, ..Self::default() })
+    }
+
     pub(super) fn is_active(&self, now: Monotonic) -> bool {
         now < self.until
     }
@@ -82,31 +91,33 @@ impl BackPressureState {
     /// Repeats the active wave along with an acknowledgement, which would otherwise open the
     /// neighbour's window. The wave may have been lost: on a ring with 40% loss it travels only two
     /// hops by itself.
-    pub(in crate::broadcast) fn repeat(&self, fx: &mut Effects, to: NodeId) {
+    pub(super) fn repeat(&self, fx: &mut Effects, to: NodeId) {
         if self.is_active(fx.now) {
             self.send(fx, to);
         }
     }
 
     pub(super) fn send(&self, fx: &mut Effects, to: NodeId) {
+        match self.is_for_large.then(|| fx.sessions.supports(to, RECEIPTS)) {
+            None => fx.send(to, &Frame::BackPressure(BackPressure { wave: self.wave })),
+            Some(Some(true)) => fx.send_signal(to, &Extension::LargeBackPressure(self.wave)),
+            Some(Some(false)) => return,
+            // The next wave reaches it.
+            Some(None) => return fx.send(to, &fx.capability_probe()),
+        }
         fx.counters.back_pressure_sent += 1;
-        fx.send(to, &Frame::BackPressure(BackPressure { wave: self.wave }));
     }
 
-    pub(in crate::broadcast) fn deadline(&self) -> Option<Monotonic> {
+    pub(super) fn deadline(&self) -> Option<Monotonic> {
         self.timer.earliest()
     }
 
-    pub(in crate::broadcast) fn is_due(&self, now: Monotonic) -> bool {
-        self.deadline().is_some_and(|deadline| deadline <= now)
-    }
-
-    pub(in crate::broadcast) fn clear_timer(&mut self) {
+    pub(super) fn clear_timer(&mut self) {
         self.timer = Due::default();
     }
 
     /// Sets the timer to the renewal or the end of the pause, if there is one.
-    pub(in crate::broadcast) fn set_timer(&mut self, now: Monotonic) {
+    pub(super) fn set_timer(&mut self, now: Monotonic) {
         if self.is_active(now) {
             self.timer.at(if self.renew_at > now { self.renew_at } else { self.until });
         }

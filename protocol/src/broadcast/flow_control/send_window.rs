@@ -199,6 +199,7 @@ impl SendWindow {
             || (is_held && only_large_are_left(limits, store, backlog.first..used.end, messages))
         {
             // Half the threshold, since the other nodes may double their windows as well.
+            let used = if is_short { store.without_large(store.up_to_now(used)) } else { used };
             let has_headroom = !store.exceeds_fraction(limits, used, LAG_DIVISOR * 2);
             self.reset(self.halved.saturating_sub(u32::from(has_headroom)));
         } else if now.since(since) > timeout {

@@ -9,7 +9,8 @@ use super::probes::Probes;
 use crate::broadcast::flow_control::FlowControl;
 use crate::broadcast::links::Links;
 use crate::broadcast::links::copies::Ack;
-use crate::broadcast::store::{Found, Record, Slot, Store};
+use crate::broadcast::store::{Answer, Found, Record, Slot, Store};
+use crate::datagram::extension::{RECEIPTS, Verdict};
 use crate::datagram::frame::Frame;
 use crate::datagram::transfer::CHUNK_BYTES;
 use crate::effects::Effects;
@@ -30,10 +31,28 @@ pub(in crate::broadcast) struct Acks {
 /// Why a message is no longer waited for on a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Settled {
-    /// The peer has it. It need not be a neighbour.
-    Acknowledged { is_up: bool },
+    /// The peer has stored or refused it. It need not be a neighbour.
+    Answered { answer: Answer, is_up: bool },
     /// The neighbour cannot get it.
     GivenUp,
+}
+
+/// Tells a peer that these messages are not needed here, and which of them are stored.
+pub(super) fn send(fx: &mut Effects, store: &Store, to: NodeId, mut ids: Vec<IdRange>) {
+    let held = store.held();
+    let refused = ids.iter().flat_map(|range| held.missing_in(*range));
+    let refused: Vec<IdRange> = refused.take(IDS_PER_FRAME_MAX).collect();
+    if !refused.is_empty() {
+        match fx.sessions.supports(to, RECEIPTS) {
+            // An earlier release knows no other answer, and would probe for ever.
+            Some(false) => return fx.send_ids(to, Frame::Got, ids),
+            Some(true) => fx.send_receipt(to, Verdict::Refused, refused),
+            // Its next probe gets the answer.
+            None => fx.send(to, &fx.capability_probe()),
+        }
+        ids = ids.iter().flat_map(|it| held.common_with(*it)).take(IDS_PER_FRAME_MAX).collect();
+    }
+    fx.send_ids(to, Frame::Got, ids);
 }
 
 impl Acks {
@@ -80,9 +99,9 @@ impl Acks {
             let to = acks[0].0;
             for batch in acks.chunks(IDS_PER_FRAME_MAX) {
                 let ids = batch.iter().map(|(_, id)| *id).collect();
-                fx.send_ids(to, Frame::Got, set::to_ranges(ids));
+                send(fx, store, to, set::to_ranges(ids));
             }
-            flow.back_pressure.repeat(fx, to);
+            flow.repeat(fx, to);
         }
         self.queued.clear();
     }
@@ -96,7 +115,7 @@ impl Acks {
         links: &mut Links,
         probes: &mut Probes,
         link: LinkId,
-        ranges: &[IdRange],
+        (answer, ranges): (Answer, &[IdRange]),
     ) -> bool {
         let held = store.held();
         // Iterate over stored ids only, since a forged range may name 2⁶⁴ − 1 ids.
@@ -106,7 +125,7 @@ impl Acks {
         let mut had_some = false;
         for id in ids {
             had_some |= self.sample_rtt(now, store, links, link, id);
-            self.settle(store, links, probes, link, Settled::Acknowledged { is_up }, id);
+            self.settle(store, links, probes, link, Settled::Answered { answer, is_up }, id);
         }
         had_some
     }
@@ -145,9 +164,12 @@ impl Acks {
         id: MessageId,
     ) {
         let Found::Held(slot) = store.find(id) else { return };
-        let is_up = why != Settled::Acknowledged { is_up: false };
+        let (answer, is_up) = match why {
+            Settled::Answered { answer, is_up } => (answer, is_up),
+            Settled::GivenUp => (Answer::None, true),
+        };
         let acknowledged = store.update_at(slot, |record| {
-            record.is_acknowledged |= why != Settled::GivenUp;
+            record.answer = record.answer.max(answer);
             // Only record links that a copy took or may take: forged senders must cost no memory.
             if record.copies.get(link).is_none() && !(is_up && link <= record.newest_link) {
                 return None;

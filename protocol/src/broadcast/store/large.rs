@@ -1,8 +1,9 @@
 //! What the store knows about large messages and those with a topic, beyond their records.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
-use super::{Slot, Store};
+use super::{Slot, Store, in_flight_bytes};
+use crate::config::WHOLE_BYTES_MAX;
 use crate::datagram::frame::Rumor;
 use crate::datagram::transfer::{CHUNK_BYTES, Manifest};
 use crate::ids::MessageId;
@@ -17,6 +18,10 @@ pub(super) struct Large {
     arriving: IdSet,
     /// Stored messages that a peer of release 577b404 cannot receive.
     extended: IdSet,
+    /// The index of each stored message above [`WHOLE_BYTES_MAX`], with `bytes` before it arrived.
+    offsets: VecDeque<(u64, u64)>,
+    /// The running total of their [`in_flight_bytes`].
+    bytes: u64,
 }
 
 impl Store {
@@ -57,7 +62,19 @@ impl Store {
         }
     }
 
-    pub(super) fn track_extended(&mut self, rumor: &Rumor<'_>) {
+    /// Returns the [`in_flight_bytes`] of the large messages from index `first` on.
+    pub(super) fn large_bytes_from(&self, first: u64) -> u64 {
+        let Some(large) = &self.large else { return 0 };
+        let at = large.offsets.partition_point(|(index, _)| *index < first);
+        large.offsets.get(at).map_or(0, |(_, before)| large.bytes - before)
+    }
+
+    pub(super) fn track_extended(&mut self, slot: Slot, rumor: &Rumor<'_>) {
+        if rumor.payload.len() > WHOLE_BYTES_MAX {
+            let large = self.large.get_or_insert_default();
+            large.offsets.push_back((slot.0, large.bytes));
+            large.bytes += in_flight_bytes(rumor.payload.len());
+        }
         if !rumor.suits_every_release() {
             self.large.get_or_insert_default().extended.insert(rumor.id);
         }
@@ -67,6 +84,9 @@ impl Store {
         if let Some(large) = &mut self.large {
             large.manifests.remove(&id);
             large.extended.remove(id);
+            if large.offsets.front().is_some_and(|(index, _)| *index < self.messages.first) {
+                large.offsets.pop_front();
+            }
         }
     }
 }

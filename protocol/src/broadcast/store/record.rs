@@ -42,8 +42,7 @@ pub(crate) struct Record {
     pub(crate) relays: u8,
     pub(crate) repaired: bool,
     pub(crate) read: bool,
-    /// Whether a peer has acknowledged it.
-    pub(crate) is_acknowledged: bool,
+    pub(crate) answer: Answer,
     paths: u16,
     annotation_bytes: u16,
     payload_bytes: u32,
@@ -53,6 +52,14 @@ pub(crate) struct Record {
     body: Body,
     /// The payload, if simulated nodes share it. It is then not in `body`.
     shared: Option<SharedPayload>,
+}
+
+/// The best answer that any peer has given about a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Answer {
+    None,
+    Refused,
+    Stored,
 }
 
 /// The inline capacity: enough for a few words and three paths. A separate allocation would add
@@ -125,7 +132,7 @@ impl Record {
             relays,
             repaired,
             read: false,
-            is_acknowledged: false,
+            answer: Answer::None,
             paths: 1,
             annotation_bytes: u16::try_from(annotation.len()).unwrap_or(u16::MAX),
             payload_bytes: u32::try_from(payload.len()).unwrap_or(u32::MAX),
@@ -157,9 +164,14 @@ impl Record {
         self.annotation_start() + usize::from(self.annotation_bytes)
     }
 
-    /// Returns whether it originated here and no peer is known to have it.
+    /// Returns whether it originated here and no peer is known to have stored it.
     pub(crate) fn is_only_here(&self) -> bool {
-        self.copies_received == 0 && !self.is_acknowledged
+        self.copies_received == 0 && self.answer != Answer::Stored
+    }
+
+    /// Returns whether the peer on a link has the message or cannot get it.
+    pub(crate) fn is_settled_on(&self, link: LinkId) -> bool {
+        self.copies.get(link).is_some_and(|copies| copies.ack == Ack::Settled)
     }
 
     /// The other nodes on the retained paths.

@@ -53,7 +53,7 @@ pub(super) fn stopped(error: ShutdownError) -> Error {
         ShutdownError::Undelivered(_) => Error::failed(
             "the node stopped with messages that may be lost",
             why,
-            "send them again; with --data-dir, a node keeps such messages for its next start",
+            "have their senders send them again; with --data-dir, a node keeps such messages for its next start",
         ),
         ShutdownError::Storage(_) => Error::failed(
             "the node stopped without saving its last messages",

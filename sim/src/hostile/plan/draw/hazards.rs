@@ -16,6 +16,7 @@ use crate::topology::Bounds;
 mod applications;
 mod clocks;
 pub mod encryption;
+mod handover;
 pub(in crate::hostile) mod hosts;
 
 /// One hazard.
@@ -29,7 +30,7 @@ pub struct Hazard {
 }
 
 /// All hazards. Append new ones, because a hazard's RNG depends on its index.
-pub const ALL: [Hazard; 15] = [
+pub const ALL: [Hazard; 17] = [
     Hazard { name: "broken-links", one_in: 3, draw: break_links },
     Hazard { name: "links-made", one_in: 3, draw: make_links },
     Hazard { name: "least-limits", one_in: 6, draw: take_least_limits },
@@ -45,6 +46,8 @@ pub const ALL: [Hazard; 15] = [
     Hazard { name: "batching", one_in: 4, draw: batch },
     Hazard { name: "stepping-clocks", one_in: 4, draw: clocks::step },
     Hazard { name: "restored-backups", one_in: 4, draw: clocks::restore_backup },
+    Hazard { name: "mixed-limits", one_in: 4, draw: handover::mix_limits },
+    Hazard { name: "drains", one_in: 3, draw: handover::drain },
 ];
 
 impl Hazard {

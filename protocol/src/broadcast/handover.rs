@@ -1,0 +1,292 @@
+//! The handover: what a stopping node has to serve, and which messages may be lost with it.
+//!
+//! The node probes its neighbours for the messages that they are not known to have, and serves
+//! their requests as usual. It also tells them that it is stopping. A neighbour that keeps running
+//! answers with the messages that it [keeps](Verdict::Kept), and is responsible for them from then
+//! on. A message may be lost if
+//!
+//! - a neighbour, or a peer that has been declared dead, may lack it, and no neighbour keeps it; or
+//! - it originated here, and no peer has stored it.
+//!
+//! What every peer has needs no keeper, so a whole network can stop at once.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::form::withheld_from;
+use super::links::{LinkRecord, Links};
+use super::receipts::{self, PROBE_INTERVAL_MAX, PROBE_INTERVAL_MIN};
+use super::store::Store;
+use crate::datagram::extension::{RECEIPTS, Verdict};
+use crate::datagram::frame::Frame;
+use crate::effects::Effects;
+use crate::ids::link::{Link, LinkId, LinkState};
+use crate::ids::set::{IdRange, IdSet};
+use crate::ids::{MessageId, NodeId};
+use crate::time::Monotonic;
+
+/// The most ranges in one probe, and the most that one answer adds to a set.
+const RANGES_MAX: usize = 1_024;
+/// How long the last holder waits for a new link to come up, at least and in round trips. The link
+/// may replace a neighbour that has left, and lead to a node that lacks messages. It may also lead
+/// to a node that has just stopped, so its silence is no failure.
+const JOINING_WAIT_MIN: Duration = Duration::from_millis(500);
+const JOINING_ROUND_TRIPS: u32 = 8;
+
+/// What ordinary traffic has shown about the messages of the peer on one link.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Evidence {
+    pub(super) node: NodeId,
+    link: LinkId,
+    known_before: Monotonic,
+}
+
+impl Evidence {
+    pub(super) fn of(record: &LinkRecord) -> Self {
+        Self { node: record.link.node, link: record.link.id, known_before: record.known_before }
+    }
+
+    /// Returns the stored messages that the peer has stored or refused.
+    fn known(&self, store: &Store) -> IdSet {
+        let mut unknown = IdSet::default();
+        let recent = store.newest_first().take_while(|it| it.arrived >= self.known_before);
+        for record in recent.filter(|record| !record.is_settled_on(self.link)) {
+            unknown.insert(record.id);
+        }
+        without(store.held().iter(), &unknown).collect()
+    }
+}
+
+/// What is known about the peer on one link.
+#[derive(Debug, Default)]
+struct Peer {
+    link: LinkId,
+    /// The messages that it does not need: it has stored or refused them, or cannot receive them.
+    known: IdSet,
+    /// Those that it has said it does not store.
+    refused: IdSet,
+    /// Those that it has taken over.
+    kept: IdSet,
+    is_stopping: bool,
+    /// Whether it was a neighbour, went silent, and has not been alive since.
+    is_lost: bool,
+}
+
+/// The state of a node that is stopping.
+#[derive(Debug)]
+pub(super) struct Handover {
+    /// The messages that were stored at the start, and those that stopping neighbours name. Later
+    /// ones are left to the neighbour that sent them, or a stream would never let the node stop.
+    covered: IdSet,
+    /// The messages that originated here and that no peer had stored, and those of them that a
+    /// peer has stored since.
+    own: IdSet,
+    own_stored: IdSet,
+    /// The neighbours, and the peers that were lost.
+    peers: BTreeMap<NodeId, Peer>,
+    /// When the handover began or a link was last requested.
+    joining_since: Monotonic,
+    probe_at: Option<Monotonic>,
+    interval: Duration,
+}
+
+impl Handover {
+    pub(super) fn new(fx: &Effects, store: &Store, links: &Links, lost: &[Evidence]) -> Self {
+        let peer = |it: Evidence, is_lost| {
+            (it.node, Peer { link: it.link, known: it.known(store), is_lost, ..Peer::default() })
+        };
+        let linked = links.iter().map(|record| peer(Evidence::of(record), false));
+        Self {
+            covered: store.held().iter().filter(|it| fx.may_pass_on(it.first_id())).collect(),
+            own: receipts::only_here(store).map(IdRange::one).collect(),
+            own_stored: IdSet::default(),
+            peers: linked.chain(lost.iter().map(|it| peer(*it, true))).collect(),
+            joining_since: fx.now,
+            probe_at: Some(fx.now),
+            interval: PROBE_INTERVAL_MIN,
+        }
+    }
+
+    /// Covers a message that the node accepts although it is stopping.
+    pub(super) fn on_accepted(&mut self, id: MessageId) {
+        self.covered.insert(id);
+        self.own.insert(id);
+    }
+
+    /// Handles a link that is new or has changed its state.
+    pub(super) fn on_link(&mut self, now: Monotonic, link: Link) {
+        let is_replaced = |peer: &Peer| match peer.is_lost {
+            true => link.state == LinkState::Alive,
+            false => peer.link != link.id,
+        };
+        if self.peers.get(&link.node).is_none_or(is_replaced) {
+            self.peers.insert(link.node, Peer { link: link.id, ..Peer::default() });
+            self.joining_since = now;
+        }
+        self.probe_at = self.probe_at.map(|_| now);
+        self.interval = PROBE_INTERVAL_MIN;
+    }
+
+    /// Handles the end of a link. Only a peer that is lost remains this node's concern.
+    pub(super) fn on_link_down(&mut self, node: NodeId, is_lost: bool) {
+        if let Some(peer) = self.peers.get_mut(&node) {
+            peer.is_lost |= is_lost;
+            if !peer.is_lost {
+                self.peers.remove(&node);
+            }
+        }
+    }
+
+    /// Handles a peer's acknowledgement.
+    pub(super) fn on_got(&mut self, fx: &Effects, store: &Store, from: NodeId, ids: &[IdRange]) {
+        let is_old = fx.sessions.supports(from, RECEIPTS) == Some(false);
+        self.own_stored.extend(stored_among(store, ids));
+        let Some(peer) = self.peers.get_mut(&from) else { return };
+        peer.known.extend(stored_among(store, ids));
+        // An earlier release cannot say more than this.
+        if is_old {
+            peer.kept.extend(stored_among(store, ids));
+        }
+    }
+
+    pub(super) fn on_receipt(
+        &mut self,
+        fx: &Effects,
+        store: &Store,
+        from: NodeId,
+        (verdict, ids): (Verdict, &[IdRange]),
+    ) {
+        if verdict != Verdict::Refused {
+            self.own_stored.extend(stored_among(store, ids));
+        }
+        if verdict == Verdict::Stopping {
+            // Include those that are still being fetched from it.
+            let room = fx.config.limits.id_ranges_max.saturating_sub(self.covered.ranges());
+            let ids = ids.iter().copied().filter(|it| fx.may_pass_on(it.first_id()));
+            self.covered.extend(ids.take(room));
+        }
+        let Some(peer) = self.peers.get_mut(&from) else { return };
+        peer.known.extend(stored_among(store, ids));
+        match verdict {
+            Verdict::Refused => peer.refused.extend(stored_among(store, ids)),
+            Verdict::Kept => peer.kept.extend(stored_among(store, ids)),
+            Verdict::Stopping => peer.is_stopping = true,
+        }
+    }
+
+    /// Stops probing, because the node has told its neighbours that it is gone.
+    pub(super) fn on_leave(&mut self) {
+        self.probe_at = None;
+    }
+
+    pub(super) fn deadline(&self) -> Option<Monotonic> {
+        self.probe_at
+    }
+
+    /// Sends the probes if they are due.
+    pub(super) fn tick(&mut self, fx: &mut Effects, store: &Store, links: &Links) {
+        if self.probe_at.is_none_or(|at| fx.now < at) {
+            return;
+        }
+        let mut interval = self.interval;
+        for node in links.alive().map(|link| link.node) {
+            interval = interval.max(links.probe_rtt(node).smoothed().unwrap_or_default());
+            self.probe(fx, store, node);
+        }
+        self.probe_at = Some(fx.now + interval);
+        self.interval = (self.interval * 2).min(PROBE_INTERVAL_MAX);
+    }
+
+    fn probe(&mut self, fx: &mut Effects, store: &Store, node: NodeId) {
+        let withheld = withheld_from(fx, store, node).unwrap_or_default();
+        let Some(peer) = self.peers.get_mut(&node) else { return };
+        peer.known.extend(withheld.ids().iter());
+        peer.refused.extend(withheld.ids().iter());
+        let peer = &self.peers[&node];
+        let unkept = without(without(self.covered(store), &peer.kept), &peer.refused);
+        let unkept: Vec<IdRange> = unkept.take(RANGES_MAX).collect();
+        let own = without(self.only_here(store), &peer.refused);
+        let mut asked: IdSet = own.chain(self.lacking(store, node)).take(RANGES_MAX).collect();
+        match fx.sessions.supports(node, RECEIPTS) {
+            _ if unkept.is_empty() => {}
+            Some(true) => fx.send_receipt(node, Verdict::Stopping, unkept),
+            Some(false) => asked.extend(unkept),
+            None => fx.send(node, &fx.capability_probe()),
+        }
+        if !asked.is_empty() {
+            fx.counters.haves_sent += 1;
+            fx.send_timestamp(node);
+            fx.send_ids(node, Frame::Have, asked.ids().iter().collect());
+        }
+    }
+
+    /// Returns whether waiting longer would help no neighbour and save no message.
+    pub(super) fn is_done(
+        &self,
+        now: Monotonic,
+        store: &Store,
+        links: &Links,
+        is_dead: &dyn Fn(NodeId) -> bool,
+    ) -> bool {
+        if links.alive().any(|link| self.lacking(store, link.node).next().is_some()) {
+            return false;
+        }
+        let rtt = links.rtt.probe.smoothed().unwrap_or_default();
+        let is_joining = links.iter().any(|record| record.link.state == LinkState::Joining)
+            && now.since(self.joining_since) < JOINING_WAIT_MIN.max(rtt * JOINING_ROUND_TRIPS);
+        if is_joining && without(self.covered(store), &self.kept(links)).next().is_some() {
+            return false;
+        }
+        self.at_risk(store, links, is_dead).next().is_none()
+    }
+
+    /// Returns the messages that may be lost if the node stops now. Ranges may overlap.
+    pub(super) fn at_risk<'a>(
+        &'a self,
+        store: &'a Store,
+        links: &'a Links,
+        is_dead: &'a dyn Fn(NodeId) -> bool,
+    ) -> impl Iterator<Item = IdRange> {
+        let kept = self.kept(links);
+        let counts = move |(node, peer): &(&NodeId, &Peer)| match peer.is_lost {
+            true => is_dead(**node),
+            false => links.to(**node).is_some_and(LinkRecord::is_retained_for),
+        };
+        let lacking = self.peers.iter().filter(counts);
+        let lacking = lacking.flat_map(move |(node, _)| self.lacking(store, *node));
+        let unkept = lacking.flat_map(move |it| kept.ids().missing_in(it).collect::<Vec<_>>());
+        self.only_here(store).chain(unkept)
+    }
+
+    fn covered<'a>(&'a self, store: &'a Store) -> impl Iterator<Item = IdRange> {
+        self.covered.ids().iter().flat_map(|range| store.held().common_with(range))
+    }
+
+    fn only_here<'a>(&'a self, store: &'a Store) -> impl Iterator<Item = IdRange> {
+        without(self.own.ids().iter(), &self.own_stored).flat_map(|it| store.held().common_with(it))
+    }
+
+    /// Returns the covered messages that a peer may lack.
+    fn lacking<'a>(&'a self, store: &'a Store, node: NodeId) -> impl Iterator<Item = IdRange> {
+        let peer = self.peers.get(&node).into_iter();
+        peer.flat_map(move |peer| without(self.covered(store), &peer.known))
+    }
+
+    /// Returns the messages that live neighbours have taken over, unless these are stopping too.
+    fn kept(&self, links: &Links) -> IdSet {
+        let peers = links.alive().filter_map(|link| self.peers.get(&link.node));
+        peers.filter(|peer| !peer.is_stopping).flat_map(|peer| peer.kept.ids().iter()).collect()
+    }
+}
+
+fn without(ranges: impl Iterator<Item = IdRange>, set: &IdSet) -> impl Iterator<Item = IdRange> {
+    ranges.flat_map(|range| set.ids().missing_in(range))
+}
+
+/// Returns the stored messages among those that a peer names, so that it cannot fill the memory.
+pub(super) fn stored_among<'a>(
+    store: &'a Store,
+    ids: &'a [IdRange],
+) -> impl Iterator<Item = IdRange> {
+    ids.iter().flat_map(|range| store.held().common_with(*range)).take(RANGES_MAX)
+}
