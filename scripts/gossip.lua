@@ -17,6 +17,7 @@ local MAGIC, VERSION, TAG_BYTES = string.char(0x67, 0xc5), 2, 16
 local RELAYS_MAX = 16
 local ABOUT_MAX = 36
 local SIGNAL_DATA_BYTES_MAX = 1024
+local DATES_MAX = 24
 local ROUND_MS_MIN, ROUND_MS_MAX, ROUNDS_MAX = 10, 1000, 1000
 -- The default of `suspect-after`: a longer silence is shown.
 local HEARD_LATELY_MS = 2000
@@ -383,6 +384,13 @@ local about = struct({ { "id", id }, { "number", u32 } }, ProtoField.string, fun
   return part.id.value
 end)
 
+-- When a message was sent; its value is the id.
+local dated = struct(
+  { { "id", id }, { "age_ms", u64 }, { "sent_at", time } },
+  ProtoField.string,
+  function(part) return part.id.value end
+)
+
 --------------------------------------------------------------------------------------------------
 -- Words for the Info column
 --------------------------------------------------------------------------------------------------
@@ -615,7 +623,8 @@ local function has_bit(number, bit)
 end
 
 -- The feature bits of a capabilities frame, by position.
-local feature_names = { [0] = "queries", [1] = "chunks", [2] = "signals", [3] = "clocks", [4] = "receipts" }
+local feature_names =
+  { [0] = "queries", "chunks", "signals", "clocks", "receipts", "dates" }
 
 local features = {
   declare = function(abbr, name)
@@ -926,6 +935,11 @@ local extensions = {
   end),
   [16] = extension_kind("large_back_pressure", { { "wave", u64 } }, function()
     return "asks all to hold large messages"
+  end),
+  [17] = extension_kind("dates", { { "dated", list(dated) } }, function(e)
+    return "dates " .. enumerated(e.dated, "nothing")
+  end, function(e)
+    if #e.dated > DATES_MAX then refuse("%d dates", #e.dated) end
   end),
 }
 

@@ -277,7 +277,7 @@ impl Handle {
     ///
     /// The same as [`Handle::subscribe`].
     pub fn reader(&self, topic: Option<&str>, start: StartAt) -> Result<Reader, Error> {
-        Ok(Reader::new(&self.0.queue, topic.map(str::parse).transpose()?, start)?)
+        Ok(Reader::new(&self.0.queue, topic.map(str::parse).transpose()?, start, None)?)
     }
 
     /// Asks the cluster for its members. One that does not answer within three seconds is listed as

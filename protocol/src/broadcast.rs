@@ -45,6 +45,7 @@ use crate::time::Monotonic;
 
 mod anti_entropy;
 mod chunk_set;
+mod dates;
 mod delivery;
 pub(crate) mod downloads;
 mod flow_control;

@@ -248,6 +248,11 @@ impl Node {
         ranges.map(|range| MessageId { origin: range.origin, sequence: range.first + range.more })
     }
 
+    /// Returns whether any id of a sender is known.
+    pub fn knows_sender(&self, origin: crate::Origin) -> bool {
+        self.broadcast.store.origins.listing(origin).is_some()
+    }
+
     /// Returns whether anti-entropy offers a message to peers.
     pub fn offers(&self, id: MessageId) -> bool {
         self.broadcast.store.origins.offered().contains(id)

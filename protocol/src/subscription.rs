@@ -6,17 +6,18 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
+use std::time::Duration;
 
 pub use cursor::{Cursor, Position};
 use serde::{Deserialize, Serialize};
 
 use crate::broadcast::Broadcast;
-use crate::broadcast::store::{Record, Slot, Store};
+use crate::broadcast::store::{Moment, Record, Slot, Store};
 use crate::ids::set::IdRange;
 use crate::ids::topic::Topic;
 use crate::ids::{MessageId, Origin};
 use crate::report::delivery::{Gap, Item, Message, Stamp};
-use crate::time::Monotonic;
+use crate::time::{Monotonic, Now};
 
 mod cursor;
 
@@ -34,7 +35,9 @@ const SKIPPED_MAX: usize = 4_096;
 pub enum StartAt {
     /// With each sender's first message. Those that are no longer retained are a gap.
     Beginning,
-    /// After the messages that the node has received so far.
+    /// With the messages sent from now on. Older ones are skipped even if they arrive later, if
+    /// their age shows it. An age may be too low by a second per hop, and is not relayed by release
+    /// 0.1.1.
     Now,
     /// After the positions of an earlier subscription.
     Cursor(Cursor),
@@ -79,17 +82,34 @@ pub struct Subscription {
     live_from: u64,
     /// The number of positions that the cursor had after it was last pruned.
     pruned_to: usize,
+    /// Messages sent before this are skipped.
+    start: Option<Moment>,
 }
 
 /// What comes next from one sender. Gaps sort first.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Next {
-    Gap { first: MessageId, last: u64 },
-    Message { stamp: Stamp, slot: u64 },
+    Gap {
+        first: MessageId,
+        last: u64,
+    },
+    /// All up to this one were sent before the subscription's start.
+    Skip {
+        last: MessageId,
+    },
+    Message {
+        stamp: Stamp,
+        slot: u64,
+    },
 }
 
 impl Subscription {
-    pub(crate) fn new(broadcast: &Broadcast, topic: Option<Topic>, start: StartAt) -> Self {
+    pub(crate) fn new(
+        now: Monotonic,
+        broadcast: &Broadcast,
+        topic: Option<Topic>,
+        start: StartAt,
+    ) -> Self {
         let store = &broadcast.store;
         let new = Self { topic, live_from: store.messages.end, ..Self::default() };
         match start {
@@ -100,38 +120,43 @@ impl Subscription {
             }
             StartAt::Now => {
                 let mut cursor = Cursor::default();
-                let given_up = broadcast.delivery.iter().flat_map(|delivery| {
+                let missing = broadcast.delivery.iter().flat_map(|delivery| {
                     let last =
-                        |origin| MessageId { origin, sequence: delivery.gaps.given_up(origin) };
+                        |origin| MessageId { origin, sequence: delivery.gaps.highest(origin) };
                     delivery.gaps.origins().map(last).filter(|id| id.sequence > 0)
                 });
                 let known = store.known().iter().map(|range| MessageId {
                     origin: range.origin,
                     sequence: range.first + range.more,
                 });
-                for id in known.chain(given_up) {
+                for id in known.chain(missing) {
                     if cursor.get(id.origin).is_none_or(|position| position.id < id) {
                         let stamp_time = store.get(id).map(|record| record.first_copy().stamp());
                         cursor.extend([Position::new(id, stamp_time)]);
                     }
                 }
-                Self { skipped: cursor.clone(), cursor, ..new }
+                let start = Some(Moment::before(now, Duration::ZERO));
+                Self { skipped: cursor.clone(), cursor, start, ..new }
             }
         }
     }
 
-    pub(crate) fn read(
-        &mut self,
-        now: Monotonic,
-        broadcast: &Broadcast,
-        senders_max: usize,
-    ) -> Batch {
+    /// Skips the messages that are older than `age` at `now`, as [`StartAt::Now`] does for those
+    /// that are older than the node's last input.
+    #[doc(hidden)]
+    pub fn skip_older_than(&mut self, now: Now, age: Duration) {
+        self.start = Some(Moment::before(now.monotonic, age));
+    }
+
+    pub(crate) fn read(&mut self, now: Now, broadcast: &Broadcast, senders_max: usize) -> Batch {
         let mut batch = Batch::default();
         // The consumer applies skipped positions after a batch's items. So those left over from
         // earlier batches must be reported before any new item.
-        if self.skipped.positions().len() == 0 && !broadcast.history.holds_subscriptions(now) {
+        if self.skipped.positions().len() == 0
+            && !broadcast.history.holds_subscriptions(now.monotonic)
+        {
             self.find_pending(broadcast);
-            self.merge(broadcast, &mut batch.items);
+            self.merge(now, broadcast, &mut batch.items);
             self.prune(broadcast, senders_max);
         }
         batch.skipped.extend(std::iter::from_fn(|| self.skipped.pop_first()).take(SKIPPED_MAX));
@@ -179,12 +204,12 @@ impl Subscription {
     }
 
     /// Merges the pending senders by stamp until the batch is full.
-    fn merge(&mut self, broadcast: &Broadcast, items: &mut Vec<Item>) {
+    fn merge(&mut self, now: Now, broadcast: &Broadcast, items: &mut Vec<Item>) {
         let store = &broadcast.store;
         let pending = std::mem::take(&mut self.pending);
         let heads = pending.into_iter().filter_map(|origin| {
             self.verify(store, origin);
-            self.next_of(broadcast, origin).map(Reverse)
+            self.next_of(now, broadcast, origin).map(Reverse)
         });
         let mut heads: BinaryHeap<_> = heads.collect();
         let (mut steps, mut bytes) = (0, 0);
@@ -197,6 +222,10 @@ impl Subscription {
                 Next::Gap { first, last } => {
                     let item = Item::Gap(Gap::new(first.origin, first.sequence, last));
                     (Position::after(&item), Some(item))
+                }
+                Next::Skip { last } => {
+                    let stamp_time = store.get(last).map(|record| record.first_copy().stamp());
+                    (Position::new(last, stamp_time), None)
                 }
                 Next::Message { stamp, slot } => {
                     let record = store.at(Slot(slot)).filter(|record| self.wants(record));
@@ -212,12 +241,12 @@ impl Subscription {
             } else {
                 self.skipped.extend([position]);
             }
-            heads.extend(self.next_of(broadcast, position.id.origin).map(Reverse));
+            heads.extend(self.next_of(now, broadcast, position.id.origin).map(Reverse));
         }
         self.pending.extend(heads.into_iter().map(|Reverse(next)| match next {
-            Next::Gap { first: id, .. } | Next::Message { stamp: Stamp { id, .. }, .. } => {
-                id.origin
-            }
+            Next::Gap { first: id, .. }
+            | Next::Skip { last: id }
+            | Next::Message { stamp: Stamp { id, .. }, .. } => id.origin,
         }));
     }
 
@@ -240,10 +269,13 @@ impl Subscription {
     }
 
     /// Returns `None` if the sender's next message is still awaited, or has not been sent.
-    fn next_of(&self, broadcast: &Broadcast, origin: Origin) -> Option<Next> {
+    fn next_of(&self, now: Now, broadcast: &Broadcast, origin: Origin) -> Option<Next> {
         let store = &broadcast.store;
         let done = self.cursor.get(origin).map_or(0, |position| position.id.sequence);
         let id = MessageId { origin, sequence: done.checked_add(1)? };
+        if let Some(sequence) = self.last_before_start(now, broadcast, id) {
+            return Some(Next::Skip { last: MessageId { origin, sequence } });
+        }
         if let Some(slot) = store.slot(id) {
             let stamp = Stamp { time: store.at(slot)?.first_copy().stamp(), id };
             return Some(Next::Message { stamp, slot: slot.0 });
@@ -258,6 +290,20 @@ impl Subscription {
         let end = awaited.into_iter().chain(stored).map(|range| range.first - 1).min();
         let last = end.unwrap_or(u64::MAX);
         (last > done).then_some(Next::Gap { first: id, last })
+    }
+
+    /// Returns a sequence number, from `next` on, up to which all were sent before the start.
+    fn last_before_start(&self, now: Now, broadcast: &Broadcast, next: MessageId) -> Option<u64> {
+        let (start, store, MessageId { origin, sequence }) = (self.start?, &broadcast.store, next);
+        let rest = IdRange { origin, first: sequence, more: u64::MAX - sequence };
+        let stored = store.held().common_with(rest).next();
+        let dates = [
+            stored.and_then(|range| store.date_near(range.first_id())),
+            store.date_of_evicted(origin),
+            broadcast.delivery.as_ref().and_then(|it| it.gaps.date(origin)),
+        ];
+        let old = dates.into_iter().flatten().filter(|date| date.is_before(start, now));
+        old.map(|date| date.sequence).filter(|last| *last >= sequence).max()
     }
 
     fn wants(&self, record: &Record) -> bool {

@@ -40,12 +40,13 @@ impl Client {
     }
 
     /// Turns the connection into a subscription to messages.
-    pub(crate) fn follow(
+    pub(crate) fn follow_since(
         self,
         topic: Option<Topic>,
         start: &StartAt,
+        since: Option<Duration>,
     ) -> Result<Option<Follower>, Error> {
-        self.0.follow(topic, start)
+        self.0.follow_since(topic, start, since)
     }
 }
 

@@ -70,3 +70,21 @@ fn rejects_unusable_cursor_file() {
     lab.run("follow-messages 1 --cursor .").misuses("a directory");
     lab.fails("follow-messages 1 --cursor missing/cursor");
 }
+
+#[test]
+fn from_now_outlives_the_follower_until_a_reboot() {
+    let lab = Lab::new();
+    lab.start("circular -n 1");
+    lab.ok("send-message 1 old");
+    Background::follow(&lab, "1 --from now --cursor cursor").end(Signal::KILL);
+    lab.ok("send-message 1 new");
+    // Without positions, as if the old message had arrived only after the follower was killed.
+    let path = lab.directory().join("cursor");
+    let mut cursor = parse(&fs::read_to_string(&path).unwrap());
+    cursor["positions"] = serde_json::json!([]);
+    fs::write(&path, cursor.to_string()).unwrap();
+    assert_eq!(texts(&followed(&lab, "1 --cursor cursor -n 1")), ["new"]);
+    cursor["since"]["boot_id"] = "another".into();
+    fs::write(&path, cursor.to_string()).unwrap();
+    assert_eq!(texts(&followed(&lab, "1 --cursor cursor -n 2")), ["old", "new"]);
+}

@@ -93,6 +93,7 @@ fn random_faults() {
             "restored-backups",
             "mixed-limits",
             "drains",
+            "short-lived-senders",
         ]);
         REGRESSION_SEEDS_WITH_HOSTS.into_iter().for_each(|seed| run(seed, &hazards));
         let hazards = hazards::enabled_except(&[
@@ -104,6 +105,7 @@ fn random_faults() {
             "restored-backups",
             "mixed-limits",
             "drains",
+            "short-lived-senders",
         ]);
         REGRESSION_SEEDS_WITH_HAZARDS.into_iter().for_each(|seed| run(seed, &hazards));
         REGRESSION_SEEDS.into_iter().for_each(|seed| run(seed, &[]));

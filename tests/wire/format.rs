@@ -223,7 +223,7 @@ const ECHO: &str = "16 00";
 const ADVERTISED: &str = "0f 01 09 00 cb007109 fb581b 01";
 const CAPABILITY_PROBE: &str = "0b 01 09 00 00000000 00";
 const OLD_ANSWER: &str = "0c 01 09 00 00000000 00";
-const CAPABILITIES: &str = "17 00 01 1f";
+const CAPABILITIES: &str = "17 00 01 3f";
 const UNKNOWN_EXTENSION: &str = "17 63 02 abcd";
 const REQUEST: &str = "17 01 08 02 08 09 07 05 00 01 00";
 const REQUEST_FOR_10: &str = "17 01 09 03 08 09 0a 07 05 00 01 00";
@@ -242,8 +242,9 @@ const RECEIPT_REFUSED: &str = "17 0f 06 00 01 08 01 01 00";
 const RECEIPT_STOPPING: &str = "17 0f 06 01 01 08 01 01 00";
 const RECEIPT_KEPT: &str = "17 0f 06 02 01 08 01 01 00";
 const LARGE_BACK_PRESSURE: &str = "17 10 01 07";
+const DATES: &str = "17 11 08 01 08 01 01 fbb80b 05";
 
-const ALL: [&str; 56] = [
+const ALL: [&str; 57] = [
     RUMOR,
     RELAYED,
     REPAIRED,
@@ -300,6 +301,7 @@ const ALL: [&str; 56] = [
     RECEIPT_STOPPING,
     RECEIPT_KEPT,
     LARGE_BACK_PRESSURE,
+    DATES,
 ];
 
 pub(crate) mod examples_shown;

@@ -51,6 +51,8 @@ pub(crate) struct FollowOptions {
     /// Whether the client takes the positions that remove a sender from its cursor. Release 0.1.1
     /// would save them in a file that it cannot read.
     pub(crate) prunes_cursor: bool,
+    /// Skips the messages that were sent before the host had this uptime.
+    pub(crate) since: Option<Duration>,
 }
 
 /// A response whose payloads are cut to [`EXCERPT_BYTES_MAX`].

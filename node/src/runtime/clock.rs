@@ -1,5 +1,7 @@
 //! System clock access. No other module reads a clock.
 
+use std::time::Duration;
+
 use gossip_protocol::{Monotonic, Now, Wall};
 use rustix::time::{ClockId, clock_gettime};
 
@@ -13,6 +15,17 @@ pub fn now() -> Now {
 #[must_use]
 pub fn monotonic() -> Monotonic {
     Monotonic(nanos(ClockId::Monotonic))
+}
+
+/// Returns the time since the host booted. Unlike [`monotonic`], it counts suspensions.
+#[doc(hidden)]
+#[must_use]
+pub fn uptime() -> Duration {
+    #[cfg(target_os = "linux")]
+    let clock = ClockId::Boottime;
+    #[cfg(not(target_os = "linux"))]
+    let clock = ClockId::Monotonic;
+    Duration::from_nanos(nanos(clock))
 }
 
 /// Reads a clock in nanoseconds. This bypasses libc, whose code and data are cold after a wake-up.

@@ -274,8 +274,13 @@ impl PayloadService for ControlPort {
         replicas::wait(&self.queue, id, wanted, timeout).map(|count| count as u64)
     }
 
-    fn follow(&self, topic: Option<Topic>, start: StartAt) -> Result<ReadBatch<'_>, Unanswered> {
-        let mut reader = Reader::new(&self.queue, topic, start)?;
+    fn follow(
+        &self,
+        topic: Option<Topic>,
+        start: StartAt,
+        since: Option<Duration>,
+    ) -> Result<ReadBatch<'_>, Unanswered> {
+        let mut reader = Reader::new(&self.queue, topic, start, since)?;
         // Return the first batch without waiting, because the client needs it to save its position.
         let read = move || {
             reader.take_start().or_else(|| reader.read(READ_WAIT)).ok_or(Unanswered::Closed)

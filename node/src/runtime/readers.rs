@@ -9,6 +9,7 @@ use std::time::Duration;
 use crossbeam_channel::{Receiver, Sender, bounded};
 use gossip_protocol::{Batch, Monotonic, Node, Now, StartAt, Subscription, Topic, Wall};
 
+use super::clock;
 use super::command_queue::{ANSWER_TIMEOUT, CommandQueue};
 use crate::control::Unanswered;
 
@@ -49,15 +50,22 @@ impl Drop for Loan {
 }
 
 impl Reader {
+    /// Messages sent before the host had the uptime `since` are skipped.
     pub(crate) fn new(
         queue: &Arc<CommandQueue>,
         topic: Option<Topic>,
         start: StartAt,
+        since: Option<Duration>,
     ) -> Result<Self, Unanswered> {
-        let (subscription, start) = queue.call(|runtime| {
+        let (subscription, start) = queue.call(move |runtime| {
             let is_from_now = start == StartAt::Now;
             let mut subscription = runtime.node.subscribe(topic, start);
-            let read = || runtime.node.read(runtime.clock.now(), &mut subscription);
+            // Read in this order, a delay between the two clocks skips less rather than more.
+            let (now, uptime) = (runtime.clock.now(), clock::uptime());
+            if let Some(since) = since.or(is_from_now.then_some(uptime)) {
+                subscription.skip_older_than(now, uptime.saturating_sub(since));
+            }
+            let read = || runtime.node.read(now, &mut subscription);
             let start = is_from_now.then(read);
             (Some(subscription), start)
         })?;

@@ -16,6 +16,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use super::dates::Dates;
 use super::form;
 use super::links::Links;
 use super::recovery::repair::Repair;
@@ -52,6 +53,7 @@ pub(crate) struct AntiEntropy {
     comparisons: BTreeMap<NodeId, Comparison>,
     /// Set when either side lacked a message, so that the next heartbeat and summary come sooner.
     pub(crate) out_of_step: bool,
+    pub(crate) dates: Dates,
 }
 
 /// The state of the comparison with one peer.
@@ -231,6 +233,7 @@ impl AntiEntropy {
     fn list_ranges(&mut self, cx: &mut Context<'_>, to: NodeId, first: MessageId) {
         let list_bytes_max = list_bytes_max(cx.fx, to);
         let (page, mut held, mut gone) = page_of_ranges(cx.store, first, list_bytes_max);
+        let evicted = gone.clone();
         if let Some(withheld) = cx.withheld_from(to) {
             gone.extend(held.iter().flat_map(|range| withheld.ids().common_with(*range)));
             held = held.iter().flat_map(|range| withheld.ids().missing_in(*range)).collect();
@@ -251,6 +254,7 @@ impl AntiEntropy {
         self.comparison(cx, to).listing_until = Some(until);
         cx.fx.counters.ranges_sent += 1;
         cx.fx.send(to, &Frame::Ranges(Box::new(Ranges { summary, page, held, gone })));
+        self.dates.send(cx.fx, cx.store, to, &evicted);
     }
 
     /// Answers a peer's listing with an offer.
@@ -295,8 +299,9 @@ impl AntiEntropy {
         let summary = self.summary(cx, list_bytes_max);
         let offer = Offer { summary, page: theirs.page, wanting, held };
         cx.fx.send(from, &Frame::Offer(Box::new(offer)));
-        cx.fx.send_ids(from, Frame::Lacks, gone);
+        cx.fx.send_ids(from, Frame::Lacks, gone.clone());
         cx.request(from);
+        self.dates.send(cx.fx, cx.store, from, &gone);
     }
 
     /// Handles the answer to a listing.

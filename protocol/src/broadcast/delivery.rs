@@ -93,7 +93,7 @@ impl Broadcast {
     pub(super) fn refuse(&mut self, fx: &mut Effects, rumor: &Rumor<'_>) {
         let id = rumor.id;
         if !self.store.knows(id) {
-            self.store.refuse_copy(rumor);
+            self.store.refuse_copy(fx.now, rumor);
             let gaps = &mut self.delivery.get_or_insert_default().gaps;
             if id.sequence > gaps.given_up(id.origin) {
                 gaps.report(Gap::new(id.origin, id.sequence, id.sequence));
@@ -293,7 +293,7 @@ impl Broadcast {
         first: u64,
         messages: impl IntoIterator<Item = (M, bool)>,
     ) -> Result<(), RestoreError> {
-        let floor = self.store.restore_evicted(evicted, first)?;
+        let floor = self.store.restore_evicted(fx.now, evicted, first)?;
         self.stamps.observe(fx.now, floor.saturating_sub(1));
         for (bytes, is_read) in messages {
             let stamp =

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use super::store::Store;
+use super::store::{Date, Store};
 use crate::ids::set::IdRange;
 use crate::ids::{MessageId, Origin};
 use crate::report::delivery::Gap;
@@ -50,6 +50,8 @@ struct Missing {
     timeouts: u8,
     /// The latest deadline that it was given.
     due: Monotonic,
+    /// The date of its last message that a peer has evicted.
+    date: Date,
 }
 
 /// Returns the unknown ids of `origin` above `after` and up to `last`.
@@ -127,6 +129,21 @@ impl Gaps {
     /// Returns the sequence number up to which unknown messages of `origin` are given up.
     pub(crate) fn given_up(&self, origin: Origin) -> u64 {
         self.senders.get(&origin).map_or(0, |sender| sender.given_up)
+    }
+
+    /// Returns the highest sequence number of `origin` that was missing when it was named.
+    pub(crate) fn highest(&self, origin: Origin) -> u64 {
+        self.senders.get(&origin).map_or(0, |sender| sender.highest)
+    }
+
+    pub(super) fn on_date(&mut self, origin: Origin, date: Date) {
+        if let Some(sender) = self.senders.get_mut(&origin) {
+            sender.date.update(date);
+        }
+    }
+
+    pub(crate) fn date(&self, origin: Origin) -> Option<Date> {
+        self.senders.get(&origin).map(|sender| sender.date)
     }
 
     pub(crate) fn origins(&self) -> impl Iterator<Item = Origin> {

@@ -6,6 +6,7 @@
 //! neighbours or timeouts.
 
 mod age;
+mod date;
 mod horizon;
 mod large;
 mod log;
@@ -13,6 +14,7 @@ mod origins;
 mod record;
 mod saved;
 
+pub(crate) use date::{Date, Moment};
 use horizon::Horizon;
 use large::Large;
 use log::Log;
@@ -289,7 +291,9 @@ impl Store {
         } else if self.messages.first >= self.expired_before {
             return None;
         }
+        let date = self.date_at(Slot(self.messages.first))?;
         let record = self.messages.pop_first()?;
+        self.origins.set_date(record.id.origin, date);
         self.origins.mark_evicted(record.id);
         self.forget_large(record.id);
         self.gone = self.gone.plus(Account::of(record.id));

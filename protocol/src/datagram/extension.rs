@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::datagram::codec;
 use crate::datagram::frame::{ABOUT_MAX, About};
-use crate::ids::NodeId;
 use crate::ids::set::IdRange;
+use crate::ids::{MessageId, NodeId};
 use crate::time::{Monotonic, Wall};
 
 /// The feature bit for forwarding and answering queries.
@@ -24,8 +24,10 @@ pub(crate) const SIGNALS: u8 = 4;
 pub(crate) const CLOCKS: u8 = 8;
 /// The feature bit for receipts, and for back-pressure that holds only large messages.
 pub(crate) const RECEIPTS: u8 = 16;
+/// The feature bit for the dates of evicted messages.
+pub(crate) const DATES: u8 = 32;
 /// All features of this release.
-pub(crate) const SUPPORTED: u8 = QUERIES | CHUNKS | SIGNALS | CLOCKS | RECEIPTS;
+pub(crate) const SUPPORTED: u8 = QUERIES | CHUNKS | SIGNALS | CLOCKS | RECEIPTS | DATES;
 
 /// The maximum number of nodes on a route, including both ends.
 pub(crate) const ROUTE_NODES_MAX: usize = 32;
@@ -36,6 +38,9 @@ pub(crate) const PAGE_BYTES: usize = 896;
 
 /// The most bytes of data in a custom signal, chosen so that it always fits in one packet.
 pub const SIGNAL_DATA_BYTES_MAX: usize = 1_024;
+
+/// The most dates in one frame, which then fits in one packet.
+pub(crate) const DATES_MAX: usize = 24;
 
 /// The first bytes of the BLAKE3 hash of a strategy's name.
 pub(crate) type StrategyTag = [u8; 4];
@@ -62,6 +67,16 @@ pub(crate) enum Extension {
     Receipt(Verdict, Vec<IdRange>),
     /// 16: a wave of back-pressure that holds only large messages.
     LargeBackPressure(u64),
+    /// 17: when evicted messages were sent.
+    Dates(Vec<Dated>),
+}
+
+/// The date of one message. The earlier messages of its sender are at least as old.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Dated {
+    pub(crate) id: MessageId,
+    pub(crate) age_ms: u64,
+    pub(crate) sent_at: Wall,
 }
 
 /// What a receipt says about its messages.
@@ -158,6 +173,7 @@ impl Extension {
             Self::Clock(reading) => (CLOCK, codec::encode(reading)),
             Self::Receipt(verdict, ids) => (15, codec::encode(&(verdict, ids))),
             Self::LargeBackPressure(wave) => (16, codec::encode(wave)),
+            Self::Dates(dates) => (17, codec::encode(dates)),
         }
     }
 
@@ -174,6 +190,7 @@ impl Extension {
             CLOCK => Self::Clock(prefix(body)?),
             15 => prefix(body).map(|(verdict, ids)| Self::Receipt(verdict, ids))?,
             16 => Self::LargeBackPressure(prefix(body)?),
+            17 => Self::Dates(prefix(body)?),
             _ => return None,
         };
         extension.is_valid().then_some(extension)
@@ -186,6 +203,7 @@ impl Extension {
             Self::Signal(CustomSignal { about, data, .. }) => {
                 return about.len() <= ABOUT_MAX && data.len() <= SIGNAL_DATA_BYTES_MAX;
             }
+            Self::Dates(dates) => return dates.len() <= DATES_MAX,
             Self::Request(request) => (&request.envelope, request.query.len() <= QUERY_BYTES_MAX),
             Self::Response(Response { envelope, outcome: Outcome::Page(page) }) => {
                 (envelope, (1..=PAGE_BYTES).contains(&page.bytes.len()))
@@ -204,7 +222,6 @@ mod tests {
     use super::*;
     use crate::datagram::frame::Frame;
     use crate::datagram::outbox::FRAME_BYTES_MAX;
-    use crate::ids::MessageId;
 
     fn response(route: Vec<NodeId>) -> Extension {
         let (length, offset, bytes) = (u32::MAX, u32::MAX, vec![255; PAGE_BYTES]);
@@ -235,6 +252,19 @@ mod tests {
         }
         for (kind, body) in [encoded(ABOUT_MAX + 1, 0), encoded(0, SIGNAL_DATA_BYTES_MAX + 1)] {
             assert_eq!(Extension::decode(kind, &body), None);
+        }
+    }
+
+    #[test]
+    fn dates_are_limited_to_one_packet() {
+        let id = MessageId::new(u32::MAX, u64::MAX, u64::MAX);
+        let dated = Dated { id, age_ms: u64::MAX, sent_at: Wall(u64::MAX) };
+        for count in [DATES_MAX, DATES_MAX + 1] {
+            let (kind, body) = Extension::Dates(vec![dated; count]).encode();
+            assert!(
+                codec::encode(&Frame::Extension { kind, body: &body }).len() <= FRAME_BYTES_MAX
+            );
+            assert_eq!(Extension::decode(kind, &body).is_some(), count == DATES_MAX);
         }
     }
 

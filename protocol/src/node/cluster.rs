@@ -166,6 +166,9 @@ impl Node {
     fn on_features(&mut self, from: NodeId, features: u64) {
         self.fx.sessions.set_features(from, features);
         self.compare_clock_with(from);
+        if let Some(from) = self.peer_addr(from) {
+            self.broadcast.anti_entropy.dates.on_features(&mut self.fx, from);
+        }
         if let (Some(from), Some(surveys)) = (self.peer_addr(from), &mut self.surveys) {
             surveys.capabilities.on_reply(&mut self.fx, from);
         }
@@ -193,6 +196,7 @@ impl Node {
                     self.broadcast.on_large_back_pressure(&mut self.fx, from.node, wave);
                 }
             }
+            Extension::Dates(dates) => self.broadcast.on_dates(&self.fx, &dates),
             Extension::Response(response) => {
                 self.surveys.get_or_insert_default().on_response(&mut self.fx, from.node, response);
             }

@@ -64,7 +64,7 @@ impl Node {
     /// The node keeps no state for it. Pass it to [`Node::read`] after each flush.
     #[must_use]
     pub fn subscribe(&self, topic: Option<Topic>, start: StartAt) -> Subscription {
-        Subscription::new(&self.broadcast, topic, start)
+        Subscription::new(self.fx.now, &self.broadcast, topic, start)
     }
 
     /// Returns the subscription's next items. Call it until the batch is empty.
@@ -73,7 +73,7 @@ impl Node {
     /// Messages that are stored together come in stamp order. If a node that has just started has
     /// earlier messages to fetch, it yields nothing until they arrive, for at most five seconds.
     pub fn read(&self, now: Now, subscription: &mut Subscription) -> Batch {
-        subscription.read(now.monotonic, &self.broadcast, self.fx.config.limits.id_ranges_max)
+        subscription.read(now, &self.broadcast, self.fx.config.limits.id_ranges_max)
     }
 
     /// Removes and returns the oldest gap that the node has found.

@@ -33,7 +33,7 @@ impl Node {
     /// Encodes the known ids that are not [stored](Node::stored), and the logical clock.
     #[must_use]
     pub fn save_evicted(&self) -> Vec<u8> {
-        self.broadcast.store.save_evicted(self.broadcast.stamps.floor)
+        self.broadcast.store.save_evicted(self.fx.now, self.broadcast.stamps.floor)
     }
 
     /// Fills the store of a new node. `evicted` was saved when the stored messages began at `first`,

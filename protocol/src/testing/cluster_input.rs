@@ -6,11 +6,11 @@ use crate::config::ClusterOptions;
 use crate::datagram::codec;
 use crate::datagram::discovery::{CONTACTS_MAX, Discover, Discovery, Identity};
 use crate::datagram::extension::{
-    CustomSignal, Envelope, Extension, Outcome, PAGE_BYTES, Page, QUERY_BYTES_MAX, ROUTE_NODES_MAX,
-    Request, Response, SIGNAL_DATA_BYTES_MAX, Verdict,
+    CustomSignal, Dated, Envelope, Extension, Outcome, PAGE_BYTES, Page, QUERY_BYTES_MAX,
+    ROUTE_NODES_MAX, Request, Response, SIGNAL_DATA_BYTES_MAX, Verdict,
 };
 use crate::datagram::frame::{About, Component, Frame};
-use crate::ids::{NodeId, Origin, PeerAddr};
+use crate::ids::{MessageId, NodeId, Origin, PeerAddr};
 use crate::report::survey::{MemberInfo, Query, QueryResult};
 use crate::report::{PeerInfo, PeerState};
 use crate::testing::erratic;
@@ -75,9 +75,15 @@ impl Input<'_> {
         }
     }
 
+    fn dated(&mut self) -> Dated {
+        let id = MessageId::new(self.skewed_u32(), self.skewed_u64(), self.skewed_u64());
+        Dated { id, age_ms: self.skewed_u64(), sent_at: Wall(self.skewed_u64()) }
+    }
+
     /// Appends an extension frame for the node under test, which runs the surveys with these ids.
     pub(super) fn put_extension(&mut self, sender: NodeId, surveys: &[u64], to: &mut Vec<u8>) {
-        let extension = match self.below(9) {
+        let extension = match self.below(10) {
+            9 => Extension::Dates((0..self.below(4)).map(|_| self.dated()).collect()),
             8 => Extension::LargeBackPressure(self.skewed_u64()),
             7 => {
                 let verdict = [Verdict::Refused, Verdict::Stopping, Verdict::Kept];

@@ -117,3 +117,89 @@ fn clock_step_back_expires_nothing() {
     let id = table.node(1).send(Now { wall: Wall(1), ..now }, b"banana", 1).unwrap();
     assert!(table.node(1).holds(id));
 }
+
+/// Starts node 2 with a subscription from now, a second before its network is up. Node 1 sends
+/// "new" during that second. Returns what the subscription yields.
+fn read_with_late_network(table: &mut Table) -> Vec<String> {
+    table.run(SECOND * 3);
+    table.start(2, 100, &[1]);
+    let mut subscription = table.node(2).subscribe(None, StartAt::Now);
+    table.passes = Box::new(|_, _, _| false);
+    table.run(SECOND / 2);
+    table.send(1, "new");
+    table.run(SECOND / 2);
+    table.passes = Box::new(|_, _, _| true);
+    let mut items = Vec::new();
+    for _ in 0..100 {
+        table.run(SECOND / 5);
+        let now = table.now();
+        items.extend(table.node(2).read(now, &mut subscription).items);
+    }
+    shown(&items)
+}
+
+#[test]
+fn start_now_skips_late_history_whatever_its_clock() {
+    for wall in [Wall(1), Wall(1 << 60)] {
+        let mut table = pair(1_000);
+        let now = Now { wall, ..table.now() };
+        for _ in 0..500 {
+            table.node(1).send_anyway(now, b"old", 1).unwrap();
+        }
+        assert_eq!(read_with_late_network(&mut table), ["new"]);
+        assert_eq!(table.held(2), 501);
+    }
+}
+
+#[test]
+fn start_now_skips_gaps_from_before() {
+    for is_restored in [false, true] {
+        let mut table = pair(1);
+        for incarnation in 2..40 {
+            table.start(2, incarnation, &[1]);
+            table.send(2, "old");
+            table.run(SECOND);
+        }
+        table.send(1, "old");
+        table.run(SECOND * 3);
+        if is_restored {
+            let node = table.node(1);
+            let (evicted, first) = (node.save_evicted(), node.stored().start);
+            let saved = [(node.save_message(first).unwrap(), false)];
+            table.start(1, 2, &[2]);
+            let now = table.now();
+            table.node(1).restore(now, Some(&evicted), first, saved).unwrap();
+        }
+        table.kill(2);
+        assert_eq!(read_with_late_network(&mut table), ["new"]);
+        assert!(table.node(2).delivery_status().gaps >= 38);
+    }
+}
+
+#[test]
+fn start_now_reports_gaps_from_after() {
+    let mut table = pair(1);
+    let mut subscription = table.node(2).subscribe(None, StartAt::Now);
+    table.passes = Box::new(|_, _, _| false);
+    table.send(1, "a");
+    table.send(1, "b");
+    table.run(SECOND * 3);
+    table.passes = Box::new(|_, _, _| true);
+    table.run(SECOND * 20);
+    let now = table.now();
+    assert_eq!(shown(&table.node(2).read(now, &mut subscription).items), ["1..=1", "b"]);
+}
+
+#[test]
+fn clock_jump_during_restart_skips_nothing() {
+    let mut table = pair(100);
+    let mut subscription = table.node(2).subscribe(None, StartAt::Now);
+    table.send(1, "new");
+    let saved = [(table.node(1).save_message(0).unwrap(), false)];
+    table.start(1, 2, &[2]);
+    let ahead = Now { wall: Wall(1 << 60), ..table.now() };
+    table.node(1).restore(ahead, None, 0, saved).unwrap();
+    table.run(SECOND * 10);
+    let now = table.now();
+    assert_eq!(shown(&table.node(2).read(now, &mut subscription).items), ["new"]);
+}

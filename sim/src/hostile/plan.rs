@@ -139,14 +139,40 @@ impl Plan {
         if has_room && simulation.held_up() > HELD_UP_FOR + allowance {
             return Err(format!("a sender was held up for {:?}", simulation.held_up()).into());
         }
-        Ok(Outcome {
+        let outcome = Outcome {
             messages: simulation.sent(),
             datagrams: simulation.traffic().datagrams,
             elapsed: simulation.elapsed(),
             everywhere_after,
             rest_after,
             held_up: simulation.held_up(),
-        })
+        };
+        self.check_from_now(simulation, allowance)?;
+        Ok(outcome)
+    }
+
+    /// Restarts a node that has a late subscriber, in a network at rest. All messages are then old
+    /// enough for their age to show it, so a subscription from now must yield only a new one.
+    fn check_from_now(
+        &self,
+        simulation: &mut Simulation,
+        allowance: Duration,
+    ) -> Result<(), Box<dyn Error>> {
+        let living = simulation.living();
+        let mut late = (1..).zip(&self.applications).filter(|(_, it)| it.subscribes_at.is_some());
+        let Some((node, application)) = late.find(|(node, _)| living.contains(node)) else {
+            return Ok(());
+        };
+        simulation.crash(node);
+        let subscribes_at = Some(simulation.elapsed());
+        let application = Application { subscribes_at, is_after_rest: true, ..application.clone() };
+        simulation.set_application(node, application);
+        simulation.start(node);
+        simulation.run_for(CHECK_INTERVAL)?;
+        let text = "from now".into();
+        simulation.act(&Action::Send { node: living[living.len() / 2], text, relays: 1 });
+        simulation.run_for(QUIET_FOR)?;
+        check_delivered(simulation, allowance)
     }
 
     /// Waits until all nodes have all messages: the overlay is connected, and no node lacks a

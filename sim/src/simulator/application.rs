@@ -48,6 +48,10 @@ pub struct Application {
     pub replicas: usize,
     /// How long it may take to hand messages over before it leaves.
     pub hand_over_timeout: Duration,
+    /// The virtual time from which it reads, and then only what is sent from that moment on.
+    pub(crate) subscribes_at: Option<Duration>,
+    /// Whether the network has long been at rest by then, so that nothing older may be read.
+    pub(crate) is_after_rest: bool,
 }
 
 /// An [`Application`] and its state, which outlives the node.
@@ -118,6 +122,9 @@ impl Simulation {
     pub fn set_application(&mut self, node: u32, application: Application) {
         let at = node as usize - 1;
         let running = self.applications.get_or_insert_default().of(at);
+        if running.behaviour.subscribes_at != application.subscribes_at {
+            running.subscriber = Subscriber::default();
+        }
         running.behaviour = application;
         running.subscriber.unsubscribe();
         self.ask(node, |_, _| ());
@@ -143,18 +150,21 @@ impl Simulation {
         count
     }
 
-    /// Describes the first undelivered message, if any: a message known to a node or its neighbours
-    /// that the node's subscriber has neither read nor been told is lost. Nodes without a neighbour
-    /// are exempt.
+    /// Describes the first message that a node knows or knew, or a neighbour lists, and that the
+    /// node's subscriber has neither read nor found in a gap. Nodes without a neighbour are exempt.
     #[must_use]
     pub fn undelivered(&self) -> Option<String> {
         let all = self.applications.as_ref()?;
         self.alive().find_map(|member| {
             let (me, neighbours) = (member.id.0, self.neighbours(member.id.0));
             let subscriber = &all.running.get(me as usize - 1)?.subscriber;
-            let nodes = neighbours.iter().flat_map(|peer| [*peer, me]);
-            let mut known = nodes.filter_map(|node| self.node(node)).flat_map(Node::last_known);
-            let id = known.find(|id| !subscriber.has_passed(*id))?;
+            let node = self.node(me).filter(|_| !neighbours.is_empty())?;
+            let listed =
+                neighbours.iter().filter_map(|it| self.node(*it)).flat_map(Node::last_listed);
+            let sent = &self.checker.sent;
+            let forgotten = sent.iter().filter(|(id, it)| it.is_at(member) && !node.knows(**id));
+            let mut known = listed.chain(node.last_known()).chain(forgotten.map(|(id, _)| *id));
+            let id = known.find(|id| !subscriber.has_accounted_for(*id, node, sent))?;
             Some(format!("node {me} has neither delivered {id} nor reported a gap"))
         })
     }
@@ -196,6 +206,7 @@ impl Simulation {
     pub(super) fn on_accepted(&mut self, at: usize, id: MessageId, bytes: usize) {
         let Some(all) = &mut self.applications else { return };
         all.holders.on_accepted(at, id, bytes);
+        all.holders.stamps.extend(self.checker.sent.get(&id).map(|sent| (id, sent.stamp_time)));
         let running = all.of(at);
         if running.behaviour.replicas > 0 {
             running.unconfirmed.push((id, self.at + nanos(REPLICAS_TIMEOUT)));
@@ -252,6 +263,9 @@ impl Simulation {
         {
             drain.check(&all.holders, (members, at), &all.running[at].met)?;
         }
+        let has_disks = || all.running.iter().any(|it| it.disk.is_used());
+        let has_disks =
+            all.running.get(at).is_some_and(|it| it.subscriber.is_late()) && has_disks();
         let Running { behaviour, subscriber, disk, audit_at, .. } = all.of(at);
         if behaviour.save_interval.is_some_and(|interval| disk.saved_at + nanos(interval) <= time)
             && member.number == member.id
@@ -263,7 +277,11 @@ impl Simulation {
             *audit_at = time + nanos(AUDIT_INTERVAL);
         }
         subscriber.on_step(node, time, &checker.sent, &out.events);
-        if !behaviour.stalled.contains(&Duration::from_nanos(time)) {
+        let elapsed = Duration::from_nanos(time);
+        if !behaviour.stalled.contains(&elapsed) && behaviour.subscribes_at <= Some(elapsed) {
+            if behaviour.subscribes_at.is_some() {
+                subscriber.read_late(time, member.now(time), behaviour.is_after_rest, has_disks);
+            }
             let Application { filter, keeps_items, .. } = &*behaviour;
             subscriber.read(
                 node,

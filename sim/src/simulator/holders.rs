@@ -15,6 +15,8 @@ pub(super) struct Holders {
     bytes: BTreeMap<MessageId, usize>,
     /// For each member index, the member's own messages that no other member had at the last check.
     unshared: BTreeMap<usize, Vec<MessageId>>,
+    /// The stamp of each message, which shows whether a node may have forgotten it.
+    pub(super) stamps: BTreeMap<MessageId, u64>,
 }
 
 impl Holders {
@@ -24,14 +26,14 @@ impl Holders {
     }
 
     pub(super) fn on_end(&mut self, member: &Member, sent: impl Iterator<Item = MessageId>) {
-        for id in sent.filter(|id| knows(member, *id)) {
+        for id in sent.filter(|id| knows(member, *id, &self.stamps)) {
             self.ended.entry(id).or_default().insert((member.id, member.number));
         }
     }
 
     /// Returns `(member ID, node number)` for each node that has stored or refused a message.
     fn of(&self, members: &[Member], id: MessageId) -> impl Iterator<Item = (NodeId, NodeId)> {
-        let running = members.iter().filter(move |member| knows(member, id));
+        let running = members.iter().filter(move |member| knows(member, id, &self.stamps));
         let ended = self.ended.get(&id).into_iter().flatten().copied();
         running.map(|member| (member.id, member.number)).chain(ended)
     }
@@ -88,6 +90,8 @@ impl Holders {
     }
 }
 
-fn knows(member: &Member, id: MessageId) -> bool {
-    member.node.as_ref().is_some_and(|node| node.knows(id))
+fn knows(member: &Member, id: MessageId, stamps: &BTreeMap<MessageId, u64>) -> bool {
+    member.node.as_ref().is_some_and(|node| {
+        node.knows(id) || stamps.get(&id).is_some_and(|stamp| node.is_behind_horizon(id, *stamp))
+    })
 }

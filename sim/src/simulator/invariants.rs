@@ -416,7 +416,10 @@ impl Checker {
     /// Checks that a node accepted each message once, even if it has no subscriber.
     pub(super) fn check_once(&mut self, at: u64, member: &Member) {
         let Some(node) = &member.node else { return };
-        let known = self.sent.keys().filter(|id| node.knows(**id)).count() as u64;
+        let knew = |(id, sent): &(&MessageId, &Sent)| {
+            node.knows(**id) || node.is_behind_horizon(**id, sent.stamp_time)
+        };
+        let known = self.sent.iter().filter(knew).count() as u64;
         let delivered = node.counters().delivered;
         if delivered > known {
             self.violated(

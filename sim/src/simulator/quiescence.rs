@@ -35,12 +35,16 @@ impl Simulation {
         let has_message = |sent: &Sent, id, member: &Member| {
             let knows = || member.node.as_ref().is_some_and(|node| node.knows(id));
             let is_refused = sent.bytes > member.message_bytes_max;
-            sent.is_at(member) || (member.is_silent || is_refused) && knows()
+            // A message from behind the horizon is refused; `undelivered` checks for its gap.
+            let refuses = |node: &Node| node.is_behind_horizon(id, sent.stamp_time);
+            sent.is_at(member)
+                || (member.is_silent || is_refused) && knows()
+                || member.node.as_deref().is_some_and(refuses)
         };
         self.checker.sent.iter().find_map(|(id, sent)| {
             let holds = |node: &u32| {
                 let node = self.members[*node as usize - 1].node.as_ref();
-                node.is_some_and(|node| node.holds(*id))
+                node.is_some_and(|node| node.offers(*id))
             };
             self.alive().filter(|member| !has_message(sent, *id, member)).find_map(|member| {
                 let holder = self.neighbours(member.id.0).into_iter().find(holds)?;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use gossip_protocol::{
     Cursor, Event, Gap, Item, Message, MessageId, Node, Now, Origin, Position, StartAt,
-    Subscription, Topic,
+    Subscription, Topic, Wall,
 };
 
 use super::invariants::{Sent, Stamp};
@@ -32,6 +32,10 @@ pub(super) struct Subscriber {
     subscription: Option<Subscription>,
     /// The last id of each sender that was read, skipped or inside a gap.
     positions: BTreeMap<Origin, Position>,
+    /// The last sequence number of each position that the node has pruned.
+    pruned: BTreeMap<Origin, u64>,
+    has_read_gap: bool,
+    late: Option<Late>,
     /// The senders for which the node knows of a message that this subscriber has not reached yet.
     delayed: BTreeMap<Origin, Delay>,
     /// The longest gap timeout that the node has had. The timeout varies with the RTT.
@@ -42,6 +46,40 @@ pub(super) struct Subscriber {
     /// between the stamp and the [slow time](slow_time) then.
     stamp_offset: Option<i128>,
     pub(super) items: Vec<Item>,
+}
+
+/// A subscription to what is sent from some moment on.
+#[derive(Clone, Copy, Debug)]
+struct Late {
+    /// That moment, and the current time.
+    since: u64,
+    time: u64,
+    /// The node's wall clock.
+    wall: Wall,
+    has_subscribed: bool,
+    /// Whether every older message has to be skipped.
+    is_strict: bool,
+    /// Whether any node has saved messages, whose age then depends on its wall clock.
+    has_disks: bool,
+}
+
+impl Late {
+    fn elapsed(&self) -> Duration {
+        Duration::from_nanos(self.time - self.since)
+    }
+
+    /// Returns whether the wall clocks place a message after the subscription's start.
+    fn looks_new(&self, sent: &Sent) -> bool {
+        sent.sent_at <= self.wall && self.wall.since(sent.sent_at) <= self.elapsed()
+    }
+
+    fn must_skip(&self, sent: &Sent) -> bool {
+        self.is_strict && sent.at < self.since && !self.looks_new(sent)
+    }
+
+    fn may_skip(&self, sent: &Sent) -> bool {
+        sent.at <= self.since || (self.has_disks && !self.looks_new(sent))
+    }
 }
 
 /// The wait for a sender's next message.
@@ -67,7 +105,42 @@ impl Subscriber {
     }
 
     /// Whether the subscriber has read or skipped this message, or read a gap that includes it.
-    pub(super) fn has_passed(&self, id: MessageId) -> bool {
+    pub(super) fn is_late(&self) -> bool {
+        self.late.is_some()
+    }
+
+    /// Call it before each [`Subscriber::read`] of a subscription that begins with the first call.
+    pub(super) fn read_late(&mut self, time: u64, now: Now, is_strict: bool, has_disks: bool) {
+        let (since, has_subscribed) = self.late.map_or((time, false), |it| (it.since, true));
+        self.late =
+            Some(Late { since, time, wall: now.wall, has_subscribed, is_strict, has_disks });
+    }
+
+    /// Returns whether a message was read, skipped or inside a gap. Forgotten ids cannot be named,
+    /// so any gap stands for them.
+    pub(super) fn has_accounted_for(&self, id: MessageId, node: &Node, sent: &AllSent) -> bool {
+        let is_forgotten = |sent: &Sent| {
+            node.is_behind_horizon(id, sent.stamp_time)
+                && (self.has_read_gap || self.late.is_some_and(|late| late.may_skip(sent)))
+        };
+        self.has_passed(id)
+            || self.pruned.get(&id.origin).is_some_and(|last| id.sequence <= *last)
+            || (!node.knows(id) && sent.get(&id).is_some_and(is_forgotten))
+    }
+
+    /// Checks that an item is not from before a late subscription. The gap before a sender's new
+    /// message is exempt, because no peer may know its age.
+    fn check_new(&self, item: &Item, sent: &AllSent) -> Result<(), String> {
+        let (Some(late), id) = (self.late, Position::after(item).id) else { return Ok(()) };
+        let last =
+            if let Item::Gap(_) = item { MessageId { sequence: u64::MAX, ..id } } else { id };
+        if sent.range(id..=last).all(|(_, sent)| late.must_skip(sent)) {
+            return Err(format!("read {item:?}, which was sent before it subscribed"));
+        }
+        Ok(())
+    }
+
+    fn has_passed(&self, id: MessageId) -> bool {
         id.sequence <= self.position(id.origin)
     }
 
@@ -121,7 +194,11 @@ impl Subscriber {
         loop {
             let subscription = self.subscription.get_or_insert_with(|| {
                 let cursor = Cursor::from(self.positions.values().copied().collect::<Vec<_>>());
-                node.subscribe(filter.cloned(), StartAt::Cursor(cursor))
+                let is_new = self.late.is_some_and(|late| !late.has_subscribed);
+                let start = if is_new { StartAt::Now } else { StartAt::Cursor(cursor) };
+                let mut subscription = node.subscribe(filter.cloned(), start);
+                self.late.inspect(|late| subscription.skip_older_than(now, late.elapsed()));
+                subscription
             });
             let batch = node.read(now, subscription);
             if batch.is_empty() {
@@ -136,9 +213,18 @@ impl Subscriber {
                     }
                     Item::Gap(gap) => check_gap(gap, node, sent).map(|()| gap.first)?,
                 };
+                self.check_new(item, sent)?;
+                self.has_read_gap |= matches!(item, Item::Gap(_));
                 self.advance(first, Position::after(item), filter, sent)?;
             }
             for position in batch.skipped {
+                if position.id.sequence == 0 {
+                    let last = self.position(position.id.origin);
+                    let pruned = self.pruned.entry(position.id.origin).or_default();
+                    *pruned = last.max(*pruned);
+                    self.positions.remove(&position.id.origin);
+                    continue;
+                }
                 let next = MessageId { sequence: position.id.sequence + 1, ..position.id };
                 self.advance(next, position, filter, sent)?;
             }
@@ -149,7 +235,7 @@ impl Subscriber {
     }
 
     /// Advances the sender's position to `position`. Any ids skipped before `first` must belong to
-    /// topics that `filter` excludes.
+    /// topics that `filter` excludes, or precede a late subscription.
     fn advance(
         &mut self,
         first: MessageId,
@@ -165,8 +251,12 @@ impl Subscriber {
             filter.zip(sent.get(id)).is_some_and(|(filter, sent)| sent.topic != *filter)
         };
         let passed = self.position(origin) + 1..first.sequence;
-        let mut passed = passed.map(|sequence| MessageId { origin, sequence });
-        if let Some(id) = passed.find(|id| !is_filtered(id)) {
+        let passed = passed.map(|sequence| MessageId { origin, sequence });
+        // The age of one message stands for all earlier ones.
+        let is_old = |id: &MessageId| {
+            self.late.zip(sent.get(id)).is_some_and(|(late, sent)| late.may_skip(sent))
+        };
+        if let Some(id) = passed.rev().take_while(|id| !is_old(id)).find(|id| !is_filtered(id)) {
             return Err(format!("skipped {id} without a gap"));
         }
         self.positions.insert(origin, position);
@@ -190,6 +280,8 @@ impl Subscriber {
                 }
             }
         }
+        // Nothing is awaited from a sender that the node has forgotten.
+        self.delayed.retain(|origin, _| node.knows_sender(*origin));
         if self.delayed.is_empty() {
             return Ok(());
         }

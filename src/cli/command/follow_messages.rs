@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use gossip_node::runtime::clock;
 use gossip_protocol::{Batch, Cursor, Item, StartAt, Topic};
 
 use crate::cli::args::node_choice::{self, NodeChoice};
@@ -99,14 +100,22 @@ fn shell_command(text: &str) -> Result<String, &'static str> {
 /// Delivers messages until a signal, a closed stdout, `--count` or `--timeout`.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let opened = args.cursor.as_deref().map(|path| CursorFile::open(path, args.topic.as_ref()));
-    let (file, saved) = opened.transpose()?.unzip();
+    let (mut file, saved) = opened.transpose()?.unzip();
+    let saved = saved.flatten();
+    let since = match &mut file {
+        Some(file) if saved.is_some() => file.since(),
+        _ if args.from == Beginning::Start => None,
+        Some(file) => Some(file.begin_at(clock::uptime())),
+        None => Some(clock::uptime()),
+    };
     let stop = Stop::watch(args.timeout)?;
     let mut consumer = Consumer {
         global,
         args,
         stop: &stop,
         zone: TimeZone::system(),
-        cursor: saved.flatten().or((args.from == Beginning::Start).then(Cursor::default)),
+        cursor: saved.or((args.from == Beginning::Start).then(Cursor::default)),
+        since,
         file,
         delivered: 0,
     };
@@ -133,6 +142,8 @@ struct Consumer<'a> {
     zone: TimeZone,
     /// What has been delivered; `None` until the node has said where "now" is.
     cursor: Option<Cursor>,
+    /// For `--from now`, the uptime of the host when it first began.
+    since: Option<Duration>,
     file: Option<CursorFile>,
     /// The number of messages delivered.
     delivered: u64,
@@ -140,7 +151,7 @@ struct Consumer<'a> {
 
 impl Consumer<'_> {
     fn follow(&mut self) -> Result<(), Error> {
-        let mut source = Source::connect(self.global, self.args, &self.start())?;
+        let mut source = Source::connect(self.global, self.args, &self.start(), self.since)?;
         // A file that cannot be written fails before anything is delivered.
         self.save()?;
         let mut is_announced = false;

@@ -30,7 +30,7 @@ const RELAYED: &str = "00 08 01 01 fd15cd853dfe9c9717 03 00 02 02 08 09 06 62616
 const HAVE: &str = "01 01 08 01 01 00";
 
 /// Frames from node 9, each with the text that follows "node 9" in the Info column.
-const INFO_TEXTS: [(&str, &str); 55] = [
+const INFO_TEXTS: [(&str, &str); 56] = [
     (RELAYED, "passes on 8.1 “banana”, hop 2 (8 ➜ 9)"),
     (
         "00 08 02 01 fd15cd853dfe9c9717 03 01 fb2c01 03 08 00 09 06 62616e616e61",
@@ -91,6 +91,7 @@ const INFO_TEXTS: [(&str, &str); 55] = [
     ("17 10 01 07", "asks all to hold large messages"),
     ("17 0d 0b 9796546c 05 01 08 01 01 02 00", "sends custom signal 5 about 8.1"),
     ("17 0d 09 9796546c 06 00 02 abcd", "sends custom signal 6 with 2 bytes"),
+    ("17 11 08 01 08 01 01 fbb80b 05", "dates 8.1"),
     ("17 00 05 fb0001 abcd", "supports no queries"),
     ("17 01 09 03 08 09 0a 07 05 00 01 00", "queries members (8 ➜ 9 ➜ 10)"),
     ("17 01 07 02 09 0a 07 05 00 00", "queries something unknown (9 ➜ 10)"),

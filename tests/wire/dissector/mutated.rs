@@ -200,6 +200,7 @@ fn skips_same_extensions_as_node() {
         "gossip.clock",
         "gossip.receipt",
         "gossip.large_back_pressure",
+        "gossip.dates",
     ];
     let rows = Pcap::of(&corpus).into_tshark(lab.directory()).fields("gossip", &fields);
     assert_eq!(rows.len(), corpus.len());

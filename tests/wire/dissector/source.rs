@@ -115,6 +115,7 @@ fn constants_match_rust_source() {
         ("RELAYS_MAX", RELAYS_MAX.to_string()),
         ("ABOUT_MAX", ABOUT_MAX.to_string()),
         private_constant("extension.rs", "SIGNAL_DATA_BYTES_MAX"),
+        private_constant("extension.rs", "DATES_MAX"),
         ("ROUND_MS_MIN", ROUND_MS_MIN.to_string()),
         ("ROUND_MS_MAX", ROUND_MS_MAX.to_string()),
         ("ROUNDS_MAX", ROUNDS_MAX.to_string()),

@@ -20,3 +20,19 @@ fn lacks_redirects_request() {
     assert_eq!(bench.feed(10, have), [(addr(10), hex("02 00"))]);
     assert_eq!(bench.feed(8, LACKS), [(addr(10), hex(TIMESTAMP)), (addr(10), hex(WANT))]);
 }
+
+#[test]
+fn dated_gap_is_skipped_from_now() {
+    use gossip_protocol::StartAt;
+
+    let mut bench = Bench::new().joined();
+    let mut subscription = bench.node.subscribe(None, StartAt::Now);
+    assert_eq!(bench.feed(8, DATES), []);
+    for _ in 0..7 {
+        bench = bench.joined();
+        bench.pass(1_000);
+    }
+    let batch = bench.node.read(at(bench.now), &mut subscription);
+    assert_eq!((batch.items.len(), batch.skipped.len()), (0, 1));
+    assert_eq!(bench.node.delivery_status().gaps, 1);
+}

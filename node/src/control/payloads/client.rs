@@ -214,15 +214,23 @@ impl PayloadClient {
     /// # Errors
     ///
     /// The same as [`Client::ask`].
-    pub fn follow(
+    pub fn follow(self, topic: Option<Topic>, start: &StartAt) -> Result<Option<Follower>, Error> {
+        self.follow_since(topic, start, None)
+    }
+
+    /// Like [`PayloadClient::follow`], and skips the messages that were sent before the host had
+    /// the [uptime](clock::uptime) `since`. A node of release 0.1.1 ignores that.
+    #[doc(hidden)]
+    pub fn follow_since(
         mut self,
         topic: Option<Topic>,
         start: &StartAt,
+        since: Option<Duration>,
     ) -> Result<Option<Follower>, Error> {
         if self.is_old {
             return Ok(None);
         }
-        self.ask_named::<()>(FOLLOW_OPTIONS, &FollowOptions { prunes_cursor: true })?;
+        self.ask_named::<()>(FOLLOW_OPTIONS, &FollowOptions { prunes_cursor: true, since })?;
         self.client.raise_timeout(STEP_TIMEOUT_MIN)?;
         let positions: Vec<Position> = match start {
             StartAt::Cursor(cursor) => cursor.positions().collect(),

@@ -58,7 +58,13 @@ pub(crate) trait PayloadService: Service {
 
     fn replicas(&self, id: MessageId, wanted: u64, timeout: Duration) -> Result<u64, Unanswered>;
 
-    fn follow(&self, topic: Option<Topic>, start: StartAt) -> Result<ReadBatch<'_>, Unanswered>;
+    /// See [`FollowOptions::since`].
+    fn follow(
+        &self,
+        topic: Option<Topic>,
+        start: StartAt,
+        since: Option<Duration>,
+    ) -> Result<ReadBatch<'_>, Unanswered>;
 
     /// Builds a response from the node's state.
     fn inspect(&self, read: fn(&Node) -> PayloadResponse) -> Result<PayloadResponse, Unanswered>;
@@ -87,7 +93,7 @@ pub(super) fn serve(stream: &mut TcpStream, service: &dyn PayloadService) -> io:
             PayloadRequest::Follow { topic, from_now } => {
                 let cursor = std::mem::take(&mut cursor);
                 let start = if from_now { StartAt::Now } else { StartAt::Cursor(cursor) };
-                match service.follow(topic, start) {
+                match service.follow(topic, start, options.since) {
                     Ok(read) => return follow(stream, read, &options),
                     Err(unanswered) => Err(unanswered),
                 }

@@ -5,9 +5,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Listing, Sender, Store};
+use super::{Date, Listing, Sender, Store};
 use crate::datagram::frame::Rumor;
 use crate::ids::{Incarnation, MessageId, Origin};
+use crate::time::Monotonic;
 
 /// Bounds on the messages of all forgotten senders.
 ///
@@ -55,7 +56,7 @@ impl Store {
     }
 
     /// Marks a message as known without storing it.
-    pub(crate) fn refuse_copy(&mut self, rumor: &Rumor<'_>) {
+    pub(crate) fn refuse_copy(&mut self, now: Monotonic, rumor: &Rumor<'_>) {
         let (id, stamp) = (rumor.id, rumor.stamp());
         if self.is_behind_horizon(id.origin, stamp) {
             self.refuse_forgotten(id, stamp);
@@ -63,6 +64,7 @@ impl Store {
             self.refuse(id);
             self.origins.on_heard(id.origin, stamp, Listing::Full);
         }
+        self.origins.set_date(id.origin, Date::new(id.sequence, rumor.sent_at, now, rumor.age()));
     }
 
     /// Marks the messages of `senders` for eviction, and with them all that arrived earlier.

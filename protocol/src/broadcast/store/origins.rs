@@ -8,6 +8,7 @@
 use std::collections::VecDeque;
 use std::sync::LazyLock;
 
+use super::Date;
 use crate::ids::by_origin::ByOrigin;
 use crate::ids::numbers::Numbers;
 use crate::ids::set::Ids;
@@ -35,6 +36,8 @@ pub(crate) struct OfOrigin {
     stamp: u64,
     heard: u64,
     listing: Listing,
+    /// The date of the last evicted or refused message.
+    date: Date,
 }
 
 /// What anti-entropy tells peers about a sender's ids.
@@ -132,6 +135,15 @@ impl Origins {
 
     pub(super) fn stamp(&self, origin: Origin) -> u64 {
         self.origins.get(origin).map_or(0, |entry| entry.stamp)
+    }
+
+    pub(super) fn date(&self, origin: Origin) -> Option<Date> {
+        self.origins.get(origin).map(|entry| entry.date)
+    }
+
+    /// Notes the date of a known message that is not stored.
+    pub(super) fn set_date(&mut self, origin: Origin, date: Date) {
+        self.origins.or_default(origin).date.update(date);
     }
 
     /// Notes the arrival of a message whose id has just become known.

@@ -2,7 +2,9 @@
 //!
 //! These bytes outlive releases. Append fields to the end of a tuple, and change none.
 
-use super::{Arrival, Horizon, Listing, SentCopies, Slot, Store};
+use std::time::Duration;
+
+use super::{Arrival, Date, Horizon, Listing, SentCopies, Slot, Store};
 use crate::config::RELAYS_MAX;
 use crate::datagram::frame::Rumor;
 use crate::datagram::{codec, path};
@@ -31,9 +33,10 @@ pub enum RestoreError {
 type MessageHead<'a> = (Rumor<'a>, &'a [u8], Wall, u32);
 /// The lowest stamp for the next message, and the account and ranges of the evicted ids.
 type Evicted = (u64, Account, Vec<IdRange>);
-/// What follows [`Evicted`] since release 0.1.2: the horizon, and the highest stamp of the sender
-/// of each range.
-type Senders = (Horizon, Vec<u64>);
+/// What follows [`Evicted`] since release 0.1.2: the horizon, and the sender of each range.
+type Senders = (Horizon, Vec<SavedSender>);
+/// The highest stamp, and the sequence number, send time and age in milliseconds of a [`Date`].
+type SavedSender = (u64, u64, Wall, u64);
 
 impl Store {
     pub(crate) fn save_message(&self, slot: Slot) -> Option<Vec<u8>> {
@@ -48,11 +51,15 @@ impl Store {
         Some(bytes)
     }
 
-    pub(crate) fn save_evicted(&self, stamp_floor: u64) -> Vec<u8> {
+    pub(crate) fn save_evicted(&self, now: Monotonic, stamp_floor: u64) -> Vec<u8> {
         let gone = self.known().iter().flat_map(|range| self.held().missing_in(range));
         let evicted: Evicted = (stamp_floor, self.gone, gone.collect());
-        let stamps = evicted.2.iter().map(|range| self.origins.stamp(range.origin)).collect();
-        let senders: Senders = (self.horizon.as_deref().copied().unwrap_or_default(), stamps);
+        let sender = |range: &IdRange| {
+            let date = self.origins.date(range.origin).unwrap_or_default();
+            (self.origins.stamp(range.origin), date.sequence, date.sent_at, date.age_ms(now))
+        };
+        let senders = evicted.2.iter().map(sender).collect();
+        let senders: Senders = (self.horizon.as_deref().copied().unwrap_or_default(), senders);
         codec::encode(&(evicted, senders))
     }
 
@@ -60,6 +67,7 @@ impl Store {
     /// lower bound for new stamps.
     pub(crate) fn restore_evicted(
         &mut self,
+        now: Monotonic,
         bytes: Option<&[u8]>,
         first: u64,
     ) -> Result<u64, RestoreError> {
@@ -67,16 +75,18 @@ impl Store {
             return Err(RestoreError::NotEmpty);
         }
         let decoded = bytes.map_or(Some(Default::default()), decode_evicted);
-        let ((stamp_floor, account, ranges), (horizon, stamps)) =
+        let ((stamp_floor, account, ranges), (horizon, senders)) =
             decoded.ok_or(RestoreError::Evicted)?;
         // The index must have room to grow.
         if first > u64::MAX / 2 {
             return Err(RestoreError::Evicted);
         }
-        for (range, stamp) in ranges.into_iter().zip(stamps) {
+        for (range, (stamp, sequence, sent_at, age_ms)) in ranges.into_iter().zip(senders) {
             self.origins
                 .insert_known_range(range.first_id(), range.last().ok_or(RestoreError::Evicted)?);
             self.origins.on_heard(range.origin, stamp, Listing::Full);
+            let date = Date::new(sequence, sent_at, now, Duration::from_millis(age_ms));
+            self.origins.set_date(range.origin, date);
         }
         self.horizon = (horizon != Horizon::default()).then(|| Box::new(horizon));
         (self.account, self.gone) = (account, account);
@@ -105,7 +115,7 @@ impl Store {
 fn decode_evicted(bytes: &[u8]) -> Option<(Evicted, Senders)> {
     let (evicted, used): (Evicted, _) = codec::decode_prefix(bytes).ok()?;
     let senders: Senders = match &bytes[used..] {
-        [] => (Horizon::unstamped(evicted.0), vec![0; evicted.2.len()]),
+        [] => (Horizon::unstamped(evicted.0), vec![SavedSender::default(); evicted.2.len()]),
         rest => codec::decode_prefix(rest).ok()?.0,
     };
     (senders.1.len() == evicted.2.len()).then_some((evicted, senders))

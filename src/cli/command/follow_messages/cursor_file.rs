@@ -10,7 +10,7 @@ use gossip_node::runtime::clock;
 use gossip_protocol::{Cursor, Monotonic, Topic};
 use rustix::io::Errno;
 
-use super::cursor_format::{self, BYTES_MAX, FormatError};
+use super::cursor_format::{self, BYTES_MAX, FormatError, Since};
 use crate::cli::Error;
 
 /// How often positions that only skip other topics are saved.
@@ -23,6 +23,7 @@ pub(super) struct CursorFile {
     path: PathBuf,
     topic: Option<Topic>,
     saved: Option<Cursor>,
+    since: Option<Since>,
     checked_at: Monotonic,
     /// Why stdout could not be synced. The kernel reports lost data only once, so a later sync that
     /// succeeds proves nothing.
@@ -43,19 +44,33 @@ impl CursorFile {
         let resolved = resolved.map_err(|error| Error::file("find", path, &error))?;
         let lock = lock(path, &beside(&resolved, ".lock"))?;
         // Another follower may have written it until now.
-        let saved = read(path, topic)?;
+        let (saved, since) = read(path, topic)?.unzip();
+        let since = since.flatten().filter(|since| boot_id().is_some_and(|id| id == since.boot_id));
         let (topic, checked_at) = (topic.cloned(), clock::monotonic());
         Ok((
             Self {
                 path: resolved,
                 topic,
                 saved: saved.clone(),
+                since,
                 checked_at,
                 output_error: None,
                 _lock: lock,
             },
             saved,
         ))
+    }
+
+    /// The uptime at which `--from now` began, unless the host has rebooted since.
+    pub(super) fn since(&self) -> Option<Duration> {
+        self.since.as_ref().map(|since| Duration::from_micros(since.uptime_us))
+    }
+
+    /// Notes that `--from now` begins at `uptime`, and returns that.
+    pub(super) fn begin_at(&mut self, uptime: Duration) -> Duration {
+        let uptime_us = u64::try_from(uptime.as_micros()).unwrap_or(0);
+        self.since = boot_id().map(|boot_id| Since { boot_id, uptime_us });
+        uptime
     }
 
     /// Whether the last call of [`CursorFile::save`] was a while ago.
@@ -77,7 +92,7 @@ impl CursorFile {
         if self.saved.as_ref() == Some(cursor) {
             return Ok(());
         }
-        let text = cursor_format::encode(self.topic.as_ref(), cursor);
+        let text = cursor_format::encode(self.topic.as_ref(), cursor, self.since.as_ref());
         if text.len() > BYTES_MAX {
             return Err(Error::failed(
                 format!("cannot write {}", self.path.display()),
@@ -102,7 +117,12 @@ impl CursorFile {
     }
 }
 
-fn read(path: &Path, topic: Option<&Topic>) -> Result<Option<Cursor>, Error> {
+/// Identifies the current boot of this host.
+fn boot_id() -> Option<String> {
+    procfs::sys::kernel::random::boot_id().ok().map(|id| id.trim().to_owned())
+}
+
+fn read(path: &Path, topic: Option<&Topic>) -> Result<Option<(Cursor, Option<Since>)>, Error> {
     let refusal = |why: String, next: &str| {
         Error::usage(format!("cannot use {} as a cursor", path.display()), why, next)
     };
@@ -119,7 +139,7 @@ fn read(path: &Path, topic: Option<&Topic>) -> Result<Option<Cursor>, Error> {
     File::open(path)
         .and_then(|file| file.take(BYTES_MAX as u64 + 1).read_to_end(&mut bytes))
         .map_err(|error| Error::file("read", path, &error))?;
-    let (saved_topic, cursor) = cursor_format::decode(&bytes).map_err(|error| {
+    let (saved_topic, cursor, since) = cursor_format::decode(&bytes).map_err(|error| {
         let next = match error {
             FormatError::Newer(_) => "use the release that wrote it, or a later one",
             FormatError::Corrupt(_) => "restore it, or remove it to begin at --from again",
@@ -136,7 +156,7 @@ fn read(path: &Path, topic: Option<&Topic>) -> Result<Option<Cursor>, Error> {
         let why = format!("it follows {}, not {}", name(saved_topic.as_ref()), name(topic));
         return Err(refusal(why, "use the same --topic as before, or another cursor file"));
     }
-    Ok(Some(cursor))
+    Ok(Some((cursor, since)))
 }
 
 fn lock(cursor: &Path, path: &Path) -> Result<File, Error> {

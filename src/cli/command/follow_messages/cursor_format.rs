@@ -40,7 +40,20 @@ struct Contents {
     format: u64,
     topic: Option<Topic>,
     positions: Vec<Entry>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    since: Option<Since>,
 }
+
+/// When `--from now` began. No wall clock is used, because one that is set back would make the
+/// follower skip new messages.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Since {
+    pub(super) boot_id: String,
+    pub(super) uptime_us: u64,
+}
+
+/// The topic that a cursor follows, if any, its positions, and its beginning.
+pub(super) type Saved = (Option<Topic>, Cursor, Option<Since>);
 
 /// Both fields are text, because many JSON tools round 64-bit integers.
 #[derive(Serialize, Deserialize)]
@@ -50,18 +63,23 @@ struct Entry {
     stamp_time: Option<String>,
 }
 
-pub(super) fn encode(topic: Option<&Topic>, cursor: &Cursor) -> String {
+pub(super) fn encode(topic: Option<&Topic>, cursor: &Cursor, since: Option<&Since>) -> String {
     let entry = |position: Position| Entry {
         id: position.id.to_string(),
         stamp_time: position.stamp_time.map(|time| format!("{time:016x}")),
     };
     let positions = cursor.positions().map(entry).collect();
-    let contents = Contents { kind: KIND.into(), format: FORMAT, topic: topic.cloned(), positions };
+    let contents = Contents {
+        kind: KIND.into(),
+        format: FORMAT,
+        topic: topic.cloned(),
+        positions,
+        since: since.cloned(),
+    };
     serde_json::to_string(&contents).expect("a cursor is plain data") + "\n"
 }
 
-/// Returns the topic that the cursor follows, if any, and the cursor.
-pub(super) fn decode(bytes: &[u8]) -> Result<(Option<Topic>, Cursor), FormatError> {
+pub(super) fn decode(bytes: &[u8]) -> Result<Saved, FormatError> {
     if bytes.len() > BYTES_MAX {
         return Err(FormatError::TooLarge);
     }
@@ -79,7 +97,8 @@ pub(super) fn decode(bytes: &[u8]) -> Result<(Option<Topic>, Cursor), FormatErro
         Err(error) if names_kind() => return Err(corrupt(error)),
         Err(_) => return Err(FormatError::Foreign),
     }
-    let Contents { topic, positions, .. } = serde_json::from_slice(bytes).map_err(corrupt)?;
+    let Contents { topic, positions, since, .. } =
+        serde_json::from_slice(bytes).map_err(corrupt)?;
     let mut senders = BTreeSet::new();
     let position = |(index, entry): (usize, &Entry)| {
         let invalid = |why| FormatError::Corrupt(format!("position {} {why}", index + 1));
@@ -91,7 +110,7 @@ pub(super) fn decode(bytes: &[u8]) -> Result<(Option<Topic>, Cursor), FormatErro
         Ok(Position::new(id, entry.stamp_time.as_deref().map(time).transpose()?))
     };
     let positions: Result<Vec<_>, _> = positions.iter().enumerate().map(position).collect();
-    Ok((topic, positions?.into()))
+    Ok((topic, positions?.into(), since))
 }
 
 fn parse_time(text: &str) -> Option<u64> {
@@ -124,8 +143,10 @@ mod tests {
         for seed in 0..2_000 {
             let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
             let (topic, cursor) = draw(&mut rng);
-            let mut bytes = encode(topic.as_ref(), &cursor).into_bytes();
-            assert_eq!(decode(&bytes), Ok((topic, cursor)), "seed {seed}");
+            let since = Since { boot_id: "ab-12".into(), uptime_us: rng.random() };
+            let since = rng.random_bool(0.5).then_some(since);
+            let mut bytes = encode(topic.as_ref(), &cursor, since.as_ref()).into_bytes();
+            assert_eq!(decode(&bytes), Ok((topic, cursor, since)), "seed {seed}");
             let cut = rng.random_range(0..bytes.len() - 1);
             assert!(decode(&bytes[..cut]).is_err(), "seed {seed}");
             for _ in 0..4 {
@@ -135,9 +156,9 @@ mod tests {
                     1 => bytes.insert(at, *b"019.@-\"[]{},:".choose(&mut rng).unwrap()),
                     _ => drop(bytes.remove(at)),
                 }
-                if let Ok((topic, cursor)) = decode(&bytes) {
-                    let again = decode(encode(topic.as_ref(), &cursor).as_bytes());
-                    assert_eq!(again, Ok((topic, cursor)), "seed {seed}");
+                if let Ok((topic, cursor, since)) = decode(&bytes) {
+                    let again = decode(encode(topic.as_ref(), &cursor, since.as_ref()).as_bytes());
+                    assert_eq!(again, Ok((topic, cursor, since)), "seed {seed}");
                 }
             }
         }

@@ -23,6 +23,8 @@ type Batches = Receiver<Result<Batch, client::Error>>;
 pub(super) struct Source<'a> {
     global: &'a Global,
     args: &'a Args,
+    /// Messages sent before the host had this uptime are skipped.
+    since: Option<Duration>,
     node: NodeId,
     batches: Batches,
 }
@@ -33,11 +35,12 @@ impl<'a> Source<'a> {
         global: &'a Global,
         args: &'a Args,
         start: &StartAt,
+        since: Option<Duration>,
     ) -> Result<Self, Error> {
         let node = args.node.local(global)?;
         let record = StateDir::from_env()?.load(&global.network)?;
-        let batches = read_ahead(node, subscribe(&record, node, args, start)?)?;
-        Ok(Self { global, args, node, batches })
+        let batches = read_ahead(node, subscribe(&record, node, args, start, since)?)?;
+        Ok(Self { global, args, since, node, batches })
     }
 
     pub(super) fn node(&self) -> NodeId {
@@ -91,7 +94,7 @@ impl<'a> Source<'a> {
             NodeChoice::Number(node) => *node,
             choice => choice.local(self.global)?,
         };
-        Ok(Some((node, subscribe(&record, node, self.args, start)?)))
+        Ok(Some((node, subscribe(&record, node, self.args, start, self.since)?)))
     }
 }
 
@@ -101,9 +104,12 @@ fn subscribe(
     node: NodeId,
     args: &Args,
     start: &StartAt,
+    since: Option<Duration>,
 ) -> Result<Option<Follower>, Error> {
     let client = record.client(node)?;
-    client.follow(args.topic.clone(), start).map_err(|error| Error::no_answer(node, &error))
+    client
+        .follow_since(args.topic.clone(), start, since)
+        .map_err(|error| Error::no_answer(node, &error))
 }
 
 /// Reads one batch ahead on a separate thread, so that signals are handled while the node is silent.

@@ -30,7 +30,7 @@ pub struct Hazard {
 }
 
 /// All hazards. Append new ones, because a hazard's RNG depends on its index.
-pub const ALL: [Hazard; 17] = [
+pub const ALL: [Hazard; 19] = [
     Hazard { name: "broken-links", one_in: 3, draw: break_links },
     Hazard { name: "links-made", one_in: 3, draw: make_links },
     Hazard { name: "least-limits", one_in: 6, draw: take_least_limits },
@@ -48,6 +48,8 @@ pub const ALL: [Hazard; 17] = [
     Hazard { name: "restored-backups", one_in: 4, draw: clocks::restore_backup },
     Hazard { name: "mixed-limits", one_in: 4, draw: handover::mix_limits },
     Hazard { name: "drains", one_in: 3, draw: handover::drain },
+    Hazard { name: "short-lived-senders", one_in: 5, draw: applications::draw_short_lived },
+    Hazard { name: "late-subscribers", one_in: 4, draw: applications::draw_late_subscribers },
 ];
 
 impl Hazard {

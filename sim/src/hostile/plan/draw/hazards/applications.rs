@@ -1,11 +1,13 @@
 //! The hazards that vary the applications on the nodes.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use gossip_protocol::Topic;
 use rand::RngExt;
 
 use crate::hostile::plan::draw::Draw;
+use crate::simulator::Action;
 
 fn topic(draw: &mut Draw) -> Topic {
     ["", "", "a", &"long".repeat(63)][draw.below(4)].parse().expect("a valid topic")
@@ -42,5 +44,27 @@ pub(super) fn draw(draw: &mut Draw) {
     if draw.rng.random_bool(0.3) {
         draw.node_options.retention_age =
             Some(Duration::from_millis(draw.rng.random_range(1_000..20_000)));
+    }
+}
+
+/// One node restarts and sends so often that all nodes have to forget senders.
+pub(super) fn draw_short_lived(draw: &mut Draw) {
+    let Some((node, _)) = super::two_up(draw) else { return };
+    let ranges_max = 2 * draw.nodes + draw.rng.random_range(16..32);
+    Arc::make_mut(&mut draw.options.limits).id_ranges_max = ranges_max as usize;
+    let starts = 2 * ranges_max;
+    let life = draw.faulty_for / starts;
+    for start in 0..starts {
+        let text = format!("start {start}");
+        draw.at(life * start, Action::Crash(node));
+        draw.at(life * start, Action::Start(node));
+        draw.at(life * start + life / 2, Action::Send { node, text, relays: 1 });
+    }
+}
+
+/// Some applications subscribe late, and only to what is sent from then on.
+pub(super) fn draw_late_subscribers(draw: &mut Draw) {
+    for at in 0..draw.applications.len() {
+        draw.applications[at].subscribes_at = draw.rng.random_bool(0.3).then(|| draw.time());
     }
 }

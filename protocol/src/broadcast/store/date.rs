@@ -1,0 +1,78 @@
+//! When messages were sent, which a node remembers after it has evicted them.
+
+use std::time::Duration;
+
+use super::{Slot, Store};
+use crate::ids::{MessageId, Origin};
+use crate::time::{Monotonic, Now, Wall};
+
+/// When a message was sent. The earlier messages of its sender are at least as old.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Date {
+    /// The message's sequence number; 0 if there is none.
+    pub(crate) sequence: u64,
+    /// By its sender's clock.
+    pub(crate) sent_at: Wall,
+    /// By its age, which is a lower bound.
+    moment: Moment,
+}
+
+/// An instant on this node's monotonic clock, which may precede that clock's epoch.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Moment(i64);
+
+impl Moment {
+    pub(crate) fn before(now: Monotonic, age: Duration) -> Self {
+        let now = i64::try_from(now.0).unwrap_or(i64::MAX);
+        Self(now - i64::try_from(age.as_nanos()).unwrap_or(i64::MAX))
+    }
+
+    fn age_ns(self, now: Monotonic) -> u64 {
+        Self::before(now, Duration::ZERO).0.saturating_sub(self.0).try_into().unwrap_or(0)
+    }
+}
+
+impl Date {
+    pub(crate) fn new(sequence: u64, sent_at: Wall, now: Monotonic, age: Duration) -> Self {
+        Self { sequence, sent_at, moment: Moment::before(now, age) }
+    }
+
+    pub(crate) fn age_ms(&self, now: Monotonic) -> u64 {
+        self.moment.age_ns(now) / 1_000_000
+    }
+
+    /// Keeps the date of the later message, or the earlier of two dates of one message.
+    pub(crate) fn update(&mut self, other: Self) {
+        if (other.sequence, self.moment) > (self.sequence, other.moment) {
+            *self = other;
+        }
+    }
+
+    /// Returns whether the message was sent before `start`.
+    ///
+    /// The age decides, because clocks may be wrong. But an age is too high if a holder's clock
+    /// jumped while it was down, so a send time between `start` and `now` overrules it.
+    pub(crate) fn is_before(&self, start: Moment, now: Now) -> bool {
+        let start_wall = Wall(now.wall.0.saturating_sub(start.age_ns(now.monotonic)));
+        self.moment < start && !(start_wall..=now.wall).contains(&self.sent_at)
+    }
+}
+
+impl Store {
+    /// Returns the date of a stored message.
+    pub(crate) fn date_at(&self, slot: Slot) -> Option<Date> {
+        let record = self.at(slot)?;
+        let age = self.age(slot, record.arrived)?;
+        Some(Date::new(record.id.sequence, record.sent_at, record.arrived, age))
+    }
+
+    /// Returns the date of a stored message, or else that of its sender's last evicted one.
+    pub(crate) fn date_near(&self, id: MessageId) -> Option<Date> {
+        self.slot(id).map_or_else(|| self.date_of_evicted(id.origin), |slot| self.date_at(slot))
+    }
+
+    /// Returns the date of a sender's last evicted or refused message.
+    pub(crate) fn date_of_evicted(&self, origin: Origin) -> Option<Date> {
+        self.origins.date(origin).filter(|date| date.sequence > 0)
+    }
+}
