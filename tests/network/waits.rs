@@ -1,5 +1,7 @@
 //! `wait-message`, `wait-network` and the summaries of `status`.
 
+use gossip_node::{Builder, NodeId};
+use gossip_protocol::PeerAddr;
 use serde_json::json;
 
 use crate::harness::Lab;
@@ -28,6 +30,24 @@ fn waits_for_message_coverage() {
     let reply = lab.json("wait-message 1.2 --timeout 1min");
     assert_eq!(reply["have"], 6);
     assert!(lab.fails("wait-message 2.1 --timeout 1ms").contains("there is no message 2.1"));
+}
+
+#[test]
+fn last_is_accepted_last_despite_wrong_clock() {
+    let lab = Lab::new();
+    lab.start("circular -n 3");
+    let record = lab.record();
+    let peers = record.nodes.iter().map(|it| PeerAddr { node: it.node, addr: it.addr });
+    let builder = Builder::new(record.key).listen(([127, 0, 0, 1], 0).into()).number(NodeId(9));
+    let ahead = builder.peers(peers).clock_skew_secs(86_400).spawn().unwrap();
+    ahead.send("", "ahead").unwrap();
+    lab.until_messages(1, 1);
+    lab.ok("send-message 1 later");
+    let status = lab.until("status", |status| {
+        let clocks = &status["networks"][0]["clocks"];
+        clocks["stamp_lead_us"].as_u64() > Some(86_000_000_000) && clocks["wrong"][0]["node"] == 9
+    });
+    assert_eq!(status["networks"][0]["last_message"]["id"], "1.1");
 }
 
 #[test]

@@ -319,6 +319,8 @@ mod tests {
     #[test]
     fn distant_slow_link_throttles_sender() {
         let mut table = ring_with_leaf(|config| config.limits_mut().messages_max = 400);
+        // Repairs go without an age, so that all copies have the same size.
+        table.node(8).fx.sessions.set_features(NodeId(9), 0);
         // Nine in ten of the messages get lost on the last link.
         let mut rumors = 0u32;
         table.passes = Box::new(move |_, to, frames| {

@@ -13,6 +13,8 @@ const ON_TOPIC_RELAYED: &str =
     "17 0a 21 08 01 01 fd15cd853dfe9c9717 03 00 02 02 08 09 06 62616e616e61 07 00 05 6361636865";
 const WITH_LEAD: &str =
     "17 0a 1b 09 01 01 fd16cd853dfe9c9717 03 00 01 01 09 06 636865727279 02 01 00";
+const WITH_AGE: &str =
+    "17 0a 1e 09 01 01 fd16cd853dfe9c9717 03 01 01 01 09 06 636865727279 05 01 00 fbd007";
 const WITHOUT_LEAD: &str = "00 09 01 01 fd16cd853dfe9c9717 03 00 01 01 09 06 636865727279";
 const LARGE_ON_TOPIC: &str =
     "17 03 3d 09 01 01 fd15cd853dfe9c9717 03 00 01 01 09 00 fb0608 HASH 07 00 05 6361636865";
@@ -23,7 +25,7 @@ fn cache() -> Topic {
 
 #[test]
 fn document_shows_examples() {
-    let all = [ON_TOPIC, ON_TOPIC_RELAYED, WITH_LEAD, WITHOUT_LEAD, LARGE_ON_TOPIC];
+    let all = [ON_TOPIC, ON_TOPIC_RELAYED, WITH_LEAD, WITH_AGE, WITHOUT_LEAD, LARGE_ON_TOPIC];
     assert!(all.into_iter().all(has));
 }
 
@@ -49,6 +51,16 @@ fn lead_requires_extension_support() {
         assert_sent(&bench.sent(), 10, CAPABILITY_PROBE);
         assert_sent(&bench.feed(10, reply), 10, expected);
     }
+}
+
+#[test]
+fn repair_states_age() {
+    let mut bench = Bench::new().joined();
+    bench.feed(8, RUMOR);
+    bench.node.send(at(0), b"cherry", 3).unwrap();
+    bench.sent();
+    bench.now = 2_000;
+    assert_sent(&bench.feed(10, "03 01 09 01 01 00"), 10, WITH_AGE);
 }
 
 #[test]

@@ -35,6 +35,6 @@ impl Store {
     pub(crate) fn expire(&mut self, now: Monotonic, age_max: Duration) {
         let is_kept = |at: &u64| self.age(Slot(*at), now).is_none_or(|age| age <= age_max);
         let (first, end) = (self.messages.first, self.messages.end);
-        self.expired_before = (first..end).find(is_kept).unwrap_or(end);
+        self.expired_before = (first..end).find(is_kept).unwrap_or(end).max(self.expired_before);
     }
 }
