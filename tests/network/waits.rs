@@ -44,10 +44,10 @@ fn last_is_accepted_last_despite_wrong_clock() {
     lab.until_messages(1, 1);
     lab.ok("send-message 1 later");
     let status = lab.until("status", |status| {
-        let clocks = &status["networks"][0]["clocks"];
-        clocks["stamp_lead_us"].as_u64() > Some(86_000_000_000) && clocks["wrong"][0]["node"] == 9
+        status["networks"][0]["clocks"]["stamp_lead_us"].as_u64() > Some(86_000_000_000)
     });
     assert_eq!(status["networks"][0]["last_message"]["id"], "1.1");
+    assert_eq!(status["networks"][0]["clocks"]["wrong"], json!([]), "nodes 1 to 3 agree");
 }
 
 #[test]
