@@ -20,10 +20,11 @@ const CRATES: [&str; 4] = [PROTOCOL, "node/src", "sim/src", "src"];
 const PURE: [&str; 4] = [PROTOCOL, "sim/src", "src/picture", "src/picture.rs"];
 
 /// The protocol's dependencies. None reads a clock, opens a socket or starts a thread.
-const PROTOCOL_DEPENDENCIES: [&str; 11] = [
+const PROTOCOL_DEPENDENCIES: [&str; 12] = [
     "bincode",
     "blake3",
     "chacha20poly1305",
+    "constant_time_eq",
     "rand",
     "schemars",
     "serde",

@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use crossbeam_channel::after;
 
+use super::frame;
+use super::handshake::{Challenge, Transcript, is_proven};
 use super::{FRAME_BYTES_MAX, Hello, RESPONSE_BYTES_MAX, Request, Response, Token, VERSION};
-use super::{frame, handshake};
 
 /// The delay before reconnecting to a busy node.
 const TRY_AGAIN_AFTER: Duration = Duration::from_millis(5);
@@ -95,7 +96,7 @@ impl Client {
     /// Both ends prove that they have `token` without sending it. The proofs cover the addresses of
     /// the connection, so it must not pass through a proxy. A program that answers like a node of
     /// release 0.1.1 or earlier is sent the token itself, unless a later node has proved itself to
-    /// this process at the same address.
+    /// this process on the same port.
     ///
     /// # Errors
     ///
@@ -138,12 +139,40 @@ impl Client {
         };
         let connect =
             || Ok(Self { stream: connect().map_err(failed(addr, timeout))?, addr, timeout });
-        let mut client = handshake::authenticate(connect, hello)?;
+        let mut client = connect()?;
+        if !client.prove(hello)? {
+            drop(client);
+            client = connect()?;
+            client.write(hello)?;
+        }
         let response = client.read_frame()?;
         match client.accept(response)? {
             Response::Done => Ok(client),
             _ => Err(Error::Rubbish(addr)),
         }
+    }
+
+    /// Checks the node's proof of the token and sends ours. Returns `false` if the node predates
+    /// that exchange and may be sent the token itself.
+    fn prove(&mut self, hello: &Hello) -> Result<bool, Error> {
+        let addr = self.addr;
+        let (transcript, opening) =
+            Transcript::begin(&self.stream, hello.token).map_err(failed(addr, self.timeout))?;
+        self.write(&opening)?;
+        let response = self.read_frame()?;
+        if response == Response::NotAllowed {
+            if !is_proven(addr.port()) {
+                return Ok(false);
+            }
+            let why = "the program there asks for the control token, which the node before it did \
+                       not; if that node was downgraded, run this command again";
+            return Err(Error::Io(addr, io::Error::new(ErrorKind::PermissionDenied, why)));
+        }
+        let Response::Done = self.accept(response)? else { return Err(Error::Rubbish(addr)) };
+        let (nonce, proof) = self.read_frame::<Challenge>()?.ok_or(Error::NotAllowed(addr))?;
+        let hello =
+            transcript.respond(&nonce, &proof, hello.version).ok_or(Error::Rubbish(addr))?;
+        self.write(&hello).map(|()| true)
     }
 
     /// Sends a request and waits for its response.

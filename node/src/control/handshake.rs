@@ -10,18 +10,16 @@
 //! stopped node's port cannot relay them to another node.
 //!
 //! Releases up to 0.1.1 take the first frame for a wrong token, and the client then reconnects and
-//! sends the token itself. Any program can imitate that refusal, so a process never falls back at
-//! an address where a node has proved itself before.
+//! sends the token itself. Any program can imitate that refusal, so a process never falls back on
+//! a port where a node has proved itself before.
 
-use std::collections::BTreeSet;
-use std::io::{self, ErrorKind};
+use std::io;
 use std::net::{IpAddr, SocketAddr, TcpStream};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use constant_time_eq::{constant_time_eq, constant_time_eq_32};
 
-use super::client::{Client, Error, failed};
 use super::{Hello, Response, Token, frame};
 use crate::key::random;
 
@@ -38,13 +36,15 @@ const CLIENT_PROOF: &str = "gossip-network 2026 control client v1";
 const NONCE_BYTES: usize = 16;
 type Nonce = [u8; NONCE_BYTES];
 /// The node's nonce and proof.
-type Challenge = Option<(Nonce, [u8; 32])>;
+pub(super) type Challenge = Option<(Nonce, [u8; 32])>;
 
-/// The addresses at which a node has proved itself to this process: at most one entry per port
-/// and loopback address. It is global so that it covers every reconnection of every client.
-fn proven() -> MutexGuard<'static, BTreeSet<SocketAddr>> {
-    static PROVEN: Mutex<BTreeSet<SocketAddr>> = Mutex::new(BTreeSet::new());
-    PROVEN.lock().unwrap_or_else(PoisonError::into_inner)
+/// One bit for each port on which a node has proved itself to this process. It is global so that it
+/// covers every reconnection of every client.
+static PROVEN: [AtomicU64; 1 << 10] = [const { AtomicU64::new(0) }; 1 << 10];
+
+/// Whether a node has ever proved itself to this process on this port.
+pub(super) fn is_proven(port: u16) -> bool {
+    PROVEN[usize::from(port / 64)].load(Ordering::Acquire) & (1 << (port % 64)) != 0
 }
 
 /// What the tag and both proofs of a connection depend on.
@@ -57,6 +57,23 @@ pub(super) struct Transcript {
 }
 
 impl Transcript {
+    /// Begins the client's side, and returns its first frame.
+    pub(super) fn begin(stream: &TcpStream, token: Token) -> io::Result<(Self, Hello)> {
+        let (client, node) = (stream.local_addr()?, stream.peer_addr()?);
+        let transcript = Self { token, client, node, client_nonce: random()? };
+        Ok((transcript, Hello { version: VERSION, token: transcript.opening() }))
+    }
+
+    /// Returns the client's second frame if the node's proof is right.
+    pub(super) fn respond(&self, nonce: &Nonce, proof: &[u8; 32], version: u32) -> Option<Hello> {
+        if !constant_time_eq_32(proof, &self.node_proof(nonce)) {
+            return None;
+        }
+        let port = self.node.port();
+        PROVEN[usize::from(port / 64)].fetch_or(1 << (port % 64), Ordering::AcqRel);
+        Some(Hello { version, token: self.client_proof(nonce, version) })
+    }
+
     fn hash(&self, context: &str, rest: &[&[u8]]) -> [u8; 32] {
         let mut hasher = blake3::Hasher::new_keyed(&blake3::derive_key(context, &self.token.0));
         for addr in [self.client, self.node] {
@@ -85,48 +102,6 @@ impl Transcript {
     fn client_proof(&self, node_nonce: &Nonce, version: u32) -> Token {
         Token(self.hash(CLIENT_PROOF, &[node_nonce, &version.to_le_bytes()]))
     }
-}
-
-/// Authenticates a connection made by `connect`. The node's next frame accepts or rejects it.
-pub(super) fn authenticate(
-    connect: impl Fn() -> Result<Client, Error>,
-    &Hello { version, token }: &Hello,
-) -> Result<Client, Error> {
-    let mut client = connect()?;
-    let (addr, failed) = (client.addr, failed(client.addr, client.timeout));
-    let transcript = Transcript {
-        token,
-        client: client.stream.local_addr().map_err(&failed)?,
-        node: client.stream.peer_addr().map_err(&failed)?,
-        client_nonce: random().map_err(|error| Error::Io(addr, error))?,
-    };
-    client.write(&Hello { version: VERSION, token: transcript.opening() })?;
-    let response = client.read_frame()?;
-    let token = match client.accept(response) {
-        Ok(Response::Done) => {
-            let (nonce, proof) =
-                client.read_frame::<Challenge>()?.ok_or(Error::NotAllowed(addr))?;
-            if !constant_time_eq_32(&proof, &transcript.node_proof(&nonce)) {
-                return Err(Error::Rubbish(addr));
-            }
-            proven().insert(transcript.node);
-            transcript.client_proof(&nonce, version)
-        }
-        Ok(_) => return Err(Error::Rubbish(addr)),
-        Err(Error::NotAllowed(_)) if proven().contains(&transcript.node) => {
-            let why = "the program there asks for the control token, which the node before it did \
-                       not; if that node was downgraded, run this command again";
-            return Err(Error::Io(addr, io::Error::new(ErrorKind::PermissionDenied, why)));
-        }
-        Err(Error::NotAllowed(_)) => {
-            drop(client);
-            client = connect()?;
-            token
-        }
-        Err(error) => return Err(error),
-    };
-    client.write(&Hello { version, token })?;
-    Ok(client)
 }
 
 /// What the node has learnt from a connection's first frame.

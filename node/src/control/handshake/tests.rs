@@ -1,18 +1,20 @@
-use std::net::{Ipv4Addr, TcpListener};
-use std::sync::atomic::{AtomicU8, Ordering};
+//! The handshake between this release, earlier ones, and programs without the token.
+
+use std::io::ErrorKind;
+use std::net::TcpListener;
 use std::thread;
 
 use super::*;
+use crate::control::client::{Client, Error};
 
 const TOKEN: Token = Token([1; 32]);
 const OTHER: Token = Token([2; 32]);
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Listens on a loopback address of its own, because the process remembers where it found a node.
+/// Listens on a port where no other test of this process has had a node.
 pub(in crate::control) fn listener() -> TcpListener {
-    static COUNT: AtomicU8 = AtomicU8::new(1);
-    let ip = Ipv4Addr::new(127, 0, 1, COUNT.fetch_add(1, Ordering::Relaxed));
-    TcpListener::bind((ip, 0)).unwrap()
+    let mut listeners = std::iter::repeat_with(|| TcpListener::bind("127.0.0.1:0").unwrap());
+    listeners.find(|it| !is_proven(it.local_addr().unwrap().port())).unwrap()
 }
 
 fn accept(listener: &TcpListener) -> TcpStream {

@@ -1,102 +1,105 @@
 //! Searches this process's memory for secrets that must have been erased.
 
-use std::fs::{self, File};
-use std::hint::black_box;
-use std::ops::Range;
-use std::os::unix::fs::FileExt;
+#[cfg(test)]
+mod tests {
+    use std::fs::{self, File};
+    use std::hint::black_box;
+    use std::ops::Range;
+    use std::os::unix::fs::FileExt;
 
-use zeroize::Zeroizing;
+    use zeroize::Zeroizing;
 
-use super::*;
-use crate::Outputs;
-use crate::config::scrubbed;
-use crate::datagram::sessions::keyring::seed_entropy;
-use crate::datagram::sessions::noise::SECRETS;
+    use super::super::*;
+    use crate::Outputs;
+    use crate::config::scrubbed;
+    use crate::datagram::sessions::keyring::seed_entropy;
+    use crate::datagram::sessions::noise::SECRETS;
 
-/// More stack than any call into a node uses.
-const STACK_BYTES: usize = 128 << 10;
+    /// More stack than any call into a node uses.
+    const STACK_BYTES: usize = 128 << 10;
 
-/// Returns the writable mappings that are not files: the heaps and the stacks.
-fn mappings() -> Vec<Range<u64>> {
-    let range = |line: &str| {
-        let fields: Vec<&str> = line.split_whitespace().collect();
-        let (start, end) = fields[0].split_once('-').unwrap();
-        let [start, end] = [start, end].map(|digits| u64::from_str_radix(digits, 16).unwrap());
-        (fields[1] == "rw-p" && fields[4] == "0").then_some(start..end)
-    };
-    fs::read_to_string("/proc/self/maps").unwrap().lines().filter_map(range).collect()
-}
-
-/// Counts the copies of either half of any recorded secret in these ranges.
-fn copies(ranges: impl IntoIterator<Item = Range<u64>>) -> usize {
-    let secrets = SECRETS.with_borrow(|all| all.clone().unwrap());
-    let mut inverted = secrets.as_flattened().as_chunks::<16>().0.to_vec();
-    inverted.sort_unstable();
-    let memory = File::open("/proc/self/mem").unwrap();
-    let count = |range: Range<u64>| {
-        let mut bytes = Zeroizing::new(vec![0; (range.end - range.start) as usize]);
-        // Another test's thread may have unmapped it.
-        let _ = memory.read_exact_at(&mut bytes, range.start);
-        let windows = bytes.windows(16).map(|it| <[u8; 16]>::try_from(it).unwrap());
-        let is_secret = |it: &[u8; 16]| inverted.binary_search(&it.map(|byte| !byte)).is_ok();
-        windows.filter(|it| *it != [0; 16]).filter(is_secret).count()
-    };
-    scrubbed::<{ 16 << 10 }, _>(|| ranges.into_iter().map(count).sum())
-}
-
-/// Runs `work` so deep in the stack that the search overwrites nothing of it, and checks that it
-/// leaves no secret there.
-#[track_caller]
-fn leaves_nothing(work: impl FnOnce()) {
-    #[inline(never)]
-    fn deep(work: impl FnOnce()) -> u64 {
-        let padding = [0u8; 32 << 10];
-        let top = black_box(&padding).as_ptr().addr() as u64;
-        scrubbed::<0, _>(work);
-        black_box(&padding);
-        top
+    /// Returns the writable mappings that are not files: the heaps and the stacks.
+    fn mappings() -> Vec<Range<u64>> {
+        let range = |line: &str| {
+            let fields: Vec<&str> = line.split_whitespace().collect();
+            let (start, end) = fields[0].split_once('-').unwrap();
+            let [start, end] = [start, end].map(|digits| u64::from_str_radix(digits, 16).unwrap());
+            (fields[1] == "rw-p" && fields[4] == "0").then_some(start..end)
+        };
+        fs::read_to_string("/proc/self/maps").unwrap().lines().filter_map(range).collect()
     }
-    let top = deep(work);
-    assert_eq!(copies(Some(top - STACK_BYTES as u64..top)), 0);
-}
 
-/// Passes what one of two nodes has sent to the other. The table would decrypt it on this stack.
-fn deliver(table: &mut Table, from: u32) {
-    let mut out = Outputs::default();
-    leaves_nothing(|| table.node(from).flush(&mut out));
-    for (_, range) in out.datagrams.clone() {
-        leaves_nothing(|| table.inject(3 - from, from, &out.bytes[range]));
+    /// Counts the copies of either half of any recorded secret in these ranges.
+    fn copies(ranges: impl IntoIterator<Item = Range<u64>>) -> usize {
+        let secrets = SECRETS.with_borrow(|all| all.clone().unwrap());
+        let mut inverted = secrets.as_flattened().as_chunks::<16>().0.to_vec();
+        inverted.sort_unstable();
+        let memory = File::open("/proc/self/mem").unwrap();
+        let count = |range: Range<u64>| {
+            let mut bytes = Zeroizing::new(vec![0; (range.end - range.start) as usize]);
+            // Another test's thread may have unmapped it.
+            let _ = memory.read_exact_at(&mut bytes, range.start);
+            let windows = bytes.windows(16).map(|it| <[u8; 16]>::try_from(it).unwrap());
+            let is_secret = |it: &[u8; 16]| inverted.binary_search(&it.map(|byte| !byte)).is_ok();
+            windows.filter(|it| *it != [0; 16]).filter(is_secret).count()
+        };
+        scrubbed::<{ 16 << 10 }, _>(|| ranges.into_iter().map(count).sum())
     }
-}
 
-#[test]
-fn no_secret_outlives_a_dead_peer() {
-    let mut table = Table::with_links(2, &[(1, 2)]);
-    // The label and the entropy keep the secrets apart from those of other tests.
-    let label = Some("erasure".into());
-    let security = Security { encryption: Encryption::Required, label, ..Security::default() };
-    let entropy = |node: u32| [200 + node as u8; 32];
-    let nonce = table.node(1).fx.config.start.nonce;
-    let seed = |node| seed_entropy(&mut entropy(node), &nonce).0.0.map(|byte| !byte);
-    SECRETS.set(Some(scrubbed::<STACK_BYTES, _>(|| vec![seed(1), seed(2)])));
-    for node in [1, 2] {
-        leaves_nothing(|| table.node(node).secure(&security, entropy(node)).unwrap());
+    /// Runs `work` so deep in the stack that the search overwrites nothing of it, and checks that it
+    /// leaves no secret there.
+    #[track_caller]
+    fn leaves_nothing(work: impl FnOnce()) {
+        #[inline(never)]
+        fn deep(work: impl FnOnce()) -> u64 {
+            let padding = [0u8; 32 << 10];
+            let top = black_box(&padding).as_ptr().addr() as u64;
+            scrubbed::<0, _>(work);
+            black_box(&padding);
+            top
+        }
+        let top = deep(work);
+        assert_eq!(copies(Some(top - STACK_BYTES as u64..top)), 0);
     }
-    // The cipher takes another path for long texts.
-    table.send(1, &"banana".repeat(150));
-    for from in [1, 2, 1, 2] {
-        deliver(&mut table, from);
-    }
-    assert_eq!(table.held(2), 1);
-    assert!(copies(mappings()) > 0, "the search finds the keys in use");
 
-    table.nodes[1] = None;
-    for _ in 0..182 {
-        table.now = table.now + SECOND;
-        let (now, node) = (table.now(), table.node(1));
-        node.tick(now);
-        node.flush(&mut Outputs::default());
+    /// Passes what one of two nodes has sent to the other. The table would decrypt it on this stack.
+    fn deliver(table: &mut Table, from: u32) {
+        let mut out = Outputs::default();
+        leaves_nothing(|| table.node(from).flush(&mut out));
+        for (_, range) in out.datagrams.clone() {
+            leaves_nothing(|| table.inject(3 - from, from, &out.bytes[range]));
+        }
     }
-    assert_eq!(copies(mappings()), 0);
-    SECRETS.set(None);
+
+    #[test]
+    fn no_secret_outlives_a_dead_peer() {
+        let mut table = Table::with_links(2, &[(1, 2)]);
+        // The label and the entropy keep the secrets apart from those of other tests.
+        let label = Some("erasure".into());
+        let security = Security { encryption: Encryption::Required, label, ..Security::default() };
+        let entropy = |node: u32| [200 + node as u8; 32];
+        let nonce = table.node(1).fx.config.start.nonce;
+        let seed = |node| seed_entropy(&mut entropy(node), &nonce).0.0.map(|byte| !byte);
+        SECRETS.set(Some(scrubbed::<STACK_BYTES, _>(|| vec![seed(1), seed(2)])));
+        for node in [1, 2] {
+            leaves_nothing(|| table.node(node).secure(&security, entropy(node)).unwrap());
+        }
+        // The cipher takes another path for long texts.
+        table.send(1, &"banana".repeat(150));
+        for from in [1, 2, 1, 2] {
+            deliver(&mut table, from);
+        }
+        assert_eq!(table.held(2), 1);
+        assert!(copies(mappings()) > 0, "the search finds the keys in use");
+
+        table.nodes[1] = None;
+        for _ in 0..182 {
+            table.now = table.now + SECOND;
+            let (now, node) = (table.now(), table.node(1));
+            node.tick(now);
+            node.flush(&mut Outputs::default());
+        }
+        assert_eq!(copies(mappings()), 0);
+        SECRETS.set(None);
+    }
 }
