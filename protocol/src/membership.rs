@@ -18,6 +18,7 @@
 //! | `partition` | detecting and merging disconnected components |
 //! | `seeds` | polling seed addresses |
 //! | `cluster` | joining through seeds, random neighbours, fixed peers |
+//! | `names` | the names of neighbours |
 //! | `peer_list` | compact peer lists |
 
 use std::collections::BTreeSet;
@@ -38,6 +39,7 @@ use crate::time::timers::{self, Due, Trickle};
 
 mod cluster;
 mod liveness;
+pub(crate) mod names;
 mod overlay;
 mod partition;
 mod peer_list;

@@ -37,7 +37,7 @@ pub(crate) struct ClusterView {
 pub(crate) struct Member {
     /// The node's number.
     pub(crate) node: NodeId,
-    /// The node's name; null if it has none or did not answer.
+    /// The node's name; null if it has none or it is unknown.
     pub(crate) name: Option<String>,
     /// The node's UDP address; null if it is unknown.
     pub(crate) addr: Option<SocketAddr>,

@@ -13,12 +13,14 @@ pub(crate) fn selector(text: &str) -> Result<Selector, String> {
 }
 
 /// Fails if coverage is below `expected`, and names the nodes that lack the message. Also
-/// fails if the view is partial, because any number of nodes may be out of sight.
+/// fails if any number of nodes may be out of sight.
 pub(crate) fn check_coverage(gathered: &Gathered, expected: f64) -> Result<(), Error> {
     let Gathered { trace, cluster, .. } = gathered;
     let (id, coverage) = (trace.id, trace.figures.coverage);
     let what = format!("the coverage of message {id} is unknown ({})", covered(coverage));
-    cluster_view::require_complete(cluster, &what)?;
+    if !cluster.lists_all_members() {
+        cluster_view::require_complete(cluster, &what)?;
+    }
     if !coverage.all_known {
         let why = "some nodes have neighbours that are not recorded on this host";
         return Err(Error::failed(what, why, "`gossip list-members` lists them"));

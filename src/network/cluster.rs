@@ -17,6 +17,7 @@ use super::query::NodeAnswer;
 use super::{CONTROL_TIMEOUT, NodeRecord, Record};
 
 mod control;
+mod dead;
 mod name_cache;
 
 use control::Description;
@@ -52,6 +53,8 @@ pub(crate) struct Member {
     pub(crate) state: MemberState,
     /// Its description of itself; `None` unless it is alive.
     pub(crate) info: Option<MemberInfo>,
+    /// The name under which its neighbours knew it, if it is dead.
+    last_name: Option<String>,
     /// Its neighbours; `None` if it did not answer.
     pub(crate) peers: Option<Vec<PeerInfo>>,
     /// The answer of a remote member.
@@ -147,6 +150,7 @@ impl Cluster {
         self.add_unasked_peers(record, |member| {
             gateways.contains(&member.node) && !surveyed.contains(&member.node)
         });
+        self.name_dead(record, gateways.iter().copied().find(|it| surveyed.contains(it)), timeout);
         self
     }
 
@@ -247,7 +251,7 @@ impl Cluster {
         self.get(node).filter(|member| !member.is_local)
     }
 
-    /// The names of the members that answered.
+    /// The known names of the members.
     pub(crate) fn names(&self) -> Names {
         self.members().filter_map(|member| Some((member.node, member.name()?.to_owned()))).collect()
     }
@@ -301,7 +305,8 @@ impl Cluster {
 
 impl Member {
     fn unanswered(node: NodeId, addr: Option<SocketAddr>, state: MemberState) -> Self {
-        Self { node, addr, is_local: false, state, info: None, peers: None, remote: None }
+        let (info, last_name, peers, remote) = (None, None, None, None);
+        Self { node, addr, is_local: false, state, info, last_name, peers, remote }
     }
 
     fn with_answer(self, answer: Option<Answer>) -> Self {
@@ -311,7 +316,7 @@ impl Member {
     }
 
     pub(crate) fn name(&self) -> Option<&str> {
-        self.info.as_ref()?.name.as_deref()
+        self.info.as_ref().map_or(&self.last_name, |info| &info.name).as_deref()
     }
 
     fn is_cut_off(&self) -> bool {

@@ -214,7 +214,7 @@ impl Tracer<'_> {
         if omitted > 0 {
             raise_floor(&mut trace.figures.bytes, copy_bytes, omitted);
         }
-        let trace = if cluster.is_complete() { trace } else { trace.of_partial_view() };
+        let trace = if cluster.lists_all_members() { trace } else { trace.of_partial_view() };
         // Remote nodes each have their own configuration.
         let trace = match cluster.remote().next() {
             Some(_) => trace.spread_by(None),

@@ -6,11 +6,14 @@
 use std::fs;
 use std::process::{Child, Stdio};
 
+use gossip_node::control::Token;
+use gossip_node::control::payloads::PayloadClient;
+use gossip_protocol::{PeerInfo, Query, QueryResult};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::files::binary_file;
-use crate::harness::{Lab, PATIENCE, Run, signal, wait_until};
+use crate::harness::{Lab, PATIENCE, Run, signal, wait_for, wait_until};
 
 /// Sparse node numbers, up to the highest that a node can choose at random.
 const NUMBERS: [u32; 5] = [7, 1_000_003, 52_000_000, 900_000_001, 2_147_483_647];
@@ -266,6 +269,33 @@ fn reports_paused_and_killed_members() {
     let states = json!(["alive", "alive", "dead", "alive"]);
     let list = hosts[0].until_members(|list| field_of_each(&list["members"], "state") == states);
     assert_eq!(list["unanswered"], json!([NUMBERS[2]]));
+}
+
+#[test]
+fn dead_member_counts_as_not_reached() {
+    let hosts = cluster(&NAMES[..3]);
+    let lab = &hosts[0].lab;
+    // Wait until the node that will die has told a neighbour its name and its links.
+    let token = Token::of(&lab.record().key);
+    let addr = ([127, 0, 0, 1], lab.ports_origin() + 1).into();
+    wait_for("the name to be known", || {
+        let mut client = PayloadClient::connect(addr, &token, PATIENCE).unwrap();
+        let survey = client.survey(Query::PeerNames, PATIENCE).unwrap().unwrap();
+        survey.members.into_iter().filter_map(|member| member.answer).any(|answer| {
+            let QueryResult::PeerNames(names) = answer.result else { return false };
+            let has_links = |it: &PeerInfo| it.node.0 == NUMBERS[2] && !it.neighbours.is_empty();
+            names.iter().any(|(_, name)| name == NAMES[2])
+                && answer.info.peers.iter().any(has_links)
+        })
+    });
+    hosts[2].signal(Signal::KILL);
+    let list = hosts[0].until_members(|list| list["members"][2]["name"] == NAMES[2]);
+    assert_eq!(list["members"][2]["state"], "dead");
+
+    let id = send(&hosts[0], "apple");
+    assert_eq!(lab.json(&format!("wait-message {id} --coverage 60% {LONG_TIMEOUT}"))["have"], 2);
+    let run = lab.run(&format!("wait-message {id} --coverage 70% {SHORT_TIMEOUT}"));
+    assert_exits_with_1_and_names(&run, NUMBERS[2]);
 }
 
 #[test]

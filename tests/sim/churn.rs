@@ -9,7 +9,7 @@
 use std::error::Error;
 use std::time::Duration;
 
-use gossip_protocol::{ClusterOptions, Keys, MemberState, Query};
+use gossip_protocol::{ClusterOptions, Keys, MemberState, PeerState, Query, QueryResult};
 use gossip_sim::hostile::plan::check_delivered;
 use gossip_sim::simulator::{Action, EARS, Life, Simulation};
 use rand::rngs::Xoshiro256PlusPlus;
@@ -18,6 +18,9 @@ use rand::{RngExt, SeedableRng};
 use super::cluster::waiting;
 use super::harness::{loss, millis, secs};
 use super::random_encryption;
+
+/// The name of every node, in the clusters that have names.
+const NAME: &str = "host";
 
 /// After a partition, a component notices within 10 s that its root, the node that names it, is
 /// gone. It polls a seed node within 5 s, and may need several polls to find one in another
@@ -46,6 +49,8 @@ fn run_scenario(seed: u64) -> Result<(), Box<dyn Error>> {
     let mut options = ClusterOptions::default();
     let links = [2, 3, 4, 4, 4, 6][rng.random_range(0..6)];
     options.links = Some(links);
+    let is_named = seed % 2 == 1 && !REGRESSION_SEEDS.contains(&seed);
+    options.name = is_named.then(|| NAME.into());
     simulation.use_cluster_options(options);
     simulation.set_seeds(&seeds);
     simulation.listen();
@@ -66,7 +71,23 @@ fn run_scenario(seed: u64) -> Result<(), Box<dyn Error>> {
     // Let leaving nodes finish, then ensure that at least one seed node is running.
     simulation.run_for(secs(2))?;
     simulation.start(seeds[rng.random_range(0..seeds.len())]);
-    check(&mut simulation, links)
+    check(&mut simulation, links)?;
+    if is_named { check_names(&mut simulation) } else { Ok(()) }
+}
+
+/// Checks that every member of a settled cluster has learned the names of its live neighbours.
+fn check_names(simulation: &mut Simulation) -> Result<(), Box<dyn Error>> {
+    simulation.run_for(secs(5))?;
+    let survey = simulation.survey(simulation.living()[0], Query::PeerNames, secs(2))?;
+    for answer in survey.ok_or("no survey")?.members.into_iter().filter_map(|it| it.answer) {
+        let QueryResult::PeerNames(names) = answer.result else { return Err("no names".into()) };
+        for peer in answer.info.peers.iter().filter(|peer| peer.state == PeerState::Alive) {
+            if !names.contains(&(peer.node, NAME.into())) {
+                return Err(format!("{} lacks the name of {}", answer.info.node, peer.node).into());
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Gives a third of the clusters random security options, and returns the steps of a key rotation.

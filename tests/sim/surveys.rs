@@ -70,6 +70,19 @@ fn lists_silent_and_dead_members() {
     assert_eq!(in_state(&survey, MemberState::Alive), [1, 2, 6, 7, 8, 9, 10, 11, 12]);
 }
 
+/// Healing must not erase the evidence that there are nodes behind the dead ones.
+#[test]
+fn dead_peer_keeps_its_neighbour_list() {
+    let mut simulation = started(RING, 8, 1);
+    simulation.run_for(secs(3)).unwrap();
+    (3..=8).for_each(|node| simulation.crash(node));
+    simulation.run_for(secs(30)).unwrap();
+    let survey = survey(&mut simulation, 2, Query::Members);
+    let peers = &survey.members[1].answer.as_ref().unwrap().info.peers;
+    let dead = peers.iter().find(|peer| peer.node == NodeId(3)).unwrap();
+    assert!(dead.neighbours.iter().any(|it| it.node == NodeId(4)), "{dead:?}");
+}
+
 #[test]
 fn earlier_clean_stop_hides_no_crash() {
     for seed in 0..5 {

@@ -344,6 +344,7 @@ impl Membership {
             // of dead nodes would be asked in an endless cycle. If the dead peer returns, it sends
             // its list again.
             if let Some(dead) = self.peers.get_mut(dead) {
+                dead.reported_neighbours.get_or_insert_with(|| Box::new(dead.neighbours.clone()));
                 dead.neighbours = dead.neighbours.iter().filter(|it| it.node != node).collect();
                 dead.neighbours_version = 0;
             }

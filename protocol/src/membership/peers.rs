@@ -41,6 +41,8 @@ pub(crate) struct Peer {
     /// The address that the peer wants passed on to other nodes instead of `addr`. Boxed, because
     /// few peers have one.
     pub(crate) advertised: Option<Box<SocketAddr>>,
+    /// Its answer to the request for its name.
+    pub(crate) name: Option<Box<PeerName>>,
     /// The peer's latest incarnation; 0 until heard from.
     pub(crate) incarnation: Incarnation,
     /// The id of the link to this incarnation.
@@ -73,6 +75,8 @@ pub(crate) struct Peer {
     pub(crate) neighbours: PeerList,
     /// The version of `neighbours`; 0 if no list was received.
     pub(crate) neighbours_version: u32,
+    /// That list as it was received, if healing has since removed nodes from `neighbours`.
+    pub(crate) reported_neighbours: Option<Box<PeerList>>,
     /// Whether the peer reported having a link to spare.
     pub(crate) spare: bool,
     /// The version of this node's neighbour list that the peer has acknowledged.
@@ -93,12 +97,20 @@ pub(crate) struct LinkHistory {
     pub(crate) is_random: bool,
 }
 
+/// The name that one incarnation of a peer has reported.
+#[derive(Debug)]
+pub(crate) struct PeerName {
+    pub(crate) incarnation: Incarnation,
+    pub(crate) name: Option<String>,
+}
+
 impl Peer {
     /// Creates a contact that has not been heard from yet.
     fn new(addr: PeerAddr, link: LinkId, now: Monotonic) -> Self {
         Self {
             addr,
             advertised: None,
+            name: None,
             incarnation: 0,
             link,
             reported_up: false,
@@ -114,6 +126,7 @@ impl Peer {
             configured: false,
             neighbours: PeerList::default(),
             neighbours_version: 0,
+            reported_neighbours: None,
             spare: false,
             seen_version: 0,
             history: LinkHistory::default(),

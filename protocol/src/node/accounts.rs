@@ -57,7 +57,11 @@ impl Node {
                 node: peer.addr.node,
                 addr: peer.addr.addr,
                 state: peer.state()?,
-                neighbours: peer.neighbours.to_vec(),
+                neighbours: peer
+                    .reported_neighbours
+                    .as_deref()
+                    .unwrap_or(&peer.neighbours)
+                    .to_vec(),
                 in_flight: link.map_or(0, |link| link.in_flight.messages),
                 ack_time_us: ack_rtt.smoothed().map(micros),
                 ack_variation_us: ack_rtt.smoothed().map(|_| micros(ack_rtt.variation())),

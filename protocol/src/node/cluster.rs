@@ -7,10 +7,11 @@ use super::Node;
 use crate::broadcast::strategy::is_registered_tag;
 use crate::config::{ClusterOptions, Config};
 use crate::datagram::discovery::Discovery;
-use crate::datagram::extension::{Extension, SUPPORTED};
+use crate::datagram::extension::{Extension, Response, SUPPORTED};
 use crate::datagram::header::{self, Dropped};
 use crate::effects::Effects;
 use crate::ids::{NodeId, PeerAddr};
+use crate::membership::names::NAME_SURVEY;
 use crate::report::Holding;
 use crate::report::survey::{MemberInfo, Query, QueryResult, Survey, SurveyBusyError, SurveyId};
 use crate::survey::Body;
@@ -96,6 +97,7 @@ impl Node {
             Query::Delivery => QueryResult::Delivery(self.delivery_status()),
             Query::Security => QueryResult::Security(self.security_status()),
             Query::Statistics => QueryResult::Statistics(self.statistics()),
+            Query::PeerNames => QueryResult::PeerNames(self.membership.peer_names()),
             Query::Numbered { node, sequence } => {
                 QueryResult::Numbered(self.numbered(node, sequence))
             }
@@ -197,6 +199,11 @@ impl Node {
                 }
             }
             Extension::Dates(dates) => self.broadcast.on_dates(&self.fx, &dates),
+            Extension::Response(Response { envelope, outcome })
+                if envelope.survey == NAME_SURVEY =>
+            {
+                self.membership.on_name(from.node, &outcome);
+            }
             Extension::Response(response) => {
                 self.surveys.get_or_insert_default().on_response(&mut self.fx, from.node, response);
             }

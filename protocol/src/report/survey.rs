@@ -49,6 +49,9 @@ pub enum Query {
     /// [`Node::statistics`](crate::Node::statistics). A member of release 0.1.1 is
     /// [unsupported](MemberState::Unsupported).
     Statistics,
+    /// The names of a member's current and former neighbours, including dead ones. Only members
+    /// that have a name collect them. A member of release 0.1.1 is unsupported.
+    PeerNames,
 }
 
 impl Query {
@@ -79,6 +82,8 @@ pub enum QueryResult {
     Security(SecurityStatus),
     /// For [`Query::Statistics`].
     Statistics(Statistics),
+    /// For [`Query::PeerNames`].
+    PeerNames(Vec<(NodeId, String)>),
 }
 
 /// A node's description of itself.

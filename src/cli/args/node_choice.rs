@@ -161,7 +161,9 @@ impl NodeSet {
 fn called(name: &str, record: &Record, cluster: &Cluster) -> Vec<NodeId> {
     let local = record.nodes.iter().map(|node| node.node);
     let labelled = local.filter(|node| record.particulars.labels.of(node.0) == Some(name));
-    let named = cluster.members().filter(|member| member.name() == Some(name));
+    // A dead member may have been replaced by one with the same name.
+    let answered = cluster.members().filter(|member| member.info.is_some());
+    let named = answered.filter(|member| member.name() == Some(name));
     let mut nodes: Vec<NodeId> = labelled.chain(named.map(|member| member.node)).collect();
     nodes.sort_unstable();
     nodes.dedup();

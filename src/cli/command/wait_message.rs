@@ -20,8 +20,9 @@ Examples:
 Exits with 0 as soon as the message reaches the coverage. On timeout, exits with 1 and reports
 which nodes lack the message and why. A node that cannot be queried counts as lacking it.
 
-In a cluster, the nodes on all hosts count. No coverage is reached while a member does not answer
-or has lost all its neighbours, because there may be further members behind it.";
+In a cluster, the nodes on all hosts count. A dead member counts as lacking the message. No
+coverage is reached while there may be further members out of sight: if a member does not answer,
+has lost all its neighbours, or is dead and had a neighbour that is not listed.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
@@ -48,6 +49,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         id = Selector::Id(gathered.trace.id);
         check_coverage(&gathered, args.coverage).map(|()| gathered)
     })?;
+    cluster_view::warn_if_partial(&cluster);
     let coverage = trace.figures.coverage;
     let document = api::MessageAwaited {
         network: global.network.clone(),

@@ -201,3 +201,10 @@ fn transport_status_keeps_field_order() {
     let counters: Vec<u64> = status.counters.list().iter().map(|(.., value)| *value).collect();
     assert_eq!(counters, [1, 2, 3, 4, 5, 6, 7, 8]);
 }
+
+#[test]
+fn peer_names() {
+    let answer = [member_info(), hex("09 01 07 02 68 35")].concat();
+    let result = decoded(Query::PeerNames, "09", &answer).result;
+    assert_eq!(result, QueryResult::PeerNames(vec![(NodeId(7), "h5".into())]));
+}

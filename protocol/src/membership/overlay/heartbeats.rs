@@ -101,6 +101,7 @@ impl Membership {
         }
         self.send_lists(fx);
         self.measure_paths(fx);
+        self.ask_names(fx);
     }
 
     /// Learns the RTT and the features of neighbours on other hosts before either is needed.
@@ -302,6 +303,7 @@ impl Membership {
         if let Some(peer) = self.peers.get_mut(from).filter(|peer| peer.is_linked()) {
             let (list, reporter) = (theirs.list.iter().take(list_max), Some(peer.addr.addr));
             peer.neighbours = list.map(|entry| entry.reported_by(reporter)).collect();
+            peer.reported_neighbours = None;
             peer.neighbours_version = theirs.version;
             peer.spare = theirs.spare;
         }

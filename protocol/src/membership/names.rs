@@ -1,0 +1,68 @@
+//! The names of neighbours, so that a member can still be named after it has died.
+//!
+//! A node that has a name asks each neighbour once per incarnation, with an ordinary survey
+//! request. A lost request or response is repeated with the next round of heartbeats.
+
+use super::Membership;
+use super::peers::{Peer, PeerName, PeerStatus};
+use crate::datagram::codec;
+use crate::datagram::extension::{Envelope, Extension, Outcome, QUERIES, Request};
+use crate::effects::Effects;
+use crate::ids::{Incarnation, NodeId};
+use crate::report::survey::Query;
+
+/// The survey id of these requests. Those of surveys start at 1.
+pub(crate) const NAME_SURVEY: u64 = 0;
+
+impl Peer {
+    fn answered_name(&self) -> Option<&PeerName> {
+        self.name.as_deref().filter(|it| it.incarnation == self.incarnation)
+    }
+}
+
+impl Membership {
+    /// Asks the live neighbours whose names are unknown.
+    pub(super) fn ask_names(&self, fx: &mut Effects) {
+        if self.cluster.as_ref().is_none_or(|cluster| cluster.options.name.is_none()) {
+            return;
+        }
+        let alive = self.peers.iter().filter(|peer| peer.status == PeerStatus::Alive);
+        for peer in alive.filter(|peer| peer.answered_name().is_none()) {
+            match fx.sessions.supports(peer.addr.node, QUERIES) {
+                Some(true) => {
+                    let route = vec![fx.config.node, peer.addr.node];
+                    let envelope = Envelope { route, survey: NAME_SURVEY, sent_at: fx.now };
+                    let query = codec::encode(&Query::Members);
+                    let request = Request { envelope, offset: 0, query };
+                    fx.send_extension(peer.addr, &Extension::Request(request));
+                }
+                Some(false) => {}
+                None => fx.send(peer.addr.node, &fx.capability_probe()),
+            }
+        }
+    }
+
+    /// Handles the response to [`Membership::ask_names`].
+    pub(crate) fn on_name(&mut self, from: NodeId, outcome: &Outcome) {
+        let Some(peer) = self.peers.get_mut(from) else { return };
+        let name = match outcome {
+            Outcome::Page(page) if page.offset > 0 => return,
+            // These are the first fields of `MemberInfo`.
+            Outcome::Page(page) => {
+                let start =
+                    codec::decode_prefix::<(NodeId, Incarnation, Option<&str>)>(&page.bytes);
+                start.ok().and_then(|((_, _, name), _)| name.map(str::to_owned))
+            }
+            Outcome::Unsupported(_) | Outcome::Unreachable => None,
+        };
+        peer.name = Some(Box::new(PeerName { incarnation: peer.incarnation, name }));
+    }
+
+    /// The known names of the current and former neighbours.
+    pub(crate) fn peer_names(&self) -> Vec<(NodeId, String)> {
+        let listed = self.peers.iter().filter(|peer| peer.state().is_some());
+        listed
+            .filter_map(|peer| Some((peer.addr.node, peer.answered_name()?.name.clone()?)))
+            .collect()
+    }
+}

@@ -1,0 +1,96 @@
+//! What the other members know about those that were declared dead.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use gossip_protocol::{MemberState, NodeId, PeerInfo, PeerState, Query, QueryResult};
+
+use super::{Cluster, Member, control};
+use crate::network::Record;
+
+impl Cluster {
+    /// Whether no member can be out of sight. Unlike [`Cluster::is_complete`], this allows for dead
+    /// members whose last known neighbours are all listed or have left.
+    ///
+    /// A crash looks like a partition, but the far side of a partition is either listed as dead, or
+    /// has a node that is not listed and is the neighbour of one that is.
+    pub(crate) fn lists_all_members(&self) -> bool {
+        let reports = || self.members().flat_map(|member| member.peers.iter().flatten());
+        let with_state = |state| reports().filter(move |peer: &&PeerInfo| peer.state == state);
+        let left: BTreeSet<NodeId> = with_state(PeerState::Removed).map(|it| it.node).collect();
+        let mut last_neighbours: BTreeMap<NodeId, Vec<NodeId>> = BTreeMap::new();
+        for peer in with_state(PeerState::Dead).filter(|peer| !peer.neighbours.is_empty()) {
+            let neighbours = peer.neighbours.iter().map(|it| it.node);
+            last_neighbours.entry(peer.node).or_default().extend(neighbours);
+        }
+        let is_known = |node: &NodeId| self.members.contains_key(node) || left.contains(node);
+        let hides_none = |member: &Member| {
+            member.state == MemberState::Dead
+                && last_neighbours.get(&member.node).is_some_and(|it| it.iter().all(is_known))
+        };
+        // A sole seed does not report itself as cut off when it has lost all its neighbours.
+        let has_live_link = with_state(PeerState::Alive).next().is_some();
+        !self.truncated
+            && self.cut_off().next().is_none()
+            && self.unanswered().all(|member| has_live_link && hides_none(member))
+    }
+
+    /// Asks for the names of the dead remote members through `gateway`, if there are any.
+    pub(super) fn name_dead(
+        &mut self,
+        record: &Record,
+        gateway: Option<NodeId>,
+        timeout: Duration,
+    ) {
+        let is_dead = |member: &Member| !member.is_local && member.state == MemberState::Dead;
+        let gateway = gateway.filter(|_| self.members().any(is_dead));
+        let survey = gateway.and_then(|it| control::survey(record, it, Query::PeerNames, timeout));
+        let answers = survey.into_iter().flat_map(|it| it.members).filter_map(|it| it.answer);
+        for answer in answers {
+            let QueryResult::PeerNames(names) = answer.result else { continue };
+            for (node, name) in names {
+                if let Some(member) = self.members.get_mut(&node).filter(|it| is_dead(it)) {
+                    member.last_name = Some(name);
+                }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use gossip_protocol::PeerAddr;
+    use gossip_sim::analysis::trace::testing::said;
+
+    use super::*;
+
+    /// A view in which nodes 1 and 2 are linked, node 3 is in `state` and had these neighbours, and
+    /// node 4 has left.
+    fn view(state: MemberState, neighbours: &[u32]) -> Cluster {
+        let peer = |node, state| PeerInfo { state, ..said(1, None, &[node]).peers.remove(0) };
+        let mut lost = peer(3, PeerState::Dead);
+        let addr = lost.addr;
+        lost.neighbours =
+            neighbours.iter().map(|it| PeerAddr { node: NodeId(*it), addr }).collect();
+        let alive = |node, peers| Member {
+            peers: Some(peers),
+            ..Member::unanswered(NodeId(node), None, MemberState::Alive)
+        };
+        let members = [
+            alive(1, vec![peer(2, PeerState::Alive), lost]),
+            alive(2, vec![peer(1, PeerState::Alive), peer(4, PeerState::Removed)]),
+            Member::unanswered(NodeId(3), None, state),
+        ];
+        let members = members.into_iter().map(|member| (member.node, member)).collect();
+        Cluster { members, is_cluster: true, truncated: false }
+    }
+
+    #[test]
+    fn dead_member_needs_known_neighbours() {
+        assert!(view(MemberState::Dead, &[1, 2, 4]).lists_all_members());
+        assert!(!view(MemberState::Dead, &[1, 5]).lists_all_members());
+        assert!(!view(MemberState::Dead, &[]).lists_all_members());
+        assert!(!view(MemberState::NoAnswer, &[1, 2]).lists_all_members());
+        assert!(!Cluster { truncated: true, ..view(MemberState::Dead, &[1]) }.lists_all_members());
+    }
+}
