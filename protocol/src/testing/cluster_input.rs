@@ -6,8 +6,8 @@ use crate::config::ClusterOptions;
 use crate::datagram::codec;
 use crate::datagram::discovery::{CONTACTS_MAX, Discover, Discovery, Identity};
 use crate::datagram::extension::{
-    CustomSignal, Dated, Envelope, Extension, Outcome, PAGE_BYTES, Page, QUERY_BYTES_MAX,
-    ROUTE_NODES_MAX, Request, Response, SIGNAL_DATA_BYTES_MAX, Verdict,
+    ClockReading, CustomSignal, Dated, Envelope, Extension, Outcome, PAGE_BYTES, Page,
+    QUERY_BYTES_MAX, ROUTE_NODES_MAX, Request, Response, SIGNAL_DATA_BYTES_MAX, Verdict,
 };
 use crate::datagram::frame::{About, Component, Frame};
 use crate::ids::{MessageId, NodeId, Origin, PeerAddr};
@@ -82,7 +82,13 @@ impl Input<'_> {
 
     /// Appends an extension frame for the node under test, which runs the surveys with these ids.
     pub(super) fn put_extension(&mut self, sender: NodeId, surveys: &[u64], to: &mut Vec<u8>) {
-        let extension = match self.below(10) {
+        let extension = match self.below(11) {
+            10 => Extension::Clock(ClockReading {
+                is_reply: self.flag(),
+                asked_at: Monotonic(self.skewed_u64()),
+                wall: Wall(self.skewed_u64()),
+                stamp: self.skewed_u64(),
+            }),
             9 => Extension::Dates((0..self.below(4)).map(|_| self.dated()).collect()),
             8 => Extension::LargeBackPressure(self.skewed_u64()),
             7 => {
