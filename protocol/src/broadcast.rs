@@ -261,7 +261,7 @@ impl Broadcast {
 
     pub(crate) fn on_lacks(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
         self.recovery.repair.on_lacks(fx, &self.store, &self.links, from.node, ids);
-        self.expect_all(fx, ids);
+        self.expect_evicted(fx, from.node, ids);
     }
 
     pub(crate) fn on_echo(&mut self, fx: &Effects, from: Sender, stamp: u32) {
@@ -283,7 +283,7 @@ impl Broadcast {
         let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
         anti_entropy.on_ranges(&mut cx, from.node, ranges);
         self.expect_all(fx, &ranges.held);
-        self.expect_all(fx, anti_entropy::evicted_in(ranges).unwrap_or_default());
+        self.expect_evicted(fx, from.node, anti_entropy::evicted_in(ranges).unwrap_or_default());
         self.check_history(fx);
     }
 

@@ -53,7 +53,7 @@ pub(crate) struct AntiEntropy {
     comparisons: BTreeMap<NodeId, Comparison>,
     /// Set when either side lacked a message, so that the next heartbeat and summary come sooner.
     pub(crate) out_of_step: bool,
-    pub(crate) dates: Dates,
+    pub(super) dates: Dates,
 }
 
 /// The state of the comparison with one peer.
@@ -254,7 +254,7 @@ impl AntiEntropy {
         self.comparison(cx, to).listing_until = Some(until);
         cx.fx.counters.ranges_sent += 1;
         cx.fx.send(to, &Frame::Ranges(Box::new(Ranges { summary, page, held, gone })));
-        self.dates.send(cx.fx, cx.store, to, &evicted);
+        self.dates.send(cx.fx, cx.store, cx.links, to, evicted);
     }
 
     /// Answers a peer's listing with an offer.
@@ -301,7 +301,7 @@ impl AntiEntropy {
         cx.fx.send(from, &Frame::Offer(Box::new(offer)));
         cx.fx.send_ids(from, Frame::Lacks, gone.clone());
         cx.request(from);
-        self.dates.send(cx.fx, cx.store, from, &gone);
+        self.dates.send(cx.fx, cx.store, cx.links, from, gone);
     }
 
     /// Handles the answer to a listing.

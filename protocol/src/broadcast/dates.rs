@@ -3,49 +3,97 @@
 //! A peer that learns of such messages reports a gap. With their age, it can leave that gap out of
 //! a subscription that began after they were sent. Dates are not retransmitted, because a lost one
 //! costs only an unnecessary gap.
+//!
+//! Dates wait until the peer's features are known. To keep idle shuffles cheap, a peer that is no
+//! neighbour is asked for them only after it has asked first, which it does if it found a new gap.
 
 use std::time::Duration;
 
 use super::Broadcast;
+use super::links::Links;
 use super::store::{Date, Store};
-use crate::capabilities::Capabilities;
 use crate::datagram::extension::{DATES, DATES_MAX, Dated, Extension};
+use crate::datagram::frame::Frame;
+use crate::datagram::purpose::Purpose;
 use crate::effects::Effects;
 use crate::ids::set::IdRange;
-use crate::ids::{MessageId, NodeId, PeerAddr};
+use crate::ids::{MessageId, NodeId};
 
-/// The dates that wait until a peer's features are known. Allocated on first use.
+/// The most lists that wait for capability replies. Beyond that, the oldest is dropped.
+const WAITING_MAX: usize = 32;
+
+/// The lists of evicted ids whose dates wait until a peer's features are known.
 #[derive(Debug, Default)]
-pub(crate) struct Dates(Option<Box<Capabilities>>);
+pub(super) struct Dates(Vec<(NodeId, Vec<IdRange>)>);
 
 impl Dates {
     /// Sends the dates of the ranges that were just named to a peer as evicted.
-    pub(super) fn send(&mut self, fx: &mut Effects, store: &Store, to: NodeId, gone: &[IdRange]) {
-        let Some(addr) = fx.sessions.addr_of(to) else { return };
-        let dated = |&IdRange { origin, first, more }: &IdRange| {
-            let date = store.date_near(MessageId { origin, sequence: first.checked_add(more)? })?;
-            let id = MessageId { origin, sequence: date.sequence };
-            Some(Dated { id, age_ms: date.age_ms(fx.now), sent_at: date.sent_at })
-        };
-        let mut dates: Vec<Dated> = gone.iter().filter_map(dated).collect();
-        dates.dedup();
-        for dates in dates.chunks(DATES_MAX) {
-            let (to, frame) = (PeerAddr { node: to, addr }, Extension::Dates(dates.to_vec()));
-            if self.0.get_or_insert_default().send(fx, to, DATES, frame).is_err() {
-                return;
+    pub(super) fn send(
+        &mut self,
+        fx: &mut Effects,
+        store: &Store,
+        links: &Links,
+        to: NodeId,
+        gone: Vec<IdRange>,
+    ) {
+        match fx.sessions.supports(to, DATES) {
+            Some(true) => send_dates(fx, store, to, &gone),
+            None if !gone.is_empty() => {
+                if self.0.len() == WAITING_MAX {
+                    self.0.remove(0);
+                }
+                self.0.push((to, gone));
+                if links.to(to).is_some() {
+                    fx.send(to, &fx.capability_probe());
+                }
             }
-        }
-    }
-
-    /// Sends what waited for a peer whose features are now known.
-    pub(crate) fn on_features(&mut self, fx: &mut Effects, from: PeerAddr) {
-        if let Some(capabilities) = &mut self.0 {
-            capabilities.on_reply(fx, from);
+            _ => {}
         }
     }
 }
 
+fn send_dates(fx: &mut Effects, store: &Store, to: NodeId, gone: &[IdRange]) {
+    let dated = |range: &IdRange| {
+        let origin = range.origin;
+        let date = store.date_near(MessageId { origin, sequence: range.last()? })?;
+        let id = MessageId { origin, sequence: date.sequence };
+        Some(Dated { id, age_ms: date.age_ms(fx.now), sent_at: date.sent_at })
+    };
+    let mut dates: Vec<Dated> = gone.iter().filter_map(dated).collect();
+    dates.dedup();
+    for dates in dates.chunks(DATES_MAX) {
+        let (kind, body) = Extension::Dates(dates.to_vec()).encode();
+        fx.send_for(Purpose::Repair, to, &Frame::Extension { kind, body: &body });
+    }
+}
+
 impl Broadcast {
+    /// Notes the ids that a peer names as evicted, and prompts it to date them if they are news.
+    pub(super) fn expect_evicted(&mut self, fx: &mut Effects, from: NodeId, ranges: &[IdRange]) {
+        let awaited = |it: &Self| it.delivery.as_ref().map_or(0, |it| it.gaps.awaited_senders());
+        let before = awaited(self);
+        self.expect_all(fx, ranges);
+        if awaited(self) > before && self.links.to(from).is_none() {
+            fx.send(from, &fx.capability_probe());
+        }
+    }
+
+    /// Returns a peer's capability probe if dates wait for it.
+    pub(crate) fn on_capability_probe(&self, fx: &mut Effects, from: NodeId) {
+        if self.anti_entropy.dates.0.iter().any(|(node, _)| *node == from) {
+            fx.send(from, &fx.capability_probe());
+        }
+    }
+
+    /// Sends the dates that waited for a peer whose features are now known.
+    pub(crate) fn send_waiting_dates(&mut self, fx: &mut Effects, to: NodeId) {
+        for (_, gone) in self.anti_entropy.dates.0.extract_if(.., |(node, _)| *node == to) {
+            if fx.sessions.supports(to, DATES) == Some(true) {
+                send_dates(fx, &self.store, to, &gone);
+            }
+        }
+    }
+
     pub(crate) fn on_dates(&mut self, fx: &Effects, dates: &[Dated]) {
         if !fx.config.spreading.repair {
             return;

@@ -150,6 +150,10 @@ impl Gaps {
         self.senders.keys().copied()
     }
 
+    pub(super) fn awaited_senders(&self) -> usize {
+        self.timers.len()
+    }
+
     pub(super) fn deadline(&self) -> Option<Monotonic> {
         self.timers.first().map(|(due, _)| *due)
     }

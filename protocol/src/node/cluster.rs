@@ -153,6 +153,7 @@ impl Node {
     pub(super) fn on_capability_probe(&mut self, from: NodeId) {
         if let Some(from) = self.peer_addr(from) {
             self.fx.send_extension(from, &Extension::Capabilities(SUPPORTED.into()));
+            self.broadcast.on_capability_probe(&mut self.fx, from.node);
         }
     }
 
@@ -168,9 +169,7 @@ impl Node {
     fn on_features(&mut self, from: NodeId, features: u64) {
         self.fx.sessions.set_features(from, features);
         self.compare_clock_with(from);
-        if let Some(from) = self.peer_addr(from) {
-            self.broadcast.anti_entropy.dates.on_features(&mut self.fx, from);
-        }
+        self.broadcast.send_waiting_dates(&mut self.fx, from);
         if let (Some(from), Some(surveys)) = (self.peer_addr(from), &mut self.surveys) {
             surveys.capabilities.on_reply(&mut self.fx, from);
         }
