@@ -337,13 +337,21 @@ impl Journal {
         self.error.map_or(Ok(()), Err)
     }
 
-    /// Waits for the transaction in progress, if there is one. Returns `false` if it is stalled.
+    /// Waits for the transaction in progress, if there is one. Returns `false` if it has not
+    /// finished by `until` or within [`WRITE_TIMEOUT`].
     fn await_write(&mut self, until: Monotonic) -> bool {
-        if self.writing.is_some() {
-            match self.results.recv_timeout(until.min(self.stalls_at()).since(clock::monotonic())) {
+        let until = until.min(self.written_at + WRITE_TIMEOUT);
+        while self.writing.is_some() {
+            // A sender's earlier deadline fails the waiting senders, but the write may still finish.
+            let due = until.min(self.stalls_at());
+            match self.results.recv_timeout(due.since(clock::monotonic())) {
                 Ok(result) => self.on_written(result.map_err(|error| describe(&error))),
                 Err(_) => self.on_stalled(),
             }
+            if due == until {
+                break;
+            }
+            self.send_replies();
         }
         self.send_replies();
         self.writing.is_none()
