@@ -79,7 +79,7 @@ use subscribers::{Subscriber, Subscribers};
 /// The requested socket receive buffer, enough for about 5,000 small datagrams. The usual default
 /// holds 256 and overflows silently in a burst.
 pub const RECEIVE_BUFFER_BYTES: usize = 4 << 20;
-/// Consecutive blocking receives before checking for a backlog again.
+/// The most blocking receives in a row before the loop checks again for a backlog of datagrams.
 const LONE_MAX: u8 = 8;
 /// The most datagrams received before flushing.
 const DRAIN_MAX: usize = 64;
@@ -152,6 +152,7 @@ pub struct Runtime {
     surveys: Vec<(SurveyId, Sender<Option<Survey>>)>,
     cluster: Option<Box<Cluster>>,
     log: EventLog,
+    /// The deadline from [`Options::confirm_within`], until the startup is confirmed.
     confirm_by: Option<Monotonic>,
     /// The socket's current read timeout, and whether the last wait hit it.
     read_timeout: Duration,
@@ -160,7 +161,8 @@ pub struct Runtime {
     lone: u8,
     /// Whether this iteration relayed a lone message (one with no backlog) to several peers.
     fanned_out: bool,
-    /// Whether to yield the CPU when `fanned_out` is set.
+    /// Whether to call [`yield_cpu`] when `fanned_out` is set. Only launched nodes do, because they
+    /// share a host with their peers.
     yields: bool,
     state: State,
     secured: security::Secured,
@@ -401,11 +403,11 @@ impl Runtime {
             // Reply after flushing: waking a client first would delay the copies.
             self.reply(now, &out.events);
             self.finish_surveys();
-            let mut rival = None;
+            let mut duplicate_addr = None;
             for event in &out.events {
                 on_event(now.wall, event);
                 if let Event::NumberTaken { addr } = event {
-                    rival = Some(*addr);
+                    duplicate_addr = Some(*addr);
                 }
             }
             self.log.on_events(&self.node, &out.events);
@@ -417,7 +419,7 @@ impl Runtime {
                 tracing::warn!("missed {gap}");
                 self.subscribers.notify_gap(now.wall, gap);
             }
-            if let Some(addr) = rival
+            if let Some(addr) = duplicate_addr
                 && !self.redraw_number(now)
             {
                 (self.state, ended) = (State::Ended, Err(Error::NumberTaken(addr)));
@@ -430,7 +432,7 @@ impl Runtime {
             if self.confirm_by.is_some_and(|by| by <= now.monotonic) {
                 return Err(Error::NotConfirmed);
             }
-            // Wait for delayed datagrams, but not beyond the leave timeout.
+            // Wait for datagrams that a fault rule delays, but not beyond the leave timeout.
             let is_over = self.node.leaves_by().is_some_and(|by| by <= now.monotonic);
             let has_left = self.node.has_left(now) && (is_over || !self.faults.holds_any());
             if self.state == State::Leaving && has_left {
@@ -500,14 +502,14 @@ impl Runtime {
         let waited = self.wait(before.monotonic);
         let flags = waited.unwrap_or(RecvFlags::DONTWAIT);
         // Without a wait, batch the output with the rest of this iteration.
-        let came = self.recv_one(flags, buffer, waited.map(|_| out));
-        self.timed_out = came.is_none() && flags.is_empty();
-        self.lone = if came.is_none() { 0 } else { (self.lone + 1) % LONE_MAX };
-        came.unwrap_or_else(|| self.clock.now())
+        let arrived_at = self.recv_one(flags, buffer, waited.map(|_| out));
+        self.timed_out = arrived_at.is_none() && flags.is_empty();
+        self.lone = if arrived_at.is_none() { 0 } else { (self.lone + 1) % LONE_MAX };
+        arrived_at.unwrap_or_else(|| self.clock.now())
     }
 
-    /// Receives one datagram and returns its arrival time. If `alone` is given, a new message is
-    /// relayed through it immediately.
+    /// Receives one datagram and returns its arrival time. If `alone` is given, the datagram has no
+    /// backlog behind it, and a new message in it is relayed at once through that output buffer.
     fn recv_one(
         &mut self,
         flags: RecvFlags,
@@ -539,7 +541,8 @@ impl Runtime {
         }
     }
 
-    /// Handles a lone datagram, relaying a new message before storing it.
+    /// Handles a datagram that has no backlog behind it. A new message is relayed before it is
+    /// stored.
     fn on_lone_datagram(&mut self, now: Now, from: SocketAddr, bytes: &[u8], out: &mut Outputs) {
         let (mut fault_counts, mut refused) = (FaultCounts::default(), 0);
         let Self { node, socket, faults, fanned_out, .. } = self;
@@ -611,9 +614,9 @@ impl Runtime {
 
 /// Yields the CPU after relaying a lone message to several peers.
 ///
-/// The peers still have to relay it, whereas this node only has to record their duplicates. Without
-/// yielding it would wake for each one, delaying other nodes' first copies. With a single
-/// recipient, as on a ring, or under load, there is nothing to gain.
+/// The peers still have to relay the message, whereas this node only has to record their
+/// duplicates. Without yielding it would wake for each duplicate, delaying other nodes' first
+/// copies. With a single recipient, as on a ring, or under load, there is nothing to gain.
 ///
 /// With Linux's `autogroup` (see sched(7)), this yields only to processes in the same session.
 fn yield_cpu() {

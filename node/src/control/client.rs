@@ -114,13 +114,13 @@ impl Client {
         timeout: Duration,
     ) -> Result<Self, Error> {
         let hello = Hello { version, token: *token };
-        let (over, mut closed) = (after(timeout), 0);
+        let (deadline, mut closed) = (after(timeout), 0);
         loop {
             let answered = Self::handshake(addr, &hello, timeout);
             closed += u32::from(matches!(answered, Err(Error::Closed(_))));
             match answered {
                 Err(Error::Closed(_)) if closed >= CLOSED_MAX => return Err(Error::NotLetIn(addr)),
-                Err(Error::Busy(_) | Error::Closed(_)) if over.try_recv().is_err() => {
+                Err(Error::Busy(_) | Error::Closed(_)) if deadline.try_recv().is_err() => {
                     thread::park_timeout(TRY_AGAIN_AFTER);
                 }
                 Err(Error::Closed(_)) => return Err(Error::NotLetIn(addr)),

@@ -2,7 +2,7 @@
 //!
 //! | From | Frames | Purpose |
 //! |---|---|---|
-//! | Client | A [`Hello`] of version 0, with a nonce and a tag in place of the token | Selects a token, and exempts the connection from eviction |
+//! | Client | A [`Hello`] of version 0, with a nonce and a tag in place of the token | Selects a token, and keeps the node from closing the connection to make room for others |
 //! | Node | [`Response::Done`], then its nonce and proof, or `None` if it lacks that token | Authenticates the node |
 //! | Client | A `Hello` of the version that it wants, with its proof in place of the token | Authenticates the client |
 //!
@@ -108,11 +108,11 @@ impl Transcript {
 pub(super) enum Opening {
     /// A client of an earlier release has sent a valid token, and wants this version.
     Token(u32),
-    /// It has sent a wrong token.
+    /// A client of an earlier release has sent a wrong token.
     WrongToken,
     /// The client has begun the handshake with this token.
     Tag(Transcript),
-    /// It has begun the handshake with a token that the node does not have.
+    /// The client has begun the handshake with a token that the node does not have.
     WrongTag,
 }
 

@@ -48,10 +48,10 @@ pub(crate) const FOLLOW_OPTIONS: &str = "follow-options";
 /// What a client asks of the subscription that it is about to begin.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct FollowOptions {
-    /// Whether the client takes the positions that remove a sender from its cursor. Release 0.1.1
-    /// would save them in a file that it cannot read.
+    /// Whether the client understands positions with sequence number 0, which remove a sender from
+    /// its cursor. Release 0.1.1 would save them in a cursor file that it then cannot read.
     pub(crate) prunes_cursor: bool,
-    /// Skips the messages that were sent before the host had this uptime.
+    /// Skips the messages that were sent before the host reached this uptime.
     pub(crate) since: Option<Duration>,
 }
 

@@ -22,7 +22,7 @@ mod payloads;
 pub(crate) use payloads::{PayloadService, ReadBatch, Sent, Upload};
 
 /// The maximum number of unauthenticated connections. At the limit the oldest is closed, so that a
-/// client without the token cannot lock others out.
+/// client without the token (a stranger) cannot lock others out.
 pub const STRANGERS_MAX: usize = 64;
 /// How long a connection may be idle or leave a response unread.
 pub const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -104,7 +104,8 @@ pub struct Accepting {
 
 /// The accepting thread's handle to a connection that has not yet authenticated.
 struct Unauthenticated {
-    /// Set by whichever comes first: the end of its first frame, or eviction.
+    /// Set when the connection's first frame has been read, or when [`make_room`] closes it. The
+    /// thread that sets it first decides whether the connection continues.
     is_decided: Arc<AtomicBool>,
     stream: TcpStream,
 }
@@ -137,8 +138,8 @@ fn connection(
         Unauthenticated { is_decided: Arc::default(), stream: stream.try_clone()? };
     let is_decided = Arc::clone(&unauthenticated.is_decided);
     let (services, open, members) = (services.clone(), Arc::clone(open), Weak::clone(members));
-    let named = thread::Builder::new().name("connection".into()).stack_size(STACK_BYTES);
-    named.spawn(move || {
+    let builder = thread::Builder::new().name("connection".into()).stack_size(STACK_BYTES);
+    builder.spawn(move || {
         let opening = Opening::read(&mut stream, &tokens);
         let was_closed = is_decided.swap(true, Ordering::AcqRel);
         // On any error the connection closes, which the client reports.

@@ -34,8 +34,8 @@ pub(crate) type Admitted = Result<(Vec<MessageId>, Option<Refused>), StorageFail
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WaitPolicy {
     /// One message is accepted after [`ADMISSION_TIMEOUT`]. Under back-pressure from a slow peer,
-    /// only a short message is. Clients of release 577b404 would fail without that, whereas a few
-    /// large messages would evict what the peer needs.
+    /// that applies only to a short message. Clients of release 577b404 fail if it is refused,
+    /// whereas a few large messages would evict what the slow peer still needs.
     #[cfg(any(test, feature = "control"))]
     OldClient,
     /// One message is accepted after the same timeout, except under back-pressure from a slow peer.
@@ -78,7 +78,9 @@ struct Waiting {
     reply: Sender<Admitted>,
     /// The messages accepted so far.
     ids: Vec<MessageId>,
+    /// When the request stops waiting for the send window.
     until: Monotonic,
+    /// Whether the statistics have already counted this request as delayed.
     held_up: bool,
 }
 
@@ -97,7 +99,7 @@ impl Waiting {
         None
     }
 
-    /// Handles the timeout while the window is closed. Returns the refusal.
+    /// Applies the [`WaitPolicy`] after a timeout with the window closed. Returns any refusal.
     fn expire(&mut self, now: Now, node: &mut Node) -> Option<Refused> {
         match self.texts.policy {
             _ if !self.ids.is_empty() => None,
@@ -120,7 +122,7 @@ pub(super) struct Admission {
     pub(super) done: Vec<(Sender<Admitted>, Admitted)>,
     /// Whether replies wait for the disk.
     pub(super) is_durable: bool,
-    /// Why the node takes no messages, if it does not.
+    /// The data directory's error. While it is set, all requests fail.
     pub(super) storage_error: Option<String>,
     pub(super) is_leaving: bool,
 }
@@ -158,7 +160,8 @@ impl Admission {
 
     /// Admits as many requests as the send window allows, and moves their replies to `done`.
     pub(super) fn open(&mut self, now: Now, node: &mut Node) {
-        // Short messages may overtake large ones. Otherwise, only a timeout ends a request early.
+        // Short messages may overtake large ones. Otherwise a request that has to wait blocks
+        // (`is_blocked`) all later ones, except those that have timed out.
         let (mut at, mut is_blocked) = (0, false);
         while let Some(request) = self.waiting.get_mut(at) {
             let is_over = request.until <= now.monotonic;

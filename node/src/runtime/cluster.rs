@@ -1,4 +1,4 @@
-//! Runs a node as part of a cluster: seeds, surveys and drawn numbers.
+//! Runs a node as part of a cluster: seeds, surveys and randomly drawn node numbers.
 
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
@@ -63,6 +63,7 @@ pub(super) struct Cluster {
     /// The neighbours before a restart, and until when they are polled like seeds.
     former_peers: Option<(Vec<SocketAddr>, Monotonic)>,
     redraws: usize,
+    /// The channels of [`Runtime::redrawn_numbers`].
     watchers: Vec<Sender<NodeId>>,
 }
 
@@ -264,8 +265,8 @@ impl Runtime {
 /// delivered under its old id, so resending it could deliver it twice.
 fn take_over(now: Now, old: &Node, new: &mut Node) {
     let status = old.status();
-    // A copy counts as sent even while it waits for a session. Without one, nothing was
-    // transmitted.
+    // A copy counts as sent even while it waits for a session, so the counts of copies prove
+    // nothing unless the node has had a session.
     let had_session = status.counters.sessions_made > 0;
     new.set_value(status.value);
     let own = own_messages(old, status.node);

@@ -16,7 +16,7 @@ use crate::control::Unanswered;
 
 /// How long a caller waits for the socket loop.
 pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long to wait for an answer before the loop is woken once more.
+/// How long to wait for an answer before resending the wake-up datagram.
 const WAKE_RETRY_INTERVAL: Duration = Duration::from_millis(20);
 /// How often to check whether the loop has stopped, once it has taken the command.
 const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -37,8 +37,8 @@ pub(crate) struct CommandQueue {
     /// Whether a wake-up is already pending.
     waiting: AtomicBool,
     is_stopped: AtomicBool,
-    /// Holds the node after the loop has stopped, so that subscriptions can finish reading. Each
-    /// takes it from the channel and puts it back.
+    /// Holds the node after the loop has stopped, so that subscriptions can finish reading. The
+    /// channel acts as a lock: a reader takes the node and puts it back.
     stopped_node: (Sender<Box<Node>>, Receiver<Box<Node>>),
     has_stopped_node: AtomicBool,
 }
@@ -213,6 +213,7 @@ impl Commands {
         self.queue.receiver.try_recv().ok()
     }
 
+    /// Closes the queue, and leaves `node` to the subscriptions that have not finished reading.
     pub(super) fn close(self, node: Node) {
         let is_kept = self.queue.stopped_node.0.try_send(Box::new(node)).is_ok();
         self.queue.has_stopped_node.store(is_kept, Ordering::SeqCst);

@@ -53,6 +53,7 @@ struct ControlPort {
 #[derive(Debug)]
 pub(super) struct OpenPort {
     _accepting: server::Accepting,
+    /// Sends the accepting thread a new list of valid tokens.
     replace: Sender<server::Tokens>,
 }
 
@@ -187,8 +188,8 @@ impl ControlPort {
         Ok(convert(Response::Sent { ids, refused }))
     }
 
-    /// Restores the payload of an event from the store. The event counts as lost if its message
-    /// has been evicted or there is no permit.
+    /// Replaces an event's truncated payload with the whole one from the store. The event counts as
+    /// lost if its message has been evicted or there is no download permit.
     fn complete(&self, mut response: Response, permit: Option<&Permit>) -> Response {
         if let Response::Event { event, lost, .. } = &mut response
             && let Event::Accepted { id, payload } | Event::Delivered { id, payload, .. } = event
@@ -260,9 +261,9 @@ impl PayloadService for ControlPort {
     }
 
     fn send(&self, upload: Arc<Upload>, topic: &Topic, relays: u8) -> Result<Sent, Unanswered> {
-        let none =
+        let no_payloads =
             Texts::new(Vec::<Vec<u8>>::new(), topic.clone(), relays, WaitPolicy::RefuseIfHeld);
-        self.queue.admit(Texts { shared: Some(upload), ..none })
+        self.queue.admit(Texts { shared: Some(upload), ..no_payloads })
     }
 
     fn send_texts(&self, texts: Vec<String>, topic: Topic, relays: u8) -> Result<Sent, Unanswered> {
@@ -307,8 +308,8 @@ impl PayloadService for ControlPort {
     fn subscribe_to_excerpts(&self, send: &mut dyn FnMut(Vec<Excerpt>) -> io::Result<()>) {
         let (subscriber, events) = Subscriber::of_excerpts();
         // Confirm the subscription to the client.
-        let taken = self.queue.call(|runtime| runtime.add_subscriber(subscriber));
-        if taken.is_err() || send(vec![Excerpt::of(Response::Done)]).is_err() {
+        let added = self.queue.call(|runtime| runtime.add_subscriber(subscriber));
+        if added.is_err() || send(vec![Excerpt::of(Response::Done)]).is_err() {
             return;
         }
         lower_priority();
@@ -348,10 +349,10 @@ impl ClusterService for ControlPort {
         keep_alive: &mut dyn FnMut() -> io::Result<()>,
     ) -> Result<Survey, Unanswered> {
         let answer = self.queue.start_survey(query, timeout)?;
-        let over = after(timeout * SURVEY_TIMEOUTS + ANSWER_TIMEOUT);
+        let deadline = after(timeout * SURVEY_TIMEOUTS + ANSWER_TIMEOUT);
         loop {
             match self.queue.wait(&answer, PENDING_INTERVAL) {
-                Err(Unanswered::Busy) if over.try_recv().is_err() => {
+                Err(Unanswered::Busy) if deadline.try_recv().is_err() => {
                     keep_alive().map_err(|_| Unanswered::Closed)?;
                 }
                 result => return result?.ok_or(Unanswered::Busy),

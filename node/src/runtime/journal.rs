@@ -27,7 +27,8 @@ use crate::storage::{Batch, DataDir, Identity, StorageError};
 #[cfg(test)]
 mod tests;
 
-/// How long changes that no sender waits for may accumulate. Peers have them too.
+/// How long changes that no sender waits for may accumulate. The delay is safe because peers have
+/// the messages too.
 const LAZY_INTERVAL: Duration = Duration::from_millis(100);
 /// The interval for retrying a failed write, deleting a few evicted messages, and checking for
 /// changed neighbours.
@@ -39,8 +40,8 @@ const BATCH_MESSAGES: usize = 16_384;
 const BATCH_BYTES: usize = 4 << 20;
 /// A transaction is stalled after this time.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(8);
-/// It is also stalled once a sender has waited this long, so that the sender learns its ids before
-/// its own timeout.
+/// A transaction is also stalled once a sender has waited this long, so that the sender learns the
+/// ids of its messages before its own timeout.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long a stopping node may take to save its backlog and close the database.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(20);
@@ -54,18 +55,21 @@ pub(super) struct Journal {
     worker: JoinHandle<()>,
     /// The indexes of the messages on disk.
     saved: Range<u64>,
-    /// The transaction in progress: what `saved` becomes, and the marks in it.
+    /// The transaction in progress: what `saved` becomes, and the read marks in it.
     writing: Option<(Range<u64>, Vec<u64>)>,
+    /// When the latest transaction began.
     written_at: Monotonic,
     /// Since when changes have been waiting for a transaction.
     unsaved_since: Option<Monotonic>,
+    /// When evicted messages were last deleted from the disk.
     pruned_at: Monotonic,
     identity: Identity,
     is_identity_saved: bool,
     identity_checked_at: Monotonic,
-    /// The read marks that are not on disk.
+    /// The indexes of the messages that were marked as read, if that mark is not on disk yet.
     read: BTreeSet<u64>,
     replies: VecDeque<Reply>,
+    /// Why the latest transaction failed or is stalled.
     error: Option<String>,
 }
 
@@ -74,6 +78,7 @@ pub(super) struct Journal {
 struct Reply {
     /// The index that `saved` must reach.
     end: u64,
+    /// When the sender has waited for [`REPLY_TIMEOUT`].
     until: Monotonic,
     sender: Sender<Admitted>,
     admitted: Admitted,
@@ -229,11 +234,12 @@ impl Journal {
         node.stored().end > self.saved.end || !self.read.is_empty() || !self.is_identity_saved
     }
 
+    /// Passes the next transaction to the worker.
     fn start(&mut self, now: Monotonic, node: &Node) {
         let (stored, mut saved) = (node.stored(), self.saved.clone());
         let mut batch = Batch::default();
         let evicted = stored.start - saved.start;
-        // A transaction that failed may still have deleted messages.
+        // Prune after an error too, because the failed transaction may have deleted messages.
         if self.error.is_some()
             || stored.start > saved.end
             || evicted > (stored.end - stored.start) / PRUNE_DIVISOR
@@ -317,7 +323,7 @@ impl Journal {
         // One more attempt is made even if the transaction in progress fails.
         let mut is_stalled = !self.await_write(until);
         while !is_stalled && self.next_write(node).is_some() {
-            // At this time, all periodic work is due.
+            // Passing the latest possible time makes all periodic work due.
             self.start(Monotonic(u64::MAX), node);
             self.written_at = clock::monotonic();
             is_stalled = !self.await_write(until);

@@ -50,7 +50,8 @@ impl Drop for Loan {
 }
 
 impl Reader {
-    /// Messages sent before the host had the uptime `since` are skipped.
+    /// Subscribes. If `since` is given, messages sent before the host reached that uptime are
+    /// skipped.
     pub(crate) fn new(
         queue: &Arc<CommandQueue>,
         topic: Option<Topic>,
@@ -60,7 +61,8 @@ impl Reader {
         let (subscription, start) = queue.call(move |runtime| {
             let is_from_now = start == StartAt::Now;
             let mut subscription = runtime.node.subscribe(topic, start);
-            // Read in this order, a delay between the two clocks skips less rather than more.
+            // The uptime is read second, so that a delay between the two readings moves the cutoff
+            // back and skips fewer messages.
             let (now, uptime) = (runtime.clock.now(), clock::uptime());
             if let Some(since) = since.or(is_from_now.then_some(uptime)) {
                 subscription.skip_older_than(now, uptime.saturating_sub(since));

@@ -1,7 +1,7 @@
 //! Waits until enough other nodes hold a message.
 //!
-//! The neighbours' receipts take one round trip. If more holders are wanted than they show, a
-//! survey asks the whole cluster.
+//! The neighbours' receipts take one round trip. If more holders are wanted than the receipts
+//! show, a survey asks the whole cluster.
 
 use std::time::Duration;
 
@@ -48,6 +48,7 @@ pub(crate) fn wait(
     }
 }
 
+/// Counts the members other than its origin that hold the message.
 fn holders(survey: &Survey, id: MessageId) -> usize {
     let others = survey.members.iter().filter(|member| member.node != id.origin.node);
     let answers = others.filter_map(|member| member.answer.as_ref());

@@ -17,7 +17,8 @@ use crate::key::{is_special, random, reread_keys};
 /// How often the key file is read. Comparing its content, rather than watching its inode, also
 /// follows a symbolic link that is swapped.
 const RELOAD_INTERVAL: Duration = Duration::from_millis(500);
-/// Covers the frames that pass the seed on. [`Node::secure`] erases what lies beyond them.
+/// The bytes of stack to erase after passing the seed of ephemeral keys to [`Node::secure`], which
+/// erases the deeper stack frames itself.
 const SEED_STACK_BYTES: usize = 8 << 10;
 
 /// The security settings, kept so that a replacement node gets the same ones.
@@ -25,12 +26,14 @@ const SEED_STACK_BYTES: usize = 8 << 10;
 pub(super) struct Secured {
     security: Security,
     keys: Option<Keys>,
+    /// The channels of [`Runtime::key_changes`].
     watchers: Vec<Sender<Key>>,
     /// The reloading thread ends when this is dropped.
     reloading: Option<Sender<Infallible>>,
 }
 
 impl Secured {
+    /// Gives `node` these settings and keys, and a fresh seed for its ephemeral keys.
     pub(super) fn apply(&self, now: Now, node: &mut Node) -> io::Result<()> {
         let seeded = self.seed(node);
         // The seed would reproduce every ephemeral key of the node.
@@ -92,8 +95,8 @@ impl Runtime {
     }
 
     /// Reloads the keys whenever this file changes. While it is missing or invalid, the keys from
-    /// before stay in force and the node reports that. The file need not exist yet. A path that is
-    /// a pipe or device now is not watched.
+    /// before stay in force and the node reports that. The file need not exist yet. If the path is
+    /// a pipe or device when this is called, it is not watched.
     ///
     /// # Errors
     ///
@@ -112,6 +115,7 @@ impl Runtime {
     }
 }
 
+/// The thread that polls the key file. `keys` are those that the node has at first.
 fn reload(
     path: &Path,
     keys: Option<Keys>,

@@ -1,8 +1,9 @@
 //! The local address from which to send to each peer, on a host that has several.
 //!
 //! A peer accepts replies only from the address that it sent to, but the system picks the source by
-//! the route. Only a datagram in a session may choose the source for later ones. Any other could be
-//! forged, so it chooses the source of the immediate reply at most.
+//! the route. The node therefore replies from the address at which the peer's datagram arrived. That
+//! address is *proven*, and remembered, only if the datagram was in a session. Any other datagram
+//! could be forged, so its address is used for the immediate reply at most.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};

@@ -13,13 +13,13 @@ use crate::control::SHORT_BYTES_MAX;
 
 /// The capacity of a subscriber's queue in events.
 const EVENTS_MAX: usize = 4_096;
-/// Its approximate capacity in bytes, for short and for large payloads. They are counted
+/// The queue's approximate capacity in bytes, for short and for large payloads. They are counted
 /// separately, so that one large message does not displace the events after it.
 const BYTES_MAX: [usize; 2] = [4 << 20, 32 << 20];
 /// How long a stopping node waits for subscribers to write their last events.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// A notification for a subscriber.
+/// A notification for a subscriber: an event, a count of dropped events, or both.
 #[derive(Debug)]
 pub struct Told {
     /// When it occurred, by the node's wall clock.
@@ -34,7 +34,7 @@ pub struct Told {
 #[derive(Debug)]
 pub(super) struct Queued {
     pub(super) told: Told,
-    /// The length of its payload before it was cut.
+    /// The length of the event's payload before any truncation.
     #[cfg_attr(not(feature = "control"), allow(dead_code, reason = "for the control port"))]
     pub(super) whole_bytes: usize,
     pub(super) gap: Option<Gap>,
@@ -45,14 +45,16 @@ pub(super) struct Queued {
 pub(super) struct Subscriber {
     channel: Sender<Queued>,
     waiting: Arc<Waiting>,
-    /// Whether it gets only the start of a large payload.
+    /// Whether large payloads are truncated to [`SHORT_BYTES_MAX`].
     cuts: bool,
     pub(super) gets_gaps: bool,
+    /// The events dropped since the last notification that was queued.
     lost: u64,
+    /// Whether the [`Events`] has been dropped.
     is_gone: bool,
-    /// Closed when this subscriber is gone.
+    /// Disconnects when this is dropped, which ends a pause of the [`Events`].
     _over: Sender<Infallible>,
-    /// Closed when the receiver is dropped, after it has written everything.
+    /// Disconnects when the [`Events`] is dropped, which shows that its thread has finished.
     done: Receiver<Infallible>,
 }
 
@@ -131,7 +133,7 @@ impl Told {
 }
 
 impl Subscriber {
-    /// A subscriber, and where its events arrive.
+    /// Creates the sending and the receiving end of a subscription.
     pub(super) fn new() -> (Self, Events) {
         // The extra slot is for the final count of dropped events.
         let (sender, receiver) = bounded(EVENTS_MAX + 1);
@@ -225,7 +227,7 @@ impl Subscribers {
         }
     }
 
-    /// Whether nobody listens.
+    /// Whether there are no subscribers.
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

@@ -19,11 +19,12 @@ pub(super) struct Device {
     backend: Backend,
     /// Holds the first operation that ran out of space since the database was opened.
     shortage: Receiver<Shortage>,
-    /// Shared with the backend of the open database.
+    /// Whether writes fail; shared with the backend of the open database. `backend` has a flag of
+    /// its own that is never set, so that [`Device::probe`] can still write.
     is_blocked: Arc<AtomicBool>,
 }
 
-/// Seals each header that redb writes, and records where space ran out.
+/// Adds a checksum to each header that redb writes, and records where space ran out.
 #[derive(Debug, Clone)]
 struct Backend {
     file: Arc<dyn StorageBackend>,

@@ -1,4 +1,4 @@
-//! What a data directory says about its node.
+//! The record in a data directory that identifies its node.
 
 use gossip_protocol::{Incarnation, NodeId, PeerAddr, PeerInfo, codec};
 
@@ -28,8 +28,8 @@ impl Identity {
         Some(Self { node, incarnation, peers, clock })
     }
 
-    /// Returns the identity with `neighbours` in front. Former ones stay while there is room,
-    /// because a node that is cut off has no others.
+    /// Returns a new identity whose peers begin with `neighbours`. Former peers are kept while there
+    /// is room, because a node that is cut off has no other addresses to rejoin through.
     pub(crate) fn updated<'a>(
         &self,
         node: NodeId,

@@ -71,7 +71,7 @@ struct DiskState {
     hangs: Hangs,
 }
 
-/// Channels that the next sync waits on until they are disconnected.
+/// A queue of channels. The next sync blocks until each of them is disconnected.
 #[derive(Debug)]
 struct Hangs(Sender<Receiver<()>>, Receiver<Receiver<()>>);
 
@@ -93,7 +93,7 @@ impl Disk {
         self.0.errno.store(errno.raw_os_error(), Relaxed);
     }
 
-    /// Makes the next sync hang until the result is dropped.
+    /// Makes the next sync hang until the returned sender is dropped.
     pub(crate) fn hang(&self) -> Sender<()> {
         let (sender, receiver) = bounded(0);
         self.0.hangs.0.send(receiver).unwrap();

@@ -19,6 +19,7 @@ pub(crate) fn builder() -> Builder {
     Builder::new(Key([1; 32])).listen(([127, 0, 0, 1], 0).into())
 }
 
+/// Limits with which a node retains at most this many messages.
 pub(crate) fn retaining(messages_max: usize) -> Limits {
     Limits { messages_max, ..Limits::default() }
 }
@@ -39,8 +40,8 @@ pub(crate) fn line(count: u32) -> Vec<Handle> {
             nodes.last().map(|it| PeerAddr { node: NodeId(number - 1), addr: it.local_addr() });
         nodes.push(builder().number(NodeId(number)).peers(before).spawn().unwrap());
     }
-    let ends = || nodes.iter().map(neighbours).sum::<usize>();
-    wait_until("the line is linked", || ends() == 2 * (nodes.len() - 1));
+    let link_ends = || nodes.iter().map(neighbours).sum::<usize>();
+    wait_until("the line is linked", || link_ends() == 2 * (nodes.len() - 1));
     nodes
 }
 
@@ -48,7 +49,8 @@ pub(crate) fn neighbours(node: &Handle) -> usize {
     node.info().unwrap().peers.iter().filter(|peer| peer.state == PeerState::Alive).count()
 }
 
-/// A rule that drops this fraction of the datagrams to the nodes in `to`, or to all if it is empty.
+/// A rule that drops this fraction of the datagrams to the nodes in the ranges `to`, or to all
+/// nodes if `to` is empty.
 pub(crate) fn loss(loss: f64, to: &[(u32, u32)]) -> FaultRule {
     FaultRule { from: Vec::new(), to: to.to_vec(), effect: Effect { loss, ..Effect::default() } }
 }

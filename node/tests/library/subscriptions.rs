@@ -90,7 +90,8 @@ fn stalled_subscriber_gets_gap() {
     let node = builder().limits(retaining(1_000)).spawn().unwrap();
     let (stalled, mut ids) = (node.subscribe("t").unwrap(), Vec::new());
     node.send_all("t", &numbered(5_000), &mut ids).unwrap();
-    // The subscription itself holds a batch of up to 512, and 1,024 more.
+    // The node evicts 4,000, but the subscription may have fetched some of them first: a batch of
+    // up to 512, and 1,024 in its channel.
     let missed = count_missed(&stalled, &ids);
     assert!((4_000 - 512 - 1_024..=4_000).contains(&missed), "{missed}");
 }

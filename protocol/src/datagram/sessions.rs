@@ -93,6 +93,7 @@ pub(crate) struct Sessions {
     peers: Vec<Entry>,
     /// Handshake datagrams for the next flush.
     replies: Vec<(PeerAddr, Vec<u8>)>,
+    /// Key exchange datagrams for the next flush.
     steps: Vec<security::Unsent>,
     /// `None` if the node has only the key of its configuration, and neither label nor encryption.
     pub(crate) keyring: Option<Box<Keyring>>,
@@ -128,8 +129,9 @@ struct HandshakeState {
     /// The earliest time for the next hello to an unverified source address.
     next_address_probe: Monotonic,
     waiting: Waiting,
-    /// Since when its frames have been refused for being in clear text.
+    /// Since when the peer's frames have been refused for being in clear text.
     clear_since: Option<Monotonic>,
+    /// The sessions that key changes have recently ended.
     ended: Vec<Ended>,
 }
 
@@ -365,8 +367,8 @@ impl Sessions {
             return Some(at);
         }
         let is_full = self.peers.len() >= peers_max(&config.limits, config.directory.len());
-        let least = if is_full { KEPT_MIN } else { KEPT_IF_ROOM };
-        let kept = least.max(config.timing.suspect_after * 10);
+        let kept_min = if is_full { KEPT_MIN } else { KEPT_IF_ROOM };
+        let kept = kept_min.max(config.timing.suspect_after * 10);
         self.peers.retain(|entry| now.since(entry.used()) < kept);
         if self.peers.len() >= peers_max(&config.limits, config.directory.len()) {
             return None;
@@ -482,7 +484,7 @@ impl Sessions {
         let entry = &mut self.peers[at];
         let silent = entry.heard().map(|session| now.since(session.heard));
         let suspect_after = config.timing.suspect_after;
-        let (interval, waits) = match silent {
+        let (interval, must_wait) = match silent {
             Some(silent) if silent < suspect_after => return self.secure(at, now).then_some(at),
             // Keep using the session until a third one may be created; see `Entry::renew`.
             Some(silent) if silent < handshake::NONCE_LIFE_MAX.max(suspect_after * 4) => {
@@ -491,7 +493,7 @@ impl Sessions {
             _ => (HELLO_INTERVAL_WAITING, true),
         };
         let handshake_state = entry.handshake_state();
-        if handshake_state.hello_sent_at.is_none_or(|said| now.since(said) >= interval) {
+        if handshake_state.hello_sent_at.is_none_or(|sent_at| now.since(sent_at) >= interval) {
             handshake_state.hello_sent_at = Some(now);
             // Also try the original address: the new one may belong to an attacker that forwarded
             // the handshake and has since left.
@@ -500,11 +502,11 @@ impl Sessions {
                 .filter(|original_addr| !same_addr(*original_addr, to.addr));
             let known = entry.incarnation();
             for addr in [Some(to.addr), original_addr].into_iter().flatten() {
-                let there = PeerAddr { node: to.node, addr };
-                self.say_hello(config, now, there, known, None, counters);
+                let target = PeerAddr { node: to.node, addr };
+                self.say_hello(config, now, target, known, None, counters);
             }
         }
-        (!waits && self.secure(at, now)).then_some(at)
+        (!must_wait && self.secure(at, now)).then_some(at)
     }
 
     /// Queues a hello. `known` is the peer's latest known incarnation, or 0. `elsewhere` is the
@@ -597,7 +599,8 @@ impl Sessions {
         u64::try_from(now.since(self.started).as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// Whether a peer has `feature`, or `None` if this incarnation of it has not said so yet.
+    /// Whether a peer has `feature`, or `None` if its current incarnation has not reported its
+    /// features yet.
     pub(crate) fn supports(&self, node: NodeId, feature: u8) -> Option<bool> {
         let session = self.peers[self.index_of(node).ok()?].newest.as_ref()?;
         session.features.map(|features| features & feature != 0)
@@ -649,8 +652,8 @@ impl Sessions {
     }
 }
 
-/// Returns the maximum number of peers: all neighbours and contacts, as many unknown peers as
-/// contacts, and the whole directory for strategies that send to any node.
+/// Returns the maximum number of peers with sessions: all neighbours and contacts, room for
+/// `contacts_max` unknown peers, and the whole directory for strategies that send to any node.
 fn peers_max(limits: &Limits, directory: usize) -> usize {
     let others = limits.contacts_max.saturating_mul(2).saturating_add(directory);
     limits.neighbours_max.saturating_add(others)

@@ -338,10 +338,10 @@ impl PayloadClient {
             };
         }
         self.client.raise_timeout(STEP_TIMEOUT_MIN)?;
-        let over = after(DOWNLOAD_WAIT_MAX);
+        let deadline = after(DOWNLOAD_WAIT_MAX);
         loop {
             match self.exchange(&PayloadRequest::Get(id))? {
-                PayloadResponse::Wait if over.try_recv().is_err() => {}
+                PayloadResponse::Wait if deadline.try_recv().is_err() => {}
                 PayloadResponse::Wait => return Err(Error::Busy(self.client.addr)),
                 PayloadResponse::NotRetained => return Ok(None),
                 PayloadResponse::Payload { bytes } if bytes <= MESSAGE_BYTES_MAX as u64 => {
@@ -531,6 +531,7 @@ impl PayloadClient {
         }
     }
 
+    /// The error for a response that does not fit the request.
     fn rubbish(&self) -> Error {
         Error::Rubbish(self.client.addr)
     }
@@ -626,8 +627,8 @@ mod tests {
         }
     }
 
-    /// Fetches the statistics from a mock node that exits after this many connections, each
-    /// of which follows a refused handshake.
+    /// Fetches the statistics from a mock node that exits after this many authenticated
+    /// connections. Each takes two TCP connections, because the mock refuses the handshake.
     fn statistics_of(release: Release, connections: usize) -> Result<Statistics, Error> {
         let listener = control::handshake::tests::listener();
         let addr = listener.local_addr().unwrap();

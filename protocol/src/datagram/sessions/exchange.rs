@@ -93,6 +93,7 @@ struct Generation {
     /// Whether the peer is known to have the keys.
     is_confirmed: bool,
     created_at: Monotonic,
+    /// When the peer last used these keys or repeated their initiation.
     used: Monotonic,
 }
 
@@ -107,13 +108,16 @@ struct Pending {
 #[derive(Default)]
 pub(super) struct Exchange {
     generations: Vec<Generation>,
+    /// The number of the latest generation.
     count: u64,
-    /// The generations that this end and the peer last sent with.
+    /// The generation that this end sends with.
     sending: Option<u64>,
+    /// The generation that the peer last sent with.
     receiving: Option<u64>,
     pending: Option<Pending>,
+    /// When this end last sent an initiation, or answered one.
     asked_at: Option<Monotonic>,
-    /// The initiations in a row that were sent without keys to send with.
+    /// The number of consecutive initiations sent while this end had no keys to encrypt with.
     attempts: u8,
     /// Whether nothing has been sent yet with keys that this end initiated.
     pub(super) owes_confirmation: bool,

@@ -4,7 +4,7 @@ use zeroize::{Zeroize, Zeroizing};
 
 use crate::config::{Key, Keys, Security, Wiped};
 
-/// The stack that is erased after deriving keys or running a step of the Noise handshake.
+/// The bytes of stack that are erased after deriving keys or running a step of the Noise handshake.
 pub(crate) const DERIVATION_STACK_BYTES: usize = 32 << 10;
 
 /// Identifies a network key while this node has it. The configured key has serial 0.
@@ -15,9 +15,10 @@ pub(crate) struct KeySerial(u32);
 #[derive(Debug)]
 pub(crate) struct Keyring {
     pub(crate) security: Security,
-    /// The one in use comes first.
+    /// The key in use comes first.
     keys: Vec<NetworkKey>,
     last_serial: KeySerial,
+    /// The secret state from which [`Keyring::draw_secret`] derives ephemeral keys.
     entropy: Wiped,
     pub(crate) key_error: Option<String>,
     pub(crate) key_exchanges: u64,
@@ -28,7 +29,7 @@ pub(crate) struct Keyring {
 struct NetworkKey {
     serial: KeySerial,
     fingerprint: String,
-    /// The key that tags handshakes, which depends on the label too.
+    /// The key that tags handshakes: the network key, mixed with the cluster label if there is one.
     bound: Wiped,
 }
 

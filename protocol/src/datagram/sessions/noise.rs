@@ -20,7 +20,7 @@ use crate::datagram::header::{KeyId, TAG_BYTES};
 /// Two ephemeral keys, authenticated by the pre-shared key. Nodes have no static keys.
 const PATTERN: &str = "Noise_NNpsk0_25519_ChaChaPoly_BLAKE2s";
 const PROLOGUE: &[u8] = b"gossip-network 2026 key exchange v1";
-/// The stack that is erased after encrypting or decrypting a datagram.
+/// The bytes of stack that are erased after encrypting or decrypting a datagram.
 const AEAD_STACK_BYTES: usize = 4 << 10;
 
 /// Either message of the handshake: an ephemeral public key, and the tag of an empty payload.

@@ -1,7 +1,7 @@
 //! Replay protection: accepts each counter of a session at most once.
 //!
 //! The window is a ring bitmap, as in RFC 6479. It holds the highest counter so far and one bit for
-//! each of about a thousand before it. Late counters are accepted within the ring and rejected
+//! each of the 960 counters up to it. Late counters are accepted within the ring and rejected
 //! below it. In addition, a floor rises with time, so that an attacker cannot withhold datagrams
 //! and deliver them much later.
 
@@ -13,7 +13,7 @@ use crate::time::Monotonic;
 const FLOOR_PERIOD: Duration = Duration::from_secs(2);
 
 const WORDS: u64 = 16;
-/// One word of the ring is always being reused.
+/// The counters that the ring covers. One of its words is always being reused.
 const COUNTERS: u64 = (WORDS - 1) * 64;
 
 /// A bit for each of the latest counters.
@@ -61,7 +61,7 @@ struct Gaps {
 }
 
 impl ReplayWindow {
-    /// Whether nothing was seen yet.
+    /// Whether no counter has been recorded yet.
     pub(super) fn is_unused(&self) -> bool {
         self.top == 0
     }

@@ -34,8 +34,9 @@ pub(super) struct Unsent {
 }
 
 impl Entry {
-    /// Whether the previous session carries frames while the newest one exchanges keys. It does not
-    /// if the peer has probably dropped it, or if replies in it would be rejected here.
+    /// Whether frames are sent in the previous session while the newest one exchanges keys. They
+    /// are not if the peer has probably dropped the previous session, or if this node would reject
+    /// replies in it.
     fn sends_in_previous(&self) -> bool {
         let (Some(newest), Some(before)) = (&self.newest, &self.before) else { return false };
         before.can_encrypt()
@@ -209,7 +210,7 @@ impl Sessions {
         }
     }
 
-    /// Replaces the network keys, and ends the sessions that were made with one that is gone.
+    /// Replaces the network keys, and ends the sessions that were made with a removed key.
     pub(crate) fn set_keys(
         &mut self,
         config: &Config,

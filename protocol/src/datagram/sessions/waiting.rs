@@ -16,12 +16,13 @@ const TIME_MAX: Duration = Duration::from_secs(4);
 #[derive(Debug, Default)]
 pub(super) struct Waiting {
     pub(super) frames: Vec<u8>,
-    /// Whether a rumor is among them.
+    /// Whether any of the frames is a rumor, which is a copy of a message.
     pub(super) rumors: bool,
     /// The purpose of the datagram that they will form.
     pub(super) purpose: Purpose,
-    /// Whether a summary was to go with them.
+    /// Whether the peer is also owed a summary, which is generated when the frames are sent.
     pub(super) summary: bool,
+    /// When the first frame was queued.
     since: Monotonic,
 }
 
