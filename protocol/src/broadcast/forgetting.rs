@@ -81,7 +81,14 @@ impl Broadcast {
     /// Forgets some of the oldest of `senders`. Returns whether there were any.
     fn forget_oldest(&mut self, fx: &mut Effects, senders: &[Sender]) -> bool {
         let count = self.step() + 2;
-        let finished = senders.iter().filter(|sender| self.is_finished(fx, sender.origin));
+        // The highest incarnations go last. One from a clock that was ahead would otherwise extend
+        // the horizon over all senders that start before the real time has caught up.
+        let mut incarnations: Vec<_> = senders.iter().map(|it| it.origin.incarnation).collect();
+        let Some(rank) = incarnations.len().checked_sub(1) else { return false };
+        let cutoff = *incarnations.select_nth_unstable(rank.saturating_sub(self.step())).1;
+        let low = senders.iter().filter(|sender| sender.origin.incarnation <= cutoff);
+        let high = senders.iter().filter(|sender| sender.origin.incarnation > cutoff);
+        let finished = low.chain(high).filter(|sender| self.is_finished(fx, sender.origin));
         // Eviction is in arrival order, so one old message that arrived late would take all others
         // with it. Choose the earliest arrivals among twice as many.
         let mut oldest: Vec<Sender> = finished.take(2 * count - 2).copied().collect();

@@ -139,6 +139,20 @@ fn horizon_refuses_and_reports_also_after_restore() {
 }
 
 #[test]
+fn future_incarnation_blocks_no_new_sender() {
+    const AHEAD: u64 = 1_000_000;
+    let mut table = line(&[20]);
+    arrive(&mut table, 1, MessageId::new(999, AHEAD, 1), AHEAD);
+    for number in 1..=100 {
+        arrive(&mut table, 1, id(number), AHEAD + u64::from(number));
+        table.run(SECOND / 10);
+    }
+    // Its clock is right, and it sends before it has learned that stamps are ahead.
+    arrive(&mut table, 1, id(101), 101);
+    assert!(table.node(1).holds(id(101)));
+}
+
+#[test]
 fn full_store_of_dc9e2ea_makes_room() {
     let ranges: Vec<IdRange> = (1..=20).map(|number| IdRange::one(id(number))).collect();
     let account = ranges.iter().map(|it| Account::of(it.first_id())).reduce(Account::plus);
