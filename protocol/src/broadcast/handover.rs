@@ -88,6 +88,8 @@ pub(super) struct Handover {
     joining_since: Monotonic,
     probe_at: Option<Monotonic>,
     interval: Duration,
+    /// The number of ranges that the peers had answered for at the last probe.
+    answered: usize,
 }
 
 impl Handover {
@@ -104,6 +106,7 @@ impl Handover {
             joining_since: fx.now,
             probe_at: Some(fx.now),
             interval: PROBE_INTERVAL_MIN,
+            answered: 0,
         }
     }
 
@@ -188,6 +191,13 @@ impl Handover {
         if self.probe_at.is_none_or(|at| fx.now < at) {
             return;
         }
+        // Many senders take many probes, so do not back off while full ones are being answered.
+        let answered: usize =
+            self.peers.values().map(|peer| peer.known.ranges() + peer.kept.ranges()).sum();
+        if answered >= self.answered + RANGES_MAX / 2 {
+            self.interval = PROBE_INTERVAL_MIN;
+        }
+        self.answered = answered;
         let mut interval = self.interval;
         for node in links.alive().map(|link| link.node) {
             interval = interval.max(links.probe_rtt(node).smoothed().unwrap_or_default());

@@ -53,7 +53,7 @@ pub(crate) struct LinkRecord {
     pub(crate) link: Link,
     pub(crate) in_flight: InFlight,
     /// The neighbour has stored or refused every message that arrived here before this time.
-    pub(super) known_before: Monotonic,
+    pub(crate) known_before: Monotonic,
     /// See [`LinkRecord::is_retained_for`].
     is_retained_for: bool,
 }

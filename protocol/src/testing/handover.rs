@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use crate::datagram::extension::{RECEIPTS, SUPPORTED};
 use crate::datagram::frame::Frame;
+use crate::ids::set::IdRange;
 use crate::testing::table::Table;
+use crate::time::Monotonic;
 use crate::{MessageId, NodeId};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -61,6 +63,25 @@ fn with_slow_node() -> (Table, MessageId) {
 
 fn treat_as_dc9e2ea(table: &mut Table, node: u32, peer: u32) {
     table.node(node).fx.sessions.set_features(NodeId(peer), (SUPPORTED & !RECEIPTS).into());
+}
+
+#[test]
+fn answered_probes_do_not_back_off() {
+    let mut table = Table::with_links(2, &[(1, 2)]);
+    table.run(SECOND);
+    // These take eight probes, or about a second with backoff.
+    for incarnation in 1..=8_192 {
+        for node in [1, 2] {
+            table.hold(node, IdRange::one(MessageId::new(9, incarnation, 1)));
+        }
+    }
+    // Summaries are never equal if one node has missed an evicted message.
+    let links = table.node(1).broadcast.links.iter_mut();
+    links.for_each(|record| record.known_before = Monotonic(0));
+    hand_over(&mut table, 1);
+    assert!(!outcome(&mut table, 1).0);
+    table.run(SECOND / 2);
+    assert_eq!(outcome(&mut table, 1), (true, vec![]));
 }
 
 #[test]
