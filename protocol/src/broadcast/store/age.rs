@@ -1,7 +1,8 @@
 //! How long ago a stored message was sent.
 //!
 //! No two clocks are compared. Each holder adds the time for which it has held a message to the age
-//! that it arrived with, so the result is a lower bound.
+//! that it arrived with. Time in transit is not counted, so the result is a lower bound, unless a
+//! holder's wall clock jumped forward before it restored the message from disk.
 
 use std::borrow::Cow;
 use std::time::Duration;
