@@ -54,8 +54,8 @@ pub fn fresh_incarnation(start: Wall, stored: Incarnation, nonce: &[u8; 16]) -> 
     if micros > stored && PLAUSIBLE_CLOCKS.contains(&micros) {
         return micros + random_of(nonce) % (1 << 12);
     }
-    let least = stored.max(micros.min(PLAUSIBLE_CLOCKS.end));
-    incarnation_after(least, nonce).unwrap_or(Incarnation::MAX)
+    let floor = stored.max(micros.min(PLAUSIBLE_CLOCKS.end));
+    incarnation_after(floor, nonce).unwrap_or(Incarnation::MAX)
 }
 
 /// Incarnations stay below this, so that JSON parsers that use doubles read them exactly.

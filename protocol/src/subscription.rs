@@ -93,7 +93,7 @@ enum Next {
         first: MessageId,
         last: u64,
     },
-    /// All up to this one were sent before the subscription's start.
+    /// The sender's messages up to `last` were sent before the subscription began.
     Skip {
         last: MessageId,
     },
@@ -292,7 +292,8 @@ impl Subscription {
         (last > done).then_some(Next::Gap { first: id, last })
     }
 
-    /// Returns a sequence number, from `next` on, up to which all were sent before the start.
+    /// Returns the last sequence number of `next`'s sender that is known to have been sent before
+    /// the subscription began, or `None` if that would be below `next`.
     fn last_before_start(&self, now: Now, broadcast: &Broadcast, next: MessageId) -> Option<u64> {
         let (start, store, MessageId { origin, sequence }) = (self.start?, &broadcast.store, next);
         let rest = IdRange { origin, first: sequence, more: u64::MAX - sequence };

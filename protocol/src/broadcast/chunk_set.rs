@@ -5,8 +5,9 @@ use crate::datagram::transfer::{ChunkRange, FETCH_RANGES_MAX};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ChunkSet {
     words: Box<[u64]>,
-    /// The number of chunks in the message, and in the set.
+    /// The number of chunks in the message.
     total: u32,
+    /// The number of chunks in the set.
     len: u32,
 }
 

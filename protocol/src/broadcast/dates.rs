@@ -1,8 +1,9 @@
 //! Tells peers the age of evicted messages.
 //!
-//! A peer that learns of such messages reports a gap. With their age, it can leave that gap out of
-//! a subscription that began after they were sent. Dates are not retransmitted, because a lost one
-//! costs only an unnecessary gap.
+//! A *date* is the send time and age of a sender's message, and bounds the age of its earlier ones.
+//! A peer that learns of evicted messages reports a gap. With their date, it can leave that gap out
+//! of a subscription that began after they were sent. Dates are not retransmitted, because a lost
+//! one costs only an unnecessary gap.
 //!
 //! Dates wait until the peer's features are known. To keep idle shuffles cheap, a peer that is no
 //! neighbour is asked for them only after it has asked first, which it does if it found a new gap.
@@ -94,6 +95,7 @@ impl Broadcast {
         }
     }
 
+    /// Records the dates that a peer sent for messages that are missing here.
     pub(crate) fn on_dates(&mut self, fx: &Effects, dates: &[Dated]) {
         if !fx.config.spreading.repair {
             return;

@@ -38,7 +38,7 @@ pub(crate) struct Delivery {
     expiry: Due,
     /// No sender is forgotten before this time.
     pub(super) make_room_after: Monotonic,
-    /// What the driver has reported about its disk.
+    /// The last disk status that the driver reported; `None` if it keeps nothing on disk.
     pub(crate) storage: Option<Result<(), String>>,
 }
 
@@ -60,8 +60,8 @@ impl Broadcast {
     pub(crate) fn gap_timeout(&self, fx: &Effects) -> Duration {
         let options = self.delivery.as_ref().map(|it| it.options).unwrap_or_default();
         let rtt = self.links.probe_rtt(fx.config.node).smoothed().unwrap_or_default();
-        let least = options.gap_timeout.max(GAP_TIMEOUT_MIN).max(rtt * GAP_ROUND_TRIPS);
-        least.saturating_add(self.strategy.max_delay())
+        let timeout = options.gap_timeout.max(GAP_TIMEOUT_MIN).max(rtt * GAP_ROUND_TRIPS);
+        timeout.saturating_add(self.strategy.max_delay())
     }
 
     /// Notes that a message exists, and with it all earlier ones of its sender.
@@ -82,6 +82,7 @@ impl Broadcast {
         }
     }
 
+    /// Updates gap detection for a message that was just stored.
     pub(super) fn check_order(&mut self, fx: &Effects, id: MessageId) {
         if let Some(delivery) = &mut self.delivery {
             delivery.gaps.on_stored(id);
@@ -124,6 +125,7 @@ impl Broadcast {
         }
     }
 
+    /// See [`Node::replicas`](crate::Node::replicas).
     pub(crate) fn count_replicas(&mut self, fx: &Effects, id: MessageId, wanted: usize) -> usize {
         let receipts = self.delivery.get_or_insert_default().receipts.get_or_insert_default();
         receipts.watch(fx, &self.store, id, wanted)
@@ -140,6 +142,8 @@ impl Broadcast {
         }
     }
 
+    /// Handles a peer's receipt. A stopping peer is told which of its messages this node keeps,
+    /// unless this node is stopping too.
     pub(crate) fn on_receipt(
         &mut self,
         fx: &mut Effects,
@@ -160,8 +164,9 @@ impl Broadcast {
         }
     }
 
-    /// Handles a summary which shows that a peer knows all messages that arrived `before`. It may
-    /// have refused them, so it is asked about this node's own that no peer has answered for.
+    /// Handles a summary which shows that a peer knows all messages that arrived here earlier than
+    /// `before`. Knowing a message does not imply storing it, so the peer is probed for this node's
+    /// own messages that no peer has acknowledged or refused yet.
     pub(super) fn on_equal_summary(&mut self, fx: &mut Effects, from: Sender, before: Monotonic) {
         let Self { store, links, answered_before, .. } = self;
         let Some(link) = links.get_mut(from.link) else { return };
@@ -229,6 +234,7 @@ impl Broadcast {
         }
     }
 
+    /// Starts the handover, unless it has begun already.
     pub(crate) fn hand_over(&mut self, fx: &mut Effects) {
         let Self { delivery, store, links, .. } = self;
         let Delivery { handover, lost, .. } = &mut **delivery.get_or_insert_default();
@@ -250,6 +256,7 @@ impl Broadcast {
         }
     }
 
+    /// Runs the timers of gap detection, the handover, receipts and expiry.
     pub(super) fn tick_delivery(&mut self, fx: &mut Effects) {
         if self.delivery.is_none() {
             return;
@@ -258,6 +265,8 @@ impl Broadcast {
         let Self { delivery: Some(delivery), store, links, recovery, downloads, .. } = self else {
             return;
         };
+        // A missing message may still arrive if it is being fetched, or if there is no live
+        // neighbour to ask yet.
         let first_awaited = |range: IdRange| {
             if links.alive().next().is_none() {
                 return Some(range.first);
@@ -286,6 +295,7 @@ impl Broadcast {
         }
     }
 
+    /// See [`Node::restore`](crate::Node::restore).
     pub(crate) fn restore<M: AsRef<[u8]>>(
         &mut self,
         fx: &mut Effects,

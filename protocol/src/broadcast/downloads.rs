@@ -67,6 +67,8 @@ pub(crate) struct Downloads {
     pub(super) orphaned: Vec<MessageId>,
 }
 
+/// The number of incomplete messages, how many of them are being fetched, and the payload bytes
+/// allocated for those.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Usage {
     pub(crate) messages: usize,
@@ -78,6 +80,7 @@ pub(crate) struct Usage {
 #[derive(Debug, Default)]
 struct Supplier {
     used: Usage,
+    /// The total bytes of new chunks from this peer, and when the last one arrived.
     supplied: u64,
     supplied_at: Monotonic,
     /// Bytes per second in the last period in which it was a source.
@@ -412,6 +415,8 @@ impl Downloads {
         }
     }
 
+    /// Checks one active download: abandons it if it has stalled, switches to a faster source, or
+    /// repeats the request.
     fn review(&mut self, fx: &mut Effects, links: &Links, id: MessageId) {
         let Some(download) = self.all.get_mut(&id) else { return };
         let source = download.request.as_ref().and_then(|request| self.peers.get(&request.node));
@@ -438,6 +443,7 @@ impl Downloads {
             let supplier = self.peers.entry(node).or_default();
             let supplied = supplier.supplied.saturating_sub(request.supplied_before);
             let rate = (supplied as f64 / period.as_secs_f64()) as u64;
+            // At this rate, the download ends within two more periods.
             let ends_soon = 2 * request.missing_before >= 3 * missing;
             let is_rising =
                 request.last_rate.replace(rate).is_none_or(|last| rate > last + last / 4);

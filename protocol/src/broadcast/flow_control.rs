@@ -56,8 +56,9 @@ impl FlowControl {
         self.slow_peers == SlowPeers::Wait && store.exceeds_fraction(limits, backlog, LAG_DIVISOR)
     }
 
-    /// Returns whether that includes the senders of messages that are not large: these lag by
-    /// themselves, or more of them would soon evict what the neighbour lacks.
+    /// Returns whether all senders have to wait, and not only those of large messages. They do if
+    /// the backlog is too long even without its large messages, or if it nearly fills the store, so
+    /// that more messages of any size would evict what the neighbour lacks.
     fn holds_all(&self, limits: &Limits, store: &Store, backlog: Mark) -> bool {
         let nearly_all = limits.retained_bytes_max as u64 / LAG_DIVISOR * (LAG_DIVISOR - 1);
         self.is_lagging(limits, store, backlog)
@@ -65,7 +66,7 @@ impl FlowControl {
                 || store.since(backlog).1 > nearly_all)
     }
 
-    /// Returns whether a neighbour of this node lags, for whatever reason.
+    /// Returns whether a neighbour of this node lags, counting messages of all sizes.
     pub(super) fn has_lag(&self, limits: &Limits, store: &mut Store, links: &Links) -> bool {
         let backlog = backlog(store, links);
         self.is_lagging(limits, store, backlog)

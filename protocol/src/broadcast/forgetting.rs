@@ -1,11 +1,13 @@
 //! Forgets the oldest senders, so that restarts never fill the table of known ids.
 //!
-//! A node cannot tell a forgotten id from one that it has missed, and has to report both as a gap.
-//! So a sender ages in two steps, a tenth of all senders at a time. At three quarters of
-//! `id_ranges_max`, anti-entropy stops listing it. At the limit it is forgotten, and by then no
-//! peer with the same limit mentions it. Senders are ordered by stamp, on which all nodes agree.
+//! A *sender* is one incarnation of a node. A node cannot tell a forgotten id from one that it has
+//! missed, and has to report both as a gap. Senders are therefore removed in two stages, a tenth of
+//! them at a time. At three quarters of `id_ranges_max`, the oldest are *unlisted*: anti-entropy no
+//! longer tells peers about them. At the limit they are *forgotten*, and by then no peer with the
+//! same limit mentions them. Senders are ordered by stamp, on which all nodes agree.
 //!
-//! Each step keeps a sender back as a gap, so that whoever missed the others learns of a loss.
+//! Both stages leave one sender of the batch visible, but without its messages. A peer or
+//! subscriber that missed the batch then gets a gap for that sender, and so learns of the loss.
 
 use std::time::Duration;
 
@@ -43,7 +45,8 @@ impl Broadcast {
         }
     }
 
-    /// If a few senders fill the table with holes, forgetting them is no remedy.
+    /// Returns whether forgetting can make room. It cannot if a few senders fill the table with
+    /// holes in their sequence numbers.
     fn has_many_senders(&self, limit: usize) -> bool {
         self.store.origins.len() > limit / STEP_DIVISOR
     }
@@ -56,6 +59,7 @@ impl Broadcast {
         self.store.origins.listed().ranges() > limit - limit / 4 && self.has_many_senders(limit)
     }
 
+    /// Returns how many senders are unlisted or forgotten at a time.
     fn step(&self) -> usize {
         self.store.origins.len().div_ceil(STEP_DIVISOR)
     }
@@ -99,8 +103,9 @@ impl Broadcast {
         }
         self.store.expire_senders(&oldest);
         self.flow.evict(fx, &mut self.store, &mut self.links);
-        // Two stay known: a subscription to this node that is behind has yet to read the last to
-        // arrive, and a cursor from elsewhere the one with the highest stamp.
+        // Two senders stay known, so that readers that missed the batch get a gap. A slow
+        // subscription to this node has not read the sender that arrived last. A cursor from
+        // another node has not read the sender with the highest stamp.
         oldest.pop();
         oldest.sort_unstable_by_key(|sender| (sender.stamp, sender.origin));
         oldest.pop();

@@ -26,7 +26,8 @@ pub(crate) struct Gaps {
     senders: BTreeMap<Origin, Missing>,
     /// One deadline for each sender whose missing messages are still awaited.
     timers: BTreeSet<(Monotonic, Origin)>,
-    /// The table is searched again only for a deadline from this time on.
+    /// Limits how often [`Gaps::drop_oldest`] scans the table: it does nothing for a new sender
+    /// whose deadline is before this time.
     search_from: Monotonic,
     pub(crate) reports: VecDeque<Gap>,
     /// The totals of reported gaps, of the messages in them, and of such messages that arrived
@@ -48,7 +49,7 @@ struct Missing {
     /// The lowest missing number at the last timeout, and how many timeouts it has outlasted.
     first: u64,
     timeouts: u8,
-    /// The latest deadline that it was given.
+    /// The deadline of the running timer, or else of the last one.
     due: Monotonic,
     /// The date of its last message that a peer has evicted.
     date: Date,
@@ -91,8 +92,8 @@ impl Gaps {
         }
     }
 
-    /// Drops up to a tenth of the senders: the oldest of which only reported gaps are known.
-    /// Returns whether there were any.
+    /// Drops up to a tenth of the senders, oldest first. Only those qualify that are unknown to the
+    /// store and whose gaps have all been reported. Returns whether any was dropped.
     fn drop_oldest(&mut self, store: &Store, due: Monotonic) -> bool {
         if due < self.search_from {
             return false;
@@ -122,6 +123,7 @@ impl Gaps {
         sender.is_some_and(|it| unknown(store, origin, it.given_up, it.highest).next().is_some())
     }
 
+    /// Counts a message as late if it had been given up.
     pub(super) fn on_stored(&mut self, id: MessageId) {
         self.late += u64::from(id.sequence <= self.given_up(id.origin));
     }

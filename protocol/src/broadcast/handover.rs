@@ -8,7 +8,7 @@
 //! - a neighbour, or a peer that has been declared dead, may lack it, and no neighbour keeps it; or
 //! - it originated here, and no peer has stored it.
 //!
-//! What every peer has needs no keeper, so a whole network can stop at once.
+//! A message that every peer already has needs no keeper, so a whole network can stop at once.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -33,11 +33,12 @@ const RANGES_MAX: usize = 1_024;
 const JOINING_WAIT_MIN: Duration = Duration::from_millis(500);
 const JOINING_ROUND_TRIPS: u32 = 8;
 
-/// What ordinary traffic has shown about the messages of the peer on one link.
+/// What acknowledgements and summaries have shown about the messages of the peer on one link.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Evidence {
     pub(super) node: NodeId,
     link: LinkId,
+    /// The peer knows all messages that arrived here before this time.
     known_before: Monotonic,
 }
 
@@ -63,9 +64,9 @@ struct Peer {
     link: LinkId,
     /// The messages that it does not need: it has stored or refused them, or cannot receive them.
     known: IdSet,
-    /// Those that it has said it does not store.
+    /// The messages that it has refused or evicted, or cannot receive.
     refused: IdSet,
-    /// Those that it has taken over.
+    /// The messages that it has taken responsibility for.
     kept: IdSet,
     is_stopping: bool,
     /// Whether it was a neighbour, went silent, and has not been alive since.
@@ -75,12 +76,13 @@ struct Peer {
 /// The state of a node that is stopping.
 #[derive(Debug)]
 pub(super) struct Handover {
-    /// The messages that were stored at the start, and those that stopping neighbours name. Later
-    /// ones are left to the neighbour that sent them, or a stream would never let the node stop.
+    /// The messages to hand over: those stored when the handover began, and those that stopping
+    /// neighbours name. Later arrivals are left to the neighbour that sent them, because a steady
+    /// stream would otherwise never let the node stop.
     covered: IdSet,
-    /// The messages that originated here and that no peer had stored, and those of them that a
-    /// peer has stored since.
+    /// The messages that originated here and that no peer had stored when the handover began.
     own: IdSet,
+    /// The messages that any peer has reported as stored since then.
     own_stored: IdSet,
     /// The neighbours, and the peers that were lost.
     peers: BTreeMap<NodeId, Peer>,
@@ -146,7 +148,7 @@ impl Handover {
         self.own_stored.extend(stored_among(store, ids));
         let Some(peer) = self.peers.get_mut(&from) else { return };
         peer.known.extend(stored_among(store, ids));
-        // An earlier release cannot say more than this.
+        // A peer without receipts cannot promise to keep a message, so its acknowledgement counts.
         if is_old {
             peer.kept.extend(stored_among(store, ids));
         }
@@ -207,6 +209,7 @@ impl Handover {
         self.interval = (self.interval * 2).min(PROBE_INTERVAL_MAX);
     }
 
+    /// Asks one neighbour to keep the messages, and probes it for those that it may lack.
     fn probe(&mut self, fx: &mut Effects, store: &Store, node: NodeId) {
         let withheld = withheld_from(fx, store, node).unwrap_or_default();
         let Some(peer) = self.peers.get_mut(&node) else { return };
@@ -268,10 +271,12 @@ impl Handover {
         self.only_here(store).chain(unkept)
     }
 
+    /// Returns the messages to hand over that are still stored.
     fn covered<'a>(&'a self, store: &'a Store) -> impl Iterator<Item = IdRange> {
         self.covered.ids().iter().flat_map(|range| store.held().common_with(range))
     }
 
+    /// Returns the stored messages that originated here and that no peer has stored.
     fn only_here<'a>(&'a self, store: &'a Store) -> impl Iterator<Item = IdRange> {
         without(self.own.ids().iter(), &self.own_stored).flat_map(|it| store.held().common_with(it))
     }
@@ -289,11 +294,12 @@ impl Handover {
     }
 }
 
+/// Returns the parts of `ranges` that are not in `set`.
 fn without(ranges: impl Iterator<Item = IdRange>, set: &IdSet) -> impl Iterator<Item = IdRange> {
     ranges.flat_map(|range| set.ids().missing_in(range))
 }
 
-/// Returns the stored messages among those that a peer names, so that it cannot fill the memory.
+/// Returns the stored messages among `ids`. Ignoring the rest bounds the memory that a peer can use.
 pub(super) fn stored_among<'a>(
     store: &'a Store,
     ids: &'a [IdRange],

@@ -12,7 +12,9 @@ const STARTUP: Duration = Duration::from_secs(5);
 /// The messages that were sent before this node started, or while it was down.
 #[derive(Debug, Default)]
 pub(crate) struct History {
+    /// The end of [`STARTUP`]; `None` before the first comparison.
     startup_until: Option<Monotonic>,
+    /// Whether messages of the catch-up are still missing.
     pub(super) is_fetching: bool,
     /// The index after the last message of the catch-up.
     end: u64,
@@ -24,6 +26,7 @@ impl History {
         now < *self.startup_until.get_or_insert(now + STARTUP)
     }
 
+    /// Ends the catch-up. `end` is the store's index for the next message.
     pub(super) fn on_fetched(&mut self, end: u64) {
         (self.is_fetching, self.end) = (false, end);
     }

@@ -25,7 +25,7 @@ const WATCHED_FOR: Duration = Duration::from_secs(2);
 /// The maximum number of watched messages.
 pub(super) const IDS_MAX: usize = 1_024;
 
-/// The messages whose holders are wanted.
+/// The messages whose replicas are being counted.
 #[derive(Debug, Default)]
 pub(super) struct Receipts {
     watched: BTreeMap<MessageId, Watch>,
@@ -33,6 +33,7 @@ pub(super) struct Receipts {
     interval: Duration,
 }
 
+/// The peers known to store one message, how many are wanted, and when the count expires.
 #[derive(Debug, Default)]
 struct Watch {
     holders: BTreeSet<NodeId>,
@@ -76,6 +77,7 @@ impl Receipts {
         (self.probe_at, self.interval) = (now, PROBE_INTERVAL_MIN);
     }
 
+    /// Counts a peer as a holder of the watched messages that it acknowledges.
     pub(super) fn on_got(&mut self, fx: &Effects, store: &Store, from: NodeId, ranges: &[IdRange]) {
         let is_exact = fx.sessions.supports(from, RECEIPTS) == Some(true);
         for range in ranges.iter().take(IDS_MAX) {
@@ -96,7 +98,7 @@ impl Receipts {
         self.probe_at
     }
 
-    /// Sends the probes that are due. Returns whether anything is left to find out.
+    /// Sends the probes that are due. Returns whether any message is still watched.
     pub(super) fn tick(&mut self, fx: &mut Effects, store: &Store, links: &Links) -> bool {
         if fx.now < self.probe_at {
             return true;

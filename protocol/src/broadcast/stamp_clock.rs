@@ -20,8 +20,9 @@ pub(crate) struct StampClock {
     /// The lowest stamp that the next message may have. It may equal that of this node's last
     /// message, because the id breaks the tie.
     pub(crate) floor: u64,
-    /// The stamp that the clock runs on from, or 0, and since when.
+    /// The stamp from which the clock advances; 0 if there has been none.
     base: u64,
+    /// When `base` was set.
     since: Monotonic,
 }
 

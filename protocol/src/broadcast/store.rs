@@ -54,7 +54,7 @@ pub(crate) struct Store {
     gone: Account,
     /// The messages before this index have expired.
     expired_before: u64,
-    /// The index after the messages that were restored from a disk, and when they were.
+    /// The index after the last message that was restored from disk, and the time of the restore.
     pub(crate) restored: (u64, Wall),
     /// Bytes retained.
     pub(crate) bytes: usize,

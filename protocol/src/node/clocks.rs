@@ -24,7 +24,7 @@ pub const CLOCK_TOLERANCE: Duration = Duration::from_secs(1);
 /// How often each neighbour is asked, and how soon again if it does not reply.
 const INTERVAL: Duration = Duration::from_secs(60);
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-/// A saved clock is rounded down to these, so that its bytes rarely change.
+/// The saved wall time and lead are rounded down to these steps, so that they rarely change.
 const SAVED_WALL_STEP_NS: u64 = 60_000_000_000;
 const SAVED_LEAD_STEP_NS: u64 = 100_000_000;
 /// The most time by which a saved clock is advanced. The wall clock measures it, and may be wrong.
@@ -34,7 +34,8 @@ const DOWNTIME_MAX: Duration = Duration::from_secs(600);
 #[derive(Debug, Default)]
 pub(super) struct Clocks {
     peers: BTreeMap<NodeId, PeerClock>,
-    /// When a peer last moved the stamp clock far ahead. Earlier requests did not pass that on.
+    /// When a peer last moved the stamp clock far ahead. Requests sent before then carried the old
+    /// time, so they are repeated.
     jumped_at: Monotonic,
 }
 
@@ -145,6 +146,8 @@ impl Node {
         }
     }
 
+    /// Handles a peer's request or reply: adopts its stamp clock if that is ahead, and answers the
+    /// request or records the reply's wall time.
     pub(super) fn on_clock(&mut self, from: PeerAddr, reading: ClockReading) {
         let Self { fx, broadcast, clocks, .. } = self;
         let (clocks, stamps) = (clocks.get_or_insert_default(), &mut broadcast.stamps);
@@ -165,7 +168,7 @@ impl Node {
                 peer.due = fx.now + INTERVAL;
             }
         }
-        // Otherwise the next heartbeat is soon enough.
+        // Pass a jump on at once. Anything else can wait for the next heartbeat.
         if clocks.jumped_at == fx.now {
             self.compare_clocks();
         }

@@ -149,8 +149,8 @@ impl Node {
         self.fx.config.spreading.repair && !is_alone
     }
 
-    /// Whether a lost neighbour has neither left nor been heard of. An isolated node tries to join
-    /// dead peers again.
+    /// Returns whether a lost neighbour is still silent and has not announced that it left. This
+    /// includes joining and suspected peers, because an isolated node tries to rejoin dead ones.
     fn is_dead(&self, node: NodeId) -> bool {
         let state = self.membership.peers.get(node).and_then(|peer| peer.state());
         matches!(state, Some(PeerState::Dead | PeerState::Joining | PeerState::Suspected))

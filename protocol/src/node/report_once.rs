@@ -127,6 +127,7 @@ impl ReportOnce {
         }
     }
 
+    /// Records a condition. Returns whether it is new and its kind is within [`ADDRESSES_MAX`].
     fn insert_bounded(&mut self, condition: Condition) -> bool {
         let kind = std::mem::discriminant(&condition);
         let same = self.reported.iter().filter(|other| std::mem::discriminant(*other) == kind);

@@ -112,10 +112,11 @@ impl Plan {
         for (at, action) in &self.actions {
             simulation.schedule(*at, action.clone());
         }
-        let result = self.play(&mut simulation).map_err(|wrong| wrong.to_string());
+        let result = self.play(&mut simulation).map_err(|error| error.to_string());
         (simulation.into_trace(), result)
     }
 
+    /// Runs the faults, and then checks each guarantee in turn.
     fn play(&self, simulation: &mut Simulation) -> Result<Outcome, Box<dyn Error>> {
         for (at, (node, keys)) in &self.key_changes {
             simulation.run_for(*at - simulation.elapsed())?;
@@ -239,16 +240,18 @@ impl Plan {
         // Each node shuffles every seven seconds on average, on either side of the exchange. A node
         // without neighbours asks for a link every second.
         // A strategy that polls when idle does so ten times a second, and each poll is answered.
-        let calls = if self.options.spreading.strategy.calls_at_rest() { 20.0 } else { 0.0 };
-        let nodes = living.len() as f64 * (1.5 + calls);
+        let polls = if self.options.spreading.strategy.calls_at_rest() { 20.0 } else { 0.0 };
+        let nodes = living.len() as f64 * (1.5 + polls);
         // The heartbeat, the component name and the summary take three datagrams if they do not fit
         // into one.
         let is_packed = self.options.limits.packed_datagram_bytes_max >= 128;
         let frames = if is_packed { 1.0 } else { 3.0 };
-        let most = (links as f64 * IDLE_DATAGRAMS_PER_END + nodes) * frames;
+        let limit = (links as f64 * IDLE_DATAGRAMS_PER_END + nodes) * frames;
         let rate = datagrams as f64 / QUIET_FOR.as_secs_f64();
-        if rate > most {
-            return Err(format!("at rest with {rate:.1} datagrams a second, of {most:.1} at most"));
+        if rate > limit {
+            return Err(format!(
+                "at rest with {rate:.1} datagrams a second, of {limit:.1} at most"
+            ));
         }
         Ok(())
     }

@@ -54,6 +54,7 @@ impl BackPressureState {
         self.until > Monotonic(0) && now < self.until + LARGE_MESSAGES_WAIT
     }
 
+    /// Returns whether the pause is over, or so near its end that a new wave is worth sending.
     pub(super) fn may_renew(&self, now: Monotonic) -> bool {
         !self.is_active(now + RENEWED_BEFORE)
     }
@@ -97,6 +98,8 @@ impl BackPressureState {
         }
     }
 
+    /// Sends the current wave to a peer, unless it is for large messages and the peer lacks that
+    /// feature.
     pub(super) fn send(&self, fx: &mut Effects, to: NodeId) {
         match self.is_for_large.then(|| fx.sessions.supports(to, RECEIPTS)) {
             None => fx.send(to, &Frame::BackPressure(BackPressure { wave: self.wave })),

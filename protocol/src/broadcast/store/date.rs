@@ -11,9 +11,10 @@ use crate::time::{Monotonic, Now, Wall};
 pub(crate) struct Date {
     /// The message's sequence number; 0 if there is none.
     pub(crate) sequence: u64,
-    /// By its sender's clock.
+    /// The send time by the sender's wall clock.
     pub(crate) sent_at: Wall,
-    /// By its age, which is a lower bound.
+    /// The send time on this node's monotonic clock, derived from the message's age. The message
+    /// may be older than that.
     moment: Moment,
 }
 
@@ -22,6 +23,7 @@ pub(crate) struct Date {
 pub(crate) struct Moment(i64);
 
 impl Moment {
+    /// Returns the instant that is `age` before `now`.
     pub(crate) fn before(now: Monotonic, age: Duration) -> Self {
         let now = i64::try_from(now.0).unwrap_or(i64::MAX);
         Self(now - i64::try_from(age.as_nanos()).unwrap_or(i64::MAX))

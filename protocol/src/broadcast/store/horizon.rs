@@ -1,7 +1,8 @@
-//! What remains of the senders that a node has forgotten.
+//! The horizon: a fixed-size summary of the senders that a node has forgotten. A message *behind*
+//! the horizon may have been delivered before, so it is refused.
 //!
-//! Their ids stay in the store's account, so summaries still match those of peers that remember
-//! them.
+//! Forgotten ids stay in the store's checksum, so summaries still match those of peers that
+//! remember them.
 
 use serde::{Deserialize, Serialize};
 
@@ -12,8 +13,9 @@ use crate::time::Monotonic;
 
 /// Bounds on the messages of all forgotten senders.
 ///
-/// Either bound alone would refuse new messages: the stamp those of a host whose clock is behind,
-/// and the incarnations those of a node that has been running for long.
+/// A message must be within both bounds to be refused. The stamp alone would refuse new messages
+/// from a host whose clock is behind. The incarnations alone would refuse those from a node that
+/// has been running for a long time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Horizon {
     /// The highest stamp.
@@ -41,7 +43,7 @@ impl Store {
         self.horizon.as_ref().is_some_and(|it| it.spans(origin) && stamp <= it.stamp)
     }
 
-    /// Returns whether a sender may have been forgotten, as far as that shows without a stamp.
+    /// Returns whether a sender may have been forgotten, judging by its incarnation alone.
     pub(crate) fn may_have_forgotten(&self, origin: Origin) -> bool {
         self.horizon.as_ref().is_some_and(|horizon| horizon.spans(origin))
             && self.origins.listing(origin) != Some(Listing::Full)

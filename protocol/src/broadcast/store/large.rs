@@ -18,9 +18,10 @@ pub(super) struct Large {
     arriving: IdSet,
     /// Stored messages that a peer of release 577b404 cannot receive.
     extended: IdSet,
-    /// The index of each stored message above [`WHOLE_BYTES_MAX`], with `bytes` before it arrived.
+    /// For each stored message above [`WHOLE_BYTES_MAX`]: its index, and the value of `bytes` just
+    /// before it arrived.
     offsets: VecDeque<(u64, u64)>,
-    /// The running total of their [`in_flight_bytes`].
+    /// The total [`in_flight_bytes`] of all such messages that were ever stored.
     bytes: u64,
 }
 
@@ -69,6 +70,7 @@ impl Store {
         large.offsets.get(at).map_or(0, |(_, before)| large.bytes - before)
     }
 
+    /// Adds a newly stored message to `offsets` and `extended`, where it belongs in them.
     pub(super) fn track_extended(&mut self, slot: Slot, rumor: &Rumor<'_>) {
         if rumor.payload.len() > WHOLE_BYTES_MAX {
             let large = self.large.get_or_insert_default();

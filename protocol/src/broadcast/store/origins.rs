@@ -43,10 +43,12 @@ pub(crate) struct OfOrigin {
 /// What anti-entropy tells peers about a sender's ids.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Listing {
+    /// Stored ids are listed as stored, and evicted ones as evicted.
     #[default]
     Full,
-    /// They are listed as evicted, even if they are stored.
+    /// All ids are listed as evicted, even those of stored messages.
     Evicted,
+    /// No id is listed.
     None,
 }
 
@@ -56,7 +58,7 @@ pub(crate) struct Sender {
     pub(crate) origin: Origin,
     /// The highest stamp of its messages; 0 if it was saved without one.
     pub(crate) stamp: u64,
-    /// Orders the senders by their last arrival at this node.
+    /// A counter value that is higher for a sender whose last message arrived here later.
     pub(crate) heard: u64,
     pub(crate) listing: Listing,
 }

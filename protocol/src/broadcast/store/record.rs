@@ -54,7 +54,7 @@ pub(crate) struct Record {
     shared: Option<SharedPayload>,
 }
 
-/// The best answer that any peer has given about a message.
+/// The best acknowledgement that any peer has given for a message, in ascending order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Answer {
     None,

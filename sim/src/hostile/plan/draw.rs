@@ -31,6 +31,7 @@ pub(super) struct Draw {
     late: Vec<u32>,
     /// The faults that apply to all datagrams.
     everywhere: Vec<FaultRule>,
+    /// The rules that drop all datagrams between some nodes.
     cuts: Vec<FaultRule>,
 }
 
@@ -146,6 +147,7 @@ impl Draw {
         }
     }
 
+    /// A random number in `0..end`.
     fn below(&mut self, end: usize) -> usize {
         self.rng.random_range(0..end)
     }
@@ -160,6 +162,7 @@ impl Draw {
         Duration::from_micros(self.rng.random_range(0..end))
     }
 
+    /// Schedules an action.
     fn at(&mut self, at: Duration, action: Action) {
         // An action after the end of faults is done at their end.
         self.actions.push((at.min(self.faulty_for), action));

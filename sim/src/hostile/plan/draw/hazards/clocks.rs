@@ -8,7 +8,7 @@ use super::two_up;
 use crate::hostile::plan::draw::Draw;
 use crate::simulator::Action;
 
-/// From just above the lead that nodes ignore, up to a year.
+/// The sizes of clock errors: from just above the 100 ms that the stamp clock ignores, to a year.
 const ERRORS_MS: [i64; 5] = [150, 3_000, 60_000, 86_400_000, 365 * 86_400_000];
 
 fn error_ms(draw: &mut Draw) -> i64 {
