@@ -70,8 +70,14 @@ impl Broadcast {
             return;
         }
         let target = (limit - limit / 4).saturating_sub(self.step());
+        // The latest arrivals stay listed even if their stamps are low, as from a clock that is
+        // behind. A peer that was briefly cut off would otherwise never learn of them.
+        let mut arrivals: Vec<u64> = senders.iter().map(|sender| sender.heard).collect();
+        let Some(rank) = arrivals.len().checked_sub(1) else { return };
+        let cutoff = *arrivals.select_nth_unstable(rank.saturating_sub(self.step())).1;
         let (origins, mut last) = (&mut self.store.origins, None);
-        for sender in senders.iter().filter(|sender| sender.listing != Listing::None) {
+        let listed = senders.iter().filter(|sender| sender.listing != Listing::None);
+        for sender in listed.filter(|sender| sender.heard <= cutoff) {
             if origins.listed().ranges() >= target || sender.listing == Listing::Evicted {
                 origins.set_listing(sender.origin, Listing::None);
                 last = Some(sender.origin);

@@ -101,6 +101,17 @@ fn equal_limits_cause_no_gaps() {
 }
 
 #[test]
+fn recent_message_with_low_stamp_stays_on_offer() {
+    let mut table = line(&[100]);
+    let late = MessageId::new(999, 1_000, 1);
+    churn(&mut table, 1..=72);
+    arrive(&mut table, 1, late, 1);
+    churn(&mut table, 73..=78);
+    let offered = table.node(1).broadcast.store.origins.offered();
+    assert!(!offered.contains(id(2)) && offered.contains(late));
+}
+
+#[test]
 fn peer_that_forgets_nothing_causes_no_endless_repair() {
     let mut table = line(&[100_000, 20]);
     churn(&mut table, 1..=300);
