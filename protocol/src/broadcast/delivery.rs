@@ -59,7 +59,7 @@ impl Broadcast {
 
     pub(crate) fn gap_timeout(&self, fx: &Effects) -> Duration {
         let options = self.delivery.as_ref().map(|it| it.options).unwrap_or_default();
-        let rtt = self.links.probe_rtt(fx.config.node).smoothed().unwrap_or_default();
+        let rtt = self.links.rtt.probe.smoothed().unwrap_or_default();
         let timeout = options.gap_timeout.max(GAP_TIMEOUT_MIN).max(rtt * GAP_ROUND_TRIPS);
         timeout.saturating_add(self.strategy.max_delay())
     }
