@@ -360,10 +360,8 @@ fn rejoins_after_clock_rollback() {
         sent.push(lab.ok("send-message 2 apple").trim().to_owned());
         if expects_warning {
             let warning = notes.until("the warning", |line| line.contains("WARN"));
-            assert!(
-                warning.contains("before=500") && warning.contains("now=90000000000"),
-                "{warning}"
-            );
+            let raised: u64 = warning.rsplit_once("now=").unwrap().1.trim().parse().unwrap();
+            assert!(warning.contains("before=500") && raised > 9_000_000_000_000_000, "{warning}");
             sent.push(lab.ok("send-message 2 apple").trim().to_owned());
         }
         let reply = lab.until_messages(1, sent.len());

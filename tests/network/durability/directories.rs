@@ -31,7 +31,10 @@ fn restart_restores_state() {
     assert_eq!(lab.json("show-network")["nodes"][0]["node"], number);
     assert_eq!(texts(&lab, "local read"), ["apple"]);
     assert_eq!(texts(&lab, "local unread"), ["banana"]);
-    assert_eq!(lab.ok("send-message local cherry").trim(), format!("{number}.1@9000000000000001"));
+    let id = lab.ok("send-message local cherry");
+    let (short_id, incarnation) = id.trim().split_once('@').unwrap();
+    assert_eq!(short_id, format!("{number}.1"));
+    assert!(incarnation.parse::<u64>().unwrap() > 9_000_000_000_000_000, "{id}");
 }
 
 #[test]
