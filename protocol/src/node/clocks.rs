@@ -157,15 +157,18 @@ impl Node {
             clocks.jumped_at = fx.now;
             clocks.peers.values_mut().for_each(|peer| peer.due = fx.now);
         }
+        // The second requests are spread over the interval, so that later ones come in no burst.
+        let (rank, count) = (clocks.peers.range(..=from.node).count(), clocks.peers.len());
         if !reading.is_reply {
             send_reading(fx, from, Some(reading.asked_at), stamps.running(fx.now));
         } else if let Some(peer) = clocks.peers.get_mut(&from.node)
             && reading.asked_at <= fx.now
         {
             let ClockReading { wall, asked_at, .. } = reading;
-            peer.sample = Some(Sample { wall, asked_at, replied_at: fx.now });
+            let previous = peer.sample.replace(Sample { wall, asked_at, replied_at: fx.now });
             if asked_at >= clocks.jumped_at {
-                peer.due = fx.now + INTERVAL;
+                let share = if previous.is_none() { rank as f64 / count as f64 } else { 1.0 };
+                peer.due = fx.now + INTERVAL.mul_f64(share);
             }
         }
         // Pass a jump on at once. Anything else can wait for the next heartbeat.
