@@ -174,7 +174,7 @@ impl Replies {
 }
 
 /// Returns whether the copy sent on `link` is lost (`false` while it may still arrive), or `None`
-/// if no payload took that link.
+/// if no payload took that link or the peer no longer has it.
 fn is_lost(
     store: &Store,
     links: &Links,
@@ -184,9 +184,10 @@ fn is_lost(
 ) -> Option<bool> {
     let record = store.get(id)?;
     let copies = record.copies.get(link).filter(|copies| copies.sent > 0 || copies.received > 0)?;
-    // The peer has sent a copy since, which overtook its request.
+    // The peer has sent a copy. Either that overtook its request, or the peer has since forgotten
+    // the sender and needs the message's stamp to refuse it.
     if copies.received > 0 {
-        return Some(false);
+        return (now.since(record.copied) < TRANSIT_TIME_MAX).then_some(false);
     }
     // The copy is still queued, or only announced the message.
     if copies.sent_bare >= copies.sent {
