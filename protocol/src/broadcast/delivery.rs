@@ -281,7 +281,9 @@ impl Broadcast {
                 .chain(recovery.repair.first_fetching(range))
                 .min()
         };
-        delivery.gaps.tick(fx.now, timeout, store, first_awaited);
+        for origin in delivery.gaps.tick(fx.now, timeout, store, first_awaited) {
+            store.origins.on_gap(origin);
+        }
         if let Some(handover) = &mut delivery.handover {
             handover.tick(fx, store, links);
         }

@@ -160,15 +160,16 @@ impl Gaps {
         self.timers.first().map(|(due, _)| *due)
     }
 
-    /// Gives up what has timed out. `first_awaited` returns the lowest sequence number in a range
-    /// that may still arrive.
+    /// Gives up what has timed out, and returns the senders with a new gap. `first_awaited` returns
+    /// the lowest sequence number in a range that may still arrive.
     pub(super) fn tick(
         &mut self,
         now: Monotonic,
         timeout: Duration,
         store: &Store,
         first_awaited: impl Fn(IdRange) -> Option<u64>,
-    ) {
+    ) -> Vec<Origin> {
+        let mut with_gap = Vec::new();
         while let Some(&(_, origin)) = self.timers.first().filter(|(due, _)| *due <= now) {
             self.timers.pop_first();
             let Some(mut sender) = self.senders.remove(&origin) else { continue };
@@ -182,6 +183,7 @@ impl Gaps {
             for range in unknown(store, origin, sender.given_up, last) {
                 sender.given_up = range.first + range.more;
                 self.report(Gap::new(origin, range.first, sender.given_up));
+                with_gap.push(origin);
             }
             if unknown(store, origin, sender.given_up, sender.highest).next().is_some() {
                 (sender.timed, sender.due) = (sender.highest, now + timeout);
@@ -196,6 +198,7 @@ impl Gaps {
                 self.senders.insert(origin, sender);
             }
         }
+        with_gap
     }
 
     pub(super) fn report(&mut self, gap: Gap) {

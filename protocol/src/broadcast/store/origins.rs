@@ -58,7 +58,7 @@ pub(crate) struct Sender {
     pub(crate) origin: Origin,
     /// The highest stamp of its messages; 0 if it was saved without one.
     pub(crate) stamp: u64,
-    /// A counter value that is higher for a sender whose last message arrived here later.
+    /// A counter value that is higher for a sender whose last message or gap came later.
     pub(crate) heard: u64,
     pub(crate) listing: Listing,
 }
@@ -155,6 +155,14 @@ impl Origins {
         self.change(origin, |entry| {
             (entry.stamp, entry.heard, entry.listing) = (entry.stamp.max(stamp), heard, listing);
         });
+    }
+
+    /// Notes a new gap, which counts as an arrival: subscriptions can only now read the messages
+    /// behind it, so the sender must not be forgotten as if they had been read long ago.
+    pub(crate) fn on_gap(&mut self, origin: Origin) {
+        if let Some(listing) = self.listing(origin) {
+            self.on_heard(origin, 0, listing);
+        }
     }
 
     /// Returns the slot of the sender's stored message that arrived last.
