@@ -289,10 +289,11 @@ impl Broadcast {
         output.remove_repeats();
 
         let mut first: SmallVec<[LinkId; 4]> = SmallVec::new();
+        let is_replayed = store.is_arriving(rumor.id);
         let outcome = store.update_at(slot, |record| {
             let acknowledged = record.acknowledges(from);
-            // A large message's transfer time does not predict the RTT of short messages.
-            let is_short = record.payload().len() <= CHUNK_BYTES;
+            // A transfer's time, even for one chunk, does not predict the RTT of short messages.
+            let is_short = record.payload().len() <= CHUNK_BYTES && !is_replayed;
             let is_timed = is_short && record.is_timed_by(from, rumor.repaired);
             let since = is_timed.then_some(record.arrived);
             record.copies.on(from).on_received(record.relays);

@@ -146,12 +146,13 @@ impl Broadcast {
     fn deliver_if_complete(&mut self, fx: &mut Effects, id: MessageId) {
         let complete = self.downloads.as_mut().and_then(|it| it.take_complete(fx, &self.links, id));
         let Some(mut download) = complete else { return };
-        self.store.set_arriving(id, false);
         let payload = download.take_payload();
         for copy in &download.copies {
             let payload = if self.store.knows(id) { &[] } else { payload.as_slice() };
             self.on_rumor(fx, copy.from, &copy.rumor(payload), None);
         }
+        // Only now, so that the relay path can tell the replayed copies from new ones.
+        self.store.set_arriving(id, false);
         self.store.cache_manifest(id, download.manifest);
         self.store.update(id, |record| record.bytes_sent += download.bytes_served);
         download.served.iter().for_each(|peer| self.count_payload(id, *peer));
