@@ -9,10 +9,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::Node;
+use crate::broadcast::Broadcast;
 use crate::broadcast::stamp_clock::advance_in;
 use crate::broadcast::store::Slot;
 use crate::datagram::codec;
 use crate::datagram::extension::{CLOCKS, ClockReading, Extension};
+use crate::datagram::frame::Frame;
 use crate::effects::Effects;
 use crate::ids::link::LinkId;
 use crate::ids::{NodeId, PeerAddr};
@@ -119,9 +121,8 @@ impl Node {
             match fx.sessions.supports(link.node, CLOCKS) {
                 None => fx.send(link.node, &fx.capability_probe()),
                 Some(true) => {
-                    let (to, stamp) =
-                        (PeerAddr { node: link.node, addr }, broadcast.stamps.running(fx.now));
-                    send_reading(fx, to, None, stamp);
+                    let to = PeerAddr { node: link.node, addr };
+                    send_reading(fx, broadcast, to, None);
                 }
                 Some(false) if is_far_ahead.is_some() => report_once.on_clocks_unsupported(addr),
                 Some(false) => {}
@@ -160,7 +161,7 @@ impl Node {
         // The second requests are spread over the interval, so that later ones come in no burst.
         let (rank, count) = (clocks.peers.range(..=from.node).count(), clocks.peers.len());
         if !reading.is_reply {
-            send_reading(fx, from, Some(reading.asked_at), stamps.running(fx.now));
+            send_reading(fx, broadcast, from, Some(reading.asked_at));
         } else if let Some(peer) = clocks.peers.get_mut(&from.node)
             && reading.asked_at <= fx.now
         {
@@ -191,10 +192,22 @@ impl Clocks {
 }
 
 /// Sends a request, or the reply to the one that was sent at `asked_at`.
-fn send_reading(fx: &mut Effects, to: PeerAddr, asked_at: Option<Monotonic>, stamp: u64) {
+fn send_reading(
+    fx: &mut Effects,
+    broadcast: &Broadcast,
+    to: PeerAddr,
+    asked_at: Option<Monotonic>,
+) {
     let (is_reply, asked_at) = (asked_at.is_some(), asked_at.unwrap_or(fx.now));
-    let reading = ClockReading { is_reply, asked_at, wall: fx.wall, stamp };
-    fx.send_extension(to, &Extension::Clock(reading));
+    let stamp = broadcast.stamps.running(fx.now);
+    let reading = Extension::Clock(ClockReading { is_reply, asked_at, wall: fx.wall, stamp });
+    if broadcast.links.to(to.node).is_some() {
+        // Without an explicit address, it can share a datagram with a heartbeat or an echo.
+        let (kind, body) = reading.encode();
+        fx.send(to.node, &Frame::Extension { kind, body: &body });
+    } else {
+        fx.send_extension(to, &reading);
+    }
 }
 
 fn magnitude(nanos: i128) -> Duration {

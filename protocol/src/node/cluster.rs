@@ -7,7 +7,7 @@ use super::Node;
 use crate::broadcast::strategy::is_registered_tag;
 use crate::config::{ClusterOptions, Config};
 use crate::datagram::discovery::Discovery;
-use crate::datagram::extension::{Extension, Response, SUPPORTED};
+use crate::datagram::extension::{CLOCKS, Extension, Response, SUPPORTED};
 use crate::datagram::header::{self, Dropped};
 use crate::effects::Effects;
 use crate::ids::{NodeId, PeerAddr};
@@ -167,8 +167,12 @@ impl Node {
     }
 
     fn on_features(&mut self, from: NodeId, features: u64) {
+        // Several probes may be answered, and one request for the clock is enough.
+        let is_news = self.fx.sessions.supports(from, CLOCKS).is_none();
         self.fx.sessions.set_features(from, features);
-        self.compare_clock_with(from);
+        if is_news {
+            self.compare_clock_with(from);
+        }
         self.broadcast.send_waiting_dates(&mut self.fx, from);
         if let (Some(from), Some(surveys)) = (self.peer_addr(from), &mut self.surveys) {
             surveys.capabilities.on_reply(&mut self.fx, from);
