@@ -149,11 +149,12 @@ impl Node {
         self.fx.config.spreading.repair && !is_alone
     }
 
-    /// Returns whether a lost neighbour is still silent and has not announced that it left. This
-    /// includes joining and suspected peers, because an isolated node tries to rejoin dead ones.
+    /// Returns whether a lost neighbour is not back yet and has not announced that it left. This
+    /// includes joining and suspected peers, because an isolated node tries to rejoin dead ones,
+    /// and live ones, which count as lost until their new link is confirmed.
     fn is_dead(&self, node: NodeId) -> bool {
         let state = self.membership.peers.get(node).and_then(|peer| peer.state());
-        matches!(state, Some(PeerState::Dead | PeerState::Joining | PeerState::Suspected))
+        state.is_some_and(|state| !matches!(state, PeerState::Cut | PeerState::Removed))
     }
 
     pub(super) fn on_receipt(&mut self, from: NodeId, verdict: Verdict, ids: &[IdRange]) {
