@@ -257,6 +257,7 @@ impl Broadcast {
 
     pub(crate) fn on_want(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
         self.recovery.on_want(fx, &mut self.store, &mut self.links, &self.transport, from, ids);
+        self.date_evicted(fx, from.node, ids);
     }
 
     pub(crate) fn on_lacks(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
@@ -282,7 +283,7 @@ impl Broadcast {
     pub(crate) fn on_ranges(&mut self, fx: &mut Effects, from: Sender, ranges: &Ranges) {
         let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
         anti_entropy.on_ranges(&mut cx, from.node, ranges);
-        self.expect_all(fx, &ranges.held);
+        self.expect_offered(fx, &ranges.held);
         self.expect_evicted(fx, from.node, anti_entropy::evicted_in(ranges).unwrap_or_default());
         self.check_history(fx);
     }
@@ -290,7 +291,7 @@ impl Broadcast {
     pub(crate) fn on_offer(&mut self, fx: &mut Effects, from: Sender, offer: &Offer) {
         let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
         anti_entropy.on_offer(&mut cx, from.node, offer);
-        self.expect_all(fx, &offer.held);
+        self.expect_offered(fx, &offer.held);
         self.check_history(fx);
     }
 

@@ -201,6 +201,11 @@ impl AntiEntropy {
     ) -> Option<Monotonic> {
         let difference = self.difference(cx, summary);
         let agreed = self.comparisons.get(&from).map_or(Account::default(), |peer| peer.agreed);
+        // Offers of forgotten senders may be left although the summaries agree. They would extend
+        // the gap timeout of their senders for as long as nothing requests them.
+        if difference == Account::default() || difference == agreed {
+            cx.request(from);
+        }
         // Both sets are equal again, so the agreed difference no longer applies.
         if difference == Account::default() && agreed != difference {
             self.comparison(cx, from).agreed = difference;

@@ -18,14 +18,15 @@ use crate::datagram::frame::Frame;
 use crate::datagram::purpose::Purpose;
 use crate::effects::Effects;
 use crate::ids::set::IdRange;
-use crate::ids::{MessageId, NodeId};
+use crate::ids::{MessageId, NodeId, Origin};
 
 /// The most lists that wait for capability replies. Beyond that, the oldest is dropped.
 const WAITING_MAX: usize = 32;
 
-/// The lists of evicted ids whose dates wait until a peer's features are known.
+/// The dates that wait until a peer's features are known. They are looked up at once, because their
+/// senders may be forgotten meanwhile.
 #[derive(Debug, Default)]
-pub(super) struct Dates(Vec<(NodeId, Vec<IdRange>)>);
+pub(super) struct Dates(Vec<(NodeId, Vec<(Origin, Date)>)>);
 
 impl Dates {
     /// Sends the dates of the ranges that were just named to a peer as evicted.
@@ -38,12 +39,12 @@ impl Dates {
         gone: Vec<IdRange>,
     ) {
         match fx.sessions.supports(to, DATES) {
-            Some(true) => send_dates(fx, store, to, &gone),
+            Some(true) => send_dates(fx, to, &dates_of(store, &gone)),
             None if !gone.is_empty() => {
                 if self.0.len() == WAITING_MAX {
                     self.0.remove(0);
                 }
-                self.0.push((to, gone));
+                self.0.push((to, dates_of(store, &gone)));
                 if links.to(to).is_some() {
                     fx.send(to, &fx.capability_probe());
                 }
@@ -53,14 +54,20 @@ impl Dates {
     }
 }
 
-fn send_dates(fx: &mut Effects, store: &Store, to: NodeId, gone: &[IdRange]) {
-    let dated = |range: &IdRange| {
+fn dates_of(store: &Store, gone: &[IdRange]) -> Vec<(Origin, Date)> {
+    let date = |range: &IdRange| {
         let origin = range.origin;
-        let date = store.date_near(MessageId { origin, sequence: range.last()? })?;
-        let id = MessageId { origin, sequence: date.sequence };
-        Some(Dated { id, age_ms: date.age_ms(fx.now), sent_at: date.sent_at })
+        Some((origin, store.date_near(MessageId { origin, sequence: range.last()? })?))
     };
-    let mut dates: Vec<Dated> = gone.iter().filter_map(dated).collect();
+    gone.iter().filter_map(date).collect()
+}
+
+fn send_dates(fx: &mut Effects, to: NodeId, dates: &[(Origin, Date)]) {
+    let dated = |&(origin, date): &(Origin, Date)| {
+        let id = MessageId { origin, sequence: date.sequence };
+        Dated { id, age_ms: date.age_ms(fx.now), sent_at: date.sent_at }
+    };
+    let mut dates: Vec<Dated> = dates.iter().map(dated).collect();
     dates.dedup();
     for dates in dates.chunks(DATES_MAX) {
         let (kind, body) = Extension::Dates(dates.to_vec()).encode();
@@ -79,6 +86,15 @@ impl Broadcast {
         }
     }
 
+    /// Dates the requested messages that were evicted after they had been offered.
+    pub(super) fn date_evicted(&self, fx: &mut Effects, to: NodeId, wanted: &[IdRange]) {
+        if fx.sessions.supports(to, DATES) == Some(true) {
+            let gone = wanted.iter().flat_map(|range| self.store.held().missing_in(*range));
+            let gone: Vec<IdRange> = gone.take(fx.config.limits.wanted_per_peer_max).collect();
+            send_dates(fx, to, &dates_of(&self.store, &gone));
+        }
+    }
+
     /// Returns a peer's capability probe if dates wait for it.
     pub(crate) fn on_capability_probe(&self, fx: &mut Effects, from: NodeId) {
         if self.anti_entropy.dates.0.iter().any(|(node, _)| *node == from) {
@@ -88,9 +104,9 @@ impl Broadcast {
 
     /// Sends the dates that waited for a peer whose features are now known.
     pub(crate) fn send_waiting_dates(&mut self, fx: &mut Effects, to: NodeId) {
-        for (_, gone) in self.anti_entropy.dates.0.extract_if(.., |(node, _)| *node == to) {
+        for (_, dates) in self.anti_entropy.dates.0.extract_if(.., |(node, _)| *node == to) {
             if fx.sessions.supports(to, DATES) == Some(true) {
-                send_dates(fx, &self.store, to, &gone);
+                send_dates(fx, to, &dates);
             }
         }
     }

@@ -82,6 +82,19 @@ impl Broadcast {
         }
     }
 
+    /// Like [`Broadcast::expect_all`], for ids that a peer offers. These usually arrive, so new
+    /// senders among them leave half of the table to those that a peer names as evicted.
+    pub(super) fn expect_offered(&mut self, fx: &Effects, ranges: &[IdRange]) {
+        for range in ranges {
+            let awaited = self.delivery.as_ref().map_or(0, |it| it.gaps.awaited_senders());
+            if awaited <= fx.config.limits.id_ranges_max / 2
+                || self.store.origins.listing(range.origin).is_some()
+            {
+                self.expect_all(fx, &[*range]);
+            }
+        }
+    }
+
     /// Updates gap detection for a message that was just stored.
     pub(super) fn check_order(&mut self, fx: &Effects, id: MessageId) {
         if let Some(delivery) = &mut self.delivery {

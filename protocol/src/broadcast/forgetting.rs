@@ -25,7 +25,7 @@ impl Broadcast {
     /// Unlists and forgets senders until the table has room.
     pub(super) fn make_room(&mut self, fx: &mut Effects) {
         let limit = fx.config.limits.id_ranges_max;
-        if !(self.is_full(limit) || self.lists_too_many(limit))
+        if !(self.is_full(fx, limit) || self.lists_too_many(limit))
             || fx.now < self.delivery.get_or_insert_default().make_room_after
         {
             return;
@@ -36,10 +36,10 @@ impl Broadcast {
         let latest = senders.iter().map(|sender| sender.heard).max();
         senders.retain(|sender| Some(sender.heard) != latest);
         self.unlist_oldest(&senders, limit);
-        while self.is_full(limit) && self.forget_oldest(fx, &senders) {
+        while self.is_full(fx, limit) && self.forget_oldest(fx, &senders) {
             senders.retain(|sender| self.store.origins.listing(sender.origin).is_some());
         }
-        if self.is_full(limit) || self.lists_too_many(limit) {
+        if self.is_full(fx, limit) || self.lists_too_many(limit) {
             let pause = PAUSE_PER_SENDER * u32::try_from(senders.len()).unwrap_or(u32::MAX);
             self.delivery.get_or_insert_default().make_room_after = fx.now + pause;
         }
@@ -51,8 +51,8 @@ impl Broadcast {
         self.store.origins.len() > limit / STEP_DIVISOR
     }
 
-    fn is_full(&self, limit: usize) -> bool {
-        self.store.known().ranges() >= limit && self.has_many_senders(limit)
+    fn is_full(&self, fx: &Effects, limit: usize) -> bool {
+        self.store.is_out_of_ranges(fx.me(), limit) && self.has_many_senders(limit)
     }
 
     fn lists_too_many(&self, limit: usize) -> bool {

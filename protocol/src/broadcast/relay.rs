@@ -121,7 +121,8 @@ impl Broadcast {
         // The message is new. Complete the request for it, if there was one.
         let (catching_up, asked) = self.recovery.repair.on_message(fx, &self.links, from, rumor);
         self.cancel_download(rumor.id);
-        if self.may_keep(fx, rumor, rumor.payload.len()) && !self.refuse_if_expired(fx, rumor) {
+        if self.may_keep(fx, from, rumor, rumor.payload.len()) && !self.refuse_if_expired(fx, rumor)
+        {
             let passed = self.relay_first(fx, rumor, Some(link), catching_up);
             if let Some(send_now) = send_now {
                 send_now(fx);
@@ -165,9 +166,20 @@ impl Broadcast {
     }
 
     /// Returns whether a new message is within the limits, and counts it if not.
-    pub(super) fn may_keep(&mut self, fx: &mut Effects, rumor: &Rumor<'_>, bytes: usize) -> bool {
+    pub(super) fn may_keep(
+        &mut self,
+        fx: &mut Effects,
+        from: Sender,
+        rumor: &Rumor<'_>,
+        bytes: usize,
+    ) -> bool {
         let limits = &fx.config.limits;
-        if self.store.is_beyond_ranges(rumor.id, limits) {
+        let is_old = self.store.is_behind_horizon(rumor.id.origin, rumor.stamp());
+        if is_old && fx.config.spreading.repair && self.links.get(from.link).is_some() {
+            // Answer now: by the peer's next probe, the id may be forgotten and requested again.
+            self.recovery.acks.queue(from.node, rumor.id);
+        }
+        if self.store.is_beyond_ranges(rumor.id, fx.me(), limits) {
             fx.counters.limit_ranges_refused += 1;
             return false;
         }
@@ -177,7 +189,7 @@ impl Broadcast {
             self.refuse(fx, rumor);
             return false;
         }
-        if self.store.is_behind_horizon(rumor.id.origin, rumor.stamp()) {
+        if is_old {
             // It may have been delivered already.
             fx.counters.messages_behind_horizon += 1;
             self.refuse(fx, rumor);

@@ -25,7 +25,7 @@ pub use saved::RestoreError;
 
 use crate::config::Limits;
 use crate::ids::set::{Account, Ids};
-use crate::ids::{MessageId, NodeId};
+use crate::ids::{MessageId, NodeId, Origin};
 use crate::report::statistics::Recorded;
 use crate::report::{MessageInfo, MessagePage, MessageQuery, Which};
 use crate::time::Wall;
@@ -91,8 +91,18 @@ impl Store {
 
     /// Returns whether adding this unknown id would exceed the limit on id ranges. That happens
     /// only if no sender can be forgotten, as when a member skips numbers.
-    pub(crate) fn is_beyond_ranges(&self, id: MessageId, limits: &Limits) -> bool {
-        self.known().ranges() >= limits.id_ranges_max && self.known().needs_range_for(id)
+    pub(crate) fn is_beyond_ranges(&self, id: MessageId, me: Origin, limits: &Limits) -> bool {
+        self.is_out_of_ranges(me, limits.id_ranges_max) && self.known().needs_range_for(id)
+    }
+
+    /// Returns whether no range is left for other senders. Unless it is the only one, the last is
+    /// reserved for this node's first message, which cannot be refused.
+    pub(crate) fn is_out_of_ranges(&self, me: Origin, limit: usize) -> bool {
+        match limit.saturating_sub(self.known().ranges()) {
+            0 => true,
+            1 => limit > 1 && self.origins.listing(me).is_none(),
+            _ => false,
+        }
     }
 
     /// Returns all known ids, including those of evicted messages.

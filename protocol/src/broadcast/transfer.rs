@@ -79,8 +79,10 @@ impl Broadcast {
         let is_oversize = manifest.length as usize > fx.config.limits.message_bytes_max();
         match copy {
             Some(copy) if self.store.knows(id) => return self.on_rumor(fx, from, copy, None),
-            Some(copy) if !self.may_keep(fx, copy, manifest.length as usize) => {
-                return self.recovery.repair.cancel(id);
+            Some(copy) if !self.may_keep(fx, from, copy, manifest.length as usize) => {
+                self.recovery.repair.cancel(id);
+                self.recovery.repair.request(fx, &self.store, &self.links, from.node);
+                return;
             }
             None if is_oversize || self.store.knows(id) => return,
             _ => {}
