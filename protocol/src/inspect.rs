@@ -263,6 +263,14 @@ impl Node {
         self.broadcast.store.is_behind_horizon(id.origin, stamp_time)
     }
 
+    /// Returns whether a message would be refused because the id ranges are used up, more than half
+    /// of them by holes. Forgetting does not make room then.
+    pub fn is_blocked_by_holes(&self, id: MessageId) -> bool {
+        let store = &self.broadcast.store;
+        store.is_beyond_ranges(id, self.fx.me(), &self.fx.config.limits)
+            && store.known().ranges() > 2 * store.origins.len()
+    }
+
     /// Returns the gap timeout, as adjusted to the RTT and the strategy.
     pub fn gap_timeout(&self) -> Duration {
         self.broadcast.gap_timeout(&self.fx)

@@ -35,8 +35,10 @@ impl Simulation {
         let has_message = |sent: &Sent, id, member: &Member| {
             let knows = || member.node.as_ref().is_some_and(|node| node.knows(id));
             let is_refused = sent.bytes > member.message_bytes_max;
-            // A message from behind the horizon is refused; `undelivered` checks for its gap.
-            let refuses = |node: &Node| node.is_behind_horizon(id, sent.stamp_time);
+            // These are the refusals that the manual states; `undelivered` checks for their gaps.
+            let refuses = |node: &Node| {
+                node.is_behind_horizon(id, sent.stamp_time) || node.is_blocked_by_holes(id)
+            };
             sent.is_at(member)
                 || (member.is_silent || is_refused) && knows()
                 || member.node.as_deref().is_some_and(refuses)
