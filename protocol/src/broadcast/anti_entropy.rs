@@ -65,6 +65,9 @@ struct Comparison {
     listing_until: Option<Monotonic>,
     /// Whether any page of the current listing found a missing message.
     found: bool,
+    /// The first offered id of a possibly forgotten sender that there was no room to request. Such
+    /// ids count as agreed, so a listing resumes there once the earlier ones are fetched.
+    resume_at: Option<MessageId>,
 }
 
 /// What anti-entropy borrows from the coordinator to handle one input.
@@ -201,6 +204,12 @@ impl AntiEntropy {
     ) -> Option<Monotonic> {
         let difference = self.difference(cx, summary);
         let agreed = self.comparisons.get(&from).map_or(Account::default(), |peer| peer.agreed);
+        if let Some(peer) = self.comparisons.get_mut(&from)
+            && peer.listing_until.is_none_or(|until| until <= cx.fx.now)
+            && let Some(first) = peer.resume_at.take_if(|_| !cx.repair.is_fetching_from(from))
+        {
+            self.list_ranges(cx, from, first);
+        }
         // Offers of forgotten senders may be left although the summaries agree. They would extend
         // the gap timeout of their senders for as long as nothing requests them.
         if difference == Account::default() || difference == agreed {
@@ -266,6 +275,7 @@ impl AntiEntropy {
     pub(super) fn on_ranges(&mut self, cx: &mut Context<'_>, from: NodeId, theirs: &Ranges) {
         // First, note what the peer holds and this node lacks.
         let wanting = cx.add_offers(from, &theirs.held);
+        self.note_leftovers(cx, from, &theirs.page, &theirs.held);
         let mut listed = IdSet::default();
         // Evicted ids count as listed, because the peer would not accept their messages again.
         for range in theirs.held.iter().chain(&theirs.gone) {
@@ -312,6 +322,7 @@ impl AntiEntropy {
     /// Handles the answer to a listing.
     pub(super) fn on_offer(&mut self, cx: &mut Context<'_>, from: NodeId, offer: &Offer) {
         let found = cx.add_offers(from, &offer.held) || offer.wanting;
+        self.note_leftovers(cx, from, &offer.page, &offer.held);
         if found {
             self.out_of_step = true;
         }
@@ -330,6 +341,24 @@ impl AntiEntropy {
             }
         }
         cx.request(from);
+    }
+
+    /// Notes where to resume if not all offers of a page were recorded. That must be after the
+    /// page's start, or it would be listed for ever.
+    fn note_leftovers(
+        &mut self,
+        cx: &mut Context<'_>,
+        from: NodeId,
+        page: &Page,
+        held: &[IdRange],
+    ) {
+        let old = held.iter().filter(|range| cx.store.may_have_forgotten(range.origin));
+        let mut missing = old.filter_map(|range| cx.store.known().missing_in(*range).next());
+        let left = missing.find(|part| cx.repair.first_fetching(*part).is_none());
+        if let Some(first) = left.map(|part| part.first_id()).filter(|first| *first > page.first) {
+            let resume_at = &mut self.comparison(cx, from).resume_at;
+            *resume_at = Some(resume_at.map_or(first, |earlier| earlier.min(first)));
+        }
     }
 
     /// Remembers a difference in which there is nothing to fetch.
