@@ -26,6 +26,8 @@ use crate::report::transport::LinkStatus;
 use crate::time::Monotonic;
 use crate::time::timers::Due;
 
+#[cfg(test)]
+mod bottleneck;
 mod congestion;
 mod delay;
 mod flight;

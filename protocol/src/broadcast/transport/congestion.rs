@@ -121,20 +121,25 @@ impl Controller {
     pub(super) fn on_rtt(&mut self, now: Monotonic, sent_at: Monotonic) {
         let sample = now.since(sent_at);
         self.rtt.measure_or_reset(sample);
-        self.delay.on_sample(now, sample, sent_at >= self.reduced_at);
+        self.delay.on_sample(sample, sent_at >= self.reduced_at);
         self.has_queued |= self.floor < WINDOW_LOOPBACK && self.delay.load(sample) > 0.5;
-        let Some(rtt) = self.delay.current().filter(|rtt| self.delay.load(*rtt) > 1.0) else {
-            return;
-        };
-        if self.window <= self.floor {
+        let Some(rtt) = self.delay.current() else { return };
+        let (is_checking, is_over_target) =
+            (self.delay.is_checking(now), self.delay.load(rtt) > 1.0);
+        let is_delay_foreign = self.window <= self.floor && (is_checking || is_over_target);
+        if is_delay_foreign || self.delay.reveals_queue(rtt) {
             self.delay.rebase(now, rtt);
-        } else {
+            self.is_slow_start |= is_checking || self.delay.is_competing();
+        } else if is_checking {
+            self.window = self.floor;
+            self.reduce(now, 1.0, self.floor);
+        } else if is_over_target {
             self.reduce(now, self.delay.rtt_at(0.75).div_duration_f64(rtt), self.floor);
         }
     }
 
     /// Grows the window: quickly while the queue is short, but by one packet per RTT near the delay
-    /// target or while competing with other flows.
+    /// target, or after slow start while competing with other flows.
     pub(super) fn on_acked(&mut self, now: Monotonic, sent: Sent) {
         if !self.counts(now, sent, false) {
             return;
@@ -148,8 +153,9 @@ impl Controller {
         };
         let growth = match () {
             () if !sent.was_limited || load > 1.0 || self.loss.unexplained_above.is_some() => 0,
+            () if self.delay.is_checking(now) => 0,
+            () if self.is_slow_start && load <= 0.5 => sent.bytes,
             () if load > 0.5 || self.delay.is_competing() => per_round(linear),
-            () if self.is_slow_start => sent.bytes,
             () => per_round(linear.max(sent.bytes / 4)),
         };
         self.window = (self.window + growth).min(WINDOW_MAX);
@@ -160,7 +166,6 @@ impl Controller {
     pub(super) fn on_lost(&mut self, now: Monotonic, sent: Sent) {
         if self.counts(now, sent, true) {
             self.loss.lost += 1;
-            self.delay.on_loss();
             self.end_round_if_due(now, sent);
         }
     }

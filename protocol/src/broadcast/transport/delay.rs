@@ -2,10 +2,15 @@
 //!
 //! The queueing delay is the RTT above a baseline, normally the lowest RTT seen. Delay that remains
 //! at the smallest window is not ours: it comes from a longer route or from other traffic, and
-//! raises the baseline. A sender that only ever yielded to delay would starve beside a TCP flow that
-//! fills the queue, so a large rise starts a period of competition, as in Copa (Arun and
-//! Balakrishnan 2018).
+//! raises the baseline.
+//!
+//! A sender that only ever yielded to delay would starve beside a TCP flow that fills the queue, so
+//! it competes, as in Copa (Arun and Balakrishnan 2018), when the baseline proves to include a
+//! queue. The RTT without that queue is unknown if the TCP flow came first. So, as in BBR's ProbeRTT
+//! (Cardwell et al. 2016), the sender periodically checks the RTT at the smallest window. A TCP
+//! flow's queue differs from one check to the next, whereas a route's delay does not.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use crate::time::Monotonic;
@@ -21,13 +26,20 @@ const LONG_PATH_TARGET_MAX: Duration = Duration::from_millis(50);
 /// The most that jitter adds to the target. Except on loopback, the first millisecond of jitter is
 /// ignored, because any queue causes that much.
 const JITTER_ALLOWANCE_MAX: Duration = Duration::from_millis(40);
-/// In competition, the target grows by three times the other flows' delay, up to this limit,
-/// because their queue keeps growing until it overflows.
-const COMPETITION_ALLOWANCE_MAX: Duration = Duration::from_millis(150);
-/// Competition starts when other flows add this much delay. It ends after `COMPETITION_FOR`, to
-/// check whether they still cause the queue.
+/// What competition adds to the target, because the other flows' queue grows until it overflows.
+const COMPETITION_ALLOWANCE: Duration = Duration::from_millis(100);
+/// Competition needs a baseline of at least this, and ends at once at an RTT below `TARGET_MAX`.
 const COMPETITION_FROM: Duration = Duration::from_millis(20);
-const COMPETITION_FOR: Duration = Duration::from_secs(8);
+/// Checks happen at multiples of this on the clock, so that a node's flows to all its peers drain
+/// together and do not mistake each other for TCP.
+const CHECK_PERIOD: Duration = Duration::from_secs(5);
+/// The fewest RTTs between checks. A check and the slow start after it take about ten.
+const CHECK_RTTS_MIN: u32 = 16;
+/// The initial baseline is the lowest of this many samples. They span about three RTTs, so a short
+/// pause of the peer does not raise it.
+const INITIAL_SAMPLES: u8 = 12;
+/// If the RTT falls this far below the initial baseline, plus jitter, that included a queue.
+const FALL_MIN: Duration = Duration::from_millis(8);
 /// The delay is the lowest of this many samples, so that one late acknowledgement changes nothing.
 const SAMPLES: usize = 4;
 
@@ -42,18 +54,14 @@ pub(super) struct Delay {
     /// The latest samples, and how many were taken since the last reduction.
     recent: [Duration; SAMPLES],
     samples: usize,
-    competition: Option<Competition>,
-    rebased_at: Option<Monotonic>,
-}
-
-#[derive(Debug)]
-struct Competition {
-    /// The baseline before the other flows came.
-    own_base: Duration,
-    until: Monotonic,
-    /// Whether a packet was lost, which indicates a full queue. Without loss, the delay is
-    /// attributed to a longer route.
-    saw_loss: bool,
+    /// The number of samples ever taken, saturating.
+    samples_ever: u8,
+    /// The initial baseline, until the first rebase.
+    initial_base: Option<Duration>,
+    /// The range of RTTs at the last check, or before that at the first rebase.
+    checked: Range<Duration>,
+    /// In competition, the time of the next check.
+    check_at: Option<Monotonic>,
 }
 
 impl Delay {
@@ -62,17 +70,20 @@ impl Delay {
     }
 
     /// Takes an RTT sample. It `is_current` if its packet was sent after the last reduction.
-    pub(super) fn on_sample(&mut self, now: Monotonic, sample: Duration, is_current: bool) {
+    pub(super) fn on_sample(&mut self, sample: Duration, is_current: bool) {
         if self.base.is_some() {
             self.jitter = (self.jitter * 7 + sample.abs_diff(self.latest)) / 8;
         }
         self.latest = sample;
-        let is_over = |it: &mut Competition| it.until <= now || sample < it.own_base + TARGET_MAX;
-        if let Some(ended) = self.competition.take_if(is_over).filter(|ended| ended.saw_loss) {
-            self.base = Some(ended.own_base);
+        if sample < TARGET_MAX {
+            self.check_at = None;
         }
-        if self.competition.is_none() {
+        if !self.is_competing() {
             self.base = Some(self.base.map_or(sample, |base| base.min(sample)));
+        }
+        self.samples_ever = self.samples_ever.saturating_add(1);
+        if self.samples_ever == INITIAL_SAMPLES {
+            self.initial_base = self.base;
         }
         if is_current {
             self.recent[self.samples % SAMPLES] = sample;
@@ -84,25 +95,39 @@ impl Delay {
         self.samples = 0;
     }
 
-    pub(super) fn on_loss(&mut self) {
-        self.competition.iter_mut().for_each(|competition| competition.saw_loss = true);
+    /// Accepts `rtt`, the current RTT, as the baseline. Starts or continues competition, unless
+    /// the RTT leaves no room for a queue or is the same as at the last check.
+    pub(super) fn rebase(&mut self, now: Monotonic, rtt: Duration) {
+        self.base = Some(rtt);
+        let highest = self.recent.into_iter().fold(rtt, Duration::max) + TARGET_MIN;
+        let is_route = rtt < self.checked.end && self.checked.start < highest;
+        if self.is_checking(now) || self.checked.is_empty() {
+            self.checked = rtt..highest;
+        }
+        let (earliest, period) = (now + rtt * CHECK_RTTS_MIN, CHECK_PERIOD.as_nanos() as u64);
+        let check_at = earliest.0.checked_next_multiple_of(period).map(Monotonic);
+        self.check_at = check_at.filter(|_| self.may_compete(rtt) && !is_route);
+        self.initial_base = None;
     }
 
-    /// Accepts `rtt`, measured at the smallest window, as the baseline.
-    pub(super) fn rebase(&mut self, now: Monotonic, rtt: Duration) {
-        let before = self.base.replace(rtt).unwrap_or(rtt);
-        // If the baseline keeps rising, it already included the queue of an earlier flow. The RTT
-        // without that queue is unknown, so assume half the previous baseline.
-        let rose_lately = self.rebased_at.replace(now).is_some_and(|at| now < at + COMPETITION_FOR);
-        let own_base = if rose_lately { before / 2 } else { before };
-        if !self.is_loopback && rtt >= own_base + COMPETITION_FROM {
-            let until = now + COMPETITION_FOR;
-            self.competition.get_or_insert(Competition { own_base, until, saw_loss: false });
-        }
+    fn may_compete(&self, rtt: Duration) -> bool {
+        !self.is_loopback && rtt >= COMPETITION_FROM
+    }
+
+    /// Whether `rtt` shows that the initial baseline included the queue of an earlier flow, which
+    /// has now backed off.
+    pub(super) fn reveals_queue(&self, rtt: Duration) -> bool {
+        self.initial_base.is_some_and(|base| rtt + FALL_MIN + self.jitter * 2 <= base)
+            && self.may_compete(rtt)
     }
 
     pub(super) fn is_competing(&self) -> bool {
-        self.competition.is_some()
+        self.check_at.is_some()
+    }
+
+    /// Whether the window must stay at its smallest until the next rebase.
+    pub(super) fn is_checking(&self, now: Monotonic) -> bool {
+        self.check_at.is_some_and(|at| at <= now)
     }
 
     pub(super) fn latest(&self) -> Duration {
@@ -129,10 +154,9 @@ impl Delay {
         let own =
             if self.is_loopback { TARGET_MAX } else { (base / 2).clamp(TARGET_MIN, TARGET_MAX) };
         let own = own.max((base / LONG_PATH_DIVISOR).min(LONG_PATH_TARGET_MAX));
-        let others = self.competition.as_ref().map(|it| base.saturating_sub(it.own_base));
+        let others = if self.is_competing() { COMPETITION_ALLOWANCE } else { Duration::ZERO };
         let jitter =
             if self.is_loopback { self.jitter } else { self.jitter.saturating_sub(TARGET_MIN) };
-        own + (jitter * 2).min(JITTER_ALLOWANCE_MAX)
-            + (others.unwrap_or_default() * 3).min(COMPETITION_ALLOWANCE_MAX)
+        own + (jitter * 2).min(JITTER_ALLOWANCE_MAX) + others
     }
 }

@@ -1,0 +1,223 @@
+//! Tests the congestion controller beside TCP CUBIC, in a packet-level model of one FIFO queue.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::time::Duration;
+
+use super::congestion::{Controller, PACKET_BYTES, Sent};
+use crate::time::Monotonic;
+
+/// 20 Mbit/s.
+const BYTES_PER_SECOND: f64 = 2_500_000.0;
+const QUEUE_MAX: Duration = Duration::from_millis(100);
+const SEGMENT_BYTES: usize = 1_500;
+const STEP: Duration = Duration::from_micros(500);
+
+struct Packet {
+    sent: Sent,
+    /// When the sender can learn its fate.
+    due: Monotonic,
+    is_lost: bool,
+    asks_for_ack: bool,
+}
+
+struct Link {
+    rtt: Duration,
+    idle_at: Monotonic,
+}
+
+impl Link {
+    fn send(&mut self, sent: Sent, asks_for_ack: bool) -> Packet {
+        let time = Duration::from_secs_f64(sent.bytes as f64 / BYTES_PER_SECOND);
+        let leaves_at = self.idle_at.max(sent.at) + time;
+        let is_lost = self.idle_at > sent.at + QUEUE_MAX;
+        if !is_lost {
+            self.idle_at = leaves_at;
+        }
+        Packet { sent, due: self.idle_at + self.rtt, is_lost, asks_for_ack }
+    }
+}
+
+/// The algorithm that sets a flow's window.
+enum Sender {
+    Gossip(Box<Controller>),
+    Cubic(Cubic),
+}
+
+/// RFC 9438, section 4, with fast convergence. Windows are in segments.
+#[derive(Default)]
+struct Cubic {
+    window: f64,
+    w_max: f64,
+    w_est: f64,
+    k: f64,
+    /// `None` in slow start.
+    reduced_at: Option<Monotonic>,
+}
+
+impl Cubic {
+    const C: f64 = 0.4;
+    const BETA: f64 = 0.7;
+
+    fn on_packet(&mut self, now: Monotonic, packet: &Packet) {
+        let window = self.window;
+        match self.reduced_at {
+            Some(at) if packet.sent.at < at => {}
+            _ if packet.is_lost => {
+                let is_yielding = window < self.w_max;
+                self.w_max = if is_yielding { window * (1.0 + Self::BETA) / 2.0 } else { window };
+                self.window = (window * Self::BETA).max(2.0);
+                self.k = ((self.w_max - self.window) / Self::C).cbrt();
+                (self.w_est, self.reduced_at) = (self.window, Some(now));
+            }
+            None => self.window += 1.0,
+            Some(at) => {
+                let t = (now.since(at) + now.since(packet.sent.at)).as_secs_f64();
+                let target = Self::C * (t - self.k).powi(3) + self.w_max;
+                self.w_est += 3.0 * (1.0 - Self::BETA) / (1.0 + Self::BETA) / window;
+                let growth = (target.clamp(window, 1.5 * window) - window) / window;
+                self.window = self.w_est.max(window + growth);
+            }
+        }
+    }
+}
+
+/// A flow that sends as much as it may during `active`.
+struct Flow {
+    sender: Sender,
+    active: Range<Monotonic>,
+    flight: VecDeque<Packet>,
+    /// The packets sent since an acknowledgement was last requested.
+    unrequested: usize,
+    /// The fraction of the link that it got in each second.
+    shares: Vec<f64>,
+}
+
+impl Flow {
+    fn gossip(active_ms: Range<u64>) -> Self {
+        Self::new(Sender::Gossip(Box::new(Controller::new(Monotonic(0), false))), active_ms)
+    }
+
+    fn cubic(active_ms: Range<u64>) -> Self {
+        Self::new(Sender::Cubic(Cubic { window: 10.0, ..Cubic::default() }), active_ms)
+    }
+
+    fn new(sender: Sender, active_ms: Range<u64>) -> Self {
+        let active = Monotonic(active_ms.start * 1_000_000)..Monotonic(active_ms.end * 1_000_000);
+        Self { sender, active, flight: VecDeque::new(), unrequested: 0, shares: Vec::new() }
+    }
+
+    fn receive(&mut self, now: Monotonic) {
+        let is_due = |packet: &&Packet| packet.due <= now;
+        let is_ack = |packet: &Packet| packet.asks_for_ack && !packet.is_lost;
+        let last = self.flight.iter().take_while(is_due).position(is_ack);
+        // If every request was lost, a probe gets the answer.
+        let is_silent = self.flight.back().is_some_and(|packet| packet.due + QUEUE_MAX <= now);
+        let Some(last) = last.or(is_silent.then(|| self.flight.len() - 1)) else { return };
+        if let (Sender::Gossip(controller), false) = (&mut self.sender, is_silent) {
+            controller.on_rtt(now, self.flight[last].sent.at);
+        }
+        for packet in self.flight.drain(..=last) {
+            match &mut self.sender {
+                Sender::Gossip(it) if packet.is_lost => it.on_lost(now, packet.sent),
+                Sender::Gossip(it) => it.on_acked(now, packet.sent),
+                Sender::Cubic(it) => it.on_packet(now, &packet),
+            }
+            if let (Some(share), false) = (self.shares.last_mut(), packet.is_lost) {
+                *share += packet.sent.bytes as f64 / BYTES_PER_SECOND;
+            }
+        }
+        self.receive(now);
+    }
+
+    fn send(&mut self, now: Monotonic, link: &mut Link) {
+        while self.active.contains(&now) {
+            let (bytes, window, packets_per_ack) = match &self.sender {
+                Sender::Gossip(it) if it.paced_until(now).is_some() => return,
+                Sender::Gossip(it) => {
+                    (PACKET_BYTES, it.window(), (it.window() / 4).div_ceil(PACKET_BYTES).min(16))
+                }
+                Sender::Cubic(it) => (SEGMENT_BYTES, it.window as usize * SEGMENT_BYTES, 2),
+            };
+            if self.flight.len() * bytes >= window {
+                return;
+            }
+            if let Sender::Gossip(controller) = &mut self.sender {
+                controller.on_sent(now, bytes);
+            }
+            self.unrequested =
+                if self.unrequested + 1 < packets_per_ack { self.unrequested + 1 } else { 0 };
+            let was_limited = (self.flight.len() + 1) * bytes * 2 >= window;
+            let sent = Sent { at: now, bytes, was_limited, window };
+            self.flight.push_back(link.send(sent, self.unrequested == 0));
+        }
+    }
+}
+
+/// Runs the flows until the last one ends. Returns the mean queue of each second, in milliseconds.
+fn run(rtt_ms: u64, flows: &mut [Flow]) -> Vec<f64> {
+    let mut link = Link { rtt: Duration::from_millis(rtt_ms), idle_at: Monotonic(0) };
+    let (mut now, mut queues) = (Monotonic(0), Vec::new());
+    let steps = Duration::from_secs(1).div_duration_f64(STEP) as usize;
+    while flows.iter().any(|flow| now < flow.active.end) {
+        flows.iter_mut().for_each(|flow| flow.shares.push(0.0));
+        let mut queue = Duration::ZERO;
+        for step in 0..steps {
+            now = now + STEP;
+            // The flows take turns to go first, and so to take the last place in the queue.
+            for turn in 0..flows.len() {
+                let flow = &mut flows[(step + turn) % flows.len()];
+                flow.receive(now);
+                flow.send(now, &mut link);
+            }
+            queue += link.idle_at.since(now);
+        }
+        queues.push(queue.as_secs_f64() * 1e3 / steps as f64);
+    }
+    queues
+}
+
+fn mean(values: &[f64]) -> f64 {
+    values.iter().sum::<f64>() / values.len() as f64
+}
+
+#[test]
+fn shares_link_with_cubic() {
+    for rtt_ms in [0, 20] {
+        // The second flow starts at several points of CUBIC's cycle and of the check period.
+        for start_ms in (2_000..9_000).step_by(1_400) {
+            for (ours_ms, cubic_ms) in [(0, start_ms), (start_ms, 0)] {
+                let mut flows = [Flow::gossip(ours_ms..60_000), Flow::cubic(cubic_ms..60_000)];
+                run(rtt_ms, &mut flows);
+                let shares =
+                    flows.map(|flow| mean(&flow.shares[start_ms.div_ceil(1_000) as usize..]));
+                assert!(
+                    shares.iter().all(|share| *share >= 0.25),
+                    "RTT {rtt_ms} ms, starts at {ours_ms} and {cubic_ms} ms: {shares:?}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn queue_is_short_alone() {
+    for rtt_ms in [0, 20, 100] {
+        let mut flows = [Flow::gossip(0..15_000)];
+        let queues = run(rtt_ms, &mut flows);
+        assert!(queues.iter().all(|queue| *queue < 15.0), "RTT {rtt_ms} ms: {queues:?}");
+        assert!(mean(&flows[0].shares[2..]) > 0.95, "RTT {rtt_ms} ms: {:?}", flows[0].shares);
+    }
+}
+
+#[test]
+fn queue_is_short_after_cubic_ends() {
+    for rtt_ms in [0, 20, 100] {
+        for (ours_ms, cubic_ms) in [(0, 3_000), (3_000, 0)] {
+            let mut flows = [Flow::gossip(ours_ms..45_000), Flow::cubic(cubic_ms..23_000)];
+            let queues = run(rtt_ms, &mut flows);
+            assert!(queues[35..].iter().all(|queue| *queue < 15.0), "RTT {rtt_ms} ms: {queues:?}");
+            assert!(mean(&flows[0].shares[35..]) > 0.95, "RTT {rtt_ms} ms: {:?}", flows[0].shares);
+        }
+    }
+}
