@@ -24,7 +24,7 @@ pub(crate) use nodes::*;
 pub(crate) use studies::*;
 
 /// The format version. It increases if a field is removed or changes meaning, not if one is added.
-const FORMAT: u32 = 1;
+pub(crate) const FORMAT: u32 = 1;
 
 /// A top-level JSON document.
 pub(crate) trait Document: Serialize + Sized {

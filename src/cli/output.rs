@@ -59,12 +59,12 @@ pub(crate) fn result(text: &str) -> Result<(), Error> {
 /// Like [`result`], but stops early on an interrupt, possibly in the middle of a line. A stalled
 /// reader such as a pager would otherwise block the program forever.
 pub(crate) fn result_until(text: &str, interrupt: &Interrupt) -> Result<(), Error> {
-    result_unless(text, &|| interrupt.seen()).map(drop)
+    result_unless(text.as_bytes(), &|| interrupt.seen()).map(drop)
 }
 
 /// Like [`result_until`], with any reason to stop. Returns whether all of `text` was written.
-pub(crate) fn result_unless(text: &str, gives_up: &dyn Fn() -> bool) -> Result<bool, Error> {
-    for chunk in text.as_bytes().chunks(stopping::CHUNK_BYTES) {
+pub(crate) fn result_unless(text: &[u8], gives_up: &dyn Fn() -> bool) -> Result<bool, Error> {
+    for chunk in text.chunks(stopping::CHUNK_BYTES) {
         while !stopping::poll_room(&io::stdout()) {
             if gives_up() {
                 return Ok(false);

@@ -8,9 +8,10 @@ use gossip_protocol::{Batch, Cursor, Item, StartAt, Topic};
 
 use crate::cli::args::node_choice::{self, NodeChoice};
 use crate::cli::args::{self, timeout};
+use crate::cli::render::count;
+use crate::cli::render::item::Lines;
 use crate::cli::render::time::{self, TimeZone};
-use crate::cli::render::{count, item};
-use crate::cli::{Error, Global, output};
+use crate::cli::{Error, Global, output, stopping};
 
 mod cursor_file;
 mod cursor_format;
@@ -113,7 +114,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         global,
         args,
         stop: &stop,
-        zone: TimeZone::system(),
+        lines: Lines::new(global.json, TimeZone::system()),
         cursor: saved.or((args.from == Beginning::Start).then(Cursor::default)),
         since,
         file,
@@ -139,7 +140,7 @@ struct Consumer<'a> {
     global: &'a Global,
     args: &'a Args,
     stop: &'a Stop,
-    zone: TimeZone,
+    lines: Lines,
     /// What has been delivered; `None` until the node has said where "now" is.
     cursor: Option<Cursor>,
     /// For `--from now`, the uptime of the host when it first began.
@@ -172,15 +173,13 @@ impl Consumer<'_> {
     }
 
     fn on_batch(&mut self, batch: Batch) -> Result<(), Error> {
-        for item in &batch.items {
-            if self.is_done() || !self.deliver(item)? {
-                return Ok(());
-            }
-            self.cursor.get_or_insert_default().advance(item);
-            self.delivered += u64::from(matches!(item, Item::Message(_)));
-            if self.args.exec.is_some() {
-                self.save()?;
-            }
+        let items = self.wanted(&batch.items);
+        let is_delivered = match &self.args.exec {
+            Some(command) => self.execute(command, items)?,
+            None => self.print(items)?,
+        };
+        if !is_delivered || items.len() < batch.items.len() {
+            return Ok(());
         }
         self.cursor.get_or_insert_default().extend(batch.skipped);
         // Traffic on other topics must not cost a sync per message.
@@ -190,18 +189,63 @@ impl Consumer<'_> {
         Ok(())
     }
 
-    /// Returns `false` if the command was stopped first.
-    fn deliver(&self, item: &Item) -> Result<bool, Error> {
+    /// Returns the items up to the last message that `--count` allows.
+    fn wanted<'b>(&self, items: &'b [Item]) -> &'b [Item] {
+        let left = self.args.count.and_then(|count| usize::try_from(count - self.delivered).ok());
+        let Some(left) = left.filter(|left| *left <= items.len()) else { return items };
+        let ends = (1..).zip(items).filter(|(_, item)| is_message(item)).map(|(end, _)| end);
+        &items[..std::iter::once(0).chain(ends).nth(left).unwrap_or(items.len())]
+    }
+
+    /// Runs the handler for each item. Returns `false` if the command was stopped first.
+    fn execute(&mut self, command: &str, items: &[Item]) -> Result<bool, Error> {
         let json = self.global.json;
-        if let Some(command) = &self.args.exec {
-            let handler = Handler { command, timeout: self.args.exec_timeout, spares_stdout: json };
-            let is_handled = handler.run_until_success(item, self.stop);
-            if !is_handled || !json {
-                return Ok(is_handled);
+        let handler = Handler { command, timeout: self.args.exec_timeout, spares_stdout: json };
+        for item in items {
+            if self.stop.is_requested() || !handler.run_until_success(item, self.stop) {
+                return Ok(false);
+            }
+            let mut line = Vec::new();
+            if json {
+                self.lines.push(&mut line, item);
+            }
+            if !self.write(&line, std::slice::from_ref(item))? {
+                return Ok(false);
+            }
+            self.save()?;
+        }
+        Ok(true)
+    }
+
+    /// Prints as many whole lines at a time as a pipe takes atomically, so that a stop leaves no
+    /// short line half written. Returns `false` if the command was stopped first.
+    fn print(&mut self, items: &[Item]) -> Result<bool, Error> {
+        let (mut text, mut first) = (Vec::with_capacity(2 * stopping::CHUNK_BYTES), 0);
+        for (at, item) in items.iter().enumerate() {
+            let before = text.len();
+            self.lines.push(&mut text, item);
+            if text.len() > stopping::CHUNK_BYTES {
+                if self.stop.is_requested() || !self.write(&text[..before], &items[first..at])? {
+                    return Ok(false);
+                }
+                text.drain(..before);
+                first = at;
             }
         }
-        let line = if json { item::json(item) } else { item::text(item, &self.zone) };
-        output::result_unless(&line, &|| self.stop.is_requested())
+        Ok(!self.stop.is_requested() && self.write(&text, &items[first..])?)
+    }
+
+    /// Writes the lines of `items`, and then moves the cursor past them.
+    fn write(&mut self, lines: &[u8], items: &[Item]) -> Result<bool, Error> {
+        if !output::result_unless(lines, &|| self.stop.is_requested())? {
+            return Ok(false);
+        }
+        let cursor = self.cursor.get_or_insert_default();
+        for item in items {
+            cursor.advance(item);
+            self.delivered += u64::from(is_message(item));
+        }
+        Ok(true)
     }
 
     fn save(&mut self) -> Result<(), Error> {
@@ -215,4 +259,8 @@ impl Consumer<'_> {
     fn is_done(&self) -> bool {
         self.args.count == Some(self.delivered) || self.stop.is_requested()
     }
+}
+
+fn is_message(item: &Item) -> bool {
+    matches!(item, Item::Message(_))
 }

@@ -15,6 +15,9 @@ use super::count;
 
 /// Escapes a message's text so that it fits on one line.
 pub(crate) fn text(text: &str) -> String {
+    if is_plain_ascii(text.as_bytes()) {
+        return text.to_owned();
+    }
     let mut escaped = String::with_capacity(text.len());
     let mut before = Before::Other;
     let mut characters = text.chars().peekable();
@@ -30,6 +33,22 @@ pub(crate) fn text(text: &str) -> String {
         before = before.then(c);
     }
     escaped
+}
+
+/// Whether all bytes are printable ASCII other than the backslash, which [`text`] leaves as it is.
+pub(super) fn is_plain_ascii(bytes: &[u8]) -> bool {
+    // Eight bytes at a time. Each term sets a high bit if a byte is below a space, from DEL up, or
+    // a backslash. Only such a byte can carry into the next.
+    const EACH: u64 = u64::MAX / 255;
+    let (mut rest, mut flags) = (bytes, 0);
+    // A pattern, because the release build does not inline slice methods in this crate.
+    while let &[a, b, c, d, e, f, g, h, ref later @ ..] = rest {
+        let word = u64::from_ne_bytes([a, b, c, d, e, f, g, h]);
+        let is_backslash = (word ^ (EACH * 0x5c)).wrapping_sub(EACH);
+        flags |= word.wrapping_sub(EACH * 0x20) | word | word.wrapping_add(EACH) | is_backslash;
+        rest = later;
+    }
+    flags & (EACH * 0x80) == 0 && rest.iter().all(|byte| matches!(byte, b' '..=b'[' | b']'..=b'~'))
 }
 
 /// The maximum length of an [`excerpt`], in characters.
@@ -64,34 +83,52 @@ pub(crate) fn is_plain(whole: &str) -> bool {
 }
 
 /// Formats a JSON document on one line. Integers above 2^53, which many parsers round, are quoted.
-///
-/// `serde_json` escapes only what JSON requires (C0 controls and quotes). Other control characters
-/// can occur only inside strings, so they are escaped afterwards.
 pub(crate) fn json(value: &Value) -> String {
-    let mut plain = Vec::new();
-    // Serializing a `Value` to memory cannot fail.
-    let _ = value.serialize(&mut Serializer::with_formatter(&mut plain, Exact));
-    let plain = String::from_utf8_lossy(&plain);
-    let mut escaped = String::with_capacity(plain.len() + 1);
-    for c in plain.chars() {
-        if acts(c) {
-            for unit in c.encode_utf16(&mut [0; 2]) {
-                let _ = write!(escaped, "\\u{unit:04x}");
-            }
-        } else {
-            escaped.push(c);
-        }
-    }
-    escaped.push('\n');
-    escaped
+    let mut line = Vec::new();
+    push_json(&mut line, value);
+    line.push(b'\n');
+    String::from_utf8(line).expect("JSON is UTF-8")
 }
 
-/// Quotes integers that a double cannot represent exactly.
-struct Exact;
+/// Appends `text` as [`json`] writes a string.
+pub(super) fn push_json_string(to: &mut Vec<u8>, text: &str) {
+    if is_plain_ascii(text.as_bytes()) && !text.contains('"') {
+        to.push(b'"');
+        to.extend_from_slice(text.as_bytes());
+        to.push(b'"');
+    } else {
+        push_json(to, &text);
+    }
+}
 
-impl Formatter for Exact {
+fn push_json(to: &mut Vec<u8>, value: &impl Serialize) {
+    // Serializing a `Value` or a string to memory cannot fail.
+    let _ = value.serialize(&mut Serializer::with_formatter(to, Safe));
+}
+
+/// Quotes integers that a double cannot represent exactly, and escapes the control characters that
+/// `serde_json` leaves because JSON allows them.
+struct Safe;
+
+impl Formatter for Safe {
     fn write_u64<W: ?Sized + io::Write>(&mut self, to: &mut W, value: u64) -> io::Result<()> {
         if value > 1 << 53 { write!(to, "\"{value}\"") } else { write!(to, "{value}") }
+    }
+
+    fn write_string_fragment<W: ?Sized + io::Write>(
+        &mut self,
+        to: &mut W,
+        text: &str,
+    ) -> io::Result<()> {
+        let mut written = 0;
+        if !is_plain_ascii(text.as_bytes()) {
+            for (at, found) in text.match_indices(acts) {
+                to.write_all(&text.as_bytes()[written..at])?;
+                found.encode_utf16().try_for_each(|unit| write!(to, "\\u{unit:04x}"))?;
+                written = at + found.len();
+            }
+        }
+        to.write_all(&text.as_bytes()[written..])
     }
 }
 
@@ -182,6 +219,18 @@ mod tests {
         assert_eq!(text("\u{202e}gpj.exe"), "\\u{202e}gpj.exe");
         assert_eq!(text("\u{feff}a\u{200b}b\u{2028}"), "\\u{feff}a\\u{200b}b\\u{2028}");
         assert_eq!(text("\u{e0041}"), "\\u{e0041}");
+    }
+
+    #[test]
+    fn plain_ascii_is_exact_at_every_offset() {
+        for (byte, at) in (0..=u8::MAX).flat_map(|byte| (0..19).map(move |at| (byte, at))) {
+            for filler in [b' ', b'[', b']', b'~'] {
+                let mut bytes = [filler; 19];
+                bytes[at] = byte;
+                let is_plain = byte.is_ascii() && !acts(byte.into()) && byte != b'\\';
+                assert_eq!(is_plain_ascii(&bytes), is_plain, "{bytes:?}");
+            }
+        }
     }
 
     #[test]

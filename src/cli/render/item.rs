@@ -1,40 +1,93 @@
 //! The output lines of `follow-messages`.
 
+use std::io::Write;
+
 use base64::prelude::{BASE64_STANDARD, Engine};
 use gossip_node::runtime::clock;
-use gossip_protocol::{Gap, Item};
+use gossip_protocol::{Gap, Item, Message, Wall};
 
 use super::escape;
 use super::payload::Payload;
 use super::time::{self, Detail, TimeZone};
 use crate::api::{self, Document};
 
-/// `14:03:22  8.1  [cache]  user:42`. Texts are escaped, but not shortened.
-pub(crate) fn text(item: &Item, zone: &TimeZone) -> String {
-    let (at, rest) = match item {
-        Item::Message(message) => {
-            let topic = match escape::text(message.topic.as_str()) {
-                topic if topic.is_empty() => topic,
-                topic => format!("[{topic}]  "),
-            };
-            let text = match std::str::from_utf8(&message.payload) {
-                Ok(text) => escape::text(text),
-                Err(_) => Payload::whole(&message.payload).label().into_owned(),
-            };
-            (message.sent_at, format!("{}  {topic}{text}", message.id))
-        }
-        Item::Gap(gap) => (clock::now().wall, format!("gap  missed {gap}")),
-    };
-    format!("{}  {rest}\n", time::local(at, zone, Detail::Time))
+/// Formats items as lines of text or JSON.
+pub(crate) struct Lines {
+    is_json: bool,
+    zone: TimeZone,
+    /// The second of the last line of text, and how it is shown.
+    time: Option<(u64, String)>,
 }
 
-pub(crate) fn json(item: &Item) -> String {
-    let document = match item {
+impl Lines {
+    pub(crate) fn new(is_json: bool, zone: TimeZone) -> Self {
+        Self { is_json, zone, time: None }
+    }
+
+    /// Appends the line of `item` to `to`.
+    pub(crate) fn push(&mut self, to: &mut Vec<u8>, item: &Item) {
+        match item {
+            _ if self.is_json => push_json(to, item),
+            Item::Message(message) => self.push_message(to, message),
+            Item::Gap(gap) => {
+                // Writing to memory cannot fail.
+                let _ = writeln!(to, "{}  gap  missed {gap}", self.time(clock::now().wall));
+            }
+        }
+    }
+
+    /// `14:03:22  8.1  [cache]  user:42`. Texts are escaped, but not shortened.
+    fn push_message(&mut self, to: &mut Vec<u8>, message: &Message) {
+        let Message { id, topic, payload, sent_at, .. } = message;
+        to.extend_from_slice(self.time(*sent_at).as_bytes());
+        let _ = write!(to, "  {id}  ");
+        if !topic.is_empty() {
+            let _ = write!(to, "[{}]  ", escape::text(topic.as_str()));
+        }
+        if escape::is_plain_ascii(payload) {
+            to.extend_from_slice(payload);
+        } else if let Ok(text) = std::str::from_utf8(payload) {
+            to.extend_from_slice(escape::text(text).as_bytes());
+        } else {
+            to.extend_from_slice(Payload::whole(payload).label().as_bytes());
+        }
+        to.push(b'\n');
+    }
+
+    fn time(&mut self, at: Wall) -> &str {
+        let second = at.0 / 1_000_000_000;
+        self.time.take_if(|(shown, _)| *shown != second);
+        &self.time.get_or_insert_with(|| (second, time::local(at, &self.zone, Detail::Time))).1
+    }
+}
+
+/// Appends the [`document`]. That of a text is written directly, which takes a tenth of the time.
+fn push_json(to: &mut Vec<u8>, item: &Item) {
+    if let Item::Message(message) = item
+        && let Ok(text) = std::str::from_utf8(&message.payload)
+    {
+        let Message { id, topic, stamp, replayed, sent_at, received_at, .. } = message;
+        let (format, bytes, origin) = (api::FORMAT, text.len(), id.origin.node);
+        let (sent_at, received_at) = (time::rfc3339(*sent_at), time::rfc3339(*received_at));
+        let _ = write!(to, r#"{{"format":{format},"event":"delivered","id":"{id}","topic":"#);
+        escape::push_json_string(to, topic.as_str());
+        to.extend_from_slice(br#","text":"#);
+        escape::push_json_string(to, text);
+        let _ = write!(to, r#","text_exact":true,"payload_bytes":{bytes},"origin":{origin}"#);
+        let _ = write!(to, r#","stamp":"{stamp}","replayed":{replayed},"sent_at":"{sent_at}""#);
+        let _ = writeln!(to, r#","received_at":"{received_at}"}}"#);
+    } else {
+        to.extend_from_slice(escape::json(&document(item).written()).as_bytes());
+    }
+}
+
+fn document(item: &Item) -> api::Followed {
+    match item {
         Item::Message(message) => {
             let text = Payload::whole(&message.payload).json();
             api::Followed::Delivered {
                 id: message.id.to_string(),
-                topic: message.topic.to_string(),
+                topic: message.topic.as_str().to_owned(),
                 payload_base64: (!text.text_exact)
                     .then(|| BASE64_STANDARD.encode(&message.payload)),
                 text,
@@ -46,11 +99,54 @@ pub(crate) fn json(item: &Item) -> String {
             }
         }
         Item::Gap(gap) => api::Followed::Gap { gap: gap_json(gap) },
-    };
-    escape::json(&document.written())
+    }
 }
 
 pub(crate) fn gap_json(gap: &Gap) -> api::Gap {
     let (first, last) = (gap.first.to_string(), gap.last.to_string());
     api::Gap { origin: gap.first.origin.node, first, last, count: gap.count() }
+}
+
+#[cfg(test)]
+mod tests {
+    use gossip_protocol::testing::start;
+    use gossip_protocol::{Config, Key, Monotonic, Node, NodeId, Now, StartAt};
+
+    use super::*;
+
+    /// Three messages, 0.6 s apart.
+    fn items() -> Vec<Item> {
+        let at = |ms: u64| Now { monotonic: Monotonic(ms * 1_000_000), wall: Wall(ms * 1_000_000) };
+        let mut node = Node::new(&Config::new(NodeId(8), start(1), Key([1; 32]), 1), at(0));
+        let sent: [(u64, &str, &[u8]); 3] = [
+            (0, "", br#"ripe "bananas""#),
+            (600, "a", "\\\"\u{202e}\n".as_bytes()),
+            (1_200, "", b"\xff"),
+        ];
+        for (ms, topic, payload) in sent {
+            node.send_anyway_on(at(ms), &topic.parse().unwrap(), payload, 1).unwrap();
+        }
+        node.read(at(60_000), &mut node.subscribe(None, StartAt::Beginning)).items
+    }
+
+    fn printed(is_json: bool) -> String {
+        let (mut lines, mut bytes) = (Lines::new(is_json, TimeZone::UTC), Vec::new());
+        items().iter().for_each(|item| lines.push(&mut bytes, item));
+        String::from_utf8(bytes).unwrap()
+    }
+
+    #[test]
+    fn each_line_has_its_own_time() {
+        let expected = "00:00:00  8.1  ripe \"bananas\"\n\
+                        00:00:00  8.2  [a]  \\\\\"\\u{202e}\\n\n\
+                        00:00:01  8.3  [1 byte, binary]\n";
+        assert_eq!(printed(false), expected);
+    }
+
+    #[test]
+    fn json_equals_the_document() {
+        let whole: String =
+            items().iter().map(|it| escape::json(&document(it).written())).collect();
+        assert_eq!(printed(true), whole);
+    }
 }

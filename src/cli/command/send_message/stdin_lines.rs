@@ -3,6 +3,7 @@
 //! The available lines are sent in one request; a single line is sent immediately. The node responds
 //! once it has accepted some, which applies backpressure to a fast sender.
 
+use std::fmt::Write;
 use std::io::{self, BufRead, BufReader, Read};
 use std::thread;
 use std::time::Duration;
@@ -257,7 +258,11 @@ impl Sending<'_> {
         if self.global.json {
             return Ok(());
         }
-        let text: String = ids.iter().map(|id| format!("{id}\n")).collect();
+        let mut text = String::new();
+        for id in ids {
+            // Writing to memory cannot fail.
+            let _ = writeln!(text, "{id}");
+        }
         output::result_until(&text, self.interrupt).map_err(|error| error.after_sending(ids))
     }
 
@@ -349,15 +354,16 @@ fn next_line(
         }
         // Some editors begin a file with a byte order mark, which is no part of its text.
         let mark = if *number == 1 { "\u{feff}" } else { "" };
-        let text = line.strip_prefix(mark.as_bytes()).unwrap_or(&line);
-        let text = text.strip_suffix(b"\n").unwrap_or(text);
-        let text = text.strip_suffix(b"\r").unwrap_or(text);
-        if text.len() > bytes_max {
+        let start = if line.starts_with(mark.as_bytes()) { mark.len() } else { 0 };
+        let text = line[start..].strip_suffix(b"\n").unwrap_or(&line[start..]);
+        let bytes = text.strip_suffix(b"\r").unwrap_or(text).len();
+        if bytes > bytes_max {
             return Err(LineError::TooLong);
         }
-        if !text.is_empty() {
-            let text = std::str::from_utf8(text).map_err(|_| LineError::NotUtf8)?;
-            return Ok(Some(text.to_owned()));
+        if bytes > 0 {
+            line.copy_within(start..start + bytes, 0);
+            line.truncate(bytes);
+            return String::from_utf8(line).map(Some).map_err(|_| LineError::NotUtf8);
         }
     }
 }
