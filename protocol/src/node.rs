@@ -22,7 +22,7 @@ use crate::datagram::outbox::Outputs;
 use crate::datagram::purpose::Purpose;
 use crate::datagram::transfer::{ANNOTATED, TransferFrame};
 use crate::effects::{Buffers, Effects};
-use crate::ids::link::{LinkChange, LinkState};
+use crate::ids::link::{LinkChange, LinkState, Sender};
 use crate::ids::topic::Topic;
 use crate::ids::{Incarnation, MessageId, NodeId, PeerAddr, incarnation_after};
 use crate::membership::Membership;
@@ -219,9 +219,11 @@ impl Node {
             self.on_rumor(sender.node, &rumor, early_send);
         } else {
             // A reordered datagram may be a delayed replay, so it does not prove liveness.
-            let counts = |frame: &&Frame<'_>| datagram.is_newest || !frame.shows_life();
-            for frame in datagram.frames.iter().filter(counts) {
-                self.on_frame(sender.node, frame, &datagram.frames);
+            let counts = |frame: &Frame<'_>| datagram.is_newest || !frame.shows_life();
+            let is_run =
+                |a: &Frame<'_>, b: &Frame<'_>| matches!((a, b), (Frame::Rumor(_), Frame::Rumor(_)));
+            for run in datagram.frames.chunk_by(is_run).filter(|run| counts(&run[0])) {
+                self.on_frames(sender.node, run, &datagram.frames);
                 self.sync_layers();
             }
         }
@@ -240,10 +242,15 @@ impl Node {
         self.broadcast.sequence = 0;
     }
 
-    /// Dispatches one of a datagram's `frames` to its handler.
-    fn on_frame(&mut self, from: NodeId, frame: &Frame<'_>, frames: &[Frame<'_>]) {
+    /// Handles one of a datagram's `frames`, or a run of copies, which cannot change any link.
+    fn on_frames(&mut self, from: NodeId, run: &[Frame<'_>], frames: &[Frame<'_>]) {
         let Some(sender) = self.membership.sender(from) else { return };
-        let Self { fx, membership, broadcast, .. } = self;
+        run.iter().for_each(|frame| self.on_frame(sender, frame, frames));
+    }
+
+    /// Dispatches one of a datagram's `frames` to its handler.
+    fn on_frame(&mut self, sender: Sender, frame: &Frame<'_>, frames: &[Frame<'_>]) {
+        let (from, Self { fx, membership, broadcast, .. }) = (sender.node, &mut *self);
         if frame.is_repair() && !fx.config.spreading.repair {
             return;
         }

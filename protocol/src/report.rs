@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use statistic::with_statistics;
 
 use crate::config::{Limits, RELAYS_MAX};
+use crate::datagram::codec;
 use crate::ids::{Incarnation, MessageId, NodeId, Path, PeerAddr};
 use crate::time::Wall;
 
@@ -95,6 +96,7 @@ pub struct MessageInfo {
     /// The message id.
     pub id: MessageId,
     /// The payload, as submitted at the origin.
+    #[serde(serialize_with = "codec::as_bytes", deserialize_with = "codec::from_bytes")]
     pub payload: Vec<u8>,
     /// When the origin accepted it, by the origin's wall clock.
     pub sent_at: Wall,
@@ -418,6 +420,7 @@ pub enum Event {
         /// The message id.
         id: MessageId,
         /// The payload.
+        #[serde(serialize_with = "codec::as_bytes", deserialize_with = "codec::from_bytes")]
         payload: Vec<u8>,
     },
     /// The first copy of a message arrived.
@@ -425,6 +428,7 @@ pub enum Event {
         /// The message id.
         id: MessageId,
         /// The payload.
+        #[serde(serialize_with = "codec::as_bytes", deserialize_with = "codec::from_bytes")]
         payload: Vec<u8>,
         /// The peer that sent the copy.
         from: NodeId,

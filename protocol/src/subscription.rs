@@ -195,8 +195,9 @@ impl Subscription {
                 && end - from <= store.known().ranges().max(STEPS_MAX) as u64
         };
         if let Some((from, _)) = self.seen.replace((end, gap_count)).filter(is_incremental) {
-            let arrived = (from..end).filter_map(|at| store.at(Slot(at)));
-            self.pending.extend(arrived.map(|record| record.id.origin));
+            let arrived = (from..end).filter_map(|at| Some(store.at(Slot(at))?.id.origin));
+            let mut last = None;
+            self.pending.extend(arrived.filter(|origin| last.replace(*origin) != Some(*origin)));
         } else {
             self.pending.extend(store.known().iter().map(|range| range.origin));
             self.pending.extend(gaps.into_iter().flat_map(|gaps| gaps.origins()));

@@ -10,6 +10,9 @@ use serde::de::DeserializeOwned;
 
 use super::FRAME_BYTES_MAX;
 
+/// A frame's buffer grows by at most this much before the data has arrived.
+const READ_BYTES_MAX: usize = 128 << 10;
+
 /// Reads one frame, allocating only as data arrives.
 ///
 /// # Errors
@@ -39,9 +42,13 @@ pub fn read_up_to<T: DeserializeOwned>(from: &mut impl Read, bytes_max: u32) -> 
         return Err(ErrorKind::InvalidData.into());
     }
     bytes.clear();
-    from.take(length.into()).read_to_end(&mut bytes)?;
-    if bytes.len() != length as usize {
-        return Err(ErrorKind::InvalidData.into());
+    while bytes.len() < length as usize {
+        let start = bytes.len();
+        bytes.resize((length as usize).min(start + READ_BYTES_MAX), 0);
+        from.read_exact(&mut bytes[start..]).map_err(|error| match error.kind() {
+            ErrorKind::UnexpectedEof => ErrorKind::InvalidData.into(),
+            _ => error,
+        })?;
     }
     codec::decode(&bytes).map_err(|_| ErrorKind::InvalidData.into())
 }

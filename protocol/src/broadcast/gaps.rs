@@ -65,7 +65,7 @@ fn unknown(store: &Store, origin: Origin, after: u64, last: u64) -> impl Iterato
 impl Gaps {
     /// Returns whether any id up to `id` is unknown.
     pub(super) fn precede(store: &Store, id: MessageId) -> bool {
-        unknown(store, id.origin, 0, id.sequence).next().is_some()
+        !store.known().contains_all_up_to(id)
     }
 
     /// Records that `id` exists, and schedules a check at `due` for missing ids up to `id`.

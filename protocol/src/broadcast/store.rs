@@ -206,10 +206,15 @@ impl Store {
 
     /// Looks up a message. Slots are never reused, so a stale slot cannot refer to another message.
     pub(crate) fn find(&self, id: MessageId) -> Found {
-        // Fast path: most copies are duplicates of the newest message.
-        let newest = Slot(self.messages.end.saturating_sub(1));
-        if self.at(newest).is_some_and(|record| record.id == id) {
-            return Found::Held(newest);
+        // Fast path: most copies are duplicates of the newest message, or of one from the same run
+        // of consecutive messages.
+        if let Some(newest) = self.messages.newest()
+            && let Some(back) = newest.id.sequence.checked_sub(id.sequence)
+            && let Some(slot) = (self.messages.end - 1).checked_sub(back).map(Slot)
+            && newest.id.origin == id.origin
+            && self.at(slot).is_some_and(|record| record.id == id)
+        {
+            return Found::Held(slot);
         }
         self.origins.find(id)
     }
@@ -274,8 +279,7 @@ impl Store {
             self.spare_bytes = std::mem::take(&mut self.spare_bytes_seen);
         }
         let slot = self.messages.push(record);
-        self.origins.insert_stored(id, slot);
-        self.origins.on_heard(id.origin, arrival.rumor.stamp(), Listing::Full);
+        self.origins.insert_stored(id, slot, arrival.rumor.stamp());
         self.track_extended(slot, &arrival.rumor);
         slot
     }

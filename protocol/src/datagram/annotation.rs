@@ -45,6 +45,15 @@ impl<'a> Annotation<'a> {
         Self::decode(bytes).unwrap_or_default()
     }
 
+    /// Like [`Annotation::of`], for only the lead, which every node reads several times.
+    #[inline]
+    pub(crate) fn lead_ns(bytes: &[u8]) -> u64 {
+        match bytes {
+            [] | [0, ..] => 0,
+            _ => Annotation::of(bytes).lead_ns,
+        }
+    }
+
     /// Returns the age that the message had when this copy was sent; zero if it states none.
     pub(crate) fn age(bytes: &[u8]) -> Duration {
         Duration::from_millis(Annotation::split(bytes).map_or(0, |(_, rest)| split_age(rest).0))

@@ -5,7 +5,7 @@
 //! abort the process.
 
 use serde::Serialize;
-use serde::de::{Deserialize, DeserializeOwned};
+use serde::de::{Deserialize, DeserializeOwned, Deserializer, SeqAccess, Visitor};
 
 /// The most memory one decoded value may claim: bincode counts elements × their size in memory,
 /// which exceeds the encoded size, so this is larger than any frame we accept. The largest value is
@@ -57,18 +57,61 @@ pub fn decode_prefix<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<(T, usiz
     bincode::serde::borrow_decode_from_slice(bytes, FORMAT).map_err(|_| DecodeError::Malformed)
 }
 
-/// Like [`decode_prefix`] for a `u32`, with a fast path for values of up to 16 bits.
+/// Like [`decode_prefix`] for a `u32`, but faster.
 ///
 /// # Errors
 ///
 /// Returns [`DecodeError::Malformed`] if the input is invalid.
+#[inline]
 pub fn decode_number(bytes: &[u8]) -> Result<(u32, usize), DecodeError> {
-    match bytes {
-        // Most node numbers are this small, and each copy has one for every hop.
-        [byte @ 0..=250, ..] => Ok((u32::from(*byte), 1)),
-        [251, low, high, ..] => Ok((u16::from_le_bytes([*low, *high]).into(), 3)),
-        _ => decode_prefix(bytes),
+    let mut rest = bytes;
+    let number = take_u32(&mut rest).ok_or(DecodeError::Malformed)?;
+    Ok((number, bytes.len() - rest.len()))
+}
+
+/// Removes a `u64` from the start of `rest`. This and the next functions read and write what serde
+/// does, for the fields that every copy of a message has.
+#[inline]
+pub(super) fn take_u64(rest: &mut &[u8]) -> Option<u64> {
+    let (number, later) = match **rest {
+        [byte @ 0..=250, ref later @ ..] => (byte.into(), later),
+        [251, a, b, ref later @ ..] => (u16::from_le_bytes([a, b]).into(), later),
+        [252, a, b, c, d, ref later @ ..] => (u32::from_le_bytes([a, b, c, d]).into(), later),
+        [253, a, b, c, d, e, f, g, h, ref later @ ..] => {
+            (u64::from_le_bytes([a, b, c, d, e, f, g, h]), later)
+        }
+        _ => return None,
+    };
+    *rest = later;
+    Some(number)
+}
+
+#[inline]
+pub(super) fn take_u32(rest: &mut &[u8]) -> Option<u32> {
+    if rest.first() == Some(&253) { None } else { take_u64(rest)?.try_into().ok() }
+}
+
+#[inline]
+pub(super) fn take_bytes<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let length = usize::try_from(take_u64(rest)?).ok()?;
+    rest.split_off(..length)
+}
+
+#[inline]
+pub(super) fn put_u64(number: u64, to: &mut Vec<u8>) {
+    let [a, b, c, d, e, f, g, h] = number.to_le_bytes();
+    match number {
+        0..=250 => to.push(a),
+        251..=0xffff => to.extend_from_slice(&[251, a, b]),
+        0x1_0000..=0xffff_ffff => to.extend_from_slice(&[252, a, b, c, d]),
+        _ => to.extend_from_slice(&[253, a, b, c, d, e, f, g, h]),
     }
+}
+
+#[inline]
+pub(super) fn put_bytes(bytes: &[u8], to: &mut Vec<u8>) {
+    put_u64(bytes.len() as u64, to);
+    to.extend_from_slice(bytes);
 }
 
 /// Decodes a value that spans all of `bytes`.
@@ -88,9 +131,55 @@ pub(crate) fn as_bytes<S: serde::Serializer>(bytes: &[u8], to: S) -> Result<S::O
     to.serialize_bytes(bytes)
 }
 
+/// Deserializes what [`as_bytes`] wrote in one call, or a sequence in a format without byte strings.
+pub(crate) fn from_bytes<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<u8>, D::Error> {
+    struct Bytes;
+
+    impl<'de> Visitor<'de> for Bytes {
+        type Value = Vec<u8>;
+
+        fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+            f.write_str("bytes")
+        }
+
+        fn visit_bytes<E>(self, bytes: &[u8]) -> Result<Vec<u8>, E> {
+            Ok(bytes.to_vec())
+        }
+
+        fn visit_byte_buf<E>(self, bytes: Vec<u8>) -> Result<Vec<u8>, E> {
+            Ok(bytes)
+        }
+
+        fn visit_seq<A: SeqAccess<'de>>(self, mut bytes: A) -> Result<Vec<u8>, A::Error> {
+            std::iter::from_fn(|| bytes.next_element().transpose()).collect()
+        }
+    }
+
+    from.deserialize_byte_buf(Bytes)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn byte_strings_encode_like_sequences() {
+        #[derive(Debug, PartialEq, Serialize, serde::Deserialize)]
+        struct Payload(
+            #[serde(serialize_with = "as_bytes", deserialize_with = "from_bytes")] Vec<u8>,
+        );
+
+        for length in [0, 1, 250, 251, 70_000] {
+            let bytes: Vec<u8> = (0..=u8::MAX).cycle().take(length).collect();
+            let (encoded, payload) = (encode(&bytes), Payload(bytes));
+            assert_eq!(encode(&payload), encoded);
+            assert_eq!(
+                decode::<Payload>(&encoded[..encoded.len() - 1]),
+                Err(DecodeError::Malformed)
+            );
+            assert_eq!(decode(&encoded), Ok(payload));
+        }
+    }
 
     #[test]
     fn rejects_huge_length_prefix() {

@@ -293,16 +293,28 @@ pub(crate) fn parse(sender: NodeId, bytes: &[u8]) -> Option<Frames<'_>> {
 }
 
 /// Decodes the frame at the start of `bytes`, and returns it with its length.
+#[inline]
 fn decode_frame(bytes: &[u8]) -> Option<(Frame<'_>, usize)> {
     // Fast path: nearly all frames are rumors, and decoding them delays every downstream node.
     if let [RUMOR, rest @ ..] = bytes {
-        let (rumor, used) = codec::decode_prefix(rest).ok()?;
-        return Some((Frame::Rumor(rumor), 1 + used));
+        let mut rest = rest;
+        return Some((Frame::Rumor(Rumor::take(&mut rest)?), bytes.len() - rest.len()));
     }
     codec::decode_prefix(bytes).ok()
 }
 
 impl Frame<'_> {
+    /// Appends the frame to `to`.
+    pub(super) fn encode_into(&self, to: &mut Vec<u8>) {
+        match self {
+            Self::Rumor(rumor) => {
+                to.push(RUMOR);
+                rumor.put(to);
+            }
+            _ => codec::encode_into(self, to),
+        }
+    }
+
     /// Returns whether the frame is evidence that a node is alive or that a link works.
     pub(crate) fn shows_life(&self) -> bool {
         matches!(self, Self::Beat(_) | Self::Answer { .. } | Self::Vouch { .. })
@@ -361,9 +373,34 @@ impl Share {
 }
 
 impl<'a> Rumor<'a> {
+    /// Removes a rumor from the start of `rest`, as `Deserialize` does but several times as fast.
+    #[inline]
+    fn take(rest: &mut &'a [u8]) -> Option<Self> {
+        let (node, incarnation) = (codec::take_u32(rest)?, codec::take_u64(rest)?);
+        let id = MessageId::new(node, incarnation, codec::take_u64(rest)?);
+        let sent_at = Wall(codec::take_u64(rest)?);
+        let &[relays, repaired @ (0 | 1)] = rest.split_off(..2)? else { return None };
+        let (repaired, hops) = (repaired == 1, codec::take_u32(rest)?);
+        let (path, payload) = (codec::take_bytes(rest)?, codec::take_bytes(rest)?);
+        Some(Self { id, sent_at, relays, repaired, hops, path, payload, annotation: &[] })
+    }
+
+    /// The inverse of [`Rumor::take`].
+    #[inline]
+    fn put(&self, to: &mut Vec<u8>) {
+        let Self { id, sent_at, relays, repaired, hops, path, payload, annotation: _ } = *self;
+        for number in [id.origin.node.0.into(), id.origin.incarnation, id.sequence, sent_at.0] {
+            codec::put_u64(number, to);
+        }
+        to.extend_from_slice(&[relays, repaired.into()]);
+        codec::put_u64(hops.into(), to);
+        codec::put_bytes(path, to);
+        codec::put_bytes(payload, to);
+    }
+
     /// The timestamp by which the message is ordered, in nanoseconds; see [`super::annotation`].
     pub(crate) fn stamp(&self) -> u64 {
-        self.sent_at.0.saturating_add(Annotation::of(self.annotation).lead_ns)
+        self.sent_at.0.saturating_add(Annotation::lead_ns(self.annotation))
     }
 
     /// The age of the message when this copy was sent, as far as the copy states it.
@@ -559,6 +596,30 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn rumor_codec_matches_serde(
+            numbers in any::<[(u64, u8); 5]>(),
+            (relays, repaired) in any::<(u8, bool)>(),
+            payload in prop::collection::vec(any::<u8>(), 0..300),
+            (at, byte) in (1..48usize, prop_oneof![0u8..3, 250u8..]),
+        ) {
+            let [node, incarnation, sequence, time, hops] = numbers.map(|(n, by)| n >> (by % 64));
+            let id = MessageId::new(node as u32, incarnation, sequence);
+            let (sent_at, hops, payload) = (Wall(time), hops as u32, &payload[..]);
+            let frame = Frame::Rumor(Rumor {
+                id, sent_at, relays, repaired, hops, payload, ..rumor(&[8, 9], "")
+            });
+            let mut bytes = Vec::new();
+            frame.encode_into(&mut bytes);
+            prop_assert_eq!(&bytes, &codec::encode(&frame));
+            prop_assert_eq!(decode_frame(&bytes), Some((frame, bytes.len())));
+            let at = at.min(bytes.len() - 1);
+            bytes[at] = byte;
+            for bytes in [&bytes[..], &bytes[..at]] {
+                prop_assert_eq!(decode_frame(bytes), codec::decode_prefix(bytes).ok());
+            }
+        }
+
         #[test]
         fn frames_round_trip(frames in prop::collection::vec(frame(), 1..9)) {
             let bytes = encoded(&frames);

@@ -4,6 +4,7 @@
 //! order. Receivers that get the first copy of a message are served before those whose copy is only
 //! an acknowledgement. `sessions::packing` turns the frames into datagrams.
 
+use std::cmp::Ordering;
 use std::net::SocketAddr;
 use std::ops::Range;
 
@@ -133,6 +134,11 @@ impl Item {
         (self.to, self.named)
     }
 
+    /// Orders items by [`Item::receiver`], without copying the addresses.
+    fn by_receiver(&self, other: &Self) -> Ordering {
+        self.to.cmp(&other.to).then_with(|| self.named.cmp(&other.named))
+    }
+
     /// Returns the item with its bytes moved to `start` of another buffer.
     fn moved_to(self, start: usize) -> Self {
         Self { frame: Encoded { start, end: start + self.frame.len(), ..self.frame }, ..self }
@@ -166,7 +172,7 @@ impl Outbox {
     /// Encodes a frame, which can then be queued for any number of receivers.
     pub(crate) fn encode(&mut self, frame: &Frame<'_>) -> Encoded {
         let start = self.bytes.len();
-        codec::encode_into(frame, &mut self.bytes);
+        frame.encode_into(&mut self.bytes);
         let (rumor, summary) =
             (matches!(frame, Frame::Rumor(_)), matches!(frame, Frame::Summary(_)));
         let batching = match frame {
@@ -286,7 +292,7 @@ impl Outbox {
 
     /// Takes all items, grouped by receiver and otherwise in order. Their bytes stay here.
     pub(super) fn take_items(&mut self) -> Vec<Item> {
-        self.items.sort_by_key(Item::receiver);
+        self.items.sort_by(Item::by_receiver);
         std::mem::take(&mut self.items)
     }
 
@@ -317,11 +323,11 @@ impl Outbox {
         mut send: impl FnMut(PeerAddr, &[Item], &[u8]),
     ) {
         // The sort is stable: frames to one receiver keep their order.
-        self.items.sort_by_key(Item::receiver);
+        self.items.sort_by(Item::by_receiver);
         // Receivers that wait for a message come first. For the others a copy is only an
         // acknowledgement.
         for first_copies in [true, false] {
-            let receivers = self.items.chunk_by(|a, b| a.receiver() == b.receiver());
+            let receivers = self.items.chunk_by(|a, b| a.by_receiver(b).is_eq());
             for items in receivers.filter(|items| items.iter().any(|i| i.is_first) == first_copies)
             {
                 let node = items[0].to;

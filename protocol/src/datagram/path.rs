@@ -43,7 +43,7 @@ pub(crate) fn check(path: &[u8]) -> Option<Shape> {
 
 /// Appends one node.
 pub(crate) fn push(path: &mut Vec<u8>, node: NodeId) {
-    codec::encode_into(&node.0, path);
+    codec::put_u64(node.0.into(), path);
 }
 
 /// Cuts the middle out of a path until it names at most `nodes_max` nodes in at most `bytes_max`

@@ -26,16 +26,25 @@ impl LinkId {
 }
 
 /// The index of `link` in a list sorted by link id, or the index at which to insert it.
+#[inline]
 pub(crate) fn place<T>(
     list: &[T],
     link: LinkId,
     id_of: impl Fn(&T) -> LinkId,
 ) -> Result<usize, usize> {
-    list.binary_search_by(|entry| {
+    let id_of = |entry| {
         #[cfg(test)]
         COMPARISONS.set(COMPARISONS.get() + 1);
-        id_of(entry).cmp(&link)
-    })
+        id_of(entry)
+    };
+    // Ids are consecutive until a link is replaced, so the index can usually be computed.
+    let (Some(first), Some(last)) = (list.first(), list.last()) else { return Err(0) };
+    let at = link.0.wrapping_sub(id_of(first).0) as usize;
+    match list.get(at) {
+        Some(entry) if id_of(entry) == link => Ok(at),
+        _ if id_of(last) < link => Err(list.len()),
+        _ => list.binary_search_by_key(&link, id_of),
+    }
 }
 
 /// How membership sees the other end of a link.

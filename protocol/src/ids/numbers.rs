@@ -69,9 +69,14 @@ impl Numbers {
             return;
         };
         // Keep what remains of its range on either side.
-        let left = (range.0 < number).then(|| (range.0, number - 1));
-        let right = (number < range.1).then(|| (number + 1, range.1));
-        self.0.remove(at);
-        self.0.insert_many(at, left.into_iter().chain(right));
+        match (range.0 < number, number < range.1) {
+            (false, false) => drop(self.0.remove(at)),
+            (false, true) => self.0[at].0 = number + 1,
+            (true, false) => self.0[at].1 = number - 1,
+            (true, true) => {
+                self.0[at].1 = number - 1;
+                self.0.insert(at + 1, (number + 1, range.1));
+            }
+        }
     }
 }

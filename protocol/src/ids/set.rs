@@ -227,6 +227,12 @@ impl<'a, T> Ids<'a, T> {
         self.of(id.origin).is_some_and(|numbers| numbers.contains(id.sequence))
     }
 
+    /// Whether the set contains all ids of an origin from its first to `last`.
+    pub(crate) fn contains_all_up_to(self, last: MessageId) -> bool {
+        let first_range = self.of(last.origin).and_then(|numbers| numbers.ranges().first());
+        last.sequence == 0 || first_range.is_some_and(|it| it.0 <= 1 && it.1 >= last.sequence)
+    }
+
     /// Whether adding this id would take one more range.
     pub(crate) fn needs_range_for(self, id: MessageId) -> bool {
         self.of(id.origin).is_none_or(|numbers| numbers.needs_range_for(id.sequence))

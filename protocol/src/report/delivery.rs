@@ -5,6 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::statistic::with_statistics;
+use crate::datagram::codec;
 use crate::ids::topic::Topic;
 use crate::ids::{MessageId, Origin};
 use crate::time::Wall;
@@ -26,7 +27,21 @@ pub struct Stamp {
 impl fmt::Display for Stamp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let MessageId { origin: Origin { node, incarnation }, sequence } = self.id;
-        write!(f, "{:016x}-{:08x}-{incarnation:016x}-{sequence:016x}", self.time, node.0)
+        // `{:016x}` would write each leading zero separately.
+        let mut text = [b'-'; 59];
+        let fields = [
+            (self.time, 0..16),
+            (node.0.into(), 17..25),
+            (incarnation, 26..42),
+            (sequence, 43..59),
+        ];
+        for (mut number, digits) in fields {
+            for digit in text[digits].iter_mut().rev() {
+                *digit = b"0123456789abcdef"[(number % 16) as usize];
+                number /= 16;
+            }
+        }
+        f.write_str(std::str::from_utf8(&text).map_err(|_| fmt::Error)?)
     }
 }
 
@@ -41,6 +56,7 @@ pub struct Message {
     /// Its topic.
     pub topic: Topic,
     /// The bytes that were sent.
+    #[serde(serialize_with = "codec::as_bytes", deserialize_with = "codec::from_bytes")]
     pub payload: Vec<u8>,
     /// When its sender accepted it, by the sender's clock.
     pub sent_at: Wall,
@@ -116,5 +132,17 @@ with_statistics! {
         pub durable: bool,
         /// Why it cannot write to disk at present. It then refuses new messages.
         pub storage_error: Option<String>,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stamps_have_a_fixed_width() {
+        let stamp = Stamp { time: 0xfedc_ba98_7654_3210, id: MessageId::new(0xa1, 2, u64::MAX) };
+        let expected = "fedcba9876543210-000000a1-0000000000000002-ffffffffffffffff";
+        assert_eq!(stamp.to_string(), expected);
     }
 }

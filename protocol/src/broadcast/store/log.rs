@@ -44,6 +44,11 @@ impl Log {
         self.chunks.get(chunk)?.get(at)
     }
 
+    /// Returns the message that arrived last.
+    pub(crate) fn newest(&self) -> Option<&Record> {
+        self.chunks.back()?.back()
+    }
+
     /// Returns the message in `slot` mutably.
     pub(crate) fn get_mut(&mut self, slot: Slot) -> Option<&mut Record> {
         let (chunk, at) = self.locate(slot)?;

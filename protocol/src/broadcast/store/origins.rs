@@ -152,9 +152,7 @@ impl Origins {
     pub(super) fn on_heard(&mut self, origin: Origin, stamp: u64, listing: Listing) {
         self.heard += 1;
         let heard = self.heard;
-        self.change(origin, |entry| {
-            (entry.stamp, entry.heard, entry.listing) = (entry.stamp.max(stamp), heard, listing);
-        });
+        self.change(origin, |entry| entry.on_heard(stamp, heard, listing));
     }
 
     /// Notes a new gap, which counts as an arrival: subscriptions can only now read the messages
@@ -187,8 +185,11 @@ impl Origins {
 
     /// Records the slot of a message, whose id must be new. Insertion, like eviction, moves at most
     /// half of the list, so the retention limit bounds the cost of out-of-order sequence numbers.
-    pub(crate) fn insert_stored(&mut self, id: MessageId, slot: Slot) {
+    pub(crate) fn insert_stored(&mut self, id: MessageId, slot: Slot, stamp: u64) {
+        self.heard += 1;
+        let heard = self.heard;
         self.change(id.origin, |entry| {
+            entry.on_heard(stamp, heard, Listing::Full);
             // Allocate only one entry at first, since many origins send only one message.
             entry.slots.reserve_exact(usize::from(entry.slots.capacity() == 0));
             // Fast path: the highest sequence number is appended without a search.
@@ -239,6 +240,10 @@ impl Origins {
 }
 
 impl OfOrigin {
+    fn on_heard(&mut self, stamp: u64, heard: u64, listing: Listing) {
+        (self.stamp, self.heard, self.listing) = (self.stamp.max(stamp), heard, listing);
+    }
+
     fn listed(&self) -> &Numbers {
         if self.listing == Listing::None { &NO_NUMBERS } else { &self.known }
     }
@@ -284,7 +289,7 @@ mod tests {
         let mut origins = Origins::default();
         let id = |sequence| MessageId::new(1, 1, sequence);
         for sequence in 1..=10_000 {
-            origins.insert_stored(id(sequence), Slot(sequence));
+            origins.insert_stored(id(sequence), Slot(sequence), 0);
         }
         for sequence in 1..10_000 {
             origins.mark_evicted(id(sequence));
@@ -313,7 +318,7 @@ mod tests {
                 let id = MessageId::new(node % 20, 1, sequence.wrapping_sub(3));
                 match (operation, model.get(&id)) {
                     (0 | 1, None) => {
-                        origins.insert_stored(id, Slot(number));
+                        origins.insert_stored(id, Slot(number), 0);
                         model.insert(id, Found::Held(Slot(number)));
                     }
                     (2, None) => {

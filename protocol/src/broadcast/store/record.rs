@@ -352,8 +352,8 @@ impl<'a> StoredPath<'a> {
     fn append_to(self, body: &mut Body) {
         debug_assert!(self.nodes.len() <= UDP_PAYLOAD_BYTES_MAX, "a path fits a datagram");
         let length = u16::try_from(self.nodes.len()).unwrap_or(u16::MAX);
-        body.extend_from_slice(&self.hops.to_le_bytes());
-        body.extend_from_slice(&length.to_le_bytes());
+        let header = u64::from(self.hops) | u64::from(length) << u32::BITS;
+        body.extend_from_slice(&header.to_le_bytes()[..PATH_HEADER_BYTES]);
         body.extend_from_slice(self.nodes);
     }
 
