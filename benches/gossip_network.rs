@@ -37,7 +37,13 @@ struct Line {
 
 impl<'a> Ours<'a> {
     pub(crate) fn start(site: &'a Site, kind: Kind, nodes: u32) -> Outcome<Self> {
-        Self::launch(site, CLEAR, kind, nodes, &format!("--ports-origin {}", site.ports_origin))
+        Self::start_with(site, kind, nodes, "")
+    }
+
+    /// With further options of `start-network`.
+    pub(crate) fn start_with(site: &'a Site, kind: Kind, nodes: u32, more: &str) -> Outcome<Self> {
+        let options = format!("--ports-origin {} {more}", site.ports_origin);
+        Self::launch(site, CLEAR, kind, nodes, &options)
     }
 
     /// On the ports behind those of a clear network of the same size, so that both can run.

@@ -7,7 +7,8 @@
 //! The benchmarks are in `parts`. They drive a `gossip_network` or a `bare_network` through the
 //! interface in `load`, and add results to a `report`, which `table` prints and `compare` compares.
 //! The part `paths` runs `gossip_hosts` and a `tcp_flow` on a `testbed` of network namespaces.
-//! `durable` and `retention` run `embedded` nodes, and `serf` compares with a `serf_cluster`.
+//! `durable` and `retention` run `embedded` nodes, `serf` compares with a `serf_cluster`, and
+//! `stream` with a `nats_cluster`.
 
 mod compare;
 mod embedded;
@@ -17,6 +18,7 @@ mod gossip_hosts;
 mod gossip_network;
 mod load;
 mod namespace;
+mod nats_cluster;
 mod options;
 mod report;
 mod serf_cluster;
@@ -34,6 +36,7 @@ mod parts {
     pub(super) mod paths;
     pub(super) mod retention;
     pub(super) mod serf;
+    pub(super) mod stream;
     pub(super) mod throughput;
 }
 mod bare_network;
@@ -46,7 +49,8 @@ use clap::Parser;
 use environment::Site;
 use options::Options;
 use parts::{
-    cluster, costs, durable, encryption, import, latency, lossy, paths, retention, serf, throughput,
+    cluster, costs, durable, encryption, import, latency, lossy, paths, retention, serf, stream,
+    throughput,
 };
 use report::{Outcome, Report};
 
@@ -74,6 +78,7 @@ fn run(options: Options) -> Outcome<()> {
             "loss" => lossy::measure,
             "paths" => paths::measure,
             "serf" => serf::measure,
+            "stream" => stream::measure,
             _ => retention::measure,
         };
         let done = measure(&site, &mut report);
@@ -94,6 +99,7 @@ fn run(options: Options) -> Outcome<()> {
 fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
     latency::measure(site, report)?;
     throughput::measure(site, report)?;
+    stream::measure(site, report)?;
     encryption::measure(site, report)?;
     costs::memory(site, report)?;
     costs::start_up(site, report)?;

@@ -5,9 +5,10 @@ use std::path::PathBuf;
 use clap::Parser;
 
 /// The first component of each benchmark's name.
-const PARTS: [&str; 14] = [
+const PARTS: [&str; 15] = [
     "latency",
     "throughput",
+    "stream",
     "encryption",
     "memory",
     "start-up",

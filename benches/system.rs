@@ -1,7 +1,23 @@
 //! Readings from the system, of processes and of the machine.
 
 use std::fs;
-use std::process::Command;
+use std::process::{Child, Command};
+
+/// The unit of the times in `/proc/PID/stat`, which is the same on all Linux machines.
+const TICKS_PER_SECOND: f64 = 100.0;
+
+/// Processes that end when this is dropped.
+#[derive(Default)]
+pub(crate) struct Children(pub(crate) Vec<Child>);
+
+impl Drop for Children {
+    fn drop(&mut self) {
+        for child in &mut self.0 {
+            // It may have ended already.
+            let _ = child.kill().and_then(|()| child.wait());
+        }
+    }
+}
 
 /// The memory of a process in MB, with shared pages counted in parts.
 pub(crate) fn memory(pid: u32) -> Option<f64> {
@@ -16,6 +32,13 @@ pub(crate) fn memory_peak(pid: u32) -> Option<f64> {
 /// The processor time in seconds of the main thread, which is all that works in a node at rest.
 pub(crate) fn processor_time(pid: u32) -> Option<f64> {
     Some(number(&format!("/proc/{pid}/schedstat"), "")? / 1e9)
+}
+
+/// The processor time in seconds of all threads, and of the children that have been waited for.
+pub(crate) fn total_processor_time(pid: u32) -> Option<f64> {
+    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+    let times = stat.rsplit_once(") ")?.1.split(' ').skip(11).take(4);
+    times.map(|ticks| Some(ticks.parse::<f64>().ok()? / TICKS_PER_SECOND)).sum()
 }
 
 /// The number behind a name at the beginning of a line.
