@@ -355,7 +355,7 @@ impl Handle {
     ///
     /// Fails if the node has stopped.
     pub fn set_faults(&self, rules: Vec<FaultRule>) -> Result<(), Error> {
-        Ok(self.0.queue.call(move |runtime| runtime.faults.set(&rules))?)
+        Ok(self.0.queue.call(move |runtime| runtime.set_faults(&rules))?)
     }
 
     /// Returns the bound UDP address, including the assigned port if 0 was requested.

@@ -462,6 +462,18 @@ impl Runtime {
         self.after_flush.drain(..).for_each(|reply| reply());
     }
 
+    /// Replaces the fault rules. If that changes a delay, the node measures its RTTs again.
+    pub(crate) fn set_faults(&mut self, rules: &[FaultRule]) {
+        let delays = |faults: &Faults| -> Vec<Duration> {
+            faults.rules().iter().map(|rule| rule.effect.delay).filter(|it| !it.is_zero()).collect()
+        };
+        let before = delays(&self.faults);
+        self.faults.set(rules);
+        if delays(&self.faults) != before {
+            self.node.on_paths_changed(self.clock.now());
+        }
+    }
+
     /// Saves everything and releases the data directory. Returns `None` if there is none.
     fn close_storage(&mut self) -> Option<Result<(), String>> {
         #[cfg(feature = "storage")]

@@ -266,7 +266,7 @@ impl Broadcast {
     }
 
     pub(crate) fn on_echo(&mut self, fx: &Effects, from: Sender, stamp: u32) {
-        self.transport.on_echo(fx.now, from.node, stamp);
+        self.transport.on_echo(fx, from.node, stamp);
         if self.links.on_echo(from.link, fx.now, stamp, &fx.config.timing) {
             self.store.rescan_in_flight();
         }

@@ -511,7 +511,7 @@ table! {
     ///
     /// Default: 1ms.
     ack_timeout_min = Duration::from_millis(1);
-    /// Maximum wait for an acknowledgement before probing the neighbour.
+    /// Maximum wait for an acknowledgement before probing the neighbour, if longer than 16 RTTs.
     ///
     /// On a large ring, an acknowledgement takes a full lap. Shorter values cause spurious probes;
     /// longer ones detect losses later and let a distant broken link stall senders for as long.
@@ -519,10 +519,10 @@ table! {
     ///
     /// Default: 2s.
     ack_timeout_max = Duration::from_secs(2);
-    /// Acknowledgement timeout of a link that has no measurement yet.
+    /// Acknowledgement timeout until an acknowledgement has been timed, if longer than 16 RTTs.
     ///
     /// Shorter values cause spurious probes for the first messages; longer ones detect their loss
-    /// later. Allow a few RTTs.
+    /// later.
     ///
     /// Default: 100ms.
     ack_timeout_initial = Duration::from_millis(100);

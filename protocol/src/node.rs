@@ -28,7 +28,7 @@ use crate::ids::{Incarnation, MessageId, NodeId, PeerAddr, incarnation_after};
 use crate::membership::Membership;
 use crate::report::{Event, Notice, Refused};
 use crate::survey::Surveys;
-use crate::time::{Monotonic, Now};
+use crate::time::{Monotonic, Now, round_trip};
 
 mod accounts;
 mod aggregating;
@@ -264,7 +264,8 @@ impl Node {
                 fx.send_for(Purpose::of_echo(frames), from, &Frame::Echo(*stamp))
             }
             Frame::Echo(stamp) => {
-                membership.on_echo(fx, from, *stamp);
+                fx.sessions.on_rtt_sample(from, round_trip::since_timestamp(fx.now, *stamp));
+                membership.on_echo(from);
                 broadcast.on_echo(fx, sender, *stamp);
             }
             Frame::Summary(summary) => broadcast.on_summary(fx, sender, summary),

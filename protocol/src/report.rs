@@ -7,11 +7,11 @@ use serde::{Deserialize, Serialize};
 use statistic::with_statistics;
 
 use crate::config::{Limits, RELAYS_MAX};
-use crate::datagram::codec;
 use crate::ids::{Incarnation, MessageId, NodeId, Path, PeerAddr};
 use crate::time::Wall;
 
 mod aggregate;
+pub(crate) mod bytes;
 pub(crate) mod delivery;
 mod notice;
 pub(crate) mod security;
@@ -96,7 +96,7 @@ pub struct MessageInfo {
     /// The message id.
     pub id: MessageId,
     /// The payload, as submitted at the origin.
-    #[serde(serialize_with = "codec::as_bytes", deserialize_with = "codec::from_bytes")]
+    #[serde(serialize_with = "bytes::as_bytes", deserialize_with = "bytes::from_bytes")]
     pub payload: Vec<u8>,
     /// When the origin accepted it, by the origin's wall clock.
     pub sent_at: Wall,
@@ -420,7 +420,7 @@ pub enum Event {
         /// The message id.
         id: MessageId,
         /// The payload.
-        #[serde(serialize_with = "codec::as_bytes", deserialize_with = "codec::from_bytes")]
+        #[serde(serialize_with = "bytes::as_bytes", deserialize_with = "bytes::from_bytes")]
         payload: Vec<u8>,
     },
     /// The first copy of a message arrived.
@@ -428,7 +428,7 @@ pub enum Event {
         /// The message id.
         id: MessageId,
         /// The payload.
-        #[serde(serialize_with = "codec::as_bytes", deserialize_with = "codec::from_bytes")]
+        #[serde(serialize_with = "bytes::as_bytes", deserialize_with = "bytes::from_bytes")]
         payload: Vec<u8>,
         /// The peer that sent the copy.
         from: NodeId,

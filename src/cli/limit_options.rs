@@ -60,7 +60,7 @@ const TIMING: [&str; 20] = [
     "recent_window how long heartbeats list a message by its ID",
     "ack_timeout_min minimum wait for an acknowledgement before probing the neighbour",
     "ack_timeout_max maximum wait for an acknowledgement before probing the neighbour",
-    "ack_timeout_initial acknowledgement timeout until the RTT has been measured",
+    "ack_timeout_initial least acknowledgement timeout of the first messages",
     "ack_retry_max maximum interval between repeated probes for an acknowledgement",
     "repair_reply_interval unused: congestion control paces repair replies",
     "listing_timeout wait for a list of message IDs before requesting it again",

@@ -27,6 +27,27 @@ fn ring_copies_match_theory() {
     simulation.check_paths().unwrap();
 }
 
+/// Timers follow the RTT from the first message on, so a long path causes no probes or repairs.
+#[test]
+fn long_paths_cost_no_more() {
+    for (degree, nodes) in [(8, 50), (3, 100), (4, 200)] {
+        let graph = graph(Kind::Random { degree: Some(degree) }, nodes, 1);
+        for (delay, messages) in [10, 100, 500].into_iter().flat_map(|it| [(it, 1), (it, 10)]) {
+            let effect = Effect { delay: millis(delay), ..Effect::default() };
+            let interval = millis(delay * 20);
+            let within = secs(600);
+            let experiment =
+                Experiment { effect, messages, interval, within, ..Experiment::default() };
+            let mut running = experiment.begin(&graph);
+            while running.go_on().unwrap().is_none() {}
+            let flood = 2 * graph.edge_count() as u64 * u64::from(messages);
+            let cost = running.accounting().traffic.for_messages().datagrams as f64 / flood as f64;
+            println!("degree {degree}, {delay} ms, {messages} messages: {cost:.3} × 2E");
+            assert!((1.0..=1.15).contains(&cost));
+        }
+    }
+}
+
 #[test]
 fn links_carry_one_copy_per_relay() {
     for kind in [RING, RANDOM_3, Kind::POWERLAW, Kind::Random { degree: Some(5) }] {

@@ -348,6 +348,8 @@ mod golden {
     #[test]
     fn probes_for_unacknowledged_message() {
         let mut bench = Bench::new().joined();
+        // Probes wait until the RTT is known.
+        bench.feed(10, ECHO);
         bench.feed(8, RUMOR);
         let sent = bench.pass(250);
         assert!(sent.contains(&(addr(10), hex(HAVE))));
@@ -441,7 +443,8 @@ mod golden {
     #[test]
     fn sends_heartbeats_and_neighbour_lists() {
         let asking = Bench::new().pass(100);
-        assert_eq!(asking, [8, 10].map(|node| (addr(node), hex(ASKING))));
+        let first = [8, 10].map(|node| [ASKING, TIMESTAMP].map(|frame| (addr(node), hex(frame))));
+        assert_eq!(asking, first.concat());
         let sent = Bench::new().joined().pass(200);
         assert!(sent.contains(&(addr(8), hex(NEIGHBOURS))));
         let mut up_to_date = Bench::new().joined();

@@ -146,7 +146,7 @@ impl Runtime {
                     Arc::make_mut(&mut cluster.config.spreading).strategy = strategy;
                 }
             }
-            Request::SetFaults(rules) => self.faults.set(&rules),
+            Request::SetFaults(rules) => self.set_faults(&rules),
             // Handled by the connection's thread, and by the admission.
             Request::Subscribe | Request::Send { .. } => {}
         }

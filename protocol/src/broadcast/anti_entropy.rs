@@ -404,11 +404,14 @@ pub(super) fn evicted_in(listing: &Ranges) -> Option<&[IdRange]> {
 fn recent_window(fx: &Effects, links: &Links, strategy: &Instance) -> Duration {
     // On a large ring with slow links, a message takes seconds to reach everyone and as long to
     // come back. After a loss, that estimate is unreliable.
-    let ack_time = links.rtt.ack.timeout(Duration::ZERO).unwrap_or_default();
+    let ack_time = links.ack_time.timeout(Duration::ZERO).unwrap_or_default();
     let ack_time = if links.watched > 0 { Duration::ZERO } else { ack_time };
-    let least =
-        fx.config.timing.recent_window + strategy.max_delay() + fx.batch_time() * BATCHED_HOPS;
-    least.max(ack_time.min(TRANSIT_TIME_MAX))
+    // A summary that crosses a copy arrives one RTT after the copy left.
+    let timing = &fx.config.timing;
+    let unmeasured = if links.watched > 0 { Duration::ZERO } else { timing.ack_timeout_max };
+    let crossing = fx.sessions.overall_rtt().smoothed().map_or(unmeasured, |rtt| rtt * 2);
+    let least = timing.recent_window + strategy.max_delay() + fx.batch_time() * BATCHED_HOPS;
+    least.max(ack_time.max(crossing).min(TRANSIT_TIME_MAX))
 }
 
 /// Returns the page from `first` that fits one frame, with its stored and its evicted ranges.

@@ -59,7 +59,7 @@ impl Broadcast {
 
     pub(crate) fn gap_timeout(&self, fx: &Effects) -> Duration {
         let options = self.delivery.as_ref().map(|it| it.options).unwrap_or_default();
-        let rtt = self.links.rtt.probe.smoothed().unwrap_or_default();
+        let rtt = fx.sessions.overall_rtt().smoothed().unwrap_or_default();
         let timeout = options.gap_timeout.max(GAP_TIMEOUT_MIN).max(rtt * GAP_ROUND_TRIPS);
         timeout.saturating_add(self.strategy.max_delay())
     }
@@ -257,8 +257,14 @@ impl Broadcast {
     }
 
     /// Returns whether a handover has begun and is complete.
-    pub(crate) fn is_handed_over(&self, now: Monotonic, is_dead: &dyn Fn(NodeId) -> bool) -> bool {
-        self.handover().is_some_and(|it| it.is_done(now, &self.store, &self.links, is_dead))
+    pub(crate) fn is_handed_over(
+        &self,
+        fx: &Effects,
+        now: Monotonic,
+        is_dead: &dyn Fn(NodeId) -> bool,
+    ) -> bool {
+        let rtt = fx.sessions.overall_rtt().smoothed().unwrap_or_default();
+        self.handover().is_some_and(|it| it.is_done(now, rtt, &self.store, &self.links, is_dead))
     }
 
     /// Returns the messages that may be lost if the node stops now.

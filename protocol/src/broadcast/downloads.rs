@@ -262,7 +262,7 @@ impl Downloads {
         (request.attempts, request.sent_at) = (request.attempts.saturating_add(1), fx.now);
         fx.send_timestamp(node);
         fx.send_transfer(node, &TransferFrame::Fetch { id, chunks: body.missing.ranges() });
-        self.timer.at(retry_at(&request, links.answer_timeout(node, &fx.config.timing)));
+        self.timer.at(retry_at(&request, links.answer_timeout(fx, node)));
         download.request = Some(request);
         download.sources.iter_mut().for_each(|source| source.was_asked |= source.node == node);
     }
@@ -428,7 +428,7 @@ impl Downloads {
         }
         let missing = download.body.as_ref().map_or(0, |body| body.missing.len());
         let Some(request) = download.request.as_mut().filter(|_| missing > 0) else { return };
-        let (node, timeout) = (request.node, links.answer_timeout(request.node, &fx.config.timing));
+        let (node, timeout) = (request.node, links.answer_timeout(fx, request.node));
 
         let quiet_for = fx.now.since(download.progress_at.max(request.sent_at));
         let mut repeats = match request.attempts {

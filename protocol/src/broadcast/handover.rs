@@ -202,7 +202,7 @@ impl Handover {
         self.answered = answered;
         let mut interval = self.interval;
         for node in links.alive().map(|link| link.node) {
-            interval = interval.max(links.probe_rtt(node).smoothed().unwrap_or_default());
+            interval = interval.max(fx.sessions.likely_rtt(node).smoothed().unwrap_or_default());
             self.probe(fx, store, node);
         }
         self.probe_at = Some(fx.now + interval);
@@ -237,6 +237,7 @@ impl Handover {
     pub(super) fn is_done(
         &self,
         now: Monotonic,
+        rtt: Duration,
         store: &Store,
         links: &Links,
         is_dead: &dyn Fn(NodeId) -> bool,
@@ -244,7 +245,6 @@ impl Handover {
         if links.alive().any(|link| self.lacking(store, link.node).next().is_some()) {
             return false;
         }
-        let rtt = links.rtt.probe.smoothed().unwrap_or_default();
         let is_joining = links.iter().any(|record| record.link.state == LinkState::Joining)
             && now.since(self.joining_since) < JOINING_WAIT_MIN.max(rtt * JOINING_ROUND_TRIPS);
         if is_joining && without(self.covered(store), &self.kept(links)).next().is_some() {

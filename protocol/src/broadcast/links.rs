@@ -4,11 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use health::{LinkHealth, echo_age_max};
-use in_flight::{InFlight, RttEstimates};
+use in_flight::InFlight;
 
 use super::store::Slot;
 use super::strategy::Partners;
 use crate::config::Timing;
+use crate::effects::Effects;
 use crate::ids::link::{Link, LinkId, LinkState, Sender, place};
 use crate::ids::{MessageId, NodeId, PeerAddr};
 use crate::time::Monotonic;
@@ -17,9 +18,6 @@ use crate::time::round_trip::{self, RoundTrip};
 pub(crate) mod copies;
 pub(crate) mod health;
 pub(crate) mod in_flight;
-
-/// Longer RTT samples are ignored: the neighbour was suspended, or the datagram was held back.
-const RTT_SAMPLE_MAX: Duration = Duration::from_secs(4);
 
 /// A link that takes longer than this to acknowledge no longer limits the send window.
 pub(super) const SLOW_AFTER: Duration = Duration::from_millis(10);
@@ -32,8 +30,8 @@ pub(crate) struct Links {
     pub(crate) in_flight: u64,
     /// The highest link id seen so far.
     pub(crate) newest: LinkId,
-    /// The RTT estimates over all links.
-    pub(crate) rtt: RttEstimates,
+    /// The time from a copy to its acknowledgement, over all links.
+    pub(crate) ack_time: RoundTrip,
     /// How many of the next copies use the short probe timeout, because of a recent loss.
     pub(crate) watched: u8,
     /// Whether a sender has used most of its window. Acknowledgements that come back through the
@@ -148,46 +146,46 @@ impl Links {
     }
 
     /// Records that the first copy of a message was sent. Returns when to check on it.
-    pub(crate) fn on_sent(
-        &mut self,
-        id: LinkId,
-        now: Monotonic,
-        slot: Slot,
-        timing: &Timing,
-    ) -> Option<Monotonic> {
-        self.get_mut(id)?.in_flight.on_sent(now, slot);
+    pub(crate) fn on_sent(&mut self, fx: &Effects, id: LinkId, slot: Slot) -> Option<Monotonic> {
+        self.get_mut(id)?.in_flight.on_sent(fx.now, slot);
         let record = self.get(id)?;
-        let wait = self.ack_timeout(record, timing).min(record.in_flight.ping_after(timing));
+        let rtt = fx.sessions.likely_rtt(record.link.node);
+        let ping_after = record.in_flight.ping_after(rtt, &fx.config.timing);
+        let wait = self.ack_timeout_with(rtt, record, &fx.config.timing).min(ping_after);
         self.watched = self.watched.saturating_sub(1);
-        Some(now + wait)
+        Some(fx.now + wait)
     }
 
     /// Puts offered messages of `bytes` in total in flight.
-    pub(crate) fn on_offered(
-        &mut self,
-        id: LinkId,
-        now: Monotonic,
-        (ids, bytes): (&[MessageId], u64),
-        timing: &Timing,
-    ) {
+    pub(crate) fn on_offered(&mut self, fx: &Effects, id: LinkId, ids: &[MessageId], bytes: u64) {
         let Ok(at) = self.place(id) else { return };
-        let timeout = self.answer_timeout(self.list[at].link.node, timing);
+        let node = self.list[at].link.node;
+        let timeout = self.answer_timeout(fx, node);
         let sent = &mut self.list[at].in_flight;
-        sent.on_probe_sent(now, ids, false, timeout, timing);
+        sent.on_probe_sent(fx, node, ids, false, timeout);
         sent.messages += ids.len() as u32;
         sent.bytes += bytes;
         self.in_flight += ids.len() as u64;
     }
 
     /// Returns how long a message may be in flight on a link before it is probed for.
-    pub(crate) fn ack_timeout(&self, record: &LinkRecord, timing: &Timing) -> Duration {
-        let timeout = record.in_flight.timeout(&self.rtt, self.watched > 0, timing);
+    pub(crate) fn ack_timeout(&self, fx: &Effects, record: &LinkRecord) -> Duration {
+        self.ack_timeout_with(fx.sessions.likely_rtt(record.link.node), record, &fx.config.timing)
+    }
+
+    fn ack_timeout_with(&self, rtt: RoundTrip, record: &LinkRecord, timing: &Timing) -> Duration {
+        // Right after a loss, one RTT is enough.
+        let timeout = if self.watched > 0 {
+            in_flight::quick_timeout(rtt, timing)
+        } else {
+            record.in_flight.ack_timeout(rtt, self.ack_time, timing)
+        };
         // A probe flushes the batch, so allow for the batch delay unless a send window is nearly
         // full.
         if !self.is_pressed {
             return timeout + self.batch_delay();
         }
-        timeout.min(record.in_flight.timeout(&self.rtt, true, timing).max(SLOW_AFTER))
+        timeout.min(in_flight::quick_timeout(rtt, timing).max(SLOW_AFTER))
     }
 
     /// Returns how much batching can add to the time from a copy to its acknowledgement.
@@ -199,7 +197,7 @@ impl Links {
     pub(crate) fn on_ack_rtt(&mut self, id: LinkId, now: Monotonic, took: Duration) {
         let Some(record) = self.get_mut(id) else { return };
         if let Some(slowest) = record.in_flight.on_ack_rtt(now, took) {
-            self.rtt.ack.measure(slowest);
+            self.ack_time.measure(slowest);
         }
     }
 
@@ -211,28 +209,29 @@ impl Links {
         }
     }
 
-    /// Returns a neighbour's probe RTT, or the estimate over all links if it has no sample.
-    pub(crate) fn probe_rtt(&self, node: NodeId) -> RoundTrip {
-        let own = self.to(node).map(|record| record.in_flight.rtt.probe);
-        let is_measured = |own: &RoundTrip| own.smoothed().is_some();
-        own.map_or_else(
-            RoundTrip::default,
-            |own| {
-                if is_measured(&own) { own } else { self.rtt.probe }
-            },
-        )
+    /// Discards the acknowledgement times, because the paths have changed.
+    pub(crate) fn forget_ack_times(&mut self) {
+        self.list.iter_mut().for_each(|record| record.in_flight.ack_time = RoundTrip::default());
+        self.ack_time = RoundTrip::default();
     }
 
-    /// Returns how long to wait for a peer's answer. On a lossy network, silence from a neighbour
-    /// without an RTT sample more likely means loss than distance.
-    pub(crate) fn answer_timeout(&self, node: NodeId, timing: &Timing) -> Duration {
-        let measured = self.probe_rtt(node).timeout(timing.ack_timeout_min);
-        let watched = || self.to(node).filter(|_| self.watched > 0);
-        let guessed = || watched().map(|record| self.ack_timeout(record, timing));
-        measured.or_else(guessed).unwrap_or(timing.ack_timeout_initial)
+    /// Returns how long to wait for a peer's answer.
+    pub(crate) fn answer_timeout(&self, fx: &Effects, node: NodeId) -> Duration {
+        let timing = &fx.config.timing;
+        if let Some(timeout) = fx.sessions.rtt(node).timeout(timing.ack_timeout_min) {
+            return timeout;
+        }
+        // A neighbour is presumed to be as far away as the others. On a lossy network, its silence
+        // more likely means loss than distance.
+        let overall = fx.sessions.overall_rtt().timeout(timing.ack_timeout_min);
+        match self.to(node) {
+            Some(record) if self.watched > 0 => self.ack_timeout(fx, record),
+            Some(_) => overall.unwrap_or(timing.ack_timeout_initial),
+            None => overall.unwrap_or_default().max(timing.ack_timeout_initial),
+        }
     }
 
-    /// Takes an RTT sample from an echoed timestamp. Returns whether the link had timed out.
+    /// Records an echoed timestamp. Returns whether the link had timed out.
     pub(crate) fn on_echo(
         &mut self,
         id: LinkId,
@@ -240,16 +239,15 @@ impl Links {
         stamp: u32,
         timing: &Timing,
     ) -> bool {
-        let Ok(at) = self.place(id) else { return false };
-        let sent = &mut self.list[at].in_flight;
-        let sample = round_trip::since_timestamp(now, stamp);
-        let health = sent.health.get_or_insert_default();
-        if sample <= RTT_SAMPLE_MAX {
-            health.latest_rtt = Some(sample);
-            sent.rtt.probe.measure_or_reset(sample);
-            self.rtt.probe.measure_or_reset(sample);
+        let age = round_trip::since_timestamp(now, stamp).min(echo_age_max(timing));
+        let Some(sent) = self.get_mut(id).map(|record| &mut record.in_flight) else { return false };
+        // An idle link needs no health record, unless it is so long that it must be pinged early.
+        if sent.messages == 0 && sent.health.is_none() && age < echo_age_max(timing) {
+            return false;
         }
-        health.on_round_trip(now - sample.min(echo_age_max(timing)))
+        let health = sent.health.get_or_insert_default();
+        health.has_echo = true;
+        health.on_round_trip(now - age)
     }
 
     /// Records that a message was acknowledged. The link works, however slowly: a ping may be

@@ -117,7 +117,8 @@ impl Receipts {
                 ids.retain(|id| !withheld.ids().contains(*id));
             }
             if !ids.is_empty() {
-                interval = interval.max(links.probe_rtt(link.node).smoothed().unwrap_or_default());
+                interval =
+                    interval.max(fx.sessions.likely_rtt(link.node).smoothed().unwrap_or_default());
                 fx.counters.haves_sent += 1;
                 fx.send_timed(link.node, Frame::Have, ids);
             }

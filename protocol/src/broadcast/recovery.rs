@@ -130,7 +130,7 @@ impl Recovery {
         from: Sender,
         answer: (Answer, &[IdRange]),
     ) {
-        let was_probed = probes::on_answer(store, links, from.link);
+        let was_probed = probes::on_answer(fx, store, links, from);
         if links.health_mut(from.link).is_some_and(|health| health.on_round_trip(fx.now)) {
             store.rescan_in_flight();
         }
@@ -157,7 +157,7 @@ impl Recovery {
         from: Sender,
         ranges: &[IdRange],
     ) {
-        probes::on_answer(store, links, from.link);
+        probes::on_answer(fx, store, links, from);
         let spread = Spread { store, links, transport, is_flooding: self.acks.are_implicit };
         let lost = self.replies.on_want(fx, &spread, from, ranges);
         self.probes.on_losses(links, fx.now, lost);

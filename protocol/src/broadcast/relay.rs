@@ -101,7 +101,7 @@ impl Broadcast {
             self.recovery.acks.queue(from.node, rumor.id);
         }
         match self.store.find(rumor.id) {
-            Found::Held(slot) => return self.on_duplicate(fx, (from.node, link), rumor, slot),
+            Found::Held(slot) => return self.on_duplicate(fx, link, rumor, slot),
             // An evicted or refused message is neither stored again nor relayed.
             Found::Gone => {
                 fx.counters.rumors_duplicate += 1;
@@ -136,21 +136,8 @@ impl Broadcast {
     }
 
     /// Handles a duplicate of a stored message.
-    fn on_duplicate(
-        &mut self,
-        fx: &mut Effects,
-        (from, link): (NodeId, LinkId),
-        rumor: &Rumor<'_>,
-        slot: Slot,
-    ) {
+    fn on_duplicate(&mut self, fx: &mut Effects, link: LinkId, rumor: &Rumor<'_>, slot: Slot) {
         fx.counters.rumors_duplicate += 1;
-        // Only a second payload on the same link shows a spurious retry. Other copies of a repaired
-        // message carry the flag too, but have no payload or use other links.
-        let copies = || self.store.at(slot)?.copies.get(link);
-        let is_answer = rumor.repaired && !rumor.payload.is_empty();
-        if is_answer && copies().is_some_and(|copies| copies.received > 0) {
-            self.recovery.repair.on_spurious_reply(from);
-        }
         self.relay_duplicate(fx, rumor, slot, link);
         self.evict(fx);
     }

@@ -63,7 +63,7 @@ impl Broadcast {
             }
             TransferFrame::Chunk(ref chunk) => self.on_chunk(fx, from, chunk),
             TransferFrame::Ping { packet } => self.transport.on_packet(fx, from.node, packet, true),
-            TransferFrame::Ack(ack) => self.transport.on_ack(fx.now, from.node, ack),
+            TransferFrame::Ack(ack) => self.transport.on_ack(fx, from.node, ack),
         }
         self.release_orphans();
     }

@@ -16,7 +16,6 @@ pub(super) use uploads::{Available, Payloads, UPLOADS_MAX};
 
 use super::chunk_set::ChunkSet;
 use super::links::Links;
-use crate::config::Timing;
 use crate::datagram::extension::CHUNKS;
 use crate::datagram::transfer::{CHUNK_BYTES, PacketAck, TransferFrame};
 use crate::effects::Effects;
@@ -197,15 +196,15 @@ impl Transport {
         self.channel(fx, from).received.on_packet(packet, ack_now);
     }
 
-    pub(super) fn on_ack(&mut self, now: Monotonic, from: NodeId, ack: PacketAck) {
+    pub(super) fn on_ack(&mut self, fx: &mut Effects, from: NodeId, ack: PacketAck) {
         if let Some(Channel { flight, uploads, .. }) = self.get_mut(from) {
-            flight.on_ack(now, ack, |chunks| uploads.on_resolved(chunks, false));
+            flight.on_ack(fx, from, ack, |chunks| uploads.on_resolved(chunks, false));
         }
     }
 
-    pub(super) fn on_echo(&mut self, now: Monotonic, from: NodeId, stamp: u32) {
+    pub(super) fn on_echo(&mut self, fx: &Effects, from: NodeId, stamp: u32) {
         if let Some(channel) = self.get_mut(from) {
-            channel.flight.on_echo(now, stamp);
+            channel.flight.on_echo(fx.now, stamp, fx.sessions.rtt(from));
         }
     }
 
@@ -329,7 +328,7 @@ impl Channel {
         if awaits_handshake {
             return;
         }
-        let initial_timeout = |timing: &Timing| links.answer_timeout(*node, timing);
+        let initial_timeout = |fx: &Effects| links.answer_timeout(fx, *node);
         if let Some(deadline) = flight.poll(fx, *node, is_blocked, initial_timeout) {
             timer.at(deadline);
         }
@@ -340,7 +339,7 @@ impl Channel {
         self.probing.take_if(|_| fx.sessions.supports(self.node, CHUNKS).is_some());
         let Some((since, next)) = &mut self.probing else { return };
         if *next <= fx.now {
-            let timeout = links.answer_timeout(self.node, &fx.config.timing);
+            let timeout = links.answer_timeout(fx, self.node);
             *next = fx.now + timeout.max((fx.now.since(*since) / 4).min(PROBE_BACKOFF_MAX));
             fx.send(self.node, &fx.capability_probe());
         }

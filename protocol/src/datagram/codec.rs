@@ -5,7 +5,7 @@
 //! abort the process.
 
 use serde::Serialize;
-use serde::de::{Deserialize, DeserializeOwned, Deserializer, SeqAccess, Visitor};
+use serde::de::{Deserialize, DeserializeOwned};
 
 /// The most memory one decoded value may claim: bincode counts elements × their size in memory,
 /// which exceeds the encoded size, so this is larger than any frame we accept. The largest value is
@@ -125,42 +125,10 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
     if used == bytes.len() { Ok(value) } else { Err(DecodeError::Trailing) }
 }
 
-/// Serializes a byte slice in one call. The result is the same as with serde's default, which
-/// writes each byte separately.
-pub(crate) fn as_bytes<S: serde::Serializer>(bytes: &[u8], to: S) -> Result<S::Ok, S::Error> {
-    to.serialize_bytes(bytes)
-}
-
-/// Deserializes what [`as_bytes`] wrote in one call, or a sequence in a format without byte strings.
-pub(crate) fn from_bytes<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<u8>, D::Error> {
-    struct Bytes;
-
-    impl<'de> Visitor<'de> for Bytes {
-        type Value = Vec<u8>;
-
-        fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-            f.write_str("bytes")
-        }
-
-        fn visit_bytes<E>(self, bytes: &[u8]) -> Result<Vec<u8>, E> {
-            Ok(bytes.to_vec())
-        }
-
-        fn visit_byte_buf<E>(self, bytes: Vec<u8>) -> Result<Vec<u8>, E> {
-            Ok(bytes)
-        }
-
-        fn visit_seq<A: SeqAccess<'de>>(self, mut bytes: A) -> Result<Vec<u8>, A::Error> {
-            std::iter::from_fn(|| bytes.next_element().transpose()).collect()
-        }
-    }
-
-    from.deserialize_byte_buf(Bytes)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::report::bytes::{as_bytes, from_bytes};
 
     #[test]
     fn byte_strings_encode_like_sequences() {

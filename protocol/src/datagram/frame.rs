@@ -52,10 +52,10 @@ pub(crate) struct Rumor<'a> {
     pub(crate) hops: u32,
     /// The nodes that the copy passed through, origin first, sender last: see
     /// [`crate::datagram::path`].
-    #[serde(serialize_with = "codec::as_bytes")]
+    #[serde(serialize_with = "crate::report::bytes::as_bytes")]
     pub(crate) path: &'a [u8],
     /// The payload. It is omitted if the receiver has already sent this message to the sender.
-    #[serde(serialize_with = "codec::as_bytes")]
+    #[serde(serialize_with = "crate::report::bytes::as_bytes")]
     pub(crate) payload: &'a [u8],
     /// An encoded [`Annotation`], or nothing. Only extension frames carry one.
     #[serde(skip)]

@@ -53,11 +53,13 @@ impl Purpose {
     }
 
     /// Returns the purpose of the echo of a timestamp that arrived among `frames`. The echo counts
-    /// as an acknowledgement, and so as a signal, unless all these frames are idle traffic.
+    /// as an acknowledgement, and so as a signal, unless all these frames are idle traffic or the
+    /// timestamp came with a heartbeat.
     pub(crate) fn of_echo(frames: &[Frame<'_>]) -> Self {
         let is_copy = |frame: &Frame<'_>| matches!(frame, Frame::Extension { kind: ANNOTATED, .. });
         let is_idle = frames.iter().all(|frame| Self::of(frame) == Self::Idle && !is_copy(frame));
-        if is_idle { Self::Idle } else { Self::Signal }
+        let has_heartbeat = frames.iter().any(|frame| matches!(frame, Frame::Beat(_)));
+        if is_idle || has_heartbeat { Self::Idle } else { Self::Signal }
     }
 }
 

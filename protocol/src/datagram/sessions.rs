@@ -40,6 +40,7 @@ use crate::datagram::outbox::{self, Outbox, Outputs};
 use crate::ids::{Incarnation, NodeId, Origin, PeerAddr};
 use crate::report::statistics::Recorded;
 use crate::time::Monotonic;
+use crate::time::round_trip::RoundTrip;
 
 pub(crate) mod exchange;
 mod handshake;
@@ -49,6 +50,7 @@ pub(crate) mod keyring;
 pub(crate) mod noise;
 pub(crate) mod packing;
 mod replay_window;
+mod rtt;
 mod security;
 mod session;
 mod waiting;
@@ -106,6 +108,7 @@ pub(crate) struct Sessions {
     /// Peers with a new session that are owed a summary. Summaries are regenerated instead of
     /// queued, because they would be stale.
     pub(crate) owed: Vec<NodeId>,
+    overall_rtt: RoundTrip,
 }
 
 /// The sessions with one peer.
@@ -118,6 +121,7 @@ struct Entry {
     before: Option<Box<Session>>,
     /// Allocated at the first handshake. Nodes that were launched together rarely need one.
     handshake_state: Option<Box<HandshakeState>>,
+    rtt: RoundTrip,
 }
 
 /// The handshake state for one peer.
@@ -126,6 +130,9 @@ struct HandshakeState {
     /// The original address of the peer's current incarnation, if its address has changed.
     original_addr: Option<SocketAddr>,
     hello_sent_at: Option<Monotonic>,
+    /// When the only recent hello was sent. After a second one, a welcome could answer either, and
+    /// gives no RTT sample (Karn's algorithm).
+    timed_hello: Option<Monotonic>,
     /// The earliest time for the next hello to an unverified source address.
     next_address_probe: Monotonic,
     waiting: Waiting,
@@ -162,7 +169,7 @@ impl HandshakeState {
 
 impl Entry {
     fn new(node: NodeId) -> Self {
-        Self { node, newest: None, before: None, handshake_state: None }
+        Self { node, newest: None, before: None, handshake_state: None, rtt: RoundTrip::default() }
     }
 
     fn handshake_state(&mut self) -> &mut HandshakeState {
@@ -306,6 +313,7 @@ impl Sessions {
             started: now,
             next_own_number_probe: Monotonic::default(),
             owed: Vec::new(),
+            overall_rtt: RoundTrip::default(),
         };
         if let Some(launch) = config.launch {
             sessions.peers.reserve_exact(config.neighbours.len());
@@ -494,7 +502,9 @@ impl Sessions {
         };
         let handshake_state = entry.handshake_state();
         if handshake_state.hello_sent_at.is_none_or(|sent_at| now.since(sent_at) >= interval) {
-            handshake_state.hello_sent_at = Some(now);
+            let previous = handshake_state.hello_sent_at.replace(now);
+            let is_only = previous.is_none_or(|at| now.since(at) >= handshake::NONCE_LIFE_MAX);
+            handshake_state.timed_hello = is_only.then_some(now);
             // Also try the original address: the new one may belong to an attacker that forwarded
             // the handshake and has since left.
             let original_addr = handshake_state

@@ -18,13 +18,13 @@
 //! partition would never heal.
 
 use super::Membership;
-use super::peers::{Peer, PeerStatus};
+use super::peers::{Peer, PeerStatus, rtt_allowance};
 use crate::datagram::frame::Frame;
 use crate::effects::Effects;
 use crate::ids::link::{LinkChange, LinkState};
 use crate::ids::{Incarnation, NodeId, PeerAddr};
 use crate::report::Event;
-use crate::time::{Monotonic, round_trip};
+use crate::time::Monotonic;
 
 mod lost;
 
@@ -201,8 +201,7 @@ impl Membership {
                         .unconfirmed_since
                         .map_or(peer.silent_since, |since| since.min(peer.silent_since));
                     let timing = &fx.config.timing;
-                    let suspect_at =
-                        quiet_since + timing.suspect_after + peer.delay.allowance(timing);
+                    let suspect_at = quiet_since + timing.suspect_after + rtt_allowance(fx, node);
                     if suspect_at <= fx.now {
                         let next = fx.now;
                         self.set_status(fx, node, PeerStatus::Suspected { probes: 0, next });
@@ -249,7 +248,7 @@ impl Membership {
     fn probe_again(&mut self, fx: &mut Effects, node: NodeId, probes: u32) {
         let Some(peer) = self.peers.get(node) else { return };
         let timing = &fx.config.timing;
-        let recent_since = fx.now - timing.suspect_after - peer.delay.allowance(timing);
+        let recent_since = fx.now - timing.suspect_after - rtt_allowance(fx, node);
         let is_alive =
             [peer.last_heard, peer.last_vouched].into_iter().flatten().any(|at| at >= recent_since);
         let factor = if is_alive { LINK_PROBES_FACTOR } else { 1 };
@@ -266,7 +265,7 @@ impl Membership {
     fn probe(&mut self, fx: &mut Effects, node: NodeId, probes: u32) {
         let Some(peer) = self.peers.get_mut(node) else { return };
         let timing = &fx.config.timing;
-        let spread = peer.delay.allowance(timing) * 2 / timing.probes.max(1);
+        let spread = rtt_allowance(fx, node) * 2 / timing.probes.max(1);
         let next = fx.now + timing.probe_interval + spread;
         peer.status = PeerStatus::Suspected { probes: probes + 1, next };
         let target = peer.addr;
@@ -368,10 +367,10 @@ impl Membership {
         self.retire_stand_ins(fx);
     }
 
-    /// Takes an RTT sample from the echo of a timestamp.
-    pub(crate) fn on_echo(&mut self, fx: &Effects, from: NodeId, stamp: u32) {
+    /// Notes that a peer has echoed a timestamp, so another may be sent.
+    pub(crate) fn on_echo(&mut self, from: NodeId) {
         if let Some(peer) = self.peers.get_mut(from) {
-            peer.delay.on_sample(round_trip::since_timestamp(fx.now, stamp));
+            peer.rtt_schedule.on_echo();
         }
     }
 

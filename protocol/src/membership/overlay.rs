@@ -11,7 +11,7 @@
 
 use super::Membership;
 use super::peer_list::PeerList;
-use super::peers::{LinkHistory, Peer, PeerStatus};
+use super::peers::{LinkHistory, Peer, PeerStatus, rtt_allowance};
 use crate::datagram::frame::Frame;
 use crate::effects::Effects;
 use crate::ids::link::LinkState;
@@ -153,9 +153,8 @@ impl Membership {
     /// When a link request times out. The peer's RTT is usually unknown, so the longest known RTT
     /// is added twice: once for the handshake, and once for the request.
     pub(super) fn link_request_deadline(&self, fx: &Effects) -> Monotonic {
-        let timing = &fx.config.timing;
-        let rtt = self.peers.iter().map(|peer| peer.delay.allowance(timing)).max();
-        fx.now + timing.stand_in_timeout + rtt.unwrap_or_default() * 2
+        let rtt = self.peers.iter().map(|peer| rtt_allowance(fx, peer.addr.node)).max();
+        fx.now + fx.config.timing.stand_in_timeout + rtt.unwrap_or_default() * 2
     }
 
     /// Requests a link to a peer, with a timeout at `until`.

@@ -5,7 +5,8 @@
 
 use std::net::SocketAddr;
 
-use path_delay::PathDelay;
+use rtt_schedule::RttSchedule;
+pub(super) use rtt_schedule::rtt_allowance;
 
 use super::peer_list::PeerList;
 use crate::ids::link::{LinkId, LinkState};
@@ -13,7 +14,7 @@ use crate::ids::{Incarnation, NodeId, PeerAddr};
 use crate::report::PeerState;
 use crate::time::Monotonic;
 
-mod path_delay;
+mod rtt_schedule;
 
 /// A peer's relationship to this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,7 +58,7 @@ pub(crate) struct Peer {
     pub(crate) last_heard: Option<Monotonic>,
     /// When another node last reported having just heard from the peer.
     pub(crate) last_vouched: Option<Monotonic>,
-    pub(crate) delay: PathDelay,
+    pub(crate) rtt_schedule: RttSchedule,
     /// The number of indirect probes so far, which selects the next helper in round-robin order.
     pub(crate) indirect_probes: u8,
     /// Whether this dead peer is to be probed indirectly with the next round of heartbeats.
@@ -118,7 +119,7 @@ impl Peer {
             silent_since: now,
             last_heard: None,
             last_vouched: None,
-            delay: PathDelay::default(),
+            rtt_schedule: RttSchedule::default(),
             indirect_probes: 0,
             indirect_probe_due: false,
             unconfirmed_since: Some(now),

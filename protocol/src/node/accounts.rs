@@ -48,11 +48,11 @@ impl Node {
     /// Returns the current and former neighbours.
     #[must_use]
     pub fn peers(&self) -> Vec<PeerInfo> {
-        let (links, timing) = (&self.broadcast.links, &self.fx.config.timing);
+        let links = &self.broadcast.links;
         let info = |peer: &Peer| {
             let link = links.to(peer.addr.node);
             let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
-            let ack_rtt = link.map(|link| link.in_flight.rtt.ack).unwrap_or_default();
+            let ack_rtt = link.map(|link| link.in_flight.ack_time).unwrap_or_default();
             Some(PeerInfo {
                 node: peer.addr.node,
                 addr: peer.addr.addr,
@@ -65,7 +65,7 @@ impl Node {
                 in_flight: link.map_or(0, |link| link.in_flight.messages),
                 ack_time_us: ack_rtt.smoothed().map(micros),
                 ack_variation_us: ack_rtt.smoothed().map(|_| micros(ack_rtt.variation())),
-                ack_timeout_us: link.map_or(0, |link| micros(links.ack_timeout(link, timing))),
+                ack_timeout_us: link.map_or(0, |link| micros(links.ack_timeout(&self.fx, link))),
                 asked_in_vain: link.map_or(0, |link| link.in_flight.spurious_probes()),
             })
         };

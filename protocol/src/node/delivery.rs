@@ -124,7 +124,7 @@ impl Node {
     #[must_use]
     pub fn is_handed_over(&self, now: Now) -> bool {
         !self.needs_handover()
-            || self.broadcast.is_handed_over(now.monotonic, &|node| self.is_dead(node))
+            || self.broadcast.is_handed_over(&self.fx, now.monotonic, &|node| self.is_dead(node))
     }
 
     /// Returns the stored messages that may be lost if this node stops now, newest first.

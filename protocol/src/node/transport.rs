@@ -5,6 +5,17 @@ use crate::ids::PeerAddr;
 use crate::report::transport::TransportStatus;
 
 impl Node {
+    /// Discards the measured delays and measures them again.
+    ///
+    /// Call it when the paths to the peers are known to have changed, for example because a fault
+    /// rule adds a delay. Otherwise the node finds out through a round of spurious probes.
+    pub fn on_paths_changed(&mut self, now: crate::time::Now) {
+        self.fx.set_time(now);
+        self.fx.sessions.forget_rtts();
+        self.broadcast.links.forget_ack_times();
+        self.membership.measure_paths_again(&mut self.fx);
+    }
+
     /// Returns the state of congestion control, large messages and slow peers.
     #[must_use]
     pub fn transport_status(&self) -> TransportStatus {

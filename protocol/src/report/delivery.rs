@@ -4,8 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use super::bytes;
 use super::statistic::with_statistics;
-use crate::datagram::codec;
 use crate::ids::topic::Topic;
 use crate::ids::{MessageId, Origin};
 use crate::time::Wall;
@@ -56,7 +56,7 @@ pub struct Message {
     /// Its topic.
     pub topic: Topic,
     /// The bytes that were sent.
-    #[serde(serialize_with = "codec::as_bytes", deserialize_with = "codec::from_bytes")]
+    #[serde(serialize_with = "bytes::as_bytes", deserialize_with = "bytes::from_bytes")]
     pub payload: Vec<u8>,
     /// When its sender accepted it, by the sender's clock.
     pub sent_at: Wall,

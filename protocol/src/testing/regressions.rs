@@ -218,7 +218,7 @@ fn missing_count_saturates() {
 }
 
 #[test]
-fn answer_time_ignores_other_peers() {
+fn late_repair_does_not_inflate_rtt() {
     // Node 1 learns of node 3's messages from node 2, which goes silent. Later node 3 sends them at
     // once.
     let mut table = Table::with_links(3, &[(1, 2), (1, 3)]);
@@ -232,7 +232,7 @@ fn answer_time_ignores_other_peers() {
     table.run(SECOND * 3 / 2);
     table.passes = Box::new(|_, _, _| true);
     table.run(SECOND / 5);
-    let time = table.node(1).broadcast.recovery.repair.sources.get(&NodeId(3)).unwrap().answer_time;
+    let time = table.node(1).fx.sessions.rtt(NodeId(3)).smoothed().unwrap();
     assert_eq!(table.held(1), 40);
     assert!(time < Duration::from_millis(100), "{time:?}");
 }

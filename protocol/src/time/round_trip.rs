@@ -4,6 +4,9 @@ use std::time::Duration;
 
 use crate::time::Monotonic;
 
+/// Longer RTT samples are ignored: the peer was suspended, or the datagram was held back.
+const RTT_SAMPLE_MAX: Duration = Duration::from_secs(10);
+
 /// The timestamp that a probe carries and its reply echoes (RFC 7323, section 4), in wrapping
 /// microseconds. It identifies which of several identical probes was answered.
 pub(crate) fn timestamp(now: Monotonic) -> u32 {
@@ -23,6 +26,9 @@ pub(crate) fn since_timestamp(now: Monotonic, stamp: u32) -> Duration {
 pub(crate) struct RoundTrip {
     smoothed: u32,
     variation: u32,
+    latest: u32,
+    /// Whether the latest sample was the first, or more than twice the one before.
+    has_jumped: bool,
     /// Whether the estimate is provisional, so that the next sample replaces it.
     is_provisional: bool,
 }
@@ -31,8 +37,9 @@ impl RoundTrip {
     /// Adds a sample.
     pub(crate) fn measure(&mut self, sample: Duration) {
         let sample = u32::try_from(sample.as_micros()).unwrap_or(u32::MAX).max(1);
+        (self.has_jumped, self.latest) = (self.latest == 0 || sample / 2 > self.latest, sample);
         if self.smoothed == 0 || self.is_provisional {
-            *self = Self { smoothed: sample, variation: sample / 2, is_provisional: false };
+            (self.smoothed, self.variation, self.is_provisional) = (sample, sample / 2, false);
             return;
         }
         let smooth = |before: u32, new: u32, divisor: u64| {
@@ -43,11 +50,18 @@ impl RoundTrip {
         self.smoothed = smooth(self.smoothed, sample, 8).max(1);
     }
 
-    /// Adds a sample to an estimate that is rarely updated. A sample below a sixteenth of the
-    /// estimate replaces it: the earlier samples came from a paused node or another path.
-    pub(crate) fn measure_or_reset(&mut self, sample: Duration) {
-        self.is_provisional |= self.smoothed().is_some_and(|smoothed| sample < smoothed / 16);
+    /// Adds a sample of a path's RTT, which is measured rarely.
+    ///
+    /// The second sample replaces the first, which may include the peer's startup. So does a sample
+    /// below a sixteenth of the estimate: the earlier ones came from a paused node or another path.
+    pub(crate) fn measure_path(&mut self, sample: Duration) {
+        if sample > RTT_SAMPLE_MAX {
+            return;
+        }
+        let before = self.smoothed();
+        self.is_provisional |= before.is_some_and(|smoothed| sample < smoothed / 16);
         self.measure(sample);
+        self.is_provisional = before.is_none();
     }
 
     /// Raises the estimate to at least `time` until the next sample. Call it when a wait ends
@@ -55,13 +69,28 @@ impl RoundTrip {
     pub(crate) fn raise_to(&mut self, time: Duration) {
         let micros = u32::try_from(time.as_micros()).unwrap_or(u32::MAX);
         if micros > self.smoothed {
-            *self = Self { smoothed: micros, variation: micros / 2, is_provisional: true };
+            (self.smoothed, self.variation, self.is_provisional) = (micros, micros / 2, true);
         }
     }
 
     /// The smoothed RTT, if there is an estimate.
     pub(crate) fn smoothed(self) -> Option<Duration> {
         (self.smoothed > 0).then(|| Duration::from_micros(self.smoothed.into()))
+    }
+
+    /// The latest sample, if there is one. Unlike the smoothed RTT, it shows a queue at once.
+    pub(crate) fn latest(self) -> Option<Duration> {
+        (self.latest > 0).then(|| Duration::from_micros(self.latest.into()))
+    }
+
+    /// Whether the latest sample was the first, or more than twice the one before.
+    pub(crate) fn has_jumped(self) -> bool {
+        self.has_jumped
+    }
+
+    /// Returns this estimate, or `fallback` if there is none.
+    pub(crate) fn or(self, fallback: Self) -> Self {
+        if self.smoothed > 0 { self } else { fallback }
     }
 
     /// The smoothed variation.
@@ -122,12 +151,13 @@ mod tests {
     }
 
     #[test]
-    fn much_shorter_sample_resets_estimate() {
+    fn misleading_path_samples_are_discarded() {
         let mut rtt = RoundTrip::default();
-        rtt.measure_or_reset(MS * 800);
-        rtt.measure_or_reset(MS * 400);
-        assert_eq!(rtt.smoothed(), Some(MS * 750));
-        rtt.measure_or_reset(MS * 2);
+        for millis in [3_000, 800, 400, 60_000] {
+            rtt.measure_path(MS * millis);
+        }
+        assert_eq!((rtt.smoothed(), rtt.latest()), (Some(MS * 750), Some(MS * 400)));
+        rtt.measure_path(MS * 2);
         assert_eq!(rtt.timeout(MS), Some(MS * 6));
     }
 

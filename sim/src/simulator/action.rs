@@ -383,6 +383,11 @@ impl Simulation {
         for member in self.members.iter_mut().filter(|member| member.node.is_some()) {
             member.set_faults(&self.config, rules);
         }
+        if rules.iter().any(|rule| !rule.effect.delay.is_zero()) {
+            for node in 1..=self.nodes() {
+                self.ask(node, Node::on_paths_changed);
+            }
+        }
     }
 
     /// Sends random bytes from the preceding node's address, so that the source is a member.

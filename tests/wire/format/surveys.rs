@@ -124,6 +124,8 @@ fn answer_matches_document() {
     assert_eq!(page(&envelope, shown, 0..shown.len()), response);
     // Only the version differs between releases.
     let mut bench = responder();
+    // The timeouts in the answer depend on the RTT.
+    bench.feed(8, super::ECHO);
     let version = list(bench.node.member_info().version.as_bytes());
     let answer = [&shown[..8], &version, &shown[14..]].concat();
     assert_eq!(bench.feed(8, REQUEST), [(addr(8), page(&envelope, &answer, 0..answer.len()))]);

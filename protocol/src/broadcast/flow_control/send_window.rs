@@ -129,7 +129,8 @@ impl SendWindow {
         // Only polling renews the window: a node that sends nothing needs none.
         let mut load = self.meter.get_or_insert_default().measure(fx.now, links);
         load.bytes = counted_bytes(limits, is_short, load.messages, load.bytes);
-        let timeout = IDLE_TIMEOUT.max(links.rtt.probe.smoothed().unwrap_or_default() * 4);
+        let timeout =
+            IDLE_TIMEOUT.max(fx.sessions.overall_rtt().smoothed().unwrap_or_default() * 4);
         self.renew(limits, fx.now, store, (load, timeout), (backlog, is_short));
         // An empty link takes any message, however large.
         let takes_bytes = load.bytes == 0 || load.bytes < bytes_max(limits);

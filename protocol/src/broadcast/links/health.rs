@@ -12,8 +12,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::config::Timing;
-use crate::ids::MessageId;
+use crate::effects::Effects;
+use crate::ids::{MessageId, NodeId};
 use crate::time::Monotonic;
+use crate::time::round_trip::RoundTrip;
 use crate::time::timers::{Due, back_off};
 
 /// A link is lossy after this much unanswered probing: about the time to suspect a silent node.
@@ -49,8 +51,8 @@ pub(crate) struct LinkHealth {
     probed_at: Monotonic,
     pub(crate) last_probe: Monotonic,
     is_probe_outstanding: bool,
-    /// The latest RTT sample from an echo.
-    pub(super) latest_rtt: Option<Duration>,
+    /// Whether a probe or ping has been echoed. Until then, the RTT may be out of date.
+    pub(super) has_echo: bool,
     /// The number of retries since the last answer.
     retry_count: u8,
     /// The time spent retrying, minus the credit for answers.
@@ -79,19 +81,22 @@ impl LinkHealth {
     /// Records a probe for `ids` and schedules its retry, based on the ack `timeout`.
     pub(super) fn on_probe_sent(
         &mut self,
-        now: Monotonic,
+        fx: &Effects,
+        to: NodeId,
         ids: &[MessageId],
         is_retry: bool,
         timeout: Duration,
-        timing: &Timing,
     ) {
+        let (now, timing, rtt) = (fx.now, &fx.config.timing, fx.sessions.rtt(to).latest());
         self.last_probe = now;
         let wait = back_off(timeout, self.retry_count);
         // If the RTT is known, silence means loss, and backing off further does not help.
-        let wait = if self.latest_rtt.is_some() { wait.min(timeout * 3) } else { wait };
+        let wait = if rtt.is_some() { wait.min(timeout * 3) } else { wait };
         // Probes that make no progress, answered or not, take bandwidth from payloads.
         let stalled = if is_retry { now.since(self.stalled_since) } else { Duration::ZERO };
         let wait = wait.max(self.unanswered.max(stalled) / RETRY_DIVISOR).min(timing.ack_retry_max);
+        // The answer cannot arrive sooner.
+        let wait = wait.max(rtt.unwrap_or_default() * 9 / 8);
         self.retries.extend(ids.iter().map(|id| (now + wait, *id)));
         if is_retry {
             // Capped, because this node may have been the one that paused.
@@ -107,10 +112,10 @@ impl LinkHealth {
     }
 
     /// Records an answer to a probe. Returns whether that made the link responsive again.
-    pub(crate) fn on_answer(&mut self) -> bool {
+    pub(crate) fn on_answer(&mut self, rtt: RoundTrip) -> bool {
         (self.retry_count, self.is_probe_outstanding) = (0, false);
         let was_responsive = self.is_responsive();
-        let credit = ANSWER_CREDIT.max(self.latest_rtt.unwrap_or_default() * ANSWER_CREDIT_RTTS);
+        let credit = ANSWER_CREDIT.max(rtt.latest().unwrap_or_default() * ANSWER_CREDIT_RTTS);
         self.unanswered = self.unanswered.saturating_sub(credit);
         !was_responsive && self.is_responsive()
     }
@@ -134,8 +139,14 @@ impl LinkHealth {
 
     /// Times the link out if it has been silent for too long, and sets `timer` for the next check.
     /// Returns whether to send a ping now.
-    pub(crate) fn poll_ping(&mut self, now: Monotonic, timing: &Timing, timer: &mut Due) -> bool {
-        self.next_ping = self.next_ping.max(self.silent_since + self.ping_after(timing));
+    pub(crate) fn poll_ping(
+        &mut self,
+        now: Monotonic,
+        rtt: RoundTrip,
+        timing: &Timing,
+        timer: &mut Due,
+    ) -> bool {
+        self.next_ping = self.next_ping.max(self.silent_since + self.ping_after(rtt, timing));
         let timeout_at = self.silent_since + timing.suspect_after;
         self.timed_out |= timeout_at <= now;
         let is_due = self.next_ping <= now;
@@ -143,7 +154,7 @@ impl LinkHealth {
             let divisor = if self.timed_out { 2 } else { PING_DIVISOR };
             // More than one per RTT would add to the queue that delays the echoes.
             self.next_ping =
-                now + (timing.suspect_after / divisor).max(self.latest_rtt.unwrap_or_default());
+                now + (timing.suspect_after / divisor).max(rtt.latest().unwrap_or_default());
         }
         timer.at(self.next_ping);
         if !self.timed_out {
@@ -153,11 +164,11 @@ impl LinkHealth {
     }
 
     /// Returns the delay before the first ping. It is shorter if the echo would come too late.
-    pub(super) fn ping_after(&self, timing: &Timing) -> Duration {
+    pub(super) fn ping_after(&self, rtt: RoundTrip, timing: &Timing) -> Duration {
         if self.timed_out {
             return Duration::ZERO;
         }
-        let excess = self.latest_rtt.unwrap_or_default().saturating_sub(echo_age_max(timing));
+        let excess = rtt.latest().unwrap_or_default().saturating_sub(echo_age_max(timing));
         default_ping_after(timing).saturating_sub(excess)
     }
 

@@ -1,4 +1,4 @@
-//! The unacknowledged messages on one link, its RTT estimates and its probe timeout.
+//! The unacknowledged messages on one link, its acknowledgement time and its probe timeout.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -6,13 +6,19 @@ use std::time::Duration;
 use super::health::{LinkHealth, default_ping_after};
 use crate::broadcast::store::Slot;
 use crate::config::Timing;
-use crate::ids::MessageId;
+use crate::effects::Effects;
+use crate::ids::{MessageId, NodeId};
 use crate::time::Monotonic;
 use crate::time::round_trip::RoundTrip;
 
 /// After a loss and without an RTT sample, the timeout is 1/32 of `ack_timeout_initial`. A spurious
 /// probe causes no retransmission; see [`InFlight::may_be_in_transit`].
 const INITIAL_PROBE_DIVISOR: u32 = 32;
+
+/// A flood returns a copy by a detour, so its acknowledgement is given this many RTTs. Until the
+/// link has shown how long its detours are, that allows for 32 hops.
+const DETOUR_RTTS: u32 = 4;
+const UNKNOWN_DETOUR_RTTS: u32 = 16;
 
 /// A sample is capped at this multiple of the current timeout, which counts as at least
 /// `OUTLIER_FROM`. Otherwise one pause of a node would delay detection of the next few dozen
@@ -27,14 +33,11 @@ const GUESS_MAX: Duration = Duration::from_millis(250);
 /// How long a message is timed before another one takes its place.
 const TIMED_FOR: Duration = Duration::from_secs(2);
 
-/// The round-trip times of one link, or of all links of a node.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct RttEstimates {
-    /// From sending a copy to its acknowledgement. A flood returns the copy by another path: on a
-    /// ring, all the way round.
-    pub(crate) ack: RoundTrip,
-    /// From a probe to its answer, over the link itself.
-    pub(crate) probe: RoundTrip,
+/// Returns the probe timeout after a loss: as soon as the neighbour could have answered.
+pub(super) fn quick_timeout(rtt: RoundTrip, timing: &Timing) -> Duration {
+    let unmeasured = timing.ack_timeout_initial / INITIAL_PROBE_DIVISOR;
+    let least = timing.ack_timeout_min;
+    rtt.timeout(least).unwrap_or(unmeasured.max(least)).min(timing.ack_timeout_max)
 }
 
 /// The message being timed. As in TCP, there is one at a time (RFC 6298, section 4).
@@ -49,7 +52,9 @@ struct Timed {
 /// Messages that were sent over a link and are not acknowledged yet.
 #[derive(Debug, Default)]
 pub(crate) struct InFlight {
-    pub(crate) rtt: RttEstimates,
+    /// The time from sending a copy to its acknowledgement. A flood returns the copy by another
+    /// path: on a ring, all the way round.
+    pub(crate) ack_time: RoundTrip,
     timed: Option<Timed>,
     /// The largest sample in the current period, and when the period ends.
     slowest: Duration,
@@ -87,29 +92,23 @@ impl InFlight {
         }
     }
 
-    /// Returns the probe timeout. `all` is the fallback for a link without samples.
-    ///
-    /// Normally a message is probed for once its acknowledgement is late. Right after a loss, one
-    /// probe RTT is enough.
-    pub(crate) fn timeout(&self, all: &RttEstimates, is_lossy: bool, timing: &Timing) -> Duration {
-        let timeout =
-            if is_lossy { self.answer_timeout(all, timing) } else { self.ack_timeout(all, timing) };
-        timeout.min(timing.ack_timeout_max)
-    }
-
-    /// Returns how long to wait for an acknowledgement: twice the estimator's timeout, because
-    /// copies from different origins return by paths of different lengths.
-    fn ack_timeout(&self, all: &RttEstimates, timing: &Timing) -> Duration {
+    /// Returns the probe timeout while nothing is being lost. `overall` is the acknowledgement time
+    /// over all links.
+    pub(super) fn ack_timeout(
+        &self,
+        rtt: RoundTrip,
+        overall: RoundTrip,
+        timing: &Timing,
+    ) -> Duration {
+        // The first heartbeats are still measuring the RTT.
+        let Some(rtt) = rtt.smoothed().min(rtt.latest()) else { return timing.ack_timeout_max };
         let least = timing.ack_timeout_min;
-        let measured = self.rtt.ack.timeout(least).or(all.ack.timeout(least));
-        measured.map_or(timing.ack_timeout_initial.max(least), |timeout| timeout * 2)
-    }
-
-    /// How long to wait for an answer.
-    fn answer_timeout(&self, all: &RttEstimates, timing: &Timing) -> Duration {
-        let least = timing.ack_timeout_min;
-        let measured = self.rtt.probe.timeout(least).or(all.probe.timeout(least));
-        measured.unwrap_or((timing.ack_timeout_initial / INITIAL_PROBE_DIVISOR).max(least))
+        // Doubled, because copies from different origins return by paths of different lengths.
+        let measured = self.ack_time.or(overall).timeout(least).map(|timeout| timeout * 2);
+        let is_own = self.ack_time.smoothed().is_some();
+        let detour = rtt * if is_own { DETOUR_RTTS } else { UNKNOWN_DETOUR_RTTS };
+        let timeout = measured.unwrap_or(timing.ack_timeout_initial.max(least)).max(detour);
+        timeout.min(timing.ack_timeout_max.max(rtt * UNKNOWN_DETOUR_RTTS))
     }
 
     /// Records an acknowledgement time, and returns the sample if one is taken. Only the largest in
@@ -120,13 +119,12 @@ impl InFlight {
             return None;
         }
         let most = self
-            .rtt
-            .ack
+            .ack_time
             .timeout(OUTLIER_FROM)
             .map_or(Duration::MAX, |timeout| timeout * OUTLIER_TIMEOUTS);
         let slowest = std::mem::take(&mut self.slowest).min(most);
-        self.rtt.ack.measure(slowest);
-        self.period_end = now + self.rtt.ack.smoothed().unwrap_or_default();
+        self.ack_time.measure(slowest);
+        self.period_end = now + self.ack_time.smoothed().unwrap_or_default();
         Some(slowest)
     }
 
@@ -136,7 +134,7 @@ impl InFlight {
         let timed = self.timed.take_if(|timed| timed.slot == slot)?;
         let took = now.since(timed.since);
         if timed.was_probed {
-            self.rtt.ack.raise_to(took.min(GUESS_MAX));
+            self.ack_time.raise_to(took.min(GUESS_MAX));
             return None;
         }
         Some(took)
@@ -145,21 +143,22 @@ impl InFlight {
     /// Records a probe for messages that have been in flight for at least `timeout`.
     pub(crate) fn on_probe_sent(
         &mut self,
-        now: Monotonic,
+        fx: &Effects,
+        to: NodeId,
         ids: &[MessageId],
         is_retry: bool,
         timeout: Duration,
-        timing: &Timing,
     ) {
-        if let Some(timed) = self.timed.as_mut().filter(|timed| timed.since + timeout <= now) {
+        if let Some(timed) = self.timed.as_mut().filter(|timed| timed.since + timeout <= fx.now) {
             timed.was_probed = true;
         }
-        self.health.get_or_insert_default().on_probe_sent(now, ids, is_retry, timeout, timing);
+        self.health.get_or_insert_default().on_probe_sent(fx, to, ids, is_retry, timeout);
     }
 
     /// Returns how long a message is in flight before its link is pinged.
-    pub(crate) fn ping_after(&self, timing: &Timing) -> Duration {
-        self.health.as_ref().map_or(default_ping_after(timing), |health| health.ping_after(timing))
+    pub(crate) fn ping_after(&self, rtt: RoundTrip, timing: &Timing) -> Duration {
+        let usual = || default_ping_after(timing);
+        self.health.as_ref().map_or_else(usual, |health| health.ping_after(rtt, timing))
     }
 
     /// Returns when the next probe is to be repeated.
@@ -180,12 +179,12 @@ impl InFlight {
     /// Returns whether a copy of this age may still arrive although the neighbour lacks it. A probe
     /// sent within one RTT of the copy may have overtaken it (the reordering window of RFC 8985),
     /// and the answer took another RTT.
-    pub(crate) fn may_be_in_transit(&self, all: &RttEstimates, age: Duration) -> bool {
-        let health = self.health.as_deref();
-        let latest_rtt = health.and_then(|health| health.latest_rtt);
-        let round_trip = latest_rtt.or(all.probe.smoothed());
-        // There may be no RTT sample yet, because a request can overtake the first probe's answer.
-        round_trip.map_or(health.is_some() && age < TIMED_FOR, |round_trip| age < round_trip * 2)
+    pub(crate) fn may_be_in_transit(&self, rtt: RoundTrip, age: Duration) -> bool {
+        // A request can overtake the first probe's answer, which would show that the RTT has grown.
+        if self.health.as_ref().is_some_and(|health| !health.has_echo) {
+            return age < TIMED_FOR;
+        }
+        rtt.latest().is_some_and(|rtt| age < rtt * 2)
     }
 
     /// Returns whether the neighbour answers enough probes to be waited for.

@@ -11,10 +11,9 @@ use crate::broadcast::links::copies::{Ack, LinkCopies};
 use crate::broadcast::links::health::echo_age_max;
 use crate::broadcast::links::{Links, SLOW_AFTER};
 use crate::broadcast::store::{Record, Slot, Store};
-use crate::config::Timing;
 use crate::datagram::frame::Frame;
 use crate::effects::Effects;
-use crate::ids::link::{Link, LinkId, LinkState};
+use crate::ids::link::{Link, LinkId, LinkState, Sender};
 use crate::ids::{MessageId, NodeId};
 use crate::time::Monotonic;
 use crate::time::timers::Due;
@@ -66,7 +65,7 @@ impl Probes {
         link: LinkId,
         slot: Slot,
     ) {
-        if let Some(at) = links.on_sent(link, fx.now, slot, &fx.config.timing) {
+        if let Some(at) = links.on_sent(fx, link, slot) {
             self.timer.at(at + GRANULARITY);
         }
     }
@@ -145,9 +144,7 @@ impl Probes {
             let pause = last.map(|last| last + CONGESTED_INTERVAL).filter(|until| *until > fx.now);
             if let Some(until) = pause.filter(|_| is_congested(link.node)) {
                 self.timer.at(until);
-            } else if let ids @ [_, ..] =
-                &self.take_overdue(&fx.config.timing, fx.now, store, links, link)[..]
-            {
+            } else if let ids @ [_, ..] = &self.take_overdue(fx, store, links, link)[..] {
                 fx.counters.haves_sent += 1;
                 fx.send_timed(link.node, Frame::Have, ids.to_vec());
             }
@@ -169,7 +166,7 @@ impl Probes {
         let is_idle = links.get(link.id).is_some_and(|record| record.in_flight.messages == 0);
         let first_sent =
             if is_idle { Some(fx.now) } else { oldest_unprobed(store, links, link.id) };
-        links.on_offered(link.id, fx.now, (&ids, bytes), &fx.config.timing);
+        links.on_offered(fx, link.id, &ids, bytes);
         self.check_health(fx, links, link, first_sent);
         // The next tick computes the time of the retry.
         self.timer.at(fx.now + fx.config.timing.ack_timeout_min);
@@ -189,14 +186,15 @@ impl Probes {
         let record = links.get_mut(link.id).filter(|record| record.in_flight.messages > 0);
         let Some(sent) = record.map(|record| &mut record.in_flight) else { return };
         let (timing, first_sent) = (&fx.config.timing, first_sent.unwrap_or_default());
-        let ping_at = first_sent + sent.ping_after(timing);
+        let rtt = fx.sessions.likely_rtt(link.node);
+        let ping_at = first_sent + sent.ping_after(rtt, timing);
         // Most links never need their health allocated.
         if sent.health.is_none() && fx.now < ping_at {
             return self.timer.at(ping_at);
         }
         let health = sent.health.get_or_insert_default();
         health.on_progress(first_sent);
-        if health.poll_ping(fx.now, timing, &mut self.timer) {
+        if health.poll_ping(fx.now, rtt, timing, &mut self.timer) {
             fx.send_timestamp(link.node);
         }
     }
@@ -204,13 +202,13 @@ impl Probes {
     /// Dequeues the messages that are due for a probe on `link`, and sets the timer for the rest.
     fn take_overdue(
         &mut self,
-        timing: &Timing,
-        now: Monotonic,
+        fx: &Effects,
         store: &Store,
         links: &mut Links,
         link: Link,
     ) -> Vec<MessageId> {
-        let timeout = links.get(link.id).map(|record| links.ack_timeout(record, timing));
+        let (now, timing, node) = (fx.now, &fx.config.timing, link.node);
+        let timeout = links.get(link.id).map(|record| links.ack_timeout(fx, record));
         let (Some(timeout), Some(record)) = (timeout, links.get_mut(link.id)) else {
             return Vec::new();
         };
@@ -241,7 +239,7 @@ impl Probes {
             }
         }
         if !ids.is_empty() {
-            sent.on_probe_sent(now, &ids, repeats, timeout, timing);
+            sent.on_probe_sent(fx, node, &ids, repeats, timeout);
         }
         // Drop acknowledged messages from the front, so that they do not set the timer.
         while sent.pending.front().is_some_and(|(_, slot)| in_flight(store.at(*slot)).is_none()) {
@@ -256,10 +254,10 @@ impl Probes {
 }
 
 /// Records that a neighbour reported what it has or lacks. Returns whether a probe was outstanding.
-pub(super) fn on_answer(store: &mut Store, links: &mut Links, link: LinkId) -> bool {
-    let Some(health) = links.health_mut(link) else { return false };
+pub(super) fn on_answer(fx: &Effects, store: &mut Store, links: &mut Links, from: Sender) -> bool {
+    let Some(health) = links.health_mut(from.link) else { return false };
     let was_probed = health.is_probe_outstanding();
-    if health.on_answer() {
+    if health.on_answer(fx.sessions.rtt(from.node)) {
         store.rescan_in_flight();
     }
     was_probed

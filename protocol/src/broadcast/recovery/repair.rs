@@ -26,9 +26,6 @@ mod source;
 const WANT_ATTEMPTS_MAX: u8 = 20;
 /// Backoff does not lengthen a request timeout beyond this.
 const WANT_WAIT_MAX: Duration = Duration::from_secs(2);
-/// The cap on a source's estimated response time. The estimate grows during loss, and must recover
-/// soon after it.
-const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
 /// The most outstanding requests examined for one [`Frame::Lacks`].
 const SCANNED_PER_LACKS_MAX: usize = 65_536;
 /// Marks a request that is assigned to no source. No node has this number.
@@ -157,11 +154,10 @@ impl Repair {
         if peer.offers.is_empty() || peer.asked > wanted_max * 3 / 4 {
             return false;
         }
-        let (rtt, timing) = (links.probe_rtt(from), &fx.config.timing);
-        let wait = peer.want_wait(links.answer_timeout(from, timing));
+        let wait = want_wait(fx, links, from);
         // On a lossy network, a repeated offer more likely indicates loss than a long RTT.
         let unknown = if links.watched > 0 { Duration::ZERO } else { wait / 2 };
-        let rtt = rtt.smoothed().unwrap_or(unknown).max(peer.answer_time);
+        let rtt = fx.sessions.rtt(from).latest().unwrap_or(unknown);
         let (at, until) = (fx.now, fx.now + wait);
         let mut requests = Vec::new();
         // Also bound the total, because requests can outlive the sources that they were sent to.
@@ -231,28 +227,18 @@ impl Repair {
             // Saturate, because the source may have been removed and added again with a count of 0.
             peer.asked = peer.asked.saturating_sub(1);
         }
-        // A large message's transfer time does not predict the peer's response time.
+        // A large message is fetched separately, so its arrival says nothing about other requests.
         let is_timed = is_answer && rumor.payload.len() <= CHUNK_BYTES;
         if let Some(peer) = self.sources.get_mut(&wanted.asked).filter(|_| is_timed) {
             peer.replied_at = fx.now;
-            // As in Karn's algorithm, sample only messages that were requested once. Otherwise
-            // losses would inflate the estimate and delay later retries. Before the first such
-            // sample, measure from the first request, unless probes have measured the RTT.
             let was_requested_once = wanted.since == wanted.at;
-            let is_first =
-                peer.answered == Monotonic::default() && links.probe_rtt(from).smoothed().is_none();
-            if was_requested_once || is_first {
-                // The estimate falls immediately, and rises by 1/8 of the difference.
-                let (sample, time) = (fx.now.since(wanted.since), peer.answer_time);
-                let time = if sample < time { sample } else { time + (sample - time) / 8 };
-                peer.answer_time = time.min(ANSWER_TIME_MAX);
-            }
             // Replies arrive in request order, so earlier requests are presumed lost. Retry them
             // after a short reordering window.
             if was_requested_once && peer.answered < wanted.at {
                 peer.answered = wanted.at;
                 // An eighth of a round trip (RFC 9002, section 6.1.2).
-                let until = fx.now + (peer.answer_time / 8).max(GRANULARITY);
+                let rtt = fx.sessions.likely_rtt(from).smoothed().unwrap_or_default();
+                let until = fx.now + (rtt / 8).max(GRANULARITY);
                 let is_lost = |other: &&mut Wanted| {
                     other.asked == wanted.asked && other.at < wanted.at && !other.is_overtaken
                 };
@@ -283,14 +269,6 @@ impl Repair {
         self.catching_up
     }
 
-    /// Handles a duplicate reply, which suggests a spurious retry. The peer is given more time
-    /// until the next unambiguous sample.
-    pub(in crate::broadcast) fn on_spurious_reply(&mut self, from: NodeId) {
-        if let Some(peer) = self.sources.get_mut(&from) {
-            peer.answer_time = (peer.answer_time * 5 / 4 + GRANULARITY).min(ANSWER_TIME_MAX);
-        }
-    }
-
     /// Retries the requests that have timed out, with another source if there is one.
     pub(in crate::broadcast) fn retry(&mut self, fx: &mut Effects, store: &Store, links: &Links) {
         let mut requests: BTreeMap<NodeId, Vec<MessageId>> = BTreeMap::new();
@@ -303,8 +281,8 @@ impl Repair {
                 && let Some(peer) = self.sources.get(&wanted.asked)
             {
                 // A peer that keeps replying is working through its queue.
-                let timeout = links.answer_timeout(wanted.asked, &fx.config.timing);
-                wanted.until = wanted.until.max(peer.replied_at + peer.want_wait(timeout));
+                let wait = want_wait(fx, links, wanted.asked);
+                wanted.until = wanted.until.max(peer.replied_at + wait);
             }
             if wanted.until <= fx.now {
                 (wanted.attempts, wanted.is_overtaken) = (wanted.attempts + 1, false);
@@ -319,8 +297,7 @@ impl Repair {
                 let peer = self.sources.entry(wanted.asked).or_default();
                 peer.asked += 1;
                 // The timeout depends on the source, and backs off with each attempt.
-                let timing = &fx.config.timing;
-                let wait = peer.want_wait(links.answer_timeout(wanted.asked, timing));
+                let wait = want_wait(fx, links, wanted.asked);
                 wanted.at = fx.now;
                 wanted.until =
                     fx.now + back_off(wait, wanted.attempts).min(WANT_WAIT_MAX.max(wait));
@@ -415,6 +392,12 @@ fn want(fx: &mut Effects, to: NodeId, ids: Vec<MessageId>) {
     }
 }
 
+/// Returns the request timeout. It is at least two RTTs, because the peer paces its replies.
+fn want_wait(fx: &Effects, links: &Links, node: NodeId) -> Duration {
+    let rtt = fx.sessions.rtt(node).latest().unwrap_or_default();
+    links.answer_timeout(fx, node).max(rtt * 2)
+}
+
 #[cfg(test)]
 mod tests {
     use rand::rngs::Xoshiro256PlusPlus;
@@ -434,8 +417,7 @@ mod tests {
         matches!(frame, Frame::Lacks(_))
     }
 
-    /// Lost requests and replies must not inflate the response time estimate, which would delay all
-    /// later retries.
+    /// Lost requests and replies must not delay later retries.
     #[test]
     fn recovers_quickly_after_heavy_loss() {
         for (seed, lost) in [(1, 0.8), (2, 0.9), (3, 0.95)] {

@@ -8,7 +8,6 @@ use stuck::StuckMessages;
 use super::IDS_PER_FRAME_MAX;
 use crate::broadcast::form::Form;
 use crate::broadcast::links::Links;
-use crate::broadcast::links::in_flight::RttEstimates;
 use crate::broadcast::store::{Found, Store};
 use crate::broadcast::transmit;
 use crate::broadcast::transport::Transport;
@@ -16,10 +15,9 @@ use crate::datagram::frame::{Frame, Rumor};
 use crate::datagram::outbox::FRAME_BYTES_MAX;
 use crate::datagram::purpose::Purpose;
 use crate::effects::Effects;
-use crate::ids::link::{LinkId, Sender};
+use crate::ids::link::Sender;
 use crate::ids::set::{self, IdRange};
 use crate::ids::{MessageId, NodeId};
-use crate::time::Monotonic;
 
 mod stuck;
 
@@ -75,7 +73,7 @@ impl Replies {
         let ids = ranges.iter().flat_map(|range| held.known_in(*range)).take(IDS_PER_FRAME_MAX);
         let mut lost = 0;
         let is_needed = |id: &MessageId| {
-            let is_lost = is_lost(store, links, fx.now, from.link, *id);
+            let is_lost = is_lost(fx, store, links, from, *id);
             lost += u64::from(is_lost == Some(true));
             is_lost != Some(false)
         };
@@ -173,28 +171,29 @@ impl Replies {
     }
 }
 
-/// Returns whether the copy sent on `link` is lost (`false` while it may still arrive), or `None`
-/// if no payload took that link or the peer no longer has it.
+/// Returns whether the copy sent to `peer` is lost (`false` while it may still arrive), or `None`
+/// if no payload was sent to it or the peer no longer has it.
 fn is_lost(
+    fx: &Effects,
     store: &Store,
     links: &Links,
-    now: Monotonic,
-    link: LinkId,
+    peer: Sender,
     id: MessageId,
 ) -> Option<bool> {
     let record = store.get(id)?;
-    let copies = record.copies.get(link).filter(|copies| copies.sent > 0 || copies.received > 0)?;
+    let copies =
+        record.copies.get(peer.link).filter(|copies| copies.sent > 0 || copies.received > 0)?;
     // The peer has sent a copy. Either that overtook its request, or the peer has since forgotten
     // the sender and needs the message's stamp to refuse it.
     if copies.received > 0 {
-        return (now.since(record.copied) < TRANSIT_TIME_MAX).then_some(false);
+        return (fx.now.since(record.copied) < TRANSIT_TIME_MAX).then_some(false);
     }
     // The copy is still queued, or only announced the message.
     if copies.sent_bare >= copies.sent {
         return None;
     }
-    let age = now.since(record.copied);
-    Some(!links.get(link)?.in_flight.may_be_in_transit(&links.rtt, age))
+    let (age, rtt) = (fx.now.since(record.copied), fx.sessions.likely_rtt(peer.node));
+    Some(!links.get(peer.link)?.in_flight.may_be_in_transit(rtt, age))
 }
 
 /// Returns whether a message is recent enough to reach `peer` by another path. This applies to a
@@ -211,8 +210,7 @@ fn may_arrive_otherwise(fx: &Effects, spread: &Spread<'_>, peer: Sender, id: Mes
     if is_stranger && transport.is_uploading_to_others(id, peer.node) {
         return true;
     }
-    let RttEstimates { probe, ack } = links.rtt;
-    let rtt = probe.smoothed().or(ack.smoothed()).unwrap_or_default() + links.batch_delay();
+    let rtt = fx.sessions.overall_rtt().smoothed().unwrap_or_default() + links.batch_delay();
     let transit_time = if is_stranger {
         (rtt * ROUND_TRIPS_TO_STRANGER).max(fx.config.timing.recent_window)
     } else if !is_flooding {

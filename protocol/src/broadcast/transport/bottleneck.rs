@@ -115,7 +115,9 @@ impl Flow {
         let is_silent = self.flight.back().is_some_and(|packet| packet.due + QUEUE_MAX <= now);
         let Some(last) = last.or(is_silent.then(|| self.flight.len() - 1)) else { return };
         if let (Sender::Gossip(controller), false) = (&mut self.sender, is_silent) {
-            controller.on_rtt(now, self.flight[last].sent.at);
+            let (sent_at, mut rtt) = (self.flight[last].sent.at, controller.rtt);
+            rtt.measure_path(now.since(sent_at));
+            controller.on_rtt(now, sent_at, rtt);
         }
         for packet in self.flight.drain(..=last) {
             match &mut self.sender {

@@ -60,6 +60,7 @@ pub(super) struct Controller {
     is_slow_start: bool,
     /// Packets sent before the last reduction cause no further one.
     reduced_at: Monotonic,
+    /// The peer's RTT as of the last acknowledgement.
     pub(super) rtt: RoundTrip,
     delay: Delay,
     loss: Loss,
@@ -117,10 +118,10 @@ impl Controller {
         self.window / if self.floor == WINDOW_LOOPBACK { 2 } else { 4 }
     }
 
-    /// Takes an RTT sample from a packet that was sent at `sent_at`.
-    pub(super) fn on_rtt(&mut self, now: Monotonic, sent_at: Monotonic) {
+    /// Handles the delay of a packet that was sent at `sent_at`. `rtt` already includes the sample.
+    pub(super) fn on_rtt(&mut self, now: Monotonic, sent_at: Monotonic, rtt: RoundTrip) {
         let sample = now.since(sent_at);
-        self.rtt.measure_or_reset(sample);
+        self.rtt = rtt;
         self.delay.on_sample(sample, sent_at >= self.reduced_at);
         self.has_queued |= self.floor < WINDOW_LOOPBACK && self.delay.load(sample) > 0.5;
         let Some(rtt) = self.delay.current() else { return };
@@ -279,7 +280,7 @@ mod tests {
     /// Returns the window in packets after each round.
     fn windows(rounds: usize, mut path: impl FnMut(usize, usize) -> (Duration, f64)) -> Vec<usize> {
         let (mut now, mut owed) = (Monotonic(1), 0.0);
-        let mut controller = Controller::new(now, false);
+        let (mut controller, mut estimate) = (Controller::new(now, false), RoundTrip::default());
         let round = |round| {
             let packets = controller.window() / PACKET_BYTES;
             let (rtt, loss) = path(round, packets);
@@ -292,7 +293,8 @@ mod tests {
                     owed -= 1.0;
                     controller.on_lost(now, sent);
                 } else {
-                    controller.on_rtt(now, sent.at);
+                    estimate.measure_path(rtt);
+                    controller.on_rtt(now, sent.at, estimate);
                     controller.on_acked(now, sent);
                 }
             }

@@ -11,12 +11,12 @@ use std::time::Duration;
 use super::congestion::{Controller, PACKET_BYTES, Sent};
 use super::received::is_acked;
 use super::{LIGHT_BYTES, LIGHT_PERIOD};
-use crate::config::Timing;
 use crate::datagram::transfer::{ChunkRange, PacketAck, TransferFrame};
 use crate::effects::Effects;
 use crate::ids::{MessageId, NodeId};
+use crate::time::Monotonic;
+use crate::time::round_trip::{self, RoundTrip};
 use crate::time::timers::back_off;
-use crate::time::{Monotonic, round_trip};
 
 /// The most bytes between two requests for an acknowledgement.
 const ACK_INTERVAL_MAX: usize = 16 * PACKET_BYTES;
@@ -162,14 +162,14 @@ impl Flight {
     }
 
     /// Handles the echo of any timestamp. Earlier batches whose own echo is missing count as lost.
-    pub(super) fn on_echo(&mut self, now: Monotonic, stamp: u32) {
+    pub(super) fn on_echo(&mut self, now: Monotonic, stamp: u32, rtt: RoundTrip) {
         let age = round_trip::since_timestamp(now, stamp);
         let age_of = |sent: &Sent| round_trip::since_timestamp(now, round_trip::timestamp(sent.at));
         while let Some(&sent) = self.batches.front().filter(|sent| age_of(sent) >= age) {
             self.batches.pop_front();
             self.batch_bytes -= sent.bytes;
             if age_of(&sent) == age {
-                self.controller.on_rtt(now, sent.at);
+                self.controller.on_rtt(now, sent.at, rtt);
                 self.controller.on_acked(now, sent);
             } else {
                 self.controller.on_lost(now, sent);
@@ -217,10 +217,12 @@ impl Flight {
     /// Handles an acknowledgement, and calls `on_acked` with the chunks that have arrived.
     pub(super) fn on_ack(
         &mut self,
-        now: Monotonic,
+        fx: &mut Effects,
+        from: NodeId,
         ack: PacketAck,
         mut on_acked: impl FnMut(Chunks),
     ) {
+        let now = fx.now;
         if ack.largest >= self.next_packet {
             return;
         }
@@ -235,7 +237,8 @@ impl Flight {
         let covered = self.packets.partition_point(|packet| packet.number <= ack.largest);
         if let Some(newest) = covered.checked_sub(1).map(|at| &self.packets[at]) {
             if newest.number == ack.largest {
-                self.controller.on_rtt(now, newest.sent.at);
+                fx.sessions.on_rtt_sample(from, now.since(newest.sent.at));
+                self.controller.on_rtt(now, newest.sent.at, fx.sessions.rtt(from));
             }
             for packet in self.packets.drain(..covered) {
                 self.packet_bytes -= packet.sent.bytes;
@@ -280,7 +283,7 @@ impl Flight {
         fx: &mut Effects,
         to: NodeId,
         is_blocked: bool,
-        initial_timeout: impl FnOnce(&Timing) -> Duration,
+        initial_timeout: impl FnOnce(&Effects) -> Duration,
     ) -> Option<Monotonic> {
         let now = fx.now;
         let loss_at = self.skipped.front().map(|(at, _)| *at + self.reordering_window());
@@ -293,7 +296,7 @@ impl Flight {
         }
         let margin = fx.config.timing.ack_timeout_min + ACK_DELAY;
         let measured = self.controller.rtt.timeout(margin);
-        let timeout = measured.unwrap_or_else(|| initial_timeout(&fx.config.timing).max(margin));
+        let timeout = measured.unwrap_or_else(|| initial_timeout(fx).max(margin));
         if self.probe_at(timeout) <= now {
             if self.probes >= 3 && self.silence(now) > OUTAGE_AFTER.max(timeout * 4) {
                 self.controller.on_outage();

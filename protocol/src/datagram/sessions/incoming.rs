@@ -294,6 +294,11 @@ impl<'a> Incoming<'a, '_> {
         }
         let session = Session::new(secret, sender.incarnation, from, Some(nonces), now);
         self.add_session(sender, session)?;
+        if let Ok(at) = self.sessions.index_of(sender.node)
+            && let Some(sent) = self.sessions.peers[at].handshake_state().timed_hello.take()
+        {
+            self.sessions.on_rtt_sample(sender.node, now.since(sent));
+        }
         let (sender, incarnation) = (remote, sender.incarnation);
         Ok(Some(Datagram { sender, incarnation, is_newest: true, frames: Frames::new() }))
     }

@@ -17,7 +17,7 @@ use crate::effects::Effects;
 use crate::ids::{NodeId, PeerAddr};
 use crate::membership::Membership;
 use crate::membership::peer_list::PeerList;
-use crate::membership::peers::{Peer, PeerStatus};
+use crate::membership::peers::{Peer, PeerStatus, rtt_allowance};
 use crate::report::Event;
 use crate::time::Monotonic;
 
@@ -104,14 +104,17 @@ impl Membership {
         self.ask_names(fx);
     }
 
-    /// Learns the RTT and the features of neighbours on other hosts before either is needed.
+    /// Learns the RTT of all neighbours, and the features of those on other hosts, before either is
+    /// needed.
     fn measure_paths(&mut self, fx: &mut Effects) {
-        for peer in self.peers.iter_mut().filter(|peer| peer.is_linked() && peer.incarnation > 0) {
+        for peer in self.peers.iter_mut().filter(|peer| peer.is_linked()) {
             let (node, is_loopback) = (peer.addr.node, is_near(peer.addr.addr));
-            if peer.delay.is_awaited(fx.now) {
+            // Without a session, the timestamp would wait for the handshake.
+            if peer.rtt_schedule.is_awaited(fx.now) || fx.sessions.addr_of(node).is_none() {
                 continue;
             }
-            let needs_rtt = peer.delay.on_heartbeat(&fx.config.timing, is_loopback);
+            let rtt = fx.sessions.rtt(node);
+            let needs_rtt = peer.rtt_schedule.on_heartbeat(rtt, &fx.config.timing);
             let needs_features = !is_loopback && fx.sessions.supports(node, CHUNKS).is_none();
             if needs_rtt {
                 fx.send_timestamp(node);
@@ -120,9 +123,15 @@ impl Membership {
                 fx.send(node, &fx.capability_probe());
             }
             if needs_rtt || needs_features {
-                peer.delay.on_measurement_sent(fx.now, &fx.config.timing);
+                peer.rtt_schedule.on_measurement_sent(fx.now, rtt, &fx.config.timing);
             }
         }
+    }
+
+    /// Measures all neighbours' RTTs at once, after the estimates have been discarded.
+    pub(crate) fn measure_paths_again(&mut self, fx: &mut Effects) {
+        self.peers.iter_mut().for_each(|peer| peer.rtt_schedule = Default::default());
+        self.measure_paths(fx);
     }
 
     /// Sends the neighbour list to the neighbours that have not acknowledged it. Each round
@@ -224,7 +233,7 @@ impl Membership {
         let heard = beat.heard.map(|millis| Duration::from_millis(millis.into()));
         let timing = &fx.config.timing;
         // How long ago the peer heard this node, if that is within the suspicion timeout.
-        let recent = heard.filter(|ago| *ago < timing.suspect_after + peer.delay.allowance(timing));
+        let recent = heard.filter(|ago| *ago < timing.suspect_after + rtt_allowance(fx, from));
         // The link is confirmed only if the peer heard this node after it became unconfirmed.
         let confirms_link = recent
             .is_some_and(|ago| peer.unconfirmed_since.is_none_or(|since| fx.now - ago >= since));

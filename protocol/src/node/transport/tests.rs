@@ -37,10 +37,12 @@ fn messages_within_the_batch_time_share_one_datagram_and_one_acknowledgement() {
 }
 
 #[test]
-fn the_first_heartbeats_do_not_end_a_batch() {
+fn early_heartbeats_do_not_end_a_batch() {
     for batch in [100 * MS, BATCH_MAX / 2] {
         let mut table = Table::with_links(2, &[(1, 2)]);
         (1..=2).for_each(|node| table.node(node).set_batch(batch));
+        // The very first heartbeats measure the RTT, which does end a batch.
+        table.run(5 * MS);
         table.send(1, "banana");
         table.run(batch - MS);
         assert_eq!(table.held(2), 0);

@@ -93,8 +93,9 @@ fn recent_period_follows_latency_and_loss() {
         [("flood", 1, 0, 0), ("tree", 1, 0, 1), ("flood", 400, 0, 1), ("flood", 400, 1, 0)]
     {
         let mut fixture = Fixture::with(&[2], spread_by(strategy));
+        fixture.learn_round_trip(2, 1);
         let now = fixture.table.now;
-        fixture.node().broadcast.links.rtt.ack.measure(MS * rtt_ms);
+        fixture.node().broadcast.links.ack_time.measure(MS * rtt_ms);
         fixture.node().broadcast.on_losses(now, lost);
         fixture.copy(2, 1, false, "banana");
         fixture.wait(500);

@@ -2,11 +2,6 @@
 
 use super::*;
 
-/// The node's estimate of how long node 2 takes to answer a request.
-fn answer_time(fixture: &mut Fixture) -> Duration {
-    fixture.node().broadcast.recovery.repair.sources[&NodeId(2)].answer_time
-}
-
 /// Whether the node relays a message that a peer offers and then sends.
 fn relays(fixture: &mut Fixture, from: u32, number: u64) -> bool {
     fixture.receive(from, offer(ids(number..=number)));
@@ -62,42 +57,13 @@ fn second_offer_repeats_request_unless_crossed() {
 }
 
 #[test]
-fn answer_time_uses_unambiguous_samples() {
-    let mut fixture = Fixture::new(&[2, 3]);
-    // Without signs of loss, requests are repeated after 100 ms. A longer sample has a weight of
-    // one eighth, and a shorter one replaces the estimate.
-    // Each row: the delay, the peer that sends the copy, whether the copy is a reply, and the
-    // expected estimate.
-    let answers = [
-        (160, 2, true, 20),
-        (60, 2, true, 25),
-        (150, 2, true, 25),
-        (1, 2, false, 25),
-        (1, 3, true, 25),
-        (4, 2, true, 4),
-    ];
-    for (number, (after, from, repaired, time)) in (1..).zip(answers) {
-        fixture.node().broadcast.links.watched = 0;
-        fixture.receive(2, offer(ids(number..=number)));
-        fixture.wait(after);
-        fixture.copy(from, number, repaired, "banana");
-        assert_eq!(answer_time(&mut fixture), MS * time, "message {number}");
-    }
-}
-
-#[test]
-fn duplicate_answer_raises_timeout() {
-    let mut fixture = Fixture::new(&[2, 3]);
+fn request_timeout_follows_rtt() {
+    let mut fixture = Fixture::new(&[2]);
+    (0..2).for_each(|_| fixture.learn_round_trip(2, 100));
     fixture.receive(2, offer(ids(1..=1)));
-    fixture.wait(32);
-    fixture.copy(2, 1, true, "banana");
-    fixture.copy(3, 2, true, "banana");
-    for (number, repaired, text, time) in
-        [(2, true, "banana", 4), (1, true, "", 4), (1, false, "banana", 4), (1, true, "banana", 6)]
-    {
-        fixture.copy(2, number, repaired, text);
-        assert_eq!(answer_time(&mut fixture), MS * time);
-    }
+    // The RTT plus four times its initial variation of 50 ms.
+    assert_eq!(wanted(fixture.wait(299)), []);
+    assert_eq!(wanted(fixture.wait(1)), [(2, 1)]);
 }
 
 #[test]

@@ -159,6 +159,7 @@ fn window_grows_despite_one_straggler() {
 fn with_slow_probes() -> Fixture {
     let mut fixture =
         Fixture::with(&[2], |config| config.timing_mut().ack_timeout_initial = MS * 2_000);
+    fixture.learn_round_trip(2, 1);
     send(&mut fixture, 6);
     fixture
 }
@@ -188,7 +189,7 @@ fn echo_counts_from_its_send_time() {
     for (round_trip, pinged, left) in [(100, 900, 1_900), (900, 100, 1_500)] {
         let mut fixture = with_slow_probes();
         fixture.wait(1_000);
-        fixture.learn_round_trip(2, round_trip);
+        (0..2).for_each(|_| fixture.learn_round_trip(2, round_trip));
         assert_eq!(receivers!(fixture.wait(pinged - 1), Frame::Timestamp(_)), NO_PEERS);
         fixture.wait(left - pinged);
         assert_eq!(fixture.node().in_flight(), 1);

@@ -12,7 +12,8 @@ fn copy_is_lost_after_two_rtts() {
     let mut fixture = Fixture::new(&[2, 3]);
     fixture.learn_round_trip(3, 10);
     fixture.copy(2, 1, false, "banana");
-    for (after, is_lost, timeout_us) in [(19, false, 100_000), (1, true, 30_000)] {
+    // The probe timeout is 16 RTTs at first, and the RTT's own timeout after the loss.
+    for (after, is_lost, timeout_us) in [(19, false, 160_000), (1, true, 30_000)] {
         fixture.wait(after);
         assert_eq!(answers(&mut fixture, 3), is_lost);
         assert_eq!(fixture.node().peers()[1].ack_timeout_us, timeout_us);

@@ -1,6 +1,4 @@
-//! A peer as a source of missing messages: its offers and its response time.
-
-use std::time::Duration;
+//! A peer as a source of missing messages.
 
 use crate::ids::set::IdSet;
 use crate::time::Monotonic;
@@ -14,19 +12,11 @@ pub(crate) struct Source {
     pub(crate) asked: usize,
     /// When the latest request that the peer has answered was sent.
     pub(crate) answered: Monotonic,
-    /// The peer's response time, biased towards the recent minimum.
-    pub(crate) answer_time: Duration,
     /// When its latest reply arrived.
     pub(crate) replied_at: Monotonic,
 }
 
 impl Source {
-    /// Returns the request timeout: twice the recent response time, so that a busy peer is not
-    /// asked twice for a message, and at least `answer_timeout`.
-    pub(crate) fn want_wait(&self, answer_timeout: Duration) -> Duration {
-        answer_timeout.max(self.answer_time * 2)
-    }
-
     /// Returns whether at least `messages` are on offer, in at most that many steps.
     pub(crate) fn offers_many(&self, messages: usize) -> bool {
         let ranges = self.offers.ids().iter().take(messages);

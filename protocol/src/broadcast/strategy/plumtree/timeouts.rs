@@ -112,7 +112,7 @@ impl GraftTimeouts {
 
     fn on_sample(&mut self, rtt: Duration) {
         if rtt <= SAMPLE_MAX {
-            self.rtt.measure_or_reset(rtt);
+            self.rtt.measure_path(rtt);
         }
     }
 

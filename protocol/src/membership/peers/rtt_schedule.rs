@@ -1,0 +1,58 @@
+//! When heartbeats measure a neighbour's RTT, and how the RTT extends membership's timeouts.
+
+use std::time::Duration;
+
+use crate::config::Timing;
+use crate::effects::Effects;
+use crate::ids::NodeId;
+use crate::time::Monotonic;
+use crate::time::round_trip::RoundTrip;
+
+/// Heartbeats between samples of a long RTT, which may be due to temporary queueing.
+const HEARTBEATS_PER_SAMPLE: u8 = 8;
+/// A sudden rise to more than this is measured again, because the peer may only have been busy.
+const CONFIRM_ABOVE: Duration = Duration::from_millis(10);
+
+/// Returns a peer's RTT if the configured timeouts are too short for it, and otherwise zero.
+pub(in crate::membership) fn rtt_allowance(fx: &Effects, node: NodeId) -> Duration {
+    allowance(fx.sessions.rtt(node), &fx.config.timing)
+}
+
+fn allowance(rtt: RoundTrip, timing: &Timing) -> Duration {
+    rtt.latest().filter(|rtt| *rtt > timing.probe_interval).unwrap_or_default()
+}
+
+/// Decides which heartbeats to one neighbour carry a timestamp.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct RttSchedule {
+    heartbeats_since_sample: u8,
+    /// Until this time, the reply to the last measurement may still be in flight.
+    awaited_until: Monotonic,
+}
+
+impl RttSchedule {
+    /// Whether a measurement was sent too recently to be repeated.
+    pub(crate) fn is_awaited(self, now: Monotonic) -> bool {
+        now < self.awaited_until
+    }
+
+    /// Delays the next measurement by the RTT allowance, and by at least half the idle heartbeat
+    /// interval. Heartbeats are frequent after a link changes, so a long path would otherwise
+    /// carry several measurements, each with its own reply.
+    pub(crate) fn on_measurement_sent(&mut self, now: Monotonic, rtt: RoundTrip, timing: &Timing) {
+        self.awaited_until = now + allowance(rtt, timing).max(timing.summary_interval_max / 2);
+        self.heartbeats_since_sample = 0;
+    }
+
+    pub(crate) fn on_echo(&mut self) {
+        self.awaited_until = Monotonic::default();
+    }
+
+    /// Counts a heartbeat, and returns whether it should carry a timestamp.
+    pub(crate) fn on_heartbeat(&mut self, rtt: RoundTrip, timing: &Timing) -> bool {
+        self.heartbeats_since_sample = self.heartbeats_since_sample.saturating_add(1);
+        let is_old = self.heartbeats_since_sample > HEARTBEATS_PER_SAMPLE;
+        rtt.latest().is_none_or(|latest| rtt.has_jumped() && latest > CONFIRM_ABOVE)
+            || (is_old && !allowance(rtt, timing).is_zero())
+    }
+}
