@@ -36,6 +36,7 @@ mod parts {
     pub(super) mod paths;
     pub(super) mod retention;
     pub(super) mod serf;
+    pub(super) mod simulator;
     pub(super) mod stream;
     pub(super) mod throughput;
 }
@@ -49,8 +50,8 @@ use clap::Parser;
 use environment::Site;
 use options::Options;
 use parts::{
-    cluster, costs, durable, encryption, import, latency, lossy, paths, retention, serf, stream,
-    throughput,
+    cluster, costs, durable, encryption, import, latency, lossy, paths, retention, serf, simulator,
+    stream, throughput,
 };
 use report::{Outcome, Report};
 
@@ -105,6 +106,8 @@ fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
     costs::start_up(site, report)?;
     costs::command(site, report)?;
     costs::simulate(site, report)?;
+    simulator::star(site, report)?;
+    simulator::interrupt(site, report)?;
     costs::vac(site, report)?;
     import::measure(site, report)?;
     cluster::join(site, report)?;

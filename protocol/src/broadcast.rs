@@ -95,7 +95,8 @@ pub(crate) struct Broadcast {
 
 impl Broadcast {
     pub(crate) fn new(config: &Config) -> Self {
-        let links = Links::new(config.node, &config.directory);
+        let mut links = Links::new(config.node, &config.directory);
+        links.reserve(config.neighbours.len());
         let mut broadcast = Self { links, emits_messages: true, ..Self::default() };
         broadcast.begin_strategy(config);
         broadcast
@@ -119,7 +120,9 @@ impl Broadcast {
                 if was_quiet && link.state == LinkState::Alive {
                     // The link is alive again, so its in-flight messages are due for a probe, and
                     // count for flow control again.
-                    self.recovery.repair.timer.at(now);
+                    if self.links.get(link.id).is_some_and(|it| it.in_flight.messages > 0) {
+                        self.recovery.repair.timer.at(now + self.links.scan_delay());
+                    }
                     self.store.rescan_in_flight();
                 }
             }

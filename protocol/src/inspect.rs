@@ -283,6 +283,7 @@ impl Node {
     }
 
     /// Returns the counters; cheaper than [`Node::status`].
+    #[inline] // most callers read only a few
     pub fn counters(&self) -> Counters {
         self.fx.counters.clone()
     }

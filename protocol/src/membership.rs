@@ -76,7 +76,7 @@ impl Membership {
         let shuffle_in =
             timers::between(&mut fx.rng, std::time::Duration::ZERO, timing.shuffle_interval);
         let mut membership = Self {
-            peers: Peers::default(),
+            peers: Peers::with_capacity(config.neighbours.len()),
             overlay: Overlay::new(config.neighbours.len()),
             sample: Sample::new(&config.sample, config.limits.sample_max, fx.now + shuffle_in),
             partition: PartitionDetection::new(fx.me(), fx.now),

@@ -20,6 +20,8 @@ mod handover;
 #[cfg(test)]
 mod hostile_chunks;
 #[cfg(test)]
+mod hubs;
+#[cfg(test)]
 mod identities;
 mod input;
 #[cfg(test)]

@@ -57,7 +57,7 @@ pub use application::Application;
 use application::Applications;
 use eavesdropper::Eavesdropper;
 pub use eavesdropper::{EARS, Recorded};
-use event_queue::EventQueue;
+use event_queue::{EventQueue, SHORT_BYTES_MAX};
 use feed::Feed;
 pub use hosts::{Host, HostTraffic, Hosts, LinkTraffic, Shaper};
 use hosts::{Packet, Paths};
@@ -129,6 +129,8 @@ impl Options {
 enum Event {
     /// A datagram arrives from the member at this index.
     Datagram { from: u32, bytes: Vec<u8> },
+    /// The same, with the contents in this range of [`EventQueue::bytes`].
+    Short { from: u32, start: usize, end: usize },
     /// An IP packet reaches the downlink of the node's host.
     Packet(Packet),
     /// The node's timer expires, unless it has been rearmed.
@@ -200,7 +202,6 @@ pub struct Simulation {
     /// Scratch buffers shared by all nodes. Each node borrows them until its next flush.
     buffers: Buffers,
     out: Outputs,
-    pool: departure::Pool,
     cluster: Option<cluster::Cluster>,
     /// The security settings by node number. Nodes that use the defaults have no entry.
     security: BTreeMap<u32, security::Settings>,
@@ -270,7 +271,6 @@ impl Simulation {
             living: 0,
             buffers: Buffers::default(),
             out: Outputs::default(),
-            pool: departure::Pool::default(),
             cluster: None,
             security: BTreeMap::new(),
         }
@@ -322,9 +322,11 @@ impl Simulation {
                     self.act(&self.actions[index].clone());
                 }
                 (_, None) => {}
-                (Event::Datagram { from, bytes }, Some(to)) => {
-                    self.arrive(from, to, &bytes);
-                    self.pool.recycle(bytes);
+                (Event::Datagram { from, bytes }, Some(to)) => self.arrive(from, to, &bytes),
+                (Event::Short { from, start, end }, Some(to)) => {
+                    let bytes = &mut [0; SHORT_BYTES_MAX][..end - start];
+                    bytes.copy_from_slice(self.queue.bytes(start..end));
+                    self.arrive(from, to, bytes);
                 }
                 (Event::Packet(packet), Some(to)) => self.on_packet(to, &packet),
                 (Event::Deadline, Some(member)) => self.on_deadline(member as usize),

@@ -32,19 +32,29 @@ pub(super) fn run(
         on_progress(done * PROGRESS_MAX / total.max(1));
         Ok::<_, Error>(())
     })?;
+    if observer.is_cancelled() {
+        return Ok(abandon(running));
+    }
     let mut accounting = running.accounting();
     let idle_window = case.idle_window(planned.seed, &experiment, &workload);
+    let mut simulation = running.into_simulation();
     if let Some(window) = idle_window.filter(|_| outcome.ending == Ending::Quiet) {
-        accounting.idle = measure_idle(&mut running.into_simulation(), window, observer)
+        accounting.idle = measure_idle(&mut simulation, window, observer)
             .map_err(|violation| Error::Violation { seed: planned.seed, violation })?;
     }
     on_progress(PROGRESS_MAX);
     if observer.is_cancelled() {
-        return Ok(None);
+        return Ok(abandon(simulation));
     }
     let shortfall = shortfall(&outcome);
     let metrics = RunMetrics::of(outcome.into(), &accounting, &experiment.spreading);
     Ok(Some(Run { planned, metrics, shortfall, hop_times_us: Vec::new() }))
+}
+
+/// Leaks a cancelled run. The process is about to exit, and freeing each node can take seconds.
+fn abandon(network: impl Sized) -> Option<Run> {
+    std::mem::forget(network);
+    None
 }
 
 /// Keeps a quiet network running to measure its idle traffic. Stops early if cancelled.

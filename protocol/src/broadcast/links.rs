@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use by_node::ByNode;
 use health::{LinkHealth, echo_age_max};
 use in_flight::InFlight;
 
@@ -10,11 +11,12 @@ use super::store::Slot;
 use super::strategy::Partners;
 use crate::config::Timing;
 use crate::effects::Effects;
-use crate::ids::link::{Link, LinkId, LinkState, Sender, place};
+use crate::ids::link::{Link, LinkId, LinkState, Sender, count_scan, place};
 use crate::ids::{MessageId, NodeId, PeerAddr};
 use crate::time::Monotonic;
 use crate::time::round_trip::{self, RoundTrip};
 
+mod by_node;
 pub(crate) mod copies;
 pub(crate) mod health;
 pub(crate) mod in_flight;
@@ -26,6 +28,7 @@ pub(super) const SLOW_AFTER: Duration = Duration::from_millis(10);
 #[derive(Debug, Default)]
 pub(crate) struct Links {
     list: Vec<LinkRecord>,
+    by_node: ByNode,
     /// The number of messages in flight, summed over all links.
     pub(crate) in_flight: u64,
     /// The highest link id seen so far.
@@ -89,23 +92,28 @@ impl Links {
         // A new link to the same node starts with nothing in flight.
         self.down(link.node);
         // Most nodes get all their links at once and keep them.
-        self.list.reserve_exact(1);
+        if self.list.len() == self.list.capacity() {
+            self.list.reserve_exact(1 + self.list.len() / 8);
+        }
         let at = self.place(link.id).unwrap_or_else(|at| at);
         let (in_flight, known_before) = (InFlight::default(), Monotonic(0));
         self.list.insert(at, LinkRecord { link, in_flight, known_before, is_retained_for });
+        self.by_node.on_added(&self.list, link);
         None
     }
 
     /// Records that another node has just heard from `node`.
     pub(crate) fn on_vouch(&mut self, node: NodeId) {
-        for record in self.list.iter_mut().filter(|record| record.link.node == node) {
+        if let Some(at) = self.by_node.find(&self.list, node) {
+            let record = &mut self.list[at];
             record.is_retained_for &= record.link.state != LinkState::Suspected;
         }
     }
 
     /// Removes the link to `node`, if any.
     pub(crate) fn down(&mut self, node: NodeId) {
-        let Some(at) = self.list.iter().position(|record| record.link.node == node) else { return };
+        let Some(at) = self.by_node.find(&self.list, node) else { return };
+        self.by_node.on_removed(node);
         let gone = self.list.remove(at);
         self.in_flight = self.in_flight.saturating_sub(gone.in_flight.messages.into());
     }
@@ -130,9 +138,9 @@ impl Links {
         place(&self.list, id, |record| record.link.id)
     }
 
-    /// Returns the link to `node`. This is a linear search, so avoid it on the per-message path.
+    /// Returns the link to `node`.
     pub(crate) fn to(&self, node: NodeId) -> Option<&LinkRecord> {
-        self.list.iter().find(|record| record.link.node == node)
+        self.list.get(self.by_node.find(&self.list, node)?)
     }
 
     /// Counts a message of `bytes` as in flight, whether its first copy was sent or queued.
@@ -285,6 +293,7 @@ impl Links {
 
     /// Iterates over the links in id order.
     pub(crate) fn iter(&self) -> std::slice::Iter<'_, LinkRecord> {
+        count_scan(self.list.len());
         self.list.iter()
     }
 
@@ -352,6 +361,17 @@ impl Links {
     pub(crate) fn new(me: NodeId, directory: &Arc<[PeerAddr]>) -> Self {
         let own_index = directory.binary_search_by_key(&me, |peer| peer.node).ok();
         Self { directory: Arc::clone(directory), own_index, ..Self::default() }
+    }
+
+    /// Returns how long to put off a scan of all links, so that one scan serves the many links of
+    /// a hub that come up together. It is 1 µs per link, and zero for fewer than 64.
+    pub(crate) fn scan_delay(&self) -> Duration {
+        Duration::from_micros(self.list.len() as u64 / 64 * 64)
+    }
+
+    /// Reserves memory for this many more links.
+    pub(crate) fn reserve(&mut self, links: usize) {
+        self.list.reserve_exact(links);
     }
 
     /// Drops the oldest evicted messages from the queues of links that are not probed.

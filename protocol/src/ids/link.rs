@@ -47,6 +47,13 @@ pub(crate) fn place<T>(
     }
 }
 
+/// Counts a scan of a table with this many `entries`, in tests only.
+pub(crate) fn count_scan(entries: usize) {
+    #[cfg(test)]
+    SCANNED.set(SCANNED.get() + entries);
+    let _ = entries;
+}
+
 /// How membership sees the other end of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LinkState {
@@ -89,12 +96,14 @@ pub(crate) struct Sender {
 }
 
 #[cfg(test)]
-pub(crate) use tests::COMPARISONS;
+pub(crate) use tests::{COMPARISONS, SCANNED};
 
 #[cfg(test)]
 mod tests {
     thread_local! {
         /// The number of entries compared in searches for a link.
         pub(crate) static COMPARISONS: std::cell::Cell<u64> = const { std::cell::Cell::new(0) };
+        /// The number of entries in the tables of peers and links that were scanned.
+        pub(crate) static SCANNED: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
     }
 }

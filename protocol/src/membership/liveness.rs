@@ -285,7 +285,8 @@ impl Membership {
     /// broken while the peer is alive.
     pub(super) fn probe_indirectly(&mut self, fx: &mut Effects, target: PeerAddr) {
         let works = |peer: &&Peer| peer.link_state() == Some(LinkState::Alive);
-        let alive = self.peers.iter().filter(works);
+        // The index below is one byte, so it never reaches the other neighbours of a hub.
+        let alive = self.peers.iter().filter(works).take(usize::from(u8::MAX) + 1);
         let helpers: Vec<NodeId> = alive.map(|peer| peer.addr.node).collect();
         if let Some(peer) = self.peers.get_mut(target.node).filter(|_| !helpers.is_empty()) {
             // Round-robin, not random: dead peers are probed rarely, so random choice could pick

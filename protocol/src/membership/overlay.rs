@@ -39,6 +39,8 @@ pub(super) struct Overlay {
     last_list_recipient: Option<NodeId>,
     /// After a rewiring, the old links to drop once the new ones are established.
     retiring: Vec<NodeId>,
+    /// False if no neighbour is a stand-in, which saves a scan for each new link.
+    may_have_stand_ins: bool,
 }
 
 /// A node looks for more links if it has fewer than this, and fewer than were configured.
@@ -137,6 +139,7 @@ impl Membership {
         let until = self.link_request_deadline(fx);
         let peer = self.peers.ensure(addr, fx.now);
         peer.history.stand_in_for = Some(lost);
+        self.overlay.may_have_stand_ins = true;
         // If `lost` is this node, the link replaces no peer. It joins two components and is never
         // shed.
         peer.history.is_random = lost != fx.config.node;
@@ -185,6 +188,11 @@ impl Membership {
     /// Drops the stand-ins of neighbours that have returned, while this node is above its target
     /// degree.
     pub(super) fn retire_stand_ins(&mut self, fx: &mut Effects) {
+        if !self.overlay.may_have_stand_ins {
+            return;
+        }
+        self.overlay.may_have_stand_ins =
+            self.peers.iter().any(|peer| peer.history.stand_in_for.is_some());
         let is_alive = |node| self.peers.get(node).is_some_and(|p| p.status == PeerStatus::Alive);
         let stand_ins =
             self.peers.linked().filter(|p| p.history.stand_in_for.is_some_and(is_alive));

@@ -6,6 +6,8 @@
 use std::net::{SocketAddr, SocketAddrV4};
 use std::sync::Arc;
 
+use smallvec::SmallVec;
+
 use crate::ids::{NodeId, PeerAddr};
 
 /// An immutable list of peers. Clones share one allocation.
@@ -18,6 +20,10 @@ pub(crate) enum PeerList {
 /// A peer with an IPv4 address. The node number is stored as bytes to avoid padding.
 type V4Peer = ([u8; 4], SocketAddrV4);
 
+fn from_v4((node, addr): &V4Peer) -> PeerAddr {
+    PeerAddr { node: NodeId(u32::from_ne_bytes(*node)), addr: (*addr).into() }
+}
+
 impl Default for PeerList {
     fn default() -> Self {
         Self::V4(Arc::default())
@@ -26,13 +32,14 @@ impl Default for PeerList {
 
 impl FromIterator<PeerAddr> for PeerList {
     fn from_iter<T: IntoIterator<Item = PeerAddr>>(peers: T) -> Self {
-        let peers: Vec<PeerAddr> = peers.into_iter().collect();
-        let to_v4 = |peer: &PeerAddr| match peer.addr {
-            SocketAddr::V4(addr) => Some((peer.node.0.to_ne_bytes(), addr)),
-            SocketAddr::V6(_) => None,
-        };
-        let all_v4: Option<Arc<[V4Peer]>> = peers.iter().map(to_v4).collect();
-        all_v4.map_or_else(|| Self::Mixed(peers.into()), Self::V4)
+        let (mut peers, mut v4) = (peers.into_iter(), SmallVec::<[V4Peer; 16]>::new());
+        while let Some(peer) = peers.next() {
+            let SocketAddr::V4(addr) = peer.addr else {
+                return Self::Mixed(v4.iter().map(from_v4).chain([peer]).chain(peers).collect());
+            };
+            v4.push((peer.node.0.to_ne_bytes(), addr));
+        }
+        Self::V4(v4.as_slice().into())
     }
 }
 
@@ -53,10 +60,6 @@ impl PeerList {
         let (v4, mixed): (&[V4Peer], &[PeerAddr]) = match self {
             Self::V4(peers) => (peers, &[]),
             Self::Mixed(peers) => (&[], peers),
-        };
-        let from_v4 = |(node, addr): &V4Peer| PeerAddr {
-            node: NodeId(u32::from_ne_bytes(*node)),
-            addr: (*addr).into(),
         };
         v4.iter().map(from_v4).chain(mixed.iter().copied())
     }

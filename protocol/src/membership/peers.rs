@@ -9,7 +9,7 @@ use rtt_schedule::RttSchedule;
 pub(super) use rtt_schedule::rtt_allowance;
 
 use super::peer_list::PeerList;
-use crate::ids::link::{LinkId, LinkState};
+use crate::ids::link::{LinkId, LinkState, count_scan};
 use crate::ids::{Incarnation, NodeId, PeerAddr};
 use crate::report::PeerState;
 use crate::time::Monotonic;
@@ -201,7 +201,7 @@ impl Peer {
 }
 
 /// All peers, sorted by node number.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Peers {
     /// The node numbers, stored separately so that a search touches few cache lines. The cache is
     /// usually cold when a node wakes up.
@@ -211,6 +211,11 @@ pub(crate) struct Peers {
 }
 
 impl Peers {
+    pub(super) fn with_capacity(peers: usize) -> Self {
+        let (numbers, list) = (Vec::with_capacity(peers), Vec::with_capacity(peers));
+        Self { numbers, list, newest_link: LinkId::NONE }
+    }
+
     /// The peer with this number.
     pub(crate) fn get(&self, node: NodeId) -> Option<&Peer> {
         let at = self.numbers.binary_search(&node).ok()?;
@@ -246,6 +251,7 @@ impl Peers {
 
     /// All peers in order.
     pub(crate) fn iter(&self) -> std::slice::Iter<'_, Peer> {
+        count_scan(self.list.len());
         self.list.iter()
     }
 
@@ -267,7 +273,7 @@ impl Peers {
 
     /// The peers that are neighbours.
     pub(crate) fn linked(&self) -> impl Iterator<Item = &Peer> {
-        self.list.iter().filter(|peer| peer.is_linked())
+        self.iter().filter(|peer| peer.is_linked())
     }
 
     /// Allocates an unused link id.

@@ -2,33 +2,7 @@
 
 use super::pcapng::Capture;
 use super::virtual_network::node_at;
-use super::{Event, Simulation, member, nanos};
-
-/// The size of a pooled buffer: enough for a heartbeat, or a short message with its path.
-const POOLED_BYTES: usize = 104;
-/// Limits the memory that the pool retains.
-const POOLED_MAX: usize = 20_000;
-
-/// A free list of buffers for short datagrams.
-#[derive(Debug, Default)]
-pub(super) struct Pool(Vec<Vec<u8>>);
-
-impl Pool {
-    fn copy(&mut self, bytes: &[u8]) -> Vec<u8> {
-        if bytes.len() > POOLED_BYTES {
-            return bytes.to_vec();
-        }
-        let mut copy = self.0.pop().unwrap_or_else(|| Vec::with_capacity(POOLED_BYTES));
-        bytes.clone_into(&mut copy);
-        copy
-    }
-
-    pub(super) fn recycle(&mut self, bytes: Vec<u8>) {
-        if bytes.len() <= POOLED_BYTES && self.0.len() < POOLED_MAX {
-            self.0.push(bytes);
-        }
-    }
-}
+use super::{Simulation, member, nanos};
 
 impl Simulation {
     /// Hands the datagrams that a node has just flushed to the network.
@@ -61,9 +35,8 @@ impl Simulation {
             let (Some(decision), None) = (decision, &self.paths) else { continue };
             let bytes = decision.changed.as_deref().unwrap_or(bytes);
             for _ in 0..decision.copies {
-                let bytes = self.pool.copy(bytes);
-                let event = Event::Datagram { from: from.0 - 1, bytes };
-                queue.schedule(*time + nanos(decision.delay), Some(to.0 - 1), event);
+                let at = *time + nanos(decision.delay);
+                queue.schedule_datagram(at, (from.0 - 1, to.0 - 1), bytes);
             }
         }
         out.clear();

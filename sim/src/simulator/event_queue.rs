@@ -5,10 +5,12 @@
 //! instants so that no node is always first.
 //!
 //! Events are bucketed by time (R. Brown, "Calendar queues", 1988), and a bucket is sorted when it
-//! becomes current.
+//! becomes current. Short datagrams are stored together in their bucket, because allocating each
+//! would scatter the heap.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
+use std::ops::Range;
 
 use super::Event;
 
@@ -20,6 +22,9 @@ const BUCKET_BITS: u32 = 16;
 
 /// Buckets with fewer events than this do not reuse the spare buffer.
 const LARGE_BUCKET: usize = 1_000;
+
+/// The longest datagram that is stored in its bucket. Longer ones are freed as they arrive.
+pub(super) const SHORT_BYTES_MAX: usize = 256;
 
 /// A scheduled event. Each has a unique `sequence`, so ordering never compares the `event` field.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,6 +38,12 @@ struct Entry {
 }
 
 impl Entry {
+    /// Creates an entry, and counts it in `scheduled`.
+    fn new(at: u64, node: Option<u32>, scheduled: &mut u64, event: Event) -> Self {
+        *scheduled += 1;
+        Self { at, rank: node.map(|node| node_order(at, node)), sequence: *scheduled, event }
+    }
+
     /// A sort key that orders the entries of one bucket as `Ord` does. One integer sorts much
     /// faster.
     fn order_in_bucket(&self) -> u128 {
@@ -41,19 +52,39 @@ impl Entry {
     }
 }
 
+/// The events of one period.
+#[derive(Debug, Default)]
+struct Bucket {
+    entries: Vec<Entry>,
+    /// The contents of each [`Event::Short`].
+    bytes: Vec<u8>,
+}
+
+impl Bucket {
+    fn push(&mut self, entry: Entry, spare: &mut Self) {
+        // A large bucket that is full moves into the spare buffer, to avoid repeated reallocation.
+        let is_full = self.entries.len() == self.entries.capacity();
+        if is_full && (LARGE_BUCKET..spare.entries.capacity()).contains(&self.entries.len()) {
+            spare.entries.append(&mut self.entries);
+            std::mem::swap(&mut spare.entries, &mut self.entries);
+        }
+        self.entries.push(entry);
+    }
+}
+
 /// The pending events.
 #[derive(Debug, Default)]
 pub(super) struct EventQueue {
     /// The future buckets, each unsorted.
-    later: BTreeMap<u64, Vec<Entry>>,
+    later: BTreeMap<u64, Bucket>,
     /// The current bucket, sorted with the next event last.
-    current: Vec<Entry>,
+    current: Bucket,
     /// The number of the current bucket: its start time shifted right by [`BUCKET_BITS`].
     bucket: u64,
     /// Events scheduled for the current bucket after it was sorted.
     added: BinaryHeap<Reverse<Entry>>,
-    /// The empty buffer of the largest finished bucket, kept for reuse.
-    spare: Vec<Entry>,
+    /// The empty buffers of finished buckets, kept for reuse.
+    spare: Bucket,
     /// The number of events scheduled so far, from which each gets its `sequence`.
     scheduled: u64,
 }
@@ -61,51 +92,74 @@ pub(super) struct EventQueue {
 impl EventQueue {
     /// Adds an event. It must not be earlier than the last one that was removed.
     pub(super) fn schedule(&mut self, at: u64, node: Option<u32>, event: Event) {
-        self.scheduled += 1;
-        let rank = node.map(|node| node_order(at, node));
-        let entry = Entry { at, rank, sequence: self.scheduled, event };
-        let bucket = at >> BUCKET_BITS;
-        if bucket <= self.bucket {
+        let entry = Entry::new(at, node, &mut self.scheduled, event);
+        if at >> BUCKET_BITS <= self.bucket {
             return self.added.push(Reverse(entry));
         }
-        let entries = self.later.entry(bucket).or_default();
-        // A large bucket that is full moves into the spare buffer, to avoid repeated reallocation.
-        let is_full = entries.len() == entries.capacity();
-        if is_full && (LARGE_BUCKET..self.spare.capacity()).contains(&entries.len()) {
-            self.spare.append(entries);
-            std::mem::swap(&mut self.spare, entries);
+        self.later.entry(at >> BUCKET_BITS).or_default().push(entry, &mut self.spare);
+    }
+
+    /// Adds the arrival of a datagram. `from` and `to` are member indices.
+    pub(super) fn schedule_datagram(&mut self, at: u64, (from, to): (u32, u32), bytes: &[u8]) {
+        if at >> BUCKET_BITS <= self.bucket || bytes.len() > SHORT_BYTES_MAX {
+            return self.schedule(at, Some(to), Event::Datagram { from, bytes: bytes.to_vec() });
         }
-        entries.push(entry);
+        let bucket = self.later.entry(at >> BUCKET_BITS).or_default();
+        if bucket.bytes.is_empty() {
+            bucket.bytes = std::mem::take(&mut self.spare.bytes);
+        }
+        let start = bucket.bytes.len();
+        bucket.bytes.extend_from_slice(bytes);
+        let event = Event::Short { from, start, end: bucket.bytes.len() };
+        bucket.push(Entry::new(at, Some(to), &mut self.scheduled, event), &mut self.spare);
+    }
+
+    /// The contents of an [`Event::Short`] of the current bucket.
+    pub(super) fn bytes(&self, range: Range<usize>) -> &[u8] {
+        &self.current.bytes[range]
     }
 
     /// Peeks at the event roughly `by` positions after the next one, and its node index. Returns
     /// `None` beyond the sorted bucket, and for a global event.
     fn ahead(&self, by: usize) -> Option<(u32, &Event)> {
-        let entry = self.current.iter().nth_back(by)?;
+        let entry = self.current.entries.iter().nth_back(by)?;
         Some((node_order(entry.at, entry.rank?), &entry.event))
     }
 
     /// Removes the next event that is due by `until`, and returns its time, its node index and the
     /// event.
     pub(super) fn next(&mut self, until: u64) -> Option<(u64, Option<u32>, Event)> {
-        if self.current.is_empty() && self.added.is_empty() {
+        if self.current.entries.is_empty() && self.added.is_empty() {
             let first =
                 self.later.first_entry().filter(|first| *first.key() <= until >> BUCKET_BITS)?;
-            let (bucket, entries) = first.remove_entry();
-            let finished = std::mem::replace(&mut self.current, entries);
-            if finished.capacity() > self.spare.capacity() {
-                self.spare = finished;
-            }
-            self.bucket = bucket;
-            self.current.sort_unstable_by_key(|entry| Reverse(entry.order_in_bucket()));
+            let (number, bucket) = first.remove_entry();
+            self.bucket = number;
+            let finished = std::mem::replace(&mut self.current, bucket);
+            advance(&mut self.current.entries, finished.entries, &mut self.spare.entries);
+            advance(&mut self.current.bytes, finished.bytes, &mut self.spare.bytes);
+            self.current.entries.sort_unstable_by_key(|entry| Reverse(entry.order_in_bucket()));
         }
-        let (sorted, added) = (self.current.last(), self.added.peek().map(|Reverse(added)| added));
+        let (sorted, added) =
+            (self.current.entries.last(), self.added.peek().map(|Reverse(added)| added));
         let is_added = sorted.is_none_or(|sorted| added.is_some_and(|added| added < sorted));
         let next = if is_added { added } else { sorted };
         next.filter(|next| next.at <= until)?;
-        let next =
-            if is_added { self.added.pop().map(|Reverse(next)| next) } else { self.current.pop() };
+        let next = if is_added {
+            self.added.pop().map(|Reverse(next)| next)
+        } else {
+            self.current.entries.pop()
+        };
         next.map(|Entry { at, rank, event, .. }| (at, rank.map(|rank| node_order(at, rank)), event))
+    }
+}
+
+/// Keeps the larger of a `finished` and the `spare` buffer. Also trims the `current` one, or a
+/// buffer would keep the size of the largest bucket for ever.
+fn advance<T>(current: &mut Vec<T>, mut finished: Vec<T>, spare: &mut Vec<T>) {
+    current.shrink_to(LARGE_BUCKET.max(2 * current.len()));
+    if finished.capacity() > spare.capacity() {
+        finished.clear();
+        *spare = finished;
     }
 }
 
@@ -154,6 +208,26 @@ mod tests {
             [(7 * bucket + 2, 1), (7 * bucket + 2, 4)]
         );
         assert!(queue.next(u64::MAX).is_none());
+    }
+
+    #[test]
+    fn datagrams_keep_their_bytes() {
+        let mut queue = EventQueue::default();
+        // Each round has its own bucket, and reuses the buffers of an earlier one.
+        for round in 0..4 {
+            let at = round << BUCKET_BITS;
+            let sent = [1, SHORT_BYTES_MAX, SHORT_BYTES_MAX + 1, 0, 7]
+                .map(|length| vec![round as u8 + length as u8; length]);
+            sent.iter().for_each(|bytes| queue.schedule_datagram(at, (0, 1), bytes));
+            for expected in sent {
+                match queue.next(at).unwrap().2 {
+                    Event::Short { start, end, .. } => {
+                        assert_eq!(queue.bytes(start..end), expected)
+                    }
+                    other => assert_eq!(other, Event::Datagram { from: 0, bytes: expected }),
+                }
+            }
+        }
     }
 
     #[test]

@@ -154,10 +154,9 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let cases = [Case::new(Vec::new(), scenario, Backend::Simulator, seed)?];
     print_notes(&cases);
     check_picture(args, cases[0].topology.nodes())?;
-    let interrupt = interrupt::watch()?;
     match args.seeds {
-        1 => run_once(global, args, &cases[0], seed, &interrupt),
-        runs => run_seeds(global, &cases, seed, runs, &interrupt),
+        1 => run_once(global, args, &cases[0], seed),
+        runs => run_seeds(global, &cases, seed, runs, &interrupt::watch()?),
     }
 }
 
@@ -174,18 +173,16 @@ fn run_replay(global: &Global, args: &Args, path: &Path, seed: u64) -> Result<()
 }
 
 /// Simulates one run, and reports it in full.
-fn run_once(
-    global: &Global,
-    args: &Args,
-    case: &Case,
-    seed: u64,
-    observer: &dyn Observer,
-) -> Result<(), Error> {
+fn run_once(global: &Global, args: &Args, case: &Case, seed: u64) -> Result<(), Error> {
     let setup = Setup::single(case, seed)?;
     let Setup { topology, experiment, .. } = &setup;
+    // These two take seconds on a large graph. There are no results yet, so a signal may simply end
+    // the process.
+    let figures = Figures::of(&topology.graph);
+    let mut running = experiment.begin_with(&topology.graph, &case.workload(experiment));
+    let observer: &dyn Observer = &interrupt::watch()?;
     let mut capture = args.capture.as_deref().map(CaptureFile::create).transpose()?;
     let mut progress = observer.on_start(Backend::Simulator);
-    let mut running = experiment.begin_with(&topology.graph, &case.workload(experiment));
     if capture.is_some() {
         running.capture();
     }
@@ -203,7 +200,6 @@ fn run_once(
     // The process exits soon, which is faster than freeing each node.
     std::mem::forget(running);
     if !args.pictures.to_stdout() && !args.capture.as_deref().is_some_and(output::is_stdout) {
-        let figures = Figures::of(&topology.graph);
         let document = Simulation {
             conditions: setup.json(),
             run: outcome::json(&setup, seed, &outcome, &sent),

@@ -137,7 +137,9 @@ impl Probes {
             LinkState::Joining => links.watched > 0,
             LinkState::Suspected => false,
         };
-        let probed: Vec<Link> = links.iter().map(|record| record.link).filter(is_probed).collect();
+        let used =
+            links.iter().filter(|it| it.in_flight.messages > 0 || it.in_flight.health.is_some());
+        let probed: Vec<Link> = used.map(|record| record.link).filter(is_probed).collect();
         for link in probed {
             let first_sent = oldest_unprobed(store, links, link.id);
             let last = links.health_mut(link.id).map(|health| health.last_probe);

@@ -105,10 +105,12 @@ pub(super) fn launched(
 }
 
 fn secret(hasher: &blake3::Hasher) -> Secret {
-    let mut reader = hasher.finalize_xof();
+    // One read, because each read hashes again.
+    let mut output = zeroize::Zeroizing::new([0; 36]);
+    hasher.finalize_xof().fill(&mut *output);
     let (mut key, mut id) = (Wiped(Key([0; 32])), [0; 4]);
-    reader.fill(&mut key.0.0);
-    reader.fill(&mut id);
+    key.0.0.copy_from_slice(&output[..32]);
+    id.copy_from_slice(&output[32..]);
     Secret { key, id: SessionId(id), serial: KeySerial::default() }
 }
 

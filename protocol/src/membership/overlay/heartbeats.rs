@@ -16,7 +16,6 @@ use crate::datagram::outbox::is_near;
 use crate::effects::Effects;
 use crate::ids::{NodeId, PeerAddr};
 use crate::membership::Membership;
-use crate::membership::peer_list::PeerList;
 use crate::membership::peers::{Peer, PeerStatus, rtt_allowance};
 use crate::report::Event;
 use crate::time::Monotonic;
@@ -178,10 +177,9 @@ impl Membership {
         self.send_beat_only(fx, node);
         let is_outdated = self.peers.get(node).is_some_and(|peer| self.overlay.needs_list(peer));
         if is_outdated && self.overlay.list_bytes_sent < LIST_BYTES_PER_ROUND {
-            let list_frame = Frame::Neighbours(self.neighbours_for(node));
-            let bytes = fx.outbox.encode(&list_frame).len();
-            if self.overlay.reserve_list_bytes(bytes) {
-                fx.send(node, &list_frame);
+            let list_frame = fx.outbox.encode(&Frame::Neighbours(self.neighbours_for(node)));
+            if self.overlay.reserve_list_bytes(list_frame.len()) {
+                fx.outbox.put(node, list_frame);
                 self.advertise_to(fx, node);
             }
         }
@@ -189,7 +187,11 @@ impl Membership {
 
     /// Sends one neighbour an unscheduled heartbeat and the component id, and queues a summary.
     pub(in crate::membership) fn greet(&mut self, fx: &mut Effects, node: NodeId) {
-        self.update_list();
+        // The list matters only while it can be sent. A hub would otherwise sort all its neighbours
+        // to greet each one.
+        if self.overlay.list_bytes_sent < LIST_BYTES_PER_ROUND {
+            self.update_list();
+        }
         self.send_beat(fx, node);
         fx.send(node, &Frame::Component(self.component(fx.now)));
         // A datagram may hold thousands of heartbeats: one summary answers them all.
@@ -216,9 +218,9 @@ impl Membership {
             let second = links.remove(1);
             links.push(second);
         }
-        let list: PeerList = links.into_iter().map(|(_, peer)| peer).collect();
-        if list != self.overlay.list || spare != self.overlay.list_spare {
-            self.overlay.list = list;
+        let list = links.iter().map(|(_, peer)| *peer);
+        if !list.clone().eq(self.overlay.list.iter()) || spare != self.overlay.list_spare {
+            self.overlay.list = list.collect();
             self.overlay.list_spare = spare;
             self.overlay.version += 1;
         }

@@ -25,8 +25,10 @@ impl Simulation {
             |by| self.queue.ahead(by).filter(|(_, event)| !matches!(event, Event::Packet(_)));
         if let Some((index, event)) = ahead(3) {
             fetch(memory_of(&self.members[index as usize]));
-            if let Event::Datagram { bytes, .. } = event {
-                fetch(memory_of(&**bytes));
+            match event {
+                Event::Datagram { bytes, .. } => fetch(memory_of(&**bytes)),
+                Event::Short { start, end, .. } => fetch(memory_of(self.queue.bytes(*start..*end))),
+                _ => {}
             }
         }
         let node = |by| {
