@@ -443,8 +443,9 @@ mod golden {
     #[test]
     fn sends_heartbeats_and_neighbour_lists() {
         let asking = Bench::new().pass(100);
-        let first = [8, 10].map(|node| [ASKING, TIMESTAMP].map(|frame| (addr(node), hex(frame))));
-        assert_eq!(asking, first.concat());
+        // The timestamp is that of the first tick, at 1,000 µs.
+        let first = |node| [ASKING, "15 fb e803"].map(|frame| (addr(node), hex(frame)));
+        assert_eq!(asking, [first(8), first(10)].concat());
         let sent = Bench::new().joined().pass(200);
         assert!(sent.contains(&(addr(8), hex(NEIGHBOURS))));
         let mut up_to_date = Bench::new().joined();

@@ -113,7 +113,7 @@ impl Membership {
                 continue;
             }
             let rtt = fx.sessions.rtt(node);
-            let needs_rtt = peer.rtt_schedule.on_heartbeat(rtt, &fx.config.timing);
+            let needs_rtt = peer.rtt_schedule.on_heartbeat(fx, node, is_loopback);
             let needs_features = !is_loopback && fx.sessions.supports(node, CHUNKS).is_none();
             if needs_rtt {
                 fx.send_timestamp(node);
@@ -121,7 +121,8 @@ impl Membership {
             if needs_features {
                 fx.send(node, &fx.capability_probe());
             }
-            if needs_rtt || needs_features {
+            // On loopback, a first timestamp is repeated with every heartbeat: it was probably lost.
+            if (needs_rtt && (rtt.latest().is_some() || !is_loopback)) || needs_features {
                 peer.rtt_schedule.on_measurement_sent(fx.now, rtt, &fx.config.timing);
             }
         }

@@ -48,11 +48,15 @@ impl RttSchedule {
         self.awaited_until = Monotonic::default();
     }
 
-    /// Counts a heartbeat, and returns whether it should carry a timestamp.
-    pub(crate) fn on_heartbeat(&mut self, rtt: RoundTrip, timing: &Timing) -> bool {
+    /// Counts a heartbeat to `peer`, and returns whether it should carry a timestamp.
+    pub(crate) fn on_heartbeat(&mut self, fx: &Effects, peer: NodeId, is_loopback: bool) -> bool {
         self.heartbeats_since_sample = self.heartbeats_since_sample.saturating_add(1);
+        let rtt = fx.sessions.rtt(peer);
+        let Some(latest) = rtt.latest() else { return true };
+        // Between hosts, a long RTT is plausible if the other peers have one too.
+        let usual = fx.sessions.overall_rtt().smoothed().filter(|_| !is_loopback);
+        let is_doubtful = latest > CONFIRM_ABOVE.max(usual.unwrap_or_default() * 2);
         let is_old = self.heartbeats_since_sample > HEARTBEATS_PER_SAMPLE;
-        rtt.latest().is_none_or(|latest| rtt.has_jumped() && latest > CONFIRM_ABOVE)
-            || (is_old && !allowance(rtt, timing).is_zero())
+        (rtt.has_jumped() && is_doubtful) || (is_old && !rtt_allowance(fx, peer).is_zero())
     }
 }
