@@ -44,9 +44,6 @@ const LOST_ROOTS_MAX: usize = 8;
 const EARLY_SHUFFLES: u8 = 2;
 /// The minimum interval between announcements of a new root.
 const ANNOUNCE_INTERVAL_MIN: Duration = Duration::from_millis(10);
-/// A node announces no root for this long after its start. Nodes that start together would
-/// otherwise pass on many short-lived roots while they greet each other and relay first messages.
-const ANNOUNCE_AFTER: Duration = Duration::from_millis(100);
 
 /// This node's view of its component of the overlay.
 #[derive(Debug)]
@@ -87,7 +84,7 @@ impl PartitionDetection {
             compare_again_with: None,
             early_shuffles: 0,
             announcement_due: false,
-            quiet_until: now + ANNOUNCE_AFTER,
+            quiet_until: now,
         }
     }
 

@@ -216,20 +216,20 @@ impl Plan {
         }
     }
 
-    /// Waits for a period without deliveries, and counts its datagrams. Deliveries can occur at
-    /// rest: with low retention limits, a shuffle partner may supply messages that all neighbours
-    /// have evicted.
+    /// Waits for a period without deliveries or detected failures, and counts its datagrams. Both
+    /// can occur at rest: with low retention limits, a shuffle partner may supply messages that all
+    /// neighbours have evicted, and a neighbour that was being waited for may turn out to be dead.
     fn datagrams_at_rest(simulation: &mut Simulation) -> Result<u64, Box<dyn Error>> {
-        let mut delivered_before = simulation.counters().delivered;
+        let activity = |it: &Simulation| (it.counters().delivered, it.counters().peers_dead);
         for _ in 0..REST_WITHIN.as_secs() / QUIET_FOR.as_secs() {
+            let earlier = activity(simulation);
             let before = simulation.traffic().datagrams;
             simulation.run_for(QUIET_FOR)?;
-            let delivered = simulation.counters().delivered;
-            if std::mem::replace(&mut delivered_before, delivered) == delivered {
+            if activity(simulation) == earlier {
                 return Ok(simulation.traffic().datagrams - before);
             }
         }
-        Err("at rest, and messages are still delivered".into())
+        Err("at rest, and messages are still delivered or peers declared dead".into())
     }
 
     /// At rest, a network sends a few datagrams per link and second: heartbeats from each end,
