@@ -25,6 +25,8 @@ pub(crate) enum Ack {
     Queued,
     /// Awaited because the message was offered.
     Offered,
+    /// Not awaited, because the copy was dropped while the peer was unreachable.
+    Dropped,
     /// Not awaited: the peer has the message or cannot receive it.
     Settled,
 }

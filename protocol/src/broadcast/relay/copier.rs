@@ -83,7 +83,7 @@ impl<'a> Copier<'a> {
             if !is_sent && is_awaited && is_unreachable() {
                 on_link.sent_bare = on_link.sent_bare.saturating_add(1);
                 if is_first {
-                    on_link.ack = Ack::Settled;
+                    on_link.ack = Ack::Dropped;
                 }
                 continue;
             }
