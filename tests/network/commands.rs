@@ -193,7 +193,8 @@ fn paused_node_resumes() {
 fn relay_stores_forwarded_message() {
     let lab = Lab::new();
     lab.start("circular -n 4 --timing ack-timeout-min=60min --timing ack-timeout-max=60min");
-    // Node 3 can get a message only through node 2, and only the copy from node 1 wakes node 2.
+    // Node 2 relays a message before it stores it, and must store it without a further wake-up.
+    // These faults make node 2 the only route to node 3, and keep node 3's copy from waking node 2.
     lab.ok("inject-faults --from 3 --to 2 --loss 100%");
     lab.ok("inject-faults --from 4 --to 3 --loss 100%");
     for text in ["pear", "plum", "banana"] {

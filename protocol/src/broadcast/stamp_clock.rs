@@ -8,8 +8,9 @@ use std::time::Duration;
 
 use crate::time::{Monotonic, Now};
 
-/// A smaller lead is left to the wall clock to catch up with. Otherwise the ordinary differences
-/// between synchronised clocks would give every message an annotation.
+/// The clock's lead is how far it is ahead of the wall clock. Up to this lead, stamps advance with
+/// the wall clock, waiting for it to catch up if necessary. Otherwise the ordinary differences
+/// between synchronised clocks would give every message a lead, which takes extra bytes to send.
 const LEAD_MIN: Duration = Duration::from_millis(100);
 /// The clock loses one part in this many. That is more than the 500 ppm by which NTP slews a clock,
 /// so the fastest host cannot make the lead grow.
@@ -54,8 +55,8 @@ impl StampClock {
         }
     }
 
-    /// Returns the time that follows from the stamps alone, or 0 if there has been none. A wrong
-    /// wall clock does not enter it until its node sends a message.
+    /// Returns `base` advanced to `now`, or 0 if there has been no stamp. This does not read the
+    /// wall clock, so a wrong one affects the result only once its node has stamped a message.
     pub(crate) fn running(&self, now: Monotonic) -> u64 {
         if self.base == 0 { 0 } else { self.base.saturating_add(advance_in(now.since(self.since))) }
     }

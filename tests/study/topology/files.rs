@@ -167,6 +167,9 @@ fn reads_topology_from_stdin() {
     assert_eq!((&json["node_count"], &json["coverage"]), (&3.into(), &1.0.into()));
 }
 
+/// Tests of the parser itself. `Leave` holds the options that permit a directed or disconnected
+/// graph, and `Unread` is the error. In the result, `told` lists notices about what was changed or
+/// ignored, and `particulars` holds the file's name, node labels and link properties.
 mod reading {
     use super::*;
 

@@ -21,9 +21,9 @@ impl SignalKind {
     pub const CALL: Self = Self(Kind::Standard(frame::Signal::Call));
     /// The reply to a [`CALL`](Self::CALL). It is idle traffic.
     pub const ANSWER: Self = Self(Kind::Standard(frame::Signal::Answer));
-    /// Feedback that the receiver's copies of these messages were new.
+    /// Feedback on copies: the signal's sender got these messages, and they were new to it.
     pub const NEWS: Self = Self(Kind::Standard(frame::Signal::News));
-    /// Feedback that the receiver's copies of these messages were duplicates.
+    /// Feedback on copies: the signal's sender got these messages, but already had them.
     pub const KNOWN: Self = Self(Kind::Standard(frame::Signal::Known));
     /// The sender has these messages (IHAVE).
     pub const ANNOUNCE: Self = Self(Kind::Standard(frame::Signal::Announce));
@@ -64,8 +64,8 @@ impl<'a> Signal<'a> {
         self.kind
     }
 
-    /// Returns the messages that the signal names, each with its value. This node may not know
-    /// them.
+    /// Returns the ids of the messages that the signal names, each with a number whose meaning
+    /// depends on the signal, such as a hop count. They may include messages unknown to this node.
     #[must_use]
     pub fn about(&self) -> &'a [About] {
         self.about

@@ -11,7 +11,8 @@ pub(crate) const DERIVATION_STACK_BYTES: usize = 32 << 10;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct KeySerial(u32);
 
-/// A node's keys and security options. Allocated only if the node has more than its configured key.
+/// A node's keys and security options. A node has no keyring, and just uses its configured key,
+/// until the driver sets security options or keys, or reports a key error.
 #[derive(Debug)]
 pub(crate) struct Keyring {
     pub(crate) security: Security,
@@ -96,7 +97,8 @@ impl Keyring {
     }
 }
 
-/// Overwrites a removed key with a value that is equally secret but not valid as a network key.
+/// Replaces a removed key with a hash of it. The hash authenticates nothing in the network, but is
+/// still secret, so the node can go on using it to make its nonces unpredictable.
 pub(crate) fn retire(key: &mut Key) {
     *key = derive("gossip-network 2026 retired key v1", &[&key.0]).0;
 }

@@ -17,8 +17,8 @@ fn key_ids(table: &Table, from: u32) -> Vec<[u8; 2]> {
     ids
 }
 
-/// Simultaneous hellos create two sessions. Each end sends in one of them, and in that session
-/// receives only key exchange messages.
+/// Simultaneous hellos create two sessions, and each end sends its data in a different one. An end
+/// must keep rekeying its session, although the peer sends only key exchange messages in it.
 #[test]
 fn rekeys_after_simultaneous_hellos() {
     let mut table = line(&[Encryption::Required; 2]);
@@ -74,7 +74,8 @@ fn reply_arrives_after_long_silence() {
     assert_eq!(table.count(|c| c.dropped_session), 0);
 }
 
-/// A host with several addresses must respond from the address that received the request.
+/// A key exchange message must count as received in a session. The driver then remembers the local
+/// address at which it arrived, so that a host with several addresses responds from that one.
 #[test]
 fn key_exchange_validates_address() {
     let mut table = Table::with_links(2, &[(1, 2)]).secured(Encryption::Required);

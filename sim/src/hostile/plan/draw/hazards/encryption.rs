@@ -28,7 +28,8 @@ pub fn security(rng: &mut Xoshiro256PlusPlus, nodes: u32) -> Vec<Security> {
     let modes = modes[rng.random_range(0..modes.len())];
     let mut security = Security::default();
     security.label = rng.random_bool(0.5).then(|| "drawn".into());
-    // Shorter intervals would exceed the bound on idle traffic; `encryption` tests those.
+    // Shorter intervals would exceed the bound on idle traffic. They are tested in
+    // `tests/sim/encryption.rs`.
     security.rekey_after = Duration::from_secs([30, 120][rng.random_range(0..2)]);
     let mut draw = |_| {
         security.encryption = modes[rng.random_range(0..2)];
@@ -37,8 +38,9 @@ pub fn security(rng: &mut Xoshiro256PlusPlus, nodes: u32) -> Vec<Security> {
     (0..nodes).map(&mut draw).collect()
 }
 
-/// Draws a key rotation as a sequence of nodes and their new keys, which may be empty. Each step
-/// reaches all nodes before the next begins.
+/// Draws a key rotation as a sequence of changes, each a node and its new key list. Each step of
+/// the rotation reaches all nodes before the next begins. Some draws have no rotation, and
+/// return an empty sequence.
 pub fn rotation(rng: &mut Xoshiro256PlusPlus, nodes: u32) -> Vec<(u32, Keys)> {
     let (mut changes, mut order) = (Vec::new(), (1..=nodes).collect::<Vec<_>>());
     if rng.random_bool(0.6) {
