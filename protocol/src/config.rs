@@ -520,13 +520,14 @@ table! {
     /// Default: 2s.
     ack_timeout_max = Duration::from_secs(2);
     /// Acknowledgement timeout until an acknowledgement has been timed, if longer than 16 RTTs.
+    /// Until an RTT is known, the maximum timeout applies instead.
     ///
     /// Shorter values cause spurious probes for the first messages; longer ones detect their loss
     /// later.
     ///
     /// Default: 100ms.
     ack_timeout_initial = Duration::from_millis(100);
-    /// Maximum backoff between probes about an unacknowledged message.
+    /// Maximum backoff between probes about an unacknowledged message, unless the RTT is longer.
     ///
     /// Longer values send less over a dead link; shorter ones notice its recovery sooner. Typically
     /// 500 ms to 10 s.

@@ -176,11 +176,9 @@ fn run_replay(global: &Global, args: &Args, path: &Path, seed: u64) -> Result<()
 fn run_once(global: &Global, args: &Args, case: &Case, seed: u64) -> Result<(), Error> {
     let setup = Setup::single(case, seed)?;
     let Setup { topology, experiment, .. } = &setup;
-    // These two take seconds on a large graph. There are no results yet, so a signal may simply end
-    // the process.
+    let observer: &dyn Observer = &interrupt::watch()?;
     let figures = Figures::of(&topology.graph);
     let mut running = experiment.begin_with(&topology.graph, &case.workload(experiment));
-    let observer: &dyn Observer = &interrupt::watch()?;
     let mut capture = args.capture.as_deref().map(CaptureFile::create).transpose()?;
     let mut progress = observer.on_start(Backend::Simulator);
     if capture.is_some() {
