@@ -257,6 +257,8 @@ fn reports_paused_and_killed_members() {
     }
     let trace = &lab.json(&format!("trace-message {id} {SHORT_TIMEOUT}"))["traces"][0];
     assert_eq!(trace["clocks"]["corrected"], false, "its origin was killed");
+    // The two nodes lack this message, whether or not they have been declared dead by now.
+    let id = send(&hosts[0], "banana");
     assert_exits_with_1_and_names(
         &lab.run(&format!("wait-message {id} {SHORT_TIMEOUT}")),
         NUMBERS[2],
