@@ -19,7 +19,7 @@ fn hush_json(lab: &Lab, line: &str) -> Value {
 fn runs_on_both_backends() {
     let lab = Lab::new();
     let line = format!(
-        "compare-strategies full -n 12 --world both --strategies flood,hush:fanout=1,wait=300ms \
+        "compare-strategies full -n 12 --world both --strategies flood,hush:fanout=1,wait=1s \
          --repair off --runs 1 --seed 1 --ports-origin {}",
         lab.ports_origin()
     );
