@@ -154,7 +154,10 @@ impl Repair {
         if peer.offers.is_empty() || peer.asked > wanted_max * 3 / 4 {
             return false;
         }
-        let wait = want_wait(fx, links, from);
+        // A first reply may need an exchange of features, and takes longer than the RTT suggests.
+        let is_first = peer.replied_at == Monotonic::default() && links.watched == 0;
+        let least = if is_first { fx.config.timing.ack_timeout_initial } else { Duration::ZERO };
+        let wait = want_wait(fx, links, from).max(least);
         // On a lossy network, a repeated offer more likely indicates loss than a long RTT.
         let unknown = if links.watched > 0 { Duration::ZERO } else { wait / 2 };
         let rtt = fx.sessions.rtt(from).latest().unwrap_or(unknown);
