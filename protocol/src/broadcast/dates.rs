@@ -78,10 +78,16 @@ fn send_dates(fx: &mut Effects, to: NodeId, dates: &[(Origin, Date)]) {
 impl Broadcast {
     /// Notes the ids that a peer names as evicted, and prompts it to date them if they are news.
     pub(super) fn expect_evicted(&mut self, fx: &mut Effects, from: NodeId, ranges: &[IdRange]) {
-        let awaited = |it: &Self| it.delivery.as_ref().map_or(0, |it| it.gaps.awaited_senders());
-        let before = awaited(self);
-        self.expect_all(fx, ranges);
-        if awaited(self) > before && self.links.to(from).is_none() {
+        let highest =
+            |it: &Self, origin| it.delivery.as_ref().map_or(0, |it| it.gaps.highest(origin));
+        let mut is_news = false;
+        for range in ranges {
+            // A date covers only earlier messages, so a higher id of an awaited sender is news too.
+            let before = highest(self, range.origin);
+            self.expect_all(fx, &[*range]);
+            is_news |= highest(self, range.origin) > before;
+        }
+        if is_news && self.links.to(from).is_none() {
             fx.send(from, &fx.capability_probe());
         }
     }
