@@ -531,8 +531,6 @@ impl Harness {
         for (to, datagram) in self.out.datagrams() {
             self.transfers.on_output(&self.node, to, datagram);
         }
-        let counts = self.faults.treat(self.now.monotonic, &mut self.out);
-        self.node.count_faults(counts);
         let (mut datagrams, mut bytes) = (0, 0);
         for (_, datagram) in self.out.datagrams() {
             assert!(datagram.len() <= UDP_PAYLOAD_BYTES_MAX, "a datagram that cannot be sent");
@@ -544,6 +542,9 @@ impl Harness {
         assert!(datagrams < 1_000, "{datagrams} datagrams at once");
         assert!(bytes < (256 << 10) + 64 * self.fed, "{bytes} bytes for {} received", self.fed);
         self.fed = 0;
+        // After the bound, because a delay rule releases the output of many flushes at once.
+        let counts = self.faults.treat(self.now.monotonic, &mut self.out);
+        self.node.count_faults(counts);
         for event in self.out.events.drain(..) {
             if let Event::Delivered { id, payload, .. } = &event {
                 self.transfers.on_delivered(*id, payload);
