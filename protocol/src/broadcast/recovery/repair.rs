@@ -154,10 +154,7 @@ impl Repair {
         if peer.offers.is_empty() || peer.asked > wanted_max * 3 / 4 {
             return false;
         }
-        // A first reply may need an exchange of features, and takes longer than the RTT suggests.
-        let is_first = peer.replied_at == Monotonic::default() && links.watched == 0;
-        let least = if is_first { fx.config.timing.ack_timeout_initial } else { Duration::ZERO };
-        let wait = want_wait(fx, links, from).max(least);
+        let wait = want_wait(fx, links, from);
         // On a lossy network, a repeated offer more likely indicates loss than a long RTT.
         let unknown = if links.watched > 0 { Duration::ZERO } else { wait / 2 };
         let rtt = fx.sessions.rtt(from).latest().unwrap_or(unknown);
@@ -174,8 +171,8 @@ impl Repair {
             if let Some(wanted) = self.wanted.get_mut(&id) {
                 // A message is requested from one peer at a time. A repeated offer from that peer
                 // means that the request or its reply was lost, unless the request and the offer
-                // crossed.
-                if wanted.asked == from && at.since(wanted.at) > rtt * 9 / 8 {
+                // crossed, or the peer is still working through its queue.
+                if wanted.asked == from && at.since(wanted.at.max(peer.replied_at)) > rtt * 9 / 8 {
                     (wanted.at, wanted.until) = (at, until);
                     requests.push(id);
                 } else if wanted.asked != from && !wanted.others.contains(&from) {
