@@ -85,7 +85,8 @@ fn run(seed: u64, hazards: &[Hazard]) {
 fn random_faults() {
     let Some(seed) = seed_from_env() else {
         SEEDS.for_each(|seed| run(seed, &hazards::enabled()));
-        let hazards = hazards::enabled_except(&[
+        // These hazards did not exist when the regression seeds were found.
+        let later = [
             "applications",
             "encryption",
             "batching",
@@ -94,19 +95,10 @@ fn random_faults() {
             "mixed-limits",
             "drains",
             "short-lived-senders",
-        ]);
+        ];
+        let hazards = hazards::enabled_except(&later);
         REGRESSION_SEEDS_WITH_HOSTS.into_iter().for_each(|seed| run(seed, &hazards));
-        let hazards = hazards::enabled_except(&[
-            "hosts",
-            "applications",
-            "encryption",
-            "batching",
-            "stepping-clocks",
-            "restored-backups",
-            "mixed-limits",
-            "drains",
-            "short-lived-senders",
-        ]);
+        let hazards = hazards::enabled_except(&[&later[..], &["hosts"]].concat());
         REGRESSION_SEEDS_WITH_HAZARDS.into_iter().for_each(|seed| run(seed, &hazards));
         REGRESSION_SEEDS.into_iter().for_each(|seed| run(seed, &[]));
         return;

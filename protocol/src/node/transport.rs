@@ -9,6 +9,7 @@ impl Node {
     ///
     /// Call it when the paths to the peers are known to have changed, for example because a fault
     /// rule adds a delay. Otherwise the node finds out through a round of spurious probes.
+    #[doc(hidden)]
     pub fn on_paths_changed(&mut self, now: crate::time::Now) {
         self.fx.set_time(now);
         self.fx.sessions.forget_rtts();

@@ -425,6 +425,7 @@ impl PayloadClient {
     /// # Errors
     ///
     /// The same as [`Client::ask`].
+    #[doc(hidden)]
     pub fn highest_stamp(&mut self) -> Result<Option<Stamp>, Error> {
         Ok(self.ask_named::<Option<Stamp>>("highest-stamp", &())?.flatten())
     }
