@@ -69,18 +69,18 @@ impl Drop for Listening {
 
 /// Returns a reader that fails once `time` has passed.
 pub(crate) fn timed(stream: &mut TcpStream, time: Duration) -> impl Read {
-    Timed { stream, over: crossbeam_channel::after(time) }
+    DeadlineStream { stream, expired: crossbeam_channel::after(time) }
 }
 
 /// See [`timed`]. `T` is the deadline channel's unused message type.
-struct Timed<'a, T> {
+struct DeadlineStream<'a, T> {
     stream: &'a mut TcpStream,
-    over: Receiver<T>,
+    expired: Receiver<T>,
 }
 
-impl<T> Read for Timed<'_, T> {
+impl<T> Read for DeadlineStream<'_, T> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if self.over.try_recv().is_ok() {
+        if self.expired.try_recv().is_ok() {
             return Err(ErrorKind::TimedOut.into());
         }
         self.stream.read(buffer)

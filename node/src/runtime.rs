@@ -80,7 +80,7 @@ use subscribers::{Subscriber, Subscribers};
 /// holds 256 and overflows silently in a burst.
 pub const RECEIVE_BUFFER_BYTES: usize = 4 << 20;
 /// The most blocking receives in a row before the loop checks again for a backlog of datagrams.
-const LONE_MAX: u8 = 8;
+const BLOCKING_RECEIVES_MAX: u8 = 8;
 /// The most datagrams received before flushing.
 const DRAIN_MAX: usize = 64;
 /// The most commands served between two socket reads.
@@ -90,7 +90,7 @@ const WAIT_MAX: Duration = Duration::from_secs(60);
 /// The minimum read timeout.
 const READ_TIMEOUT_MIN: Duration = Duration::from_millis(1);
 /// Deadlines nearer than this may need a precise timer.
-const SOON: Duration = Duration::from_millis(100);
+const PRECISE_TIMER_WITHIN: Duration = Duration::from_millis(100);
 /// The pause after a receive error, to avoid spinning.
 const ERROR_BACKOFF: Duration = Duration::from_millis(1);
 
@@ -158,14 +158,14 @@ pub struct Runtime {
     read_timeout: Duration,
     timed_out: bool,
     /// Blocking receives since the last check for a backlog.
-    lone: u8,
-    /// Whether this iteration relayed a lone message (one with no backlog) to several peers.
+    blocking_receives: u8,
+    /// Whether this iteration relayed a message with no backlog behind it to several peers.
     fanned_out: bool,
     /// Whether to call [`yield_cpu`] when `fanned_out` is set. Only launched nodes do, because they
     /// share a host with their peers.
     yields: bool,
     state: State,
-    secured: security::Secured,
+    security_state: security::SecurityState,
     handover_timeout: Duration,
     /// The messages that no other node had confirmed when the handover ended.
     unshared: Vec<MessageId>,
@@ -249,11 +249,11 @@ impl Runtime {
             confirm_by: options.confirm_within.map(|within| now.monotonic + within),
             read_timeout: Duration::MAX,
             timed_out: false,
-            lone: 0,
+            blocking_receives: 0,
             fanned_out: false,
             yields: options.confirm_within.is_some(),
             state: State::Running,
-            secured: security::Secured::default(),
+            security_state: security::SecurityState::default(),
             handover_timeout: HANDOVER_TIMEOUT,
             unshared: Vec::new(),
             #[cfg(feature = "control")]
@@ -505,7 +505,7 @@ impl Runtime {
     /// had to be waited for is relayed immediately. Checking an empty socket wastes a system call,
     /// so the next few checks are skipped.
     fn receive(&mut self, before: Now, buffer: &mut [u8], out: &mut Outputs) -> Now {
-        if self.lone == 0 {
+        if self.blocking_receives == 0 {
             let mut recv_one = || self.recv_one(RecvFlags::DONTWAIT, buffer, None);
             if let Some(now) = (0..DRAIN_MAX).map_while(|_| recv_one()).last() {
                 return now;
@@ -516,7 +516,11 @@ impl Runtime {
         // Without a wait, batch the output with the rest of this iteration.
         let arrived_at = self.recv_one(flags, buffer, waited.map(|_| out));
         self.timed_out = arrived_at.is_none() && flags.is_empty();
-        self.lone = if arrived_at.is_none() { 0 } else { (self.lone + 1) % LONE_MAX };
+        self.blocking_receives = if arrived_at.is_none() {
+            0
+        } else {
+            (self.blocking_receives + 1) % BLOCKING_RECEIVES_MAX
+        };
         arrived_at.unwrap_or_else(|| self.clock.now())
     }
 
@@ -534,7 +538,7 @@ impl Runtime {
                 if let Some(from) = from.filter(|from| bytes > 0 || !self.queue.is_self(*from)) {
                     let bytes = &buffer[..bytes];
                     match alone {
-                        Some(out) => self.on_lone_datagram(now, from, bytes, out),
+                        Some(out) => self.on_single_datagram(now, from, bytes, out),
                         None => self.node.receive(now, from, bytes),
                     }
                     if let (Some(at), Some(sources)) = (at, self.socket.sources()) {
@@ -555,7 +559,7 @@ impl Runtime {
 
     /// Handles a datagram that has no backlog behind it. A new message is relayed before it is
     /// stored.
-    fn on_lone_datagram(&mut self, now: Now, from: SocketAddr, bytes: &[u8], out: &mut Outputs) {
+    fn on_single_datagram(&mut self, now: Now, from: SocketAddr, bytes: &[u8], out: &mut Outputs) {
         let (mut fault_counts, mut refused) = (FaultCounts::default(), 0);
         let Self { node, socket, faults, fanned_out, .. } = self;
         node.receive_alone(now, from, bytes, out, &mut |out| {
@@ -591,7 +595,7 @@ impl Runtime {
         if time.is_zero() || self.queue.has_waiting() {
             return None;
         }
-        if time < SOON && (self.node.sees_losses() || self.faults.holds_any()) {
+        if time < PRECISE_TIMER_WITHIN && (self.node.sees_losses() || self.faults.holds_any()) {
             let time = Timespec::try_from(time).ok();
             // Whatever the result, the socket is read next.
             let _ = poll(&mut [PollFd::new(&self.socket, PollFlags::IN)], time.as_ref());

@@ -31,7 +31,7 @@ use redb::{Database, ReadableDatabase, StorageBackend, WriteTransaction};
 
 use self::device::Device;
 use self::directory::{Directory, State};
-use self::error::Fault;
+use self::error::ErrorCause;
 pub use self::error::StorageError;
 use self::header::Header;
 pub(crate) use self::identity::Identity;
@@ -138,7 +138,7 @@ impl DataDir {
                     let owner = contents.identity.as_deref().and_then(Identity::decode);
                     if let Some(owner) = owner.filter(|it| node.is_some_and(|node| node != it.node))
                     {
-                        return Err(Fault::OtherNode(owner.node));
+                        return Err(ErrorCause::OtherNode(owner.node));
                     }
                     // The creator may have been killed between its rename and its sync.
                     directory.sync()?;
@@ -148,7 +148,7 @@ impl DataDir {
             let database = Some(database);
             Ok((Self { database, device, directory, failed_bytes: 0, commits: 0 }, contents))
         };
-        open().map_err(|fault: Fault| fault.at(path))
+        open().map_err(|fault: ErrorCause| fault.at(path))
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -165,7 +165,7 @@ impl DataDir {
         self.try_commit(batch).map_err(|fault| fault.at(self.directory.path()))
     }
 
-    fn try_commit(&mut self, batch: &Batch) -> Result<(), Fault> {
+    fn try_commit(&mut self, batch: &Batch) -> Result<(), ErrorCause> {
         if self.commits >= COMMITS_PER_OPEN {
             self.database = None;
         }
@@ -187,7 +187,7 @@ impl DataDir {
     }
 
     /// Pages need no [`verify`] here: redb's own repair checks them if anything was committed.
-    fn reopen(&mut self) -> Result<Database, Fault> {
+    fn reopen(&mut self) -> Result<Database, ErrorCause> {
         self.commits = 0;
         tracing::debug!(path = %self.directory.path().display(), "reopening the database");
         Header::read(self.device.file().as_ref())?;
@@ -195,7 +195,7 @@ impl DataDir {
     }
 }
 
-fn create(directory: &Directory, device: &Device) -> Result<Database, Fault> {
+fn create(directory: &Directory, device: &Device) -> Result<Database, ErrorCause> {
     // Discards what an interrupted creation left.
     device.file().set_len(0)?;
     let database = open_database(device.backend())?;
@@ -205,7 +205,7 @@ fn create(directory: &Directory, device: &Device) -> Result<Database, Fault> {
 }
 
 /// Checks every page that the last commit refers to and reads the contents, without writing.
-fn verify(device: &Device) -> Result<Contents, Fault> {
+fn verify(device: &Device) -> Result<Contents, ErrorCause> {
     let header = Header::read(device.file().as_ref())?;
     let overlay = Overlay::new(Arc::clone(device.file()))?;
     overlay.write(0, &header.forcing_verification())?;
@@ -213,14 +213,14 @@ fn verify(device: &Device) -> Result<Contents, Fault> {
     tables::load(&database.begin_read()?)
 }
 
-fn open_database(backend: impl StorageBackend) -> Result<Database, Fault> {
+fn open_database(backend: impl StorageBackend) -> Result<Database, ErrorCause> {
     Ok(Database::builder().set_cache_size(CACHE_BYTES).create_with_backend(backend)?)
 }
 
 fn transact(
     database: &Database,
-    change: impl FnOnce(&WriteTransaction) -> Result<(), Fault>,
-) -> Result<(), Fault> {
+    change: impl FnOnce(&WriteTransaction) -> Result<(), ErrorCause>,
+) -> Result<(), ErrorCause> {
     let mut transaction = database.begin_write()?;
     // Two-phase commit costs a second fsync. Without it, damage to the last commit cannot be
     // distinguished from a crash during that commit, and redb would silently roll it back.

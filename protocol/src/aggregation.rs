@@ -5,15 +5,15 @@
 //!
 //! Each node starts with a *mass*: a value and a weight. Partners exchange mass in rounds until
 //! value / weight is the same everywhere; the initial weights select the function
-//! (`Aggregate::mass`). A node's state in one aggregation is a [`Part`], whose module implements
-//! the exchange and explains why mass is conserved.
+//! (`Aggregate::mass`). A node's state in one aggregation is a [`Participant`], whose module
+//! implements the exchange and explains why mass is conserved.
 //!
 //! An aggregation starts at one node, and each node that joins notifies its neighbours. A node that
 //! misses the notification joins when a partner first contacts it.
 
 use std::collections::BTreeMap;
 
-use part::Part;
+use participant::Participant;
 use rand::rngs::Xoshiro256PlusPlus;
 
 use crate::datagram::frame::{Frame, Share, Step};
@@ -23,10 +23,10 @@ use crate::report::{AggregationId, AggregationInfo, AggregationTask};
 use crate::time::Monotonic;
 use crate::time::timers::Due;
 
-mod part;
+mod participant;
 
 /// The nodes that this node can exchange mass with.
-pub(crate) trait Others {
+pub(crate) trait AggregationPeers {
     /// Picks a random partner.
     fn draw(&self, rng: &mut Xoshiro256PlusPlus) -> Option<NodeId>;
 
@@ -40,7 +40,7 @@ pub(crate) struct Aggregation {
     /// The value that this node contributes.
     pub(crate) value: f64,
     /// Running and recently finished aggregations.
-    parts: BTreeMap<AggregationId, Part>,
+    participants: BTreeMap<AggregationId, Participant>,
     /// The number of aggregations started at this node.
     started: u32,
     due: Due,
@@ -56,7 +56,7 @@ impl Aggregation {
     pub(crate) fn start(
         &mut self,
         fx: &mut Effects,
-        others: &dyn Others,
+        others: &dyn AggregationPeers,
         task: AggregationTask,
     ) -> Option<AggregationId> {
         let id = AggregationId { starter: fx.me(), number: self.started + 1 };
@@ -69,20 +69,20 @@ impl Aggregation {
 
     /// The local progress of an aggregation, or `None` if it is unknown or has expired.
     pub(crate) fn progress(&self, id: AggregationId) -> Option<AggregationInfo> {
-        self.parts.get(&id).map(Part::progress)
+        self.participants.get(&id).map(Participant::progress)
     }
 
     /// Stops initiating exchanges for an aggregation.
     pub(crate) fn end(&mut self, id: AggregationId) {
-        if let Some(part) = self.parts.get_mut(&id) {
-            part.end();
+        if let Some(participant) = self.participants.get_mut(&id) {
+            participant.end();
         }
     }
 
     /// The number of running and recently finished aggregations.
     #[cfg(any(test, feature = "inspect"))]
     pub(crate) fn len(&self) -> usize {
-        self.parts.len()
+        self.participants.len()
     }
 
     /// Joins an aggregation at `round`, and notifies the neighbours. Returns false if the limit is
@@ -90,22 +90,22 @@ impl Aggregation {
     fn join(
         &mut self,
         fx: &mut Effects,
-        others: &dyn Others,
+        others: &dyn AggregationPeers,
         id: AggregationId,
         task: AggregationTask,
         round: u32,
     ) -> bool {
-        if self.parts.len() >= fx.config.limits.aggregations_max {
+        if self.participants.len() >= fx.config.limits.aggregations_max {
             fx.counters.limit_aggregations_refused += 1;
             return false;
         }
-        let part = Part::new(fx, (id, task), self.value, round);
-        let start = Frame::Share(part.share(Step::Start));
+        let participant = Participant::new(fx, (id, task), self.value, round);
+        let start = Frame::Share(participant.share(Step::Start));
         for neighbour in others.neighbours() {
             fx.send(neighbour, &start);
         }
-        self.due.at(part.due());
-        self.parts.insert(id, part);
+        self.due.at(participant.due());
+        self.participants.insert(id, participant);
         true
     }
 
@@ -113,31 +113,35 @@ impl Aggregation {
     pub(crate) fn on_share(
         &mut self,
         fx: &mut Effects,
-        others: &dyn Others,
+        others: &dyn AggregationPeers,
         from: Origin,
         share: &Share,
     ) {
-        let is_new = !self.parts.contains_key(&share.id);
+        let is_new = !self.participants.contains_key(&share.id);
         // A node that was paused past the end of an aggregation must not restart it here.
         let may_join = share.round < share.task.rounds && share.step != Step::Answer;
         if is_new && !(may_join && self.join(fx, others, share.id, share.task, share.round)) {
             return;
         }
-        if let Some(part) = self.parts.get_mut(&share.id).filter(|part| part.task == share.task) {
-            part.on_share(fx, from, share);
-            self.due.at(part.due());
+        if let Some(participant) = self
+            .participants
+            .get_mut(&share.id)
+            .filter(|participant| participant.task == share.task)
+        {
+            participant.on_share(fx, from, share);
+            self.due.at(participant.due());
         }
     }
 
     /// Runs expired timers.
-    pub(crate) fn tick(&mut self, fx: &mut Effects, others: &dyn Others) {
+    pub(crate) fn tick(&mut self, fx: &mut Effects, others: &dyn AggregationPeers) {
         if !self.due.take_if_due(fx.now) {
             return;
         }
-        self.parts.retain(|_, part| !part.is_expired(fx.now));
-        for part in self.parts.values_mut() {
-            part.tick(fx, others);
-            self.due.at(part.due());
+        self.participants.retain(|_, participant| !participant.is_expired(fx.now));
+        for participant in self.participants.values_mut() {
+            participant.tick(fx, others);
+            self.due.at(participant.due());
         }
     }
 
@@ -153,7 +157,7 @@ mod tests {
 
     use super::*;
     use crate::report::{Aggregate, Mass, Mixing};
-    use crate::testing::table::Table;
+    use crate::testing::network::TestNetwork;
 
     const COUNT: AggregationTask = AggregationTask {
         aggregate: Aggregate::Count,
@@ -162,55 +166,60 @@ mod tests {
         rounds: 20,
     };
 
-    fn start(table: &mut Table, task: AggregationTask) -> Option<AggregationId> {
-        let now = table.now();
-        table.node(1).aggregate(now, task)
+    fn start(network: &mut TestNetwork, task: AggregationTask) -> Option<AggregationId> {
+        let now = network.now();
+        network.node(1).aggregate(now, task)
     }
 
     #[test]
     fn count_converges_then_expires() {
-        let mut table = Table::ring(5);
-        table.run(Duration::from_secs(1));
-        assert_eq!(table.node(3).aggregation.deadline(), None);
-        let id = start(&mut table, COUNT).unwrap();
-        table.run(Duration::from_millis(300));
+        let mut network = TestNetwork::ring(5);
+        network.run(Duration::from_secs(1));
+        assert_eq!(network.node(3).aggregation.deadline(), None);
+        let id = start(&mut network, COUNT).unwrap();
+        network.run(Duration::from_millis(300));
         for node in 1..=5 {
-            let count = table.node(node).aggregation(id).unwrap().holds.estimate().unwrap();
+            let count = network.node(node).aggregation(id).unwrap().holds.estimate().unwrap();
             assert!((count - 5.0).abs() < 0.1, "{count}");
         }
-        table.run(Duration::from_secs(11));
+        network.run(Duration::from_secs(11));
         for node in 1..=5 {
-            assert_eq!(table.node(node).aggregation(id), None);
-            assert_eq!(table.node(node).aggregation.deadline(), None);
+            assert_eq!(network.node(node).aggregation(id), None);
+            assert_eq!(network.node(node).aggregation.deadline(), None);
         }
     }
 
     #[test]
     fn aggregations_are_bounded() {
-        let mut table =
-            Table::with(2, &[(1, 2)], |config| config.limits_mut().aggregations_max = 3);
-        let starts: Vec<bool> = (0..5).map(|_| start(&mut table, COUNT).is_some()).collect();
+        let mut network =
+            TestNetwork::with(2, &[(1, 2)], |config| config.limits_mut().aggregations_max = 3);
+        let starts: Vec<bool> = (0..5).map(|_| start(&mut network, COUNT).is_some()).collect();
         assert_eq!(starts, [true, true, true, false, false]);
-        assert_eq!(start(&mut table, AggregationTask { rounds: 0, ..COUNT }), None, "zero rounds");
-        table.run(Duration::from_millis(5));
-        assert_eq!(table.node(2).aggregation.len(), 3);
-        assert_eq!(table.count(|counters| counters.limit_aggregations_refused), 2);
+        assert_eq!(
+            start(&mut network, AggregationTask { rounds: 0, ..COUNT }),
+            None,
+            "zero rounds"
+        );
+        network.run(Duration::from_millis(5));
+        assert_eq!(network.node(2).aggregation.len(), 3);
+        assert_eq!(network.count(|counters| counters.limit_aggregations_refused), 2);
     }
 
     /// Mass that would overflow is returned to its sender, like mass that arrives too late.
     #[test]
     fn overflowing_mass_is_refused() {
-        let mut table = Table::with_links(2, &[(1, 2)]);
-        table.node(1).set_value(f64::NAN);
-        assert_eq!(table.node(1).status().value, 0.0);
-        table.node(1).set_value(f64::MAX);
-        let id = start(&mut table, AggregationTask { aggregate: Aggregate::Sum, ..COUNT }).unwrap();
+        let mut network = TestNetwork::with_links(2, &[(1, 2)]);
+        network.node(1).set_value(f64::NAN);
+        assert_eq!(network.node(1).status().value, 0.0);
+        network.node(1).set_value(f64::MAX);
+        let id =
+            start(&mut network, AggregationTask { aggregate: Aggregate::Sum, ..COUNT }).unwrap();
         let mass = Mass { value: f64::MAX, weight: 0.0 };
         let task = AggregationTask { aggregate: Aggregate::Sum, ..COUNT };
         for given_in in 0..9 {
             let half = Share { id, task, round: 9, step: Step::Half, given_in, mass };
-            table.feed(1, 2, &[Frame::Share(half)]);
+            network.feed(1, 2, &[Frame::Share(half)]);
         }
-        assert_eq!(table.node(1).aggregation(id).unwrap().holds.value, f64::MAX);
+        assert_eq!(network.node(1).aggregation(id).unwrap().holds.value, f64::MAX);
     }
 }

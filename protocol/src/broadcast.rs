@@ -31,7 +31,7 @@ use links::Links;
 use recovery::Recovery;
 use signals::Signals;
 use stamp_clock::StampClock;
-use store::{Answer, Store};
+use store::{AckLevel, Store};
 use strategy::Instance;
 use transport::Transport;
 
@@ -88,7 +88,7 @@ pub(crate) struct Broadcast {
     pub(crate) sequence: u64,
     pub(crate) stamps: StampClock,
     /// Of the messages before this index, a peer has stored or refused all that originated here.
-    answered_before: u64,
+    own_settled_before: u64,
     pub(crate) history: History,
     pub(crate) delivery: Option<Box<Delivery>>,
 }
@@ -105,7 +105,8 @@ impl Broadcast {
     /// Switches to a new instance of the configured strategy, and to the kind of acknowledgement
     /// that it needs.
     pub(crate) fn begin_strategy(&mut self, config: &Config) {
-        self.strategy = Instance::new(config.spreading.strategy.make(config.spreading.rounds));
+        self.strategy =
+            Instance::new(config.spreading.strategy.instantiate(config.spreading.rounds));
         self.recovery.acks.are_implicit = self.strategy.handlers.acknowledges_with_copies();
         self.signals.on_strategy_changed();
     }
@@ -226,8 +227,8 @@ impl Broadcast {
         let last_sent = MessageId { origin: fx.me(), sequence: self.sequence };
         let available =
             self.flow.available(fx, &mut self.store, &self.links, (last_sent, is_short));
-        let is_pressed = available * 4 <= self.flow.window.size(&fx.config.limits);
-        self.recovery.probes.set_pressed(fx.now, &mut self.links, is_pressed);
+        let is_window_nearly_full = available * 4 <= self.flow.window.size(&fx.config.limits);
+        self.recovery.probes.set_window_nearly_full(fx.now, &mut self.links, is_window_nearly_full);
         available
     }
 
@@ -255,7 +256,7 @@ impl Broadcast {
     pub(crate) fn on_got(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
         self.on_stored_at(fx, from.node, ids);
         let Self { store, links, flow, recovery, .. } = self;
-        recovery.on_got(fx, store, links, flow, from, (Answer::Stored, ids));
+        recovery.on_got(fx, store, links, flow, from, (AckLevel::Stored, ids));
     }
 
     pub(crate) fn on_want(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {

@@ -397,7 +397,7 @@ const MESSAGE_OVERHEAD_BYTES: usize = 1_000;
 
 /// The smallest peer sample and request size with which the scenarios of `sim/src/hostile`
 /// converge.
-const OTHERS_MIN: usize = 8;
+const SAMPLE_MIN: usize = 8;
 const REQUEST_MIN: usize = 16;
 
 /// The default maximum, chosen so that the product of two limits cannot overflow.
@@ -457,8 +457,8 @@ impl Limits {
         for (limit, value, least, harm) in [
             ("messages_max", self.messages_max, messages, lost),
             ("retained_bytes_max", self.retained_bytes_max, bytes, lost),
-            ("sample_max", self.sample_max, OTHERS_MIN, "isolated nodes could not reconnect"),
-            ("contacts_max", self.contacts_max, OTHERS_MIN, "dead neighbours would be forgotten"),
+            ("sample_max", self.sample_max, SAMPLE_MIN, "isolated nodes could not reconnect"),
+            ("contacts_max", self.contacts_max, SAMPLE_MIN, "dead neighbours would be forgotten"),
             ("wanted_per_peer_max", self.wanted_per_peer_max, REQUEST_MIN, slow),
             ("repair_replies_max", self.repair_replies_max, REQUEST_MIN, slow),
         ] {

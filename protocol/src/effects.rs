@@ -13,7 +13,7 @@ use crate::datagram::batches::Batches;
 use crate::datagram::discovery::Discovery;
 use crate::datagram::extension::{CHUNKS, Extension, Verdict};
 use crate::datagram::frame::{Frame, RUMOR_FIELDS_BYTES_MAX, Rumor};
-use crate::datagram::outbox::{Encoded, FRAME_BYTES_MAX, Outbox, Outputs, is_near};
+use crate::datagram::outbox::{Encoded, FRAME_BYTES_MAX, Outbox, Outputs, is_loopback};
 use crate::datagram::purpose::{MessageTraffic, Purpose};
 use crate::datagram::sessions::Sessions;
 use crate::datagram::sessions::packing::{self, Packing};
@@ -60,7 +60,7 @@ pub(crate) struct Effects {
     pub(crate) transport_counters: Option<Box<TransportCounters>>,
     pub(crate) events: Vec<Event>,
     /// A scratch buffer for the decrypted frames of a datagram.
-    pub(crate) plain: Vec<u8>,
+    pub(crate) plaintext: Vec<u8>,
 }
 
 /// Scratch memory that a node needs only between two flushes.
@@ -98,7 +98,7 @@ impl Effects {
             traffic: MessageTraffic::default(),
             transport_counters: None,
             events: Vec::new(),
-            plain: Vec::new(),
+            plaintext: Vec::new(),
         }
     }
 
@@ -118,7 +118,7 @@ impl Effects {
     }
 
     /// Returns whether this node may send a message to others.
-    pub(crate) fn may_pass_on(&self, id: MessageId) -> bool {
+    pub(crate) fn may_forward(&self, id: MessageId) -> bool {
         self.is_relaying || id.origin.node == self.config.node
     }
 
@@ -133,8 +133,8 @@ impl Effects {
     }
 
     /// Returns whether a peer is known to be on loopback, which carries datagrams of any size.
-    pub(crate) fn is_near(&self, node: NodeId) -> bool {
-        self.sessions.addr_of(node).is_some_and(is_near)
+    pub(crate) fn is_loopback(&self, node: NodeId) -> bool {
+        self.sessions.addr_of(node).is_some_and(is_loopback)
     }
 
     pub(crate) fn transport_counters(&mut self) -> &mut TransportCounters {
@@ -180,7 +180,7 @@ impl Effects {
             + rumor.annotation_cost()
             + RUMOR_FIELDS_BYTES_MAX;
         rumor.payload.len() > self.config.limits.short_text_bytes_max
-            || (bytes > FRAME_BYTES_MAX && !self.is_near(to))
+            || (bytes > FRAME_BYTES_MAX && !self.is_loopback(to))
     }
 
     /// Returns whether a peer takes copies with an annotation, or `None` until it has been asked.
@@ -197,7 +197,8 @@ impl Effects {
         out.events.append(&mut self.events);
         let Self { config, now, outbox, sessions, counters, traffic, batches, .. } = self;
         if let Some(batches) = batches {
-            let room = |node| packing::room(sessions.addr_of(node).is_some_and(is_near), config);
+            let room =
+                |node| packing::room(sessions.addr_of(node).is_some_and(is_loopback), config);
             let slack = config.timing.suspect_after / HEARTBEAT_SLACK_DIVISOR;
             batches.exchange(*now, outbox, slack, room);
             if outbox.is_empty() {
@@ -232,7 +233,7 @@ impl Effects {
     pub(crate) fn take_buffers(&mut self) -> Buffers {
         debug_assert!(self.outbox.is_empty(), "flush before taking the buffers");
         Buffers {
-            outbox: std::mem::take(&mut self.outbox).emptied(),
+            outbox: std::mem::take(&mut self.outbox).cleared(),
             events: std::mem::take(&mut self.events),
             payloads: self.payloads.take(),
         }
@@ -256,7 +257,8 @@ impl Effects {
         mut ids: Vec<IdRange>,
     ) {
         while !ids.is_empty() {
-            let rest = ids.split_off(set::fitting(&ids, FRAME_BYTES_MAX - IDS_OVERHEAD_BYTES));
+            let rest =
+                ids.split_off(set::count_fitting(&ids, FRAME_BYTES_MAX - IDS_OVERHEAD_BYTES));
             self.send(to, &kind(ids));
             ids = rest;
         }
@@ -265,7 +267,8 @@ impl Effects {
     /// Like [`Effects::send_ids`], for receipts to a peer that is known to support them.
     pub(crate) fn send_receipt(&mut self, to: NodeId, verdict: Verdict, mut ids: Vec<IdRange>) {
         while !ids.is_empty() {
-            let rest = ids.split_off(set::fitting(&ids, FRAME_BYTES_MAX - RECEIPT_OVERHEAD_BYTES));
+            let rest =
+                ids.split_off(set::count_fitting(&ids, FRAME_BYTES_MAX - RECEIPT_OVERHEAD_BYTES));
             self.send_signal(to, &Extension::Receipt(verdict, ids));
             ids = rest;
         }
@@ -310,6 +313,6 @@ impl Effects {
     pub(crate) fn contest_own_number(&mut self, addr: SocketAddr) {
         let Self { config, now, sessions, counters, .. } = self;
         let (rival, age) = (PeerAddr { node: config.node, addr }, sessions.age_in_millis(*now));
-        sessions.say_hello(config, *now, rival, age, None, counters);
+        sessions.queue_hello(config, *now, rival, age, None, counters);
     }
 }

@@ -117,7 +117,7 @@ impl Membership {
         // Each step sets its own next deadline. Liveness comes first, because the other steps act
         // on live peers.
         self.check_liveness(fx);
-        self.beat(fx);
+        self.tick_heartbeats(fx);
         self.announce_root(fx, None);
         self.shuffle(fx);
         self.tick_cluster(fx);
@@ -143,7 +143,7 @@ impl Membership {
     }
 
     /// Whether a peer at `addr` has sent valid datagrams and has not been lost since.
-    pub(crate) fn hears(&self, addr: SocketAddr) -> bool {
+    pub(crate) fn has_live_peer_at(&self, addr: SocketAddr) -> bool {
         let is_gone = |peer: &peers::Peer| peer.is_lost() || peer.status == PeerStatus::Removed;
         self.peers
             .iter()

@@ -30,7 +30,6 @@ use crate::report::{Event, Notice, Refused};
 use crate::survey::Surveys;
 use crate::time::{Monotonic, Now, round_trip};
 
-mod accounts;
 mod aggregating;
 pub(crate) mod clocks;
 mod cluster;
@@ -38,6 +37,7 @@ mod delivery;
 mod driver_counts;
 mod options;
 mod persistence;
+mod queries;
 mod report_once;
 mod security;
 mod statistics;
@@ -149,9 +149,9 @@ impl Node {
         early_send: Option<EarlySend<'_>>,
     ) {
         // Taken out, because the frames borrow it.
-        let mut plain = std::mem::take(&mut self.fx.plain);
-        self.dispatch(now, from, bytes, &mut plain, early_send);
-        self.fx.plain = plain;
+        let mut plaintext = std::mem::take(&mut self.fx.plaintext);
+        self.dispatch(now, from, bytes, &mut plaintext, early_send);
+        self.fx.plaintext = plaintext;
     }
 
     fn dispatch(
@@ -159,7 +159,7 @@ impl Node {
         now: Now,
         from: SocketAddr,
         bytes: &[u8],
-        plain: &mut Vec<u8>,
+        plaintext: &mut Vec<u8>,
         early_send: Option<EarlySend<'_>>,
     ) {
         self.fx.set_time(now);
@@ -178,7 +178,8 @@ impl Node {
         }
         let Effects { sessions, config, counters, .. } = &mut self.fx;
         let (lost, late) = (counters.datagrams_lost, counters.datagrams_late);
-        let datagram = match sessions.open(config, now.monotonic, from, bytes, plain, counters) {
+        let datagram = match sessions.open(config, now.monotonic, from, bytes, plaintext, counters)
+        {
             Ok(Some(datagram)) => datagram,
             // A handshake datagram, which has no frames.
             Ok(None) => {
@@ -194,12 +195,14 @@ impl Node {
         }
         // The session proves that this incarnation of the sender is alive at this address.
         let sender = datagram.sender;
-        if datagram.is_newest && !self.membership.hear(&mut self.fx, sender, datagram.incarnation) {
+        if datagram.is_newest
+            && !self.membership.on_heard(&mut self.fx, sender, datagram.incarnation)
+        {
             // The datagram is from an earlier incarnation. The session layer would have rejected
             // it, but has forgotten the newer one.
             let known = self.membership.peers.get(sender.node).map_or(0, |peer| peer.incarnation);
             let Effects { sessions, config, counters, .. } = &mut self.fx;
-            sessions.say_hello(config, now.monotonic, sender, known, None, counters);
+            sessions.queue_hello(config, now.monotonic, sender, known, None, counters);
             counters.dropped_stale += 1;
             return;
         }
@@ -210,16 +213,16 @@ impl Node {
             self.membership.on_session(&mut self.fx, sender.node);
             self.sync_layers();
         }
-        let owed = std::mem::take(&mut self.fx.sessions.owed);
-        if !owed.is_empty() {
-            self.broadcast.send_summaries(&mut self.fx, &owed, true);
+        let summaries_owed = std::mem::take(&mut self.fx.sessions.summaries_owed);
+        if !summaries_owed.is_empty() {
+            self.broadcast.send_summaries(&mut self.fx, &summaries_owed, true);
         }
         // A single rumor is the usual datagram, and the only one whose copies may go out at once.
-        if let Some(rumor) = lone_rumor(sender.node, &datagram.frames) {
+        if let Some(rumor) = single_rumor(sender.node, &datagram.frames) {
             self.on_rumor(sender.node, &rumor, early_send);
         } else {
             // A reordered datagram may be a delayed replay, so it does not prove liveness.
-            let counts = |frame: &Frame<'_>| datagram.is_newest || !frame.shows_life();
+            let counts = |frame: &Frame<'_>| datagram.is_newest || !frame.proves_liveness();
             let is_run =
                 |a: &Frame<'_>, b: &Frame<'_>| matches!((a, b), (Frame::Rumor(_), Frame::Rumor(_)));
             for run in datagram.frames.chunk_by(is_run).filter(|run| counts(&run[0])) {
@@ -273,7 +276,7 @@ impl Node {
             Frame::Offer(offer) => broadcast.on_offer(fx, sender, offer),
             Frame::BackPressure(theirs) => broadcast.on_back_pressure(fx, from, *theirs),
             Frame::Signal { signal, about } => broadcast.on_signal(fx, sender, *signal, about),
-            Frame::Beat(beat) => membership.on_beat(fx, from, beat),
+            Frame::Beat(heartbeat) => membership.on_heartbeat(fx, from, heartbeat),
             Frame::Neighbours(neighbours) => membership.on_neighbours(fx, from, neighbours),
             Frame::Unlink => membership.on_unlink(fx, from),
             Frame::Leave => membership.on_leave(fx, from),
@@ -328,10 +331,10 @@ impl Node {
         if has_live_link {
             self.compare_clocks();
         }
-        if std::mem::take(&mut self.broadcast.anti_entropy.out_of_step) {
+        if std::mem::take(&mut self.broadcast.anti_entropy.found_difference) {
             self.membership.reset_trickle(&mut self.fx);
         }
-        if std::mem::take(&mut self.broadcast.recovery.repair.repaired_by_stranger) {
+        if std::mem::take(&mut self.broadcast.recovery.repair.repaired_by_non_neighbour) {
             self.membership.sample.shuffle_early();
         }
     }
@@ -603,7 +606,7 @@ impl Node {
             Dropped::Clear { is_persistent: true } => self.report_once.on_clear_text(from),
             Dropped::EncryptionRequired => self.report_once.on_encryption_required(from),
             // If a known peer has this address, it uses our version and the datagram is corrupted.
-            Dropped::Version if !self.membership.hears(from) => {
+            Dropped::Version if !self.membership.has_live_peer_at(from) => {
                 self.report_once.on_other_version(from, bytes[MAGIC.len()]);
             }
             _ => {}
@@ -613,7 +616,7 @@ impl Node {
 }
 
 /// Returns the copy if it is the only frame.
-fn lone_rumor<'a>(sender: NodeId, frames: &[Frame<'a>]) -> Option<Rumor<'a>> {
+fn single_rumor<'a>(sender: NodeId, frames: &[Frame<'a>]) -> Option<Rumor<'a>> {
     match *frames {
         [Frame::Rumor(rumor)] => Some(rumor),
         [Frame::Extension { kind: ANNOTATED, body }] => {

@@ -316,7 +316,7 @@ impl Subscription {
         Message {
             id: record.id,
             stamp,
-            topic: Topic::of_checked(record.first_copy().topic()),
+            topic: Topic::from_checked(record.first_copy().topic()),
             payload: record.payload().to_vec(),
             sent_at: record.sent_at,
             received_at: record.received_at,

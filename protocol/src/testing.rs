@@ -1,4 +1,4 @@
-//! Fuzz targets, test fixtures, and tests that run whole nodes on the in-memory network in `table`.
+//! Fuzz targets, test fixtures, and tests that run whole nodes on the in-memory `network`.
 
 #[cfg(test)]
 mod ages;
@@ -25,6 +25,8 @@ mod hubs;
 mod identities;
 mod input;
 #[cfg(test)]
+pub(crate) mod network;
+#[cfg(test)]
 mod old_peers;
 #[cfg(test)]
 mod regressions;
@@ -37,8 +39,6 @@ mod rules;
 pub(crate) mod session_peer;
 #[cfg(test)]
 mod subscriptions;
-#[cfg(test)]
-pub(crate) mod table;
 mod transfer_input;
 mod transfer_peers;
 

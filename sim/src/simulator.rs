@@ -11,8 +11,7 @@
 // Conventions in this module and its children:
 // - A *member* is the simulated machine that a node runs on. It outlives crashes and restarts.
 // - A member's *index* is its node number minus 1.
-// - Times of type `u64` are virtual nanoseconds since the start. An `at: u64` is such a time, but
-//   an `at: usize` is a member's index.
+// - Times of type `u64`, usually named `at`, are virtual nanoseconds since the start.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -150,10 +149,10 @@ pub struct Simulation {
     /// All scheduled actions, including those already applied.
     actions: Vec<Action>,
     /// The number of actions still pending.
-    to_do: usize,
+    pending_actions: usize,
     members: Vec<Member>,
     /// The initial number of members.
-    first_nodes: u32,
+    initial_nodes: u32,
     network: Network,
     addresses: Addresses,
     /// The paths between hosts; `None` on loopback.
@@ -194,11 +193,11 @@ pub struct Simulation {
     /// The fault rules that nodes apply to outgoing datagrams.
     node_faults: Vec<FaultRule>,
     /// The summed counters of nodes that have exited.
-    past: Counters,
+    exited_counters: Counters,
     /// The summed traffic of nodes that have exited.
-    past_traffic: TrafficCounters,
+    exited_traffic: TrafficCounters,
     /// The number of running and paused nodes.
-    living: u64,
+    live_nodes: u64,
     /// Scratch buffers shared by all nodes. Each node borrows them until its next flush.
     buffers: Buffers,
     out: Outputs,
@@ -230,9 +229,9 @@ impl Simulation {
             at: 0,
             queue: EventQueue::default(),
             actions: Vec::new(),
-            to_do: 0,
+            pending_actions: 0,
             members: members.collect(),
-            first_nodes: nodes,
+            initial_nodes: nodes,
             network,
             addresses,
             paths,
@@ -266,9 +265,9 @@ impl Simulation {
             last_difference_at: None,
             last_arrival_at: None,
             node_faults: Vec::new(),
-            past: Counters::default(),
-            past_traffic: TrafficCounters::default(),
-            living: 0,
+            exited_counters: Counters::default(),
+            exited_traffic: TrafficCounters::default(),
+            live_nodes: 0,
             buffers: Buffers::default(),
             out: Outputs::default(),
             cluster: None,
@@ -318,7 +317,7 @@ impl Simulation {
             self.prefetch();
             match (event, member) {
                 (Event::Act(index), _) => {
-                    self.to_do -= 1;
+                    self.pending_actions -= 1;
                     self.act(&self.actions[index].clone());
                 }
                 (_, None) => {}
@@ -362,21 +361,21 @@ impl Simulation {
     }
 
     /// Ticks the node if the expired timer is still the current one.
-    fn on_deadline(&mut self, at: usize) {
-        let member = &mut self.members[at];
-        if member.life != Life::Up || member.armed != self.at {
+    fn on_deadline(&mut self, index: usize) {
+        let member = &mut self.members[index];
+        if member.life != Life::Up || member.timer_at != self.at {
             return;
         }
-        member.armed = u64::MAX;
+        member.timer_at = u64::MAX;
         self.checker.on_tick(self.at, member);
-        note(&mut self.trace, self.at, || format!("{} ticks", member.id));
-        self.drive(at, |node, now, _| node.tick(now));
+        log_event(&mut self.trace, self.at, || format!("{} ticks", member.id));
+        self.drive(index, |node, now, _| node.tick(now));
     }
 
-    /// Calls `act` with the node of the member at index `at`, then does what the socket loop does:
+    /// Calls `act` with the node of the member at `index`, then does what the socket loop does:
     /// tick if due, flush, send and rearm the timer.
-    fn drive(&mut self, at: usize, act: impl FnOnce(&mut Node, Now, &mut Outputs)) {
-        let member = &mut self.members[at];
+    fn drive(&mut self, index: usize, act: impl FnOnce(&mut Node, Now, &mut Outputs)) {
+        let member = &mut self.members[index];
         let now = member.now(self.at);
         self.checker.check_waits(self.at, member);
         let Some(node) = member.node.as_mut() else { return };
@@ -385,7 +384,7 @@ impl Simulation {
         node.lend_buffers(std::mem::take(&mut self.buffers));
         act(node, now, &mut self.out);
         if let Some(applications) = &mut self.applications {
-            member.leaving |= applications.drive(at, self.at, node, now);
+            member.leaving |= applications.drive(index, self.at, node, now);
         }
         if node.rumors_received() > received {
             self.last_arrival_at = Some(self.at);
@@ -396,17 +395,17 @@ impl Simulation {
         if node.deadline().is_some_and(|deadline| deadline <= now.monotonic) {
             node.tick(now);
         }
-        self.flush(at, now, sent);
+        self.flush(index, now, sent);
         if !self.feeds.is_empty() {
-            self.offer(at);
+            self.offer(index);
         }
     }
 
     /// Sends a node's output. `sent` is the node's message traffic before the current input, and is
     /// used to detect activity.
-    fn flush(&mut self, at: usize, now: Now, sent: Volume) {
+    fn flush(&mut self, index: usize, now: Now, sent: Volume) {
         let Self { members, out, checker, trace, eavesdropper, at: time, buffers, .. } = self;
-        let member = &mut members[at];
+        let member = &mut members[index];
         let Some(node) = member.node.as_mut() else { return };
         node.flush(out);
         checker.on_flush(*time, member.id, node, out);
@@ -418,52 +417,53 @@ impl Simulation {
         // or its deadline for leaving has passed.
         let has_left = member.leaving && node.has_left(now);
         let is_overdue = node.leaves_by().is_some_and(|by| by <= now.monotonic);
-        let mut ended = ((!member.treat(now, out) || is_overdue) && has_left).then_some(Life::Left);
+        let mut ended =
+            ((!member.apply_faults(now, out) || is_overdue) && has_left).then_some(Life::Left);
         member.note_incarnation();
         for event in &out.events {
-            note(trace, *time, || format!("{} {event:?}", members[at].id));
-            checker.on_event(*time, &members[at], event);
+            log_event(trace, *time, || format!("{} {event:?}", members[index].id));
+            checker.on_event(*time, &members[index], event);
             // Like a real process, the node exits if another node already uses its number.
             if matches!(event, protocol::Event::NumberTaken { .. }) {
                 ended = Some(Life::Crashed);
             }
         }
-        checker.after_step(*time, &members[at]);
+        checker.after_step(*time, &members[index]);
         if eavesdropper.is_some() {
-            Eavesdropper::check(*time, &members[at], members.len() as u32, checker);
+            Eavesdropper::check(*time, &members[index], members.len() as u32, checker);
         }
         if self.applications.is_some() {
-            self.run_application(at);
+            self.run_application(index);
         }
-        self.send_datagrams(at);
+        self.send_datagrams(index);
         match ended {
-            Some(life) => self.end(at, life),
-            None => self.arm(at),
+            Some(life) => self.end(index, life),
+            None => self.arm(index),
         }
     }
 
     /// Rearms a node's timer if its deadline has moved earlier.
-    fn arm(&mut self, at: usize) {
-        let member = &mut self.members[at];
+    fn arm(&mut self, index: usize) {
+        let member = &mut self.members[index];
         let Some(due) = member.due().filter(|_| member.life == Life::Up) else { return };
         let due = due.max(self.at);
-        if due < member.armed {
-            member.armed = due;
+        if due < member.timer_at {
+            member.timer_at = due;
             self.queue.schedule(due, Some(member.id.0 - 1), Event::Deadline);
         }
     }
 
     /// Removes a node that has exited.
-    fn end(&mut self, at: usize, life: Life) {
-        self.end_application(at, life == Life::Left);
-        if let Some(node) = &self.members[at].node {
-            self.past.add(&node.counters());
-            self.past_traffic = self.past_traffic + node.traffic();
-            self.living -= 1;
-            self.checker.ended(&self.members[at]);
+    fn end(&mut self, index: usize, life: Life) {
+        self.end_application(index, life == Life::Left);
+        if let Some(node) = &self.members[index].node {
+            self.exited_counters.add(&node.counters());
+            self.exited_traffic = self.exited_traffic + node.traffic();
+            self.live_nodes -= 1;
+            self.checker.ended(&self.members[index]);
         }
-        self.members[at].end(life);
-        self.feeds.remove(&at);
+        self.members[index].end(life);
+        self.feeds.remove(&index);
     }
 
     /// Broadcasts a message from a node.
@@ -514,21 +514,21 @@ impl Simulation {
         payload: &[u8],
         relays: u8,
     ) -> Result<MessageId, Refused> {
-        let at = node as usize - 1;
-        let member = &mut self.members[at];
+        let index = node as usize - 1;
+        let member = &mut self.members[index];
         assert!(member.life == Life::Up, "node {node} is not up");
         let now = member.now(self.at);
         let node = member.node.as_mut().expect("a node that is up");
         let id = node.send_anyway_on(now, topic, payload, relays)?;
         self.checker.accepted(
             self.at,
-            &self.members[at],
+            &self.members[index],
             (id, topic, payload, relays),
             self.members.len(),
         );
-        self.on_accepted(at, id, payload.len());
+        self.on_accepted(index, id, payload.len());
         self.network.draw_hop_times();
-        self.drive(at, |_, _, _| ());
+        self.drive(index, |_, _, _| ());
         Ok(id)
     }
 
@@ -536,7 +536,7 @@ impl Simulation {
     #[must_use]
     pub fn reached(&self, id: MessageId) -> usize {
         let Some(sent) = self.checker.sent.get(&id) else { return 0 };
-        self.alive().filter(|member| sent.is_at(member)).count()
+        self.alive().filter(|member| sent.is_received_by(member)).count()
     }
 
     /// The time from sending a message until a node first delivered it; `None` if it has not.
@@ -580,7 +580,7 @@ impl Simulation {
     /// The sum of all nodes' counters, including nodes that have exited.
     #[must_use]
     pub fn counters(&self) -> Counters {
-        let mut sum = self.past.clone();
+        let mut sum = self.exited_counters.clone();
         for node in self.members.iter().filter_map(|member| member.node.as_ref()) {
             sum.add(&node.counters());
         }
@@ -597,7 +597,7 @@ impl Simulation {
     #[must_use]
     pub fn traffic_by_purpose(&self) -> TrafficCounters {
         let nodes = self.members.iter().filter_map(|member| member.node.as_ref());
-        nodes.fold(self.past_traffic, |sum, node| sum + node.traffic())
+        nodes.fold(self.exited_traffic, |sum, node| sum + node.traffic())
     }
 
     /// Returns the event log, which is empty unless [`Options::traced`] was set.
@@ -624,7 +624,7 @@ impl Simulation {
 }
 
 /// Appends to the event log, if enabled.
-fn note(trace: &mut Option<Vec<String>>, at: u64, line: impl FnOnce() -> String) {
+fn log_event(trace: &mut Option<Vec<String>>, at: u64, line: impl FnOnce() -> String) {
     if let Some(lines) = trace {
         lines.push(format!("{:>12.6} {}", Duration::from_nanos(at).as_secs_f64(), line()));
     }

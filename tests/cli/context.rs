@@ -40,7 +40,7 @@ fn environment_selects_the_network() {
     assert!(error.contains("network none") && error.contains(" ring"), "{error}");
     named("ring", "send-message 1 apple --network none").fails("--network overrides the variable");
     named("", "send-message 1 apple").ok("an empty variable is ignored");
-    let error = named("../up", "show-network").misuses("an invalid name");
+    let error = named("../up", "show-network").fails_usage("an invalid name");
     assert!(error.contains("GOSSIP_NETWORK"), "{error}");
 }
 
@@ -78,12 +78,12 @@ fn verbose_logs_queries_to_stderr() {
     lab.start("circular -n 3");
     lab.ok("pause-node 3");
     let run = lab.run("show-network -v");
-    let state = lab.remembered("default").display().to_string();
+    let state = lab.network_dir("default").display().to_string();
     for part in [state.as_str(), "2 nodes answered", "took "] {
         assert!(run.stderr.contains(part) && !run.stdout.contains(part), "{part}: {run:?}");
     }
     assert!(run.stderr.contains("paused"), "{run:?}");
     assert!(lab.run("-v list-peers 1").stderr.contains("node 1"));
     assert_eq!(lab.run("show-network").stderr, "");
-    assert!(lab.run("-v").misuses("no command").contains("`gossip -V`"));
+    assert!(lab.run("-v").fails_usage("no command").contains("`gossip -V`"));
 }

@@ -55,7 +55,7 @@ fn help_topics_cover_shared_options() {
     ] {
         assert!(lab.ok(&format!("help {page}")).contains(part), "{page}: {part}");
     }
-    let error = lab.run("help bananas").misuses("no such page");
+    let error = lab.run("help bananas").fails_usage("no such page");
     assert!(error.contains("'bananas'"), "{error}");
 }
 

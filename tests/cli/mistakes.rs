@@ -58,7 +58,7 @@ fn mistakes_get_advice() {
     lab.start("-n 2 --network only");
     for (words, advice) in MISTAKES {
         let line = words.join(" ");
-        let error = lab.run_words(words).misuses(&line);
+        let error = lab.run_words(words).fails_usage(&line);
         let next = error.lines().last().unwrap();
         assert!(next.contains(advice), "{line}: {error}");
         // The same error as JSON.
@@ -74,7 +74,7 @@ fn mistakes_get_advice() {
 fn invalid_value_explains_its_format() {
     let lab = Lab::new();
     let line = "run-node 1 --listen 127.0.0.1:7001 --key-file key --peer 2@localhost:7002";
-    let error = lab.run(line).misuses(line);
+    let error = lab.run(line).fails_usage(line);
     assert!(error.contains("'2@localhost:7002' for '--peer'"), "{error}");
     assert!(error.contains("NODE@IP:PORT") && !error.contains("integer"), "{error}");
 }
@@ -94,7 +94,7 @@ fn usage_errors_name_the_argument() {
         ("completions tcsh", ["invalid value 'tcsh'", "bash, zsh"]),
         ("get-messages", ["missing required argument", "get-messages requires <"]),
     ] {
-        let error = lab.run(line).misuses(line);
+        let error = lab.run(line).fails_usage(line);
         assert!(parts.iter().all(|part| error.contains(part)), "{line}: {error}");
     }
 }

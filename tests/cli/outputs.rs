@@ -51,7 +51,7 @@ fn dash_means_stdout() {
         "start-network --network other --plot - --json",
         "start-network --network other --plot - --foreground",
     ] {
-        let error = lab.run(line).misuses(line);
+        let error = lab.run(line).fails_usage(line);
         assert!(error.contains(" both "), "{line}: {error}");
     }
 }
@@ -150,7 +150,7 @@ fn newlines_in_file_names_are_escaped() {
 fn non_regular_lock_fails_immediately() {
     let lab = Lab::new();
     lab.start("circular -n 2");
-    let path = lab.remembered("default").join("lock");
+    let path = lab.network_dir("default").join("lock");
     fs::remove_file(&path).unwrap();
     let (fifo, mode) = (rustix::fs::FileType::Fifo, rustix::fs::Mode::from(0o600));
     rustix::fs::mknodat(rustix::fs::CWD, &path, fifo, mode, 0).unwrap();
@@ -178,7 +178,7 @@ fn non_regular_lock_fails_immediately() {
 fn stray_state_file_is_listed() {
     let lab = Lab::new();
     fs::create_dir_all(lab.state_home().join("gossip")).unwrap();
-    fs::write(lab.remembered("notes"), "milk").unwrap();
+    fs::write(lab.network_dir("notes"), "milk").unwrap();
     let listed = lab.ok("list-networks");
     assert!(listed.contains("\nnotes  ") && listed.contains(": not a directory"), "{listed}");
     assert!(!listed.contains("os error"), "{listed}");
@@ -188,7 +188,7 @@ fn stray_state_file_is_listed() {
 fn corrupt_state_advice_finds_the_nodes() {
     let lab = Lab::new();
     lab.start("circular -n 2");
-    let path = lab.remembered("default").join("network.json");
+    let path = lab.network_dir("default").join("network.json");
     let intact = fs::read_to_string(&path).unwrap();
     fs::write(&path, &intact[..20]).unwrap();
     let error = lab.fails("stop-network");

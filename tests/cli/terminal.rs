@@ -4,7 +4,7 @@ use crate::harness::{Lab, finish, path_to_program};
 use crate::help::commands;
 
 /// Runs a script in a terminal of this width, and returns the output lines that are too long.
-fn too_long(lab: &Lab, width: usize, script: &str) -> Vec<String> {
+fn overlong_lines(lab: &Lab, width: usize, script: &str) -> Vec<String> {
     let mut terminal = lab.tool("script");
     terminal.args(["-qec", &format!("set -e; stty cols {width}; {script}"), "/dev/null"]);
     terminal.env("PATH", path_to_program()).env("NO_COLOR", "1");
@@ -17,7 +17,7 @@ fn help_fits_40_and_80_columns() {
     let lab = Lab::new();
     let topics = commands(&lab).join(" ") + " topologies strategies limits experiments ''";
     for width in [40, 80] {
-        let mut long = too_long(
+        let mut long = overlong_lines(
             &lab,
             width,
             &format!("gossip -h; for it in {topics}; do gossip help $it; done"),
@@ -43,7 +43,7 @@ fn results_fit_40_columns() {
         "simulate -n 50",
         "compare-strategies -n 20 --strategies flood,tree --runs 2",
     ];
-    let long = too_long(&lab, 40, &lines.map(|line| format!("gossip -q {line}")).join("; "));
+    let long = overlong_lines(&lab, 40, &lines.map(|line| format!("gossip -q {line}")).join("; "));
     assert!(long.is_empty(), "{long:#?}");
 }
 

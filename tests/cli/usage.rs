@@ -7,7 +7,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::PermissionsExt;
 use std::thread;
 
-use crate::harness::{Bystander, Lab, finish, place};
+use crate::harness::{Lab, UnrelatedProcess, finish, host_context};
 use gossip::network::{NodeRecord, ProcessId, RECORD_VERSION, Record, Settings};
 use gossip_protocol::{Key, NodeId};
 use gossip_sim::topology::Kind;
@@ -132,7 +132,7 @@ fn impossible_values_fail_before_launch() {
             "id-ranges-max is 3 and there are 4 nodes",
         ),
     ] {
-        let error = lab.run(&format!("start-network {line}")).misuses(line);
+        let error = lab.run(&format!("start-network {line}")).fails_usage(line);
         assert!(error.contains(what) && error.contains(why), "{line}: {error}");
     }
     assert!(!lab.state_home().exists(), "an invalid network must leave no state");
@@ -166,7 +166,7 @@ fn message_is_validated_before_network_lookup() {
     // A text that starts with a dash needs `--` before it. The command then goes on to look for the
     // network.
     for text in ["--relying=3", "--hello", "-hello", "-world", "-5 degrees", "- milk", "-- dash"] {
-        let error = lab.run_words(["send-message", "1", text]).misuses(text);
+        let error = lab.run_words(["send-message", "1", text]).fails_usage(text);
         assert!(error.contains(&format!("'{text}'\n")) && error.contains("`--`"), "{error}");
         let error = lab.run_words(["send-message", "1", "--", text]).fails(text);
         assert!(error.contains("no network"), "{text}: {error}");
@@ -175,10 +175,10 @@ fn message_is_validated_before_network_lookup() {
     for option in ["-r3", "--relays=3", "--relay=3"] {
         assert!(lab.fails(&format!("send-message 1 {option} apple")).contains("no network"));
     }
-    let error = lab.run_words(["send-message", "1", ""]).misuses("an empty message");
+    let error = lab.run_words(["send-message", "1", ""]).fails_usage("an empty message");
     assert!(error.contains("empty"), "{error}");
     let words = ["send-message".as_bytes(), b"1", b"\xff\xfe"].map(std::ffi::OsStr::from_bytes);
-    let error = lab.run_words(words).misuses("a message that is not UTF-8");
+    let error = lab.run_words(words).fails_usage("a message that is not UTF-8");
     assert!(error.contains("UTF-8"), "{error}");
 }
 
@@ -212,7 +212,7 @@ fn missing_and_invalid_keys_differ() {
         assert!(error.contains("64 hexadecimal digits"), "{name}: {error}");
     }
     let twice = "--peer 2@127.0.0.1:1 --peer 2@127.0.0.1:2";
-    let error = lab.run(&format!("{run_node} empty {twice}")).misuses("the same peer twice");
+    let error = lab.run(&format!("{run_node} empty {twice}")).fails_usage("the same peer twice");
     assert!(error.contains("node number 2") && error.contains("twice"), "{error}");
 }
 
@@ -230,7 +230,7 @@ fn unusable_state_directory_gives_advice() {
 
 /// Writes the state file of the network `default`.
 fn write_state(lab: &Lab, text: &str) {
-    let directory = lab.remembered("default");
+    let directory = lab.network_dir("default");
     fs::create_dir_all(&directory).unwrap();
     fs::write(directory.join("network.json"), text).unwrap();
 }
@@ -247,7 +247,7 @@ fn record_of(process: ProcessId, port: u16) -> Record {
         key: Key([7; 32]),
         ports_origin: port - 1,
         started_at: 0,
-        place: place(),
+        place: host_context(),
         host: "farm".into(),
         settings: Settings::default(),
         rewired: None,
@@ -266,7 +266,7 @@ fn record_of(process: ProcessId, port: u16) -> Record {
 #[test]
 fn unreadable_state_is_left_unchanged() {
     let lab = Lab::new();
-    let bystander = Bystander::new();
+    let bystander = UnrelatedProcess::new();
     let record = record_of(ProcessId::of(bystander.pid()).unwrap(), lab.ports_origin() + 1);
     let intact = serde_json::to_string(&record).unwrap();
     let start = format!("start-network -n 2 --ports-origin {}", lab.ports_origin());
@@ -285,7 +285,7 @@ fn unreadable_state_is_left_unchanged() {
         assert_eq!(listed["networks"][0]["network"], "default");
         assert!(listed["networks"][0]["broken"].is_string(), "{listed}");
         assert!(lab.ok("list-networks").contains("broken: "));
-        let path = lab.remembered("default").join("network.json");
+        let path = lab.network_dir("default").join("network.json");
         assert_eq!(fs::read_to_string(&path).unwrap(), text, "nothing was changed");
     }
 }
@@ -294,7 +294,7 @@ fn unreadable_state_is_left_unchanged() {
 fn non_regular_state_fails_immediately() {
     let lab = Lab::new();
     write_state(&lab, "");
-    let path = lab.remembered("default").join("network.json");
+    let path = lab.network_dir("default").join("network.json");
     let refused = |why: &str| {
         for line in NEED_A_NETWORK {
             let error = lab.fails(line);
@@ -318,7 +318,7 @@ fn non_regular_state_fails_immediately() {
 #[test]
 fn reused_pid_is_never_signalled() {
     let lab = Lab::new();
-    let mut bystander = Bystander::new();
+    let mut bystander = UnrelatedProcess::new();
     let mut process = ProcessId::of(bystander.pid()).unwrap();
     process.started += 1;
     write_state(&lab, &serde_json::to_string(&record_of(process, 1)).unwrap());
@@ -340,19 +340,19 @@ fn reused_pid_is_never_signalled() {
 fn stale_state_is_removed() {
     let lab = Lab::new();
     let process = {
-        let bystander = Bystander::new();
+        let bystander = UnrelatedProcess::new();
         ProcessId::of(bystander.pid()).unwrap()
     };
     write_state(&lab, &serde_json::to_string(&record_of(process, 7001)).unwrap());
     let error = lab.fails("get-messages 1");
     assert!(error.contains("no network default"), "{error}");
-    assert!(!lab.remembered("default").exists());
+    assert!(!lab.network_dir("default").exists());
 }
 
 /// Runs `test` against a fake node. `serve` handles the node's control port.
 fn with_control_port(serve: impl FnOnce(TcpListener) + Send + 'static, test: impl FnOnce(&Lab)) {
     let lab = Lab::new();
-    let bystander = Bystander::new();
+    let bystander = UnrelatedProcess::new();
     // Use a reserved port, because another test could get an ephemeral port after `serve` has
     // closed it.
     let port = lab.ports_origin() + 1;

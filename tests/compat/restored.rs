@@ -8,7 +8,7 @@ use std::time::Duration;
 use gossip_protocol::MAGIC;
 use serde_json::{Value, json};
 
-use crate::harness::{Bystander, Lab, wait_for};
+use crate::harness::{Lab, UnrelatedProcess, wait_for};
 
 #[test]
 fn old_setting_names_work() {
@@ -76,8 +76,8 @@ fn start_old_network(lab: &Lab) -> (PathBuf, Value) {
         record["nodes"][index]["process"] = json!(node.process);
         record["nodes"][index]["addr"] = json!(node.addr);
     }
-    let directory = lab.remembered("default").with_file_name("default");
-    fs::rename(lab.remembered("default"), &directory).unwrap();
+    let directory = lab.network_dir("default").with_file_name("default");
+    fs::rename(lab.network_dir("default"), &directory).unwrap();
     let file = directory.join("network.json");
     fs::write(&file, record.to_string()).unwrap();
     (file, record)
@@ -121,7 +121,7 @@ fn never_kills_unrelated_processes() {
     lab.fails("stop-network");
     assert_eq!(lab.processes().len(), 4);
 
-    let mut bystander = Bystander::new();
+    let mut bystander = UnrelatedProcess::new();
     let mut extra = record["nodes"][0].clone();
     extra["node"] = json!(5);
     extra["process"] = json!(gossip::network::ProcessId::of(bystander.pid()).unwrap());
@@ -141,7 +141,7 @@ fn reports_version_mismatch_once() {
         peer.send_to(&datagram, lab.record().nodes[0].addr).unwrap();
     }
     let reports = |peer: &UdpSocket| {
-        let log = fs::read_to_string(lab.remembered("default").join("logs/node-1.log")).unwrap();
+        let log = fs::read_to_string(lab.network_dir("default").join("logs/node-1.log")).unwrap();
         log.matches(&peer.local_addr().unwrap().to_string()).count()
     };
     wait_for("the second peer to be reported", || reports(&peers[1]) == 1);

@@ -77,7 +77,7 @@ macro_rules! release {
             fn output_is_compatible() {
                 let surface = load($commit);
                 let now = script::run(&Lab::new(), &surface.script);
-                assert_breaks(surface.output.breaks(&now), &$differences);
+                assert_breaks(surface.output.breaking_changes(&now), &$differences);
             }
 
             #[test]
@@ -139,7 +139,7 @@ impl Surface {
 
 impl Output {
     /// Lists what `now` has removed or changed. Additions are compatible.
-    fn breaks(&self, now: &Self) -> Vec<String> {
+    fn breaking_changes(&self, now: &Self) -> Vec<String> {
         let mut found = Vec::new();
         for (step, &was) in &self.exits {
             let (line, code) = (step.trim_start_matches("! "), now.exits[step]);
@@ -149,7 +149,9 @@ impl Output {
         }
         for (source, was) in &self.fields {
             match now.fields.get(source) {
-                Some(now) => found.extend(was.breaks(now).map(|what| format!("{source}: {what}"))),
+                Some(now) => {
+                    found.extend(was.breaking_changes(now).map(|what| format!("{source}: {what}")))
+                }
                 None => found.push(format!("{source}: no JSON output")),
             }
         }

@@ -56,7 +56,7 @@ fn rejects_wrong_types() {
         let (mut file, value) = (fixture("healthy"), &wrong[rng.random_range(0..wrong.len())]);
         *file.pointer_mut(&path).unwrap() = value.clone();
         store(&lab, file);
-        lab.run(REPLAY).misuses(&format!("{path} = {value}"));
+        lab.run(REPLAY).fails_usage(&format!("{path} = {value}"));
     }
 }
 
@@ -64,6 +64,6 @@ fn rejects_wrong_types() {
 fn syntax_error_reports_line() {
     let lab = Lab::new();
     store(&lab, format!("{}\n\n,", fixture("healthy")));
-    let error = lab.run(REPLAY).misuses("a stray comma");
+    let error = lab.run(REPLAY).fails_usage("a stray comma");
     assert!(error.contains("line 3"), "{error}");
 }

@@ -8,12 +8,12 @@ use gossip_protocol::Statistics;
 use rustix::process::Signal;
 
 use crate::generated;
-use crate::harness::{Lab, PATIENCE, finish, path_to_program, signal, wait_for};
+use crate::harness::{Lab, TEST_TIMEOUT, finish, path_to_program, signal, wait_for};
 
 /// Returns the response's status and body, or status 0 if the request failed.
 fn get(port: u16, path: &str) -> (u16, String) {
     let answer = minreq::get(format!("http://127.0.0.1:{port}{path}"))
-        .with_timeout(PATIENCE.as_secs())
+        .with_timeout(TEST_TIMEOUT.as_secs())
         .send();
     answer.map(|it| (it.status_code, it.as_str().unwrap().to_owned())).unwrap_or_default()
 }
@@ -124,7 +124,7 @@ fn survives_invalid_and_idle_clients() {
     let connect = || TcpStream::connect(("127.0.0.1", port)).unwrap();
     let answer = |request: &[u8]| {
         let (mut stream, mut answer) = (connect(), String::new());
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
         // The node may hang up first.
         let _ = stream.write_all(request).and_then(|()| stream.read_to_string(&mut answer));
         answer
@@ -152,7 +152,7 @@ fn unusable_address_starts_no_node() {
     assert!(run(&(origin + 40).to_string()).fails("taken").contains("node 2 cannot serve metrics"));
     assert!(run("65535").fails("too high").contains("above 65535"));
     for wrong in ["0", "localhost", ":9100"] {
-        assert!(run(wrong).misuses(wrong).contains("0.0.0.0:9100"));
+        assert!(run(wrong).fails_usage(wrong).contains("0.0.0.0:9100"));
     }
     lab.until_empty();
 }

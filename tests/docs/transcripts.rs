@@ -9,7 +9,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use crate::harness::{Lab, PATIENCE, example, finish, path_to_program};
+use crate::harness::{Lab, TEST_TIMEOUT, example, finish, path_to_program};
 use gossip_node::runtime::clock;
 
 fn root() -> &'static Path {
@@ -221,7 +221,7 @@ fn check_transcripts(document: &str, commands_min: usize) {
         if is_query && std::mem::take(&mut needs_sleep) {
             assert!(command.starts_with("sleep "), "{document} has to wait before `{command}`");
         }
-        let deadline = clock::now().monotonic + PATIENCE / 3;
+        let deadline = clock::now().monotonic + TEST_TIMEOUT / 3;
         loop {
             let actual = run(&lab, &command);
             if matches(&actual, &output, is_seeded(&command)) {

@@ -18,7 +18,7 @@ use rustix::process::Signal;
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use serde_json::Value;
 
-use super::{Lab, Lines, PATIENCE, Run, finish, namespace, signal, wait_until};
+use super::{Lab, Lines, Run, TEST_TIMEOUT, finish, namespace, signal, wait_until};
 
 /// Runs `body`, which must be the whole calling test, with a private network.
 #[track_caller]
@@ -195,7 +195,7 @@ impl Host<'_> {
         let token = Token::of(&self.hosts.key());
         let connect = move || {
             move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network)).unwrap();
-            Client::connect(([127, 0, 0, 1], 7000).into(), &token, PATIENCE).unwrap()
+            Client::connect(([127, 0, 0, 1], 7000).into(), &token, TEST_TIMEOUT).unwrap()
         };
         thread::Builder::new().name("connect".into()).spawn(connect).unwrap().join().unwrap()
     }
@@ -235,7 +235,7 @@ impl Host<'_> {
     #[track_caller]
     pub(crate) fn until(&self, line: &str, holds: impl Fn(&Value) -> bool) -> Value {
         let mut reply = Value::Null;
-        wait_until(&format!("`{line}` on host {}", self.number), PATIENCE, || {
+        wait_until(&format!("`{line}` on host {}", self.number), TEST_TIMEOUT, || {
             let run = self.run(&format!("{line} --json"));
             reply = serde_json::from_str(&run.stdout).unwrap_or_default();
             if run.code == Some(0) && holds(&reply) { Ok(()) } else { Err(format!("{run:?}")) }

@@ -26,7 +26,7 @@ use gossip_node::control::{Request, Response};
 use gossip_protocol::NodeId;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
-pub(crate) use wait::{Lines, PATIENCE, pause, pause_until, try_within, wait_for, wait_until};
+pub(crate) use wait::{Lines, TEST_TIMEOUT, pause, pause_until, try_within, wait_for, wait_until};
 
 /// Ports are reserved in blocks, below the ephemeral range.
 const PORTS_FIRST: u16 = 10_000;
@@ -98,7 +98,7 @@ impl Lab {
     }
 
     /// The directory in which the program stores the state of the network with this name.
-    pub(crate) fn remembered(&self, name: &str) -> PathBuf {
+    pub(crate) fn network_dir(&self, name: &str) -> PathBuf {
         self.state().directory(name).unwrap()
     }
 
@@ -190,7 +190,7 @@ impl Lab {
     #[track_caller]
     pub(crate) fn until(&self, line: &str, holds: impl Fn(&Value) -> bool) -> Value {
         let mut reply = Value::Null;
-        wait_until(&format!("`{line}`"), PATIENCE, || {
+        wait_until(&format!("`{line}`"), TEST_TIMEOUT, || {
             reply = self.json(line);
             if holds(&reply) { Ok(()) } else { Err(reply.to_string()) }
         });
@@ -259,7 +259,7 @@ impl Run {
 
     /// Like [`Run::fails`], for a usage error (exit code 2).
     #[track_caller]
-    pub(crate) fn misuses(self, what: &str) -> String {
+    pub(crate) fn fails_usage(self, what: &str) -> String {
         self.fails_with(2, what)
     }
 
@@ -291,7 +291,7 @@ fn json_error_as_text(stderr: &str) -> Option<String> {
 }
 
 /// The identifier of this boot and container, as used in the names of state directories.
-pub(crate) fn place() -> String {
+pub(crate) fn host_context() -> String {
     let directory = StateDir::at(Path::new("/")).directory("default").unwrap();
     directory.to_str().unwrap().split_once('@').unwrap().1.to_owned()
 }
@@ -300,10 +300,10 @@ pub(crate) fn place() -> String {
 #[track_caller]
 pub(crate) fn finish(child: Child) -> Run {
     let pid = child.id();
-    let Some(output) = try_within(PATIENCE, move || child.wait_with_output()) else {
+    let Some(output) = try_within(TEST_TIMEOUT, move || child.wait_with_output()) else {
         // The child has not been reaped, so its pid cannot have been reused.
         signal(i32::try_from(pid).unwrap(), Signal::KILL);
-        panic!("a command did not end within {PATIENCE:?}");
+        panic!("a command did not end within {TEST_TIMEOUT:?}");
     };
     let output = output.unwrap();
     Run {
@@ -355,9 +355,9 @@ fn contains(haystack: &[u8], needle: &[u8]) -> bool {
 }
 
 /// An unrelated process, which is killed on drop.
-pub(crate) struct Bystander(Child);
+pub(crate) struct UnrelatedProcess(Child);
 
-impl Bystander {
+impl UnrelatedProcess {
     pub(crate) fn new() -> Self {
         let mut cat = Command::new("cat");
         Self(cat.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap())
@@ -375,7 +375,7 @@ impl Bystander {
     }
 }
 
-impl Drop for Bystander {
+impl Drop for UnrelatedProcess {
     fn drop(&mut self) {
         let _ = self.0.kill();
         let _ = self.0.wait();

@@ -12,7 +12,7 @@ use gossip_node::runtime::clock;
 use gossip_protocol::Monotonic;
 
 /// The default timeout, generous enough for a slow or busy machine.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// Most checks start a process, so a long wait polls less often than a short one.
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(5);
 const POLL_INTERVAL_MAX: Duration = Duration::from_millis(150);
@@ -42,7 +42,7 @@ pub(crate) fn wait_until(
 /// Polls until `holds` returns true.
 #[track_caller]
 pub(crate) fn wait_for(what: &str, mut holds: impl FnMut() -> bool) {
-    wait_until(what, PATIENCE, || if holds() { Ok(()) } else { Err("not yet".into()) });
+    wait_until(what, TEST_TIMEOUT, || if holds() { Ok(()) } else { Err("not yet".into()) });
 }
 
 /// Runs `act` in a thread, and returns its result, or `None` on timeout.
@@ -92,7 +92,7 @@ impl Lines {
     /// The next line, or `None` at the end of the output.
     #[track_caller]
     fn read(&mut self, what: &str) -> Option<String> {
-        match self.channel.recv_timeout(PATIENCE) {
+        match self.channel.recv_timeout(TEST_TIMEOUT) {
             Ok(line) => {
                 self.seen.push(line.clone());
                 Some(line)

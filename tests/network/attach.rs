@@ -7,7 +7,7 @@ use gossip_node::{Builder, Handle, NodeId, read_keys};
 use rustix::process::Signal;
 
 use crate::follow::{Background, parse};
-use crate::harness::{Lab, Lines, PATIENCE, finish, wait_until};
+use crate::harness::{Lab, Lines, TEST_TIMEOUT, finish, wait_until};
 
 /// Starts a node in this process, on the lab's first port.
 fn embed(lab: &Lab, number: u32) -> Handle {
@@ -15,7 +15,7 @@ fn embed(lab: &Lab, number: u32) -> Handle {
     let addr = ([127, 0, 0, 1], lab.ports_origin() + 1).into();
     let mut node = None;
     // Retry: a child that another test is spawning holds the previous node's socket until `exec`.
-    wait_until("the port to be free", PATIENCE, || {
+    wait_until("the port to be free", TEST_TIMEOUT, || {
         let builder = Builder::new(key.clone()).number(NodeId(number)).listen(addr).control_port();
         node = Some(builder.spawn().map_err(|error| error.to_string())?);
         Ok(())
@@ -78,15 +78,15 @@ fn withholds_token_from_the_next_listener() {
     drop(node);
 
     let mut listener = None;
-    wait_until("the port to be free", PATIENCE, || {
+    wait_until("the port to be free", TEST_TIMEOUT, || {
         listener = Some(TcpListener::bind(("127.0.0.1", port)).map_err(|it| it.to_string())?);
         Ok(())
     });
     let (listener, mut hellos) = (listener.unwrap(), Vec::new());
     listener.set_nonblocking(true).unwrap();
-    wait_until("three connections", PATIENCE, || {
+    wait_until("three connections", TEST_TIMEOUT, || {
         let (mut stream, _) = listener.accept().map_err(|error| error.to_string())?;
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
         hellos.push(frame::read::<Hello>(&mut stream).unwrap());
         // This is how release 0.1.1 answers the handshake.
         frame::write(&mut stream, &Response::NotAllowed).unwrap();

@@ -13,7 +13,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::files::binary_file;
-use crate::harness::{Lab, PATIENCE, Run, signal, wait_for, wait_until};
+use crate::harness::{Lab, Run, TEST_TIMEOUT, signal, wait_for, wait_until};
 
 /// Sparse node numbers, up to the highest that a node can choose at random.
 const NUMBERS: [u32; 5] = [7, 1_000_003, 52_000_000, 900_000_001, 2_147_483_647];
@@ -55,7 +55,7 @@ impl Host {
     #[track_caller]
     fn until_members(&self, holds: impl Fn(&Value) -> bool) -> Value {
         let mut list = Value::Null;
-        wait_until("the member list", PATIENCE, || {
+        wait_until("the member list", TEST_TIMEOUT, || {
             let run = self.lab.run(&format!("list-members --json {SHORT_TIMEOUT}"));
             list = serde_json::from_str(&run.stdout).map_err(|_| format!("{run:?}"))?;
             assert_eq!(run.code, Some(i32::from(list["complete"] != true)), "{run:?}");
@@ -281,8 +281,8 @@ fn dead_member_counts_as_not_reached() {
     let token = Token::of(&lab.record().key);
     let addr = ([127, 0, 0, 1], lab.ports_origin() + 1).into();
     wait_for("the name to be known", || {
-        let mut client = PayloadClient::connect(addr, &token, PATIENCE).unwrap();
-        let survey = client.survey(Query::PeerNames, PATIENCE).unwrap().unwrap();
+        let mut client = PayloadClient::connect(addr, &token, TEST_TIMEOUT).unwrap();
+        let survey = client.survey(Query::PeerNames, TEST_TIMEOUT).unwrap().unwrap();
         survey.members.into_iter().filter_map(|member| member.answer).any(|answer| {
             let QueryResult::PeerNames(names) = answer.result else { return false };
             let has_links = |it: &PeerInfo| it.node.0 == NUMBERS[2] && !it.neighbours.is_empty();
@@ -311,9 +311,10 @@ fn names_select_local_nodes() {
         assert_eq!(lab.json(&format!("list-peers {node}"))["node"], 7);
         assert_eq!(lab.json(&format!("get-messages {node}"))["node"], 7);
     }
-    let error = lab.run(&format!("list-peers twin {LONG_TIMEOUT}")).misuses("an ambiguous name");
+    let error =
+        lab.run(&format!("list-peers twin {LONG_TIMEOUT}")).fails_usage("an ambiguous name");
     assert!(NUMBERS[2..4].iter().all(|node| error.contains(&node.to_string())), "{error}");
-    lab.run(&format!("list-peers nobody {LONG_TIMEOUT}")).misuses("an unknown name");
+    lab.run(&format!("list-peers nobody {LONG_TIMEOUT}")).fails_usage("an unknown name");
     for command in ["list-members", "show-network", "list-peers local --depth 4"] {
         assert!(!lab.ok(&format!("{command} {LONG_TIMEOUT}")).contains('\u{202e}'), "{command}");
     }
@@ -359,7 +360,7 @@ fn lists_members_of_local_network() {
     let list = lab.json("list-members");
     assert_eq!(field_of_each(&list["members"], "state"), json!(["alive", "alive", "dead"]));
     assert_eq!(lab.json("show-network").get("cluster"), None);
-    lab.run("get-messages local").misuses("`local` with two nodes");
+    lab.run("get-messages local").fails_usage("`local` with two nodes");
     lab.ok("pause-node 2");
     assert_exits_with_1_and_names(&lab.run("list-members"), 2);
     assert_eq!(lab.run("stop-network").stderr, "");

@@ -310,7 +310,7 @@ fn impossible_links_are_refused() {
         ("--min-peers 0", "raise --min-peers"),
         ("--min-peers 2 --max-peers 1", "(2) exceeds the maximum (1)"),
     ] {
-        let error = lab.run(&format!("rewire-network {line}")).misuses(line);
+        let error = lab.run(&format!("rewire-network {line}")).fails_usage(line);
         assert!(error.contains(why), "{line}: {error}");
     }
     assert_eq!(lab.json("show-network")["rewired"], Value::Null);
@@ -462,7 +462,7 @@ fn rejects_invalid_faults() {
         ("inject-faults --from 1 --loss 0%", "no fraction or duration"),
         ("partition-network 1-3 3-4", "node 3 is in more than one group"),
     ] {
-        let error = lab.run(line).misuses(line);
+        let error = lab.run(line).fails_usage(line);
         assert!(error.contains(why), "{line}: {error}");
     }
     for line in ["inject-faults --to 2-5 --loss 1%", "partition-network 1-2 3-5"] {

@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use crate::harness::{Lab, PATIENCE, wait_until};
+use crate::harness::{Lab, TEST_TIMEOUT, wait_until};
 use serde_json::{Value, json};
 
 /// Waits until the network's only message has stopped spreading with the given `coverage` (`have`,
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 #[track_caller]
 fn assert_reports_agree(lab: &Lab, id: &str, coverage: [u64; 3]) {
     let mut reports = None;
-    wait_until("the message to stop spreading", PATIENCE, || {
+    wait_until("the message to stop spreading", TEST_TIMEOUT, || {
         let before = copy_counts(&lab.json("show-network"));
         let line = format!("trace-message {id}");
         let trace = lab.json(&format!("{line} --html spread.html"))["traces"][0].clone();

@@ -62,12 +62,12 @@ fn rejects_unusable_cursor_file() {
         (r#"{"kind":"gossip-cursor","format":1,"topic":"a","positions":[]}"#, "topic 'a'"),
     ] {
         fs::write(&path, contents).unwrap();
-        let error = lab.run("follow-messages 1 --cursor saved.json").misuses(why);
+        let error = lab.run("follow-messages 1 --cursor saved.json").fails_usage(why);
         assert!(error.contains("saved.json") && error.contains(why), "{error}");
         assert_eq!(fs::read_to_string(&path).unwrap(), contents);
     }
     assert!(!lab.directory().join("saved.json.lock").exists());
-    lab.run("follow-messages 1 --cursor .").misuses("a directory");
+    lab.run("follow-messages 1 --cursor .").fails_usage("a directory");
     lab.fails("follow-messages 1 --cursor missing/cursor");
 }
 

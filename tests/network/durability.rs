@@ -6,7 +6,7 @@ use gossip_node::control::Token;
 use gossip_node::control::payloads::PayloadClient;
 use rustix::process::Signal;
 
-use crate::harness::{Lab, Lines, PATIENCE, signal};
+use crate::harness::{Lab, Lines, TEST_TIMEOUT, signal};
 
 mod crashes;
 mod directories;
@@ -73,7 +73,7 @@ fn connector(lab: &Lab) -> impl Fn(u16) -> Option<PayloadClient> + Copy + Send +
     let token = Token::of(gossip_node::read_keys(lab.directory().join("my.key")).unwrap().first());
     let origin = lab.ports_origin();
     move |host| {
-        PayloadClient::connect(([127, 0, 0, 1], origin + host).into(), &token, PATIENCE).ok()
+        PayloadClient::connect(([127, 0, 0, 1], origin + host).into(), &token, TEST_TIMEOUT).ok()
     }
 }
 

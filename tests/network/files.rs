@@ -15,7 +15,7 @@ use gossip_protocol::{Holding, Key, MESSAGE_BYTES_MAX, MessageId, NodeId, Refuse
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::harness::{Lab, Lines, PATIENCE, finish, path_to_program, signal};
+use crate::harness::{Lab, Lines, TEST_TIMEOUT, finish, path_to_program, signal};
 
 /// Writes a file of bytes that are neither UTF-8 nor periodic, and returns them.
 pub(crate) fn binary_file(lab: &Lab, name: &str, bytes: usize) -> Vec<u8> {
@@ -89,10 +89,10 @@ fn rejects_unsendable_files_early() {
 
     File::create(lab.directory().join("empty")).unwrap();
     for name in ["empty", "missing", "state"] {
-        assert!(lab.run(&format!("send-message 1 --file {name}")).misuses(name).contains(name));
+        assert!(lab.run(&format!("send-message 1 --file {name}")).fails_usage(name).contains(name));
     }
-    lab.run("send-message 1 --file -").misuses("empty stdin");
-    lab.run("send-message 1 apple --file over").misuses("two messages");
+    lab.run("send-message 1 --file -").fails_usage("empty stdin");
+    lab.run("send-message 1 apple --file over").fails_usage("two messages");
     let counters = &lab.json("show-network")["nodes"][0]["status"]["counters"];
     assert_eq!((&counters["accepted"], &counters["limit_text_refused"]), (&0.into(), &4.into()));
 }
@@ -114,7 +114,7 @@ fn output_protects_files_and_terminals() {
     limited.args(["-c", "ulimit -f 0; gossip get-messages 1 --id 1.1 --output kept"]);
     finish(limited.env("PATH", path_to_program()).spawn().unwrap()).fails("no room");
     assert_eq!(fs::read_dir(lab.directory()).unwrap().count(), 3, "state, sent and kept");
-    lab.run("get-messages 1 --id 1.1 --output - --json").misuses("two results on stdout");
+    lab.run("get-messages 1 --id 1.1 --output - --json").fails_usage("two results on stdout");
     let in_terminal = |id: &str| {
         let line = format!("gossip get-messages 1 --keep-unread --id {id} --output -");
         let mut terminal = lab.tool("script");
@@ -168,7 +168,7 @@ fn serves_excess_clients_in_turn() {
         for number in 0..12 {
             let (addr, token) = (record.nodes[0].addr, Token::of(&record.key));
             scope.spawn(move || {
-                let mut client = PayloadClient::connect(addr, &token, PATIENCE).unwrap();
+                let mut client = PayloadClient::connect(addr, &token, TEST_TIMEOUT).unwrap();
                 let refused = client.send(&vec![0; 5 << 20], 1, &mut || true);
                 assert!(matches!(refused, Err(SendError::Refused(Refused::TooLong { .. }))));
                 let payload = vec![number; 200_000];
@@ -201,7 +201,7 @@ fn older_node_accepts_only_text() {
     let listener = TcpListener::bind(SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
     let (addr, token) = (listener.local_addr().unwrap(), Token::of(&Key([1; 32])));
     let _server = server::spawn(listener, token, Arc::new(OldControlPort)).unwrap();
-    let mut client = PayloadClient::connect(addr, &token, PATIENCE).unwrap();
+    let mut client = PayloadClient::connect(addr, &token, TEST_TIMEOUT).unwrap();
     assert_eq!(client.send(b"apple", 1, &mut || true).unwrap(), MessageId::new(1, 1, 1));
     for payload in [vec![0xff], vec![b'x'; 100_000]] {
         assert!(matches!(client.send(&payload, 1, &mut || true), Err(SendError::Unsupported)));

@@ -111,7 +111,7 @@ fn filters_topics_and_preserves_bytes() {
     assert_eq!(lab.ok("follow-messages 2 --from now --timeout 100ms"), "");
     lab.fails("follow-messages 2 --from now --timeout 100ms -n 1");
     lab.fails("follow-messages 3");
-    lab.run(&format!("send-message 1 x --topic {}", "t".repeat(256))).misuses("a long topic");
+    lab.run(&format!("send-message 1 x --topic {}", "t".repeat(256))).fails_usage("a long topic");
 
     let mut follower = Background::follow(&lab, "2 --from now");
     drop(follower.child.stdout.take());

@@ -47,7 +47,7 @@ fn kills_hung_handler() {
 
     let output = finish(exec(&lab, "-n 1 --json", "echo noise; cmp large").spawn().unwrap());
     assert_eq!(parse(&output.ok("--json"))["payload_bytes"], 300_000);
-    lab.run("follow-messages 1 --exec=").misuses("an empty command");
+    lab.run("follow-messages 1 --exec=").fails_usage("an empty command");
 }
 
 #[test]

@@ -60,14 +60,15 @@ fn reloads_key_file() {
 #[test]
 fn errors_never_show_keys() {
     let lab = Lab::new();
-    lab.run("start-network --encrypt=perhaps").misuses("an unknown mode");
-    lab.run_words(["start-network", "--cluster", "a\nb"]).misuses("a label with a line break");
+    lab.run("start-network --encrypt=perhaps").fails_usage("an unknown mode");
+    lab.run_words(["start-network", "--cluster", "a\nb"]).fails_usage("a label with a line break");
     let key = lab.ok("new-key -");
     let too_many: String = (0..17).map(|number| format!("{number:064}\n")).collect();
     for text in [format!("{key}{}", &key[1..]), too_many, "# nothing\n".into()] {
         fs::write(lab.directory().join("my.key"), text).unwrap();
-        let error =
-            lab.run("run-node --listen 127.0.0.1:0 --key-file my.key").misuses("a bad key file");
+        let error = lab
+            .run("run-node --listen 127.0.0.1:0 --key-file my.key")
+            .fails_usage("a bad key file");
         assert!(!error.contains(&key[1..20]), "{error}");
     }
 }

@@ -7,7 +7,7 @@ use std::iter::once;
 use std::net::{TcpListener, UdpSocket};
 use std::process::Child;
 
-use crate::harness::{Lab, Lines, PATIENCE, Run, finish, signal, try_within, wait_for};
+use crate::harness::{Lab, Lines, Run, TEST_TIMEOUT, finish, signal, try_within, wait_for};
 use rustix::process::{Pid, Signal, getpgid};
 use serde_json::{Value, json};
 
@@ -456,7 +456,7 @@ fn foreground_stops_on_closed_stdout() {
         format!("start-network circular -n 3 --foreground --ports-origin {}", lab.ports_origin());
     let (reader, writer) = std::io::pipe().unwrap();
     let mut child = lab.command(&line).stdout(writer).spawn().unwrap();
-    let first = try_within(PATIENCE, || {
+    let first = try_within(TEST_TIMEOUT, || {
         let mut first = String::new();
         BufReader::new(reader).read_line(&mut first).unwrap();
         first

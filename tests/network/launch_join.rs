@@ -9,7 +9,7 @@ use gossip_node::control::Token;
 use gossip_node::control::cluster::ClusterClient;
 use gossip_protocol::{MemberInfo, PeerState, Query};
 
-use crate::harness::{Lab, PATIENCE, namespace, wait_until};
+use crate::harness::{Lab, TEST_TIMEOUT, namespace, wait_until};
 
 /// Starts a ring of four that joins the first node of `seed`, and returns its first node number.
 fn join(lab: &Lab, seed: &Lab, options: &str) -> u32 {
@@ -35,9 +35,9 @@ fn join(lab: &Lab, seed: &Lab, options: &str) -> u32 {
 fn until_members(lab: &Lab, count: usize) -> Vec<MemberInfo> {
     let record = lab.record();
     let mut members = Vec::new();
-    wait_until(&format!("{count} members"), PATIENCE, || {
+    wait_until(&format!("{count} members"), TEST_TIMEOUT, || {
         let client =
-            ClusterClient::connect(record.nodes[0].addr, &Token::of(&record.key), PATIENCE);
+            ClusterClient::connect(record.nodes[0].addr, &Token::of(&record.key), TEST_TIMEOUT);
         let timeout = std::time::Duration::from_secs(1);
         let survey = client.unwrap().unwrap().survey(Query::Members, timeout).unwrap();
         members =
@@ -78,7 +78,7 @@ fn two_rings_form_one_cluster() {
         other.until_messages(firsts[1] + 2, 1);
 
         // The nodes leave, so the rest of the cluster does not list them as dead.
-        let directory = other.remembered("default");
+        let directory = other.network_dir("default");
         other.ok("stop-network");
         assert!(!directory.exists());
         until_members(&one, 4);
@@ -115,7 +115,7 @@ fn validates_stored_join_settings() {
     namespace::inside(|| {
         let lab = Lab::new();
         let first = join(&lab, &lab, "");
-        let path = lab.remembered("default").join("join.json");
+        let path = lab.network_dir("default").join("join.json");
         let settings = fs::read_to_string(&path).unwrap();
         let newer_version = settings.replace("\"version\":1", "\"version\":2");
         let other_numbers = settings.replace(&(first - 1).to_string(), "100");

@@ -80,9 +80,9 @@ fn reports_drawing_errors() {
     let error = lab.fails("plot-network");
     assert!(error.contains("no network default is running"), "{error}");
     lab.start("circular -n 2");
-    let error = lab.run("plot-network - --json").misuses("both to stdout");
+    let error = lab.run("plot-network - --json").fails_usage("both to stdout");
     assert!(error.contains("both the picture and JSON"), "{error}");
-    let error = lab.run("trace-message 1.1 2.1 --dot x.dot").misuses("two trees");
+    let error = lab.run("trace-message 1.1 2.1 --dot x.dot").fails_usage("two trees");
     assert!(error.contains("several messages"), "{error}");
     let error = lab.fails("plot-network none/x.dot");
     assert!(error.contains("none/x.dot"), "{error}");

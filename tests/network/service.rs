@@ -107,7 +107,7 @@ fn survives_unwritable_log() {
     let lab = Lab::new();
     // A file size limit of 64 blocks simulates a full disk.
     finish(spawn_after(&lab, "ulimit -f 64", &start_line(&lab))).ok("a start with small files");
-    let path = lab.remembered("default").join("logs/node-1.log");
+    let path = lab.network_dir("default").join("logs/node-1.log");
     let mut log = File::options().append(true).open(&path).unwrap();
     log.write_all(&[b'x'; 1 << 17]).unwrap();
     lab.ok("kill-node 2");
@@ -191,7 +191,7 @@ fn bad_configuration_exits_with_2() {
     ] {
         let mut command = lab.command(&line);
         command.env("GOSSIP_KEY_FILE", "my.key").env(format!("GOSSIP_{variable}"), value);
-        finish(command.spawn().unwrap()).misuses(&format!("{variable}={value}"));
+        finish(command.spawn().unwrap()).fails_usage(&format!("{variable}={value}"));
     }
 }
 

@@ -34,7 +34,7 @@ fn in_container(lab: &Lab, script: &str) -> Run {
 fn container_leaves_host_networks_alone() {
     let lab = Lab::new();
     lab.start("circular -n 3");
-    let directory = lab.remembered("default");
+    let directory = lab.network_dir("default");
     let before = files(&directory);
     let run = in_container(&lab, "\"$0\" list-networks; \"$0\" show-network; \"$0\" stop-network");
     let host = fs::read_to_string("/proc/sys/kernel/hostname").unwrap();
@@ -58,7 +58,7 @@ fn refuses_symbolic_links() {
     let notes = lab.directory().join("notes");
     fs::create_dir(&notes).unwrap();
     fs::write(notes.join("node-1.log"), "milk").unwrap();
-    let directory = lab.remembered("default");
+    let directory = lab.network_dir("default");
     for (link, target) in [
         ("lock", "notes/node-1.log"),
         ("network.json", "notes/node-1.log"),

@@ -71,5 +71,5 @@ fn skip_holds_no_sender() {
     }
     assert_eq!(lab.json("status")["networks"][0]["slow_peers"]["skipping"], json!([1, 2, 3]));
     lab.ok("stop-network");
-    assert!(!lab.remembered("default").exists());
+    assert!(!lab.network_dir("default").exists());
 }

@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::process::{Child, ChildStdin, Stdio};
 use std::thread::{self, JoinHandle};
 
-use crate::harness::{Lab, Lines, PATIENCE, Run, finish, signal, try_within};
+use crate::harness::{Lab, Lines, Run, TEST_TIMEOUT, finish, signal, try_within};
 use rustix::process::Signal;
 use serde_json::json;
 
@@ -119,7 +119,7 @@ fn closed_stdout_ends_sending() {
     stdin.write_all(b"apple\n").unwrap();
     let mut stdout = BufReader::new(child.stdout.take().unwrap());
     let read = move || stdout.by_ref().lines().next().unwrap().unwrap();
-    assert_eq!(try_within(PATIENCE, read).as_deref(), Some("1.1"));
+    assert_eq!(try_within(TEST_TIMEOUT, read).as_deref(), Some("1.1"));
     stdin.write_all(b"pear\n").unwrap();
     let run = finish(child);
     drop(stdin);

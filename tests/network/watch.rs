@@ -197,7 +197,7 @@ fn filters_by_node_and_message() {
         assert_eq!(watcher.event(node, "delivered")["id"], "1.2");
     }
     assert_eq!(watcher.expect_success(), [""; 0]);
-    lab.run("watch-network --kind bananas").misuses("no such kind");
+    lab.run("watch-network --kind bananas").fails_usage("no such kind");
 }
 
 fn subscribe(lab: &Lab, node: u32) -> Subscription {

@@ -44,8 +44,10 @@ fn appears_in_help_and_defaults() {
     assert!(help.contains("  hush\n") && help.contains("wait from 1ms to 1s"), "{help}");
     let json = hush_json(&lab, "compare-strategies random 4 -n 20 --runs 1");
     assert_eq!(json["cases"][6]["values"]["strategy"], "hush");
-    assert!(hush(&lab, "simulate --strategy hush:wait=2s").misuses("wait").contains("1ms to 1s"));
-    assert!(lab.run("simulate --strategy hush").misuses("stock").contains("unknown strategy"));
+    assert!(
+        hush(&lab, "simulate --strategy hush:wait=2s").fails_usage("wait").contains("1ms to 1s")
+    );
+    assert!(lab.run("simulate --strategy hush").fails_usage("stock").contains("unknown strategy"));
 }
 
 #[test]

@@ -244,7 +244,7 @@ fn invalid_file_reports_line_and_key() {
         ("hop-times = \"measured\"\n", &["world = \"both\""]),
     ] {
         write(&lab, "wrong.toml", text);
-        let error = lab.run("run-experiment wrong.toml").misuses(text);
+        let error = lab.run("run-experiment wrong.toml").fails_usage(text);
         for part in parts {
             assert!(error.contains(part), "{text}: no {part:?} in {error}");
         }
@@ -392,6 +392,6 @@ fn real_trace_is_replayed() {
     assert!(json["figures"]["time_to_100_us"]["simulated"]["mean"].as_f64() > Some(0.0), "{json}");
     let page = fs::read_to_string(lab.directory().join("both.html")).unwrap();
     assert!(page.contains(">measured</li>") && page.contains(">simulated</li>"));
-    let error = lab.run("simulate --replay both.html").misuses("no trace");
+    let error = lab.run("simulate --replay both.html").fails_usage("no trace");
     assert!(error.contains("trace-message last --json"), "{error}");
 }

@@ -44,7 +44,7 @@ fn from_selects_the_origin() {
     let json = lab.json("simulate circular -n 9 --messages 4 --from 5");
     let spreads = json["spreads"].as_array().unwrap();
     assert!(spreads.len() == 4 && spreads.iter().all(|one| one["origin"] == 5), "{json}");
-    let error = lab.run("simulate circular -n 9 --from 10").misuses("an unknown origin");
+    let error = lab.run("simulate circular -n 9 --from 10").fails_usage("an unknown origin");
     assert!(error.contains("node 10") && error.contains("9 nodes"), "{error}");
 }
 
@@ -127,9 +127,9 @@ fn faults_take_effect_on_time() {
     assert_eq!(killed.sum::<u64>(), 5, "{incidents:?}");
     let text = lab.ok(line);
     assert!(text.lines().any(|line| line.contains("500.0 ms") && line.contains("11-20")), "{text}");
-    let error = lab.run("simulate --at 2s --kill 10%").misuses("--at without an event");
+    let error = lab.run("simulate --at 2s --kill 10%").fails_usage("--at without an event");
     assert!(error.contains("--kill 10% --at 2s"), "{error}");
-    lab.run("simulate -n 20 --kill 21").misuses("an unknown node");
+    lab.run("simulate -n 20 --kill 21").fails_usage("an unknown node");
 }
 
 /// The JSON embedded in a page.
@@ -170,10 +170,10 @@ fn unsent_message_fails_the_run() {
         assert!(run.stderr.contains("1 message ") && run.stderr.contains("sent"), "{run:?}");
         assert!(!run.stdout.contains("100 %") || !more.is_empty(), "{run:?}");
     }
-    let run = lab.run("simulate -n 20 --kill 5 --at 10s --time-limit 3s").misuses("too late");
+    let run = lab.run("simulate -n 20 --kill 5 --at 10s --time-limit 3s").fails_usage("too late");
     assert!(run.contains("--time-limit"), "{run}");
     lab.run(&format!("simulate -n 10 --seed {} --seeds 2", u64::MAX))
-        .misuses("seeds that overflow");
+        .fails_usage("seeds that overflow");
     lab.ok(&format!("simulate -n 10 --seed {} --seeds 2", u64::MAX - 1));
     let json = lab.json("simulate -n 10 --seed 1 --messages 61 --interval 1s --time-limit 2min");
     assert_eq!(json["ended"], "quiet", "longer than a minute: {json}");
@@ -250,7 +250,7 @@ fn writes_capture_and_pictures() {
         let text = String::from_utf8(read(name)).unwrap();
         assert!(text.contains(&id) && text.contains("message 1"), "{name}: {text:.500}");
     }
-    lab.run("simulate --capture all.txt").misuses("an unsupported extension");
-    lab.run("simulate --messages 2 --dot tree.dot").misuses("two trees");
-    lab.run("simulate -n 10001 --html page.html").misuses("too many nodes for a page");
+    lab.run("simulate --capture all.txt").fails_usage("an unsupported extension");
+    lab.run("simulate --messages 2 --dot tree.dot").fails_usage("two trees");
+    lab.run("simulate -n 10001 --html page.html").fails_usage("too many nodes for a page");
 }

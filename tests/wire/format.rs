@@ -15,10 +15,10 @@ use gossip_protocol::{
 };
 use proptest::prelude::*;
 
-mod hand;
 mod noise;
+mod reference_codec;
 
-use hand::{LAUNCH, Session, hex, key, varint};
+use reference_codec::{LAUNCH, Session, hex, key, varint};
 
 const DOCUMENT: &str = include_str!("../../docs/wire-format.md");
 /// For tests that run without and with encryption.
@@ -40,9 +40,9 @@ fn at(ms: u64) -> Now {
 /// this holds all its bytes instead of its frames.
 type Sent = (SocketAddr, Vec<u8>);
 
-/// A test bench around the node under test: node 9, launched together with its neighbours 8 and 10.
+/// The node under test: node 9, launched together with its neighbours 8 and 10.
 /// The tests play those neighbours.
-struct Bench {
+struct Fixture {
     node: Node,
     number: u32,
     out: Outputs,
@@ -51,7 +51,7 @@ struct Bench {
     sessions: BTreeMap<u32, (Session, u64, u64)>,
 }
 
-impl Bench {
+impl Fixture {
     fn new() -> Self {
         Self::with(|_| {})
     }
@@ -63,12 +63,12 @@ impl Bench {
     }
 
     /// Node 9 with joined neighbours that were started separately, so their features are unknown.
-    fn unacquainted() -> Self {
-        let mut bench = Self::with(|config| config.launch = None);
+    fn with_unknown_features() -> Self {
+        let mut fixture = Self::with(|config| config.launch = None);
         for node in [8, 10] {
-            bench.shake_hands(node);
+            fixture.complete_handshake(node);
         }
-        bench.joined()
+        fixture.joined()
     }
 
     /// Node 9 with a name and an advertised address.
@@ -98,7 +98,7 @@ impl Bench {
         self.sessions[&from].0.sealed(&header, &frames)
     }
 
-    /// Like [`Bench::datagram`], but returns the header and the frames without sealing them.
+    /// Like [`Fixture::datagram`], but returns the header and the frames without sealing them.
     fn unsealed(&mut self, from: u32, frames: &[&str]) -> (Vec<u8>, Vec<u8>) {
         let (session, sent, _) = self.sessions.get_mut(&from).unwrap();
         *sent += 1;
@@ -141,24 +141,25 @@ impl Bench {
     }
 
     /// Establishes a session with an unknown node, which initiates the handshake.
-    fn meet(&mut self, node: u32) {
-        assert_eq!(self.shake_hands(node), []);
+    fn establish_session(&mut self, node: u32) {
+        assert_eq!(self.complete_handshake(node), []);
     }
 
     /// Completes a handshake that `node` initiates, and returns the frames sent in the new session.
-    fn shake_hands(&mut self, node: u32) -> Vec<Sent> {
+    fn complete_handshake(&mut self, node: u32) -> Vec<Sent> {
         let nonce = [0x77; 16];
-        let sent = self.feed_bytes(node, &hand::hello((node, 1), (self.number, 0), nonce));
+        let sent =
+            self.feed_bytes(node, &reference_codec::hello((node, 1), (self.number, 0), nonce));
         let [(to, welcome)] = &sent[..] else { panic!("{sent:?}") };
         assert_eq!(*to, addr(node));
-        let session = hand::verify_welcome(welcome, (self.number, 1), (node, 1), nonce);
+        let session = reference_codec::verify_welcome(welcome, (self.number, 1), (node, 1), nonce);
         let opening = session.opening((node, 1), 0, &hex(ANSWER));
         self.sessions.insert(node, (session, 1, 0));
         self.feed_bytes(node, &opening)
     }
 
     /// Advances time by `ms` milliseconds, and returns the frames sent meanwhile.
-    fn pass(&mut self, ms: u64) -> Vec<Sent> {
+    fn advance(&mut self, ms: u64) -> Vec<Sent> {
         let mut sent = Vec::new();
         for _ in 0..ms {
             self.now += 1;
@@ -173,7 +174,7 @@ impl Bench {
     /// Delivers a heartbeat from each neighbour, so that both count as joined.
     fn joined(mut self) -> Self {
         for node in [8, 10] {
-            self.feed(node, BEAT);
+            self.feed(node, HEARTBEAT);
         }
         self
     }
@@ -193,11 +194,11 @@ const GOT: &str = "02 01 08 01 01 00";
 const WANT: &str = "03 01 08 01 02 03";
 const NOTHING_KNOWN: &str = "04 00 00 00";
 const ONE_RECENT: &str = "04 00 00 01 08 01 01 00";
-const ONE_ACCOUNT: &str = "04 01 fd5b02216019416905 00";
+const ONE_IN_CHECKSUM: &str = "04 01 fd5b02216019416905 00";
 const RANGES: &str = "05 00 00 01 08 01 01 00 00 00 00 00 01 08 01 01 00 00";
 const OFFER: &str = "06 00 00 01 08 01 01 00 00 00 00 00 00 01 08 01 01 00";
-const ASKING: &str = "07 01 01 00 00";
-const BEAT: &str = "07 00 00 00 01 05";
+const LINK_REQUEST: &str = "07 01 01 00 00";
+const HEARTBEAT: &str = "07 00 00 00 01 05";
 const NEIGHBOURS: &str = "08 01 00 02 08 00 7f000001 fb601b 0a 00 7f000001 fb621b";
 const UNLINK: &str = "09";
 const LEAVE: &str = "0a";
@@ -253,11 +254,11 @@ const ALL: [&str; 57] = [
     WANT,
     NOTHING_KNOWN,
     ONE_RECENT,
-    ONE_ACCOUNT,
+    ONE_IN_CHECKSUM,
     RANGES,
     OFFER,
-    ASKING,
-    BEAT,
+    LINK_REQUEST,
+    HEARTBEAT,
     NEIGHBOURS,
     UNLINK,
     LEAVE,
@@ -312,33 +313,33 @@ mod golden {
 
     #[test]
     fn relays_rumor_with_incremented_hops() {
-        let mut bench = Bench::new();
-        assert_eq!(bench.feed(8, RUMOR), [(addr(10), hex(RELAYED))]);
-        let events = std::mem::take(&mut bench.out.events);
+        let mut fixture = Fixture::new();
+        assert_eq!(fixture.feed(8, RUMOR), [(addr(10), hex(RELAYED))]);
+        let events = std::mem::take(&mut fixture.out.events);
         let delivered = |event: &Event| matches!(event, Event::Delivered { payload, hops: 1, .. } if payload == b"banana");
         assert!(events.iter().any(delivered), "{events:?}");
     }
 
     #[test]
     fn own_message_goes_to_all_neighbours() {
-        let mut bench = Bench::new();
-        bench.node.send(at(0), b"banana", 3).unwrap();
+        let mut fixture = Fixture::new();
+        fixture.node.send(at(0), b"banana", 3).unwrap();
         let rumor = hex("00 09 01 01 fd15cd853dfe9c9717 03 00 01 01 09 06 62616e616e61");
-        assert_eq!(bench.sent(), [(addr(8), rumor.clone()), (addr(10), rumor)]);
+        assert_eq!(fixture.sent(), [(addr(8), rumor.clone()), (addr(10), rumor)]);
     }
 
     #[test]
     fn relays_binary_payload() {
-        let mut bench = Bench::new();
+        let mut fixture = Fixture::new();
         let any = |text: &str| text.replace("62616e616e61", "00ff80c32861");
-        assert_eq!(bench.feed(8, &any(RUMOR)), [(addr(10), hex(&any(RELAYED)))]);
+        assert_eq!(fixture.feed(8, &any(RUMOR)), [(addr(10), hex(&any(RELAYED)))]);
     }
 
     #[test]
     fn large_numbers_take_more_bytes() {
-        let mut bench = Bench::with(|config| config.node = NodeId(70_000));
-        bench.node.send(at(0), &[b'x'; 300], 1).unwrap();
-        let (_, sent) = bench.sent().swap_remove(0);
+        let mut fixture = Fixture::with(|config| config.node = NodeId(70_000));
+        fixture.node.send(at(0), &[b'x'; 300], 1).unwrap();
+        let (_, sent) = fixture.sent().swap_remove(0);
         let mut expected =
             hex("00 fc70110100 01 01 fd15cd853dfe9c9717 01 00 01 05 fc70110100 fb2c01");
         expected.extend([b'x'; 300]);
@@ -347,59 +348,59 @@ mod golden {
 
     #[test]
     fn probes_for_unacknowledged_message() {
-        let mut bench = Bench::new().joined();
+        let mut fixture = Fixture::new().joined();
         // Probes wait until the RTT is known.
-        bench.feed(10, ECHO);
-        bench.feed(8, RUMOR);
-        let sent = bench.pass(250);
+        fixture.feed(10, ECHO);
+        fixture.feed(8, RUMOR);
+        let sent = fixture.advance(250);
         assert!(sent.contains(&(addr(10), hex(HAVE))));
         assert!(!sent.contains(&(addr(8), hex(HAVE))), "node 8 sent the message");
     }
 
     #[test]
     fn requests_announced_message_after_timeout() {
-        let mut bench = Bench::with(|config| {
+        let mut fixture = Fixture::with(|config| {
             Arc::make_mut(&mut config.spreading).strategy = "tree".parse().unwrap();
         });
-        bench.feed(8, SIGNAL);
-        let sent = bench.pass(150);
+        fixture.feed(8, SIGNAL);
+        let sent = fixture.advance(150);
         assert!(sent.contains(&(addr(8), hex("13 06 01 08 01 01 01"))), "{sent:?}");
     }
 
     #[test]
     fn have_gets_got_and_want() {
-        let mut bench = Bench::new();
-        bench.feed(8, RUMOR);
-        assert_eq!(bench.feed(10, HAVE), [(addr(10), hex(GOT))]);
+        let mut fixture = Fixture::new();
+        fixture.feed(8, RUMOR);
+        assert_eq!(fixture.feed(10, HAVE), [(addr(10), hex(GOT))]);
         // Node 10 announces 8.1 to 8.5, of which node 9 holds only the first.
-        let sent = bench.feed(10, "01 01 08 01 01 04");
+        let sent = fixture.feed(10, "01 01 08 01 01 04");
         assert_eq!(sent, [(addr(10), hex(GOT)), (addr(10), hex(TIMESTAMP)), (addr(10), hex(WANT))]);
-        assert_eq!(bench.feed(10, TIMESTAMP), [(addr(10), hex(ECHO))]);
+        assert_eq!(fixture.feed(10, TIMESTAMP), [(addr(10), hex(ECHO))]);
     }
 
     #[test]
     fn want_gets_the_message() {
-        let mut bench = Bench::new();
-        bench.feed(8, RUMOR);
-        assert_eq!(bench.feed(10, "03 01 08 01 01 00"), [(addr(10), hex(REPAIRED))]);
+        let mut fixture = Fixture::new();
+        fixture.feed(8, RUMOR);
+        assert_eq!(fixture.feed(10, "03 01 08 01 01 00"), [(addr(10), hex(REPAIRED))]);
     }
 
     #[test]
     fn greets_new_neighbour() {
-        let mut bench = Bench::new();
-        let sent = bench.feed(8, ASKING);
+        let mut fixture = Fixture::new();
+        let sent = fixture.feed(8, LINK_REQUEST);
         let greeting = ["07 00 01 00 01 00", NEIGHBOURS, "10 09 01 00 00", NOTHING_KNOWN];
         assert_eq!(sent, greeting.map(|frame| (addr(8), hex(frame))));
     }
 
     #[test]
     fn summary_lists_only_recent_messages() {
-        let mut bench = Bench::new().joined();
-        bench.feed(8, RUMOR);
-        let soon = bench.pass(400);
+        let mut fixture = Fixture::new().joined();
+        fixture.feed(8, RUMOR);
+        let soon = fixture.advance(400);
         assert!(soon.contains(&(addr(8), hex(ONE_RECENT))));
-        let later = bench.pass(2_500);
-        assert!(later.contains(&(addr(8), hex(ONE_ACCOUNT))));
+        let later = fixture.advance(2_500);
+        assert!(later.contains(&(addr(8), hex(ONE_IN_CHECKSUM))));
     }
 
     /// Computes a fingerprint as the document describes it.
@@ -413,46 +414,46 @@ mod golden {
         }
         let fingerprint = mix(mix(mix(8).wrapping_add(1)).wrapping_add(1));
         let summary = [hex("04 01"), varint(fingerprint), hex("00")].concat();
-        assert_eq!(summary, hex(ONE_ACCOUNT));
+        assert_eq!(summary, hex(ONE_IN_CHECKSUM));
     }
 
     #[test]
     fn differing_summary_gets_ranges() {
-        let mut bench = Bench::new().joined();
-        bench.feed(8, RUMOR);
-        let sent = bench.feed(10, "04 02 07 00");
+        let mut fixture = Fixture::new().joined();
+        fixture.feed(8, RUMOR);
+        let sent = fixture.feed(10, "04 02 07 00");
         assert_eq!(sent, [(addr(10), hex(RANGES))]);
     }
 
     #[test]
     fn ranges_get_an_offer() {
-        let mut bench = Bench::new().joined();
-        bench.feed(8, RUMOR);
-        let sent = bench.feed(10, "05 00 00 00 00 00 00 00 00 00");
+        let mut fixture = Fixture::new().joined();
+        fixture.feed(8, RUMOR);
+        let sent = fixture.feed(10, "05 00 00 00 00 00 00 00 00 00");
         assert_eq!(sent, [(addr(10), hex(OFFER))]);
     }
 
     #[test]
     fn offer_gets_a_want() {
-        let mut bench = Bench::new().joined();
-        bench.feed(8, RUMOR);
-        let sent = bench.feed(10, "06 00 00 00 00 00 00 00 00 01 08 01 02 03");
+        let mut fixture = Fixture::new().joined();
+        fixture.feed(8, RUMOR);
+        let sent = fixture.feed(10, "06 00 00 00 00 00 00 00 00 01 08 01 02 03");
         assert_eq!(sent, [(addr(10), hex(TIMESTAMP)), (addr(10), hex(WANT))]);
     }
 
     #[test]
     fn sends_heartbeats_and_neighbour_lists() {
-        let asking = Bench::new().pass(100);
+        let asking = Fixture::new().advance(100);
         // The timestamp is that of the first tick, at 1,000 µs.
-        let first = |node| [ASKING, "15 fb e803"].map(|frame| (addr(node), hex(frame)));
+        let first = |node| [LINK_REQUEST, "15 fb e803"].map(|frame| (addr(node), hex(frame)));
         assert_eq!(asking, [first(8), first(10)].concat());
-        let sent = Bench::new().joined().pass(200);
+        let sent = Fixture::new().joined().advance(200);
         assert!(sent.contains(&(addr(8), hex(NEIGHBOURS))));
-        let mut up_to_date = Bench::new().joined();
+        let mut up_to_date = Fixture::new().joined();
         for node in [8, 10] {
             up_to_date.feed(node, "07 00 00 01 01 00");
         }
-        let sent = up_to_date.pass(200);
+        let sent = up_to_date.advance(200);
         // The last byte is the number of milliseconds since node 8 was last heard from.
         let beat = |ms: u64| hex(&format!("07 00 01 00 01 {ms:02x}"));
         assert!((1..=200).any(|ms| sent.contains(&(addr(8), beat(ms)))));
@@ -460,58 +461,58 @@ mod golden {
 
     #[test]
     fn forwards_better_component_name() {
-        let mut bench = Bench::new().joined();
-        assert!(bench.pass(200).contains(&(addr(8), hex(COMPONENT))));
+        let mut fixture = Fixture::new().joined();
+        assert!(fixture.advance(200).contains(&(addr(8), hex(COMPONENT))));
         // A better component name is forwarded at once, except to its sender.
-        let forwarded = bench.feed(8, "10 08 01 05 00");
+        let forwarded = fixture.feed(8, "10 08 01 05 00");
         assert_eq!(forwarded, [(addr(10), hex("10 08 01 05 00"))]);
-        assert_eq!(bench.feed(10, "10 0d 01 07 00"), []);
+        assert_eq!(fixture.feed(10, "10 0d 01 07 00"), []);
     }
 
     #[test]
     fn forwards_back_pressure_once() {
-        let mut bench = Bench::new().joined();
-        assert_eq!(bench.feed(8, BACK_PRESSURE), [(addr(10), hex(BACK_PRESSURE))]);
-        assert_eq!(bench.feed(10, BACK_PRESSURE), []);
+        let mut fixture = Fixture::new().joined();
+        assert_eq!(fixture.feed(8, BACK_PRESSURE), [(addr(10), hex(BACK_PRESSURE))]);
+        assert_eq!(fixture.feed(10, BACK_PRESSURE), []);
         // A neighbour with a lower wave number is sent the current one, but only after the node's
         // own back-pressure pause has ended.
-        assert_eq!(bench.feed(8, "11 04"), []);
-        bench.pass(100);
-        assert_eq!(bench.feed(8, "11 04"), [(addr(8), hex(BACK_PRESSURE))]);
+        assert_eq!(fixture.feed(8, "11 04"), []);
+        fixture.advance(100);
+        assert_eq!(fixture.feed(8, "11 04"), [(addr(8), hex(BACK_PRESSURE))]);
     }
 
     #[test]
     fn joins_and_forwards_aggregation() {
-        let mut bench = Bench::new().joined();
+        let mut fixture = Fixture::new().joined();
         let answer = (addr(8), hex(ANSWERED));
         let starts = [8, 10].map(|node| (addr(node), hex(START)));
-        assert_eq!(bench.feed(8, HALF), [starts[0].clone(), answer.clone(), starts[1].clone()]);
-        assert_eq!(bench.feed(8, HALF), [answer], "a duplicate gets the same reply");
+        assert_eq!(fixture.feed(8, HALF), [starts[0].clone(), answer.clone(), starts[1].clone()]);
+        assert_eq!(fixture.feed(8, HALF), [answer], "a duplicate gets the same reply");
     }
 
     #[test]
     fn unlinks_neighbour_beyond_limit() {
-        let mut bench = Bench::with(|config| config.limits_mut().neighbours_max = 2);
-        bench.meet(11);
-        assert_eq!(bench.feed(11, ASKING), [(addr(11), hex(UNLINK))]);
+        let mut fixture = Fixture::with(|config| config.limits_mut().neighbours_max = 2);
+        fixture.establish_session(11);
+        assert_eq!(fixture.feed(11, LINK_REQUEST), [(addr(11), hex(UNLINK))]);
     }
 
     #[test]
     fn leave_includes_neighbour_list() {
-        let mut bench = Bench::new().joined();
-        bench.node.leave(at(0));
+        let mut fixture = Fixture::new().joined();
+        fixture.node.leave(at(0));
         let expected = [(8, NEIGHBOURS), (8, LEAVE), (10, NEIGHBOURS), (10, LEAVE)];
         let expected = expected.map(|(node, frame)| (addr(node), hex(frame)));
-        assert_eq!(bench.sent(), expected);
+        assert_eq!(fixture.sent(), expected);
     }
 
     #[test]
     fn probes_silent_neighbour_directly_and_indirectly() {
-        let mut bench = Bench::new().joined();
+        let mut fixture = Fixture::new().joined();
         let mut sent = Vec::new();
         for _ in 0..3 {
-            sent.extend(bench.pass(800));
-            bench.feed(10, BEAT);
+            sent.extend(fixture.advance(800));
+            fixture.feed(10, HEARTBEAT);
         }
         assert!(sent.contains(&(addr(8), hex(PROBE))));
         assert!(sent.contains(&(addr(10), hex(PROBE_FOR))));
@@ -520,36 +521,37 @@ mod golden {
 
     #[test]
     fn answers_probes_and_forwards_answers() {
-        let mut bench = Bench::new().joined();
-        assert_eq!(bench.feed(8, PROBE), [(addr(8), hex(ANSWER))]);
-        let on_behalf = bench.feed(8, PROBE_FOR_10);
+        let mut fixture = Fixture::new().joined();
+        assert_eq!(fixture.feed(8, PROBE), [(addr(8), hex(ANSWER))]);
+        let on_behalf = fixture.feed(8, PROBE_FOR_10);
         assert_eq!(on_behalf, [(addr(8), hex(ANSWER_FOR_10))]);
-        assert_eq!(bench.feed(8, ANSWER_FOR_10), [(addr(10), hex(VOUCH))]);
+        assert_eq!(fixture.feed(8, ANSWER_FOR_10), [(addr(10), hex(VOUCH))]);
         // Node 8 was just heard from, so no probe is needed.
-        assert_eq!(bench.feed(10, PROBE_FOR), [(addr(10), hex(VOUCH))]);
+        assert_eq!(fixture.feed(10, PROBE_FOR), [(addr(10), hex(VOUCH))]);
     }
 
     #[test]
     fn probes_on_behalf_of_peer() {
-        let mut bench = Bench::new();
-        let sent = bench.feed(10, PROBE_FOR);
+        let mut fixture = Fixture::new();
+        let sent = fixture.feed(10, PROBE_FOR);
         assert_eq!(sent, [(addr(8), hex(PROBE_FOR_10))]);
     }
 
     #[test]
     fn shuffle_exchanges_known_nodes() {
         let sample = PeerAddr { node: NodeId(13), addr: addr(13) };
-        let mut bench = Bench::with(|config| config.sample = vec![sample]);
-        bench.meet(11);
-        assert_eq!(bench.feed(11, SHUFFLE), [(addr(11), hex(SHUFFLED))]);
-        let known: Vec<u32> = bench.node.status().sample.iter().map(|peer| peer.node.0).collect();
+        let mut fixture = Fixture::with(|config| config.sample = vec![sample]);
+        fixture.establish_session(11);
+        assert_eq!(fixture.feed(11, SHUFFLE), [(addr(11), hex(SHUFFLED))]);
+        let known: Vec<u32> = fixture.node.status().sample.iter().map(|peer| peer.node.0).collect();
         assert!(known.contains(&12) && known.contains(&11), "{known:?}");
     }
 
     #[test]
     fn packs_frames_per_receiver() {
-        let mut bench = Bench::with(|config| config.limits_mut().packed_datagram_bytes_max = 8_192);
-        let sent = bench.feed(8, &[RUMOR, PROBE, PROBE].join(" "));
+        let mut fixture =
+            Fixture::with(|config| config.limits_mut().packed_datagram_bytes_max = 8_192);
+        let sent = fixture.feed(8, &[RUMOR, PROBE, PROBE].join(" "));
         // Messages go out before answers.
         let both = hex(&[ANSWER, ANSWER].join(" "));
         assert_eq!(sent, [(addr(10), hex(RELAYED)), (addr(8), both)]);
@@ -559,8 +561,8 @@ mod golden {
     fn accepts_non_minimal_varints() {
         let long = "00 fb0800 fc01000000 fd0100000000000000 fd15cd853dfe9c9717 03 00 fb0100 fb0100 08 \
                     fb0600 62616e616e61";
-        let mut bench = Bench::new();
-        assert_eq!(bench.feed(8, long), [(addr(10), hex(RELAYED))]);
+        let mut fixture = Fixture::new();
+        assert_eq!(fixture.feed(8, long), [(addr(10), hex(RELAYED))]);
     }
 }
 

@@ -142,11 +142,11 @@ impl Client {
         let timeout = timeout.min(SURVEY_TIMEOUT_MAX);
         // The keep-alives must arrive in time.
         self.raise_timeout(2 * PENDING_INTERVAL)?;
-        let over = after(timeout.saturating_add(self.timeout));
+        let expired = after(timeout.saturating_add(self.timeout));
         loop {
             self.write(&ClusterRequest::Survey { query, timeout })?;
             match self.read_survey((timeout * SURVEY_TIMEOUTS).saturating_add(self.timeout)) {
-                Err(Error::Busy(_)) if over.try_recv().is_err() => {
+                Err(Error::Busy(_)) if expired.try_recv().is_err() => {
                     thread::park_timeout(TRY_AGAIN_AFTER);
                 }
                 result => return result,
@@ -155,10 +155,10 @@ impl Client {
     }
 
     fn read_survey(&mut self, within: Duration) -> Result<Survey, Error> {
-        let (mut survey, over, addr) = (Survey::default(), after(within), self.addr);
+        let (mut survey, expired, addr) = (Survey::default(), after(within), self.addr);
         loop {
             match self.read_frame()? {
-                ClusterResponse::Pending if over.try_recv().is_ok() => {
+                ClusterResponse::Pending if expired.try_recv().is_ok() => {
                     return Err(Error::TimedOut(addr, within));
                 }
                 ClusterResponse::Pending => {}

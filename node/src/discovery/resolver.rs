@@ -157,7 +157,7 @@ mod tests {
 
     use super::*;
 
-    const PATIENCE: Duration = Duration::from_secs(60);
+    const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
     fn addrs(texts: &[&str]) -> Vec<SocketAddr> {
         texts.iter().map(|text| text.parse().unwrap()).collect()
@@ -190,10 +190,10 @@ mod tests {
 
         let failure = Err(io::Error::other("no server"));
         for result in [Ok(addrs(&["127.0.0.1:7000"])), failure, Ok(addrs(&["127.0.0.2:7000"]))] {
-            answer.send_timeout(result, PATIENCE).unwrap();
+            answer.send_timeout(result, TEST_TIMEOUT).unwrap();
         }
         for expected in ["127.0.0.1:7000", "127.0.0.2:7000"] {
-            resolver.on_resolved(reports.recv_timeout(PATIENCE).unwrap());
+            resolver.on_resolved(reports.recv_timeout(TEST_TIMEOUT).unwrap());
             assert_eq!(resolver.addrs(), addrs(&[expected, "127.0.0.9:7000"]));
         }
         assert!(resolver.has_unresolved());

@@ -225,7 +225,7 @@ impl Runtime {
         warn!(before = self.number.0, node = config.node.0, "continuing with a new node number");
 
         let mut node = Node::with_cluster(config, &cluster.settings.options, now);
-        if self.secured.apply(now, &mut node).is_err() {
+        if self.security_state.apply(now, &mut node).is_err() {
             return false;
         }
         if let Some(error) = self.node.security_status().key_error {
@@ -243,7 +243,7 @@ impl Runtime {
         }
         let old = std::mem::replace(&mut self.node, node);
         self.node.tell_messages(!self.subscribers.is_empty());
-        take_over(now, &old, &mut self.node);
+        resend_untransmitted(now, &old, &mut self.node);
         let rules = self.faults.rules().to_vec();
         self.faults = Faults::new(config);
         self.faults.set(&rules);
@@ -263,7 +263,7 @@ impl Runtime {
 
 /// Resends the messages that `old` accepted and never transmitted. Any other message may have been
 /// delivered under its old id, so resending it could deliver it twice.
-fn take_over(now: Now, old: &Node, new: &mut Node) {
+fn resend_untransmitted(now: Now, old: &Node, new: &mut Node) {
     let status = old.status();
     // A copy counts as sent even while it waits for a session, so the counts of copies prove
     // nothing unless the node has had a session.
@@ -320,7 +320,7 @@ mod tests {
     use crate::runtime::Stopper;
 
     const KEY: Key = Key([3; 32]);
-    const PATIENCE: Duration = Duration::from_secs(60);
+    const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
     /// A node on loopback that runs until it is dropped.
     struct Running(SocketAddr, Stopper);
@@ -357,7 +357,7 @@ mod tests {
     }
 
     fn connect(node: &Running) -> ClusterClient {
-        ClusterClient::connect(node.0, &Token::of(&KEY), PATIENCE).unwrap().unwrap()
+        ClusterClient::connect(node.0, &Token::of(&KEY), TEST_TIMEOUT).unwrap().unwrap()
     }
 
     #[test]
@@ -366,15 +366,15 @@ mod tests {
         let others = [2, 3].map(|number| run(&config(number), Some(seed.0)));
         let mut client = connect(&others[1]);
         assert_eq!(client.member().unwrap().name.as_deref(), Some("name3"));
-        let over = crossbeam_channel::after(PATIENCE);
+        let expired = crossbeam_channel::after(TEST_TIMEOUT);
         loop {
             let survey = client.survey(Query::Status, Duration::from_secs(5)).unwrap();
             if survey.is_complete() && survey.members.iter().map(|it| it.node.0).eq(1..=3) {
                 break;
             }
-            assert!(over.try_recv().is_err(), "{survey:?}");
+            assert!(expired.try_recv().is_err(), "{survey:?}");
         }
-        let mut older = Client::connect(seed.0, &Token::of(&KEY), PATIENCE).unwrap();
+        let mut older = Client::connect(seed.0, &Token::of(&KEY), TEST_TIMEOUT).unwrap();
         assert!(matches!(older.ask(&Request::Peers), Ok(Response::Peers(_))));
     }
 
@@ -382,15 +382,15 @@ mod tests {
     fn one_client_makes_requests_of_every_protocol() {
         let seed = run(&config(1), None);
         let joiner = run(&config(2), Some(seed.0));
-        let mut client = PayloadClient::connect(joiner.0, &Token::of(&KEY), PATIENCE).unwrap();
-        let over = crossbeam_channel::after(PATIENCE);
+        let mut client = PayloadClient::connect(joiner.0, &Token::of(&KEY), TEST_TIMEOUT).unwrap();
+        let expired = crossbeam_channel::after(TEST_TIMEOUT);
         let remote = loop {
             let survey = client.survey(Query::Statistics, Duration::from_secs(5)).unwrap().unwrap();
             let seed = survey.members.into_iter().find(|member| member.node == NodeId(1));
             if let Some(answer) = seed.and_then(|member| member.answer) {
                 break answer.result;
             }
-            assert!(over.try_recv().is_err(), "the seed does not answer");
+            assert!(expired.try_recv().is_err(), "the seed does not answer");
         };
         let QueryResult::Statistics(remote) = remote else { panic!("{remote:?}") };
         for statistics in [remote, client.statistics().unwrap()] {

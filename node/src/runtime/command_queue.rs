@@ -190,12 +190,12 @@ impl CommandQueue {
 
     /// Calls `read` with the node once the loop has stopped. Returns `None` if it panicked.
     pub(crate) fn with_stopped_node<T>(&self, read: impl FnOnce(&Node) -> T) -> Option<T> {
-        let (give_back, take) = &self.stopped_node;
+        let (return_to, take) = &self.stopped_node;
         let has_node = self.has_stopped_node.load(Ordering::SeqCst);
         let node = has_node.then(|| take.recv_timeout(ANSWER_TIMEOUT).ok()).flatten()?;
         let result = read(&node);
         // There is only one node, so the channel has room.
-        let _ = give_back.try_send(node);
+        let _ = return_to.try_send(node);
         Some(result)
     }
 

@@ -172,7 +172,7 @@ impl ControlPort {
     }
 
     /// Like [`ControlPort::ask`], with this policy for a send.
-    fn ask_or_send<T: Send + 'static>(
+    fn ask_with_policy<T: Send + 'static>(
         &self,
         request: Request,
         policy: WaitPolicy,
@@ -214,7 +214,7 @@ impl Service for ControlPort {
     }
 
     fn answer(&self, request: Request) -> Option<Response> {
-        match self.ask_or_send(request, WaitPolicy::OldClient, |response| response) {
+        match self.ask_with_policy(request, WaitPolicy::OldClient, |response| response) {
             Ok(response) => Some(response),
             Err(Unanswered::Busy) => Some(Response::Busy),
             Err(Unanswered::Closed) => None,
@@ -302,7 +302,7 @@ impl PayloadService for ControlPort {
     }
 
     fn excerpt(&self, request: Request) -> Result<Excerpt, Unanswered> {
-        self.ask_or_send(request, WaitPolicy::RefuseIfHeld, Excerpt::of)
+        self.ask_with_policy(request, WaitPolicy::RefuseIfHeld, Excerpt::of)
     }
 
     fn subscribe_to_excerpts(&self, send: &mut dyn FnMut(Vec<Excerpt>) -> io::Result<()>) {
@@ -315,16 +315,16 @@ impl PayloadService for ControlPort {
         lower_priority();
         loop {
             let mut batch = match events.wait_queued(KEEP_ALIVE) {
-                Ok(notification) => vec![to_excerpt(notification)],
+                Ok(queued) => vec![to_excerpt(queued)],
                 Err(RecvTimeoutError::Timeout) => vec![Excerpt::of(Response::Done)],
                 Err(RecvTimeoutError::Disconnected) => return,
             };
             let mut bytes = 0;
             while bytes < BATCH_BYTES_MAX
-                && let Some(notification) = events.take_queued()
+                && let Some(queued) = events.take_queued()
             {
-                bytes += notification.told.text_bytes() + EVENT_BYTES;
-                batch.push(to_excerpt(notification));
+                bytes += queued.notification.text_bytes() + EVENT_BYTES;
+                batch.push(to_excerpt(queued));
             }
             if send(batch).is_err() {
                 return;
@@ -362,13 +362,15 @@ impl ClusterService for ControlPort {
 }
 
 /// Converts a notification to its control protocol form.
-fn to_excerpt(Queued { told: Told { at, event, lost }, whole_bytes, gap }: Queued) -> Excerpt {
+fn to_excerpt(
+    Queued { notification: Told { at, event, lost }, full_bytes, gap }: Queued,
+) -> Excerpt {
     let response = match event {
         Some(event) => Response::Event { at: at.0, event, lost },
         None if lost == 0 => Response::Done,
         None => Response::Lost(lost),
     };
-    let payload_bytes = if whole_bytes > 0 { vec![whole_bytes as u64] } else { Vec::new() };
+    let payload_bytes = if full_bytes > 0 { vec![full_bytes as u64] } else { Vec::new() };
     Excerpt { response, payload_bytes, gap: gap.map(|gap| (at, gap)) }
 }
 

@@ -26,7 +26,7 @@ pub struct Reader {
     subscription: Option<Subscription>,
     /// For [`StartAt::Now`], the initial batch, which carries the starting position.
     start: Option<Batch>,
-    give_back: Sender<(Subscription, Batch)>,
+    return_to: Sender<(Subscription, Batch)>,
     returned: Receiver<(Subscription, Batch)>,
     /// Shows the loop that the reader still exists.
     alive: Arc<()>,
@@ -37,7 +37,7 @@ pub struct Reader {
 struct Loan {
     subscription: Subscription,
     batch: Batch,
-    give_back: Sender<(Subscription, Batch)>,
+    return_to: Sender<(Subscription, Batch)>,
     reader: Weak<()>,
 }
 
@@ -45,7 +45,7 @@ impl Drop for Loan {
     fn drop(&mut self) {
         let returned = (std::mem::take(&mut self.subscription), std::mem::take(&mut self.batch));
         // The reader may have been dropped.
-        let _ = self.give_back.try_send(returned);
+        let _ = self.return_to.try_send(returned);
     }
 }
 
@@ -71,12 +71,12 @@ impl Reader {
             let start = is_from_now.then(read);
             (Some(subscription), start)
         })?;
-        let (give_back, returned) = bounded(1);
+        let (return_to, returned) = bounded(1);
         Ok(Self {
             queue: Arc::clone(queue),
             subscription,
             start,
-            give_back,
+            return_to,
             returned,
             alive: Arc::new(()),
         })
@@ -94,8 +94,8 @@ impl Reader {
             return Some(batch);
         }
         if let Some(subscription) = self.subscription.take() {
-            let (give_back, reader) = (self.give_back.clone(), Arc::downgrade(&self.alive));
-            let loan = Loan { subscription, batch: Batch::default(), give_back, reader };
+            let (return_to, reader) = (self.return_to.clone(), Arc::downgrade(&self.alive));
+            let loan = Loan { subscription, batch: Batch::default(), return_to, reader };
             // If this fails, the loan is dropped, which returns the subscription at once.
             let _ = self.queue.submit(|runtime| runtime.readers.0.push(loan));
         }

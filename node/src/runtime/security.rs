@@ -23,7 +23,7 @@ const SEED_STACK_BYTES: usize = 8 << 10;
 
 /// The security settings, kept so that a replacement node gets the same ones.
 #[derive(Debug, Default)]
-pub(super) struct Secured {
+pub(super) struct SecurityState {
     security: Security,
     keys: Option<Keys>,
     /// The channels of [`Runtime::key_changes`].
@@ -32,7 +32,7 @@ pub(super) struct Secured {
     reloading: Option<Sender<Infallible>>,
 }
 
-impl Secured {
+impl SecurityState {
     /// Gives `node` these settings and keys, and a fresh seed for its ephemeral keys.
     pub(super) fn apply(&self, now: Now, node: &mut Node) -> io::Result<()> {
         let seeded = self.seed(node);
@@ -60,8 +60,8 @@ impl Runtime {
     ///
     /// Fails if `security` is invalid, or the system has no random bytes.
     pub fn secure(&mut self, security: Security) -> Result<(), Error> {
-        self.secured.security = security;
-        let applied = self.secured.apply(self.clock.now(), &mut self.node);
+        self.security_state.security = security;
+        let applied = self.security_state.apply(self.clock.now(), &mut self.node);
         applied.map_err(|error| Error::Io("secure the node", error))
     }
 
@@ -75,22 +75,22 @@ impl Runtime {
         if let Some(cluster) = &mut self.cluster {
             cluster.config.key = *keys.first();
         }
-        if let Some(before) = self.secured.keys.as_ref().filter(|before| **before != keys) {
+        if let Some(before) = self.security_state.keys.as_ref().filter(|before| **before != keys) {
             let fingerprints: Vec<_> =
                 keys.iter().map(|key| key.fingerprint().to_string()).collect();
             tracing::info!(fingerprints = %fingerprints.join(","), "changed the keys; the first is in use");
             if before.first() != keys.first() {
-                self.secured.watchers.retain(|watcher| watcher.send(*keys.first()).is_ok());
+                self.security_state.watchers.retain(|watcher| watcher.send(*keys.first()).is_ok());
             }
         }
-        self.secured.keys = Some(keys);
+        self.security_state.keys = Some(keys);
     }
 
     /// Returns a channel that gets the key in use whenever it changes. It disconnects when the node
     /// stops.
     pub fn key_changes(&mut self) -> Receiver<Key> {
         let (watcher, keys) = unbounded();
-        self.secured.watchers.push(watcher);
+        self.security_state.watchers.push(watcher);
         keys
     }
 
@@ -106,11 +106,12 @@ impl Runtime {
             return Ok(());
         }
         let io = |error| Error::Io("watch the key file", error);
-        let (path, keys) = (std::path::absolute(path).map_err(io)?, self.secured.keys.clone());
+        let (path, keys) =
+            (std::path::absolute(path).map_err(io)?, self.security_state.keys.clone());
         let (queue, (reloading, stopped)) = (Arc::downgrade(&self.queue), bounded(0));
         let reload = move || reload(&path, keys, &queue, &stopped);
         thread::Builder::new().name("keys".into()).spawn(reload).map_err(io)?;
-        self.secured.reloading = Some(reloading);
+        self.security_state.reloading = Some(reloading);
         Ok(())
     }
 }

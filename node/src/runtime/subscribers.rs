@@ -33,10 +33,10 @@ pub struct Told {
 /// A notification in a subscriber's queue.
 #[derive(Debug)]
 pub(super) struct Queued {
-    pub(super) told: Told,
+    pub(super) notification: Told,
     /// The length of the event's payload before any truncation.
     #[cfg_attr(not(feature = "control"), allow(dead_code, reason = "for the control port"))]
-    pub(super) whole_bytes: usize,
+    pub(super) full_bytes: usize,
     pub(super) gap: Option<Gap>,
 }
 
@@ -46,14 +46,14 @@ pub(super) struct Subscriber {
     channel: Sender<Queued>,
     waiting: Arc<Waiting>,
     /// Whether large payloads are truncated to [`SHORT_BYTES_MAX`].
-    cuts: bool,
+    truncates: bool,
     pub(super) gets_gaps: bool,
     /// The events dropped since the last notification that was queued.
     lost: u64,
     /// Whether the [`Events`] has been dropped.
     is_gone: bool,
     /// Disconnects when this is dropped, which ends a pause of the [`Events`].
-    _over: Sender<Infallible>,
+    _closed: Sender<Infallible>,
     /// Disconnects when the [`Events`] is dropped, which shows that its thread has finished.
     done: Receiver<Infallible>,
 }
@@ -64,7 +64,7 @@ pub struct Events {
     channel: Receiver<Queued>,
     waiting: Arc<Waiting>,
     #[cfg_attr(not(feature = "control"), allow(dead_code, reason = "for the control port"))]
-    over: Receiver<Infallible>,
+    closed: Receiver<Infallible>,
     _done: Sender<Infallible>,
 }
 
@@ -83,7 +83,7 @@ impl Events {
     ///
     /// Fails on timeout, or if the node has stopped and the queue is empty.
     pub fn wait(&self, timeout: Duration) -> Result<Told, RecvTimeoutError> {
-        self.wait_queued(timeout).map(|queued| queued.told)
+        self.wait_queued(timeout).map(|queued| queued.notification)
     }
 
     /// Like [`Events::wait`]. After
@@ -97,27 +97,27 @@ impl Events {
         &self,
         timeout: Duration,
     ) -> Result<(Told, Option<Gap>), RecvTimeoutError> {
-        self.wait_queued(timeout).map(|queued| (queued.told, queued.gap))
+        self.wait_queued(timeout).map(|queued| (queued.notification, queued.gap))
     }
 
     /// Returns the next notification without blocking, if there is one.
     #[must_use]
     pub fn take(&self) -> Option<Told> {
-        self.take_queued().map(|queued| queued.told)
+        self.take_queued().map(|queued| queued.notification)
     }
 
     pub(super) fn wait_queued(&self, timeout: Duration) -> Result<Queued, RecvTimeoutError> {
-        self.channel.recv_timeout(timeout).inspect(|queued| self.on_dequeued(&queued.told))
+        self.channel.recv_timeout(timeout).inspect(|queued| self.on_dequeued(&queued.notification))
     }
 
     pub(super) fn take_queued(&self) -> Option<Queued> {
-        self.channel.try_recv().ok().inspect(|queued| self.on_dequeued(&queued.told))
+        self.channel.try_recv().ok().inspect(|queued| self.on_dequeued(&queued.notification))
     }
 
     /// Sleeps for `time`, or until the node stops.
     #[cfg(any(test, feature = "control"))]
     pub(super) fn pause(&self, time: Duration) {
-        let _ = self.over.recv_timeout(time);
+        let _ = self.closed.recv_timeout(time);
     }
 
     fn on_dequeued(&self, notification: &Told) {
@@ -138,18 +138,18 @@ impl Subscriber {
         // The extra slot is for the final count of dropped events.
         let (sender, receiver) = bounded(EVENTS_MAX + 1);
         let waiting = Arc::default();
-        let (_over, over) = bounded(0);
+        let (_closed, closed) = bounded(0);
         let (_done, done) = bounded(0);
-        let events = Events { channel: receiver, waiting: Arc::clone(&waiting), over, _done };
+        let events = Events { channel: receiver, waiting: Arc::clone(&waiting), closed, _done };
         (
             Self {
                 channel: sender,
                 waiting,
-                cuts: false,
+                truncates: false,
                 gets_gaps: false,
                 lost: 0,
                 is_gone: false,
-                _over,
+                _closed,
                 done,
             },
             events,
@@ -160,20 +160,20 @@ impl Subscriber {
     #[cfg(any(test, feature = "control"))]
     pub(super) fn of_excerpts() -> (Self, Events) {
         let (subscriber, events) = Self::new();
-        (Self { cuts: true, gets_gaps: true, ..subscriber }, events)
+        (Self { truncates: true, gets_gaps: true, ..subscriber }, events)
     }
 
     /// Queues an event, or without one only the count of dropped events. Detects a disconnected
     /// receiver.
     fn notify(&mut self, at: Wall, event: Option<Cow<'_, Event>>, gap: Option<Gap>) {
-        let whole_bytes = event.as_ref().map_or(0, |event| event.payload().len());
-        let is_cut = self.cuts && whole_bytes > SHORT_BYTES_MAX;
-        let event = event.map(|event| if is_cut { cut(&event) } else { event.into_owned() });
+        let full_bytes = event.as_ref().map_or(0, |event| event.payload().len());
+        let is_truncated = self.truncates && full_bytes > SHORT_BYTES_MAX;
+        let event = event.map(|event| if is_truncated { cut(&event) } else { event.into_owned() });
         let notification = Told { at, event, lost: self.lost };
         let bytes = notification.text_bytes();
         let waiting = &self.waiting[class_of(bytes)];
         let has_room = waiting.fetch_add(bytes, Ordering::Relaxed) <= BYTES_MAX[class_of(bytes)];
-        let queued = Queued { told: notification, whole_bytes, gap };
+        let queued = Queued { notification, full_bytes, gap };
         let sent = if has_room && self.channel.len() < EVENTS_MAX {
             self.channel.try_send(queued)
         } else {
@@ -182,7 +182,7 @@ impl Subscriber {
         match sent {
             Ok(()) => return self.lost = 0,
             Err(TrySendError::Full(queued)) => {
-                self.lost += u64::from(queued.told.event.is_some() || gap.is_some());
+                self.lost += u64::from(queued.notification.event.is_some() || gap.is_some());
             }
             Err(TrySendError::Disconnected(_)) => self.is_gone = true,
         }
@@ -216,8 +216,8 @@ impl Subscribers {
     pub(super) fn finish(self, at: Wall, clock: impl Fn() -> Monotonic) {
         let until = clock() + DRAIN_TIMEOUT;
         for Subscriber { channel, lost, .. } in self.0.iter().filter(|one| one.lost > 0) {
-            let told = Told { at, event: None, lost: *lost };
-            let _ = channel.try_send(Queued { told, whole_bytes: 0, gap: None });
+            let notification = Told { at, event: None, lost: *lost };
+            let _ = channel.try_send(Queued { notification, full_bytes: 0, gap: None });
         }
         // Disconnect all subscribers before waiting for any, since that wakes those that are
         // sleeping between batches.
@@ -344,7 +344,8 @@ mod tests {
         subscribers.notify(Wall(1), &mut vec![large(), large(), dead()]);
         for (events, kept) in [(whole, bytes), (cut, SHORT_BYTES_MAX)] {
             let all = std::iter::from_fn(|| events.take_queued());
-            let lengths: Vec<_> = all.map(|it| (it.told.text_bytes(), it.whole_bytes)).collect();
+            let lengths: Vec<_> =
+                all.map(|it| (it.notification.text_bytes(), it.full_bytes)).collect();
             assert_eq!(lengths, [(kept, bytes), (kept, bytes), (0, 0)]);
         }
     }

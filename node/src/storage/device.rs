@@ -18,7 +18,7 @@ use super::header;
 pub(super) struct Device {
     backend: Backend,
     /// Holds the first operation that ran out of space since the database was opened.
-    shortage: Receiver<Shortage>,
+    no_space: Receiver<NoSpace>,
     /// Whether writes fail; shared with the backend of the open database. `backend` has a flag of
     /// its own that is never set, so that [`Device::probe`] can still write.
     is_blocked: Arc<AtomicBool>,
@@ -28,22 +28,22 @@ pub(super) struct Device {
 #[derive(Debug, Clone)]
 struct Backend {
     file: Arc<dyn StorageBackend>,
-    shortage: Sender<Shortage>,
+    no_space: Sender<NoSpace>,
     is_blocked: Arc<AtomicBool>,
 }
 
 /// An operation that failed for lack of space.
 #[derive(Debug, Clone, Copy)]
-enum Shortage {
+enum NoSpace {
     Write { last_offset: u64 },
     Grow { len: u64 },
 }
 
 impl Device {
     pub(super) fn new(file: Arc<dyn StorageBackend>) -> Self {
-        let (sender, shortage) = bounded(1);
-        let backend = Backend { file, shortage: sender, is_blocked: Arc::default() };
-        Self { backend, shortage, is_blocked: Arc::default() }
+        let (sender, no_space) = bounded(1);
+        let backend = Backend { file, no_space: sender, is_blocked: Arc::default() };
+        Self { backend, no_space, is_blocked: Arc::default() }
     }
 
     pub(super) fn file(&self) -> &Arc<dyn StorageBackend> {
@@ -52,7 +52,7 @@ impl Device {
 
     /// Returns the backend for a new database handle. The previous one must have been dropped.
     pub(super) fn backend(&self) -> impl StorageBackend {
-        let _ = self.shortage.try_recv();
+        let _ = self.no_space.try_recv();
         self.is_blocked.store(false, Ordering::Relaxed);
         Backend { is_blocked: Arc::clone(&self.is_blocked), ..self.backend.clone() }
     }
@@ -65,13 +65,13 @@ impl Device {
     /// Retries the operation that ran out of space, and fails if there is still none. No stored
     /// data changes.
     pub(super) fn probe(&self) -> io::Result<()> {
-        let Ok(shortage) = self.shortage.try_recv() else { return Ok(()) };
+        let Ok(no_space) = self.no_space.try_recv() else { return Ok(()) };
         // Put the record back: it is needed until a new database is opened.
-        let _ = self.backend.shortage.try_send(shortage);
-        match shortage {
-            Shortage::Grow { len } => self.backend.set_len(len),
+        let _ = self.backend.no_space.try_send(no_space);
+        match no_space {
+            NoSpace::Grow { len } => self.backend.set_len(len),
             // The file is sparse, so rewriting a byte allocates its block.
-            Shortage::Write { last_offset } => {
+            NoSpace::Write { last_offset } => {
                 let mut byte = [0];
                 self.backend.file.read(last_offset, &mut byte)?;
                 self.backend.file.write(last_offset, &byte)
@@ -95,9 +95,9 @@ impl Backend {
         Ok(())
     }
 
-    fn on_error(&self, error: &io::Error, operation: Shortage) {
+    fn on_error(&self, error: &io::Error, operation: NoSpace) {
         if is_full(error) {
-            let _ = self.shortage.try_send(operation);
+            let _ = self.no_space.try_send(operation);
         }
     }
 }
@@ -116,7 +116,7 @@ impl StorageBackend for Backend {
         if len <= self.file.len()? {
             return self.file.set_len(len);
         }
-        self.file.set_len(len).inspect_err(|error| self.on_error(error, Shortage::Grow { len }))?;
+        self.file.set_len(len).inspect_err(|error| self.on_error(error, NoSpace::Grow { len }))?;
         // Sync the new length before a header can refer to it. Otherwise the file could look
         // truncated after a power failure.
         self.file.sync_data()
@@ -135,6 +135,6 @@ impl StorageBackend for Backend {
             _ => self.file.write(offset, data),
         };
         let last_offset = (offset + data.len() as u64).saturating_sub(1);
-        result.inspect_err(|error| self.on_error(error, Shortage::Write { last_offset }))
+        result.inspect_err(|error| self.on_error(error, NoSpace::Write { last_offset }))
     }
 }

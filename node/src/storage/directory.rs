@@ -1,6 +1,6 @@
 //! The files of a data directory: the lock, the format marker and atomic creation.
 //!
-//! Creation builds the database as [`DRAFT`], adds the marker and renames the draft to
+//! Creation builds the database as [`TEMPORARY_DATABASE`], adds the marker and renames the draft to
 //! [`DATABASE`]. So a draft never holds a commit, and a marker with neither file means data loss.
 
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions, TryLockError};
@@ -8,7 +8,7 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use super::error::Fault;
+use super::error::ErrorCause;
 use super::header;
 
 const VERSION: u32 = 1;
@@ -16,7 +16,7 @@ const VERSION: u32 = 1;
 /// half written, and a flipped bit in a file cannot pass for a newer format.
 const MARKER_PREFIX: &str = "gossip-format-";
 pub(super) const DATABASE: &str = "gossip.redb";
-pub(super) const DRAFT: &str = "gossip.redb.new";
+pub(super) const TEMPORARY_DATABASE: &str = "gossip.redb.new";
 
 const DIRECTORY_MODE: u32 = 0o700;
 const FILE_MODE: u32 = 0o600;
@@ -40,15 +40,17 @@ pub(super) struct Directory {
 
 impl Directory {
     /// Locks the directory, after creating it if it is missing.
-    pub(super) fn lock(path: &Path) -> Result<Self, Fault> {
+    pub(super) fn lock(path: &Path) -> Result<Self, ErrorCause> {
         match DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(path) {
-            Err(error) if error.kind() == ErrorKind::AlreadyExists => return Err(Fault::Foreign),
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => {
+                return Err(ErrorCause::Foreign);
+            }
             result => result?,
         }
         let handle = File::open(path)?;
         match handle.try_lock() {
             Ok(()) => Ok(Self { path: path.to_owned(), handle }),
-            Err(TryLockError::WouldBlock) => Err(Fault::Locked),
+            Err(TryLockError::WouldBlock) => Err(ErrorCause::Locked),
             Err(TryLockError::Error(error)) => Err(error.into()),
         }
     }
@@ -58,7 +60,7 @@ impl Directory {
     }
 
     /// Classifies the directory by its entries, the format version first.
-    pub(super) fn inspect(&self) -> Result<State, Fault> {
+    pub(super) fn inspect(&self) -> Result<State, ErrorCause> {
         let (mut version, mut database, mut draft, mut others) = (None, false, false, false);
         for entry in fs::read_dir(&self.path)? {
             let entry = entry?;
@@ -67,7 +69,7 @@ impl Directory {
                 Some(DATABASE) if entry.path().is_file() => database = true,
                 // Require a regular file: a draft is overwritten, which would destroy a symbolic
                 // link's target.
-                Some(DRAFT) if entry.file_type()?.is_file() => draft = true,
+                Some(TEMPORARY_DATABASE) if entry.file_type()?.is_file() => draft = true,
                 name => match name.and_then(marker_version) {
                     Some(found) => version = version.max(Some(found)),
                     None => others = true,
@@ -75,14 +77,14 @@ impl Directory {
             }
         }
         match version {
-            Some(version) if version > VERSION => Err(Fault::Newer(version)),
+            Some(version) if version > VERSION => Err(ErrorCause::Newer(version)),
             Some(_) if database => Ok(State::Complete),
             Some(_) if draft => Ok(State::Vacant),
-            Some(_) => Err(Fault::corrupt(format!("{DATABASE} is missing"))),
+            Some(_) => Err(ErrorCause::corrupt(format!("{DATABASE} is missing"))),
             None if database && self.database_is_ours()? => {
-                Err(Fault::corrupt(format!("{MARKER_PREFIX}{VERSION} is missing")))
+                Err(ErrorCause::corrupt(format!("{MARKER_PREFIX}{VERSION} is missing")))
             }
-            None if database || others => Err(Fault::Foreign),
+            None if database || others => Err(ErrorCause::Foreign),
             None => Ok(State::Vacant),
         }
     }
@@ -98,7 +100,7 @@ impl Directory {
     /// Opens the database file, or the draft in a vacant directory.
     pub(super) fn open_database(&self, state: State) -> io::Result<File> {
         match state {
-            State::Vacant => self.create_file(DRAFT),
+            State::Vacant => self.create_file(TEMPORARY_DATABASE),
             State::Complete => {
                 File::options().read(true).write(true).open(self.path.join(DATABASE))
             }
@@ -115,7 +117,7 @@ impl Directory {
         self.sync()?;
         self.create_file(&format!("{MARKER_PREFIX}{VERSION}"))?.sync_all()?;
         self.sync()?;
-        fs::rename(self.path.join(DRAFT), self.path.join(DATABASE))?;
+        fs::rename(self.path.join(TEMPORARY_DATABASE), self.path.join(DATABASE))?;
         self.sync()
     }
 

@@ -65,7 +65,7 @@ pub enum StorageError {
 
 /// A [`StorageError`] without its path, so that `?` can convert to it.
 #[derive(Debug)]
-pub(super) enum Fault {
+pub(super) enum ErrorCause {
     Locked,
     Corrupt(String),
     Newer(u32),
@@ -74,7 +74,7 @@ pub(super) enum Fault {
     Io(io::Error),
 }
 
-impl Fault {
+impl ErrorCause {
     pub(super) fn corrupt(detail: impl Into<String>) -> Self {
         Self::Corrupt(detail.into())
     }
@@ -105,7 +105,7 @@ pub(super) fn is_full(error: &io::Error) -> bool {
     )
 }
 
-impl From<io::Error> for Fault {
+impl From<io::Error> for ErrorCause {
     fn from(error: io::Error) -> Self {
         match error.kind() {
             ErrorKind::UnexpectedEof => Self::corrupt("the database file is truncated"),
@@ -114,7 +114,7 @@ impl From<io::Error> for Fault {
     }
 }
 
-impl From<redb::Error> for Fault {
+impl From<redb::Error> for ErrorCause {
     fn from(error: redb::Error) -> Self {
         match error {
             redb::Error::DatabaseAlreadyOpen => Self::Locked,
@@ -134,7 +134,7 @@ impl From<redb::Error> for Fault {
 
 macro_rules! from_redb {
     ($($error:ident),*) => {$(
-        impl From<redb::$error> for Fault {
+        impl From<redb::$error> for ErrorCause {
             fn from(error: redb::$error) -> Self {
                 redb::Error::from(error).into()
             }

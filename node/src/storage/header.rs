@@ -9,7 +9,7 @@
 
 use redb::StorageBackend;
 
-use super::error::Fault;
+use super::error::ErrorCause;
 
 pub(super) const PAGE_BYTES: u64 = 4096;
 pub(super) const HEADER_BYTES: usize = 320;
@@ -48,24 +48,24 @@ fn hash(header: &[u8]) -> [u8; blake3::OUT_LEN] {
 pub(super) struct Header([u8; SEALED_BYTES]);
 
 impl Header {
-    pub(super) fn read(file: &dyn StorageBackend) -> Result<Self, Fault> {
+    pub(super) fn read(file: &dyn StorageBackend) -> Result<Self, ErrorCause> {
         let file_bytes = file.len()?;
         if file_bytes < PAGE_BYTES {
-            return Err(Fault::corrupt("the database file is empty or truncated"));
+            return Err(ErrorCause::corrupt("the database file is empty or truncated"));
         }
         let mut start = [0; SEALED_BYTES];
         file.read(0, &mut start)?;
         if start.starts_with(MAGIC) && start[HEADER_BYTES..] == [0; blake3::OUT_LEN] {
-            return Err(Fault::Foreign);
+            return Err(ErrorCause::Foreign);
         }
         if !is_sealed(&start) {
-            return Err(Fault::corrupt("the database header fails its checksum"));
+            return Err(ErrorCause::corrupt("the database header fails its checksum"));
         }
         let header = Self(start);
         // redb panics if the file is too short or ends within a page. A longer file is normal after
         // a crash, because the file grows before the header is updated.
         if u128::from(file_bytes / PAGE_BYTES) < header.pages() || file_bytes % PAGE_BYTES != 0 {
-            return Err(Fault::corrupt("the database file has the wrong length"));
+            return Err(ErrorCause::corrupt("the database file has the wrong length"));
         }
         Ok(header)
     }

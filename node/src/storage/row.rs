@@ -5,7 +5,7 @@
 
 use redb::{ReadableTable, Table};
 
-use super::error::Fault;
+use super::error::ErrorCause;
 
 const CHECKSUM_BYTES: usize = 16;
 const LENGTH_BYTES: usize = size_of::<u32>();
@@ -16,7 +16,7 @@ const PACKED_BYTES_MAX: usize = (16 << 10) - 64;
 pub(super) type Rows<'txn> = Table<'txn, u64, &'static [u8]>;
 
 /// Stores `body` under `key`, followed by a checksum of both.
-pub(super) fn put(table: &mut Rows<'_>, key: u64, mut body: Vec<u8>) -> Result<(), Fault> {
+pub(super) fn put(table: &mut Rows<'_>, key: u64, mut body: Vec<u8>) -> Result<(), ErrorCause> {
     let checksum = checksum(key, &body);
     body.extend_from_slice(&checksum[..CHECKSUM_BYTES]);
     table.insert(key, body.as_slice())?;
@@ -27,15 +27,15 @@ pub(super) fn put(table: &mut Rows<'_>, key: u64, mut body: Vec<u8>) -> Result<(
 pub(super) fn get(
     table: &impl ReadableTable<u64, &'static [u8]>,
     key: u64,
-) -> Result<Option<Vec<u8>>, Fault> {
+) -> Result<Option<Vec<u8>>, ErrorCause> {
     table.get(key)?.map(|row| Ok(body(key, row.value())?.to_vec())).transpose()
 }
 
 /// Verifies and strips the checksum.
-pub(super) fn body(key: u64, row: &[u8]) -> Result<&[u8], Fault> {
+pub(super) fn body(key: u64, row: &[u8]) -> Result<&[u8], ErrorCause> {
     match row.split_last_chunk::<CHECKSUM_BYTES>() {
         Some((body, stored)) if checksum(key, body).starts_with(stored) => Ok(body),
-        _ => Err(Fault::corrupt("a record fails its checksum")),
+        _ => Err(ErrorCause::corrupt("a record fails its checksum")),
     }
 }
 
@@ -47,7 +47,7 @@ fn checksum(key: u64, body: &[u8]) -> [u8; blake3::KEY_LEN] {
 }
 
 /// Moves as many messages as fit, and at least one, from the front of `messages` into a body.
-pub(super) fn pack(messages: &mut &[impl AsRef<[u8]>]) -> Result<Vec<u8>, Fault> {
+pub(super) fn pack(messages: &mut &[impl AsRef<[u8]>]) -> Result<Vec<u8>, ErrorCause> {
     let (mut count, mut bytes) = (0, 0);
     for message in *messages {
         let with_message = bytes + LENGTH_BYTES + message.as_ref().len();
@@ -59,20 +59,20 @@ pub(super) fn pack(messages: &mut &[impl AsRef<[u8]>]) -> Result<Vec<u8>, Fault>
     let mut body = Vec::with_capacity(bytes + CHECKSUM_BYTES);
     for message in &messages[..count] {
         let len = u32::try_from(message.as_ref().len());
-        body.extend(len.map_err(|_| Fault::invalid("a message exceeds 4 GiB"))?.to_le_bytes());
+        body.extend(len.map_err(|_| ErrorCause::invalid("a message exceeds 4 GiB"))?.to_le_bytes());
         body.extend_from_slice(message.as_ref());
     }
     *messages = &messages[count..];
     Ok(body)
 }
 
-pub(super) fn unpack(mut body: &[u8]) -> Result<Vec<&[u8]>, Fault> {
+pub(super) fn unpack(mut body: &[u8]) -> Result<Vec<&[u8]>, ErrorCause> {
     let mut messages = Vec::new();
     while !body.is_empty() {
         let (message, rest) = body
             .split_first_chunk::<LENGTH_BYTES>()
             .and_then(|(len, rest)| rest.split_at_checked(u32::from_le_bytes(*len) as usize))
-            .ok_or_else(|| Fault::corrupt("a message is truncated"))?;
+            .ok_or_else(|| ErrorCause::corrupt("a message is truncated"))?;
         messages.push(message);
         body = rest;
     }

@@ -13,7 +13,7 @@ use std::ops::{Bound, Range, RangeBounds};
 
 use redb::{ReadTransaction, ReadableTable, TableDefinition, WriteTransaction};
 
-use super::error::Fault;
+use super::error::ErrorCause;
 use super::row::{self, Rows};
 use super::{Batch, Contents};
 
@@ -29,14 +29,14 @@ const MARKS_PER_ROW: u64 = 1024;
 type Bitmap = [u8; MARKS_PER_ROW as usize / 8];
 
 /// Creates the empty tables.
-pub(super) fn create(transaction: &WriteTransaction) -> Result<(), Fault> {
+pub(super) fn create(transaction: &WriteTransaction) -> Result<(), ErrorCause> {
     transaction.open_table(MESSAGES)?;
     transaction.open_table(MARKS)?;
     put_bounds(&mut transaction.open_table(META)?, &(0..0))
 }
 
 /// Reads everything, and checks that the messages are contiguous.
-pub(super) fn load(transaction: &ReadTransaction) -> Result<Contents, Fault> {
+pub(super) fn load(transaction: &ReadTransaction) -> Result<Contents, ErrorCause> {
     let meta = transaction.open_table(META)?;
     let bounds = get_bounds(&meta)?;
 
@@ -69,7 +69,7 @@ pub(super) fn load(transaction: &ReadTransaction) -> Result<Contents, Fault> {
     Ok(Contents { identity, evicted, first: bounds.start, messages })
 }
 
-pub(super) fn apply(transaction: &WriteTransaction, batch: &Batch) -> Result<(), Fault> {
+pub(super) fn apply(transaction: &WriteTransaction, batch: &Batch) -> Result<(), ErrorCause> {
     let mut meta = transaction.open_table(META)?;
     let mut log = Log {
         messages: transaction.open_table(MESSAGES)?,
@@ -97,19 +97,19 @@ struct Log<'txn> {
 }
 
 impl Log<'_> {
-    fn prune(&mut self, below: u64) -> Result<(), Fault> {
+    fn prune(&mut self, below: u64) -> Result<(), ErrorCause> {
         let first = self.bounds.start.max(below);
         self.bounds = first..self.bounds.end.max(first);
         remove(&mut self.messages, ..=first)?;
         remove(&mut self.marks, ..first / MARKS_PER_ROW)
     }
 
-    fn write(&mut self, first: u64, messages: &[Vec<u8>]) -> Result<(), Fault> {
+    fn write(&mut self, first: u64, messages: &[Vec<u8>]) -> Result<(), ErrorCause> {
         if messages.is_empty() {
             return Ok(());
         }
         if first > self.bounds.end || first.checked_add(messages.len() as u64).is_none() {
-            return Err(Fault::invalid("the batch does not continue the stored messages"));
+            return Err(ErrorCause::invalid("the batch does not continue the stored messages"));
         }
         if first < self.bounds.end {
             self.truncate(first.max(self.bounds.start))?;
@@ -119,7 +119,7 @@ impl Log<'_> {
         self.append(&messages[pruned as usize..])
     }
 
-    fn append(&mut self, mut messages: &[impl AsRef<[u8]>]) -> Result<(), Fault> {
+    fn append(&mut self, mut messages: &[impl AsRef<[u8]>]) -> Result<(), ErrorCause> {
         while !messages.is_empty() {
             let before = messages.len();
             let body = row::pack(&mut messages)?;
@@ -130,7 +130,7 @@ impl Log<'_> {
     }
 
     /// Deletes messages and marks from `end` on, which must be within the bounds.
-    fn truncate(&mut self, end: u64) -> Result<(), Fault> {
+    fn truncate(&mut self, end: u64) -> Result<(), ErrorCause> {
         let after = (Bound::Excluded(end), Bound::Unbounded);
         let split = self.messages.range::<u64>(after)?.next().transpose()?.map(|row| row.0.value());
         let Some(split_end) = split else { return Ok(()) };
@@ -152,7 +152,7 @@ impl Log<'_> {
         row::put(&mut self.marks, key, bitmap.to_vec())
     }
 
-    fn mark(&mut self, indexes: &[u64]) -> Result<(), Fault> {
+    fn mark(&mut self, indexes: &[u64]) -> Result<(), ErrorCause> {
         let mut changed = BTreeMap::new();
         for &index in indexes.iter().filter(|index| self.bounds.contains(index)) {
             let key = index / MARKS_PER_ROW;
@@ -168,7 +168,7 @@ impl Log<'_> {
 }
 
 /// Unlike redb's `retain_in`, this does not allocate a copy of the tree's path for every row.
-fn remove(table: &mut Rows<'_>, keys: impl RangeBounds<u64>) -> Result<(), Fault> {
+fn remove(table: &mut Rows<'_>, keys: impl RangeBounds<u64>) -> Result<(), ErrorCause> {
     let keys = table.range(keys)?.map(|entry| entry.map(|(key, _)| key.value()));
     for key in keys.collect::<Result<Vec<_>, _>>()? {
         table.remove(key)?;
@@ -176,20 +176,23 @@ fn remove(table: &mut Rows<'_>, keys: impl RangeBounds<u64>) -> Result<(), Fault
     Ok(())
 }
 
-fn get_bounds(meta: &impl ReadableTable<u64, &'static [u8]>) -> Result<Range<u64>, Fault> {
+fn get_bounds(meta: &impl ReadableTable<u64, &'static [u8]>) -> Result<Range<u64>, ErrorCause> {
     match row::get(meta, BOUNDS_KEY)?.unwrap_or_default().as_chunks() {
         (&[first, end], []) => Ok(u64::from_le_bytes(first)..u64::from_le_bytes(end)),
-        _ => Err(Fault::corrupt("the range of message indexes is missing")),
+        _ => Err(ErrorCause::corrupt("the range of message indexes is missing")),
     }
 }
 
-fn put_bounds(meta: &mut Rows<'_>, bounds: &Range<u64>) -> Result<(), Fault> {
+fn put_bounds(meta: &mut Rows<'_>, bounds: &Range<u64>) -> Result<(), ErrorCause> {
     row::put(meta, BOUNDS_KEY, [bounds.start, bounds.end].map(u64::to_le_bytes).concat())
 }
 
-fn get_bitmap(marks: &impl ReadableTable<u64, &'static [u8]>, key: u64) -> Result<Bitmap, Fault> {
+fn get_bitmap(
+    marks: &impl ReadableTable<u64, &'static [u8]>,
+    key: u64,
+) -> Result<Bitmap, ErrorCause> {
     let Some(body) = row::get(marks, key)? else { return Ok([0; size_of::<Bitmap>()]) };
-    body.try_into().map_err(|_| Fault::corrupt("a row of read marks has the wrong length"))
+    body.try_into().map_err(|_| ErrorCause::corrupt("a row of read marks has the wrong length"))
 }
 
 /// The byte and the mask of a message's mark within its bitmap.
@@ -197,6 +200,6 @@ fn bit(index: u64) -> (usize, u8) {
     ((index % MARKS_PER_ROW / 8) as usize, 1 << (index % 8))
 }
 
-fn gap() -> Fault {
-    Fault::corrupt("the message indexes are not contiguous")
+fn gap() -> ErrorCause {
+    ErrorCause::corrupt("the message indexes are not contiguous")
 }

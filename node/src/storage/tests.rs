@@ -8,7 +8,7 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 use rustix::io::Errno;
 
-use super::directory::{DATABASE, DRAFT};
+use super::directory::{DATABASE, TEMPORARY_DATABASE};
 use super::header::SEALED_BYTES;
 use super::testing::{Disk, Files, TempDir, appending, bytes};
 use super::{Batch, Contents, DataDir, StorageError};
@@ -167,7 +167,7 @@ fn refuses_foreign_files() {
     let redb = fs::read(&path).unwrap();
     for foreign in [
         files(&[(".profile", b"text")]),
-        files(&[("notes", b"text"), (DRAFT, b"")]),
+        files(&[("notes", b"text"), (TEMPORARY_DATABASE, b"")]),
         files(&[(DATABASE, b"")]),
         files(&[(DATABASE, &redb)]),
         files(&[(DATABASE, &redb), (MARKER, b"")]),
@@ -274,7 +274,7 @@ fn creation_survives_a_kill_at_any_step() {
         assert_eq!(dir.open().unwrap().1, Contents::default());
         assert!(dir.files().keys().eq([MARKER, DATABASE]));
     }
-    let before_rename = TempDir::with(&files(&[(MARKER, b""), (DRAFT, b"partial")]));
+    let before_rename = TempDir::with(&files(&[(MARKER, b""), (TEMPORARY_DATABASE, b"partial")]));
     assert_eq!(before_rename.open().unwrap().1, Contents::default());
     assert!(before_rename.files().keys().eq([MARKER, DATABASE]));
 }

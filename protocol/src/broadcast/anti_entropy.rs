@@ -1,16 +1,16 @@
 //! Anti-entropy: finds missing messages by comparing ids with peers.
 //!
-//! Each heartbeat carries a [`Summary`] with the [`Account`], an additive checksum, of all known
-//! ids. Messages in transit must not look like a difference, so recent ids are listed individually
-//! instead, and the receiver also leaves its own latest arrivals out of the comparison.
+//! Each heartbeat carries a [`Summary`] with the additive [`Checksum`] of all known ids. Messages
+//! in transit must not look like a difference, so recent ids are listed individually instead, and
+//! the receiver also leaves its own latest arrivals out of the comparison.
 //!
 //! A node that sees a difference lists its id ranges, one page at a time ([`Frame::Ranges`]). The
 //! peer answers with the ids that it holds beyond these ([`Frame::Offer`]), and records the ones
 //! that it lacks itself. [`Repair`] then requests the messages.
 //!
 //! A comparison may find nothing to fetch, because one side knows ids whose messages are evicted
-//! everywhere. That difference is remembered as agreed. Accounts are sums, so it stays the same
-//! however many messages both sides receive afterwards.
+//! everywhere. That difference is remembered as agreed. Checksums are additive, so it stays the
+//! same however many messages both sides receive afterwards.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
@@ -26,14 +26,14 @@ use super::strategy::Instance;
 use crate::datagram::frame::{Frame, Offer, Page, Ranges, Summary};
 use crate::datagram::outbox::FRAME_BYTES_MAX;
 use crate::effects::Effects;
-use crate::ids::set::{self, Account, IdRange, IdSet};
+use crate::ids::set::{self, Checksum, IdRange, IdSet};
 use crate::ids::{MessageId, NodeId};
 use crate::time::Monotonic;
 
 /// The most ranges in one listing, offer, or list of recent ids: about 5 KB. A listing holds two
 /// such lists, and fits a datagram even if every number in it takes its full length (28 bytes).
 const RANGES_PER_FRAME_MAX: usize = 1_000;
-/// The most bytes of each such list sent to another host. Two lists, two accounts and a page fit
+/// The most bytes of each such list sent to another host. Two lists, two checksums and a page fit
 /// one packet on any path, so anti-entropy works even if fragments are dropped.
 const FAR_LIST_BYTES_MAX: usize = (FRAME_BYTES_MAX - 80) / 2;
 /// The maximum number of known ids examined for the recent list of a summary.
@@ -52,7 +52,7 @@ pub(crate) struct AntiEntropy {
     /// The peers whose ids have differed from this node's. Usually empty.
     comparisons: BTreeMap<NodeId, Comparison>,
     /// Set when either side lacked a message, so that the next heartbeat and summary come sooner.
-    pub(crate) out_of_step: bool,
+    pub(crate) found_difference: bool,
     pub(super) dates: Dates,
 }
 
@@ -60,7 +60,7 @@ pub(crate) struct AntiEntropy {
 #[derive(Debug, Default)]
 struct Comparison {
     /// A known difference between the checksums that is ignored, because there is nothing to fetch.
-    agreed: Account,
+    agreed: Checksum,
     /// When the outstanding listing times out.
     listing_until: Option<Monotonic>,
     /// Whether any page of the current listing found a missing message.
@@ -127,8 +127,8 @@ impl AntiEntropy {
 
     /// Compares with all peers afresh, because a message that was expected will not arrive.
     pub(super) fn forget_agreements(&mut self) {
-        self.comparisons.values_mut().for_each(|peer| peer.agreed = Account::default());
-        self.out_of_step = true;
+        self.comparisons.values_mut().for_each(|peer| peer.agreed = Checksum::default());
+        self.found_difference = true;
     }
 
     /// Sends a summary to each of `to`. Periodic summaries, which accompany heartbeats, are exempt
@@ -144,7 +144,7 @@ impl AntiEntropy {
         }
         cx.fx.counters.summaries_sent += to.len() as u64;
         let (near, far): (Vec<NodeId>, Vec<NodeId>) =
-            to.iter().copied().partition(|node| cx.fx.is_near(*node));
+            to.iter().copied().partition(|node| cx.fx.is_loopback(*node));
         for (to, list_bytes_max) in [(near, usize::MAX), (far, 2 * FAR_LIST_BYTES_MAX)] {
             if to.is_empty() {
                 continue;
@@ -163,35 +163,35 @@ impl AntiEntropy {
     fn summary(&mut self, cx: &Context<'_>, list_bytes_max: usize) -> Summary {
         self.expire_recent(cx.fx.now - cx.recent_window());
         let mut recent = set::to_ranges(self.recent.iter().map(|(_, id)| *id).collect());
-        // Ids that do not fit stay in the account. At worst they look like a difference there,
+        // Ids that do not fit stay in the checksum. At worst they look like a difference there,
         // which costs a listing.
-        recent.truncate(set::fitting(&recent, list_bytes_max).min(RANGES_PER_FRAME_MAX));
-        // Each id is reported once, so subtract the listed ones from the account.
+        recent.truncate(set::count_fitting(&recent, list_bytes_max).min(RANGES_PER_FRAME_MAX));
+        // Each id is reported once, so subtract the listed ones from the checksum.
         let listed = recent.iter().flat_map(|range| cx.store.known().known_in(*range));
-        let account = listed.fold(cx.store.account, |rest, id| rest.minus(Account::of(id)));
-        Summary { account, recent }
+        let checksum = listed.fold(cx.store.checksum, |rest, id| rest.minus(Checksum::of(id)));
+        Summary { checksum, recent }
     }
 
-    /// Returns the account of the ids that only the peer knows, minus that of the ids that only
+    /// Returns the checksum of the ids that only the peer knows, minus that of the ids that only
     /// this node knows. It is zero if both agree.
-    fn difference(&self, cx: &Context<'_>, theirs: &Summary) -> Account {
+    fn difference(&self, cx: &Context<'_>, theirs: &Summary) -> Checksum {
         let known = cx.store.known();
         // First, exclude the ids that the peer listed as recent instead of counting them.
         let listed = theirs.recent.iter().flat_map(|range| known.known_in(*range));
         let mut mine = listed
             .take(RECENT_IDS_MAX)
-            .fold(cx.store.account, |rest, id| rest.minus(Account::of(id)));
+            .fold(cx.store.checksum, |rest, id| rest.minus(Checksum::of(id)));
         // Second, exclude our latest arrivals, which may still be in transit to the peer. Half the
-        // window is enough: an id that the peer already counts in its account reached it a whole
+        // window is enough: an id that the peer already counts in its checksum reached it a whole
         // window ago, and is unlikely to have taken half of that to arrive here.
         let start = cx.fx.now - cx.recent_window() / 2;
         // Newest first: the walk ends at the first id that is too old.
         for (_, id) in self.recent.iter().rev().take_while(|(at, _)| *at >= start) {
             if !lists(&theirs.recent, *id) {
-                mine = mine.minus(Account::of(*id));
+                mine = mine.minus(Checksum::of(*id));
             }
         }
-        theirs.account.minus(mine)
+        theirs.checksum.minus(mine)
     }
 
     /// Compares a peer's summary with the local ids, and starts a listing if they differ.
@@ -203,7 +203,7 @@ impl AntiEntropy {
         summary: &Summary,
     ) -> Option<Monotonic> {
         let difference = self.difference(cx, summary);
-        let agreed = self.comparisons.get(&from).map_or(Account::default(), |peer| peer.agreed);
+        let agreed = self.comparisons.get(&from).map_or(Checksum::default(), |peer| peer.agreed);
         if let Some(peer) = self.comparisons.get_mut(&from)
             && peer.listing_until.is_none_or(|until| until <= cx.fx.now)
             && let Some(first) = peer.resume_at.take_if(|_| !cx.repair.is_fetching_from(from))
@@ -212,14 +212,14 @@ impl AntiEntropy {
         }
         // Offers of forgotten senders may be left although the summaries agree. They would extend
         // the gap timeout of their senders for as long as nothing requests them.
-        if difference == Account::default() || difference == agreed {
+        if difference == Checksum::default() || difference == agreed {
             cx.request(from);
         }
         // Both sets are equal again, so the agreed difference no longer applies.
-        if difference == Account::default() && agreed != difference {
+        if difference == Checksum::default() && agreed != difference {
             self.comparison(cx, from).agreed = difference;
         }
-        if difference == Account::default() {
+        if difference == Checksum::default() {
             return Some(cx.fx.now - cx.recent_window());
         }
         // An agreed difference proves nothing, because the peer may still be fetching a large
@@ -275,7 +275,7 @@ impl AntiEntropy {
     pub(super) fn on_ranges(&mut self, cx: &mut Context<'_>, from: NodeId, theirs: &Ranges) {
         // First, note what the peer holds and this node lacks.
         let wanting = cx.add_offers(from, &theirs.held);
-        self.note_leftovers(cx, from, &theirs.page, &theirs.held);
+        self.set_resume_point(cx, from, &theirs.page, &theirs.held);
         let mut listed = IdSet::default();
         // Evicted ids count as listed, because the peer would not accept their messages again.
         for range in theirs.held.iter().chain(&theirs.gone) {
@@ -294,22 +294,22 @@ impl AntiEntropy {
             .take(RANGES_PER_FRAME_MAX)
             .collect();
         let list_bytes_max = list_bytes_max(cx.fx, from);
-        held.truncate(set::fitting(&held, list_bytes_max));
+        held.truncate(set::count_fitting(&held, list_bytes_max));
         // Third, find the evicted messages that the peer never saw, so that it can report the gap.
         let known = cx.store.origins.listed().between(theirs.page.first, theirs.page.end);
         let unlisted = known.flat_map(|range| listed.ids().missing_in(range));
         let gone = unlisted.flat_map(|range| cx.store.origins.offered().missing_in(range));
         let mut gone: Vec<IdRange> = gone.take(RANGES_PER_FRAME_MAX).collect();
-        gone.truncate(set::fitting(&gone, list_bytes_max));
+        gone.truncate(set::count_fitting(&gone, list_bytes_max));
         // `Lacks` is not retransmitted, so do not agree on the difference if one is sent. This node
         // then sends its own listing, which names the same ids and is repeated until it is
         // answered.
         let is_settled = gone.is_empty() && evicted_in(theirs).is_some();
         if wanting || !held.is_empty() {
             // Heartbeats come sooner, so that the next summary checks the result soon.
-            self.out_of_step = true;
+            self.found_difference = true;
         } else if is_whole(&theirs.page) && is_settled {
-            self.agree(cx, from, &theirs.summary);
+            self.accept_difference(cx, from, &theirs.summary);
         }
         let summary = self.summary(cx, list_bytes_max);
         let offer = Offer { summary, page: theirs.page, wanting, held };
@@ -322,9 +322,9 @@ impl AntiEntropy {
     /// Handles the answer to a listing.
     pub(super) fn on_offer(&mut self, cx: &mut Context<'_>, from: NodeId, offer: &Offer) {
         let found = cx.add_offers(from, &offer.held) || offer.wanting;
-        self.note_leftovers(cx, from, &offer.page, &offer.held);
+        self.set_resume_point(cx, from, &offer.page, &offer.held);
         if found {
-            self.out_of_step = true;
+            self.found_difference = true;
         }
         // An unsolicited answer only adds offers.
         let listing = self.comparisons.get_mut(&from).filter(|peer| peer.listing_until.is_some());
@@ -336,7 +336,7 @@ impl AntiEntropy {
             // or the same one would be listed for ever.
             match offer.page.end {
                 Some(next) if next > offer.page.first => self.list_ranges(cx, from, next),
-                _ if !peer.found => self.agree(cx, from, &offer.summary),
+                _ if !peer.found => self.accept_difference(cx, from, &offer.summary),
                 _ => {}
             }
         }
@@ -345,7 +345,7 @@ impl AntiEntropy {
 
     /// Notes where to resume if not all offers of a page were recorded. That must be after the
     /// page's start, or it would be listed for ever.
-    fn note_leftovers(
+    fn set_resume_point(
         &mut self,
         cx: &mut Context<'_>,
         from: NodeId,
@@ -362,7 +362,7 @@ impl AntiEntropy {
     }
 
     /// Remembers a difference in which there is nothing to fetch.
-    fn agree(&mut self, cx: &mut Context<'_>, from: NodeId, summary: &Summary) {
+    fn accept_difference(&mut self, cx: &mut Context<'_>, from: NodeId, summary: &Summary) {
         let difference = self.difference(cx, summary);
         self.comparison(cx, from).agreed = difference;
     }
@@ -396,7 +396,7 @@ fn is_whole(page: &Page) -> bool {
 pub(super) fn evicted_in(listing: &Ranges) -> Option<&[IdRange]> {
     let add = |sum: u64, range: &IdRange| sum.wrapping_add(range.more).wrapping_add(1);
     let listed = listing.held.iter().chain(&listing.gone).fold(0, add);
-    let known = listing.summary.recent.iter().fold(listing.summary.account.count, add);
+    let known = listing.summary.recent.iter().fold(listing.summary.checksum.count, add);
     (!is_whole(&listing.page) || listed <= known).then_some(&listing.gone)
 }
 
@@ -446,7 +446,7 @@ fn page_of_ranges(
 
 /// The most bytes of each list in a frame to this node.
 fn list_bytes_max(fx: &Effects, to: NodeId) -> usize {
-    if fx.is_near(to) { usize::MAX } else { FAR_LIST_BYTES_MAX }
+    if fx.is_loopback(to) { usize::MAX } else { FAR_LIST_BYTES_MAX }
 }
 
 /// Returns whether sorted `ranges` contain `id`. Unsorted ranges from a faulty peer cause only an
@@ -464,7 +464,7 @@ fn lists(ranges: &[IdRange], id: MessageId) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::table::Table;
+    use crate::testing::network::TestNetwork;
 
     const SECOND: Duration = Duration::from_secs(1);
 
@@ -474,102 +474,103 @@ mod tests {
 
     #[test]
     fn catch_up_fetches_once_without_relaying() {
-        let mut table = Table::with_links(3, &[(1, 2)]);
+        let mut network = TestNetwork::with_links(3, &[(1, 2)]);
         for _ in 0..3_000 {
-            table.send(1, "banana");
+            network.send(1, "banana");
         }
-        table.run(SECOND * 3);
-        let sent = table.count(|c| c.rumors_sent);
-        table.start(3, 2, &[1, 2]);
-        table.run(SECOND * 10);
-        assert_eq!(table.held(3), 3_000);
-        let counters = table.node(3).status().counters;
+        network.run(SECOND * 3);
+        let sent = network.count(|c| c.rumors_sent);
+        network.start(3, 2, &[1, 2]);
+        network.run(SECOND * 10);
+        assert_eq!(network.stored_count(3), 3_000);
+        let counters = network.node(3).status().counters;
         assert_eq!(counters.rumors_received, 3_000, "each from one neighbour");
         assert_eq!(counters.rumors_sent, 0, "not relayed");
-        assert_eq!(table.count(|c| c.rumors_sent), sent);
-        assert_eq!(table.node(3).status().missing, 0);
+        assert_eq!(network.count(|c| c.rumors_sent), sent);
+        assert_eq!(network.node(3).status().missing, 0);
     }
 
     #[test]
     fn ignores_messages_in_transit() {
-        let mut table = Table::ring(6);
-        table.run(SECOND * 3);
+        let mut network = TestNetwork::ring(6);
+        network.run(SECOND * 3);
         for turn in 0..2_000 {
-            table.send(turn % 6 + 1, "banana");
-            table.run(SECOND / 500);
+            network.send(turn % 6 + 1, "banana");
+            network.run(SECOND / 500);
         }
-        table.run(SECOND * 3);
-        assert_eq!(table.count(|c| c.summaries_differing), 0);
-        assert!(table.count(|c| c.summaries_sent) > 30);
+        network.run(SECOND * 3);
+        assert_eq!(network.count(|c| c.summaries_differing), 0);
+        assert!(network.count(|c| c.summaries_sent) > 30);
     }
 
     #[test]
     fn evicted_difference_is_not_relisted() {
-        let mut table = Table::with(3, &[(1, 2)], |config| config.limits_mut().messages_max = 10);
+        let mut network =
+            TestNetwork::with(3, &[(1, 2)], |config| config.limits_mut().messages_max = 10);
         for _ in 0..100 {
-            table.send(1, "banana");
+            network.send(1, "banana");
         }
-        table.run(SECOND * 5);
-        table.start(3, 2, &[1, 2]);
-        table.run(SECOND * 10);
-        assert_eq!(table.held(3), 10);
-        let before = table.count(|c| c.ranges_sent);
-        table.run(SECOND * 60);
-        assert_eq!(table.count(|c| c.ranges_sent), before);
+        network.run(SECOND * 5);
+        network.start(3, 2, &[1, 2]);
+        network.run(SECOND * 10);
+        assert_eq!(network.stored_count(3), 10);
+        let before = network.count(|c| c.ranges_sent);
+        network.run(SECOND * 60);
+        assert_eq!(network.count(|c| c.ranges_sent), before);
         // New messages do not disturb that agreement.
         for _ in 0..5 {
-            table.send(2, "apple");
-            table.run(SECOND * 3);
+            network.send(2, "apple");
+            network.run(SECOND * 3);
         }
-        assert_eq!(table.count(|c| c.ranges_sent), before);
+        assert_eq!(network.count(|c| c.ranges_sent), before);
     }
 
     #[test]
     fn small_difference_costs_few_bytes() {
-        let mut table = Table::with_links(2, &[(1, 2)]);
-        table.run(SECOND);
+        let mut network = TestNetwork::with_links(2, &[(1, 2)]);
+        network.run(SECOND);
         for _ in 0..5_000 {
-            table.send(1, "banana");
-            table.send(2, "banana");
+            network.send(1, "banana");
+            network.send(2, "banana");
         }
-        table.run(SECOND * 5);
-        table.passes = Box::new(|_, _, _| false);
+        network.run(SECOND * 5);
+        network.filter = Box::new(|_, _, _| false);
         for _ in 0..10 {
-            table.send(1, "apple");
+            network.send(1, "apple");
         }
-        table.run(SECOND);
-        table.sent.clear();
+        network.run(SECOND);
+        network.sent.clear();
         // Clear the in-flight state, so that only summaries can reveal the difference.
-        let links = table.node(1).broadcast.links.iter_mut();
+        let links = network.node(1).broadcast.links.iter_mut();
         links.for_each(|record| record.in_flight = Default::default());
-        table.passes = Box::new(|_, _, _| true);
-        table.run(SECOND * 5);
-        assert_eq!(table.held(2), 10_010);
-        let bytes: usize = table.sent.iter().map(|(_, _, bytes)| bytes).sum();
+        network.filter = Box::new(|_, _, _| true);
+        network.run(SECOND * 5);
+        assert_eq!(network.stored_count(2), 10_010);
+        let bytes: usize = network.sent.iter().map(|(_, _, bytes)| bytes).sum();
         assert!(bytes < 5_000, "{bytes}");
     }
 
     #[test]
     fn paginates_many_ranges() {
-        let mut table = Table::with_links(2, &[(1, 2)]);
-        table.run(SECOND);
-        table.passes = Box::new(|_, _, frames| is_summary(frames));
+        let mut network = TestNetwork::with_links(2, &[(1, 2)]);
+        network.run(SECOND);
+        network.filter = Box::new(|_, _, frames| is_summary(frames));
         // Every other id: as many ranges as there are ids.
         for sequence in 1..=4_000 {
             let id = MessageId::new(9, 1, sequence * 2);
-            table.node(1).broadcast.store.refuse(id);
+            network.node(1).broadcast.store.refuse(id);
             if sequence != 2_500 {
-                table.node(2).broadcast.store.refuse(id);
+                network.node(2).broadcast.store.refuse(id);
             }
         }
-        table.send(1, "banana");
-        table.passes = Box::new(|_, _, _| true);
-        table.run(SECOND * 20);
-        assert_eq!(table.held(2), 1);
-        let before = table.count(|c| c.ranges_sent);
+        network.send(1, "banana");
+        network.filter = Box::new(|_, _, _| true);
+        network.run(SECOND * 20);
+        assert_eq!(network.stored_count(2), 1);
+        let before = network.count(|c| c.ranges_sent);
         assert!(before >= 3, "{before}");
-        table.run(SECOND * 20);
-        assert_eq!(table.count(|c| c.ranges_sent), before, "agreed after the last page");
+        network.run(SECOND * 20);
+        assert_eq!(network.count(|c| c.ranges_sent), before, "agreed after the last page");
     }
 
     #[test]

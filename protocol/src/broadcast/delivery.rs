@@ -6,7 +6,7 @@ use super::Broadcast;
 use super::gaps::Gaps;
 use super::handover::{self, Evidence, Handover};
 use super::receipts::{self, Receipts};
-use super::store::{Answer, Record, RestoreError, Slot};
+use super::store::{AckLevel, Record, RestoreError, Slot};
 use crate::config::DeliveryOptions;
 use crate::datagram::extension::Verdict;
 use crate::datagram::frame::{Frame, Rumor};
@@ -66,7 +66,7 @@ impl Broadcast {
 
     /// Notes that a message exists, and with it all earlier ones of its sender.
     pub(super) fn expect(&mut self, fx: &Effects, id: MessageId) {
-        if Gaps::precede(&self.store, id) {
+        if Gaps::has_unknown_up_to(&self.store, id) {
             let due = fx.now + self.gap_timeout(fx);
             let gaps = &mut self.delivery.get_or_insert_default().gaps;
             gaps.expect(&self.store, id, due, fx.config.limits.id_ranges_max);
@@ -166,13 +166,13 @@ impl Broadcast {
     ) {
         let Self { store, links, flow, recovery, delivery, .. } = self;
         if verdict == Verdict::Refused {
-            recovery.on_got(fx, store, links, flow, from, (Answer::Refused, ids));
+            recovery.on_got(fx, store, links, flow, from, (AckLevel::Refused, ids));
         }
         if let Some(handover) = delivery.as_mut().and_then(|it| it.handover.as_mut()) {
             handover.on_receipt(fx, store, from.node, (verdict, ids));
         } else if verdict == Verdict::Stopping && !is_leaving {
             let kept =
-                handover::stored_among(store, ids).filter(|it| fx.may_pass_on(it.first_id()));
+                handover::stored_among(store, ids).filter(|it| fx.may_forward(it.first_id()));
             fx.send_receipt(from.node, Verdict::Kept, kept.collect());
         }
     }
@@ -181,15 +181,15 @@ impl Broadcast {
     /// `before`. Knowing a message does not imply storing it, so the peer is probed for this node's
     /// own messages that no peer has acknowledged or refused yet.
     pub(super) fn on_equal_summary(&mut self, fx: &mut Effects, from: Sender, before: Monotonic) {
-        let Self { store, links, answered_before, .. } = self;
+        let Self { store, links, own_settled_before, .. } = self;
         let Some(link) = links.get_mut(from.link) else { return };
         link.known_before = link.known_before.max(before);
-        let is_open = |it: &&Record| it.is_only_here() && it.answer == Answer::None;
-        *answered_before = store.messages.first.max(*answered_before);
-        while store.at(Slot(*answered_before)).is_some_and(|record| !is_open(&record)) {
-            *answered_before += 1;
+        let is_open = |it: &&Record| it.is_unshared() && it.ack_level == AckLevel::None;
+        *own_settled_before = store.messages.first.max(*own_settled_before);
+        while store.at(Slot(*own_settled_before)).is_some_and(|record| !is_open(&record)) {
+            *own_settled_before += 1;
         }
-        let rest = (*answered_before..store.messages.end).filter_map(|at| store.at(Slot(at)));
+        let rest = (*own_settled_before..store.messages.end).filter_map(|at| store.at(Slot(at)));
         let open = rest.take_while(|record| record.arrived < before).filter(is_open);
         let ids: Vec<MessageId> = open.take(receipts::IDS_MAX).map(|record| record.id).collect();
         if !ids.is_empty() {
@@ -271,7 +271,7 @@ impl Broadcast {
     pub(crate) fn at_risk(&self, is_dead: &dyn Fn(NodeId) -> bool) -> IdSet {
         match self.handover() {
             Some(handover) => handover.at_risk(&self.store, &self.links, is_dead).collect(),
-            None => receipts::only_here(&self.store).map(IdRange::one).collect(),
+            None => receipts::unshared(&self.store).map(IdRange::one).collect(),
         }
     }
 

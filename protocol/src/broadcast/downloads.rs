@@ -35,7 +35,7 @@ const ACTIVE_MAX: usize = UPLOADS_MAX;
 const PERIOD_MIN: Duration = Duration::from_millis(125);
 /// The most sources that are asked for one message while chunks still arrive. Each change restarts
 /// congestion control, which takes several RTTs.
-const TRIALS_MAX: usize = 4;
+const SOURCES_TRIED_MAX: usize = 4;
 /// A confirmed request is repeated after this time without a chunk.
 const REFRESH_AFTER: Duration = Duration::from_secs(4);
 /// A download is abandoned after this time without a chunk from its source. It is abandoned sooner
@@ -389,7 +389,7 @@ impl Downloads {
         let active = self.all.iter().filter(|(_, download)| download.body.is_some());
         for id in active.map(|(id, _)| *id).collect::<Vec<MessageId>>() {
             self.request_if_idle(fx, links, id);
-            self.review(fx, links, id);
+            self.check_progress(fx, links, id);
         }
         if self.used.active > 0 {
             self.timer.at(fx.now + PERIOD_MIN);
@@ -417,7 +417,7 @@ impl Downloads {
 
     /// Checks one active download: abandons it if it has stalled, switches to a faster source, or
     /// repeats the request.
-    fn review(&mut self, fx: &mut Effects, links: &Links, id: MessageId) {
+    fn check_progress(&mut self, fx: &mut Effects, links: &Links, id: MessageId) {
         let Some(download) = self.all.get_mut(&id) else { return };
         let source = download.request.as_ref().and_then(|request| self.peers.get(&request.node));
         // A source that is busy with other messages will get to this one.
@@ -456,7 +456,7 @@ impl Downloads {
             let is_due = quiet_for >= fx.now.since(download.progress_at) / 2;
             repeats |= rate == 0 && request.attempts == 0 && is_due;
 
-            let may_change = !ends_soon && !is_rising && (trials < TRIALS_MAX || rate == 0);
+            let may_change = !ends_soon && !is_rising && (trials < SOURCES_TRIED_MAX || rate == 0);
             let other = self.fastest_source(id, Some(node)).filter(|_| may_change);
             if let Some(other) = other.filter(|other| self.rate(*other) / 2 >= rate) {
                 return self.request(fx, links, id, other);

@@ -107,7 +107,7 @@ impl FlowControl {
         {
             let lagging = links.extract_if(.., |link| record.acknowledges(link.link.id));
             nodes.extend(lagging.map(|link| link.link.node));
-            backlog = store.rest_from(backlog, backlog.first + 1);
+            backlog = store.suffix_from(backlog, backlog.first + 1);
         }
         nodes
     }
@@ -239,42 +239,42 @@ mod tests {
     use crate::Config;
     use crate::datagram::frame::Frame;
     use crate::ids::link::{Link, LinkChange, LinkState};
-    use crate::testing::table::Table;
+    use crate::testing::network::TestNetwork;
 
     const NODES: u32 = 8;
     const SECOND: Duration = Duration::from_secs(1);
 
     /// Eight nodes in a ring with chords, which lose `lost_in_four` of every four rumor datagrams.
-    fn lossy(seed: u32, lost_in_four: u32, change: impl Fn(&mut Config)) -> Table {
+    fn lossy(seed: u32, lost_in_four: u32, change: impl Fn(&mut Config)) -> TestNetwork {
         let ring = (1..=NODES).map(|node| (node, node % NODES + 1));
         let links: Vec<(u32, u32)> = ring.chain((1..=4).map(|node| (node, node + 4))).collect();
-        let mut table = Table::with(NODES, &links, change);
-        table.run(SECOND);
+        let mut network = TestNetwork::with(NODES, &links, change);
+        network.run(SECOND);
         let mut rumors = seed * 7_919;
-        table.passes = Box::new(move |_, _, frames| {
+        network.filter = Box::new(move |_, _, frames| {
             let is_rumor = frames.iter().any(|frame| matches!(frame, Frame::Rumor(_)));
             rumors += u32::from(is_rumor);
             !is_rumor || rumors.wrapping_mul(2_654_435_761) >> 30 >= lost_in_four
         });
-        table
+        network
     }
 
     /// Sends `each` messages from every node, as fast as the windows allow.
-    fn send_all_at_once(table: &mut Table, each: usize, text: &str) {
+    fn send_all_at_once(network: &mut TestNetwork, each: usize, text: &str) {
         let mut left = [each; NODES as usize];
         for _ in 0..60_000 {
-            let now = table.now();
+            let now = network.now();
             for (node, left) in (1..).zip(&mut left) {
-                while *left > 0 && table.node(node).send_window(now) > 0 {
-                    table.send(node, text);
+                while *left > 0 && network.node(node).send_window(now) > 0 {
+                    network.send(node, text);
                     *left -= 1;
                 }
             }
             if left.iter().all(|left| *left == 0) {
-                table.run(SECOND * 5);
+                network.run(SECOND * 5);
                 return;
             }
-            table.run(Duration::from_millis(1));
+            network.run(Duration::from_millis(1));
         }
         panic!("{left:?} messages wait for the send window");
     }
@@ -284,79 +284,82 @@ mod tests {
         for (seed, lost_in_four, bytes_max) in
             [(0, 1, 2 << 20), (0, 2, 2 << 20), (1, 2, 2 << 20), (0, 2, 1 << 20), (3, 2, 1 << 20)]
         {
-            let mut table = lossy(seed, lost_in_four, |config| {
+            let mut network = lossy(seed, lost_in_four, |config| {
                 config.limits_mut().retained_bytes_max = bytes_max;
             });
-            let began = table.now;
-            send_all_at_once(&mut table, 300, &"x".repeat(5_000));
-            let missing: u64 =
-                (1..=NODES).map(|node| table.node(node).broadcast.recovery.repair.missing()).sum();
-            let early = table.count(|c| c.limit_in_flight_evicted);
-            println!("{lost_in_four} in 4 lost: {:?}, {early} early", table.now.since(began));
-            assert_eq!((table.count(|c| c.delivered), missing, early), (8 * 8 * 300, 0, 0));
-            assert!(table.count(|c| c.limit_bytes_evicted) > 0, "the load exceeds retention");
+            let began = network.now;
+            send_all_at_once(&mut network, 300, &"x".repeat(5_000));
+            let missing: u64 = (1..=NODES)
+                .map(|node| network.node(node).broadcast.recovery.repair.missing())
+                .sum();
+            let early = network.count(|c| c.limit_in_flight_evicted);
+            println!("{lost_in_four} in 4 lost: {:?}, {early} early", network.now.since(began));
+            assert_eq!((network.count(|c| c.delivered), missing, early), (8 * 8 * 300, 0, 0));
+            assert!(network.count(|c| c.limit_bytes_evicted) > 0, "the load exceeds retention");
         }
     }
 
     #[test]
     fn window_scales_with_retention() {
         for lost_in_four in [1, 2] {
-            let mut table = lossy(0, lost_in_four, |config| config.limits_mut().messages_max = 50);
-            send_all_at_once(&mut table, 100, "banana");
-            let counts = (table.count(|c| c.delivered), table.count(|c| c.limit_in_flight_evicted));
+            let mut network =
+                lossy(0, lost_in_four, |config| config.limits_mut().messages_max = 50);
+            send_all_at_once(&mut network, 100, "banana");
+            let counts =
+                (network.count(|c| c.delivered), network.count(|c| c.limit_in_flight_evicted));
             assert_eq!(counts, (8 * 8 * 100, 0));
         }
     }
 
     /// A ring of eight nodes, with a ninth attached to the eighth.
-    fn ring_with_leaf(change: impl Fn(&mut Config)) -> Table {
+    fn ring_with_leaf(change: impl Fn(&mut Config)) -> TestNetwork {
         let ring = (1..=NODES).map(|node| (node, node % NODES + 1));
         let links: Vec<(u32, u32)> = ring.chain([(8, 9)]).collect();
-        let mut table = Table::with(9, &links, change);
-        table.run(SECOND);
-        table
+        let mut network = TestNetwork::with(9, &links, change);
+        network.run(SECOND);
+        network
     }
 
     #[test]
     fn distant_slow_link_throttles_sender() {
-        let mut table = ring_with_leaf(|config| config.limits_mut().messages_max = 400);
+        let mut network = ring_with_leaf(|config| config.limits_mut().messages_max = 400);
         // Repairs go without an age, so that all copies have the same size.
-        table.node(8).fx.sessions.set_features(NodeId(9), 0);
+        network.node(8).fx.sessions.set_features(NodeId(9), 0);
         // Nine in ten of the messages get lost on the last link.
         let mut rumors = 0u32;
-        table.passes = Box::new(move |_, to, frames| {
+        network.filter = Box::new(move |_, to, frames| {
             let is_rumor = frames.iter().any(|frame| matches!(frame, Frame::Rumor(_)));
             rumors += u32::from(is_rumor && to == 9);
             !is_rumor || to != 9 || rumors.is_multiple_of(10)
         });
         for _ in 0..20_000 {
-            let now = table.now();
-            let [all, have] = [4, 9].map(|node| table.node(node).status().counters.delivered);
+            let now = network.now();
+            let [all, have] = [4, 9].map(|node| network.node(node).status().counters.delivered);
             assert!(all <= have + 400, "what 9 lacks is retained");
-            if table.node(4).send_window(now) > 0 {
-                table.send(4, "banana");
+            if network.node(4).send_window(now) > 0 {
+                network.send(4, "banana");
             }
-            table.run(Duration::from_millis(1));
+            network.run(Duration::from_millis(1));
         }
-        table.run(SECOND * 10);
-        let accepted = table.count(|c| c.accepted);
+        network.run(SECOND * 10);
+        let accepted = network.count(|c| c.accepted);
         assert!(accepted > 1_000, "{accepted} in 20 s");
-        let early = table.count(|c| c.limit_in_flight_evicted);
-        assert_eq!((table.count(|c| c.delivered), early), (9 * accepted, 0));
+        let early = network.count(|c| c.limit_in_flight_evicted);
+        assert_eq!((network.count(|c| c.delivered), early), (9 * accepted, 0));
     }
 
     #[test]
     fn silent_neighbour_blocks_until_suspected() {
-        let mut table = ring_with_leaf(|config| config.limits_mut().messages_max = 64);
-        table.kill(9);
+        let mut network = ring_with_leaf(|config| config.limits_mut().messages_max = 64);
+        network.kill(9);
         let mut sent = Vec::new();
         for millis in 0..10_000 {
-            let now = table.now();
-            if table.node(4).send_window(now) > 0 {
-                table.send(4, "banana");
+            let now = network.now();
+            if network.node(4).send_window(now) > 0 {
+                network.send(4, "banana");
                 sent.push(millis);
             }
-            table.run(Duration::from_millis(1));
+            network.run(Duration::from_millis(1));
         }
         let pause = sent.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap();
         assert!((1_000..4_000).contains(&pause), "{pause} ms without a window");
@@ -365,49 +368,49 @@ mod tests {
 
     #[test]
     fn undeliverable_message_does_not_block() {
-        let mut table = Table::ring(3);
-        table.run(SECOND);
-        table.passes = Box::new(|_, to, frames| to != 2 || !frames.iter().any(is_bad));
-        table.send(1, "bad");
+        let mut network = TestNetwork::ring(3);
+        network.run(SECOND);
+        network.filter = Box::new(|_, to, frames| to != 2 || !frames.iter().any(is_bad));
+        network.send(1, "bad");
         // In a datagram of its own.
-        table.run(Duration::from_millis(1));
+        network.run(Duration::from_millis(1));
         let mut sent = 0;
         for _ in 0..1_000 {
-            let now = table.now();
-            while table.node(1).send_window(now) > 0 {
-                table.send(1, "banana");
+            let now = network.now();
+            while network.node(1).send_window(now) > 0 {
+                network.send(1, "banana");
                 sent += 1;
             }
-            table.run(Duration::from_millis(1));
+            network.run(Duration::from_millis(1));
         }
         assert!(sent > 10_000, "{sent} in a second");
     }
 
     #[test]
     fn backlog_blocks_only_near_retention() {
-        let mut table = Table::ring(3);
-        table.run(SECOND);
-        table.passes = Box::new(|_, to, frames| to != 2 || !frames.iter().any(is_bad));
+        let mut network = TestNetwork::ring(3);
+        network.run(SECOND);
+        network.filter = Box::new(|_, to, frames| to != 2 || !frames.iter().any(is_bad));
         // Send more than the few stragglers that the window ignores.
         for _ in 0..INITIAL_WINDOW / 2 {
-            let now = table.now();
-            assert!(table.node(1).send_window(now) > 0);
-            table.send(1, "bad");
-            table.run(Duration::from_millis(1));
+            let now = network.now();
+            assert!(network.node(1).send_window(now) > 0);
+            network.send(1, "bad");
+            network.run(Duration::from_millis(1));
         }
         let mut sent = 0;
         for _ in 0..5_000 {
-            let now = table.now();
-            while table.node(1).send_window(now) > 0 {
-                table.send(1, "banana");
+            let now = network.now();
+            while network.node(1).send_window(now) > 0 {
+                network.send(1, "banana");
                 sent += 1;
             }
-            table.run(Duration::from_millis(1));
+            network.run(Duration::from_millis(1));
         }
         let quarter = Limits::default().messages_max / 4;
         assert!((quarter - INITIAL_WINDOW..=quarter).contains(&sent), "{sent} in five seconds");
-        let waiting_for = table.node(1).transport_status().waiting_for;
-        assert_eq!(waiting_for, [crate::testing::table::addr(2)]);
+        let waiting_for = network.node(1).transport_status().waiting_for;
+        assert_eq!(waiting_for, [crate::testing::network::addr(2)]);
     }
 
     fn is_bad(frame: &Frame<'_>) -> bool {
@@ -416,28 +419,30 @@ mod tests {
 
     #[test]
     fn window_reopens_after_large_message() {
-        let mut table =
-            Table::with(2, &[(1, 2)], |config| config.limits_mut().retained_bytes_max = 1 << 20);
-        table.run(SECOND);
+        let mut network = TestNetwork::with(2, &[(1, 2)], |config| {
+            config.limits_mut().retained_bytes_max = 1 << 20
+        });
+        network.run(SECOND);
         for _ in 0..10 {
-            let now = table.now();
-            assert!(table.node(1).send_window(now) > 0);
-            table.send(1, &"x".repeat(40_000));
-            table.run(Duration::from_millis(100));
+            let now = network.now();
+            assert!(network.node(1).send_window(now) > 0);
+            network.send(1, &"x".repeat(40_000));
+            network.run(Duration::from_millis(100));
         }
     }
 
     #[test]
     fn suspect_is_awaited_unless_vouched_for() {
-        let mut table = Table::with(2, &[(1, 2)], |config| config.limits_mut().messages_max = 64);
-        table.run(SECOND);
-        table.passes = Box::new(|_, _, _| false);
+        let mut network =
+            TestNetwork::with(2, &[(1, 2)], |config| config.limits_mut().messages_max = 64);
+        network.run(SECOND);
+        network.filter = Box::new(|_, _, _| false);
         for _ in 0..40 {
-            table.send(1, "banana");
+            network.send(1, "banana");
         }
-        let now = table.now();
-        assert_eq!(table.node(1).send_window(now), 0, "more than a quarter");
-        let broadcast = &mut table.node(1).broadcast;
+        let now = network.now();
+        assert_eq!(network.node(1).send_window(now), 0, "more than a quarter");
+        let broadcast = &mut network.node(1).broadcast;
         let mark = backlog(&mut broadcast.store, &broadcast.links);
         let link = broadcast.links.to(NodeId(2)).unwrap().link;
         let mut backlog_in_state = |state, is_vouched_for| {
@@ -454,116 +459,117 @@ mod tests {
 
     #[test]
     fn relayed_traffic_leaves_window_open() {
-        let mut table = Table::ring(4);
-        table.run(SECOND);
-        table.passes = Box::new(|_, _, frames| {
+        let mut network = TestNetwork::ring(4);
+        network.run(SECOND);
+        network.filter = Box::new(|_, _, frames| {
             // Nothing is acknowledged for a while.
             !frames.iter().any(|frame| matches!(frame, Frame::Rumor(rumor) if rumor.hops > 1))
         });
         for node in [1, 3] {
             for _ in 0..20 {
-                table.send(node, "banana");
+                network.send(node, "banana");
             }
         }
-        table.run(Duration::from_millis(1));
-        let now = table.now();
-        assert!(table.node(2).in_flight() > INITIAL_WINDOW as u64);
-        assert_eq!(table.node(2).send_window(now), INITIAL_WINDOW);
+        network.run(Duration::from_millis(1));
+        let now = network.now();
+        assert!(network.node(2).in_flight() > INITIAL_WINDOW as u64);
+        assert_eq!(network.node(2).send_window(now), INITIAL_WINDOW);
         for left in (0..INITIAL_WINDOW).rev() {
-            table.send(2, "apple");
-            assert_eq!(table.node(2).send_window(now), left);
+            network.send(2, "apple");
+            assert_eq!(network.node(2).send_window(now), left);
         }
     }
 
     #[test]
     fn early_eviction_closes_window() {
         let ring = [(1, 2), (2, 3), (3, 1)];
-        let mut table = Table::with(3, &ring, |config| config.limits_mut().messages_max = 32);
-        table.run(SECOND);
-        assert_eq!(table.node(1).send_window_max(), 2);
+        let mut network =
+            TestNetwork::with(3, &ring, |config| config.limits_mut().messages_max = 32);
+        network.run(SECOND);
+        assert_eq!(network.node(1).send_window_max(), 2);
         // Send without checking the window.
         for _ in 0..34 {
-            table.send(1, "banana");
+            network.send(1, "banana");
         }
-        let now = table.now();
-        assert_eq!(table.node(1).status().counters.limit_in_flight_evicted, 2);
-        assert_eq!(table.node(1).send_window(now), 0);
-        table.run(BACK_PRESSURE_FOR / 2);
-        let now = table.now();
-        assert_eq!((table.node(1).in_flight(), table.node(1).send_window(now)), (0, 0));
-        table.run(BACK_PRESSURE_FOR);
-        let now = table.now();
-        assert_eq!(table.node(1).send_window(now), 1, "the window is halved");
-        table.send(1, "banana");
-        assert_eq!(table.node(1).send_window(now), 0);
-        table.run(BACK_PRESSURE_FOR);
-        let now = table.now();
-        assert_eq!(table.node(1).send_window(now), 2, "the ack doubles it");
+        let now = network.now();
+        assert_eq!(network.node(1).status().counters.limit_in_flight_evicted, 2);
+        assert_eq!(network.node(1).send_window(now), 0);
+        network.run(BACK_PRESSURE_FOR / 2);
+        let now = network.now();
+        assert_eq!((network.node(1).in_flight(), network.node(1).send_window(now)), (0, 0));
+        network.run(BACK_PRESSURE_FOR);
+        let now = network.now();
+        assert_eq!(network.node(1).send_window(now), 1, "the window is halved");
+        network.send(1, "banana");
+        assert_eq!(network.node(1).send_window(now), 0);
+        network.run(BACK_PRESSURE_FOR);
+        let now = network.now();
+        assert_eq!(network.node(1).send_window(now), 2, "the ack doubles it");
     }
 
     #[test]
     fn window_doubles_and_resets_when_idle() {
-        let mut table = Table::ring(3);
-        table.run(SECOND);
+        let mut network = TestNetwork::ring(3);
+        network.run(SECOND);
         let mut windows = Vec::new();
         for _ in 0..8 {
-            let now = table.now();
-            windows.push(table.node(1).send_window(now));
-            while table.node(1).send_window(now) > 0 {
-                table.send(1, "banana");
+            let now = network.now();
+            windows.push(network.node(1).send_window(now));
+            while network.node(1).send_window(now) > 0 {
+                network.send(1, "banana");
             }
-            table.run(Duration::from_millis(10));
+            network.run(Duration::from_millis(10));
         }
         assert_eq!(windows, [8, 16, 32, 64, 128, 256, 256, 256]);
-        table.run(IDLE_TIMEOUT);
-        let now = table.now();
-        assert_eq!(table.node(1).send_window(now), 8);
+        network.run(IDLE_TIMEOUT);
+        let now = network.now();
+        assert_eq!(network.node(1).send_window(now), 8);
         // An unused window does not grow, because it proves nothing about the network.
-        table.run(IDLE_TIMEOUT / 2);
-        let now = table.now();
-        assert_eq!(table.node(1).send_window(now), 8);
+        network.run(IDLE_TIMEOUT / 2);
+        let now = network.now();
+        assert_eq!(network.node(1).send_window(now), 8);
     }
 
     #[test]
     fn joining_neighbour_counts_as_in_flight() {
-        let mut table = Table::with(2, &[(1, 2)], |_| {});
-        table.kill(2);
-        table.send(1, "banana");
-        let now = table.now();
+        let mut network = TestNetwork::with(2, &[(1, 2)], |_| {});
+        network.kill(2);
+        network.send(1, "banana");
+        let now = network.now();
         assert_eq!(
-            (table.node(1).in_flight(), table.node(1).send_window(now)),
+            (network.node(1).in_flight(), network.node(1).send_window(now)),
             (1, INITIAL_WINDOW)
         );
-        table.send(1, "apple");
+        network.send(1, "apple");
         assert_eq!(
-            (table.node(1).in_flight(), table.node(1).send_window(now)),
+            (network.node(1).in_flight(), network.node(1).send_window(now)),
             (2, INITIAL_WINDOW - 1)
         );
-        table.run(SECOND * 31);
-        assert_eq!(table.node(1).in_flight(), 0, "the link was dropped");
+        network.run(SECOND * 31);
+        assert_eq!(network.node(1).in_flight(), 0, "the link was dropped");
     }
 
     #[test]
     fn new_link_starts_with_empty_flight() {
-        let mut table = Table::ring(3);
-        table.run(SECOND);
-        let away = table.nodes[1].take();
-        table.send(1, "apple");
-        table.run(SECOND * 8);
-        table.nodes[1] = away;
-        table.passes = Box::new(|from, to, frames| {
+        let mut network = TestNetwork::ring(3);
+        network.run(SECOND);
+        let away = network.nodes[1].take();
+        network.send(1, "apple");
+        network.run(SECOND * 8);
+        network.nodes[1] = away;
+        network.filter = Box::new(|from, to, frames| {
             let is_rumor = frames.iter().any(|frame| matches!(frame, Frame::Rumor(_)));
             from != 1 || to != 2 || !is_rumor
         });
         for step in 0..2_000 {
             if step % 4 == 0 {
-                table.send(1, "pear");
+                network.send(1, "pear");
             }
-            table.run(Duration::from_millis(1));
+            network.run(Duration::from_millis(1));
             for node in 1..=3 {
-                assert_eq!(table.node(node).audit_in_flight(), Ok(()), "node {node}");
+                assert_eq!(network.node(node).audit_in_flight(), Ok(()), "node {node}");
             }
         }
-        assert_eq!(table.held(2), 501);
+        assert_eq!(network.stored_count(2), 501);
     }
 }

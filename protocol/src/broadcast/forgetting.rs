@@ -12,7 +12,7 @@
 use std::time::Duration;
 
 use super::Broadcast;
-use super::store::{Listing, Sender};
+use super::store::{Listing, SenderInfo};
 use crate::effects::Effects;
 use crate::ids::Origin;
 
@@ -30,7 +30,7 @@ impl Broadcast {
         {
             return;
         }
-        let mut senders: Vec<Sender> = self.store.origins.senders().collect();
+        let mut senders: Vec<SenderInfo> = self.store.origins.senders().collect();
         senders.sort_unstable_by_key(|sender| (sender.stamp, sender.origin));
         // The message that has just arrived stays, whatever its stamp.
         let latest = senders.iter().map(|sender| sender.heard).max();
@@ -65,7 +65,7 @@ impl Broadcast {
     }
 
     /// Stops listing the oldest of `senders`. The last of them is still listed, as evicted.
-    fn unlist_oldest(&mut self, senders: &[Sender], limit: usize) {
+    fn unlist_oldest(&mut self, senders: &[SenderInfo], limit: usize) {
         if !self.lists_too_many(limit) {
             return;
         }
@@ -89,7 +89,7 @@ impl Broadcast {
     }
 
     /// Forgets some of the oldest of `senders`. Returns whether there were any.
-    fn forget_oldest(&mut self, fx: &mut Effects, senders: &[Sender]) -> bool {
+    fn forget_oldest(&mut self, fx: &mut Effects, senders: &[SenderInfo]) -> bool {
         let count = self.step() + 2;
         // The highest incarnations go last. One from a clock that was ahead would otherwise extend
         // the horizon over all senders that start before the real time has caught up.
@@ -101,7 +101,7 @@ impl Broadcast {
         let finished = low.chain(high).filter(|sender| self.is_finished(fx, sender.origin));
         // Eviction is in arrival order, so one old message that arrived late would take all others
         // with it. Choose the earliest arrivals among twice as many.
-        let mut oldest: Vec<Sender> = finished.take(2 * count - 2).copied().collect();
+        let mut oldest: Vec<SenderInfo> = finished.take(2 * count - 2).copied().collect();
         oldest.sort_unstable_by_key(|sender| sender.heard);
         oldest.truncate(count);
         if oldest.len() <= 2 {

@@ -23,7 +23,7 @@ pub(super) enum Form {
     /// A copy with a manifest, for the peer to fetch the chunks.
     Manifest,
     /// The peer runs release 577b404, and the message has a topic or does not fit a datagram.
-    Impossible,
+    Unsupported,
 }
 
 impl Form {
@@ -52,8 +52,8 @@ impl Form {
         Some(match Self::unchunked_if(fx, channel.node, rumor, fx.pushes_payloads && !is_repair) {
             Some(form) => form,
             None if channel.supports_chunks(fx)? => Self::Manifest,
-            None if rumor.suits_every_release() => Self::Plain,
-            None => Self::Impossible,
+            None if rumor.is_legacy_compatible() => Self::Plain,
+            None => Self::Unsupported,
         })
     }
 
@@ -66,7 +66,7 @@ impl Form {
         match self {
             Self::Whole | Self::Manifest => *rumor,
             Self::Plain => rumor.plain(),
-            Self::Bare | Self::Impossible => Rumor { payload: &[], ..rumor.plain() },
+            Self::Bare | Self::Unsupported => Rumor { payload: &[], ..rumor.plain() },
         }
     }
 }
@@ -83,7 +83,7 @@ pub(super) fn withheld_from<'a>(
         return too_new.map(Cow::Borrowed);
     }
     let mut withheld = too_new.cloned().unwrap_or_default();
-    for range in store.held().iter().filter(|range| !fx.may_pass_on(range.first_id())) {
+    for range in store.held().iter().filter(|range| !fx.may_forward(range.first_id())) {
         withheld.insert_range(range.origin, range.first, range.first + range.more);
     }
     Some(Cow::Owned(withheld))

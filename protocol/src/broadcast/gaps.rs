@@ -64,7 +64,7 @@ fn unknown(store: &Store, origin: Origin, after: u64, last: u64) -> impl Iterato
 
 impl Gaps {
     /// Returns whether any id up to `id` is unknown.
-    pub(super) fn precede(store: &Store, id: MessageId) -> bool {
+    pub(super) fn has_unknown_up_to(store: &Store, id: MessageId) -> bool {
         !store.known().contains_all_up_to(id)
     }
 

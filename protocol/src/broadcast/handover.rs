@@ -101,8 +101,8 @@ impl Handover {
         };
         let linked = links.iter().map(|record| peer(Evidence::of(record), false));
         Self {
-            covered: store.held().iter().filter(|it| fx.may_pass_on(it.first_id())).collect(),
-            own: receipts::only_here(store).map(IdRange::one).collect(),
+            covered: store.held().iter().filter(|it| fx.may_forward(it.first_id())).collect(),
+            own: receipts::unshared(store).map(IdRange::one).collect(),
             own_stored: IdSet::default(),
             peers: linked.chain(lost.iter().map(|it| peer(*it, true))).collect(),
             joining_since: fx.now,
@@ -167,7 +167,7 @@ impl Handover {
         if verdict == Verdict::Stopping {
             // Include those that are still being fetched from it.
             let room = fx.config.limits.id_ranges_max.saturating_sub(self.covered.ranges());
-            let ids = ids.iter().copied().filter(|it| fx.may_pass_on(it.first_id()));
+            let ids = ids.iter().copied().filter(|it| fx.may_forward(it.first_id()));
             self.covered.extend(ids.take(room));
         }
         let Some(peer) = self.peers.get_mut(&from) else { return };
@@ -218,7 +218,7 @@ impl Handover {
         let peer = &self.peers[&node];
         let unkept = without(without(self.covered(store), &peer.kept), &peer.refused);
         let unkept: Vec<IdRange> = unkept.take(RANGES_MAX).collect();
-        let own = without(self.only_here(store), &peer.refused);
+        let own = without(self.unshared(store), &peer.refused);
         let mut asked: IdSet = own.chain(self.lacking(store, node)).take(RANGES_MAX).collect();
         match fx.sessions.supports(node, RECEIPTS) {
             _ if unkept.is_empty() => {}
@@ -268,7 +268,7 @@ impl Handover {
         let lacking = self.peers.iter().filter(counts);
         let lacking = lacking.flat_map(move |(node, _)| self.lacking(store, *node));
         let unkept = lacking.flat_map(move |it| kept.ids().missing_in(it).collect::<Vec<_>>());
-        self.only_here(store).chain(unkept)
+        self.unshared(store).chain(unkept)
     }
 
     /// Returns the messages to hand over that are still stored.
@@ -277,7 +277,7 @@ impl Handover {
     }
 
     /// Returns the stored messages that originated here and that no peer has stored.
-    fn only_here<'a>(&'a self, store: &'a Store) -> impl Iterator<Item = IdRange> {
+    fn unshared<'a>(&'a self, store: &'a Store) -> impl Iterator<Item = IdRange> {
         without(self.own.ids().iter(), &self.own_stored).flat_map(|it| store.held().common_with(it))
     }
 

@@ -11,7 +11,7 @@ use super::store::Slot;
 use super::strategy::Partners;
 use crate::config::Timing;
 use crate::effects::Effects;
-use crate::ids::link::{Link, LinkId, LinkState, Sender, count_scan, place};
+use crate::ids::link::{Link, LinkId, LinkState, Sender, count_scan, search_by_link};
 use crate::ids::{MessageId, NodeId, PeerAddr};
 use crate::time::Monotonic;
 use crate::time::round_trip::{self, RoundTrip};
@@ -39,10 +39,10 @@ pub(crate) struct Links {
     pub(crate) watched: u8,
     /// Whether a sender has used most of its window. Acknowledgements that come back through the
     /// network may then be held up by a slow node, so the neighbours are asked directly.
-    pub(crate) is_pressed: bool,
+    pub(crate) is_window_nearly_full: bool,
     /// The batch time in microseconds, which peers are presumed to have too.
     pub(crate) batch_us: u32,
-    /// All nodes, if copies may go to any of them; see [`LinkId::unwatched`]. The nodes of one
+    /// All nodes, if copies may go to any of them; see [`LinkId::virtual_to`]. The nodes of one
     /// process share it, so it includes this node, at index `own_index`.
     directory: Arc<[PeerAddr]>,
     own_index: Option<usize>,
@@ -82,7 +82,7 @@ impl LinkRecord {
 impl Links {
     /// Adds or updates a link. Returns its previous state, if it existed.
     pub(crate) fn up(&mut self, link: Link) -> Option<LinkState> {
-        self.meet(link.id);
+        self.note_link_id(link.id);
         // The same link in another state keeps what is in flight on it.
         let is_retained_for = link.state == LinkState::Alive;
         if let Some(record) = self.get_mut(link.id) {
@@ -95,7 +95,7 @@ impl Links {
         if self.list.len() == self.list.capacity() {
             self.list.reserve_exact(1 + self.list.len() / 8);
         }
-        let at = self.place(link.id).unwrap_or_else(|at| at);
+        let at = self.search(link.id).unwrap_or_else(|at| at);
         let (in_flight, known_before) = (InFlight::default(), Monotonic(0));
         self.list.insert(at, LinkRecord { link, in_flight, known_before, is_retained_for });
         self.by_node.on_added(&self.list, link);
@@ -119,23 +119,23 @@ impl Links {
     }
 
     /// Notes that a link id is in use.
-    pub(crate) fn meet(&mut self, id: LinkId) {
+    pub(crate) fn note_link_id(&mut self, id: LinkId) {
         self.newest = self.newest.max(id);
     }
 
     /// Returns the link with this id.
     pub(crate) fn get(&self, id: LinkId) -> Option<&LinkRecord> {
-        self.list.get(self.place(id).ok()?)
+        self.list.get(self.search(id).ok()?)
     }
 
     /// Returns the link with this id mutably.
     pub(crate) fn get_mut(&mut self, id: LinkId) -> Option<&mut LinkRecord> {
-        let at = self.place(id).ok()?;
+        let at = self.search(id).ok()?;
         self.list.get_mut(at)
     }
 
-    fn place(&self, id: LinkId) -> Result<usize, usize> {
-        place(&self.list, id, |record| record.link.id)
+    fn search(&self, id: LinkId) -> Result<usize, usize> {
+        search_by_link(&self.list, id, |record| record.link.id)
     }
 
     /// Returns the link to `node`.
@@ -145,7 +145,7 @@ impl Links {
 
     /// Counts a message of `bytes` as in flight, whether its first copy was sent or queued.
     pub(crate) fn add_in_flight(&mut self, id: LinkId, bytes: u64) -> Option<Link> {
-        let at = self.place(id).ok()?;
+        let at = self.search(id).ok()?;
         let record = &mut self.list[at];
         record.in_flight.messages += 1;
         record.in_flight.bytes += bytes;
@@ -166,7 +166,7 @@ impl Links {
 
     /// Puts offered messages of `bytes` in total in flight.
     pub(crate) fn on_offered(&mut self, fx: &Effects, id: LinkId, ids: &[MessageId], bytes: u64) {
-        let Ok(at) = self.place(id) else { return };
+        let Ok(at) = self.search(id) else { return };
         let node = self.list[at].link.node;
         let timeout = self.answer_timeout(fx, node);
         let sent = &mut self.list[at].in_flight;
@@ -190,7 +190,7 @@ impl Links {
         };
         // A probe flushes the batch, so allow for the batch delay unless a send window is nearly
         // full.
-        if !self.is_pressed {
+        if !self.is_window_nearly_full {
             return timeout + self.batch_delay();
         }
         timeout.min(in_flight::quick_timeout(rtt, timing).max(SLOW_AFTER))
@@ -284,7 +284,7 @@ impl Links {
     /// Takes an acknowledged or evicted message of `bytes` out of flight. Returns the link if it is
     /// still up.
     pub(crate) fn on_acked(&mut self, id: LinkId, bytes: u64) -> Option<&mut LinkRecord> {
-        let at = self.place(id).ok()?;
+        let at = self.search(id).ok()?;
         self.in_flight = self.in_flight.saturating_sub(1);
         let record = self.list.get_mut(at)?;
         record.in_flight.on_acked(bytes);
@@ -309,12 +309,12 @@ impl Links {
 
     /// The node at the other end of a link that is up.
     pub(crate) fn node(&self, id: LinkId) -> Option<NodeId> {
-        id.unwatched_node().or_else(|| self.get(id).map(|record| record.link.node))
+        id.virtual_peer().or_else(|| self.get(id).map(|record| record.link.node))
     }
 
     /// Returns the link under which a peer's copies are counted.
     pub(crate) fn counting_link(&self, peer: Sender) -> LinkId {
-        if self.directory.is_empty() { peer.link } else { LinkId::unwatched(peer.node) }
+        if self.directory.is_empty() { peer.link } else { LinkId::virtual_to(peer.node) }
     }
 
     /// Returns the links that can carry copies, in id order up to `newest`.
@@ -341,18 +341,18 @@ impl Partners for Links {
         self.directory.len() - usize::from(self.own_index.is_some())
     }
 
-    fn at(&self, place: usize) -> LinkId {
+    fn at(&self, index: usize) -> LinkId {
         if self.directory.is_empty() {
-            return self.list[place].link.id;
+            return self.list[index].link.id;
         }
         // Directory link ids decrease as node numbers increase. Skip this node's own entry.
-        let from_end = self.count() - 1 - place;
+        let from_end = self.count() - 1 - index;
         let is_after_own = self.own_index.is_some_and(|own| own <= from_end);
-        LinkId::unwatched(self.directory[from_end + usize::from(is_after_own)].node)
+        LinkId::virtual_to(self.directory[from_end + usize::from(is_after_own)].node)
     }
 
     fn has(&self, link: LinkId) -> bool {
-        link.unwatched_node().is_some() || self.place(link).is_ok()
+        link.virtual_peer().is_some() || self.search(link).is_ok()
     }
 }
 

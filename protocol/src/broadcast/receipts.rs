@@ -42,8 +42,8 @@ struct Watch {
 }
 
 /// Returns the node's own messages that no peer is known to have stored, newest first.
-pub(super) fn only_here(store: &Store) -> impl Iterator<Item = MessageId> {
-    store.newest_first().filter(|record| record.is_only_here()).map(|record| record.id)
+pub(super) fn unshared(store: &Store) -> impl Iterator<Item = MessageId> {
+    store.newest_first().filter(|record| record.is_unshared()).map(|record| record.id)
 }
 
 impl Receipts {
@@ -68,7 +68,7 @@ impl Receipts {
         let watch = self.watched.entry(id).or_default();
         (watch.wanted, watch.until) = (watch.wanted.max(wanted), fx.now + WATCHED_FOR);
         // A node holds what it has relayed.
-        let passed = store.get(id).into_iter().flat_map(|record| record.nodes_passed());
+        let passed = store.get(id).into_iter().flat_map(|record| record.nodes_on_paths());
         watch.holders.extend(passed.filter(|node| *node != fx.config.node));
         watch.holders.len()
     }

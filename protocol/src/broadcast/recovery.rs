@@ -14,12 +14,12 @@ use acks::{Acks, Settled};
 use passed_over::PassedOver;
 use probes::Probes;
 use repair::Repair;
-use replies::{Failure, Replies, Spread};
+use replies::{Failure, Propagation, Replies};
 
 use super::flow_control::FlowControl;
 use super::links::Links;
 use super::links::copies::LinkCopies;
-use super::store::{Answer, Slot, Store};
+use super::store::{AckLevel, Slot, Store};
 use super::transport::Transport;
 use crate::datagram::frame::Frame;
 use crate::effects::Effects;
@@ -97,7 +97,7 @@ impl Recovery {
             links,
             &mut self.probes,
             from.link,
-            (Answer::Stored, ranges),
+            (AckLevel::Stored, ranges),
         );
         flow.evict(fx, store, links);
         let (known, limits) = (store.known(), &fx.config.limits);
@@ -128,7 +128,7 @@ impl Recovery {
         links: &mut Links,
         flow: &mut FlowControl,
         from: Sender,
-        answer: (Answer, &[IdRange]),
+        answer: (AckLevel, &[IdRange]),
     ) {
         let was_probed = probes::on_answer(fx, store, links, from);
         if links.health_mut(from.link).is_some_and(|health| health.on_round_trip(fx.now)) {
@@ -158,7 +158,7 @@ impl Recovery {
         ranges: &[IdRange],
     ) {
         probes::on_answer(fx, store, links, from);
-        let spread = Spread { store, links, transport, is_flooding: self.acks.are_implicit };
+        let spread = Propagation { store, links, transport, is_flooding: self.acks.are_implicit };
         let lost = self.replies.on_want(fx, &spread, from, ranges);
         self.probes.on_losses(links, fx.now, lost);
     }
@@ -172,7 +172,7 @@ impl Recovery {
     }
 
     /// Stops waiting for a message that a peer of release 577b404 cannot receive.
-    pub(super) fn on_impossible(
+    pub(super) fn on_unsupported(
         &mut self,
         store: &mut Store,
         links: &mut Links,
@@ -202,7 +202,7 @@ impl Recovery {
         self.acks.flush(fx, store, links, flow);
         for (to, id, failure) in self.replies.flush(fx, store, transport) {
             match failure {
-                Failure::Impossible => self.on_impossible(store, links, to, id),
+                Failure::Unsupported => self.on_unsupported(store, links, to, id),
                 // Only the wait ends: the peer still requests the message after each summary.
                 Failure::Stuck => {
                     fx.counters.messages_stuck += 1;

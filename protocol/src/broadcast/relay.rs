@@ -10,7 +10,7 @@ use smallvec::SmallVec;
 
 use super::Broadcast;
 use super::links::copies::Copies;
-use super::store::{self, Arrival, Found, SentCopies, Slot};
+use super::store::{self, Arrival, Lookup, SentCopies, Slot};
 use super::strategy::{CopyKind, Message, Output};
 use super::strategy_driver::{Cause, context};
 use crate::datagram::annotation::Annotation;
@@ -88,7 +88,7 @@ impl Broadcast {
         send_now: Option<SendNow<'_>>,
     ) {
         fx.counters.rumors_received += 1;
-        self.links.meet(from.link);
+        self.links.note_link_id(from.link);
         let link = self.links.counting_link(from);
         // Copies between non-neighbours are not acknowledged.
         let is_awaited = fx.config.spreading.repair && link == from.link;
@@ -101,15 +101,15 @@ impl Broadcast {
             self.recovery.acks.queue(from.node, rumor.id);
         }
         match self.store.find(rumor.id) {
-            Found::Held(slot) => return self.on_duplicate(fx, link, rumor, slot),
+            Lookup::Held(slot) => return self.on_duplicate(fx, link, rumor, slot),
             // An evicted or refused message is neither stored again nor relayed.
-            Found::Gone => {
+            Lookup::Gone => {
                 fx.counters.rumors_duplicate += 1;
                 return self.run_strategy(fx, Cause::Response, |strategy, cx| {
                     strategy.on_stale_copy(cx, rumor.id, link);
                 });
             }
-            Found::Unknown => {}
+            Lookup::Unknown => {}
         }
         if rumor.payload.is_empty() {
             return self.fetch_payload(fx, from.node, rumor.id);
@@ -244,7 +244,7 @@ impl Broadcast {
             copies.on(from).on_received(rumor.relays);
         }
         // A node that is catching up relays nothing. Its neighbours rely on summaries instead.
-        if catching_up || !fx.may_pass_on(rumor.id) {
+        if catching_up || !fx.may_forward(rumor.id) {
             return SentCopies { copies, ..SentCopies::default() };
         }
         let content = (rumor.id, rumor.payload.len(), rumor.relays);
@@ -293,7 +293,7 @@ impl Broadcast {
             let acknowledged = record.acknowledges(from);
             // A transfer's time, even for one chunk, does not predict the RTT of short messages.
             let is_short = record.payload().len() <= CHUNK_BYTES && !is_replayed;
-            let is_timed = is_short && record.is_timed_by(from, rumor.repaired);
+            let is_timed = is_short && record.is_timing_sample(from, rumor.repaired);
             let since = is_timed.then_some(record.arrived);
             record.copies.on(from).on_received(record.relays);
             let (mut sent, mut bytes) = (0, 0);
@@ -368,18 +368,18 @@ mod tests {
     use crate::datagram::frame::Frame;
     use crate::ids::link::COMPARISONS;
     use crate::inspect;
-    use crate::testing::table::{Table, addr, number_of};
+    use crate::testing::network::{TestNetwork, addr, number_of};
     use crate::time::Now;
     use crate::{MessageQuery, Outputs, Refused, Wall, Which};
 
-    const MOMENT: Duration = Duration::from_millis(100);
+    const SHORT_WAIT: Duration = Duration::from_millis(100);
 
     /// Returns the link entries examined per copy at a hub that exchanges one copy with each of
     /// `degree` neighbours.
-    fn looked_at_per_copy(degree: u32) -> u64 {
+    fn comparisons_per_copy(degree: u32) -> u64 {
         let neighbours = 2..degree + 2;
         let links: Vec<(u32, u32)> = neighbours.clone().map(|neighbour| (1, neighbour)).collect();
-        let mut table = Table::with_links(1, &links);
+        let mut network = TestNetwork::with_links(1, &links);
         COMPARISONS.set(0);
         for neighbour in neighbours {
             let mut path = vec![];
@@ -397,18 +397,18 @@ mod tests {
                 payload,
                 annotation: &[],
             };
-            table.feed(1, neighbour, &[Frame::Rumor(rumor)]);
+            network.feed(1, neighbour, &[Frame::Rumor(rumor)]);
         }
-        let counters = table.node(1).status().counters;
+        let counters = network.node(1).status().counters;
         let copies = u64::from(degree);
         assert_eq!((counters.rumors_received, counters.rumors_sent), (copies, copies));
-        assert_eq!(table.node(1).in_flight(), 0, "each copy acknowledges the one sent");
+        assert_eq!(network.node(1).in_flight(), 0, "each copy acknowledges the one sent");
         COMPARISONS.take() / (2 * copies)
     }
 
     #[test]
     fn hub_link_lookup_is_sublinear() {
-        let (few, many) = (looked_at_per_copy(64), looked_at_per_copy(1_024));
+        let (few, many) = (comparisons_per_copy(64), comparisons_per_copy(1_024));
         println!("{few} and {many} entries looked at for each copy");
         assert!(few > 0 && many <= 2 * few, "{few} and {many}");
     }
@@ -416,17 +416,17 @@ mod tests {
     #[test]
     fn triangle_delivers_once_per_node() {
         let (alice, bob, eve) = (1, 2, 3);
-        let mut table = Table::ring(3);
-        let id = table.send(alice, "banana");
-        table.run(MOMENT);
+        let mut network = TestNetwork::ring(3);
+        let id = network.send(alice, "banana");
+        network.run(SHORT_WAIT);
         let delivered = |node| {
-            table.count_events(|at, event| {
+            network.count_events(|at, event| {
                 at == node && matches!(event, Event::Delivered { id: got, .. } if *got == id)
             })
         };
         assert_eq!((delivered(alice), delivered(bob), delivered(eve)), (0, 1, 1));
-        assert_eq!(table.count(|c| c.rumors_sent), 6, "each of three links, both ways");
-        assert_eq!(table.count(|c| c.rumors_duplicate), 4);
+        assert_eq!(network.count(|c| c.rumors_sent), 6, "each of three links, both ways");
+        assert_eq!(network.count(|c| c.rumors_duplicate), 4);
     }
 
     /// Of the 32 links, 15 carry the payload to a node that lacks it. On the other 17, two payloads
@@ -437,24 +437,24 @@ mod tests {
         let next = |node: u32, by: u32| (node - 1 + by) % 16 + 1;
         let links: Vec<(u32, u32)> =
             (1..=16).flat_map(|node| [1, 5].map(|by| (node, next(node, by)))).collect();
-        let mut table = Table::with_links(16, &links);
-        table.run(Duration::from_secs(1));
-        let before = table.count(|c| c.rumor_bytes_sent);
-        table.send(3, &"x".repeat(60_000));
-        table.run(MOMENT);
-        assert_eq!((1..=16).filter(|node| table.held(*node) == 1).count(), 16);
-        let texts = table.count(|c| c.rumor_payloads_sent);
-        assert_eq!(table.count(|c| c.rumors_sent), 64, "2·|E|·R copies");
+        let mut network = TestNetwork::with_links(16, &links);
+        network.run(Duration::from_secs(1));
+        let before = network.count(|c| c.rumor_bytes_sent);
+        network.send(3, &"x".repeat(60_000));
+        network.run(SHORT_WAIT);
+        assert_eq!((1..=16).filter(|node| network.stored_count(*node) == 1).count(), 16);
+        let texts = network.count(|c| c.rumor_payloads_sent);
+        assert_eq!(network.count(|c| c.rumors_sent), 64, "2·|E|·R copies");
         assert!((15..=49).contains(&texts), "{texts}");
-        let bytes = table.count(|c| c.rumor_bytes_sent) - before;
+        let bytes = network.count(|c| c.rumor_bytes_sent) - before;
         assert!(bytes < texts * 60_000 + 64 * 100, "{bytes}");
-        assert_eq!(table.count(|c| c.repairs_sent), 0);
+        assert_eq!(network.count(|c| c.repairs_sent), 0);
     }
 
     #[test]
     fn unknown_bare_copy_triggers_request() {
-        let mut table = Table::ring(3);
-        table.run(MOMENT);
+        let mut network = TestNetwork::ring(3);
+        network.run(SHORT_WAIT);
         let (id, path) = (MessageId::new(1, 1, 7), [1]);
         let (sent_at, payload) = (Wall(1), &b""[..]);
         let rumor = Rumor {
@@ -467,18 +467,18 @@ mod tests {
             payload,
             annotation: &[],
         };
-        table.feed(2, 1, &[Frame::Rumor(rumor)]);
-        assert_eq!((table.held(2), table.node(2).status().counters.wants_sent), (0, 1));
+        network.feed(2, 1, &[Frame::Rumor(rumor)]);
+        assert_eq!((network.stored_count(2), network.node(2).status().counters.wants_sent), (0, 1));
     }
 
     #[test]
     fn records_paths_from_origin() {
-        let mut table = Table::ring(4);
-        let now = table.now();
-        table.node(1).send(now, b"banana", 2).unwrap();
-        table.run(MOMENT);
+        let mut network = TestNetwork::ring(4);
+        let now = network.now();
+        network.node(1).send(now, b"banana", 2).unwrap();
+        network.run(SHORT_WAIT);
         let query = MessageQuery { which: Which::All, last: None, after: None };
-        let page = table.node(3).messages(&query);
+        let page = network.node(3).messages(&query);
         let paths: Vec<Vec<u32>> = page.messages[0]
             .paths
             .iter()
@@ -486,14 +486,14 @@ mod tests {
             .collect();
         assert!(paths.contains(&vec![1, 2, 3]) && paths.contains(&vec![1, 4, 3]), "{paths:?}");
         assert!(paths.contains(&vec![1, 2, 3, 4, 1, 2, 3]), "{paths:?}");
-        assert_eq!(table.count(|c| c.rumors_sent), 2 * 4 * 2);
+        assert_eq!(network.count(|c| c.rumors_sent), 2 * 4 * 2);
     }
 
     #[test]
     fn fast_path_relays_before_delivery() {
-        let mut table = Table::ring(3);
-        table.run(MOMENT);
-        let now = table.now();
+        let mut network = TestNetwork::ring(3);
+        network.run(SHORT_WAIT);
+        let now = network.now();
         // Returns the receivers of node 2's immediate copies and of its flush, and the event count.
         let mut relayed = |from: u32, sequence| {
             let (id, path) = (MessageId::new(from, 1, sequence), [from as u8]);
@@ -508,50 +508,50 @@ mod tests {
                 payload,
                 annotation: &[],
             };
-            let bytes = table.sealed(2, from, &[Frame::Rumor(rumor)]);
+            let bytes = network.sealed(2, from, &[Frame::Rumor(rumor)]);
             let (mut out, mut at_once) = (Outputs::default(), vec![]);
-            table.node(2).receive_alone(now, addr(from).addr, &bytes, &mut out, &mut |out| {
+            network.node(2).receive_alone(now, addr(from).addr, &bytes, &mut out, &mut |out| {
                 at_once.extend(out.datagrams().map(|(to, _)| number_of(to)));
                 assert!(out.events.is_empty(), "relaying precedes delivery");
                 out.clear_datagrams();
             });
             assert!(out.events.is_empty() && out.datagrams().next().is_none());
-            table.node(2).flush(&mut out);
+            network.node(2).flush(&mut out);
             let later: Vec<u32> = out.datagrams().map(|(to, _)| number_of(to)).collect();
             (at_once, later, out.events.len())
         };
         assert_eq!(relayed(1, 1), (vec![3], vec![], 1));
         assert_eq!(relayed(1, 1), (vec![], vec![3], 0), "duplicates wait for the flush");
         assert_eq!(relayed(3, 1), (vec![1], vec![], 1));
-        assert_eq!((table.held(1), table.held(2)), (0, 2));
+        assert_eq!((network.stored_count(1), network.stored_count(2)), (0, 2));
     }
 
     #[test]
     fn invalid_send_changes_nothing() {
-        let mut table = Table::ring(3);
-        let now = table.now();
+        let mut network = TestNetwork::ring(3);
+        let now = network.now();
         let long = "x".repeat((4 << 20) + 1);
-        let node = table.node(1);
+        let node = network.node(1);
         assert_eq!(node.send(now, b"", 1), Err(Refused::Empty));
         assert_eq!(node.send(now, b"x", 0), Err(Refused::Relays { relays: 0 }));
         assert_eq!(node.send(now, b"x", 17), Err(Refused::Relays { relays: 17 }));
         let refused = Refused::TooLong { bytes: (4 << 20) + 1, bytes_max: 4 << 20 };
         assert_eq!(node.send(now, long.as_bytes(), 1), Err(refused));
         assert_eq!(node.status().counters.limit_text_refused, 1);
-        assert_eq!(table.send(1, "x").sequence, 1);
+        assert_eq!(network.send(1, "x").sequence, 1);
     }
 
     #[test]
     fn largest_payload_truncates_longest_path() {
-        let mut table = Table::ring(3);
-        table.send(1, &"x".repeat(60_000));
-        table.run(MOMENT);
-        assert_eq!((table.held(2), table.held(3)), (1, 1));
+        let mut network = TestNetwork::ring(3);
+        network.send(1, &"x".repeat(60_000));
+        network.run(SHORT_WAIT);
+        assert_eq!((network.stored_count(2), network.stored_count(3)), (1, 1));
         let path: Vec<u8> = std::iter::repeat_n([252, 0, 0, 1, 0], 1_024).flatten().collect();
         let text = "x".repeat(60_000);
         let rumor = Rumor {
             id: MessageId::new(65_536, 1, 1),
-            sent_at: now_of(&table).wall,
+            sent_at: now_at(&network).wall,
             relays: 1,
             repaired: false,
             hops: 1_024,
@@ -559,29 +559,30 @@ mod tests {
             payload: text.as_bytes(),
             annotation: &[],
         };
-        table.feed(2, 65_536 % 3 + 2, &[]);
+        network.feed(2, 65_536 % 3 + 2, &[]);
         let mut path = path.clone();
         crate::datagram::path::push(&mut path, NodeId(3));
-        table.feed(2, 3, &[Frame::Rumor(Rumor { hops: 1_025, path: &path, ..rumor })]);
-        table.run(MOMENT);
-        assert_eq!(table.held(1), 2);
-        assert_eq!(table.node(1).status().counters.send_errors, 0);
-        assert!(table.count(|c| c.limit_paths_cut) > 0);
+        network.feed(2, 3, &[Frame::Rumor(Rumor { hops: 1_025, path: &path, ..rumor })]);
+        network.run(SHORT_WAIT);
+        assert_eq!(network.stored_count(1), 2);
+        assert_eq!(network.node(1).status().counters.send_errors, 0);
+        assert!(network.count(|c| c.limit_paths_cut) > 0);
     }
 
-    fn now_of(table: &Table) -> Now {
-        table.now()
+    fn now_at(network: &TestNetwork) -> Now {
+        network.now()
     }
 
     #[test]
     fn evicted_message_is_not_redelivered() {
-        let mut table = Table::with(2, &[(1, 2)], |config| config.limits_mut().messages_max = 2);
+        let mut network =
+            TestNetwork::with(2, &[(1, 2)], |config| config.limits_mut().messages_max = 2);
         for text in ["a", "b", "c"] {
-            table.send(1, text);
+            network.send(1, text);
         }
-        table.run(Duration::from_secs(5));
-        assert_eq!((table.held(1), table.held(2)), (2, 2));
-        assert_eq!(table.count_events(|_, event| matches!(event, Event::Delivered { .. })), 3);
+        network.run(Duration::from_secs(5));
+        assert_eq!((network.stored_count(1), network.stored_count(2)), (2, 2));
+        assert_eq!(network.count_events(|_, event| matches!(event, Event::Delivered { .. })), 3);
     }
 
     /// Takes the output of a flush: the frames by receiver, and the events.
@@ -605,10 +606,10 @@ mod tests {
             steps in prop::collection::vec(
                 (any::<bool>(), 1u64..5, 1u8..4, any::<bool>(), 0u64..40, any::<bool>()), 1..40),
         ) {
-            let mut tables = [Table::ring(3), Table::ring(3)];
-            for table in &mut tables {
-                table.run(MOMENT);
-                table.node(2).tell_messages(emits_messages);
+            let mut networks = [TestNetwork::ring(3), TestNetwork::ring(3)];
+            for network in &mut networks {
+                network.run(SHORT_WAIT);
+                network.node(2).tell_messages(emits_messages);
             }
             for (from_first, sequence, relays, is_alone, wait, ticks) in steps {
                 let from = if from_first { 1 } else { 3 };
@@ -623,7 +624,7 @@ mod tests {
                     payload: b"banana", annotation: &[] });
                 let more = Frame::Have(vec![]);
                 let frames = if is_alone { vec![rumor] } else { vec![rumor, more] };
-                let [one, other] = &mut tables;
+                let [one, other] = &mut networks;
                 let bytes = one.sealed(2, from, &frames);
                 assert_eq!(other.sealed(2, from, &frames), bytes);
                 one.now = one.now + Duration::from_millis(wait);
@@ -642,7 +643,7 @@ mod tests {
                 other.node(2).flush(&mut out);
                 prop_assert_eq!(take_output(&mut out), expected);
             }
-            let [one, other] = tables.map(|mut table| table.node(2).status());
+            let [one, other] = networks.map(|mut network| network.node(2).status());
             prop_assert_eq!(one.messages, other.messages);
             prop_assert_eq!(one.unread, other.unread);
             prop_assert_eq!(one.retained_bytes, other.retained_bytes);

@@ -26,7 +26,7 @@ pub(super) struct Signals {
     /// Signals about single messages, for the next flush.
     queued: Vec<(NodeId, SignalKind, About)>,
     /// Allocated with the first signal.
-    sender: Option<Box<Sender>>,
+    sender: Option<Box<SignalSender>>,
     /// The bytes of copies of stored messages since the last flush: in response to signals, and on
     /// the strategy's own initiative.
     pub(super) response_bytes: u64,
@@ -100,7 +100,7 @@ impl Signals {
 
 /// Turns signals into frames.
 #[derive(Debug, Default)]
-struct Sender {
+struct SignalSender {
     custom: CustomSignals,
     /// The latest signals about single messages.
     history: VecDeque<(Monotonic, MessageId, NodeId, What)>,
@@ -108,7 +108,7 @@ struct Sender {
     forgotten: Option<Monotonic>,
 }
 
-impl Sender {
+impl SignalSender {
     fn send(
         &mut self,
         fx: &mut Effects,

@@ -36,8 +36,8 @@ pub(crate) fn advance_in(elapsed: Duration) -> u64 {
 impl StampClock {
     /// Returns the stamp for a new message of this node.
     pub(crate) fn next(&mut self, now: Now) -> u64 {
-        let running = self.lead(now).map_or(now.wall.0, |_| self.running(now.monotonic));
-        self.floor = self.floor.max(running);
+        let extrapolate = self.lead(now).map_or(now.wall.0, |_| self.extrapolate(now.monotonic));
+        self.floor = self.floor.max(extrapolate);
         self.advance_to(now.monotonic, self.floor);
         self.floor
     }
@@ -50,20 +50,20 @@ impl StampClock {
 
     /// Sets the running clock to `time`, unless it is later already.
     pub(crate) fn advance_to(&mut self, now: Monotonic, time: u64) {
-        if time > self.running(now) {
+        if time > self.extrapolate(now) {
             (self.base, self.since) = (time, now);
         }
     }
 
     /// Returns `base` advanced to `now`, or 0 if there has been no stamp. This does not read the
     /// wall clock, so a wrong one affects the result only once its node has stamped a message.
-    pub(crate) fn running(&self, now: Monotonic) -> u64 {
+    pub(crate) fn extrapolate(&self, now: Monotonic) -> u64 {
         if self.base == 0 { 0 } else { self.base.saturating_add(advance_in(now.since(self.since))) }
     }
 
     /// Returns how far new stamps are ahead of the wall clock, unless that is negligible.
     pub(crate) fn lead(&self, now: Now) -> Option<Duration> {
-        let lead = Duration::from_nanos(self.running(now.monotonic).saturating_sub(now.wall.0));
+        let lead = Duration::from_nanos(self.extrapolate(now.monotonic).saturating_sub(now.wall.0));
         (lead > LEAD_MIN).then_some(lead)
     }
 }

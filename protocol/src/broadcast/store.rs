@@ -19,12 +19,12 @@ use horizon::Horizon;
 use large::Large;
 use log::Log;
 use origins::Origins;
-pub(crate) use origins::{Found, Listing, OfOrigin, Sender, Slot};
-pub(crate) use record::{Answer, Arrival, Record, SentCopies, in_flight_bytes};
+pub(crate) use origins::{Listing, Lookup, OriginIndex, SenderInfo, Slot};
+pub(crate) use record::{AckLevel, Arrival, Record, SentCopies, in_flight_bytes};
 pub use saved::RestoreError;
 
 use crate::config::Limits;
-use crate::ids::set::{Account, Ids};
+use crate::ids::set::{Checksum, Ids};
 use crate::ids::{MessageId, NodeId, Origin};
 use crate::report::statistics::Recorded;
 use crate::report::{MessageInfo, MessagePage, MessageQuery, Which};
@@ -49,9 +49,9 @@ pub(crate) struct Store {
     horizon: Option<Box<Horizon>>,
     large: Option<Box<Large>>,
     /// The count and fingerprint of all known and forgotten ids.
-    pub(crate) account: Account,
+    pub(crate) checksum: Checksum,
     /// The count and fingerprint of the known ids whose messages are not stored.
-    gone: Account,
+    evicted_checksum: Checksum,
     /// The messages before this index have expired.
     expired_before: u64,
     /// The index after the last message that was restored from disk, and the time of the restore.
@@ -106,12 +106,12 @@ impl Store {
     }
 
     /// Returns all known ids, including those of evicted messages.
-    pub(crate) fn known(&self) -> Ids<'_, OfOrigin> {
+    pub(crate) fn known(&self) -> Ids<'_, OriginIndex> {
         self.origins.known()
     }
 
     /// Returns the ids of the stored messages.
-    pub(crate) fn held(&self) -> Ids<'_, OfOrigin> {
+    pub(crate) fn held(&self) -> Ids<'_, OriginIndex> {
         self.origins.held()
     }
 
@@ -150,7 +150,7 @@ impl Store {
     }
 
     /// Returns the range of stored messages from the start of `mark` to the newest.
-    pub(crate) fn up_to_now(&self, mark: Mark) -> Mark {
+    pub(crate) fn extend_to_newest(&self, mark: Mark) -> Mark {
         let first = mark.first.max(self.messages.first);
         Mark {
             first,
@@ -160,7 +160,7 @@ impl Store {
     }
 
     /// Returns the part of `mark` from index `first` on. All of `mark` must be stored.
-    pub(crate) fn rest_from(&self, mark: Mark, first: u64) -> Mark {
+    pub(crate) fn suffix_from(&self, mark: Mark, first: u64) -> Mark {
         let before = (mark.first..first).filter_map(|at| self.at(Slot(at)));
         let bytes: u64 = before.map(Record::in_flight_bytes).sum();
         Mark { first, bytes_before: mark.bytes_before + bytes, ..mark }
@@ -205,7 +205,7 @@ impl Store {
     }
 
     /// Looks up a message. Slots are never reused, so a stale slot cannot refer to another message.
-    pub(crate) fn find(&self, id: MessageId) -> Found {
+    pub(crate) fn find(&self, id: MessageId) -> Lookup {
         // Fast path: most copies are duplicates of the newest message, or of one from the same run
         // of consecutive messages.
         if let Some(newest) = self.messages.newest()
@@ -214,7 +214,7 @@ impl Store {
             && newest.id.origin == id.origin
             && self.at(slot).is_some_and(|record| record.id == id)
         {
-            return Found::Held(slot);
+            return Lookup::Held(slot);
         }
         self.origins.find(id)
     }
@@ -222,8 +222,8 @@ impl Store {
     /// Returns the slot of a stored message.
     pub(crate) fn slot(&self, id: MessageId) -> Option<Slot> {
         match self.find(id) {
-            Found::Held(slot) => Some(slot),
-            Found::Gone | Found::Unknown => None,
+            Lookup::Held(slot) => Some(slot),
+            Lookup::Gone | Lookup::Unknown => None,
         }
     }
 
@@ -272,7 +272,7 @@ impl Store {
         self.bytes += record.bytes();
         self.inserted_bytes += record.in_flight_bytes();
         self.unread += 1;
-        self.account = self.account.plus(Account::of(id));
+        self.checksum = self.checksum.plus(Checksum::of(id));
         // Start a new period, so that one message with long paths does not inflate all later
         // records.
         if self.messages.end.is_multiple_of(SPARE_PERIOD_MESSAGES) {
@@ -289,8 +289,8 @@ impl Store {
         // Count the refused id, or every summary from a peer that has it would differ from ours.
         if !self.knows(id) {
             self.origins.insert_known(id);
-            self.account = self.account.plus(Account::of(id));
-            self.gone = self.gone.plus(Account::of(id));
+            self.checksum = self.checksum.plus(Checksum::of(id));
+            self.evicted_checksum = self.evicted_checksum.plus(Checksum::of(id));
         }
     }
 
@@ -310,7 +310,7 @@ impl Store {
         self.origins.set_date(record.id.origin, date);
         self.origins.mark_evicted(record.id);
         self.forget_large(record.id);
-        self.gone = self.gone.plus(Account::of(record.id));
+        self.evicted_checksum = self.evicted_checksum.plus(Checksum::of(record.id));
         self.bytes -= record.bytes();
         self.evicted_bytes += record.in_flight_bytes();
         // Evicted messages count as acknowledged, because nothing waits for them.
@@ -433,7 +433,7 @@ mod tests {
         let limits = Limits { messages_max: 3, ..Limits::default() };
         assert_eq!(evict(&mut store, &limits), (2, 0));
         assert!(store.knows(id(1)) && store.get(id(1)).is_none());
-        assert_eq!((store.len(), store.account.count), (3, 5));
+        assert_eq!((store.len(), store.checksum.count), (3, 5));
         assert_eq!((store.known().ranges(), store.held().ranges()), (1, 1));
     }
 

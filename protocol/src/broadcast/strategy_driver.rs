@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use super::Broadcast;
 use super::links::Links;
 use super::relay::copier::{Components, Copier};
-use super::store::{Found, Store};
+use super::store::{Lookup, Store};
 use super::strategy::{
     Action, Context, Kind, Messages, Output, Partners, Peers, Signal, SignalKind, Strategy,
 };
@@ -36,7 +36,7 @@ impl Messages for Store {
     }
 
     fn is_stored(&self, id: MessageId) -> bool {
-        matches!(self.find(id), Found::Held(_))
+        matches!(self.find(id), Lookup::Held(_))
     }
 }
 
@@ -158,7 +158,7 @@ impl Broadcast {
     fn send_copies(&mut self, fx: &mut Effects, actions: &[(MessageId, Action)]) {
         let Some((id, _)) = actions.first() else { return };
         let copies = actions.iter().map(|(_, it)| *it).filter(|it| matches!(it, Action::Copy(_)));
-        let Found::Held(slot) = self.store.find(*id) else { return };
+        let Lookup::Held(slot) = self.store.find(*id) else { return };
         // A strategy sends recent messages, whose age is worth its bytes only if they can expire.
         let aged = self.retention_age().map(|_| self.store.annotation_at(slot, fx.now).to_vec());
         let Self { store, links, signals, transport, recovery, .. } = self;
@@ -221,11 +221,11 @@ mod tests {
     use super::*;
     use crate::broadcast::signals::HISTORY_MAX;
     use crate::report::Holding;
-    use crate::testing::table::Table;
+    use crate::testing::network::TestNetwork;
 
     /// Returns what a node reports having sent about a message.
-    fn sent(table: &mut Table, node: u32, id: MessageId) -> Sent {
-        match table.node(node).holding(id) {
+    fn sent(network: &mut TestNetwork, node: u32, id: MessageId) -> Sent {
+        match network.node(node).holding(id) {
             Holding::Held(_, sent) => sent,
             other => panic!("{other:?}"),
         }
@@ -233,32 +233,32 @@ mod tests {
 
     #[test]
     fn reports_sent_copies_and_signals() {
-        let mut table = Table::with(3, &[(1, 2), (1, 3), (2, 3)], |config| {
+        let mut network = TestNetwork::with(3, &[(1, 2), (1, 3), (2, 3)], |config| {
             Arc::make_mut(&mut config.spreading).strategy = "tree".parse().unwrap();
         });
         let [first, second] = ["apple", "banana"].map(|text| {
-            let id = table.send(1, text);
-            table.run(Duration::from_secs(1));
+            let id = network.send(1, text);
+            network.run(Duration::from_secs(1));
             id
         });
         let (one, three) = (NodeId(1), NodeId(3));
         // The copies of nodes 2 and 3 cross, so their link is pruned.
         let expected = [(one, What::Eager, 1), (three, What::Text, 1), (three, What::Prune, 1)];
-        assert_eq!(sent(&mut table, 2, first), Sent { list: expected.into(), is_all: true });
+        assert_eq!(sent(&mut network, 2, first), Sent { list: expected.into(), is_all: true });
         let expected = [(one, What::Eager, 1), (three, What::Announcement, 1)];
-        assert_eq!(sent(&mut table, 2, second), Sent { list: expected.into(), is_all: true });
+        assert_eq!(sent(&mut network, 2, second), Sent { list: expected.into(), is_all: true });
 
         // Once the signal history overflows, the report is marked as incomplete.
-        let node = table.node(2);
+        let node = network.node(2);
         let others = vec![About::from(second); HISTORY_MAX];
         let Broadcast { signals, strategy, .. } = &mut node.broadcast;
         let to = (NodeId(9), SignalKind::PRUNE);
         signals.send(&mut node.fx, &*strategy.handlers, to, others, Vec::new());
         let expected = [(one, What::Eager, 1), (three, What::Text, 1)];
-        assert_eq!(sent(&mut table, 2, first), Sent { list: expected.into(), is_all: false });
-        table.kill(3);
-        table.run(Duration::from_secs(30));
+        assert_eq!(sent(&mut network, 2, first), Sent { list: expected.into(), is_all: false });
+        network.kill(3);
+        network.run(Duration::from_secs(30));
         let expected = [(one, What::Eager, 1)];
-        assert_eq!(sent(&mut table, 2, first), Sent { list: expected.into(), is_all: false });
+        assert_eq!(sent(&mut network, 2, first), Sent { list: expected.into(), is_all: false });
     }
 }

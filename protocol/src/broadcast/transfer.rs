@@ -101,7 +101,7 @@ impl Broadcast {
         }
         let payloads =
             AllPayloads { store: &mut self.store, downloads: self.downloads.as_deref_mut() };
-        let available = payloads.get(id).filter(|_| fx.may_pass_on(id));
+        let available = payloads.get(id).filter(|_| fx.may_forward(id));
         let total = available.map(|it| it.payload.len().div_ceil(CHUNK_BYTES) as u32);
         let is_new = total.and_then(|total| {
             let is_new = self.transport.on_fetch(fx, from.node, id, ChunkSet::of(total, ranges));

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::Broadcast;
 use super::form::Form;
 use super::links::copies::Ack;
-use super::store::{Found, Slot, Store};
+use super::store::{Lookup, Slot, Store};
 use super::transfer::AllPayloads;
 use super::transport::{Channel, Queued};
 use crate::datagram::frame::Rumor;
@@ -59,14 +59,14 @@ impl Broadcast {
 
     /// Sends a queued copy, or drops it if it is obsolete. Returns `false` if it has to wait.
     fn send_queued(&mut self, fx: &mut Effects, channel: &mut Channel, copy: Queued) -> bool {
-        let (Found::Held(slot), Some(to)) = (self.store.find(copy.id), self.links.node(copy.link))
+        let (Lookup::Held(slot), Some(to)) = (self.store.find(copy.id), self.links.node(copy.link))
         else {
             return true;
         };
         let Some(record) = self.store.at(slot) else { return true };
         let Some(&on_link) = record.copies.get(copy.link) else { return true };
         let repair = fx.config.spreading.repair;
-        let is_awaited = repair && copy.link.unwatched_node().is_none();
+        let is_awaited = repair && copy.link.virtual_peer().is_none();
         let is_late = is_awaited && fx.now.since(copy.since) > LATE_AFTER;
         if is_late && on_link.ack != Ack::Queued {
             return true;
@@ -82,8 +82,8 @@ impl Broadcast {
         };
         let form = match form {
             None => return false,
-            Some(Form::Impossible) => {
-                self.recovery.on_impossible(&mut self.store, &mut self.links, to, copy.id);
+            Some(Form::Unsupported) => {
+                self.recovery.on_unsupported(&mut self.store, &mut self.links, to, copy.id);
                 return true;
             }
             Some(Form::Whole | Form::Plain)

@@ -92,21 +92,21 @@ pub(super) struct Channel {
 }
 
 impl Transport {
-    fn place(&self, node: NodeId) -> Result<usize, usize> {
+    fn search(&self, node: NodeId) -> Result<usize, usize> {
         self.channels.binary_search_by_key(&node, |channel| channel.node)
     }
 
     fn get_mut(&mut self, node: NodeId) -> Option<&mut Channel> {
-        self.place(node).ok().map(|at| self.channels[at].changed())
+        self.search(node).ok().map(|at| self.channels[at].changed())
     }
 
     /// Returns the channel to a peer, creating it if necessary.
     pub(super) fn channel(&mut self, fx: &Effects, node: NodeId) -> &mut Channel {
-        let at = self.place(node).unwrap_or_else(|at| {
+        let at = self.search(node).unwrap_or_else(|at| {
             let channel = Channel {
                 node,
                 queue: VecDeque::new(),
-                flight: Flight::new(fx.now, fx.is_near(node), self.first_packet),
+                flight: Flight::new(fx.now, fx.is_loopback(node), self.first_packet),
                 uploads: Uploads::default(),
                 received: Received::default(),
                 is_blocked: false,
@@ -132,7 +132,7 @@ impl Transport {
 
     /// Charges a copy of `bytes` to a peer's window. Returns `false` if it has to be queued.
     pub(super) fn try_send(&mut self, fx: &Effects, to: NodeId, bytes: usize) -> bool {
-        let channel = match self.place(to) {
+        let channel = match self.search(to) {
             Ok(at) => &mut self.channels[at],
             Err(_) if self.light_bytes <= LIGHT_BYTES => return true,
             Err(_) => self.channel(fx, to),
@@ -154,7 +154,7 @@ impl Transport {
 
     /// Whether copies for a peer wait for its window.
     pub(super) fn has_backlog(&self, node: NodeId) -> bool {
-        self.place(node).is_ok_and(|at| !self.channels[at].queue.is_empty())
+        self.search(node).is_ok_and(|at| !self.channels[at].queue.is_empty())
     }
 
     /// Whether other peers are fetching a message, and `node` is not.
@@ -209,7 +209,7 @@ impl Transport {
     }
 
     pub(super) fn on_peer_gone(&mut self, node: NodeId) {
-        if let Ok(at) = self.place(node) {
+        if let Ok(at) = self.search(node) {
             self.first_packet = self.first_packet.max(self.channels.remove(at).flight.next_packet);
         }
     }

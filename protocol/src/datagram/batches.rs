@@ -49,7 +49,7 @@ impl Batches {
             // `named` is an explicit destination address. Such frames are never batched.
             let (to, named) = items[0].receiver();
             let bytes: usize = items.iter().map(|item| item.frame.len()).sum();
-            let is_urgent = items.iter().any(|item| item.frame.batching() == Batching::Ends);
+            let is_urgent = items.iter().any(|item| item.frame.batching() == Batching::Flush);
             let may_wait = named.is_none() && !is_urgent && bytes <= room(to);
             let is_full = |batch: &Batch| batch.bytes.len() + bytes > room(to);
             if named.is_none()
@@ -62,7 +62,7 @@ impl Batches {
                 outbox.keep(items);
                 continue;
             }
-            let waits = |item: &Item| item.frame.batching() == Batching::Waits;
+            let waits = |item: &Item| item.frame.batching() == Batching::Wait;
             if items.iter().any(waits) {
                 self.held.entry(to).or_insert_with(|| Batch { since: now, ..Batch::default() });
             }

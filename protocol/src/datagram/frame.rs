@@ -15,7 +15,7 @@ use crate::datagram::annotation::Annotation;
 use crate::datagram::codec;
 use crate::datagram::header::{HEADER_BYTES_MAX, TAG_BYTES};
 use crate::datagram::path;
-use crate::ids::set::{Account, IdRange};
+use crate::ids::set::{Checksum, IdRange};
 use crate::ids::{MessageId, NodeId, Origin, PeerAddr};
 use crate::report::{AggregationId, AggregationTask, Mass, MessageInfo};
 use crate::time::Wall;
@@ -66,7 +66,7 @@ pub(crate) struct Rumor<'a> {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Summary {
     /// The count and fingerprint of all known ids except the recent ones.
-    pub(crate) account: Account,
+    pub(crate) checksum: Checksum,
     /// The ids received recently, which may still be in transit to the receiver.
     pub(crate) recent: Vec<IdRange>,
 }
@@ -84,7 +84,7 @@ pub(crate) struct Neighbours {
 
 /// A heartbeat: the sender regards the receiver as its neighbour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Beat {
+pub(crate) struct Heartbeat {
     /// Whether the sender is still waiting for the receiver to confirm the link.
     pub(crate) asking: bool,
     /// [`Neighbours::version`] of the sender.
@@ -199,8 +199,8 @@ pub(crate) enum Frame<'a> {
     Ranges(Box<Ranges>),
     /// 6: the reply to ranges: stored messages that the receiver does not know.
     Offer(Box<Offer>),
-    /// 7: heartbeat to a neighbour.
-    Beat(Beat),
+    /// 7: a heartbeat to a neighbour. The wire format and the dissector call it `beat`.
+    Beat(Heartbeat),
     /// 8: the sender's neighbour list.
     Neighbours(Neighbours),
     /// 9: closes the link.
@@ -279,7 +279,7 @@ pub(crate) fn parse(sender: NodeId, bytes: &[u8]) -> Option<Frames<'_>> {
     while !rest.is_empty() {
         // A valid tag proves that a member sent the frame, not that it is well-formed.
         let (frame, used) = decode_frame(rest)?;
-        if !frame.is_sound(sender) {
+        if !frame.is_valid(sender) {
             return None;
         }
         rest = &rest[used..];
@@ -316,7 +316,7 @@ impl Frame<'_> {
     }
 
     /// Returns whether the frame is evidence that a node is alive or that a link works.
-    pub(crate) fn shows_life(&self) -> bool {
+    pub(crate) fn proves_liveness(&self) -> bool {
         matches!(self, Self::Beat(_) | Self::Answer { .. } | Self::Vouch { .. })
     }
 
@@ -335,12 +335,12 @@ impl Frame<'_> {
     }
 
     /// Checks the constraints that decoding does not enforce.
-    fn is_sound(&self, sender: NodeId) -> bool {
+    fn is_valid(&self, sender: NodeId) -> bool {
         // No valid frame has a range that overflows, or node number 0.
         let sound = |ranges: &[IdRange]| ranges.iter().all(|range| range.last().is_some());
         let peers = |peers: &[PeerAddr]| peers.iter().all(|peer| peer.node != NodeId(0));
         match self {
-            Self::Rumor(rumor) => rumor.is_sound(sender),
+            Self::Rumor(rumor) => rumor.is_valid(sender),
             Self::Have(ids) | Self::Got(ids) | Self::Want(ids) | Self::Lacks(ids) => sound(ids),
             Self::Summary(summary) => sound(&summary.recent),
             Self::Ranges(ranges) => {
@@ -356,7 +356,7 @@ impl Frame<'_> {
             Self::Vouch { node } => *node != NodeId(0),
             Self::Component(root) => root.root.node != NodeId(0),
             Self::Signal { about, .. } => about.len() <= ABOUT_MAX,
-            Self::Share(share) => share.is_sound(),
+            Self::Share(share) => share.is_valid(),
             Self::Beat(_) | Self::Unlink | Self::Leave | Self::BackPressure(_) => true,
             Self::Timestamp(_) | Self::Echo(_) | Self::Extension { .. } => true,
         }
@@ -364,11 +364,11 @@ impl Frame<'_> {
 }
 
 impl Share {
-    fn is_sound(&self) -> bool {
+    fn is_valid(&self) -> bool {
         self.id.starter.node != NodeId(0)
             && self.task.is_sound()
             && self.round.max(self.given_in) <= self.task.rounds
-            && self.mass.is_sound()
+            && self.mass.is_valid()
     }
 }
 
@@ -413,7 +413,7 @@ impl<'a> Rumor<'a> {
     }
 
     /// Whether a node of release 577b404 can receive this message.
-    pub(crate) fn suits_every_release(&self) -> bool {
+    pub(crate) fn is_legacy_compatible(&self) -> bool {
         self.payload.len() <= WHOLE_BYTES_MAX && self.topic().is_empty()
     }
 
@@ -435,7 +435,7 @@ impl<'a> Rumor<'a> {
 
     /// Returns whether the fields are in range, and the path leads from the origin to `sender` in
     /// the stated number of hops.
-    pub(crate) fn is_sound(&self, sender: NodeId) -> bool {
+    pub(crate) fn is_valid(&self, sender: NodeId) -> bool {
         let Some(path) = path::check(self.path) else { return false };
         // A truncated path has fewer nodes than hops, so the exact count cannot be checked.
         let hops_fit = if path.cut { self.hops > path.nodes } else { self.hops == path.nodes };
@@ -546,7 +546,7 @@ mod tests {
     fn summary() -> impl Strategy<Value = Summary> {
         (any::<u64>(), any::<u64>(), prop::collection::vec(id_range(), 0..5)).prop_map(
             |(count, fingerprint, recent)| Summary {
-                account: Account { count, fingerprint },
+                checksum: Checksum { count, fingerprint },
                 recent,
             },
         )
@@ -570,7 +570,12 @@ mod tests {
                 Frame::Offer(Box::new(Offer { summary, page, wanting, held }))
             }),
             (any::<bool>(), any::<u32>(), any::<u32>(), any::<Option<u32>>()).prop_map(
-                |(asking, version, seen, heard)| Frame::Beat(Beat { asking, version, seen, heard })
+                |(asking, version, seen, heard)| Frame::Beat(Heartbeat {
+                    asking,
+                    version,
+                    seen,
+                    heard
+                })
             ),
             (any::<u32>(), any::<bool>(), prop::collection::vec(peer(), 0..5)).prop_map(
                 |(version, spare, list)| Frame::Neighbours(Neighbours { version, spare, list })

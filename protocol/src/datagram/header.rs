@@ -140,7 +140,7 @@ pub(crate) enum Dropped {
     /// It is a hello that is not tagged with the network's key.
     Key,
     /// It did not come from the address of its session.
-    Elsewhere,
+    WrongAddress,
     /// It is from an earlier incarnation of its sender.
     Stale,
     /// There is no room for another session.
@@ -165,7 +165,7 @@ impl Dropped {
             }
             Self::Replayed => &mut counters.dropped_replayed,
             Self::Tag | Self::Key => &mut counters.dropped_tag,
-            Self::Elsewhere => &mut counters.dropped_elsewhere,
+            Self::WrongAddress => &mut counters.dropped_elsewhere,
             Self::Stale | Self::Outdated(_) => &mut counters.dropped_stale,
             Self::Refused => &mut counters.limit_sessions_refused,
         }

@@ -71,11 +71,11 @@ impl Outputs {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Batching {
     /// The frame waits in the batch, or starts one.
-    Waits,
+    Wait,
     /// The frame joins a batch that leaves soon, and otherwise goes alone.
-    Joins,
+    Join,
     /// The frame leaves at once, and flushes the batch.
-    Ends,
+    Flush,
 }
 
 /// The position of an encoded frame in the outbox's buffer, and the properties needed to pack it.
@@ -96,7 +96,7 @@ impl Encoded {
     /// idle signals do not because they have their own timers.
     pub(super) fn batching(&self) -> Batching {
         match (self.batching, self.purpose) {
-            (Batching::Waits, Purpose::Repair | Purpose::Idle) => Batching::Ends,
+            (Batching::Wait, Purpose::Repair | Purpose::Idle) => Batching::Flush,
             (batching, _) => batching,
         }
     }
@@ -164,7 +164,7 @@ impl Outbox {
     }
 
     /// Discards frames that were encoded but never queued.
-    pub(crate) fn emptied(mut self) -> Self {
+    pub(crate) fn cleared(mut self) -> Self {
         self.bytes.clear();
         self
     }
@@ -176,12 +176,12 @@ impl Outbox {
         let (rumor, summary) =
             (matches!(frame, Frame::Rumor(_)), matches!(frame, Frame::Summary(_)));
         let batching = match frame {
-            Frame::Rumor(_) | Frame::Got(_) | Frame::Signal { .. } => Batching::Waits,
-            Frame::Extension { kind: CUSTOM_SIGNAL, .. } => Batching::Waits,
+            Frame::Rumor(_) | Frame::Got(_) | Frame::Signal { .. } => Batching::Wait,
+            Frame::Extension { kind: CUSTOM_SIGNAL, .. } => Batching::Wait,
             Frame::Beat(_) | Frame::Summary(_) | Frame::Neighbours(_) | Frame::Component(_) => {
-                Batching::Joins
+                Batching::Join
             }
-            _ => Batching::Ends,
+            _ => Batching::Flush,
         };
         let (end, purpose) = (self.bytes.len(), Purpose::of(frame));
         Encoded { start, end, rumor, summary, purpose, batching }
@@ -236,7 +236,7 @@ impl Outbox {
         let has_payload = matches!(frame, TransferFrame::Chunk(_) | TransferFrame::Annotated(_));
         let purpose = if has_payload { Purpose::Payload } else { Purpose::Signal };
         let is_short = matches!(frame, TransferFrame::Annotated(_));
-        let batching = if is_short { Batching::Waits } else { Batching::Ends };
+        let batching = if is_short { Batching::Wait } else { Batching::Flush };
         Encoded { start, end: self.bytes.len(), rumor: true, summary: false, purpose, batching }
     }
 
@@ -256,7 +256,7 @@ impl Outbox {
         self.bytes.extend_from_slice(frames);
         let end = self.bytes.len();
         let frame =
-            Encoded { start, end, rumor, summary: false, purpose, batching: Batching::Ends };
+            Encoded { start, end, rumor, summary: false, purpose, batching: Batching::Flush };
         self.items.insert(0, Item { to, named: None, frame, is_first: rumor });
     }
 
@@ -347,7 +347,7 @@ impl Outbox {
 }
 
 /// Whether this address is on the host's loopback.
-pub(crate) fn is_near(addr: SocketAddr) -> bool {
+pub(crate) fn is_loopback(addr: SocketAddr) -> bool {
     addr.ip().to_canonical().is_loopback()
 }
 

@@ -7,11 +7,11 @@ use crate::datagram::codec;
 use crate::ids::{NodeId, Path};
 
 /// Marks where a path was truncated.
-const CUT: u32 = 0;
+const TRUNCATION_MARK: u32 = 0;
 
 /// The properties of a received path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Shape {
+pub(crate) struct PathInfo {
     /// The number of nodes in the path.
     pub(crate) nodes: u32,
     /// Whether the path's middle was cut out.
@@ -24,21 +24,21 @@ pub(crate) struct Shape {
 
 /// Validates a received path in one pass, since it may be as long as the network's diameter.
 /// Returns `None` if it has no node, a malformed number or more than one cut marker.
-pub(crate) fn check(path: &[u8]) -> Option<Shape> {
+pub(crate) fn check(path: &[u8]) -> Option<PathInfo> {
     let (mut nodes, mut cuts) = (0, 0);
-    let (mut first, mut last) = (None, CUT);
+    let (mut first, mut last) = (None, TRUNCATION_MARK);
     for number in numbers(path) {
         let number = number?;
         // A marker at either end yields node 0, which the caller rejects as an origin or a sender.
         first.get_or_insert(number);
         last = number;
         match number {
-            CUT => cuts += 1,
+            TRUNCATION_MARK => cuts += 1,
             _ => nodes += 1,
         }
     }
     let (first, last) = (NodeId(first?), NodeId(last));
-    (nodes > 0 && cuts <= 1).then_some(Shape { nodes, cut: cuts > 0, first, last })
+    (nodes > 0 && cuts <= 1).then_some(PathInfo { nodes, cut: cuts > 0, first, last })
 }
 
 /// Appends one node.
@@ -57,18 +57,19 @@ pub(crate) fn cut(path: &mut Vec<u8>, nodes_max: usize, bytes_max: usize) -> boo
     }
     // Slow path: decode a path that may be too long.
     let all: Vec<u32> = numbers(path).map_while(|number| number).collect();
-    let nodes = all.iter().filter(|number| **number != CUT).count();
+    let nodes = all.iter().filter(|number| **number != TRUNCATION_MARK).count();
     if nodes <= nodes_max && path.len() <= bytes_max {
         return false;
     }
     // Each number takes at most five bytes, and the marker takes one.
     let keep = nodes_max.min(bytes_max.saturating_sub(1) / 5).max(2);
     // A path has at most one marker, so the head stops at an existing one and the tail omits it.
-    let head = all.iter().take_while(|number| **number != CUT).count().min(keep / 2).max(1);
+    let head =
+        all.iter().take_while(|number| **number != TRUNCATION_MARK).count().min(keep / 2).max(1);
     let tail = (keep - head).min(all.len() - head);
     path.clear();
-    let tail = all[all.len() - tail..].iter().filter(|number| **number != CUT);
-    for number in all[..head].iter().chain([&CUT]).chain(tail) {
+    let tail = all[all.len() - tail..].iter().filter(|number| **number != TRUNCATION_MARK);
+    for number in all[..head].iter().chain([&TRUNCATION_MARK]).chain(tail) {
         codec::encode_into(number, path);
     }
     true
@@ -77,7 +78,7 @@ pub(crate) fn cut(path: &mut Vec<u8>, nodes_max: usize, bytes_max: usize) -> boo
 /// Decodes a path, with `None` for the cut marker.
 pub(crate) fn decode(path: &[u8]) -> Path {
     let all = numbers(path).map_while(|number| number);
-    all.map(|number| (number != CUT).then_some(NodeId(number))).collect()
+    all.map(|number| (number != TRUNCATION_MARK).then_some(NodeId(number))).collect()
 }
 
 /// Iterates over the numbers. A malformed one yields `None` and ends the iteration.
@@ -108,7 +109,7 @@ mod tests {
     fn push_appends_node() {
         let path = path(&[8, 300, 70_000]);
         let (first, last) = (NodeId(8), NodeId(70_000));
-        assert_eq!(check(&path), Some(Shape { nodes: 3, cut: false, first, last }));
+        assert_eq!(check(&path), Some(PathInfo { nodes: 3, cut: false, first, last }));
         assert_eq!(decode(&path), vec![Some(NodeId(8)), Some(NodeId(300)), Some(NodeId(70_000))]);
     }
 

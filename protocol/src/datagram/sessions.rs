@@ -107,7 +107,7 @@ pub(crate) struct Sessions {
     next_own_number_probe: Monotonic,
     /// Peers with a new session that are owed a summary. Summaries are regenerated instead of
     /// queued, because they would be stale.
-    pub(crate) owed: Vec<NodeId>,
+    pub(crate) summaries_owed: Vec<NodeId>,
     overall_rtt: RoundTrip,
 }
 
@@ -118,7 +118,7 @@ struct Entry {
     /// The session for sending, usually the one created last.
     newest: Option<Session>,
     /// The previous session, which the peer may still use.
-    before: Option<Box<Session>>,
+    previous: Option<Box<Session>>,
     /// Allocated at the first handshake. Nodes that were launched together rarely need one.
     handshake_state: Option<Box<HandshakeState>>,
     rtt: RoundTrip,
@@ -169,7 +169,13 @@ impl HandshakeState {
 
 impl Entry {
     fn new(node: NodeId) -> Self {
-        Self { node, newest: None, before: None, handshake_state: None, rtt: RoundTrip::default() }
+        Self {
+            node,
+            newest: None,
+            previous: None,
+            handshake_state: None,
+            rtt: RoundTrip::default(),
+        }
     }
 
     fn handshake_state(&mut self) -> &mut HandshakeState {
@@ -177,13 +183,13 @@ impl Entry {
     }
 
     fn session(&mut self, id: SessionId) -> Option<&mut Session> {
-        let all = self.newest.iter_mut().chain(self.before.as_deref_mut());
+        let all = self.newest.iter_mut().chain(self.previous.as_deref_mut());
         all.into_iter().find(|session| session.id() == id)
     }
 
     /// Returns whether this session is superseded; see [`SUPERSEDED_AFTER`].
     fn is_superseded(&self, id: SessionId) -> bool {
-        let all = || self.newest.iter().chain(self.before.as_deref());
+        let all = || self.newest.iter().chain(self.previous.as_deref());
         let heard = all().find(|session| session.id() == id).map(|session| session.heard);
         heard.is_some_and(|heard| all().any(|other| other.heard.since(heard) >= SUPERSEDED_AFTER))
     }
@@ -195,7 +201,7 @@ impl Entry {
 
     /// Returns the session in which the peer was last heard. It may use either.
     fn heard(&self) -> Option<&Session> {
-        let all = self.newest.iter().chain(self.before.as_deref());
+        let all = self.newest.iter().chain(self.previous.as_deref());
         all.max_by_key(|session| session.heard)
     }
 
@@ -221,7 +227,7 @@ impl Entry {
     /// hellos keep arriving for one RTT. If they made further sessions, those would displace the
     /// one that the peer is about to use.
     fn is_opening(&self, peer: Origin, from: SocketAddr, now: Monotonic) -> bool {
-        self.newest.iter().chain(self.before.as_deref()).any(|session| {
+        self.newest.iter().chain(self.previous.as_deref()).any(|session| {
             session.is_unconfirmed()
                 && session.incarnation == peer.incarnation
                 && same_addr(session.addr, from)
@@ -252,8 +258,8 @@ impl Entry {
 
     /// Switches sending to the other session.
     fn swap(&mut self) {
-        if let (Some(newest), Some(before)) = (&mut self.newest, &mut self.before) {
-            std::mem::swap(newest, before);
+        if let (Some(newest), Some(previous)) = (&mut self.newest, &mut self.previous) {
+            std::mem::swap(newest, previous);
         }
     }
 
@@ -280,16 +286,16 @@ impl Entry {
             |s: &Session| s.is_unused() || session.created_at.since(s.created_at) >= life;
         if session.incarnation > newest.incarnation {
             // A new incarnation invalidates everything from the previous one, including its nonces.
-            (self.before, self.handshake_state().original_addr) = (None, Some(session.addr));
-        } else if self.before.as_deref().is_none_or(is_droppable) {
-            self.before = self.newest.take().map(Box::new);
-        } else if let Some(before) = self.before.as_deref()
-            && [newest, before].iter().any(|other| other.serial != session.serial)
+            (self.previous, self.handshake_state().original_addr) = (None, Some(session.addr));
+        } else if self.previous.as_deref().is_none_or(is_droppable) {
+            self.previous = self.newest.take().map(Box::new);
+        } else if let Some(previous) = self.previous.as_deref()
+            && [newest, previous].iter().any(|other| other.serial != session.serial)
             && may_remember
         {
-            let ended = Ended::of(before);
+            let ended = Ended::of(previous);
             self.handshake_state().note_ended(now, ended);
-            self.before = self.newest.take().map(Box::new);
+            self.previous = self.newest.take().map(Box::new);
         } else if !newest.is_unused() {
             return false;
         }
@@ -312,14 +318,14 @@ impl Sessions {
             released: Vec::new(),
             started: now,
             next_own_number_probe: Monotonic::default(),
-            owed: Vec::new(),
+            summaries_owed: Vec::new(),
             overall_rtt: RoundTrip::default(),
         };
         if let Some(launch) = config.launch {
             sessions.peers.reserve_exact(config.neighbours.len());
             let incarnation = config.start.incarnation;
             for peer in &config.neighbours {
-                sessions.know(config, &launch, *peer, incarnation, now);
+                sessions.add_launch_session(config, &launch, *peer, incarnation, now);
             }
         }
         sessions
@@ -327,7 +333,7 @@ impl Sessions {
 
     /// Creates a session, without a handshake, with a peer that was launched together with this
     /// node.
-    pub(crate) fn know(
+    pub(crate) fn add_launch_session(
         &mut self,
         config: &Config,
         launch: &[u8; 16],
@@ -359,7 +365,13 @@ impl Sessions {
         let is_early = now < self.started + LAUNCH_PERIOD;
         let launch = config.launch.filter(|_| is_early && node != config.node)?;
         let at = config.directory.binary_search_by_key(&node, |peer| peer.node).ok()?;
-        self.know(config, &launch, config.directory[at], config.start.incarnation, now);
+        self.add_launch_session(
+            config,
+            &launch,
+            config.directory[at],
+            config.start.incarnation,
+            now,
+        );
         self.index_of(node).ok()
     }
 
@@ -388,14 +400,14 @@ impl Sessions {
 
     /// Authenticates and decodes a datagram. Returns `None` if only the session layer needs it, and
     /// a datagram without frames for a completed handshake. Encrypted frames are decrypted into
-    /// `plain`.
+    /// `plaintext`.
     pub(crate) fn open<'a>(
         &mut self,
         config: &Config,
         now: Monotonic,
         from: SocketAddr,
         bytes: &'a [u8],
-        plain: &'a mut Vec<u8>,
+        plaintext: &'a mut Vec<u8>,
         counters: &mut Recorded,
     ) -> Result<Option<Datagram<'a>>, Dropped> {
         let datagram = header::read(bytes)?;
@@ -411,15 +423,15 @@ impl Sessions {
                     arrival.sessions.add_from_directory(config, now, sender).ok_or(Dropped::Session)
                 })?;
                 let datagram = arrival.in_session(at, session, counter)?;
-                self.screen(now, session, datagram)
+                self.filter_clear_text(now, session, datagram)
             }
             Header::Encrypted { sender, session, key, counter } => {
                 let at = arrival.sessions.index_of(sender).map_err(|_| Dropped::Session)?;
-                arrival.encrypted(at, session, (key, counter), plain)
+                arrival.encrypted(at, session, (key, counter), plaintext)
             }
             Header::Opening { sender, nonces, counter } => {
                 let (session, datagram) = arrival.on_opening(sender, nonces, counter)?;
-                self.screen(now, session, datagram)
+                self.filter_clear_text(now, session, datagram)
             }
             Header::Hello { sender, receiver, known, elsewhere, initiator } => {
                 arrival.on_hello(sender, receiver, known, elsewhere, initiator).map(|()| None)
@@ -450,7 +462,7 @@ impl Sessions {
             self.released.push(entry.node);
         }
         if std::mem::take(&mut entry.handshake_state().waiting.summary) {
-            self.owed.push(entry.node);
+            self.summaries_owed.push(entry.node);
         }
     }
 
@@ -513,7 +525,7 @@ impl Sessions {
             let known = entry.incarnation();
             for addr in [Some(to.addr), original_addr].into_iter().flatten() {
                 let target = PeerAddr { node: to.node, addr };
-                self.say_hello(config, now, target, known, None, counters);
+                self.queue_hello(config, now, target, known, None, counters);
             }
         }
         (!must_wait && self.secure(at, now)).then_some(at)
@@ -521,7 +533,7 @@ impl Sessions {
 
     /// Queues a hello. `known` is the peer's latest known incarnation, or 0. `elsewhere` is the
     /// address of another active node with the peer's number, if there is one.
-    pub(crate) fn say_hello(
+    pub(crate) fn queue_hello(
         &mut self,
         config: &Config,
         now: Monotonic,
@@ -582,7 +594,7 @@ impl Sessions {
     }
 
     /// Schedules a summary for when there is a session with this peer.
-    pub(crate) fn owe_summary(&mut self, to: NodeId) {
+    pub(crate) fn schedule_summary(&mut self, to: NodeId) {
         if let Ok(at) = self.index_of(to) {
             self.peers[at].handshake_state().waiting.summary = true;
         }
@@ -624,8 +636,8 @@ impl Sessions {
     /// Records the features of a peer, which hold until it restarts.
     pub(crate) fn set_features(&mut self, node: NodeId, features: u64) {
         let Ok(at) = self.index_of(node) else { return };
-        let Entry { newest, before, .. } = &mut self.peers[at];
-        for session in newest.iter_mut().chain(before.as_deref_mut()) {
+        let Entry { newest, previous, .. } = &mut self.peers[at];
+        for session in newest.iter_mut().chain(previous.as_deref_mut()) {
             session.features = Some(features as u8 & SUPPORTED);
         }
     }

@@ -157,7 +157,7 @@ impl<'a> TransferFrame<'a> {
     fn is_valid(&self, sender: NodeId) -> bool {
         match self {
             Self::Copy { rumor, manifest } => {
-                rumor.is_sound(sender)
+                rumor.is_valid(sender)
                     && rumor.payload.is_empty()
                     && rumor.path.len() <= COPY_PATH_BYTES_MAX
                     && manifest.is_valid()
@@ -165,7 +165,7 @@ impl<'a> TransferFrame<'a> {
             Self::Announce { id, manifest } => {
                 id.sequence != 0 && id.origin.node != NodeId(0) && manifest.is_valid()
             }
-            Self::Annotated(rumor) => rumor.is_sound(sender),
+            Self::Annotated(rumor) => rumor.is_valid(sender),
             Self::Fetch { chunks, .. } => chunks.len() <= FETCH_RANGES_MAX,
             Self::Chunk(chunk) => !chunk.bytes.is_empty(),
             Self::FetchReply { .. } | Self::Ping { .. } | Self::Ack(_) => true,

@@ -14,20 +14,20 @@ impl LinkId {
     pub(crate) const NONE: Self = Self(0);
 
     /// The virtual link to a node in the directory. It always exists, and has no failure detection.
-    pub(crate) fn unwatched(node: NodeId) -> Self {
+    pub(crate) fn virtual_to(node: NodeId) -> Self {
         Self(u32::MAX - node.0)
     }
 
-    /// The node at the other end, if this is a virtual link from [`LinkId::unwatched`]. These use
+    /// The node at the other end, if this is a virtual link from [`LinkId::virtual_to`]. These use
     /// the upper half of the id space, which the ids of real links never reach.
-    pub(crate) fn unwatched_node(self) -> Option<NodeId> {
+    pub(crate) fn virtual_peer(self) -> Option<NodeId> {
         (self.0 > u32::MAX / 2).then_some(NodeId(u32::MAX - self.0))
     }
 }
 
 /// The index of `link` in a list sorted by link id, or the index at which to insert it.
 #[inline]
-pub(crate) fn place<T>(
+pub(crate) fn search_by_link<T>(
     list: &[T],
     link: LinkId,
     id_of: impl Fn(&T) -> LinkId,

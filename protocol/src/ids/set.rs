@@ -1,7 +1,7 @@
 //! Sets of message ids stored as ranges, and their digests.
 //!
 //! Sequence numbers are consecutive, so a complete set has one range per origin. Nodes compare sets
-//! by [`Account`], a count and a fingerprint. Both are sums over the ids, so they are independent
+//! by [`Checksum`], a count and a fingerprint. Both are sums over the ids, so they are independent
 //! of order and can be subtracted.
 
 use serde::{Deserialize, Serialize};
@@ -54,7 +54,7 @@ impl IdRange {
 }
 
 /// The number of leading ranges whose encoding fits in `bytes`.
-pub(crate) fn fitting(ranges: &[IdRange], bytes: usize) -> usize {
+pub(crate) fn count_fitting(ranges: &[IdRange], bytes: usize) -> usize {
     let mut taken = 0;
     let fits = ranges.iter().take_while(|range| {
         taken += range.encoded_bytes();
@@ -65,16 +65,16 @@ pub(crate) fn fitting(ranges: &[IdRange], bytes: usize) -> usize {
 
 /// A count and an order-independent fingerprint of a set of ids.
 ///
-/// Both are sums modulo 2⁶⁴, so an account can be updated incrementally, and the account of a
-/// difference is the difference of the accounts. Different sets collide with probability 2⁻⁶⁴.
+/// Both are sums modulo 2⁶⁴, so a checksum can be updated incrementally, and the checksum of a
+/// difference is the difference of the checksums. Different sets collide with probability 2⁻⁶⁴.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Account {
+pub(crate) struct Checksum {
     pub(crate) count: u64,
     pub(crate) fingerprint: u64,
 }
 
-impl Account {
-    /// The account of one id.
+impl Checksum {
+    /// The checksum of one id.
     pub(crate) fn of(id: MessageId) -> Self {
         // Mix the fields one at a time, so that ids whose fields have the same sum still differ.
         let node = mix(id.origin.node.0.into());
@@ -82,7 +82,7 @@ impl Account {
         Self { count: 1, fingerprint: mix(origin.wrapping_add(id.sequence)) }
     }
 
-    /// The account of the union of two disjoint sets.
+    /// The checksum of the union of two disjoint sets.
     pub(crate) fn plus(self, other: Self) -> Self {
         Self {
             count: self.count.wrapping_add(other.count),
@@ -90,7 +90,7 @@ impl Account {
         }
     }
 
-    /// The account of this set without `other`, which must be a subset.
+    /// The checksum of this set without `other`, which must be a subset.
     pub(crate) fn minus(self, other: Self) -> Self {
         Self {
             count: self.count.wrapping_sub(other.count),
@@ -401,13 +401,13 @@ mod tests {
 
         #[test]
         fn accounts_are_order_independent(ids in prop::collection::btree_set((1u32..5, 1u64..50), 0..40)) {
-            let all: Vec<Account> =
-                ids.iter().map(|(node, sequence)| Account::of(MessageId::new(*node, 1, *sequence))).collect();
-            let forward = all.iter().fold(Account::default(), |sum, one| sum.plus(*one));
-            let backward = all.iter().rev().fold(Account::default(), |sum, one| sum.plus(*one));
+            let all: Vec<Checksum> =
+                ids.iter().map(|(node, sequence)| Checksum::of(MessageId::new(*node, 1, *sequence))).collect();
+            let forward = all.iter().fold(Checksum::default(), |sum, one| sum.plus(*one));
+            let backward = all.iter().rev().fold(Checksum::default(), |sum, one| sum.plus(*one));
             prop_assert_eq!(forward, backward);
             let none = all.iter().fold(forward, |sum, one| sum.minus(*one));
-            prop_assert_eq!(none, Account::default());
+            prop_assert_eq!(none, Checksum::default());
         }
     }
 

@@ -51,7 +51,7 @@ impl Topic {
     }
 
     /// Wraps a text that has passed [`Topic::check`].
-    pub(crate) fn of_checked(text: &str) -> Self {
+    pub(crate) fn from_checked(text: &str) -> Self {
         Self(text.to_owned())
     }
 }
@@ -68,7 +68,7 @@ impl FromStr for Topic {
     type Err = ParseTopicError;
 
     fn from_str(text: &str) -> Result<Self, ParseTopicError> {
-        Self::check(text).map(|()| Self::of_checked(text))
+        Self::check(text).map(|()| Self::from_checked(text))
     }
 }
 

@@ -238,7 +238,7 @@ impl Membership {
             contacts.iter().filter(|contact| self.is_candidate(fx, contact.node)).collect();
         // Ask two contacts, in case one is dead or saturated.
         for &&contact in candidates.sample(&mut fx.rng, 2).collect::<Vec<_>>() {
-            self.stand_in(fx, contact, fx.config.node);
+            self.request_stand_in(fx, contact, fx.config.node);
             self.shuffle_with(fx, contact);
         }
     }

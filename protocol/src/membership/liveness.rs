@@ -30,7 +30,7 @@ mod lost;
 
 impl Membership {
     /// Records a datagram from a peer. Returns false if it is from an earlier incarnation.
-    pub(crate) fn hear(
+    pub(crate) fn on_heard(
         &mut self,
         fx: &mut Effects,
         sender: PeerAddr,
@@ -275,7 +275,7 @@ impl Membership {
         // informs it that its datagrams do not arrive. The first probes carry no heartbeat, because
         // most suspects answer.
         if probes >= PROBES_BEFORE_HEARTBEAT {
-            self.send_beat_only(fx, node);
+            self.send_heartbeat_only(fx, node);
         }
         fx.counters.probes_sent += 1;
         self.probe_indirectly(fx, target);
@@ -303,7 +303,7 @@ impl Membership {
         fx.counters.peers_dead += 1;
         fx.events.push(Event::PeerDead { node });
         self.mark_lost(fx, node, true);
-        self.heal_around(fx, node);
+        self.link_around_lost(fx, node);
         self.reset_trickle(fx);
     }
 
@@ -348,7 +348,7 @@ impl Membership {
                 dead.neighbours = dead.neighbours.iter().filter(|it| it.node != node).collect();
                 dead.neighbours_version = 0;
             }
-            self.heal_around(fx, dead);
+            self.link_around_lost(fx, dead);
         }
         // `find_links` speeds up the heartbeats only if it finds another node to ask.
         if self.leaving.is_none() {
@@ -441,137 +441,137 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::testing::table::Table;
+    use crate::testing::network::TestNetwork;
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    fn deaths(table: &Table) -> usize {
-        table.count_events(|_, event| matches!(event, Event::PeerDead { .. }))
+    fn deaths(network: &TestNetwork) -> usize {
+        network.count_events(|_, event| matches!(event, Event::PeerDead { .. }))
     }
 
     #[test]
     fn detects_crash_within_five_seconds() {
-        let mut table = Table::ring(5);
-        table.run(SECOND * 10);
-        table.kill(3);
-        table.run(SECOND * 5);
+        let mut network = TestNetwork::ring(5);
+        network.run(SECOND * 10);
+        network.kill(3);
+        network.run(SECOND * 5);
         let reports_by = |node| {
-            table.count_events(|at, event| {
+            network.count_events(|at, event| {
                 at == node && *event == Event::PeerDead { node: NodeId(3) }
             })
         };
-        assert_eq!((reports_by(2), reports_by(4), deaths(&table)), (1, 1, 2));
+        assert_eq!((reports_by(2), reports_by(4), deaths(&network)), (1, 1, 2));
     }
 
     #[test]
     fn cut_link_is_not_a_death() {
-        let mut table = Table::ring(3);
-        table.run(SECOND * 5);
-        table.passes = Box::new(|from, to, _| !matches!((from, to), (1, 2) | (2, 1)));
-        table.run(SECOND * 60);
-        assert_eq!(deaths(&table), 0);
-        assert_eq!(table.count(|c| c.peers_suspected), 2, "once at each end");
-        assert_eq!(table.count(|c| c.links_broken), 2);
-        assert_eq!((table.neighbours(1), table.neighbours(3)), (vec![3], vec![1, 2]));
+        let mut network = TestNetwork::ring(3);
+        network.run(SECOND * 5);
+        network.filter = Box::new(|from, to, _| !matches!((from, to), (1, 2) | (2, 1)));
+        network.run(SECOND * 60);
+        assert_eq!(deaths(&network), 0);
+        assert_eq!(network.count(|c| c.peers_suspected), 2, "once at each end");
+        assert_eq!(network.count(|c| c.links_broken), 2);
+        assert_eq!((network.neighbours(1), network.neighbours(3)), (vec![3], vec![1, 2]));
     }
 
     #[test]
     fn resumed_node_suspects_no_peers() {
-        let mut table = Table::ring(4);
-        table.run(SECOND * 10);
-        let paused = table.nodes[0].take();
-        table.run(SECOND * 30);
-        table.events.clear();
-        table.nodes[0] = paused;
-        table.run(SECOND * 10);
-        assert_eq!(deaths(&table), 0);
+        let mut network = TestNetwork::ring(4);
+        network.run(SECOND * 10);
+        let paused = network.nodes[0].take();
+        network.run(SECOND * 30);
+        network.events.clear();
+        network.nodes[0] = paused;
+        network.run(SECOND * 10);
+        assert_eq!(deaths(&network), 0);
         let suspects = |at, event: &Event| at == 1 && matches!(event, Event::PeerSuspected { .. });
-        assert_eq!(table.count_events(suspects), 0, "node 1 was paused, not its peers");
-        assert_eq!(table.neighbours(1), vec![2, 4]);
-        assert_eq!(table.neighbours(2), vec![1, 3], "the old link replaces the stand-in");
+        assert_eq!(network.count_events(suspects), 0, "node 1 was paused, not its peers");
+        assert_eq!(network.neighbours(1), vec![2, 4]);
+        assert_eq!(network.neighbours(2), vec![1, 3], "the old link replaces the stand-in");
     }
 
     #[test]
     fn vouching_requires_direct_contact() {
-        let mut table = Table::with_links(3, &[(1, 2), (2, 3), (3, 1)]);
-        table.run(SECOND * 5);
-        table.kill(3);
-        let paused = table.nodes[1].take();
-        table.run(SECOND * 3);
+        let mut network = TestNetwork::with_links(3, &[(1, 2), (2, 3), (3, 1)]);
+        network.run(SECOND * 5);
+        network.kill(3);
+        let paused = network.nodes[1].take();
+        network.run(SECOND * 3);
         // Node 2 resumes, detects its pause and restarts all timeouts just as the request arrives.
-        table.nodes[1] = paused;
+        network.nodes[1] = paused;
         let vouched = std::rc::Rc::new(std::cell::Cell::new(false));
         let flag = vouched.clone();
-        table.passes = Box::new(move |_, _, frames| {
+        network.filter = Box::new(move |_, _, frames| {
             let vouches = |frame: &Frame<'_>| *frame == Frame::Vouch { node: NodeId(3) };
             flag.set(flag.get() || frames.iter().any(vouches));
             true
         });
-        let target = crate::testing::table::addr(3);
-        table.feed(2, 1, &[Frame::ProbeFor { target }]);
-        table.feed(2, 1, &[Frame::ProbeFor { target }, Frame::Vouch { node: NodeId(3) }]);
-        table.run(SECOND);
+        let target = crate::testing::network::addr(3);
+        network.feed(2, 1, &[Frame::ProbeFor { target }]);
+        network.feed(2, 1, &[Frame::ProbeFor { target }, Frame::Vouch { node: NodeId(3) }]);
+        network.run(SECOND);
         assert!(!vouched.get());
     }
 
     #[test]
     fn dead_peer_probes_back_off() {
-        let mut table = Table::with_links(2, &[(1, 2)]);
-        table.run(SECOND * 5);
-        table.passes = Box::new(|_, _, _| false);
-        table.run(SECOND * 600);
-        table.sent.clear();
-        table.run(SECOND * 60);
-        let probes = table.sent.iter().filter(|(from, ..)| *from == 1).count();
+        let mut network = TestNetwork::with_links(2, &[(1, 2)]);
+        network.run(SECOND * 5);
+        network.filter = Box::new(|_, _, _| false);
+        network.run(SECOND * 600);
+        network.sent.clear();
+        network.run(SECOND * 60);
+        let probes = network.sent.iter().filter(|(from, ..)| *from == 1).count();
         assert!((1..=3).contains(&probes), "{probes} in a minute");
-        table.passes = Box::new(|_, _, _| true);
-        table.run(SECOND * 31);
-        assert_eq!(table.neighbours(1), vec![2]);
+        network.filter = Box::new(|_, _, _| true);
+        network.run(SECOND * 31);
+        assert_eq!(network.neighbours(1), vec![2]);
     }
 
     #[test]
     fn ring_is_restored_after_partition() {
-        let mut table = Table::ring(8);
-        table.run(SECOND * 5);
+        let mut network = TestNetwork::ring(8);
+        network.run(SECOND * 5);
         let side = |node: u32| node <= 4;
-        table.passes = Box::new(move |from, to, _| side(from) == side(to));
-        table.run(SECOND * 20);
-        table.send(1, "this side");
-        table.send(5, "that side");
-        table.passes = Box::new(|_, _, _| true);
-        table.run(SECOND * 5);
+        network.filter = Box::new(move |from, to, _| side(from) == side(to));
+        network.run(SECOND * 20);
+        network.send(1, "this side");
+        network.send(5, "that side");
+        network.filter = Box::new(|_, _, _| true);
+        network.run(SECOND * 5);
         for node in 1..=8u32 {
-            assert_eq!(table.held(node), 2, "node {node}");
+            assert_eq!(network.stored_count(node), 2, "node {node}");
             let mut ring = vec![(node + 6) % 8 + 1, node % 8 + 1];
             ring.sort_unstable();
-            assert_eq!(table.neighbours(node), ring, "node {node}");
+            assert_eq!(network.neighbours(node), ring, "node {node}");
         }
     }
 
     #[test]
     fn follows_restart_at_new_address() {
-        let mut table = Table::with_links(2, &[(1, 2)]);
-        table.run(SECOND);
-        table.kill(2);
-        table.homes[1] = ([127, 0, 0, 2], table.homes[1].port()).into();
-        table.start(2, 2, &[1]);
+        let mut network = TestNetwork::with_links(2, &[(1, 2)]);
+        network.run(SECOND);
+        network.kill(2);
+        network.addresses[1] = ([127, 0, 0, 2], network.addresses[1].port()).into();
+        network.start(2, 2, &[1]);
         // Node 1 sends its welcomes to the old address until that has been silent for two seconds.
-        table.run(SECOND * 3);
-        table.send(1, "banana");
-        table.run(SECOND);
-        assert_eq!(table.held(2), 1);
+        network.run(SECOND * 3);
+        network.send(1, "banana");
+        network.run(SECOND);
+        assert_eq!(network.stored_count(2), 1);
     }
 
     #[test]
     fn waits_for_late_neighbour() {
-        let mut table = Table::with_links(2, &[(1, 2)]);
-        let late = table.nodes[1].take();
-        table.run(SECOND * 29);
-        assert_eq!(deaths(&table), 0);
-        table.run(SECOND * 3);
-        assert_eq!(deaths(&table), 1);
-        table.nodes[1] = late;
-        table.run(SECOND * 10);
-        assert_eq!(table.neighbours(1), vec![2]);
+        let mut network = TestNetwork::with_links(2, &[(1, 2)]);
+        let late = network.nodes[1].take();
+        network.run(SECOND * 29);
+        assert_eq!(deaths(&network), 0);
+        network.run(SECOND * 3);
+        assert_eq!(deaths(&network), 1);
+        network.nodes[1] = late;
+        network.run(SECOND * 10);
+        assert_eq!(network.neighbours(1), vec![2]);
     }
 }

@@ -72,7 +72,7 @@ impl Membership {
         if let Some(peer) = self.peers.get_mut(from) {
             peer.configured = false;
         }
-        self.heal_around(fx, from);
+        self.link_around_lost(fx, from);
         self.reset_trickle(fx);
     }
 
@@ -98,7 +98,7 @@ impl Membership {
 
     /// Links to the nodes before and after this node in a lost neighbour's list. Skips nodes that
     /// are known to be gone, or that recently failed to answer.
-    pub(super) fn heal_around(&mut self, fx: &mut Effects, lost: NodeId) {
+    pub(super) fn link_around_lost(&mut self, fx: &mut Effects, lost: NodeId) {
         let Some(peer) = self.peers.get(lost) else { return };
         let chain = peer.neighbours.to_vec();
         let me = chain.iter().position(|it| it.node == fx.config.node);
@@ -107,7 +107,7 @@ impl Membership {
             let before = chain[..me].iter().rev().find(|it| self.may_answer(fx, it.node));
             let after = chain[me + 1..].iter().find(|it| self.may_answer(fx, it.node));
             for next in before.into_iter().chain(after) {
-                self.stand_in(fx, *next, lost);
+                self.request_stand_in(fx, *next, lost);
             }
         }
     }
@@ -128,7 +128,7 @@ impl Membership {
     }
 
     /// Requests a link to `addr` as a replacement for `lost`.
-    pub(super) fn stand_in(&mut self, fx: &mut Effects, addr: PeerAddr, lost: NodeId) {
+    pub(super) fn request_stand_in(&mut self, fx: &mut Effects, addr: PeerAddr, lost: NodeId) {
         // A leaving node has already sent `Leave`, so a new neighbour would declare it dead.
         if !fx.config.spreading.healing || self.is_saturated() || self.leaving.is_some() {
             return;
@@ -171,7 +171,7 @@ impl Membership {
         self.set_status(fx, node, PeerStatus::Joining { until });
         self.due.at(until);
         // The first heartbeat asks for the link.
-        self.send_beat(fx, node);
+        self.send_heartbeat(fx, node);
     }
 
     /// Requests the configured links that were dropped as surplus.
@@ -239,7 +239,7 @@ impl Membership {
                 return;
             }
             let pick = timers::below(&mut fx.rng, candidates.len());
-            self.stand_in(fx, candidates[pick], lost);
+            self.request_stand_in(fx, candidates[pick], lost);
         }
     }
 
@@ -380,51 +380,51 @@ mod tests {
     use std::time::Duration;
 
     use crate::datagram::frame::Frame;
-    use crate::testing::table::{Table, addr};
+    use crate::testing::network::{TestNetwork, addr};
 
     const SECOND: Duration = Duration::from_secs(1);
 
     #[test]
     fn ring_closes_after_leave() {
-        let mut table = Table::ring(6);
-        table.run(SECOND * 5);
-        let now = table.now();
-        table.node(3).leave(now);
-        table.run(SECOND / 10);
-        assert!(table.nodes[2].as_ref().unwrap().has_left(table.now()));
-        table.kill(3);
-        table.run(SECOND);
-        assert_eq!(table.neighbours(2), vec![1, 4]);
-        assert_eq!(table.neighbours(4), vec![2, 5]);
+        let mut network = TestNetwork::ring(6);
+        network.run(SECOND * 5);
+        let now = network.now();
+        network.node(3).leave(now);
+        network.run(SECOND / 10);
+        assert!(network.nodes[2].as_ref().unwrap().has_left(network.now()));
+        network.kill(3);
+        network.run(SECOND);
+        assert_eq!(network.neighbours(2), vec![1, 4]);
+        assert_eq!(network.neighbours(4), vec![2, 5]);
     }
 
     #[test]
     fn ring_closes_after_immediate_leave() {
-        let mut table = Table::ring(6);
-        let now = table.now();
-        table.node(3).leave(now);
-        table.run(SECOND / 10);
-        table.kill(3);
-        table.run(SECOND);
-        assert_eq!(table.neighbours(2), vec![1, 4]);
-        assert_eq!(table.neighbours(4), vec![2, 5]);
+        let mut network = TestNetwork::ring(6);
+        let now = network.now();
+        network.node(3).leave(now);
+        network.run(SECOND / 10);
+        network.kill(3);
+        network.run(SECOND);
+        assert_eq!(network.neighbours(2), vec![1, 4]);
+        assert_eq!(network.neighbours(4), vec![2, 5]);
     }
 
     #[test]
     fn restart_restores_links_and_messages() {
-        let mut table = Table::ring(6);
-        table.run(SECOND * 5);
-        table.send(1, "before");
-        table.kill(3);
-        table.run(SECOND * 8);
-        table.send(1, "meanwhile");
-        table.run(SECOND);
-        assert_eq!(table.neighbours(2), vec![1, 4]);
-        table.start(3, 2, &[2, 4]);
-        table.run(SECOND * 5);
-        assert_eq!(table.held(3), 2);
-        assert_eq!(table.neighbours(2), vec![1, 3]);
-        assert_eq!(table.neighbours(4), vec![3, 5]);
+        let mut network = TestNetwork::ring(6);
+        network.run(SECOND * 5);
+        network.send(1, "before");
+        network.kill(3);
+        network.run(SECOND * 8);
+        network.send(1, "meanwhile");
+        network.run(SECOND);
+        assert_eq!(network.neighbours(2), vec![1, 4]);
+        network.start(3, 2, &[2, 4]);
+        network.run(SECOND * 5);
+        assert_eq!(network.stored_count(3), 2);
+        assert_eq!(network.neighbours(2), vec![1, 3]);
+        assert_eq!(network.neighbours(4), vec![3, 5]);
     }
 
     #[test]
@@ -445,11 +445,11 @@ mod tests {
             (4, 6),
             (5, 7),
         ];
-        let mut table = Table::with_links(9, &links);
-        table.run(SECOND * 10);
-        table.node(1).membership.update_list();
+        let mut network = TestNetwork::with_links(9, &links);
+        network.run(SECOND * 10);
+        network.node(1).membership.update_list();
         let list: Vec<u32> =
-            table.node(1).membership.overlay.list.iter().map(|peer| peer.node.0).collect();
+            network.node(1).membership.overlay.list.iter().map(|peer| peer.node.0).collect();
         assert_eq!((list[0], list[3]), (2, 3), "{list:?}");
     }
 
@@ -459,49 +459,49 @@ mod tests {
             config.sample = (1..=8).map(addr).filter(|peer| peer.node != config.node).collect();
         };
         let links: Vec<(u32, u32)> = (1..=8).map(|n| (n, n % 8 + 1)).collect();
-        let mut table = Table::with(8, &links, sample);
-        table.run(SECOND * 5);
+        let mut network = TestNetwork::with(8, &links, sample);
+        network.run(SECOND * 5);
         for node in [2, 3, 6, 7] {
-            table.kill(node);
+            network.kill(node);
         }
-        table.run(SECOND * 10);
-        table.send(1, "banana");
-        table.run(SECOND * 2);
-        assert_eq!([1, 4, 5, 8].map(|node| table.held(node)), [1; 4]);
+        network.run(SECOND * 10);
+        network.send(1, "banana");
+        network.run(SECOND * 2);
+        assert_eq!([1, 4, 5, 8].map(|node| network.stored_count(node)), [1; 4]);
     }
 
     #[test]
     fn triangle_drops_exactly_one_link() {
-        let mut table = Table::with_links(3, &[(1, 2), (2, 3)]);
-        table.run(SECOND * 2);
+        let mut network = TestNetwork::with_links(3, &[(1, 2), (2, 3)]);
+        network.run(SECOND * 2);
         for node in 1..=3 {
-            table.node(node).membership.overlay.configured_degree = 1;
+            network.node(node).membership.overlay.configured_degree = 1;
         }
-        let now = table.now();
-        table.node(1).link(now, &[addr(3)]);
-        table.node(1).membership.overlay.configured_degree = 1;
-        table.run(SECOND * 10);
-        let links: usize = (1..=3).map(|node| table.neighbours(node).len()).sum();
+        let now = network.now();
+        network.node(1).link(now, &[addr(3)]);
+        network.node(1).membership.overlay.configured_degree = 1;
+        network.run(SECOND * 10);
+        let links: usize = (1..=3).map(|node| network.neighbours(node).len()).sum();
         assert_eq!(links, 4, "two links have four ends");
     }
 
     #[test]
     fn rewiring_loses_no_messages() {
-        let mut table = Table::ring(6);
-        table.run(SECOND * 3);
-        table.send(1, "before");
-        let now = table.now();
+        let mut network = TestNetwork::ring(6);
+        network.run(SECOND * 3);
+        network.send(1, "before");
+        let now = network.now();
         // 1-3-5-2-4-6-1 instead of 1-2-3-4-5-6-1.
         for (node, links) in
             [(1, [3, 6]), (2, [4, 5]), (3, [1, 5]), (4, [2, 6]), (5, [2, 3]), (6, [1, 4])]
         {
-            table.node(node).rewire(now, &links.map(addr));
+            network.node(node).rewire(now, &links.map(addr));
         }
-        table.send(4, "meanwhile");
-        table.run(SECOND * 5);
-        assert_eq!((1..=6).map(|node| table.held(node)).collect::<Vec<_>>(), vec![2; 6]);
-        assert_eq!(table.neighbours(1), vec![3, 6]);
-        assert_eq!(table.neighbours(5), vec![2, 3]);
+        network.send(4, "meanwhile");
+        network.run(SECOND * 5);
+        assert_eq!((1..=6).map(|node| network.stored_count(node)).collect::<Vec<_>>(), vec![2; 6]);
+        assert_eq!(network.neighbours(1), vec![3, 6]);
+        assert_eq!(network.neighbours(5), vec![2, 3]);
     }
 
     #[test]
@@ -510,45 +510,46 @@ mod tests {
             config.sample = (1..=6).map(addr).filter(|peer| peer.node != config.node).collect();
         };
         let two_rings = [(1, 2), (2, 3), (3, 1), (4, 5), (5, 6), (6, 4)];
-        let mut table = Table::with(6, &two_rings, sample);
-        table.run(SECOND * 5);
-        table.run(SECOND * 50);
-        let across = (1..=3).flat_map(|node| table.neighbours(node)).filter(|n| *n > 3).count();
+        let mut network = TestNetwork::with(6, &two_rings, sample);
+        network.run(SECOND * 5);
+        network.run(SECOND * 50);
+        let across = (1..=3).flat_map(|node| network.neighbours(node)).filter(|n| *n > 3).count();
         assert!(across > 0);
-        table.send(1, "apple");
-        table.run(SECOND / 10);
-        assert_eq!(table.held(5), 1, "the flood reaches the other ring");
+        network.send(1, "apple");
+        network.run(SECOND / 10);
+        assert_eq!(network.stored_count(5), 1, "the flood reaches the other ring");
     }
 
     #[test]
     fn list_is_resent_only_on_change() {
-        let mut table = Table::ring(4);
+        let mut network = TestNetwork::ring(4);
         let lists_sent = std::rc::Rc::new(std::cell::Cell::new(0));
         let count = lists_sent.clone();
-        table.passes = Box::new(move |_, _, frames| {
+        network.filter = Box::new(move |_, _, frames| {
             let lists = frames.iter().filter(|frame| matches!(frame, Frame::Neighbours(_))).count();
             count.set(count.get() + lists);
             true
         });
-        table.run(SECOND * 10);
+        network.run(SECOND * 10);
         assert!(lists_sent.take() > 0);
-        table.run(SECOND * 60);
+        network.run(SECOND * 60);
         assert_eq!(lists_sent.take(), 0, "every list was acknowledged");
-        let now = table.now();
-        table.node(1).link(now, &[addr(3)]);
-        table.run(SECOND * 10);
+        let now = network.now();
+        network.node(1).link(now, &[addr(3)]);
+        network.run(SECOND * 10);
         assert!(lists_sent.take() > 0);
     }
 
     #[test]
     fn full_node_refuses_link() {
-        let mut table = Table::with(3, &[(1, 2)], |config| config.limits_mut().neighbours_max = 1);
-        table.run(SECOND);
-        let now = table.now();
-        table.node(3).link(now, &[addr(1)]);
-        table.run(SECOND);
-        assert_eq!(table.neighbours(1), vec![2]);
-        assert!(table.node(1).status().counters.limit_neighbours_refused > 0);
-        assert_eq!(table.neighbours(3), Vec::<u32>::new());
+        let mut network =
+            TestNetwork::with(3, &[(1, 2)], |config| config.limits_mut().neighbours_max = 1);
+        network.run(SECOND);
+        let now = network.now();
+        network.node(3).link(now, &[addr(1)]);
+        network.run(SECOND);
+        assert_eq!(network.neighbours(1), vec![2]);
+        assert!(network.node(1).status().counters.limit_neighbours_refused > 0);
+        assert_eq!(network.neighbours(3), Vec::<u32>::new());
     }
 }

@@ -52,7 +52,7 @@ pub(super) struct PartitionDetection {
     /// The root's latest known beat.
     beat: u32,
     /// When the beat last advanced.
-    advanced: Monotonic,
+    advanced_at: Monotonic,
     /// When this root was adopted.
     since: Monotonic,
     /// This node's own beat, used while it is the root.
@@ -76,7 +76,7 @@ impl PartitionDetection {
         Self {
             root: me,
             beat: 0,
-            advanced: now,
+            advanced_at: now,
             since: now,
             own_beat: 0,
             lost: Vec::new(),
@@ -95,7 +95,7 @@ impl PartitionDetection {
         }
         self.root = root;
         self.beat = beat;
-        self.advanced = now;
+        self.advanced_at = now;
     }
 
     /// Records the root as lost, so that nodes that still follow it cannot reinstate it.
@@ -115,7 +115,7 @@ impl PartitionDetection {
     }
 
     fn is_stable(&self, now: Monotonic) -> bool {
-        now.since(self.since) >= STABLE_AFTER && now.since(self.advanced) < ROOT_TIMEOUT
+        now.since(self.since) >= STABLE_AFTER && now.since(self.advanced_at) < ROOT_TIMEOUT
     }
 }
 
@@ -145,7 +145,7 @@ impl Membership {
     pub(super) fn renew_component(&mut self, fx: &mut Effects) {
         let me = fx.me();
         let partition = &mut self.partition;
-        if partition.root != me && fx.now.since(partition.advanced) >= ROOT_TIMEOUT {
+        if partition.root != me && fx.now.since(partition.advanced_at) >= ROOT_TIMEOUT {
             partition.lose_root();
             partition.adopt(me, partition.own_beat, fx.now);
         }
@@ -265,7 +265,7 @@ impl Membership {
             self.partition.suspected_split = None;
             let (peer, me) = (self.peers.get(from).map(|peer| peer.addr), fx.config.node);
             if let Some(peer) = peer {
-                self.stand_in(fx, peer, me);
+                self.request_stand_in(fx, peer, me);
             }
         }
     }

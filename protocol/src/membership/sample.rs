@@ -293,7 +293,7 @@ impl Membership {
 mod tests {
     use std::time::Duration;
 
-    use crate::testing::table::{Table, addr};
+    use crate::testing::network::{TestNetwork, addr};
 
     #[test]
     fn shuffles_drop_only_dead_nodes() {
@@ -304,14 +304,14 @@ mod tests {
             config.limits_mut().sample_max = 8;
         };
         let links: Vec<(u32, u32)> = (1..=30).map(|n| (n, n % 30 + 1)).collect();
-        let mut table = Table::with(30, &links, sample);
-        table.run(Duration::from_secs(10));
-        table.kill(7);
-        let shuffles = table.node(1).fx.config.timing.shuffle_interval * 50;
-        table.run(shuffles);
+        let mut network = TestNetwork::with(30, &links, sample);
+        network.run(Duration::from_secs(10));
+        network.kill(7);
+        let shuffles = network.node(1).fx.config.timing.shuffle_interval * 50;
+        network.run(shuffles);
         // For each node number, how many samples contain it.
         let mut known = vec![0; 31];
-        for node in table.nodes.iter().flatten() {
+        for node in network.nodes.iter().flatten() {
             let status = node.status();
             assert!(status.sample.len() <= 8);
             assert!(status.known_nodes < 20, "{}", status.known_nodes);
@@ -325,18 +325,18 @@ mod tests {
 
     #[test]
     fn initial_sample_is_truncated() {
-        let mut table = Table::with(2, &[(1, 2)], |config| {
+        let mut network = TestNetwork::with(2, &[(1, 2)], |config| {
             config.sample = (3..=30).map(addr).collect();
             config.limits_mut().sample_max = 8;
         });
-        assert_eq!(table.node(1).status().sample.len(), 8);
-        table.node(1).audit().unwrap();
+        assert_eq!(network.node(1).status().sample.len(), 8);
+        network.node(1).audit().unwrap();
     }
 
     #[test]
     fn lost_list_evicts_at_random() {
-        let mut table = Table::ring(2);
-        let crate::Node { fx, membership, .. } = table.node(1);
+        let mut network = TestNetwork::ring(2);
+        let crate::Node { fx, membership, .. } = network.node(1);
         for node in 1..=32 {
             membership.sample.mark_lost(fx, addr(node));
         }
@@ -347,12 +347,13 @@ mod tests {
 
     #[test]
     fn contacts_are_bounded() {
-        let mut table = Table::with(2, &[(1, 2)], |config| config.limits_mut().contacts_max = 5);
-        table.run(Duration::from_secs(1));
+        let mut network =
+            TestNetwork::with(2, &[(1, 2)], |config| config.limits_mut().contacts_max = 5);
+        network.run(Duration::from_secs(1));
         for contact in 100..200 {
-            table.feed(1, contact, &[super::Frame::Probe { on_behalf_of: None }]);
+            network.feed(1, contact, &[super::Frame::Probe { on_behalf_of: None }]);
         }
-        assert!(table.node(1).membership.peers.iter().count() <= 6);
-        assert_eq!(table.neighbours(1), vec![2]);
+        assert!(network.node(1).membership.peers.iter().count() <= 6);
+        assert_eq!(network.neighbours(1), vec![2]);
     }
 }

@@ -2,7 +2,7 @@
 
 use rand::rngs::Xoshiro256PlusPlus;
 
-use crate::aggregation::Others;
+use crate::aggregation::AggregationPeers;
 use crate::broadcast::links::Links;
 use crate::broadcast::strategy::Partners;
 use crate::datagram::frame::Share;
@@ -12,7 +12,7 @@ use crate::report::{AggregationId, AggregationInfo, AggregationTask};
 use crate::time::Now;
 
 /// Aggregations use the same partners as broadcast strategies.
-impl Others for Links {
+impl AggregationPeers for Links {
     fn draw(&self, rng: &mut Xoshiro256PlusPlus) -> Option<NodeId> {
         let partners: &dyn Partners = self;
         self.node(partners.draw(rng)?)

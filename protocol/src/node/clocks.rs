@@ -199,7 +199,7 @@ fn send_reading(
     asked_at: Option<Monotonic>,
 ) {
     let (is_reply, asked_at) = (asked_at.is_some(), asked_at.unwrap_or(fx.now));
-    let stamp = broadcast.stamps.running(fx.now);
+    let stamp = broadcast.stamps.extrapolate(fx.now);
     let reading = Extension::Clock(ClockReading { is_reply, asked_at, wall: fx.wall, stamp });
     if broadcast.links.to(to.node).is_some() {
         // Without an explicit address, it can share a datagram with a heartbeat or an echo.

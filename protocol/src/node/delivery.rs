@@ -56,7 +56,7 @@ impl Node {
     /// Returns the topic of a stored message.
     #[must_use]
     pub fn topic(&self, id: MessageId) -> Option<Topic> {
-        self.broadcast.store.get(id).map(|record| Topic::of_checked(record.first_copy().topic()))
+        self.broadcast.store.get(id).map(|record| Topic::from_checked(record.first_copy().topic()))
     }
 
     /// Begins a subscription to one topic, or to all. It includes this node's own messages.

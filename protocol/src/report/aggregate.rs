@@ -125,7 +125,7 @@ impl Mass {
     }
 
     /// Returns whether the value and the weight are finite.
-    pub(crate) fn is_sound(self) -> bool {
+    pub(crate) fn is_valid(self) -> bool {
         self.value.is_finite() && self.weight.is_finite()
     }
 }

@@ -39,7 +39,7 @@ pub(super) struct Crawl {
     query: Vec<u8>,
     timeout: Duration,
     /// The deadline of the whole survey.
-    ends: Monotonic,
+    ends_at: Monotonic,
     members: BTreeMap<NodeId, Member>,
     /// For each node, the latest incarnation that any member reported, and whether it has left.
     latest: BTreeMap<NodeId, (Incarnation, bool)>,
@@ -82,7 +82,7 @@ impl Crawl {
             me,
             query: codec::encode(&query),
             timeout,
-            ends: now + timeout.saturating_mul(TIMEOUTS_MAX),
+            ends_at: now + timeout.saturating_mul(TIMEOUTS_MAX),
             members: BTreeMap::from([(me, member)]),
             latest: BTreeMap::new(),
             queued: VecDeque::new(),
@@ -109,7 +109,7 @@ impl Crawl {
 
     /// Starts queued transfers, sends the requests that are due, and handles timeouts.
     pub(super) fn advance(&mut self, fx: &mut Effects, capabilities: &mut Capabilities) {
-        if fx.now >= self.ends || self.bytes > BYTES_MAX {
+        if fx.now >= self.ends_at || self.bytes > BYTES_MAX {
             self.truncated |= !self.in_flight.is_empty() || !self.queued.is_empty();
             self.in_flight.clear();
             self.queued.clear();

@@ -12,8 +12,8 @@ use crate::broadcast::store::Arrival;
 use crate::datagram::frame::Frame;
 use crate::ids::MessageId;
 use crate::report::Event;
-use crate::testing::table::narrow_path::NarrowPath;
-use crate::testing::table::{Table, encoded};
+use crate::testing::network::narrow_path::NarrowPath;
+use crate::testing::network::{TestNetwork, encoded};
 
 mod losses;
 mod rejoining;
@@ -23,27 +23,31 @@ const STEP: Duration = Duration::from_millis(5);
 
 /// Returns a network in which node 1 holds `messages` messages of `bytes` bytes each, and node 2
 /// has just joined. The datagram size limit for remote hosts applies.
-fn with_late_joiner(messages: usize, bytes: usize) -> Table {
-    let mut table =
-        Table::with(2, &[], |config| config.limits_mut().packed_datagram_bytes_max = 1_200);
+fn with_late_joiner(messages: usize, bytes: usize) -> TestNetwork {
+    let mut network =
+        TestNetwork::with(2, &[], |config| config.limits_mut().packed_datagram_bytes_max = 1_200);
     for _ in 0..messages {
-        table.send(1, &"x".repeat(bytes));
+        network.send(1, &"x".repeat(bytes));
     }
-    table.run(SECOND);
-    table.start(2, 2, &[1]);
-    table
+    network.run(SECOND);
+    network.start(2, 2, &[1]);
+    network
 }
 
 /// Runs until node 2 has all messages. Returns the time taken, and the bytes that node 1 sent per
 /// payload byte.
-fn catch_up(mut table: Table, bytes: usize) -> (Duration, f64) {
-    let (began, messages) = (table.now, table.held(1));
-    while table.held(2) < messages {
-        table.run(STEP);
-        assert!(table.now.since(began) < SECOND * 60, "{} of {messages}", table.held(2));
+fn catch_up(mut network: TestNetwork, bytes: usize) -> (Duration, f64) {
+    let (began, messages) = (network.now, network.stored_count(1));
+    while network.stored_count(2) < messages {
+        network.run(STEP);
+        assert!(
+            network.now.since(began) < SECOND * 60,
+            "{} of {messages}",
+            network.stored_count(2)
+        );
     }
-    let sent: usize = table.sent.iter().filter(|sent| sent.0 == 1).map(|sent| sent.2).sum();
-    (table.now.since(began), sent as f64 / (messages as f64 * bytes as f64))
+    let sent: usize = network.sent.iter().filter(|sent| sent.0 == 1).map(|sent| sent.2).sum();
+    (network.now.since(began), sent as f64 / (messages as f64 * bytes as f64))
 }
 
 /// Regression: replies kept their full rate while the path dropped most of them. Long messages cost
@@ -61,10 +65,10 @@ fn repair_matches_path_capacity() {
         (slow, 500, 10_000, 1.5),
         (far, 2_000, 1_000, 1.6),
     ] {
-        let mut table = with_late_joiner(messages, bytes);
-        table.latency = latency;
-        table.narrow.insert((1, 2), NarrowPath::new(bytes_per_ms, queue, 0.0));
-        let (took, cost) = catch_up(table, bytes);
+        let mut network = with_late_joiner(messages, bytes);
+        network.latency = latency;
+        network.narrow_paths.insert((1, 2), NarrowPath::new(bytes_per_ms, queue, 0.0));
+        let (took, cost) = catch_up(network, bytes);
         let ideal = ms((messages * bytes) as u64 / u64::from(bytes_per_ms));
         assert!(
             took < ideal * 3 / 2 + SECOND / 2 && cost < cost_max,
@@ -78,15 +82,19 @@ fn repair_matches_path_capacity() {
 #[test]
 fn repair_keeps_deep_queue_short() {
     for (messages, bytes) in [(5_000, 1_000), (500, 10_000)] {
-        let mut table = with_late_joiner(messages, bytes);
-        table.latency = Duration::from_millis(10);
-        table.narrow.insert((1, 2), NarrowPath::new(1_250, SECOND * 10, 0.0));
-        let began = table.now;
-        while table.held(2) < messages as u64 {
-            table.run(STEP);
-            assert!(table.now.since(began) < SECOND * 8, "{} of {messages}", table.held(2));
+        let mut network = with_late_joiner(messages, bytes);
+        network.latency = Duration::from_millis(10);
+        network.narrow_paths.insert((1, 2), NarrowPath::new(1_250, SECOND * 10, 0.0));
+        let began = network.now;
+        while network.stored_count(2) < messages as u64 {
+            network.run(STEP);
+            assert!(
+                network.now.since(began) < SECOND * 8,
+                "{} of {messages}",
+                network.stored_count(2)
+            );
         }
-        let waited = table.narrow[&(1, 2)].longest_wait;
+        let waited = network.narrow_paths[&(1, 2)].longest_wait;
         assert!(waited < SECOND / 4, "{bytes} bytes: {waited:?}");
     }
 }
@@ -95,10 +103,10 @@ fn repair_keeps_deep_queue_short() {
 fn catch_up_tolerates_random_loss() {
     for (loss, seconds_max) in [(0.01, 1), (0.1, 2), (0.2, 6), (0.4, 20)] {
         for seed in 1..=2 {
-            let mut table = with_late_joiner(10_000, 100);
+            let mut network = with_late_joiner(10_000, 100);
             let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
-            table.passes = Box::new(move |_, _, _| !rng.random_bool(loss));
-            let (took, _) = catch_up(table, 100);
+            network.filter = Box::new(move |_, _, _| !rng.random_bool(loss));
+            let (took, _) = catch_up(network, 100);
             assert!(took < SECOND * seconds_max, "{loss} lost: {took:?}");
         }
     }
@@ -107,9 +115,9 @@ fn catch_up_tolerates_random_loss() {
 #[test]
 fn long_path_causes_few_duplicates() {
     for millis in [50, 250] {
-        let mut table = with_late_joiner(10_000, 100);
-        table.latency = Duration::from_millis(millis);
-        let (_, cost) = catch_up(table, 100);
+        let mut network = with_late_joiner(10_000, 100);
+        network.latency = Duration::from_millis(millis);
+        let (_, cost) = catch_up(network, 100);
         assert!(cost < 1.5, "{millis} ms each way: {cost:.2}");
     }
 }
@@ -118,24 +126,25 @@ fn long_path_causes_few_duplicates() {
 #[test]
 fn lossy_link_rarely_blocks_senders() {
     for loss in [0.8, 0.95] {
-        let mut table = Table::with_links(4, &[(1, 2), (1, 3), (1, 4), (2, 3), (2, 4), (3, 4)]);
-        table.run(SECOND * 3);
+        let mut network =
+            TestNetwork::with_links(4, &[(1, 2), (1, 3), (1, 4), (2, 3), (2, 4), (3, 4)]);
+        network.run(SECOND * 3);
         let mut rng = Xoshiro256PlusPlus::seed_from_u64(1);
-        table.passes = Box::new(move |from, to, _| {
+        network.filter = Box::new(move |from, to, _| {
             !([(1, 2), (2, 1)].contains(&(from, to)) && rng.random_bool(loss))
         });
         // How many of the 15,000 milliseconds nodes 1 and 2 were unable to send.
         let mut blocked = [0; 2];
         for _ in 0..15_000 {
-            let now = table.now();
+            let now = network.now();
             for (node, blocked) in [1, 2].into_iter().zip(&mut blocked) {
-                if table.node(node).send_window(now) > 0 {
-                    table.send(node, "banana");
+                if network.node(node).send_window(now) > 0 {
+                    network.send(node, "banana");
                 } else {
                     *blocked += 1;
                 }
             }
-            table.run(SECOND / 1_000);
+            network.run(SECOND / 1_000);
         }
         assert!(blocked.iter().all(|millis| *millis < 5_000), "{loss} lost: {blocked:?} ms");
     }
@@ -145,32 +154,32 @@ fn lossy_link_rarely_blocks_senders() {
 /// fragments.
 #[test]
 fn stuck_message_backs_off_without_blocking() {
-    let mut table = Table::ring(3);
-    table.run(SECOND * 3);
+    let mut network = TestNetwork::ring(3);
+    network.run(SECOND * 3);
     for node in [1, 3] {
-        table.node(node).fx.sessions.set_features(crate::NodeId(2), 0);
+        network.node(node).fx.sessions.set_features(crate::NodeId(2), 0);
     }
     let sent = Rc::new(Cell::new(0));
     let seen = Rc::clone(&sent);
-    table.passes = Box::new(move |_, to, frames| {
+    network.filter = Box::new(move |_, to, frames| {
         let is_long =
             |frame: &Frame<'_>| matches!(frame, Frame::Rumor(rumor) if rumor.payload.len() > 1_200);
         let long = to == 2 && frames.iter().any(is_long);
         sent.set(sent.get() + u32::from(long));
         !long
     });
-    let stuck = table.send(1, &"x".repeat(59_000));
+    let stuck = network.send(1, &"x".repeat(59_000));
     let (mut sent_per_minute, mut accepted) = (Vec::new(), 0);
     for _ in 0..4 {
         let before = seen.get();
         // One minute of short messages, few enough that the long message is not evicted.
         for _ in 0..6_000 {
-            let now = table.now();
-            if table.node(1).send_window(now) > 0 {
-                table.send(1, "banana");
+            let now = network.now();
+            if network.node(1).send_window(now) > 0 {
+                network.send(1, "banana");
                 accepted += 1;
             }
-            table.run(SECOND / 100);
+            network.run(SECOND / 100);
         }
         sent_per_minute.push(seen.get() - before);
     }
@@ -182,32 +191,32 @@ fn stuck_message_backs_off_without_blocking() {
         *node != 2
             && matches!(event, Event::MessageStuck { id, node } if (*id, node.0) == (stuck, 2))
     };
-    assert_eq!(table.events.iter().filter(|event| is_stuck_event(event)).count(), 2);
-    table.passes = Box::new(|_, _, _| true);
-    table.run(SECOND * 31);
-    assert_eq!(table.held(2), accepted + 1);
+    assert_eq!(network.events.iter().filter(|event| is_stuck_event(event)).count(), 2);
+    network.filter = Box::new(|_, _, _| true);
+    network.run(SECOND * 31);
+    assert_eq!(network.stored_count(2), accepted + 1);
 }
 
 /// Node 2 lacks messages of 300 origins, and no datagram that needs fragments gets through.
 #[test]
 fn repair_works_without_fragments() {
     let make_remote = |addr: &mut SocketAddr| addr.set_ip([192, 0, 2, 1].into());
-    let mut table = Table::with(2, &[(1, 2)], |config| {
+    let mut network = TestNetwork::with(2, &[(1, 2)], |config| {
         config.neighbours.iter_mut().for_each(|peer| make_remote(&mut peer.addr));
     });
-    table.homes.iter_mut().for_each(make_remote);
-    table.passes = Box::new(|_, _, frames| encoded(frames).len() <= 1_200);
-    table.run(SECOND);
+    network.addresses.iter_mut().for_each(make_remote);
+    network.filter = Box::new(|_, _, frames| encoded(frames).len() <= 1_200);
+    network.run(SECOND);
     for start in 1..=300 {
         // Each message has its own origin, so it needs its own id range.
         let id = MessageId::new(9, start << 50, 1 << 20);
         let arrival = Arrival::of(id, b"banana", 1, &[9]);
-        table.node(1).broadcast.store.insert(&arrival, Default::default());
+        network.node(1).broadcast.store.insert(&arrival, Default::default());
     }
-    table.sent.clear();
-    table.run(SECOND * 10);
-    assert_eq!(table.held(2), 300);
-    let longest = table.sent.iter().map(|sent| sent.2).max();
+    network.sent.clear();
+    network.run(SECOND * 10);
+    assert_eq!(network.stored_count(2), 300);
+    let longest = network.sent.iter().map(|sent| sent.2).max();
     assert!(longest <= Some(1_200), "{longest:?}");
 }
 
@@ -215,43 +224,50 @@ fn repair_works_without_fragments() {
 #[test]
 fn deep_queue_causes_no_suspicion() {
     for links in [&[(1, 2), (1, 3)][..], &[(1, 2), (1, 3), (2, 3)]] {
-        let mut table = Table::with(3, links, |config| config.limits_mut().messages_max = 1_000);
+        let mut network =
+            TestNetwork::with(3, links, |config| config.limits_mut().messages_max = 1_000);
         for step in 0..2_000 {
             // Limit the bandwidth only after the send window has grown.
             if step == 10 {
                 let narrow = |from| ((from, 2), NarrowPath::new(20, SECOND * 10, 0.0));
-                table.narrow.extend([1, 3].map(narrow));
+                network.narrow_paths.extend([1, 3].map(narrow));
             }
-            let now = table.now();
-            let _ = (0..100).try_for_each(|_| table.node(1).send(now, &[b'x'; 1_000], 1).map(drop));
-            table.run(STEP);
+            let now = network.now();
+            let _ =
+                (0..100).try_for_each(|_| network.node(1).send(now, &[b'x'; 1_000], 1).map(drop));
+            network.run(STEP);
         }
         // Back-pressure keeps the lag within a quarter of `messages_max`.
-        let [accepted, arrived] = [1, 2].map(|node| table.node(node).counters().delivered);
+        let [accepted, arrived] = [1, 2].map(|node| network.node(node).counters().delivered);
         assert!(arrived > 200 && accepted <= arrived + 1_000 / 4 + 1, "{arrived} of {accepted}");
-        assert_eq!(table.count(|it| it.limit_in_flight_evicted + it.peers_suspected), 0);
+        assert_eq!(network.count(|it| it.limit_in_flight_evicted + it.peers_suspected), 0);
     }
 }
 
 /// Regression: probes and their answers were so frequent that they used the path's whole capacity.
 #[test]
 fn probes_leave_room_on_policed_path() {
-    let mut table = Table::with_links(2, &[(1, 2)]);
-    table.latency = Duration::from_micros(50);
+    let mut network = TestNetwork::with_links(2, &[(1, 2)]);
+    network.latency = Duration::from_micros(50);
     // A token bucket limits node 1 to 150 bytes per step (30 kB/s), with bursts of 30 kB.
     let tokens = Rc::new(Cell::new(30_000_usize));
     let left = Rc::clone(&tokens);
-    table.passes = Box::new(move |from, _, frames| {
+    network.filter = Box::new(move |from, _, frames| {
         // The 54 bytes account for all headers.
         let bytes = encoded(frames).len() + 54;
         from == 2 || left.get().checked_sub(bytes).map(|rest| left.set(rest)).is_some()
     });
     for _ in 0..6_000 {
-        let now = table.now();
-        let _ = (0..100).try_for_each(|_| table.node(1).send(now, &[b'x'; 500], 1).map(drop));
+        let now = network.now();
+        let _ = (0..100).try_for_each(|_| network.node(1).send(now, &[b'x'; 500], 1).map(drop));
         tokens.set((tokens.get() + 150).min(30_000));
-        table.run(STEP);
+        network.run(STEP);
     }
     // The path has capacity for 1,800 messages in that time.
-    assert!(table.held(2) > 600, "{} in {} datagrams", table.held(2), table.sent.len());
+    assert!(
+        network.stored_count(2) > 600,
+        "{} in {} datagrams",
+        network.stored_count(2),
+        network.sent.len()
+    );
 }

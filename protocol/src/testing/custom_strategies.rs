@@ -10,7 +10,7 @@ use crate::strategy::{
     self, ACTIONS_MAX, Context, CopyKind, Factory, LinkId, Message, MessageId, Monotonic, NodeId,
     RegisterError, Settings, Signal, SignalKind, Strategy, StrategyChoice, What,
 };
-use crate::testing::table::{Table, addr};
+use crate::testing::network::{TestNetwork, addr};
 
 const SECOND: Duration = Duration::from_secs(1);
 const OFFER: SignalKind = SignalKind::custom(0);
@@ -86,19 +86,19 @@ fn registered(name: &'static str, script: Script) -> StrategyChoice {
 }
 
 /// A line of nodes.
-fn line(nodes: u32, strategy: StrategyChoice, repair: bool) -> Table {
+fn line(nodes: u32, strategy: StrategyChoice, repair: bool) -> TestNetwork {
     let links: Vec<(u32, u32)> = (1..nodes).map(|node| (node, node + 1)).collect();
-    let mut table = Table::with(nodes, &links, |config| {
+    let mut network = TestNetwork::with(nodes, &links, |config| {
         let spreading = Arc::make_mut(&mut config.spreading);
         (spreading.strategy, spreading.repair) = (strategy, repair);
     });
-    table.run(SECOND);
-    table
+    network.run(SECOND);
+    network
 }
 
 /// The total number of messages held. With one message, this is the number of nodes that have it.
-fn reached(table: &mut Table) -> u64 {
-    (1..=table.nodes.len() as u32).map(|node| table.held(node)).sum()
+fn reached(network: &mut TestNetwork) -> u64 {
+    (1..=network.nodes.len() as u32).map(|node| network.stored_count(node)).sum()
 }
 
 #[test]
@@ -106,23 +106,23 @@ fn repair_covers_silent_strategy() {
     let silent = registered("silent", SILENT);
     for strategy in [silent, StrategyChoice::from_stored("missing").unwrap()] {
         for (repair, expected) in [(false, 1), (true, 4)] {
-            let mut table = line(4, strategy, repair);
-            table.send(1, "banana");
-            table.run(10 * SECOND);
-            assert_eq!((reached(&mut table), table.count(|it| it.rumors_sent)), (expected, 0));
+            let mut network = line(4, strategy, repair);
+            network.send(1, "banana");
+            network.run(10 * SECOND);
+            assert_eq!((reached(&mut network), network.count(|it| it.rumors_sent)), (expected, 0));
         }
     }
 }
 
 #[test]
 fn custom_signals_are_delivered_and_traced() {
-    let mut table = line(3, registered("offering", OFFERING), false);
-    let id = table.send(1, "banana");
-    table.run(SECOND);
-    assert_eq!((reached(&mut table), table.count(|it| it.rumors_sent)), (3, 2));
+    let mut network = line(3, registered("offering", OFFERING), false);
+    let id = network.send(1, "banana");
+    network.run(SECOND);
+    assert_eq!((reached(&mut network), network.count(|it| it.rumors_sent)), (3, 2));
     // Four offers, one per link and direction, and two acceptances.
-    assert_eq!(table.count(|it| it.signals_sent), 4 + 2);
-    let Holding::Held(_, sent) = table.node(2).holding(id) else { panic!("it was delivered") };
+    assert_eq!(network.count(|it| it.signals_sent), 4 + 2);
+    let Holding::Held(_, sent) = network.node(2).holding(id) else { panic!("it was delivered") };
     let (one, three) = (NodeId(1), NodeId(3));
     let offers = What::Announcement;
     assert_eq!(sent.list, [(one, offers, 1), (three, What::Text, 1), (three, offers, 1)]);
@@ -145,11 +145,11 @@ fn signal_data_is_bounded() {
         },
         ..SILENT
     };
-    let mut table = line(2, registered("with-data", script), false);
-    table.send(1, "banana");
-    table.run(SECOND);
+    let mut network = line(2, registered("with-data", script), false);
+    network.send(1, "banana");
+    network.run(SECOND);
     assert_eq!(
-        (reached(&mut table), table.node(1).status().counters.limit_control_dropped),
+        (reached(&mut network), network.node(1).status().counters.limit_control_dropped),
         (2, 2)
     );
 }
@@ -157,66 +157,66 @@ fn signal_data_is_bounded() {
 #[test]
 fn signals_are_scoped_to_strategy() {
     let [one, other] = ["twin-a", "twin-b"].map(|name| registered(name, OFFERING));
-    let mut table = line(2, one, false);
-    let now = table.now();
-    table.node(2).set_strategy(now, other);
-    table.send(1, "banana");
-    table.run(SECOND);
-    assert_eq!((reached(&mut table), table.node(2).next_notice()), (1, None));
+    let mut network = line(2, one, false);
+    let now = network.now();
+    network.node(2).set_strategy(now, other);
+    network.send(1, "banana");
+    network.run(SECOND);
+    assert_eq!((reached(&mut network), network.node(2).next_notice()), (1, None));
 
     // A signal queued before a strategy switch does not reach the other strategy either.
-    let now = table.now();
-    table.node(1).send(now, b"cherry", 1).unwrap();
-    table.node(1).set_strategy(now, other);
-    table.run(SECOND);
-    assert_eq!(table.held(2), 0);
-    table.send(1, "damson");
-    table.run(SECOND);
-    assert_eq!(table.held(2), 1);
+    let now = network.now();
+    network.node(1).send(now, b"cherry", 1).unwrap();
+    network.node(1).set_strategy(now, other);
+    network.run(SECOND);
+    assert_eq!(network.stored_count(2), 0);
+    network.send(1, "damson");
+    network.run(SECOND);
+    assert_eq!(network.stored_count(2), 1);
 }
 
 #[test]
 fn unknown_strategy_is_reported_once() {
-    let mut table = line(2, StrategyChoice::default(), true);
+    let mut network = line(2, StrategyChoice::default(), true);
     for _ in 0..2 {
         // A custom signal (kind 13) with a strategy tag, 1 2 3 4, that is not registered.
-        table.feed(2, 1, &[Frame::Extension { kind: 13, body: &[1, 2, 3, 4, 0, 0, 0] }]);
+        network.feed(2, 1, &[Frame::Extension { kind: 13, body: &[1, 2, 3, 4, 0, 0, 0] }]);
     }
-    assert_eq!(table.node(2).next_notice(), Some(Notice::UnknownStrategy { addr: addr(1).addr }));
-    assert_eq!(table.node(2).next_notice(), None);
+    assert_eq!(network.node(2).next_notice(), Some(Notice::UnknownStrategy { addr: addr(1).addr }));
+    assert_eq!(network.node(2).next_notice(), None);
 }
 
 #[test]
 fn old_peer_gets_no_custom_signals() {
-    let mut table = line(2, registered("too-new", OFFERING), true);
-    table.node(1).fx.sessions.set_features(NodeId(2), 0);
-    table.passes = Box::new(|from, _, frames| {
+    let mut network = line(2, registered("too-new", OFFERING), true);
+    network.node(1).fx.sessions.set_features(NodeId(2), 0);
+    network.filter = Box::new(|from, _, frames| {
         assert!(from == 2 || !frames.iter().any(|it| matches!(it, Frame::Extension { .. })));
         true
     });
     for text in ["apple", "banana"] {
-        table.send(1, text);
-        table.run(5 * SECOND);
+        network.send(1, text);
+        network.run(5 * SECOND);
     }
-    assert_eq!(table.held(2), 2);
+    assert_eq!(network.stored_count(2), 2);
     let notice = Notice::SignalsUnsupported { addr: addr(2).addr };
-    assert_eq!([(); 2].map(|()| table.node(1).next_notice()), [Some(notice), None]);
+    assert_eq!([(); 2].map(|()| network.node(1).next_notice()), [Some(notice), None]);
 }
 
 #[test]
 fn signal_waits_for_capabilities() {
     let offering = registered("probing", OFFERING);
-    let mut table = line(2, offering, false);
-    table.kill(2);
-    table.start(2, 2, &[1]);
-    let now = table.now();
-    table.node(2).set_strategy(now, offering);
-    table.latency = Duration::from_millis(150);
-    table.run(5 * SECOND);
-    assert_eq!(table.node(1).fx.sessions.supports(NodeId(2), u8::MAX), None);
-    table.send(1, "banana");
-    table.run(2 * SECOND);
-    assert_eq!((table.held(2), table.count(|it| it.rumors_sent)), (1, 1));
+    let mut network = line(2, offering, false);
+    network.kill(2);
+    network.start(2, 2, &[1]);
+    let now = network.now();
+    network.node(2).set_strategy(now, offering);
+    network.latency = Duration::from_millis(150);
+    network.run(5 * SECOND);
+    assert_eq!(network.node(1).fx.sessions.supports(NodeId(2), u8::MAX), None);
+    network.send(1, "banana");
+    network.run(2 * SECOND);
+    assert_eq!((network.stored_count(2), network.count(|it| it.rumors_sent)), (1, 1));
 }
 
 #[test]
@@ -230,10 +230,10 @@ fn invalid_actions_are_ignored() {
         },
         ..SILENT
     };
-    let mut table = line(3, registered("careless", script), false);
-    table.send(1, "banana");
-    table.run(SECOND);
-    assert_eq!((reached(&mut table), table.count(|it| it.rumors_sent)), (3, 4));
+    let mut network = line(3, registered("careless", script), false);
+    network.send(1, "banana");
+    network.run(SECOND);
+    assert_eq!((reached(&mut network), network.count(|it| it.rumors_sent)), (3, 4));
 }
 
 #[test]
@@ -251,11 +251,11 @@ fn relaying_every_duplicate_terminates() {
     }
     let echo = strategy::register(Factory::new("echo", "a test", |_| Echo)).unwrap();
     for repair in [false, true] {
-        let mut table = line(4, echo, repair);
-        table.send(1, "banana");
-        table.run(10 * SECOND);
-        assert!((255..=6 * 255).contains(&table.count(|it| it.rumors_sent)));
-        assert!(table.count(|it| it.limit_repair_replies_cut) > 0);
+        let mut network = line(4, echo, repair);
+        network.send(1, "banana");
+        network.run(10 * SECOND);
+        assert!((255..=6 * 255).contains(&network.count(|it| it.rumors_sent)));
+        assert!(network.count(|it| it.limit_repair_replies_cut) > 0);
     }
 }
 
@@ -270,13 +270,13 @@ fn excess_actions_are_dropped() {
         },
         ..SILENT
     };
-    let mut table = line(2, registered("verbose", script), false);
-    table.send(1, "banana");
-    table.run(SECOND);
-    let counters = table.node(1).status().counters;
+    let mut network = line(2, registered("verbose", script), false);
+    network.send(1, "banana");
+    network.run(SECOND);
+    let counters = network.node(1).status().counters;
     assert!(counters.bytes_sent < 150_000, "{}", counters.bytes_sent);
     assert!(counters.limit_control_dropped > 9 * ACTIONS_MAX as u64);
-    assert_eq!(table.neighbours(1), [2]);
+    assert_eq!(network.neighbours(1), [2]);
 }
 
 #[test]
@@ -288,13 +288,13 @@ fn timer_is_rate_limited() {
     let past = Script { on_timer: |cx| Some(call(cx) - SECOND), ..SILENT };
     let soon = Script { on_timer: |cx| Some(call(cx) + Duration::from_nanos(1)), ..SILENT };
     for (name, script) in [("stuck", past), ("hasty", soon)] {
-        let mut table = line(2, registered(name, script), true);
+        let mut network = line(2, registered(name, script), true);
         // `line` has run for a second, and the timer fires about once per millisecond at most.
-        let calls = table.node(1).status().counters.signals_sent;
+        let calls = network.node(1).status().counters.signals_sent;
         assert!((990..=1_101).contains(&calls), "{name}: {calls}");
         // Sending exercises the strategy's `max_delay`, which is `Duration::MAX`.
-        table.send(1, "banana");
-        table.run(SECOND);
+        network.send(1, "banana");
+        network.run(SECOND);
     }
 }
 

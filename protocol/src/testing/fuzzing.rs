@@ -89,7 +89,7 @@ fn sealed(body: &[u8]) -> Vec<u8> {
 /// Returns whether a datagram is well-formed, ignoring its tag and session. The dissector in
 /// `scripts/gossip.lua` has no key to check tags with, and must agree with this.
 #[must_use]
-pub fn is_sound(bytes: &[u8]) -> bool {
+pub fn is_well_formed(bytes: &[u8]) -> bool {
     inspect::parse(bytes).is_some() || Discovery::parse(bytes).is_some()
 }
 

@@ -5,241 +5,241 @@ use std::time::Duration;
 use crate::datagram::extension::{RECEIPTS, SUPPORTED};
 use crate::datagram::frame::Frame;
 use crate::ids::set::IdRange;
-use crate::testing::table::Table;
+use crate::testing::network::TestNetwork;
 use crate::time::Monotonic;
 use crate::{MessageId, NodeId};
 
 const SECOND: Duration = Duration::from_secs(1);
-const MOMENT: Duration = Duration::from_millis(10);
+const SHORT_WAIT: Duration = Duration::from_millis(10);
 
-fn hand_over(table: &mut Table, node: u32) {
-    let now = table.now();
-    table.node(node).hand_over(now);
+fn hand_over(network: &mut TestNetwork, node: u32) {
+    let now = network.now();
+    network.node(node).hand_over(now);
 }
 
 /// Returns whether a node's handover is complete, and the messages that it would name.
-fn outcome(table: &mut Table, node: u32) -> (bool, Vec<MessageId>) {
-    let (now, node) = (table.now(), table.node(node));
+fn outcome(network: &mut TestNetwork, node: u32) -> (bool, Vec<MessageId>) {
+    let (now, node) = (network.now(), network.node(node));
     (node.is_handed_over(now), node.unshared().collect())
 }
 
-fn leave(table: &mut Table, node: u32) {
-    let now = table.now();
-    table.node(node).leave(now);
-    table.run(MOMENT);
-    table.kill(node);
+fn leave(network: &mut TestNetwork, node: u32) {
+    let now = network.now();
+    network.node(node).leave(now);
+    network.run(SHORT_WAIT);
+    network.kill(node);
 }
 
-fn replicas(table: &mut Table, id: MessageId) -> usize {
-    let (now, origin) = (table.now(), id.origin.node.0);
-    table.node(origin).replicas(now, id, 2);
-    table.run(SECOND);
-    let now = table.now();
-    table.node(origin).replicas(now, id, 2)
+fn replicas(network: &mut TestNetwork, id: MessageId) -> usize {
+    let (now, origin) = (network.now(), id.origin.node.0);
+    network.node(origin).replicas(now, id, 2);
+    network.run(SECOND);
+    let now = network.now();
+    network.node(origin).replicas(now, id, 2)
 }
 
 /// Nodes 1 and 2, of which the second refuses messages above 100 bytes.
-fn with_small_neighbour() -> Table {
-    let mut table = Table::with(2, &[(1, 2)], |config| {
+fn with_small_neighbour() -> TestNetwork {
+    let mut network = TestNetwork::with(2, &[(1, 2)], |config| {
         if config.node == NodeId(2) {
             config.limits_mut().text_bytes_max = 100;
         }
     });
-    table.run(SECOND);
-    table
+    network.run(SECOND);
+    network
 }
 
 /// A triangle in which node 3 is alive, but cannot get the message that node 1 has sent.
-fn with_slow_node() -> (Table, MessageId) {
-    let mut table = Table::ring(3);
-    table.run(SECOND);
-    table.passes = Box::new(|_, to, frames| {
+fn with_slow_node() -> (TestNetwork, MessageId) {
+    let mut network = TestNetwork::ring(3);
+    network.run(SECOND);
+    network.filter = Box::new(|_, to, frames| {
         to != 3 || !frames.iter().any(|frame| matches!(frame, Frame::Rumor(_)))
     });
-    let id = table.send(1, "banana");
-    table.run(MOMENT);
-    (table, id)
+    let id = network.send(1, "banana");
+    network.run(SHORT_WAIT);
+    (network, id)
 }
 
-fn treat_as_dc9e2ea(table: &mut Table, node: u32, peer: u32) {
-    table.node(node).fx.sessions.set_features(NodeId(peer), (SUPPORTED & !RECEIPTS).into());
+fn treat_as_dc9e2ea(network: &mut TestNetwork, node: u32, peer: u32) {
+    network.node(node).fx.sessions.set_features(NodeId(peer), (SUPPORTED & !RECEIPTS).into());
 }
 
 #[test]
 fn answered_probes_do_not_back_off() {
-    let mut table = Table::with_links(2, &[(1, 2)]);
-    table.run(SECOND);
+    let mut network = TestNetwork::with_links(2, &[(1, 2)]);
+    network.run(SECOND);
     // These take eight probes, or about a second with backoff.
     for incarnation in 1..=8_192 {
         for node in [1, 2] {
-            table.hold(node, IdRange::one(MessageId::new(9, incarnation, 1)));
+            network.preload(node, IdRange::one(MessageId::new(9, incarnation, 1)));
         }
     }
     // Summaries are never equal if one node has missed an evicted message.
-    let links = table.node(1).broadcast.links.iter_mut();
+    let links = network.node(1).broadcast.links.iter_mut();
     links.for_each(|record| record.known_before = Monotonic(0));
-    hand_over(&mut table, 1);
-    assert!(!outcome(&mut table, 1).0);
-    table.run(SECOND / 2);
-    assert_eq!(outcome(&mut table, 1), (true, vec![]));
+    hand_over(&mut network, 1);
+    assert!(!outcome(&mut network, 1).0);
+    network.run(SECOND / 2);
+    assert_eq!(outcome(&mut network, 1), (true, vec![]));
 }
 
 #[test]
 fn refused_message_has_no_holder() {
     for bytes in [500, 100_000] {
-        let mut table = with_small_neighbour();
-        let (short, long) = (table.send(1, "short"), table.send(1, &"x".repeat(bytes)));
+        let mut network = with_small_neighbour();
+        let (short, long) = (network.send(1, "short"), network.send(1, &"x".repeat(bytes)));
         // Long enough for equal summaries.
-        table.run(SECOND * 5);
-        let probes = table.count(|c| c.haves_sent);
-        table.run(SECOND * 5);
-        assert_eq!((table.node(1).in_flight(), table.count(|c| c.haves_sent)), (0, probes));
-        assert_eq!([short, long].map(|id| replicas(&mut table, id)), [1, 0]);
-        hand_over(&mut table, 1);
-        table.run(SECOND);
-        assert_eq!(outcome(&mut table, 1), (false, vec![long]));
+        network.run(SECOND * 5);
+        let probes = network.count(|c| c.haves_sent);
+        network.run(SECOND * 5);
+        assert_eq!((network.node(1).in_flight(), network.count(|c| c.haves_sent)), (0, probes));
+        assert_eq!([short, long].map(|id| replicas(&mut network, id)), [1, 0]);
+        hand_over(&mut network, 1);
+        network.run(SECOND);
+        assert_eq!(outcome(&mut network, 1), (false, vec![long]));
     }
 }
 
 #[test]
 fn evicted_message_is_no_replica() {
-    let mut table = Table::with(2, &[(1, 2)], |config| {
+    let mut network = TestNetwork::with(2, &[(1, 2)], |config| {
         if config.node == NodeId(2) {
             config.limits_mut().messages_max = 1;
         }
     });
-    table.run(SECOND);
-    let ids = ["apple", "pear"].map(|text| table.send(1, text));
-    table.run(SECOND);
-    assert_eq!(ids.map(|id| replicas(&mut table, id)), [0, 1]);
+    network.run(SECOND);
+    let ids = ["apple", "pear"].map(|text| network.send(1, text));
+    network.run(SECOND);
+    assert_eq!(ids.map(|id| replicas(&mut network, id)), [0, 1]);
 }
 
 #[test]
 fn fetched_message_counts_as_shared() {
-    let mut table = Table::with_links(2, &[]);
-    table.send(1, "banana");
-    table.start(2, 2, &[1]);
-    table.run(SECOND * 10);
-    leave(&mut table, 2);
-    hand_over(&mut table, 1);
-    assert_eq!(outcome(&mut table, 1), (true, vec![]));
+    let mut network = TestNetwork::with_links(2, &[]);
+    network.send(1, "banana");
+    network.start(2, 2, &[1]);
+    network.run(SECOND * 10);
+    leave(&mut network, 2);
+    hand_over(&mut network, 1);
+    assert_eq!(outcome(&mut network, 1), (true, vec![]));
 }
 
 #[test]
 fn serves_messages_of_others() {
-    let (mut table, id) = with_slow_node();
-    table.kill(1);
-    hand_over(&mut table, 2);
-    table.run(SECOND * 8);
-    assert_eq!(outcome(&mut table, 2), (false, vec![id]));
-    table.passes = Box::new(|_, _, _| true);
-    table.run(SECOND);
-    assert_eq!((outcome(&mut table, 2), table.held(3)), ((true, vec![]), 1));
+    let (mut network, id) = with_slow_node();
+    network.kill(1);
+    hand_over(&mut network, 2);
+    network.run(SECOND * 8);
+    assert_eq!(outcome(&mut network, 2), (false, vec![id]));
+    network.filter = Box::new(|_, _, _| true);
+    network.run(SECOND);
+    assert_eq!((outcome(&mut network, 2), network.stored_count(3)), ((true, vec![]), 1));
 }
 
 #[test]
 fn stopping_neighbour_is_no_keeper() {
-    let (mut table, id) = with_slow_node();
-    hand_over(&mut table, 1);
-    table.run(SECOND);
-    assert_eq!(outcome(&mut table, 1), (false, vec![]), "node 2 keeps it");
-    hand_over(&mut table, 2);
-    table.run(SECOND);
-    assert_eq!([1, 2].map(|node| outcome(&mut table, node)), [(); 2].map(|()| (false, vec![id])));
+    let (mut network, id) = with_slow_node();
+    hand_over(&mut network, 1);
+    network.run(SECOND);
+    assert_eq!(outcome(&mut network, 1), (false, vec![]), "node 2 keeps it");
+    hand_over(&mut network, 2);
+    network.run(SECOND);
+    assert_eq!([1, 2].map(|node| outcome(&mut network, node)), [(); 2].map(|()| (false, vec![id])));
 }
 
 #[test]
 fn last_holder_names_what_dead_peer_lacks() {
-    let mut table = Table::ring(3);
-    table.run(SECOND);
-    table.send(1, "everywhere");
-    table.run(MOMENT);
-    table.passes = Box::new(|from, to, _| from != 3 && to != 3);
-    table.run(SECOND * 10);
-    let id = table.send(1, "during the partition");
-    hand_over(&mut table, 1);
-    table.run(SECOND / 10);
-    assert_eq!(outcome(&mut table, 1), (true, vec![]));
-    leave(&mut table, 1);
-    hand_over(&mut table, 2);
+    let mut network = TestNetwork::ring(3);
+    network.run(SECOND);
+    network.send(1, "everywhere");
+    network.run(SHORT_WAIT);
+    network.filter = Box::new(|from, to, _| from != 3 && to != 3);
+    network.run(SECOND * 10);
+    let id = network.send(1, "during the partition");
+    hand_over(&mut network, 1);
+    network.run(SECOND / 10);
+    assert_eq!(outcome(&mut network, 1), (true, vec![]));
+    leave(&mut network, 1);
+    hand_over(&mut network, 2);
     for _ in 0..8 {
-        table.run(SECOND);
-        assert_eq!(outcome(&mut table, 2), (false, vec![id]));
+        network.run(SECOND);
+        assert_eq!(outcome(&mut network, 2), (false, vec![id]));
     }
 }
 
 #[test]
 fn stream_does_not_prolong_handover() {
-    let mut table = Table::with_links(3, &[(1, 2), (2, 3)]);
-    table.run(SECOND);
+    let mut network = TestNetwork::with_links(3, &[(1, 2), (2, 3)]);
+    network.run(SECOND);
     for turn in 0..20 {
-        table.send(1, "banana");
-        table.run(SECOND / 1_000);
+        network.send(1, "banana");
+        network.run(SECOND / 1_000);
         if turn == 10 {
-            hand_over(&mut table, 2);
+            hand_over(&mut network, 2);
         }
     }
-    assert_eq!(outcome(&mut table, 2), (true, vec![]));
+    assert_eq!(outcome(&mut network, 2), (true, vec![]));
 }
 
 #[test]
 fn old_peer_gets_no_receipts() {
-    let mut table = with_small_neighbour();
-    treat_as_dc9e2ea(&mut table, 1, 2);
-    treat_as_dc9e2ea(&mut table, 2, 1);
-    table.passes = Box::new(|_, _, frames| {
+    let mut network = with_small_neighbour();
+    treat_as_dc9e2ea(&mut network, 1, 2);
+    treat_as_dc9e2ea(&mut network, 2, 1);
+    network.filter = Box::new(|_, _, frames| {
         assert!(!frames.iter().any(|frame| matches!(frame, Frame::Extension { .. })));
         true
     });
-    table.send(1, &"x".repeat(500));
-    table.run(SECOND);
-    assert_eq!(table.node(1).in_flight(), 0, "a refusal still ends the wait");
-    table.send(1, "banana");
-    hand_over(&mut table, 1);
-    table.run(MOMENT);
-    assert_eq!(outcome(&mut table, 1), (true, vec![]));
+    network.send(1, &"x".repeat(500));
+    network.run(SECOND);
+    assert_eq!(network.node(1).in_flight(), 0, "a refusal still ends the wait");
+    network.send(1, "banana");
+    hand_over(&mut network, 1);
+    network.run(SHORT_WAIT);
+    assert_eq!(outcome(&mut network, 1), (true, vec![]));
 }
 
 #[test]
 fn old_peer_is_a_keeper() {
-    let (mut table, _) = with_slow_node();
-    treat_as_dc9e2ea(&mut table, 1, 2);
-    hand_over(&mut table, 1);
-    table.run(SECOND);
-    assert_eq!(outcome(&mut table, 1), (false, vec![]));
+    let (mut network, _) = with_slow_node();
+    treat_as_dc9e2ea(&mut network, 1, 2);
+    hand_over(&mut network, 1);
+    network.run(SECOND);
+    assert_eq!(outcome(&mut network, 1), (false, vec![]));
 }
 
 /// A line of four nodes that retain 2 MB. Node 4 gets no payloads, and lags by `messages` of `bytes`.
-fn with_lag(messages: usize, bytes: usize, change: impl Fn(&mut Table)) -> Table {
-    let mut table = Table::with(4, &[(1, 2), (2, 3), (3, 4)], |config| {
+fn with_lag(messages: usize, bytes: usize, change: impl Fn(&mut TestNetwork)) -> TestNetwork {
+    let mut network = TestNetwork::with(4, &[(1, 2), (2, 3), (3, 4)], |config| {
         config.limits_mut().retained_bytes_max = 2_000_000;
     });
-    table.run(SECOND);
-    change(&mut table);
-    table.passes = Box::new(|_, to, frames| {
+    network.run(SECOND);
+    change(&mut network);
+    network.filter = Box::new(|_, to, frames| {
         let has_payload = |it: &Frame<'_>| matches!(it, Frame::Rumor(_) | Frame::Extension { .. });
         to != 4 || !frames.iter().any(has_payload)
     });
     for _ in 0..messages {
-        table.send(3, &"x".repeat(bytes));
+        network.send(3, &"x".repeat(bytes));
     }
-    table.run(SECOND * 3);
-    table
+    network.run(SECOND * 3);
+    network
 }
 
 /// Returns whether a node accepts a short message, and whether it accepts a large one.
-fn accepts(table: &mut Table, node: u32) -> [bool; 2] {
-    let now = table.now();
-    [10, 100_000].map(|bytes| table.node(node).send_window_for(now, bytes) > 0)
+fn accepts(network: &mut TestNetwork, node: u32) -> [bool; 2] {
+    let now = network.now();
+    [10, 100_000].map(|bytes| network.node(node).send_window_for(now, bytes) > 0)
 }
 
 #[test]
 fn large_lag_holds_only_large_messages() {
-    let mut table = with_lag(6, 100_000, |_| ());
-    assert_eq!([1, 3].map(|node| accepts(&mut table, node)), [[true, false]; 2]);
-    table.passes = Box::new(|_, _, _| true);
-    table.run(SECOND * 10);
-    assert_eq!([1, 3].map(|node| accepts(&mut table, node)), [[true, true]; 2]);
+    let mut network = with_lag(6, 100_000, |_| ());
+    assert_eq!([1, 3].map(|node| accepts(&mut network, node)), [[true, false]; 2]);
+    network.filter = Box::new(|_, _, _| true);
+    network.run(SECOND * 10);
+    assert_eq!([1, 3].map(|node| accepts(&mut network, node)), [[true, true]; 2]);
 }
 
 #[test]
@@ -252,6 +252,6 @@ fn other_lag_holds_all_messages() {
 
 #[test]
 fn old_peer_is_held_by_large_lag() {
-    let mut table = with_lag(6, 100_000, |table| treat_as_dc9e2ea(table, 2, 1));
-    assert_eq!(accepts(&mut table, 1), [false, false]);
+    let mut network = with_lag(6, 100_000, |network| treat_as_dc9e2ea(network, 2, 1));
+    assert_eq!(accepts(&mut network, 1), [false, false]);
 }

@@ -19,7 +19,7 @@ use crate::datagram::transfer::{
 use crate::ids::{MessageId, NodeId};
 use crate::report::Event;
 use crate::report::transport::TransportStatus;
-use crate::testing::table::Table;
+use crate::testing::network::TestNetwork;
 use crate::time::Wall;
 
 const HOSTILE: u32 = 1;
@@ -33,7 +33,7 @@ const FORGOTTEN_AFTER: Duration = Duration::from_secs(65);
 
 /// The four nodes, with methods that send frames as the hostile member.
 struct Attack {
-    table: Table,
+    network: TestNetwork,
     rng: Xoshiro256PlusPlus,
     /// The honest messages. Nothing else may be delivered.
     honest: BTreeMap<MessageId, Vec<u8>>,
@@ -43,23 +43,23 @@ struct Attack {
 
 impl Attack {
     fn new() -> Self {
-        let mut table =
-            Table::with_links(4, &[(HOSTILE, TARGET), (TARGET, HONEST), (TARGET, BEHIND)]);
+        let mut network =
+            TestNetwork::with_links(4, &[(HOSTILE, TARGET), (TARGET, HONEST), (TARGET, BEHIND)]);
         // The test impersonates node 1. The real node 1 keeps the link alive, but must not receive
         // transfer frames, which it would answer.
-        table.passes = Box::new(|_, to, frames| {
+        network.filter = Box::new(|_, to, frames| {
             to != HOSTILE || !frames.iter().any(|frame| matches!(frame, Frame::Extension { .. }))
         });
-        table.run(Duration::from_secs(1));
+        network.run(Duration::from_secs(1));
         let rng = Xoshiro256PlusPlus::seed_from_u64(35);
-        Self { table, rng, honest: BTreeMap::new(), frames: 0 }
+        Self { network, rng, honest: BTreeMap::new(), frames: 0 }
     }
 
     /// Sends a frame to the target. A millisecond passes after every tenth frame.
     fn send(&mut self, frame: &TransferFrame<'_>) {
         let mut body = Vec::new();
         let kind = frame.encode_into(&mut body);
-        self.table.feed(TARGET, HOSTILE, &[Frame::Extension { kind, body: &body }]);
+        self.network.feed(TARGET, HOSTILE, &[Frame::Extension { kind, body: &body }]);
         self.frames += 1;
         self.run(Duration::from_millis(self.frames.is_multiple_of(10).into()));
     }
@@ -101,14 +101,14 @@ impl Attack {
 
     /// Runs the network, then checks the limits and the deliveries of the honest nodes.
     fn run(&mut self, time: Duration) {
-        self.table.run(time);
+        self.network.run(time);
         for node in [TARGET, HONEST, BEHIND] {
-            self.table.node(node).audit().unwrap();
+            self.network.node(node).audit().unwrap();
             let status = self.status(node);
             assert!(status.reassembly_bytes <= Limits::default().retained_bytes_max as u64 / 2);
             assert!(status.incomplete_messages <= DOWNLOADS_MAX as u64);
         }
-        for (node, event) in self.table.events.drain(..) {
+        for (node, event) in self.network.events.drain(..) {
             if let Event::Delivered { id, payload, .. } = event {
                 assert!(
                     self.honest.get(&id) == Some(&payload),
@@ -119,7 +119,7 @@ impl Attack {
     }
 
     fn status(&mut self, node: u32) -> TransportStatus {
-        self.table.node(node).transport_status()
+        self.network.node(node).transport_status()
     }
 
     /// The id that the next honest message will have.
@@ -128,8 +128,8 @@ impl Attack {
     }
 
     fn send_honest(&mut self, payload: Vec<u8>) -> MessageId {
-        let now = self.table.now();
-        let id = self.table.node(HONEST).send_anyway(now, &payload, 1).unwrap();
+        let now = self.network.now();
+        let id = self.network.node(HONEST).send_anyway(now, &payload, 1).unwrap();
         self.honest.insert(id, payload);
         id
     }
@@ -138,7 +138,7 @@ impl Attack {
     fn assert_arrives(&mut self, id: MessageId, within: Duration) {
         self.run(within);
         for node in [TARGET, BEHIND] {
-            let held = self.table.node(node).message(id);
+            let held = self.network.node(node).message(id);
             let held = held.unwrap_or_else(|| panic!("node {node} lacks {id}"));
             assert!(held.payload == self.honest[&id], "node {node} holds a false {id}");
         }
@@ -155,11 +155,11 @@ impl Attack {
     #[track_caller]
     fn assert_recovers(&mut self) {
         self.run(FORGOTTEN_AFTER);
-        assert!(self.table.neighbours(TARGET).contains(&HOSTILE));
+        assert!(self.network.neighbours(TARGET).contains(&HOSTILE));
         for node in [TARGET, HONEST, BEHIND] {
             let TransportStatus { incomplete_messages, reassembly_bytes, .. } = self.status(node);
             assert_eq!((incomplete_messages, reassembly_bytes), (0, 0), "node {node}");
-            assert_eq!(self.table.held(node), self.honest.len() as u64, "node {node}");
+            assert_eq!(self.network.stored_count(node), self.honest.len() as u64, "node {node}");
         }
         self.assert_a_new_message_arrives();
     }
@@ -167,7 +167,7 @@ impl Attack {
     /// Offers 3,000 messages of this length, and sends one chunk of each.
     fn flood_with_incomplete_messages(&mut self, length: usize) {
         for sequence in 1..=3_000 {
-            let (id, manifest) = (invented(sequence), self.false_manifest(length));
+            let (id, manifest) = (forged_id(sequence), self.false_manifest(length));
             if self.rng.random() {
                 self.copy(id, manifest);
             } else {
@@ -180,7 +180,7 @@ impl Attack {
 
 /// The id of a message from a node that does not exist. The gaps keep the ids from merging into one
 /// range.
-fn invented(number: u64) -> MessageId {
+fn forged_id(number: u64) -> MessageId {
     MessageId::new(9, 1, 2 * number)
 }
 
@@ -204,7 +204,7 @@ fn silent_announcer_does_not_delay_message() {
     let mut attack = Attack::new();
     for number in 1..=20 {
         let manifest = attack.false_manifest(Limits::default().message_bytes_max());
-        attack.announce(invented(number), manifest);
+        attack.announce(forged_id(number), manifest);
     }
     let payload = attack.random_bytes(HONEST_BYTES);
     attack.announce(attack.next_honest_id(), Manifest::of(&payload));
@@ -218,7 +218,7 @@ fn oversized_messages_reserve_nothing() {
     let limit = Limits::default().message_bytes_max();
     for length in [limit + 1, MESSAGE_BYTES_MAX, MESSAGE_BYTES_MAX + 1, u32::MAX as usize] {
         for number in 1..=250 {
-            let (id, manifest) = (invented(number), attack.false_manifest(length));
+            let (id, manifest) = (forged_id(number), attack.false_manifest(length));
             attack.announce(id, manifest);
             attack.copy(id, manifest);
             attack.chunk(id, 0, &[7; CHUNK_BYTES]);
@@ -234,7 +234,7 @@ fn oversized_messages_reserve_nothing() {
 fn contradictory_chunks_deliver_nothing() {
     let mut attack = Attack::new();
     for round in 0..5_000 {
-        let id = invented(attack.rng.random_range(1..=20));
+        let id = forged_id(attack.rng.random_range(1..=20));
         let length = attack.rng.random_range(1..=4) * CHUNK_BYTES - attack.rng.random_range(0..2);
         match attack.rng.random_range(0..10) {
             0 => {
@@ -262,7 +262,7 @@ fn contradictory_chunks_deliver_nothing() {
 #[test]
 fn first_version_of_chunk_wins() {
     let mut attack = Attack::new();
-    let (id, payload) = (invented(1), attack.random_bytes(3 * CHUNK_BYTES));
+    let (id, payload) = (forged_id(1), attack.random_bytes(3 * CHUNK_BYTES));
     attack.honest.insert(id, payload.clone());
     attack.copy(id, Manifest::of(&payload));
     attack.chunk(id, 0, &payload[..CHUNK_BYTES]);
@@ -346,7 +346,7 @@ fn hostile_fetches_spare_other_peers() {
 
     for largest in 0..3_000 {
         let rng = &mut attack.rng;
-        let id = if rng.random() { ids[rng.random_range(0..300)] } else { invented(largest + 1) };
+        let id = if rng.random() { ids[rng.random_range(0..300)] } else { forged_id(largest + 1) };
         let range =
             ChunkRange { first: rng.random::<u32>() >> (largest % 32), count: rng.random() };
         let frame = match rng.random_range(0..4) {

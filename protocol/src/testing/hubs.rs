@@ -2,28 +2,29 @@
 
 use std::time::Duration;
 
-use super::table::{Table, addr};
-use crate::datagram::frame::{Beat, Frame};
+use super::network::{TestNetwork, addr};
+use crate::datagram::frame::{Frame, Heartbeat};
 use crate::ids::link::SCANNED;
 
 /// Returns the table entries scanned per leaf while the leaves greet a hub that has sent a message.
 fn scanned_per_leaf(leaves: u32) -> usize {
     let links: Vec<(u32, u32)> = (2..=leaves + 1).map(|leaf| (1, leaf)).collect();
     SCANNED.set(0);
-    let mut table =
-        Table::with(leaves + 1, &links, |config| config.limits_mut().neighbours_max = 2_000);
-    table.send(1, "banana");
-    let (now, beat) = (table.now(), Beat { asking: true, version: 1, seen: 0, heard: None });
+    let mut network =
+        TestNetwork::with(leaves + 1, &links, |config| config.limits_mut().neighbours_max = 2_000);
+    network.send(1, "banana");
+    let (now, heartbeat) =
+        (network.now(), Heartbeat { asking: true, version: 1, seen: 0, heard: None });
     for (_, leaf) in links {
-        let bytes = table.sealed(1, leaf, &[Frame::Beat(beat)]);
+        let bytes = network.sealed(1, leaf, &[Frame::Beat(heartbeat)]);
         // Like a driver, tick after each datagram.
-        table.node(1).receive(now, addr(leaf).addr, &bytes);
-        table.node(1).tick(now);
+        network.node(1).receive(now, addr(leaf).addr, &bytes);
+        network.node(1).tick(now);
     }
-    table.run(Duration::from_millis(20));
+    network.run(Duration::from_millis(20));
     let scanned = SCANNED.take();
-    assert_eq!(table.neighbours(1).len(), leaves as usize);
-    assert_eq!(table.held(leaves + 1), 1);
+    assert_eq!(network.neighbours(1).len(), leaves as usize);
+    assert_eq!(network.stored_count(leaves + 1), 1);
     scanned / leaves as usize
 }
 

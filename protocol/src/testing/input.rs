@@ -6,13 +6,13 @@ use std::time::Duration;
 use crate::datagram::codec;
 use crate::datagram::faults::{Effect, FaultRule};
 use crate::datagram::frame::{
-    About, BackPressure, Beat, Component, Frame, Neighbours, Offer, Page, Ranges, Rumor, Share,
-    Signal, Step, Summary,
+    About, BackPressure, Component, Frame, Heartbeat, Neighbours, Offer, Page, Ranges, Rumor,
+    Share, Signal, Step, Summary,
 };
 use crate::datagram::header::Nonce;
 use crate::datagram::path;
 use crate::datagram::transfer::COPY_PATH_BYTES_MAX;
-use crate::ids::set::{Account, IdRange};
+use crate::ids::set::{Checksum, IdRange};
 use crate::ids::{Incarnation, MessageId, NodeId, PeerAddr};
 use crate::report::{Aggregate, AggregationId, AggregationTask, Mass, Mixing};
 use crate::time::Wall;
@@ -135,8 +135,8 @@ impl<'a> Input<'a> {
     }
 
     pub(super) fn summary(&mut self) -> Summary {
-        let account = Account { count: self.skewed_u64(), fingerprint: self.skewed_u64() };
-        Summary { account, recent: self.several(6, Self::range) }
+        let checksum = Checksum { count: self.skewed_u64(), fingerprint: self.skewed_u64() };
+        Summary { checksum, recent: self.several(6, Self::range) }
     }
 
     fn signal(&mut self) -> Signal {
@@ -250,7 +250,7 @@ fn put_frame(input: &mut Input<'_>, sender: u32, to: &mut Vec<u8>) {
                 held: ranges(input),
             }))
         }
-        7 => Frame::Beat(Beat {
+        7 => Frame::Beat(Heartbeat {
             asking: input.flag(),
             version: input.skewed_u32(),
             seen: input.skewed_u32(),

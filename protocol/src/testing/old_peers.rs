@@ -7,26 +7,26 @@ use std::time::Duration;
 
 use crate::broadcast::stamp_clock::advance_in;
 use crate::datagram::frame::Frame;
-use crate::testing::table::{Table, addr};
+use crate::testing::network::{TestNetwork, addr};
 use crate::{Item, Message, NodeId, Notice, Now, StartAt, Wall};
 
 const SECOND: Duration = Duration::from_secs(1);
 
 /// A triangle in which node 2 supports no extensions. Also returns two counts: the extension frames
 /// sent to node 2, and the `Want` and `Ranges` frames that it sends.
-fn with_an_old_node() -> (Table, Rc<Cell<(u32, u32)>>) {
-    with_node_2_old(Table::ring(3))
+fn with_an_old_node() -> (TestNetwork, Rc<Cell<(u32, u32)>>) {
+    with_node_2_old(TestNetwork::ring(3))
 }
 
 /// Like [`with_an_old_node`], for any network of three nodes.
-fn with_node_2_old(mut table: Table) -> (Table, Rc<Cell<(u32, u32)>>) {
-    table.run(SECOND * 3);
+fn with_node_2_old(mut network: TestNetwork) -> (TestNetwork, Rc<Cell<(u32, u32)>>) {
+    network.run(SECOND * 3);
     for (node, peer) in [(1, 2), (3, 2), (2, 1), (2, 3)] {
-        table.node(node).fx.sessions.set_features(NodeId(peer), 0);
+        network.node(node).fx.sessions.set_features(NodeId(peer), 0);
     }
     let counts = Rc::new(Cell::new((0, 0)));
     let seen = Rc::clone(&counts);
-    table.passes = Box::new(move |from, to, frames| {
+    network.filter = Box::new(move |from, to, frames| {
         for frame in frames {
             let (extensions, requests) = seen.get();
             let is_extension = to == 2 && matches!(frame, Frame::Extension { .. });
@@ -35,70 +35,70 @@ fn with_node_2_old(mut table: Table) -> (Table, Rc<Cell<(u32, u32)>>) {
         }
         true
     });
-    (table, counts)
+    (network, counts)
 }
 
 #[test]
 fn datagram_sized_messages_travel_whole() {
-    let (mut table, counts) = with_an_old_node();
+    let (mut network, counts) = with_an_old_node();
     for node in 1..=3 {
-        table.send(node, &"x".repeat(60_000));
+        network.send(node, &"x".repeat(60_000));
     }
-    table.run(SECOND);
-    assert_eq!([1, 2, 3].map(|node| table.held(node)), [3; 3]);
-    assert_eq!((counts.get().0, table.node(1).next_notice()), (0, None));
+    network.run(SECOND);
+    assert_eq!([1, 2, 3].map(|node| network.stored_count(node)), [3; 3]);
+    assert_eq!((counts.get().0, network.node(1).next_notice()), (0, None));
 }
 
 #[test]
 fn oversized_message_is_reported_once() {
-    let (mut table, counts) = with_an_old_node();
+    let (mut network, counts) = with_an_old_node();
     for text in ["x".repeat(60_001), "banana".into(), "y".repeat(100_000)] {
-        table.send(1, &text);
+        network.send(1, &text);
     }
-    table.run(SECOND * 10);
-    assert_eq!([1, 2, 3].map(|node| table.held(node)), [3, 1, 3]);
+    network.run(SECOND * 10);
+    assert_eq!([1, 2, 3].map(|node| network.stored_count(node)), [3, 1, 3]);
     let notice = Notice::LargeMessagesUnsupported { addr: addr(2).addr };
-    assert_eq!([(); 2].map(|()| table.node(1).next_notice()), [Some(notice), None]);
-    assert_eq!(table.node(1).in_flight(), 0);
+    assert_eq!([(); 2].map(|()| network.node(1).next_notice()), [Some(notice), None]);
+    assert_eq!(network.node(1).in_flight(), 0);
 
     let (extensions, requests) = counts.get();
-    table.send(3, "cherry");
-    table.run(SECOND * 60);
-    assert_eq!((table.held(2), extensions, counts.get()), (2, 0, (0, requests)));
+    network.send(3, "cherry");
+    network.run(SECOND * 60);
+    assert_eq!((network.stored_count(2), extensions, counts.get()), (2, 0, (0, requests)));
 }
 
-fn messages(table: &mut Table, node: u32) -> Vec<Message> {
+fn messages(network: &mut TestNetwork, node: u32) -> Vec<Message> {
     let message = |item| match item {
         Item::Message(message) => message,
         Item::Gap(gap) => panic!("node {node} has a gap of {gap}"),
     };
-    table.read(node, StartAt::Beginning).into_iter().map(message).collect()
+    network.read(node, StartAt::Beginning).into_iter().map(message).collect()
 }
 
 #[test]
 fn stamp_lead_survives_old_relay() {
-    let line = Table::with(3, &[(1, 2), (2, 3)], |config| {
+    let line = TestNetwork::with(3, &[(1, 2), (2, 3)], |config| {
         std::sync::Arc::make_mut(&mut config.spreading).healing = false;
     });
-    let (mut table, counts) = with_node_2_old(line);
-    let now = table.now();
+    let (mut network, counts) = with_node_2_old(line);
+    let now = network.now();
     // Node 3's clock is an hour ahead, so node 1's next timestamp must run ahead of its own clock.
     let ahead = Now { wall: Wall(now.wall.0 + 3_600_000_000_000), ..now };
-    table.node(3).send(ahead, b"first", 1).unwrap();
-    table.run(SECOND / 10);
-    table.send(1, "second");
-    table.run(SECOND / 10);
+    network.node(3).send(ahead, b"first", 1).unwrap();
+    network.run(SECOND / 10);
+    network.send(1, "second");
+    network.run(SECOND / 10);
 
-    let [sent, old, behind] = [1, 2, 3].map(|node| messages(&mut table, node));
+    let [sent, old, behind] = [1, 2, 3].map(|node| messages(&mut network, node));
     let stamps = |all: &[Message]| all.iter().map(|it| it.stamp).collect::<Vec<_>>();
     assert_eq!([stamps(&old), stamps(&behind)], [stamps(&sent), stamps(&sent)]);
     // Node 1's stamp clock has run since "first" arrived, two hops after it was sent.
-    let stamp = ahead.wall.0 + advance_in(SECOND / 10 - table.latency * 2);
+    let stamp = ahead.wall.0 + advance_in(SECOND / 10 - network.latency * 2);
     assert_eq!((&*behind[1].payload, behind[1].stamp.time), (&b"second"[..], stamp));
     assert!(sent[1].sent_at < ahead.wall);
     assert_eq!(behind[1].sent_at.0, behind[1].stamp.time, "the old node drops the lead");
-    table.run(SECOND * 3);
-    let notices: Vec<Notice> = std::iter::from_fn(|| table.node(1).next_notice()).collect();
+    network.run(SECOND * 3);
+    let notices: Vec<Notice> = std::iter::from_fn(|| network.node(1).next_notice()).collect();
     let [Notice::ClocksUnsupported { .. }, Notice::StampsAhead { .. }] = notices[..] else {
         panic!("{notices:?}")
     };
@@ -107,33 +107,33 @@ fn stamp_lead_survives_old_relay() {
 
 #[test]
 fn withheld_topic_is_reported_once() {
-    let (mut table, counts) = with_an_old_node();
+    let (mut network, counts) = with_an_old_node();
     for topic in ["cache", "", "config"] {
-        table.send_on(1, topic, "banana");
+        network.send_on(1, topic, "banana");
     }
-    table.run(SECOND * 10);
-    assert_eq!([1, 2, 3].map(|node| table.held(node)), [3, 1, 3]);
+    network.run(SECOND * 10);
+    assert_eq!([1, 2, 3].map(|node| network.stored_count(node)), [3, 1, 3]);
     let notice = Notice::TopicsUnsupported { addr: addr(2).addr };
-    assert_eq!([(); 2].map(|()| table.node(1).next_notice()), [Some(notice), None]);
-    assert_eq!(table.node(1).in_flight(), 0);
+    assert_eq!([(); 2].map(|()| network.node(1).next_notice()), [Some(notice), None]);
+    assert_eq!(network.node(1).in_flight(), 0);
 
     let (extensions, requests) = counts.get();
-    table.run(SECOND * 60);
+    network.run(SECOND * 60);
     assert_eq!((extensions, counts.get()), (0, (0, requests)));
 }
 
 #[test]
 fn old_peer_cannot_replicate_topics() {
-    let (mut table, counts) = with_an_old_node();
-    table.kill(3);
-    table.run(SECOND * 10);
-    let id = table.send_on(1, "cache", "banana");
-    table.run(SECOND * 10);
-    let (now, requests) = (table.now(), counts.get().1);
-    table.node(1).replicas(now, id, 1);
-    table.node(1).hand_over(now);
-    table.run(SECOND);
-    let now = table.now();
-    assert_eq!((table.node(1).replicas(now, id, 1), counts.get().1), (0, requests));
-    assert_eq!(table.node(1).unshared().collect::<Vec<_>>(), [id]);
+    let (mut network, counts) = with_an_old_node();
+    network.kill(3);
+    network.run(SECOND * 10);
+    let id = network.send_on(1, "cache", "banana");
+    network.run(SECOND * 10);
+    let (now, requests) = (network.now(), counts.get().1);
+    network.node(1).replicas(now, id, 1);
+    network.node(1).hand_over(now);
+    network.run(SECOND);
+    let now = network.now();
+    assert_eq!((network.node(1).replicas(now, id, 1), counts.get().1), (0, requests));
+    assert_eq!(network.node(1).unshared().collect::<Vec<_>>(), [id]);
 }

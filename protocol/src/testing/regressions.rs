@@ -6,51 +6,55 @@ use rand::SeedableRng;
 use rand::rngs::Xoshiro256PlusPlus;
 
 use crate::broadcast::store;
-use crate::datagram::frame::{Beat, Frame, Neighbours, Page, Ranges, Rumor, Summary};
+use crate::datagram::frame::{Frame, Heartbeat, Neighbours, Page, Ranges, Rumor, Summary};
 use crate::datagram::path;
-use crate::ids::set::{Account, IdRange};
-use crate::testing::table::{Table, addr};
+use crate::ids::set::{Checksum, IdRange};
+use crate::testing::network::{TestNetwork, addr};
 use crate::*;
 
 const SECOND: Duration = Duration::from_secs(1);
 
 #[test]
 fn ring_closes_when_restarted_node_leaves() {
-    let mut table = Table::ring(6);
-    table.run(SECOND * 5);
-    table.kill(3);
-    table.run(SECOND * 8);
-    assert_eq!(table.neighbours(2), vec![1, 4]);
-    table.start(3, 2, &[2, 4]);
-    table.run(SECOND * 5);
-    assert_eq!(table.neighbours(2), vec![1, 3]);
-    let now = table.now();
-    table.node(3).leave(now);
-    table.run(SECOND / 10);
-    table.kill(3);
-    table.run(SECOND * 30);
-    assert_eq!((table.neighbours(2), table.neighbours(4)), (vec![1, 4], vec![2, 5]));
+    let mut network = TestNetwork::ring(6);
+    network.run(SECOND * 5);
+    network.kill(3);
+    network.run(SECOND * 8);
+    assert_eq!(network.neighbours(2), vec![1, 4]);
+    network.start(3, 2, &[2, 4]);
+    network.run(SECOND * 5);
+    assert_eq!(network.neighbours(2), vec![1, 3]);
+    let now = network.now();
+    network.node(3).leave(now);
+    network.run(SECOND / 10);
+    network.kill(3);
+    network.run(SECOND * 30);
+    assert_eq!((network.neighbours(2), network.neighbours(4)), (vec![1, 4], vec![2, 5]));
 }
 
 #[test]
 fn late_heartbeat_after_leave_is_ignored() {
-    let mut table = Table::ring(6);
-    table.run(SECOND * 5);
-    let now = table.now();
-    table.node(3).leave(now);
-    table.run(SECOND / 10);
-    table.kill(3);
-    table.feed(2, 3, &[Frame::Beat(Beat { asking: false, version: 1, seen: 1, heard: None })]);
-    table.run(SECOND);
-    let state = table.node(2).peers().iter().find(|p| p.node.0 == 3).unwrap().state;
+    let mut network = TestNetwork::ring(6);
+    network.run(SECOND * 5);
+    let now = network.now();
+    network.node(3).leave(now);
+    network.run(SECOND / 10);
+    network.kill(3);
+    network.feed(
+        2,
+        3,
+        &[Frame::Beat(Heartbeat { asking: false, version: 1, seen: 1, heard: None })],
+    );
+    network.run(SECOND);
+    let state = network.node(2).peers().iter().find(|p| p.node.0 == 3).unwrap().state;
     assert_eq!(state, PeerState::Removed);
 }
 
 /// A node that was wrongly restarted with the same incarnation may receive its earlier messages.
 #[test]
 fn received_own_id_is_not_reused() {
-    let mut table = Table::ring(3);
-    table.run(SECOND);
+    let mut network = TestNetwork::ring(3);
+    network.run(SECOND);
     let rumor = Rumor {
         id: MessageId::new(1, 1, 1),
         sent_at: Wall(1),
@@ -61,57 +65,57 @@ fn received_own_id_is_not_reused() {
         payload: b"x",
         annotation: &[],
     };
-    table.feed(1, 2, &[Frame::Rumor(rumor)]);
-    assert_eq!(table.send(1, "banana"), MessageId::new(1, 1, 2));
-    table.run(SECOND);
-    assert_eq!([1, 2, 3].map(|node| table.held(node)), [2, 2, 2]);
+    network.feed(1, 2, &[Frame::Rumor(rumor)]);
+    assert_eq!(network.send(1, "banana"), MessageId::new(1, 1, 2));
+    network.run(SECOND);
+    assert_eq!([1, 2, 3].map(|node| network.stored_count(node)), [2, 2, 2]);
 }
 
 #[test]
 fn offers_are_bounded() {
-    let mut table = Table::with(2, &[(1, 2)], |c| c.limits_mut().id_ranges_max = 1000);
-    table.run(SECOND);
+    let mut network = TestNetwork::with(2, &[(1, 2)], |c| c.limits_mut().id_ranges_max = 1000);
+    network.run(SECOND);
     for round in 0..5u64 {
         let ids: Vec<IdRange> = (0..1000u64)
             .map(|i| IdRange::one(MessageId::new(9, 1, 2 * (round * 1000 + i) + 1)))
             .collect();
-        table.feed(1, 2, &[Frame::Have(ids)]);
+        network.feed(1, 2, &[Frame::Have(ids)]);
     }
     let ranges =
-        table.node(1).broadcast.recovery.repair.sources.get(&NodeId(2)).unwrap().offers.ranges();
+        network.node(1).broadcast.recovery.repair.sources.get(&NodeId(2)).unwrap().offers.ranges();
     assert!(ranges <= 1000, "{ranges}");
 }
 
 #[test]
 fn leaving_node_refuses_messages() {
-    let mut table = Table::ring(3);
-    table.run(SECOND);
-    let now = table.now();
-    table.node(1).leave(now);
-    assert_eq!(table.node(1).send(now, b"x", 1), Err(Refused::Leaving));
+    let mut network = TestNetwork::ring(3);
+    network.run(SECOND);
+    let now = network.now();
+    network.node(1).leave(now);
+    assert_eq!(network.node(1).send(now, b"x", 1), Err(Refused::Leaving));
 }
 
 #[test]
 fn resumed_node_does_not_undo_rewiring() {
-    let mut table = Table::ring(6);
-    table.run(SECOND * 5);
-    let paused = table.nodes[2].take();
-    table.run(SECOND * 8);
+    let mut network = TestNetwork::ring(6);
+    network.run(SECOND * 5);
+    let paused = network.nodes[2].take();
+    network.run(SECOND * 8);
     // Rewire to the ring 1-2-5-4-6-1, which omits the paused node 3.
-    let now = table.now();
+    let now = network.now();
     for (node, links) in [(1u32, [2, 6]), (2, [1, 5]), (5, [2, 4]), (4, [5, 6]), (6, [1, 4])] {
-        table.node(node).rewire(now, &links.map(addr));
+        network.node(node).rewire(now, &links.map(addr));
     }
-    table.run(SECOND * 5);
-    table.nodes[2] = paused;
-    table.run(SECOND * 40);
-    assert_eq!(table.neighbours(2)[..2], [1, 5][..]);
+    network.run(SECOND * 5);
+    network.nodes[2] = paused;
+    network.run(SECOND * 40);
+    assert_eq!(network.neighbours(2)[..2], [1, 5][..]);
 }
 
 #[test]
 fn summary_replies_are_bounded() {
-    let mut table = Table::ring(3);
-    table.run(SECOND);
+    let mut network = TestNetwork::ring(3);
+    network.run(SECOND);
     for origin in 100..400u32 {
         let rumor = Rumor {
             id: MessageId::new(origin, 1, 1),
@@ -126,44 +130,49 @@ fn summary_replies_are_bounded() {
         let mut path = Vec::new();
         path::push(&mut path, NodeId(origin));
         path::push(&mut path, NodeId(2));
-        table.feed(1, 2, &[Frame::Rumor(Rumor { path: &path, ..rumor })]);
+        network.feed(1, 2, &[Frame::Rumor(Rumor { path: &path, ..rumor })]);
     }
-    table.run(SECOND * 5);
-    table.sent.clear();
+    network.run(SECOND * 5);
+    network.sent.clear();
     let start = MessageId::new(0, 0, 0);
     let ranges = Frame::Ranges(Box::new(Ranges {
-        summary: Summary { account: Account::default(), recent: vec![] },
+        summary: Summary { checksum: Checksum::default(), recent: vec![] },
         page: Page { first: start, end: None },
         held: vec![],
         gone: vec![],
     }));
     let frames: Vec<Frame<'_>> = (0..4000).map(|_| ranges.clone()).collect();
-    table.feed(1, 2, &frames);
-    table.run(SECOND / 1000);
-    let bytes: usize = table.sent.iter().map(|s| s.2).sum();
-    table.sent.clear();
+    network.feed(1, 2, &frames);
+    network.run(SECOND / 1000);
+    let bytes: usize = network.sent.iter().map(|s| s.2).sum();
+    network.sent.clear();
     // Send each heartbeat in a datagram of its own, all before the next flush.
     for _ in 0..12_000 {
-        table.feed(1, 2, &[Frame::Beat(Beat { asking: true, version: 1, seen: 0, heard: None })]);
+        network.feed(
+            1,
+            2,
+            &[Frame::Beat(Heartbeat { asking: true, version: 1, seen: 0, heard: None })],
+        );
     }
-    table.run(SECOND / 1000);
-    let by_beats: usize = table.sent.iter().map(|s| s.2).sum();
+    network.run(SECOND / 1000);
+    let by_beats: usize = network.sent.iter().map(|s| s.2).sum();
     assert!(bytes < 200_000 && by_beats < 200_000, "{bytes} {by_beats}");
 }
 
 #[test]
 fn resumed_node_respects_neighbour_limit() {
-    let mut table = Table::with(6, &(1..=6).map(|n| (n, n % 6 + 1)).collect::<Vec<_>>(), |c| {
-        c.limits_mut().neighbours_max = 2
-    });
-    table.run(SECOND * 5);
-    let paused = table.nodes[2].take();
-    table.run(SECOND * 10);
-    assert_eq!(table.neighbours(2), vec![1, 4]);
-    table.nodes[2] = paused;
+    let mut network =
+        TestNetwork::with(6, &(1..=6).map(|n| (n, n % 6 + 1)).collect::<Vec<_>>(), |c| {
+            c.limits_mut().neighbours_max = 2
+        });
+    network.run(SECOND * 5);
+    let paused = network.nodes[2].take();
+    network.run(SECOND * 10);
+    assert_eq!(network.neighbours(2), vec![1, 4]);
+    network.nodes[2] = paused;
     for _ in 0..20_000 {
-        table.run(SECOND / 1000);
-        for node in table.nodes.iter().flatten() {
+        network.run(SECOND / 1000);
+        for node in network.nodes.iter().flatten() {
             node.audit().unwrap();
         }
     }
@@ -186,17 +195,17 @@ fn truncated_path_stays_well_formed() {
 
 #[test]
 fn bytes_limit_holds_after_duplicates() {
-    let mut table = Table::with(
+    let mut network = TestNetwork::with(
         6,
         &[(1, 2), (2, 3), (3, 4), (4, 5), (5, 6), (6, 1), (1, 4), (2, 5), (3, 6)],
         |c| c.limits_mut().retained_bytes_max = 4_000,
     );
-    table.run(SECOND);
+    network.run(SECOND);
     for _ in 0..20 {
-        let now = table.now();
-        table.node(1).send(now, b"banana", 16).unwrap();
-        table.run(SECOND / 10);
-        for node in table.nodes.iter().flatten() {
+        let now = network.now();
+        network.node(1).send(now, b"banana", 16).unwrap();
+        network.run(SECOND / 10);
+        for node in network.nodes.iter().flatten() {
             node.audit().unwrap();
         }
     }
@@ -204,60 +213,60 @@ fn bytes_limit_holds_after_duplicates() {
 
 #[test]
 fn missing_count_saturates() {
-    let mut table = Table::with(2, &[(1, 2)], |_| {});
-    table.run(SECOND);
+    let mut network = TestNetwork::with(2, &[(1, 2)], |_| {});
+    network.run(SECOND);
     let offer = |incarnation, more| -> Vec<IdRange> {
         let origin = |node| Origin { node: NodeId(node), incarnation };
         (9..12).map(|node| IdRange { origin: origin(node), first: 1, more }).collect()
     };
-    table.feed(1, 2, &[Frame::Have(offer(1, 4))]);
+    network.feed(1, 2, &[Frame::Have(offer(1, 4))]);
     // Three origins with five messages each.
-    assert_eq!(table.node(1).status().missing, 3 * 5);
-    table.feed(1, 2, &[Frame::Have(offer(2, u64::MAX / 2))]);
-    assert_eq!(table.node(1).status().missing, u64::MAX);
+    assert_eq!(network.node(1).status().missing, 3 * 5);
+    network.feed(1, 2, &[Frame::Have(offer(2, u64::MAX / 2))]);
+    assert_eq!(network.node(1).status().missing, u64::MAX);
 }
 
 #[test]
 fn late_repair_does_not_inflate_rtt() {
     // Node 1 learns of node 3's messages from node 2, which goes silent. Later node 3 sends them at
     // once.
-    let mut table = Table::with_links(3, &[(1, 2), (1, 3)]);
-    table.run(SECOND);
-    table.passes = Box::new(|from, to, _| !(from == 3 && to == 1));
+    let mut network = TestNetwork::with_links(3, &[(1, 2), (1, 3)]);
+    network.run(SECOND);
+    network.filter = Box::new(|from, to, _| !(from == 3 && to == 1));
     for _ in 0..40 {
-        table.send(3, "banana");
+        network.send(3, "banana");
     }
     let ids = IdRange { origin: Origin { node: NodeId(3), incarnation: 1 }, first: 1, more: 39 };
-    table.feed(1, 2, &[Frame::Have(vec![ids])]);
-    table.run(SECOND * 3 / 2);
-    table.passes = Box::new(|_, _, _| true);
-    table.run(SECOND / 5);
-    let time = table.node(1).fx.sessions.rtt(NodeId(3)).smoothed().unwrap();
-    assert_eq!(table.held(1), 40);
+    network.feed(1, 2, &[Frame::Have(vec![ids])]);
+    network.run(SECOND * 3 / 2);
+    network.filter = Box::new(|_, _, _| true);
+    network.run(SECOND / 5);
+    let time = network.node(1).fx.sessions.rtt(NodeId(3)).smoothed().unwrap();
+    assert_eq!(network.stored_count(1), 40);
     assert!(time < Duration::from_millis(100), "{time:?}");
 }
 
 #[test]
 fn repeated_leaves_keep_peers_bounded() {
-    let mut table = Table::with(2, &[(1, 2)], |c| {
+    let mut network = TestNetwork::with(2, &[(1, 2)], |c| {
         c.limits_mut().contacts_max = 8;
         c.limits_mut().neighbours_max = 8;
     });
-    table.run(SECOND);
+    network.run(SECOND);
     for round in 0..500u32 {
         let fake = |n: u32| PeerAddr { node: NodeId(1000 + round * 2 + n), addr: addr(2).addr };
         let list = vec![fake(0), addr(1), fake(1)];
-        table.feed(
+        network.feed(
             1,
             2,
             &[
-                Frame::Beat(Beat { asking: true, version: 1, seen: 0, heard: None }),
+                Frame::Beat(Heartbeat { asking: true, version: 1, seen: 0, heard: None }),
                 Frame::Neighbours(Neighbours { version: 1, spare: false, list }),
                 Frame::Leave,
             ],
         );
     }
-    let peers = table.node(1).membership.peers.iter().count();
+    let peers = network.node(1).membership.peers.iter().count();
     assert!(peers <= 20, "{peers}");
 }
 
@@ -269,21 +278,21 @@ fn ring_survives_add_and_remove() {
     let sample = |config: &mut Config| {
         config.sample = (1..=5).map(addr).filter(|p| p.node != config.node).collect();
     };
-    let mut table = Table::with(6, &links, sample);
-    table.kill(6);
-    table.run(SECOND * 5);
-    table.start(6, 1, &[5, 1]);
-    let now = table.now();
-    table.node(5).rewire(now, &[4, 6].map(addr));
-    table.node(1).rewire(now, &[2, 6].map(addr));
-    table.run(SECOND * 4);
-    assert_eq!((table.neighbours(5), table.neighbours(1)), (vec![4, 6], vec![2, 6]));
-    let now = table.now();
-    table.node(6).leave(now);
-    table.run(SECOND / 10);
-    table.kill(6);
-    table.run(SECOND * 30);
-    let all: Vec<Vec<u32>> = (1..=5).map(|n| table.neighbours(n)).collect();
+    let mut network = TestNetwork::with(6, &links, sample);
+    network.kill(6);
+    network.run(SECOND * 5);
+    network.start(6, 1, &[5, 1]);
+    let now = network.now();
+    network.node(5).rewire(now, &[4, 6].map(addr));
+    network.node(1).rewire(now, &[2, 6].map(addr));
+    network.run(SECOND * 4);
+    assert_eq!((network.neighbours(5), network.neighbours(1)), (vec![4, 6], vec![2, 6]));
+    let now = network.now();
+    network.node(6).leave(now);
+    network.run(SECOND / 10);
+    network.kill(6);
+    network.run(SECOND * 30);
+    let all: Vec<Vec<u32>> = (1..=5).map(|n| network.neighbours(n)).collect();
     assert_eq!(all, vec![vec![2, 5], vec![1, 3], vec![2, 4], vec![3, 5], vec![1, 4]]);
 }
 
@@ -291,9 +300,9 @@ fn ring_survives_add_and_remove() {
 /// acknowledged, and the remaining bytes stayed in flight for ever.
 #[test]
 fn mismatched_copy_acknowledges_stored_length() {
-    let mut table = Table::ring(3);
-    table.run(SECOND);
-    let (id, sent_at, long) = (MessageId::new(1, 1, 1), table.now().wall, "x".repeat(1_000));
+    let mut network = TestNetwork::ring(3);
+    network.run(SECOND);
+    let (id, sent_at, long) = (MessageId::new(1, 1, 1), network.now().wall, "x".repeat(1_000));
     for (from, path, text) in [(1, &[1][..], &*long), (3, &[1, 3], "x")] {
         let hops = u32::try_from(path.len()).unwrap();
         let rumor = Rumor {
@@ -306,27 +315,27 @@ fn mismatched_copy_acknowledges_stored_length() {
             payload: text.as_bytes(),
             annotation: &[],
         };
-        table.feed(2, from, &[Frame::Rumor(rumor)]);
+        network.feed(2, from, &[Frame::Rumor(rumor)]);
     }
-    table.node(2).audit_in_flight().unwrap();
+    network.node(2).audit_in_flight().unwrap();
 }
 
 #[test]
 fn a_listing_fits_a_datagram() {
-    let mut table = Table::with_links(2, &[(1, 2)]);
-    table.run(SECOND * 3);
+    let mut network = TestNetwork::with_links(2, &[(1, 2)]);
+    network.run(SECOND * 3);
     for sequence in 1..=16_000u64 {
         let id = MessageId::new(9, 1, sequence);
         if sequence % 2 == 0 {
-            table.node(1).broadcast.store.refuse(id);
+            network.node(1).broadcast.store.refuse(id);
         } else {
             let arrival = store::Arrival::of(id, b"x", 1, &[9]);
-            table.node(1).broadcast.store.insert(&arrival, Default::default());
+            network.node(1).broadcast.store.insert(&arrival, Default::default());
         }
     }
-    table.sent.clear();
-    table.run(SECOND * 5);
-    let largest = table.sent.iter().map(|s| s.2).max().unwrap();
+    network.sent.clear();
+    network.run(SECOND * 5);
+    let largest = network.sent.iter().map(|s| s.2).max().unwrap();
     assert!(largest <= UDP_PAYLOAD_BYTES_MAX, "{largest}");
 }
 
@@ -334,21 +343,21 @@ fn a_listing_fits_a_datagram() {
 /// it relays the next message that it fetches to node 3.
 #[test]
 fn relaying_resumes_after_abandoned_catch_up() {
-    let mut table = Table::with_links(3, &[(1, 2), (1, 3)]);
-    table.run(SECOND * 3);
+    let mut network = TestNetwork::with_links(3, &[(1, 2), (1, 3)]);
+    network.run(SECOND * 3);
     let ids = IdRange { origin: Origin { node: NodeId(9), incarnation: 1 }, first: 1, more: 99 };
-    table.feed(1, 2, &[Frame::Have(vec![ids])]);
-    assert_eq!(table.node(1).status().missing, 100);
-    table.run(SECOND * 60);
-    assert_eq!(table.node(1).status().missing, 0, "given up");
-    table.passes = Box::new(|from, to, frames| {
+    network.feed(1, 2, &[Frame::Have(vec![ids])]);
+    assert_eq!(network.node(1).status().missing, 100);
+    network.run(SECOND * 60);
+    assert_eq!(network.node(1).status().missing, 0, "given up");
+    network.filter = Box::new(|from, to, frames| {
         let floods = frames.iter().any(|f| matches!(f, Frame::Rumor(r) if !r.repaired));
         !(from == 2 && to == 1 && floods)
     });
-    table.send(2, "banana");
-    table.run(SECOND / 2);
-    assert_eq!((table.held(1), table.held(3)), (1, 1));
-    assert_eq!(table.node(1).status().counters.repairs_sent, 0, "3 need not ask for it");
+    network.send(2, "banana");
+    network.run(SECOND / 2);
+    assert_eq!((network.stored_count(1), network.stored_count(3)), (1, 1));
+    assert_eq!(network.node(1).status().counters.repairs_sent, 0, "3 need not ask for it");
 }
 
 #[test]
@@ -361,18 +370,18 @@ fn a_lossy_ring_stays_a_ring() {
             .filter(|p| p.node != config.node)
             .collect();
     };
-    let mut table = Table::with(32, &links, sample);
-    table.run(SECOND * 5);
+    let mut network = TestNetwork::with(32, &links, sample);
+    network.run(SECOND * 5);
     let mut rng = Xoshiro256PlusPlus::seed_from_u64(1);
-    table.passes = Box::new(move |_, _, _| !rand::RngExt::random_bool(&mut rng, 0.3));
+    network.filter = Box::new(move |_, _, _| !rand::RngExt::random_bool(&mut rng, 0.3));
     for turn in 0..240 {
-        table.send(turn % 32 + 1, "banana");
-        table.run(SECOND / 2);
+        network.send(turn % 32 + 1, "banana");
+        network.run(SECOND / 2);
     }
-    let dead = table.count(|c| c.peers_dead);
-    table.passes = Box::new(|_, _, _| true);
-    table.run(SECOND * 60);
-    let all: Vec<Vec<u32>> = (1..=32).map(|n| table.neighbours(n)).collect();
+    let dead = network.count(|c| c.peers_dead);
+    network.filter = Box::new(|_, _, _| true);
+    network.run(SECOND * 60);
+    let all: Vec<Vec<u32>> = (1..=32).map(|n| network.neighbours(n)).collect();
     let wrong_degree: Vec<(usize, &Vec<u32>)> =
         all.iter().enumerate().filter(|(_, n)| n.len() != 2).map(|(i, n)| (i + 1, n)).collect();
     assert!(wrong_degree.is_empty(), "{dead} dead, {wrong_degree:?}");
@@ -380,17 +389,17 @@ fn a_lossy_ring_stays_a_ring() {
 
 #[test]
 fn offer_from_contact_makes_no_link() {
-    let mut table = Table::with(9, &[(1, 2), (2, 3), (3, 1)], |_| {});
-    table.run(SECOND * 5);
+    let mut network = TestNetwork::with(9, &[(1, 2), (2, 3), (3, 1)], |_| {});
+    network.run(SECOND * 5);
     for round in 1..=2u64 {
         // A contact offers a message, and a neighbour pushes the same one a moment later.
         let id = MessageId::new(2, 1, round);
-        table.feed(1, 9, &[Frame::Have(vec![IdRange::one(id)])]);
-        let sent = table.send(2, "banana");
+        network.feed(1, 9, &[Frame::Have(vec![IdRange::one(id)])]);
+        let sent = network.send(2, "banana");
         assert_eq!(sent, id);
-        table.run(SECOND * 5);
+        network.run(SECOND * 5);
     }
-    let made = table.node(1).status().counters.links_made;
+    let made = network.node(1).status().counters.links_made;
     assert_eq!(made, 0);
 }
 
@@ -398,51 +407,51 @@ fn offer_from_contact_makes_no_link() {
 /// same id, but with its in-flight count reset.
 #[test]
 fn link_id_is_never_reused() {
-    let mut table = Table::with(3, &[(1, 2)], |_| {});
-    table.run(SECOND);
-    table.passes = Box::new(|from, to, _| from != 3 && to != 3);
-    let now = table.now();
-    table.node(1).rewire(now, &[addr(2), addr(3)]);
-    table.run(SECOND / 10);
-    table.send(1, "banana");
+    let mut network = TestNetwork::with(3, &[(1, 2)], |_| {});
+    network.run(SECOND);
+    network.filter = Box::new(|from, to, _| from != 3 && to != 3);
+    let now = network.now();
+    network.node(1).rewire(now, &[addr(2), addr(3)]);
+    network.run(SECOND / 10);
+    network.send(1, "banana");
     for peers in [&[addr(2)][..], &[addr(2), addr(3)]] {
-        let now = table.now();
-        table.node(1).rewire(now, peers);
-        table.run(SECOND / 10);
+        let now = network.now();
+        network.node(1).rewire(now, peers);
+        network.run(SECOND / 10);
     }
-    table.node(1).audit_in_flight().unwrap();
-    table.passes = Box::new(|_, _, _| true);
-    table.run(SECOND * 10);
-    assert_eq!(table.held(3), 1);
-    assert_eq!(table.node(1).in_flight(), 0);
+    network.node(1).audit_in_flight().unwrap();
+    network.filter = Box::new(|_, _, _| true);
+    network.run(SECOND * 10);
+    assert_eq!(network.stored_count(3), 1);
+    assert_eq!(network.node(1).in_flight(), 0);
 }
 
 /// Regression: a neighbour was probed for earlier messages only a second after its first answer.
 #[test]
 fn late_neighbour_is_probed_at_once() {
-    let mut table = Table::with(2, &[(1, 2)], |_| {});
-    table.kill(2);
+    let mut network = TestNetwork::with(2, &[(1, 2)], |_| {});
+    network.kill(2);
     for _ in 0..20 {
-        table.send(1, "banana");
-        table.run(SECOND / 10);
+        network.send(1, "banana");
+        network.run(SECOND / 10);
     }
-    let asked = table.count(|c| c.haves_sent);
+    let asked = network.count(|c| c.haves_sent);
     // The first heartbeat of node 2 reaches node 1; all requests to node 1 are lost.
-    table.start(2, 1, &[1]);
-    table.passes = Box::new(|from, _, frames| {
+    network.start(2, 1, &[1]);
+    network.filter = Box::new(|from, _, frames| {
         from == 1 || frames.iter().all(|frame| matches!(frame, Frame::Beat(_)))
     });
-    table.run(SECOND / 20);
-    assert!(table.count(|c| c.haves_sent) > asked, "{asked}");
+    network.run(SECOND / 20);
+    assert!(network.count(|c| c.haves_sent) > asked, "{asked}");
 }
 
 /// Regression: with nothing in flight, `has_left` was true before `Leave` had been sent.
 #[test]
 fn has_left_waits_for_flush() {
-    let mut table = Table::ring(3);
-    table.run(SECOND);
-    let now = table.now();
-    let node = table.node(1);
+    let mut network = TestNetwork::ring(3);
+    network.run(SECOND);
+    let now = network.now();
+    let node = network.node(1);
     node.leave(now);
     assert!(!node.has_left(now));
     let mut out = Outputs::default();
@@ -455,50 +464,50 @@ fn has_left_waits_for_flush() {
 /// was no longer suspected.
 #[test]
 fn garbage_after_pause_keeps_links_consistent() {
-    let mut table = Table::ring(3);
-    table.run(SECOND);
-    table.passes = Box::new(|_, _, _| false);
-    table.run(SECOND * 3);
-    let mut now = table.now();
+    let mut network = TestNetwork::ring(3);
+    network.run(SECOND);
+    network.filter = Box::new(|_, _, _| false);
+    network.run(SECOND * 3);
+    let mut now = network.now();
     now.monotonic = now.monotonic + SECOND * 60;
-    table.node(1).receive(now, addr(2).addr, b"garbage");
-    table.node(1).take_buffers();
-    table.node(1).audit_links().unwrap();
+    network.node(1).receive(now, addr(2).addr, b"garbage");
+    network.node(1).take_buffers();
+    network.node(1).audit_links().unwrap();
 }
 
 /// Regression: mongering continued for forty rounds, because no partner answered.
 #[test]
 fn mongering_stops_if_partner_evicted_message() {
-    let mut table = Table::with(2, &[(1, 2)], |config| {
+    let mut network = TestNetwork::with(2, &[(1, 2)], |config| {
         let strategy = "mongering".parse().unwrap();
         config.spreading = Spreading { strategy, repair: false, ..Spreading::default() }.into();
         if config.node == NodeId(2) {
             config.limits_mut().messages_max = 1;
         }
     });
-    table.run(SECOND);
-    table.send(1, "evicted");
-    table.send(1, "held");
-    table.run(SECOND * 5);
-    assert_eq!(table.node(1).counters().rumors_sent, 4, "one useful and one redundant copy each");
+    network.run(SECOND);
+    network.send(1, "evicted");
+    network.send(1, "held");
+    network.run(SECOND * 5);
+    assert_eq!(network.node(1).counters().rumors_sent, 4, "one useful and one redundant copy each");
 }
 
 /// Regression: each link request reset the heartbeats to the shortest interval.
 #[test]
 fn retrying_dead_nodes_keeps_link_idle() {
     let ring: Vec<(u32, u32)> = (1..=12).map(|node| (node, node % 12 + 1)).collect();
-    let mut table = Table::with(12, &ring, |config| {
+    let mut network = TestNetwork::with(12, &ring, |config| {
         config.sample = (1..=12).map(addr).filter(|peer| peer.node != config.node).collect();
     });
-    table.run(SECOND * 5);
-    (3..=12).for_each(|node| table.kill(node));
-    table.run(SECOND * 20);
-    let asked = table.count(|counters| counters.links_made);
+    network.run(SECOND * 5);
+    (3..=12).for_each(|node| network.kill(node));
+    network.run(SECOND * 20);
+    let asked = network.count(|counters| counters.links_made);
     for _ in 0..10 {
-        table.sent.clear();
-        table.run(SECOND * 20);
-        let datagrams = table.sent.iter().filter(|(_, to, _)| *to <= 2).count();
+        network.sent.clear();
+        network.run(SECOND * 20);
+        let datagrams = network.sent.iter().filter(|(_, to, _)| *to <= 2).count();
         assert!((20..=2 * 20).contains(&datagrams), "{datagrams} datagrams in 20 s");
     }
-    assert!(table.count(|counters| counters.links_made) > asked);
+    assert!(network.count(|counters| counters.links_made) > asked);
 }

@@ -5,58 +5,59 @@ use std::time::Duration;
 
 use crate::datagram::frame::Frame;
 use crate::inspect::has_frames;
-use crate::testing::table::{MODES, Table, addr};
+use crate::testing::network::{MODES, TestNetwork, addr};
 use crate::*;
 
 const SECOND: Duration = Duration::from_secs(1);
 const MS: Duration = Duration::from_millis(1);
 /// The node number that stands for the eavesdropper's address.
-const EVE: u32 = 66;
+const EAVESDROPPER: u32 = 66;
 
 /// A ring of three nodes whose datagrams are recorded.
-fn recorded_ring(mode: Encryption) -> Table {
-    let mut table = Table::ring(3).secured(mode);
-    table.recorded = Some(Vec::new());
-    table.run(SECOND * 5);
-    table
+fn recorded_ring(mode: Encryption) -> TestNetwork {
+    let mut network = TestNetwork::ring(3).secured(mode);
+    network.recorded = Some(Vec::new());
+    network.run(SECOND * 5);
+    network
 }
 
 /// The datagrams from one node to another, the oldest first.
-fn recording(table: &Table, from: u32, to: u32) -> Vec<Vec<u8>> {
-    let all = table.recorded.as_ref().unwrap().iter();
+fn recording(network: &TestNetwork, from: u32, to: u32) -> Vec<Vec<u8>> {
+    let all = network.recorded.as_ref().unwrap().iter();
     all.filter(|(a, b, _)| (*a, *b) == (from, to)).map(|(.., bytes)| bytes.clone()).collect()
 }
 
-fn state_of(table: &mut Table, node: u32, peer: u32) -> PeerState {
-    table.node(node).peers().iter().find(|seen| seen.node.0 == peer).unwrap().state
+fn state_of(network: &mut TestNetwork, node: u32, peer: u32) -> PeerState {
+    network.node(node).peers().iter().find(|seen| seen.node.0 == peer).unwrap().state
 }
 
-fn addr_of(table: &mut Table, node: u32, peer: u32) -> std::net::SocketAddr {
-    table.node(node).peers().iter().find(|seen| seen.node.0 == peer).unwrap().addr
+fn addr_of(network: &mut TestNetwork, node: u32, peer: u32) -> std::net::SocketAddr {
+    network.node(node).peers().iter().find(|seen| seen.node.0 == peer).unwrap().addr
 }
 
 /// Regression: the neighbour permanently sent its datagrams to the eavesdropper.
 #[test]
 fn replayed_first_datagram_diverts_nothing() {
     for mode in MODES {
-        let mut table = recorded_ring(mode);
-        table.kill(3);
-        table.run(SECOND * 8);
-        table.recorded = Some(Vec::new());
-        table.passes = Box::new(|from, _, _| from != 3);
-        table.start(3, 2, &[1, 2]);
-        table.run(MS * 150);
-        let first = recording(&table, 3, 2).swap_remove(0);
-        table.sent.clear();
-        table.inject(2, EVE, &first);
-        table.run(MS * 10);
-        let to_eve: usize = table.sent.iter().filter(|sent| sent.1 == EVE).map(|sent| sent.2).sum();
+        let mut network = recorded_ring(mode);
+        network.kill(3);
+        network.run(SECOND * 8);
+        network.recorded = Some(Vec::new());
+        network.filter = Box::new(|from, _, _| from != 3);
+        network.start(3, 2, &[1, 2]);
+        network.run(MS * 150);
+        let first = recording(&network, 3, 2).swap_remove(0);
+        network.sent.clear();
+        network.inject(2, EAVESDROPPER, &first);
+        network.run(MS * 10);
+        let to_eve: usize =
+            network.sent.iter().filter(|sent| sent.1 == EAVESDROPPER).map(|sent| sent.2).sum();
         // The replay may cause a reply, but of at most three times its size.
         assert!(to_eve <= 3 * first.len(), "{to_eve} bytes for {}", first.len());
-        table.passes = Box::new(|_, _, _| true);
-        table.run(SECOND);
-        assert_eq!(table.neighbours(2), vec![1, 3]);
-        assert_eq!(addr_of(&mut table, 2, 3), addr(3).addr);
+        network.filter = Box::new(|_, _, _| true);
+        network.run(SECOND);
+        assert_eq!(network.neighbours(2), vec![1, 3]);
+        assert_eq!(addr_of(&mut network, 2, 3), addr(3).addr);
     }
 }
 
@@ -64,17 +65,17 @@ fn replayed_first_datagram_diverts_nothing() {
 #[test]
 fn replays_keep_no_node_alive() {
     for mode in MODES {
-        for from in [3, EVE] {
-            let mut table = recorded_ring(mode);
-            table.kill(3);
-            let recorded = recording(&table, 3, 2);
+        for from in [3, EAVESDROPPER] {
+            let mut network = recorded_ring(mode);
+            network.kill(3);
+            let recorded = recording(&network, 3, 2);
             for (turn, bytes) in recorded.iter().rev().cycle().take(120).enumerate() {
-                table.inject(2, from, bytes);
-                table.run(SECOND / 4);
+                network.inject(2, from, bytes);
+                network.run(SECOND / 4);
                 // Node 3 must be declared dead within 20 turns, which is five seconds.
-                assert!(turn < 20 || state_of(&mut table, 2, 3) == PeerState::Dead);
+                assert!(turn < 20 || state_of(&mut network, 2, 3) == PeerState::Dead);
             }
-            let replayed = table.count(|c| c.dropped_replayed);
+            let replayed = network.count(|c| c.dropped_replayed);
             assert!(replayed > 100, "{replayed}");
         }
     }
@@ -94,62 +95,63 @@ fn lost_datagrams_delay_death_briefly() {
 #[test]
 fn reordered_answer_clears_no_suspicion() {
     for mode in MODES {
-        let mut table = recorded_ring(mode);
+        let mut network = recorded_ring(mode);
         // All gaps in the replay window expire together, on a two-second cycle that starts with the
         // first gap. Opening a gap beforehand keeps the answer's gap open for four seconds.
-        let [_, first] = [0; 2].map(|_| table.sealed(2, 3, &[Frame::Have(vec![])]));
-        table.inject(2, 3, &first);
+        let [_, first] = [0; 2].map(|_| network.sealed(2, 3, &[Frame::Have(vec![])]));
+        network.inject(2, 3, &first);
         let [answer, later] = [Frame::Answer { on_behalf_of: None }, Frame::Have(vec![])]
-            .map(|frame| table.sealed(2, 3, &[frame]));
-        table.inject(2, 3, &later);
-        table.kill(3);
-        table.run(MS * 2_100);
-        assert_eq!(state_of(&mut table, 2, 3), PeerState::Suspected);
-        table.inject(2, 3, &answer);
-        assert_eq!(table.node(2).counters().dropped_replayed, 0, "accepted as a late datagram");
-        assert_eq!(state_of(&mut table, 2, 3), PeerState::Suspected);
+            .map(|frame| network.sealed(2, 3, &[frame]));
+        network.inject(2, 3, &later);
+        network.kill(3);
+        network.run(MS * 2_100);
+        assert_eq!(state_of(&mut network, 2, 3), PeerState::Suspected);
+        network.inject(2, 3, &answer);
+        assert_eq!(network.node(2).counters().dropped_replayed, 0, "accepted as a late datagram");
+        assert_eq!(state_of(&mut network, 2, 3), PeerState::Suspected);
     }
 }
 
 /// The number of half seconds until node 2 declares the killed node 3 dead, with or without replays
 /// of the datagrams that it missed.
 fn steps_until_dead(mode: Encryption, replays: bool) -> usize {
-    let mut table = Table::ring(3).secured(mode);
-    table.recorded = Some(Vec::new());
+    let mut network = TestNetwork::ring(3).secured(mode);
+    network.recorded = Some(Vec::new());
     let mut turn = 0;
-    table.passes = Box::new(move |from, to, _| {
+    network.filter = Box::new(move |from, to, _| {
         turn += u32::from((from, to) == (3, 2));
         (from, to) != (3, 2) || turn % 2 == 0
     });
-    table.run(SECOND * 10);
-    let last = recording(&table, 3, 2).pop().unwrap();
-    table.inject(2, 3, &last);
-    table.kill(3);
-    let replayed = table.count(|c| c.dropped_replayed);
-    let recorded = recording(&table, 3, 2);
+    network.run(SECOND * 10);
+    let last = recording(&network, 3, 2).pop().unwrap();
+    network.inject(2, 3, &last);
+    network.kill(3);
+    let replayed = network.count(|c| c.dropped_replayed);
+    let recorded = recording(&network, 3, 2);
     let mut steps = 0;
-    while state_of(&mut table, 2, 3) != PeerState::Dead {
+    while state_of(&mut network, 2, 3) != PeerState::Dead {
         if replays {
-            table.inject(2, 3, &recorded[recorded.len() - 1 - steps]);
+            network.inject(2, 3, &recorded[recorded.len() - 1 - steps]);
         }
         steps += 1;
-        table.run(SECOND / 2);
+        network.run(SECOND / 2);
     }
-    let counted = steps as u64 - (table.count(|c| c.dropped_replayed) - replayed);
+    let counted = steps as u64 - (network.count(|c| c.dropped_replayed) - replayed);
     assert!(!replays || counted > 0, "some replays were accepted");
     steps
 }
 
 /// Makes the eavesdropper a relay between nodes 1 and 2: each datagram sent to the eavesdropper is
 /// forwarded to the other node, from the eavesdropper's address. Returns the number of datagrams.
-fn forward(table: &mut Table) -> usize {
-    table.run(MS * 20);
-    let to_eve =
-        |(from, to, bytes): &(u32, u32, Vec<u8>)| (*to == EVE).then(|| (*from, bytes.clone()));
-    let passed: Vec<_> = table.recorded.as_ref().unwrap().iter().filter_map(to_eve).collect();
-    table.recorded.as_mut().unwrap().retain(|(_, to, _)| *to != EVE);
+fn forward(network: &mut TestNetwork) -> usize {
+    network.run(MS * 20);
+    let to_eve = |(from, to, bytes): &(u32, u32, Vec<u8>)| {
+        (*to == EAVESDROPPER).then(|| (*from, bytes.clone()))
+    };
+    let passed: Vec<_> = network.recorded.as_ref().unwrap().iter().filter_map(to_eve).collect();
+    network.recorded.as_mut().unwrap().retain(|(_, to, _)| *to != EAVESDROPPER);
     for (from, bytes) in &passed {
-        table.inject(3 - from, EVE, bytes);
+        network.inject(3 - from, EAVESDROPPER, bytes);
     }
     passed.len()
 }
@@ -158,23 +160,24 @@ fn forward(table: &mut Table) -> usize {
 #[test]
 fn link_recovers_from_relayed_handshake() {
     for mode in MODES {
-        let mut table = Table::with_links(2, &[(1, 2)]).secured(mode);
-        table.run(SECOND * 5);
-        table.passes = Box::new(|_, _, _| false);
-        table.recorded = Some(Vec::new());
-        table.run(SECOND * 3);
-        let unseen = recording(&table, 2, 1).into_iter().rfind(|bytes| has_frames(bytes)).unwrap();
-        table.inject(1, EVE, &unseen);
-        let passed: usize = (0..10).map(|_| forward(&mut table)).sum();
+        let mut network = TestNetwork::with_links(2, &[(1, 2)]).secured(mode);
+        network.run(SECOND * 5);
+        network.filter = Box::new(|_, _, _| false);
+        network.recorded = Some(Vec::new());
+        network.run(SECOND * 3);
+        let unseen =
+            recording(&network, 2, 1).into_iter().rfind(|bytes| has_frames(bytes)).unwrap();
+        network.inject(1, EAVESDROPPER, &unseen);
+        let passed: usize = (0..10).map(|_| forward(&mut network)).sum();
         assert!(passed >= 3, "hello, welcome and opening: {passed}");
-        assert_eq!(addr_of(&mut table, 1, 2), addr(EVE).addr, "diverted for now");
-        table.passes = Box::new(|_, _, _| true);
-        table.run(SECOND * 5);
-        assert_eq!(addr_of(&mut table, 1, 2), addr(2).addr);
-        assert_eq!(addr_of(&mut table, 2, 1), addr(1).addr);
-        table.send(1, "banana");
-        table.run(MS * 10);
-        assert_eq!(table.held(2), 1);
+        assert_eq!(addr_of(&mut network, 1, 2), addr(EAVESDROPPER).addr, "diverted for now");
+        network.filter = Box::new(|_, _, _| true);
+        network.run(SECOND * 5);
+        assert_eq!(addr_of(&mut network, 1, 2), addr(2).addr);
+        assert_eq!(addr_of(&mut network, 2, 1), addr(1).addr);
+        network.send(1, "banana");
+        network.run(MS * 10);
+        assert_eq!(network.stored_count(2), 1);
     }
 }
 
@@ -182,20 +185,20 @@ fn link_recovers_from_relayed_handshake() {
 #[test]
 fn old_session_datagram_is_dropped() {
     for mode in MODES {
-        let mut table = Table::with_links(2, &[(1, 2)]).secured(mode);
-        table.run(SECOND * 5);
-        table.recorded = Some(Vec::new());
-        table.passes = Box::new(|_, _, _| false);
-        table.run(SECOND * 10);
-        let unseen = recording(&table, 2, 1);
-        table.passes = Box::new(|_, _, _| true);
-        table.run(SECOND * 600);
-        assert!(table.count(|c| c.sessions_made) > 0, "another session");
-        let received = table.node(1).counters().dropped_session;
+        let mut network = TestNetwork::with_links(2, &[(1, 2)]).secured(mode);
+        network.run(SECOND * 5);
+        network.recorded = Some(Vec::new());
+        network.filter = Box::new(|_, _, _| false);
+        network.run(SECOND * 10);
+        let unseen = recording(&network, 2, 1);
+        network.filter = Box::new(|_, _, _| true);
+        network.run(SECOND * 600);
+        assert!(network.count(|c| c.sessions_made) > 0, "another session");
+        let received = network.node(1).counters().dropped_session;
         for bytes in &unseen {
-            table.inject(1, 2, bytes);
+            network.inject(1, 2, bytes);
         }
-        let dropped = table.node(1).counters().dropped_session - received;
+        let dropped = network.node(1).counters().dropped_session - received;
         assert_eq!(dropped, unseen.iter().filter(|bytes| has_frames(bytes)).count() as u64);
     }
 }
@@ -205,21 +208,21 @@ fn old_session_datagram_is_dropped() {
 fn replays_do_not_suppress_hellos() {
     for mode in MODES {
         let hellos = |injected: bool| {
-            let mut table = Table::with_links(2, &[(1, 2)]).secured(mode);
-            table.run(SECOND * 5);
-            table.passes = Box::new(|_, _, _| false);
-            table.recorded = Some(Vec::new());
-            table.run(SECOND * 3);
+            let mut network = TestNetwork::with_links(2, &[(1, 2)]).secured(mode);
+            network.run(SECOND * 5);
+            network.filter = Box::new(|_, _, _| false);
+            network.recorded = Some(Vec::new());
+            network.run(SECOND * 3);
             let unseen =
-                recording(&table, 2, 1).into_iter().rfind(|bytes| has_frames(bytes)).unwrap();
-            table.recorded = Some(Vec::new());
+                recording(&network, 2, 1).into_iter().rfind(|bytes| has_frames(bytes)).unwrap();
+            network.recorded = Some(Vec::new());
             for _ in 0..10 {
                 if injected {
-                    table.inject(1, EVE, &unseen);
+                    network.inject(1, EAVESDROPPER, &unseen);
                 }
-                table.run(MS * 100);
+                network.run(MS * 100);
             }
-            let to_node = recording(&table, 1, 2);
+            let to_node = recording(&network, 1, 2);
             to_node.iter().filter(|bytes| !has_frames(bytes)).count()
         };
         let baseline = hellos(false);
@@ -232,59 +235,59 @@ fn replays_do_not_suppress_hellos() {
 #[test]
 fn replayed_unlink_is_ignored() {
     for mode in MODES {
-        let mut table =
-            Table::with_links(4, &[(1, 2), (2, 3), (3, 4), (4, 1), (1, 3)]).secured(mode);
-        table.recorded = Some(Vec::new());
-        table.run(SECOND * 2);
-        let now = table.now();
-        table.node(1).rewire(now, &[2, 4].map(addr));
-        table.run(SECOND * 5);
-        assert_eq!(table.neighbours(3), vec![2, 4]);
-        let now = table.now();
-        table.node(1).link(now, &[addr(3)]);
-        table.run(SECOND * 15);
-        assert_eq!(table.neighbours(3), vec![1, 2, 4]);
-        let recorded = table.recorded.take().unwrap();
+        let mut network =
+            TestNetwork::with_links(4, &[(1, 2), (2, 3), (3, 4), (4, 1), (1, 3)]).secured(mode);
+        network.recorded = Some(Vec::new());
+        network.run(SECOND * 2);
+        let now = network.now();
+        network.node(1).rewire(now, &[2, 4].map(addr));
+        network.run(SECOND * 5);
+        assert_eq!(network.neighbours(3), vec![2, 4]);
+        let now = network.now();
+        network.node(1).link(now, &[addr(3)]);
+        network.run(SECOND * 15);
+        assert_eq!(network.neighbours(3), vec![1, 2, 4]);
+        let recorded = network.recorded.take().unwrap();
         for (from, to, bytes) in &recorded {
-            table.inject(*to, *from, bytes);
-            table.inject(*to, EVE, bytes);
+            network.inject(*to, *from, bytes);
+            network.inject(*to, EAVESDROPPER, bytes);
         }
-        table.run(SECOND * 5);
-        assert_eq!(table.neighbours(3), vec![1, 2, 4]);
-        assert_eq!(table.count(|c| c.links_dropped), 2, "by the command, at both ends");
+        network.run(SECOND * 5);
+        assert_eq!(network.neighbours(3), vec![1, 2, 4]);
+        assert_eq!(network.count(|c| c.links_dropped), 2, "by the command, at both ends");
     }
 }
 
 /// Delivery takes three datagrams: the hello, the welcome, and the message.
 #[test]
 fn handshake_adds_one_round_trip() {
-    let mut table = Table::with(2, &[(1, 2)], |config| config.launch = None);
-    table.send(1, "banana");
-    table.run(MS * 2);
-    assert_eq!(table.held(2), 0);
-    table.run(MS);
-    assert_eq!(table.held(2), 1);
+    let mut network = TestNetwork::with(2, &[(1, 2)], |config| config.launch = None);
+    network.send(1, "banana");
+    network.run(MS * 2);
+    assert_eq!(network.stored_count(2), 0);
+    network.run(MS);
+    assert_eq!(network.stored_count(2), 1);
 }
 
 #[test]
 fn shared_launch_needs_no_handshake() {
-    let mut table = Table::with_links(2, &[(1, 2)]);
-    table.send(1, "banana");
-    table.run(MS);
-    assert_eq!(table.held(2), 1);
-    assert_eq!(table.count(|c| c.hellos_sent), 0);
+    let mut network = TestNetwork::with_links(2, &[(1, 2)]);
+    network.send(1, "banana");
+    network.run(MS);
+    assert_eq!(network.stored_count(2), 1);
+    assert_eq!(network.count(|c| c.hellos_sent), 0);
 }
 
 #[test]
 fn simultaneous_hellos_succeed() {
-    let mut table = Table::with(2, &[(1, 2)], |config| config.launch = None);
-    table.send(1, "banana");
-    table.send(2, "apple");
-    table.run(MS * 3);
-    assert_eq!((table.held(1), table.held(2)), (2, 2));
-    assert_eq!(table.count(|c| c.sessions_made), 4);
-    table.run(SECOND * 60);
-    let made = table.count(|c| c.sessions_made);
+    let mut network = TestNetwork::with(2, &[(1, 2)], |config| config.launch = None);
+    network.send(1, "banana");
+    network.send(2, "apple");
+    network.run(MS * 3);
+    assert_eq!((network.stored_count(1), network.stored_count(2)), (2, 2));
+    assert_eq!(network.count(|c| c.sessions_made), 4);
+    network.run(SECOND * 60);
+    let made = network.count(|c| c.sessions_made);
     assert_eq!(made, 4, "the sessions are kept");
 }
 
@@ -292,34 +295,35 @@ fn simultaneous_hellos_succeed() {
 #[test]
 fn address_change_loses_nothing() {
     for mode in MODES {
-        let mut table = Table::ring(3).secured(mode);
-        table.run(SECOND * 5);
-        table.homes[2] = addr(13).addr;
-        table.send(3, "banana");
-        table.run(MS * 10);
-        assert_eq!([1, 2].map(|node| addr_of(&mut table, node, 3)), [addr(13).addr; 2]);
-        table.send(1, "apple");
-        table.run(SECOND);
-        assert_eq!([1, 2, 3].map(|node| table.held(node)), [2; 3]);
-        table.run(SECOND * 10);
-        assert_eq!(table.count(|c| c.peers_suspected), 0);
+        let mut network = TestNetwork::ring(3).secured(mode);
+        network.run(SECOND * 5);
+        network.addresses[2] = addr(13).addr;
+        network.send(3, "banana");
+        network.run(MS * 10);
+        assert_eq!([1, 2].map(|node| addr_of(&mut network, node, 3)), [addr(13).addr; 2]);
+        network.send(1, "apple");
+        network.run(SECOND);
+        assert_eq!([1, 2, 3].map(|node| network.stored_count(node)), [2; 3]);
+        network.run(SECOND * 10);
+        assert_eq!(network.count(|c| c.peers_suspected), 0);
     }
 }
 
 #[test]
 fn immediate_leave_is_announced() {
     for mode in MODES {
-        let mut table =
-            Table::with(3, &[(1, 2), (2, 3), (3, 1)], |config| config.launch = None).secured(mode);
-        let now = table.now();
-        table.node(3).leave(now);
-        table.run(MS);
-        let now = table.now();
-        assert!(!table.node(3).has_left(now), "Leave waits for a session");
-        table.run(MS * 50);
-        let now = table.now();
-        assert!(table.node(3).has_left(now));
-        assert_eq!(table.count_events(|_, event| matches!(event, Event::PeerLeft { .. })), 2);
+        let mut network =
+            TestNetwork::with(3, &[(1, 2), (2, 3), (3, 1)], |config| config.launch = None)
+                .secured(mode);
+        let now = network.now();
+        network.node(3).leave(now);
+        network.run(MS);
+        let now = network.now();
+        assert!(!network.node(3).has_left(now), "Leave waits for a session");
+        network.run(MS * 50);
+        let now = network.now();
+        assert!(network.node(3).has_left(now));
+        assert_eq!(network.count_events(|_, event| matches!(event, Event::PeerLeft { .. })), 2);
     }
 }
 
@@ -327,27 +331,27 @@ fn immediate_leave_is_announced() {
 #[test]
 fn resumed_node_accepts_buffered_datagrams() {
     for mode in MODES {
-        let mut table = Table::ring(3).secured(mode);
-        table.run(SECOND * 5);
-        let paused = table.nodes[2].take();
-        table.recorded = Some(Vec::new());
+        let mut network = TestNetwork::ring(3).secured(mode);
+        network.run(SECOND * 5);
+        let paused = network.nodes[2].take();
+        network.recorded = Some(Vec::new());
         for _ in 0..20 {
-            table.send(1, "banana");
-            table.run(SECOND / 10);
+            network.send(1, "banana");
+            network.run(SECOND / 10);
         }
-        table.run(SECOND * 28);
-        table.nodes[2] = paused;
+        network.run(SECOND * 28);
+        network.nodes[2] = paused;
         // Before the buffer is read, a link to an unknown peer adds an entry to the session table.
-        let now = table.now();
-        table.node(3).link(now, &[addr(9)]);
-        table.flush_all();
-        for (from, to, bytes) in table.recorded.take().unwrap() {
+        let now = network.now();
+        network.node(3).link(now, &[addr(9)]);
+        network.flush_all();
+        for (from, to, bytes) in network.recorded.take().unwrap() {
             if to == 3 {
-                table.inject(3, from, &bytes);
+                network.inject(3, from, &bytes);
             }
         }
-        assert_eq!(table.held(3), 20);
-        table.run(SECOND * 5);
-        assert_eq!(table.neighbours(3), vec![1, 2]);
+        assert_eq!(network.stored_count(3), 20);
+        network.run(SECOND * 5);
+        assert_eq!(network.neighbours(3), vec![1, 2]);
     }
 }

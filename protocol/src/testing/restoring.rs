@@ -5,7 +5,7 @@ use std::time::Duration;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
-use crate::testing::table::Table;
+use crate::testing::network::TestNetwork;
 use crate::{Item, Now, RestoreError, StartAt, Wall};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -19,58 +19,59 @@ struct Saved {
 }
 
 impl Saved {
-    fn of(table: &mut Table) -> Self {
-        let node = table.node(1);
+    fn of(network: &mut TestNetwork) -> Self {
+        let node = network.node(1);
         let messages = node.stored().map(|index| node.save_message(index).unwrap()).collect();
         Self { evicted: node.save_evicted(), first: node.stored().start, messages }
     }
 
     /// Restarts node 1 of a pair with these bytes.
-    fn restore(&self, table: &mut Table) -> Result<(), RestoreError> {
-        table.start(1, 2, &[2]);
-        let (now, messages) = (table.now(), self.messages.iter().map(|bytes| (bytes, false)));
-        table.node(1).restore(now, Some(&self.evicted), self.first, messages)
+    fn restore(&self, network: &mut TestNetwork) -> Result<(), RestoreError> {
+        network.start(1, 2, &[2]);
+        let (now, messages) = (network.now(), self.messages.iter().map(|bytes| (bytes, false)));
+        network.node(1).restore(now, Some(&self.evicted), self.first, messages)
     }
 }
 
 /// Two nodes that have each evicted two messages and hold four. The four come from both nodes, and
 /// vary in topic and in how far their timestamp is ahead of the sender's clock. One is large.
-fn pair_with_history() -> Table {
-    let mut table = Table::with(2, &[(1, 2)], |config| config.limits_mut().messages_max = 4);
-    table.run(SECOND);
-    let now = table.now();
-    table.node(2).send(Now { wall: Wall(1 << 60), ..now }, b"ahead", 1).unwrap();
+fn pair_with_history() -> TestNetwork {
+    let mut network =
+        TestNetwork::with(2, &[(1, 2)], |config| config.limits_mut().messages_max = 4);
+    network.run(SECOND);
+    let now = network.now();
+    network.node(2).send(Now { wall: Wall(1 << 60), ..now }, b"ahead", 1).unwrap();
     let large = "x".repeat(2_000);
     for (node, topic, text) in
         [(1, "", "a"), (2, "", "b"), (1, "t", "c"), (2, "t", &large), (1, "", "d")]
     {
-        table.run(SECOND);
-        table.send_on(node, topic, text);
+        network.run(SECOND);
+        network.send_on(node, topic, text);
     }
-    table.run(SECOND);
-    table
+    network.run(SECOND);
+    network
 }
 
 #[test]
 fn restore_preserves_items_and_clock() {
     for first in [2, 1 << 40] {
-        let mut table = pair_with_history();
-        let before = table.read(1, StartAt::Beginning);
-        let saved = Saved { first, ..Saved::of(&mut table) };
-        saved.restore(&mut table).unwrap();
-        assert_eq!((before.len(), table.read(1, StartAt::Beginning)), (6, before));
-        assert_eq!(table.node(1).stored(), first..first + 4);
+        let mut network = pair_with_history();
+        let before = network.read(1, StartAt::Beginning);
+        let saved = Saved { first, ..Saved::of(&mut network) };
+        saved.restore(&mut network).unwrap();
+        assert_eq!((before.len(), network.read(1, StartAt::Beginning)), (6, before));
+        assert_eq!(network.node(1).stored(), first..first + 4);
 
-        let id = table.send(1, "later");
-        table.run(SECOND * 15);
-        let last = table.read(2, StartAt::Beginning).pop();
+        let id = network.send(1, "later");
+        network.run(SECOND * 15);
+        let last = network.read(2, StartAt::Beginning).pop();
         assert!(matches!(last, Some(Item::Message(it)) if it.id == id && it.stamp.time > 1 << 60));
         assert_eq!(
-            (table.node(1).unshared().count(), table.node(1).delivery_status().gaps),
+            (network.node(1).unshared().count(), network.node(1).delivery_status().gaps),
             (0, 0)
         );
-        let now = table.now();
-        let again = table.node(1).restore(now, None, 0, [(&saved.messages[0], false)]);
+        let now = network.now();
+        let again = network.node(1).restore(now, None, 0, [(&saved.messages[0], false)]);
         assert_eq!(again, Err(RestoreError::NotEmpty));
     }
 }
@@ -100,17 +101,17 @@ fn damaged_state_is_refused_or_harmless() {
                 _ => bytes[at..end].fill(rng.random()),
             }
         }
-        let mut table = Table::with_links(2, &[(1, 2)]);
-        let is_restored = saved.restore(&mut table).is_ok();
+        let mut network = TestNetwork::with_links(2, &[(1, 2)]);
+        let is_restored = saved.restore(&mut network).is_ok();
         outcomes[usize::from(is_restored)] += 1;
         if is_restored {
-            let id = table.send(1, "later");
-            table.run(SECOND * 12);
-            assert!(table.node(2).holds(id), "seed {seed}");
+            let id = network.send(1, "later");
+            network.run(SECOND * 12);
+            assert!(network.node(2).holds(id), "seed {seed}");
             for start in [StartAt::Beginning, StartAt::Now] {
-                table.read(1, start);
+                network.read(1, start);
             }
-            assert_eq!(table.node(1).audit(), Ok(()), "seed {seed}");
+            assert_eq!(network.node(1).audit(), Ok(()), "seed {seed}");
         }
     }
     assert!(outcomes.iter().all(|count| *count > 100), "{outcomes:?}");

@@ -10,9 +10,9 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use super::table::{Table, addr};
-use crate::datagram::frame::{Beat, Frame, Neighbours, Offer, Page, Rumor, Summary};
-use crate::ids::set::{Account, IdRange};
+use super::network::{TestNetwork, addr};
+use crate::datagram::frame::{Frame, Heartbeat, Neighbours, Offer, Page, Rumor, Summary};
+use crate::ids::set::{Checksum, IdRange};
 use crate::inspect;
 use crate::{Config, Counters, Event, MessageId, Node, NodeId, PeerState, Wall};
 
@@ -45,7 +45,7 @@ type Sent = Vec<(u32, Frame<'static>)>;
 
 /// The node under test, node 1. It has sessions with nodes 2 to 9, which do not run.
 struct Fixture {
-    table: Table,
+    network: TestNetwork,
     /// The peers that send heartbeats while time passes.
     beating: Vec<u32>,
 }
@@ -54,15 +54,15 @@ impl Fixture {
     /// A node that has not heard from its neighbours yet.
     fn started(neighbours: &[u32], change: impl Fn(&mut Config)) -> Self {
         let links: Vec<(u32, u32)> = neighbours.iter().map(|node| (1, *node)).collect();
-        let mut table = Table::with(9, &links, |config| {
+        let mut network = TestNetwork::with(9, &links, |config| {
             config.timing_mut().shuffle_interval = Duration::from_secs(1 << 20);
             change(config);
         });
         for node in 2..=9 {
-            table.kill(node);
-            table.sealed(1, node, &[PROBE]);
+            network.kill(node);
+            network.sealed(1, node, &[PROBE]);
         }
-        let mut fixture = Self { table, beating: Vec::new() };
+        let mut fixture = Self { network, beating: Vec::new() };
         fixture.wait(0);
         fixture
     }
@@ -80,7 +80,7 @@ impl Fixture {
     }
 
     fn node(&mut self) -> &mut Node {
-        self.table.node(1)
+        self.network.node(1)
     }
 
     fn counters(&mut self) -> Counters {
@@ -93,8 +93,8 @@ impl Fixture {
 
     /// Delivers a frame, and returns what the node sends.
     fn receive(&mut self, from: u32, frame: Frame<'_>) -> Sent {
-        self.table.feed(1, from, &[frame]);
-        self.table.flush_all();
+        self.network.feed(1, from, &[frame]);
+        self.network.flush_all();
         self.take_sent()
     }
 
@@ -117,7 +117,7 @@ impl Fixture {
 
     /// Gives the node an RTT sample for a neighbour.
     fn learn_round_trip(&mut self, from: u32, millis: u32) {
-        let stamp = crate::time::round_trip::timestamp(self.table.now - MS * millis);
+        let stamp = crate::time::round_trip::timestamp(self.network.now - MS * millis);
         self.receive(from, Frame::Echo(stamp));
     }
 
@@ -125,10 +125,10 @@ impl Fixture {
     fn wait(&mut self, mut millis: u32) -> Sent {
         loop {
             for node in &self.beating {
-                self.table.feed(1, *node, &[beat(false, Some(0))]);
+                self.network.feed(1, *node, &[heartbeat(false, Some(0))]);
             }
             let step = millis.min(500);
-            self.table.run(MS * step);
+            self.network.run(MS * step);
             millis -= step;
             if millis == 0 {
                 return self.take_sent();
@@ -140,7 +140,7 @@ impl Fixture {
         let frames = |(_, to, bytes): (u32, u32, Vec<u8>)| {
             inspect::parse(bytes.leak()).unwrap().1.into_iter().map(move |frame| (to, frame))
         };
-        self.table.recorded.replace(Vec::new()).into_iter().flatten().flat_map(frames).collect()
+        self.network.recorded.replace(Vec::new()).into_iter().flatten().flat_map(frames).collect()
     }
 }
 
@@ -156,8 +156,8 @@ fn ids(numbers: RangeInclusive<u64>) -> Vec<IdRange> {
 
 /// A heartbeat. `asking` requests a link, and `heard` is how many milliseconds ago the sender last
 /// heard the node under test.
-fn beat(asking: bool, heard: Option<u32>) -> Frame<'static> {
-    Frame::Beat(Beat { asking, version: 0, seen: 0, heard })
+fn heartbeat(asking: bool, heard: Option<u32>) -> Frame<'static> {
+    Frame::Beat(Heartbeat { asking, version: 0, seen: 0, heard })
 }
 
 /// A neighbour list. `spare` says that the sender has a link to spare.
@@ -168,7 +168,7 @@ fn links(nodes: &[u32], spare: bool) -> Frame<'static> {
 
 /// The summary of a node that knows one message.
 fn knows(sequence: u64) -> Summary {
-    Summary { account: Account::of(id(sequence)), recent: Vec::new() }
+    Summary { checksum: Checksum::of(id(sequence)), recent: Vec::new() }
 }
 
 /// The page of a listing that covers every id.

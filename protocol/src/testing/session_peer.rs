@@ -27,7 +27,7 @@ impl SessionPeer {
     /// Returns a hello datagram, which requests a session.
     pub(crate) fn hello(&mut self, now: Monotonic, to: PeerAddr) -> Vec<u8> {
         let (mut counters, mut out) = (Recorded::default(), Outputs::default());
-        self.sessions.say_hello(&self.config, now, to, 0, None, &mut counters);
+        self.sessions.queue_hello(&self.config, now, to, 0, None, &mut counters);
         self.sessions.flush(&self.config, &mut out, &mut counters);
         out.bytes
     }

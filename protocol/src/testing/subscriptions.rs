@@ -4,18 +4,18 @@
 use std::time::Duration;
 
 use crate::datagram::frame::{Frame, Page, Ranges, Summary};
-use crate::ids::set::{Account, IdRange};
-use crate::testing::table::Table;
+use crate::ids::set::{Checksum, IdRange};
+use crate::testing::network::TestNetwork;
 use crate::{Cursor, DeliveryOptions, Item, MessageId, Now, StartAt, Wall};
 
 const SECOND: Duration = Duration::from_secs(1);
 
 /// Two linked nodes that retain `messages_max` messages.
-fn pair(messages_max: usize) -> Table {
-    let mut table =
-        Table::with(2, &[(1, 2)], |config| config.limits_mut().messages_max = messages_max);
-    table.run(SECOND);
-    table
+fn pair(messages_max: usize) -> TestNetwork {
+    let mut network =
+        TestNetwork::with(2, &[(1, 2)], |config| config.limits_mut().messages_max = messages_max);
+    network.run(SECOND);
+    network
 }
 
 /// The payloads, and the sequence numbers of the gaps.
@@ -54,86 +54,90 @@ fn stale_cursor_skips_nothing() {
 
 #[test]
 fn start_now_yields_only_later_messages() {
-    let mut table = pair(2);
+    let mut network = pair(2);
     for text in ["a", "b", "c"] {
-        table.send(1, text);
+        network.send(1, text);
     }
-    let (mut subscription, now) = (table.node(1).subscribe(None, StartAt::Now), table.now());
-    table.send(1, "d");
-    let first = table.node(1).read(now, &mut subscription);
+    let (mut subscription, now) = (network.node(1).subscribe(None, StartAt::Now), network.now());
+    network.send(1, "d");
+    let first = network.node(1).read(now, &mut subscription);
     assert_eq!(first.items, []);
-    let second = table.node(1).read(now, &mut subscription);
+    let second = network.node(1).read(now, &mut subscription);
     assert!(matches!(&second.items[..], [Item::Message(it)] if it.payload == b"d" && !it.replayed));
-    assert!(table.node(1).read(now, &mut subscription).is_empty());
-    assert_eq!(shown(&table.read(1, StartAt::Cursor(first.skipped.into()))), ["d"]);
-    assert_eq!(shown(&table.read(1, StartAt::Beginning)), ["1..=2", "c", "d"]);
+    assert!(network.node(1).read(now, &mut subscription).is_empty());
+    assert_eq!(shown(&network.read(1, StartAt::Cursor(first.skipped.into()))), ["d"]);
+    assert_eq!(shown(&network.read(1, StartAt::Beginning)), ["1..=2", "c", "d"]);
 }
 
 #[test]
 fn skipped_positions_prevent_false_gaps() {
-    let mut table = pair(3);
+    let mut network = pair(3);
     let ids = [("other", "a"), ("cache", "b"), ("other", "c")]
-        .map(|(topic, text)| table.send_on(1, topic, text));
-    let (now, node) = (table.now(), table.node(1));
+        .map(|(topic, text)| network.send_on(1, topic, text));
+    let (now, node) = (network.now(), network.node(1));
     let batch = node.read(now, &mut node.subscribe("cache".parse().ok(), StartAt::Beginning));
     assert_eq!(shown(&batch.items), ["b"]);
     assert_eq!(batch.skipped.iter().map(|it| it.id).collect::<Vec<_>>(), [ids[2]]);
 
     for text in ["d", "e", "f"] {
-        table.send_on(1, "cache", text);
+        network.send_on(1, "cache", text);
     }
     let mut cursor = cursor_after(&batch.items);
-    assert_eq!(shown(&table.read(1, StartAt::Cursor(cursor.clone()))), ["3..=3", "d", "e", "f"]);
+    assert_eq!(shown(&network.read(1, StartAt::Cursor(cursor.clone()))), ["3..=3", "d", "e", "f"]);
     cursor.extend(batch.skipped);
-    assert_eq!(shown(&table.read(1, StartAt::Cursor(cursor))), ["d", "e", "f"]);
+    assert_eq!(shown(&network.read(1, StartAt::Cursor(cursor))), ["d", "e", "f"]);
 }
 
 /// Feeds node 1 a listing that names node 9's first message as evicted, and returns the number of
 /// gaps that node 1 then reports.
-fn gaps_after_a_listing(account: Account) -> u64 {
-    let mut table = pair(100);
+fn gaps_after_a_listing(checksum: Checksum) -> u64 {
+    let mut network = pair(100);
     let page = Page { first: MessageId::new(0, 0, 0), end: None };
     let gone = vec![IdRange::one(MessageId::new(9, 1, 1))];
-    let summary = Summary { account, recent: Vec::new() };
-    table.feed(1, 2, &[Frame::Ranges(Box::new(Ranges { summary, page, held: Vec::new(), gone }))]);
-    table.run(SECOND * 20);
-    table.node(1).delivery_status().gaps
+    let summary = Summary { checksum, recent: Vec::new() };
+    network.feed(
+        1,
+        2,
+        &[Frame::Ranges(Box::new(Ranges { summary, page, held: Vec::new(), gone }))],
+    );
+    network.run(SECOND * 20);
+    network.node(1).delivery_status().gaps
 }
 
 #[test]
 fn peer_eviction_causes_gap() {
-    assert_eq!(gaps_after_a_listing(Account::of(MessageId::new(9, 1, 1))), 1);
-    assert_eq!(gaps_after_a_listing(Account::default()), 0);
+    assert_eq!(gaps_after_a_listing(Checksum::of(MessageId::new(9, 1, 1))), 1);
+    assert_eq!(gaps_after_a_listing(Checksum::default()), 0);
 }
 
 #[test]
 fn clock_step_back_expires_nothing() {
-    let mut table = pair(100);
-    table.run(SECOND * 10);
-    let (now, mut options) = (table.now(), DeliveryOptions::default());
+    let mut network = pair(100);
+    network.run(SECOND * 10);
+    let (now, mut options) = (network.now(), DeliveryOptions::default());
     options.retention_age = Some(SECOND);
-    table.node(1).set_delivery(now, options);
-    table.node(1).tick(now);
-    let id = table.node(1).send(Now { wall: Wall(1), ..now }, b"banana", 1).unwrap();
-    assert!(table.node(1).holds(id));
+    network.node(1).set_delivery(now, options);
+    network.node(1).tick(now);
+    let id = network.node(1).send(Now { wall: Wall(1), ..now }, b"banana", 1).unwrap();
+    assert!(network.node(1).holds(id));
 }
 
 /// Starts node 2 with a subscription from now, a second before its network is up. Node 1 sends
 /// "new" during that second. Returns what the subscription yields.
-fn read_with_late_network(table: &mut Table) -> Vec<String> {
-    table.run(SECOND * 3);
-    table.start(2, 100, &[1]);
-    let mut subscription = table.node(2).subscribe(None, StartAt::Now);
-    table.passes = Box::new(|_, _, _| false);
-    table.run(SECOND / 2);
-    table.send(1, "new");
-    table.run(SECOND / 2);
-    table.passes = Box::new(|_, _, _| true);
+fn read_with_late_network(network: &mut TestNetwork) -> Vec<String> {
+    network.run(SECOND * 3);
+    network.start(2, 100, &[1]);
+    let mut subscription = network.node(2).subscribe(None, StartAt::Now);
+    network.filter = Box::new(|_, _, _| false);
+    network.run(SECOND / 2);
+    network.send(1, "new");
+    network.run(SECOND / 2);
+    network.filter = Box::new(|_, _, _| true);
     let mut items = Vec::new();
     for _ in 0..100 {
-        table.run(SECOND / 5);
-        let now = table.now();
-        items.extend(table.node(2).read(now, &mut subscription).items);
+        network.run(SECOND / 5);
+        let now = network.now();
+        items.extend(network.node(2).read(now, &mut subscription).items);
     }
     shown(&items)
 }
@@ -141,65 +145,65 @@ fn read_with_late_network(table: &mut Table) -> Vec<String> {
 #[test]
 fn start_now_skips_late_history_whatever_its_clock() {
     for wall in [Wall(1), Wall(1 << 60)] {
-        let mut table = pair(1_000);
-        let now = Now { wall, ..table.now() };
+        let mut network = pair(1_000);
+        let now = Now { wall, ..network.now() };
         for _ in 0..500 {
-            table.node(1).send_anyway(now, b"old", 1).unwrap();
+            network.node(1).send_anyway(now, b"old", 1).unwrap();
         }
-        assert_eq!(read_with_late_network(&mut table), ["new"]);
-        assert_eq!(table.held(2), 501);
+        assert_eq!(read_with_late_network(&mut network), ["new"]);
+        assert_eq!(network.stored_count(2), 501);
     }
 }
 
 #[test]
 fn start_now_skips_gaps_from_before() {
     for is_restored in [false, true] {
-        let mut table = pair(1);
+        let mut network = pair(1);
         for incarnation in 2..40 {
-            table.start(2, incarnation, &[1]);
-            table.send(2, "old");
-            table.run(SECOND);
+            network.start(2, incarnation, &[1]);
+            network.send(2, "old");
+            network.run(SECOND);
         }
-        table.send(1, "old");
-        table.run(SECOND * 3);
+        network.send(1, "old");
+        network.run(SECOND * 3);
         if is_restored {
-            let node = table.node(1);
+            let node = network.node(1);
             let (evicted, first) = (node.save_evicted(), node.stored().start);
             let saved = [(node.save_message(first).unwrap(), false)];
-            table.start(1, 2, &[2]);
-            let now = table.now();
-            table.node(1).restore(now, Some(&evicted), first, saved).unwrap();
+            network.start(1, 2, &[2]);
+            let now = network.now();
+            network.node(1).restore(now, Some(&evicted), first, saved).unwrap();
         }
-        table.kill(2);
-        assert_eq!(read_with_late_network(&mut table), ["new"]);
-        assert!(table.node(2).delivery_status().gaps >= 38);
+        network.kill(2);
+        assert_eq!(read_with_late_network(&mut network), ["new"]);
+        assert!(network.node(2).delivery_status().gaps >= 38);
     }
 }
 
 #[test]
 fn start_now_reports_gaps_from_after() {
-    let mut table = pair(1);
-    let mut subscription = table.node(2).subscribe(None, StartAt::Now);
-    table.passes = Box::new(|_, _, _| false);
-    table.send(1, "a");
-    table.send(1, "b");
-    table.run(SECOND * 3);
-    table.passes = Box::new(|_, _, _| true);
-    table.run(SECOND * 20);
-    let now = table.now();
-    assert_eq!(shown(&table.node(2).read(now, &mut subscription).items), ["1..=1", "b"]);
+    let mut network = pair(1);
+    let mut subscription = network.node(2).subscribe(None, StartAt::Now);
+    network.filter = Box::new(|_, _, _| false);
+    network.send(1, "a");
+    network.send(1, "b");
+    network.run(SECOND * 3);
+    network.filter = Box::new(|_, _, _| true);
+    network.run(SECOND * 20);
+    let now = network.now();
+    assert_eq!(shown(&network.node(2).read(now, &mut subscription).items), ["1..=1", "b"]);
 }
 
 #[test]
 fn clock_jump_during_restart_skips_nothing() {
-    let mut table = pair(100);
-    let mut subscription = table.node(2).subscribe(None, StartAt::Now);
-    table.send(1, "new");
-    let saved = [(table.node(1).save_message(0).unwrap(), false)];
-    table.start(1, 2, &[2]);
-    let ahead = Now { wall: Wall(1 << 60), ..table.now() };
-    table.node(1).restore(ahead, None, 0, saved).unwrap();
-    table.run(SECOND * 10);
-    let now = table.now();
-    assert_eq!(shown(&table.node(2).read(now, &mut subscription).items), ["new"]);
+    let mut network = pair(100);
+    let mut subscription = network.node(2).subscribe(None, StartAt::Now);
+    network.send(1, "new");
+    let saved = [(network.node(1).save_message(0).unwrap(), false)];
+    network.start(1, 2, &[2]);
+    let ahead = Now { wall: Wall(1 << 60), ..network.now() };
+    network.node(1).restore(ahead, None, 0, saved).unwrap();
+    network.run(SECOND * 10);
+    let now = network.now();
+    assert_eq!(shown(&network.node(2).read(now, &mut subscription).items), ["new"]);
 }

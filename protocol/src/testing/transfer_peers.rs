@@ -10,7 +10,7 @@ use crate::capabilities;
 use crate::datagram::codec;
 use crate::datagram::extension::{Extension, QUERIES, SUPPORTED};
 use crate::datagram::frame::Frame;
-use crate::datagram::outbox::is_near;
+use crate::datagram::outbox::is_loopback;
 use crate::datagram::transfer::{
     CHUNK_BYTES, Chunk, ChunkRange, Manifest, PacketAck, TransferFrame,
 };
@@ -85,7 +85,7 @@ impl TransferPeers {
                 Frame::Timestamp(stamp) => Some(Prompt::Timestamp(*stamp)),
                 // These are the kinds of the transfer frames.
                 Frame::Extension { kind: kind @ 3..=10, body } => {
-                    let fits = is_near(to) || datagram.len() <= REMOTE_BYTES_MAX;
+                    let fits = is_loopback(to) || datagram.len() <= REMOTE_BYTES_MAX;
                     assert!(fits, "{} bytes with extension {kind} for {to}", datagram.len());
                     let frame = TransferFrame::decode(NodeId(ME), *kind, body);
                     self.on_transfer_frame(node, frame.expect("the node's frames are valid"))

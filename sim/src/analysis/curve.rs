@@ -37,15 +37,15 @@ impl Scale {
     #[must_use]
     pub fn of(groups: &[Vec<&Measured>]) -> Self {
         let sorted_rises = |runs: &Vec<&Measured>| -> Vec<Duration> {
-            let times = runs.iter().flat_map(|run| rises(run)).filter(|time| !time.is_zero());
+            let times = runs.iter().flat_map(|run| step_times(run)).filter(|time| !time.is_zero());
             times.collect::<BTreeSet<_>>().into_iter().collect()
         };
-        let rises: Vec<Vec<Duration>> = groups.iter().map(sorted_rises).collect();
+        let step_times: Vec<Vec<Duration>> = groups.iter().map(sorted_rises).collect();
         let last_rises =
-            || rises.iter().filter_map(|times| times.last()).map(Duration::as_secs_f64);
+            || step_times.iter().filter_map(|times| times.last()).map(Duration::as_secs_f64);
         let end = last_rises().fold(0.0, f64::max);
         let is_log = end > last_rises().fold(end, f64::min) * LINEAR_RATIO_MAX;
-        let first_rises = || rises.iter().filter_map(|times| times.first().copied());
+        let first_rises = || step_times.iter().filter_map(|times| times.first().copied());
         let start =
             if is_log { first_rises().min().unwrap_or_default() / 2 } else { Duration::ZERO };
         // The time at a fraction of the axis's length.
@@ -59,7 +59,7 @@ impl Scale {
         };
         let mut moments: BTreeSet<Duration> =
             first_rises().chain([start, time_at(1.0 + TAIL)]).collect();
-        let mut all_rises: Vec<Duration> = rises.concat();
+        let mut all_rises: Vec<Duration> = step_times.concat();
         all_rises.sort_unstable();
         moments.extend(all_rises.last());
         // Sampling at the last rise in each interval puts the steps where they happened.
@@ -90,7 +90,7 @@ pub fn curve(runs: &[&Measured], moments: &[Duration]) -> Vec<Point> {
 }
 
 /// The times at which the curve of a run rises, in no order.
-fn rises(run: &Measured) -> impl Iterator<Item = Duration> {
+fn step_times(run: &Measured) -> impl Iterator<Item = Duration> {
     let levels = run.messages.iter().flat_map(|message| message.reached_after.iter().flatten());
     levels.copied().chain(last_delivery(run))
 }

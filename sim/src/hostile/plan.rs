@@ -8,7 +8,7 @@ use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 
-use draw::Draw;
+use draw::PlanBuilder;
 use draw::hazards::{Hazard, hosts};
 use gossip_protocol::{Keys, Limits, NodeOptions, Security};
 
@@ -17,21 +17,21 @@ use crate::simulator::{Action, Application, Hosts, Options, Simulation};
 pub mod draw;
 
 /// Every live node must have every message this long after the last fault. A second is typical.
-const EVERYWHERE_WITHIN: Duration = Duration::from_secs(35);
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(35);
 /// The network must be at rest this long after the last fault.
 ///
 /// A second or two is typical, but timeouts can add up. A node waits 30 s for a neighbour that has
 /// never answered. If part of the overlay then forms an island, detecting that takes about 40 s
 /// more. A dead peer is probed after an eighth of the time since it died, and it died at most 45 s
 /// before the faults ended.
-const REST_WITHIN: Duration = Duration::from_secs(90);
+const QUIESCENCE_TIMEOUT: Duration = Duration::from_secs(90);
 /// How long the network must then stay at rest.
 const QUIET_FOR: Duration = Duration::from_secs(10);
 /// The longest that a send window may stay closed. A dead neighbour is suspected after 2 s. A
 /// neighbour that stops hearing this node notices after 2 s, and reports it in its next heartbeat.
 /// Heartbeats are up to 1.25 s apart, and one may be lost. Back-pressure then lasts another 0.1 s,
 /// and the window reopens within 1 s.
-const HELD_UP_FOR: Duration = Duration::from_millis(2_000 + 2 * 1_250 + 100 + 1_000);
+const WINDOW_CLOSED_MAX: Duration = Duration::from_millis(2_000 + 2 * 1_250 + 100 + 1_000);
 /// How often the conditions are checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// The most datagrams a second that each end of a link sends in a network at rest.
@@ -86,7 +86,7 @@ pub struct Outcome {
 impl Plan {
     /// Draws the scenario for `seed`. Each of `hazards` may be added to the usual faults.
     pub fn random(seed: u64, hazards: &[Hazard]) -> Self {
-        Draw::plan(seed, hazards)
+        PlanBuilder::plan(seed, hazards)
     }
 
     /// Runs the plan and checks all guarantees. Returns the event log, if the options enable it, and
@@ -112,12 +112,12 @@ impl Plan {
         for (at, action) in &self.actions {
             simulation.schedule(*at, action.clone());
         }
-        let result = self.play(&mut simulation).map_err(|error| error.to_string());
+        let result = self.execute(&mut simulation).map_err(|error| error.to_string());
         (simulation.into_trace(), result)
     }
 
     /// Runs the faults, and then checks each guarantee in turn.
-    fn play(&self, simulation: &mut Simulation) -> Result<Outcome, Box<dyn Error>> {
+    fn execute(&self, simulation: &mut Simulation) -> Result<Outcome, Box<dyn Error>> {
         for (at, (node, keys)) in &self.key_changes {
             simulation.run_for(*at - simulation.elapsed())?;
             simulation.set_keys(*node, keys);
@@ -127,9 +127,9 @@ impl Plan {
             simulation.set_hosts(|hosts| hosts.packet_loss = 0.0);
         }
         let allowance = hosts::allowance(self);
-        let everywhere_after = Self::get_everywhere(simulation, EVERYWHERE_WITHIN + allowance)?;
+        let everywhere_after = Self::await_delivery(simulation, DELIVERY_TIMEOUT + allowance)?;
         let rest_after =
-            everywhere_after + Self::come_to_rest(simulation, REST_WITHIN + allowance)?;
+            everywhere_after + Self::await_quiescence(simulation, QUIESCENCE_TIMEOUT + allowance)?;
         let datagrams = Self::datagrams_at_rest(simulation)?;
         self.check_quiet(simulation, datagrams)?;
         simulation.check_paths()?;
@@ -137,7 +137,7 @@ impl Plan {
         // With tiny limits on retention or messages in flight, long waits are normal.
         let mut limits = self.limits.iter().map(|(_, limits)| limits).chain([&self.options.limits]);
         let has_room = limits.all(|it| it.messages_max >= 1_000 && it.in_flight_max >= 8);
-        if has_room && simulation.held_up() > HELD_UP_FOR + allowance {
+        if has_room && simulation.held_up() > WINDOW_CLOSED_MAX + allowance {
             return Err(format!("a sender was held up for {:?}", simulation.held_up()).into());
         }
         let outcome = Outcome {
@@ -178,7 +178,7 @@ impl Plan {
 
     /// Waits until all nodes have all messages: the overlay is connected, and no node lacks a
     /// message that a neighbour has.
-    fn get_everywhere(
+    fn await_delivery(
         simulation: &mut Simulation,
         within: Duration,
     ) -> Result<Duration, Box<dyn Error>> {
@@ -191,7 +191,7 @@ impl Plan {
     }
 
     /// Waits until the network is at rest and stays at rest.
-    fn come_to_rest(
+    fn await_quiescence(
         simulation: &mut Simulation,
         within: Duration,
     ) -> Result<Duration, Box<dyn Error>> {
@@ -221,7 +221,7 @@ impl Plan {
     /// neighbours have evicted, and a neighbour that was being waited for may turn out to be dead.
     fn datagrams_at_rest(simulation: &mut Simulation) -> Result<u64, Box<dyn Error>> {
         let activity = |it: &Simulation| (it.counters().delivered, it.counters().peers_dead);
-        for _ in 0..REST_WITHIN.as_secs() / QUIET_FOR.as_secs() {
+        for _ in 0..QUIESCENCE_TIMEOUT.as_secs() / QUIET_FOR.as_secs() {
             let earlier = activity(simulation);
             let before = simulation.traffic().datagrams;
             simulation.run_for(QUIET_FOR)?;

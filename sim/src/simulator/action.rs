@@ -15,7 +15,7 @@ use rand::Rng;
 use super::eavesdropper::Recorded;
 use super::experiment::sized;
 use super::member::Member;
-use super::{Event, Life, Simulation, nanos, note};
+use super::{Event, Life, Simulation, log_event, nanos};
 use crate::topology::{self, Bounds};
 
 /// The number of random peer addresses that a node knows at its start, as in the launcher.
@@ -121,7 +121,7 @@ pub enum Action {
 impl Simulation {
     /// Applies an action immediately.
     pub fn act(&mut self, action: &Action) {
-        note(&mut self.trace, self.at, || format!("{action:?}"));
+        log_event(&mut self.trace, self.at, || format!("{action:?}"));
         match action {
             Action::Send { node, text, relays } => {
                 if self.life(*node) == Life::Up {
@@ -149,7 +149,7 @@ impl Simulation {
             Action::Rewire { bounds, seed } => self.rewire(*bounds, *seed),
             Action::Feed { node, texts } => self.feed(*node, *texts),
             Action::StepWall { node, by_ms } => {
-                self.members[*node as usize - 1].wall_off += by_ms * 1_000_000;
+                self.members[*node as usize - 1].wall_error_ns += by_ms * 1_000_000;
             }
             Action::Rubbish { node, bytes } => self.send_garbage(*node, *bytes),
             Action::Replay { back, from, to } => self.replay(*back, *from, *to),
@@ -163,7 +163,7 @@ impl Simulation {
         }
         self.queue.schedule(self.at + nanos(after), None, Event::Act(self.actions.len()));
         self.actions.push(action);
-        self.to_do += 1;
+        self.pending_actions += 1;
     }
 
     /// Starts a node that is not running, with a new incarnation. Its store is empty unless its
@@ -185,12 +185,12 @@ impl Simulation {
     /// Starts a node that is not running. `number` may belong to another node. Without an
     /// incarnation, it takes a fresh one, as `run-node` does.
     fn start_as(&mut self, node: u32, number: NodeId, incarnation: Option<Incarnation>) {
-        let (at, nodes) = (node as usize - 1, self.nodes());
-        if self.members[at].is_alive() {
+        let (index, nodes) = (node as usize - 1, self.nodes());
+        if self.members[index].is_alive() {
             return;
         }
-        let stored = self.open_disk(at);
-        let member = &mut self.members[at];
+        let stored = self.open_disk(index);
+        let member = &mut self.members[index];
         // Each start draws a new seed, which also makes its nonce unique.
         let seed = self.rng.next_u64();
         let nonce = (u128::from(seed) << 64 | u128::from(self.at)).to_le_bytes();
@@ -200,7 +200,7 @@ impl Simulation {
         (member.number, member.incarnation) = (number, incarnation);
         self.numbers_taken.extend((number != member.id).then_some((member.id, number)));
         member.starts += 1;
-        member.lives += 1;
+        member.incarnations += 1;
         member.life = Life::Up;
         member.is_relaying = self.node_options.relaying && !self.non_relaying.contains(&node);
         let peers = |nodes: &[u32]| {
@@ -209,7 +209,7 @@ impl Simulation {
         };
         let start = Start { incarnation, nonce };
         // The initial nodes share a launch ID, from which their first sessions derive.
-        let is_launched = self.at == 0 && incarnation == 1 && node <= self.first_nodes;
+        let is_launched = self.at == 0 && incarnation == 1 && node <= self.initial_nodes;
         let security = self.security.get(&node);
         let limits = Arc::clone(self.own_limits.get(&node).unwrap_or(&self.config.limits));
         member.message_bytes_max = limits.message_bytes_max();
@@ -236,17 +236,17 @@ impl Simulation {
         started.tell_messages(!member.is_silent);
         started.set_options(with_relaying(&self.node_options, member.is_relaying));
         member.node = Some(Box::new(started));
-        self.living += 1;
-        self.start_application(at);
-        self.arm(at);
+        self.live_nodes += 1;
+        self.start_application(index);
+        self.arm(index);
     }
 
     /// Calls `ask` with a node and its current time, then flushes its output. Returns `None` if the
     /// node is not up.
     pub fn ask<T>(&mut self, node: u32, ask: impl FnOnce(&mut Node, Now) -> T) -> Option<T> {
-        let (at, mut answer) = (node as usize - 1, None);
-        if self.members[at].life == Life::Up {
-            self.drive(at, |node, now, _| answer = Some(ask(node, now)));
+        let (index, mut answer) = (node as usize - 1, None);
+        if self.members[index].life == Life::Up {
+            self.drive(index, |node, now, _| answer = Some(ask(node, now)));
         }
         answer
     }
@@ -268,29 +268,29 @@ impl Simulation {
         let member = &mut self.members[node as usize - 1];
         if member.life == Life::Up {
             member.life = Life::Paused;
-            member.armed = u64::MAX;
+            member.timer_at = u64::MAX;
         }
     }
 
     /// Resumes a paused node, which sees time jump forward.
     pub fn resume(&mut self, node: u32) {
-        let at = node as usize - 1;
-        if self.members[at].life == Life::Paused {
-            self.members[at].life = Life::Up;
-            self.on_resume(at);
-            self.drain(at);
+        let index = node as usize - 1;
+        if self.members[index].life == Life::Paused {
+            self.members[index].life = Life::Up;
+            self.on_resume(index);
+            self.drain(index);
             self.reload_keys(node);
-            self.arm(at);
+            self.arm(index);
         }
     }
 
     /// Makes a node leave gracefully. If its application has a hand-over timeout, the node first
     /// hands its unshared messages over to its peers.
     pub fn leave(&mut self, node: u32) {
-        let at = node as usize - 1;
-        if self.members[at].life == Life::Up && !self.hand_over(at) {
-            self.members[at].leaving = true;
-            self.drive(at, |node, now, _| node.leave(now));
+        let index = node as usize - 1;
+        if self.members[index].life == Life::Up && !self.hand_over(index) {
+            self.members[index].leaving = true;
+            self.drive(index, |node, now, _| node.leave(now));
         }
     }
 
@@ -309,18 +309,18 @@ impl Simulation {
         for (position, node) in (1..).zip(&up) {
             let peers = topology::neighbours(&graph, position).into_iter();
             let peers: Vec<u32> = peers.map(|position| up[position as usize - 1]).collect();
-            let at = *node as usize - 1;
+            let index = *node as usize - 1;
             let addresses: Vec<_> = peers.iter().map(|node| self.addresses.peer(*node)).collect();
-            self.members[at].neighbours = peers.into();
-            self.drive(at, |node, now, _| node.rewire(now, &addresses));
+            self.members[index].neighbours = peers.into();
+            self.drive(index, |node, now, _| node.rewire(now, &addresses));
         }
     }
 
     /// Sets the strategy of all nodes, including those that start later.
     fn set_strategy(&mut self, strategy: StrategyChoice) {
         Arc::make_mut(&mut self.config.spreading).strategy = strategy;
-        for at in 0..self.members.len() {
-            self.drive(at, |node, now, _| node.set_strategy(now, strategy));
+        for index in 0..self.members.len() {
+            self.drive(index, |node, now, _| node.set_strategy(now, strategy));
         }
     }
 

@@ -64,12 +64,12 @@ pub(super) struct Running {
     /// The messages that lack replicas, each with the deadline for getting them.
     unconfirmed: Vec<(MessageId, u64)>,
     /// The final replica count of each message whose wait has ended, until it is checked.
-    counted: Vec<(MessageId, usize)>,
+    replica_counts: Vec<(MessageId, usize)>,
     /// When the hand-over times out, if one is in progress.
     leaves_by: Option<u64>,
     drain: Option<Drain>,
     /// The peers that have been alive since the node started.
-    met: BTreeSet<NodeId>,
+    peers_seen: BTreeSet<NodeId>,
     /// When the next expensive checks are due; see [`AUDIT_INTERVAL`].
     audit_at: u64,
 }
@@ -88,22 +88,23 @@ impl Applications {
         (checks == Checks::All).then(Box::default)
     }
 
-    /// The application of the member at index `at`. A member without one gets the default.
-    fn of(&mut self, at: usize) -> &mut Running {
-        if self.running.len() <= at {
-            self.running.resize_with(at + 1, Running::default);
+    /// The application of the member at `index`. A member without one gets the default.
+    fn of(&mut self, index: usize) -> &mut Running {
+        if self.running.len() <= index {
+            self.running.resize_with(index + 1, Running::default);
         }
-        &mut self.running[at]
+        &mut self.running[index]
     }
 
     /// Makes the application's calls that may produce output, before the node's tick and flush.
     /// Returns whether the node has begun to leave.
-    pub(super) fn drive(&mut self, at: usize, time: u64, node: &mut Node, now: Now) -> bool {
-        let Running { behaviour, unconfirmed, counted, leaves_by, drain, .. } = self.of(at);
+    pub(super) fn drive(&mut self, index: usize, time: u64, node: &mut Node, now: Now) -> bool {
+        let Running { behaviour, unconfirmed, replica_counts, leaves_by, drain, .. } =
+            self.of(index);
         unconfirmed.retain(|&(id, until)| {
             let count = node.replicas(now, id, behaviour.replicas);
             let is_waiting = count < behaviour.replicas && time < until;
-            counted.extend((!is_waiting).then_some((id, count)));
+            replica_counts.extend((!is_waiting).then_some((id, count)));
             is_waiting
         });
         let leaves = leaves_by.take_if(|by| *by <= time || node.is_handed_over(now));
@@ -120,8 +121,8 @@ impl Simulation {
     /// With [`Checks::All`], every node starts with the default application. Otherwise, nodes have
     /// none until the first call, which gives the default to all other nodes.
     pub fn set_application(&mut self, node: u32, application: Application) {
-        let at = node as usize - 1;
-        let running = self.applications.get_or_insert_default().of(at);
+        let index = node as usize - 1;
+        let running = self.applications.get_or_insert_default().of(index);
         if running.behaviour.subscribes_at != application.subscribes_at {
             running.subscriber = Subscriber::default();
         }
@@ -141,11 +142,11 @@ impl Simulation {
     /// high is a violation, which the next step returns.
     pub fn replicas(&mut self, node: u32, id: MessageId, wanted: usize) -> usize {
         let count = self.ask(node, |node, now| node.replicas(now, id, wanted)).unwrap_or(0);
-        let at = node as usize - 1;
+        let index = node as usize - 1;
         if let Some(all) = &self.applications
-            && let Err(what) = all.holders.check_replicas(&self.members, at, id, count)
+            && let Err(what) = all.holders.check_replicas(&self.members, index, id, count)
         {
-            self.checker.violated(self.at, self.members[at].id, what);
+            self.checker.violated(self.at, self.members[index].id, what);
         }
         count
     }
@@ -162,7 +163,8 @@ impl Simulation {
             let listed =
                 neighbours.iter().filter_map(|it| self.node(*it)).flat_map(Node::last_listed);
             let sent = &self.checker.sent;
-            let forgotten = sent.iter().filter(|(id, it)| it.is_at(member) && !node.knows(**id));
+            let forgotten =
+                sent.iter().filter(|(id, it)| it.is_received_by(member) && !node.knows(**id));
             let mut known = listed.chain(node.last_known()).chain(forgotten.map(|(id, _)| *id));
             let id = known.find(|id| !subscriber.has_accounted_for(*id, node, sent))?;
             Some(format!("node {me} has neither delivered {id} nor reported a gap"))
@@ -175,12 +177,12 @@ impl Simulation {
     }
 
     /// Prepares the disk of a member that is about to start, and returns the incarnation on it, or 0.
-    pub(super) fn open_disk(&mut self, at: usize) -> Incarnation {
+    pub(super) fn open_disk(&mut self, index: usize) -> Incarnation {
         let Some(all) = &mut self.applications else { return 0 };
-        let Running { behaviour, disk, backup, .. } = all.of(at);
+        let Running { behaviour, disk, backup, .. } = all.of(index);
         // A real node saves its incarnation at once, whatever else it loses.
         if disk.is_used() || behaviour.save_interval.is_some() {
-            disk.incarnation = self.members[at].incarnation;
+            disk.incarnation = self.members[index].incarnation;
         }
         if behaviour.restores_backup.contains(&Duration::from_nanos(self.at)) {
             *disk = backup.get_or_insert_with(|| disk.clone()).clone();
@@ -189,10 +191,12 @@ impl Simulation {
     }
 
     /// Restores the messages of a node that has just started.
-    pub(super) fn start_application(&mut self, at: usize) {
-        let (Some(all), member) = (&mut self.applications, &mut self.members[at]) else { return };
+    pub(super) fn start_application(&mut self, index: usize) {
+        let (Some(all), member) = (&mut self.applications, &mut self.members[index]) else {
+            return;
+        };
         let (now, has_own_number) = (member.now(self.at), member.number == member.id);
-        let (running, Some(node)) = (all.of(at), &mut member.node) else { return };
+        let (running, Some(node)) = (all.of(index), &mut member.node) else { return };
         running.subscriber.on_start(running.behaviour.forgets_cursor);
         if running.disk.is_used() && has_own_number {
             if let Err(error) = running.disk.restore(node, now) {
@@ -203,70 +207,71 @@ impl Simulation {
     }
 
     /// Checks the stamp of a message that a node has just accepted, and watches its replicas.
-    pub(super) fn on_accepted(&mut self, at: usize, id: MessageId, bytes: usize) {
+    pub(super) fn on_accepted(&mut self, index: usize, id: MessageId, bytes: usize) {
         let Some(all) = &mut self.applications else { return };
-        all.holders.on_accepted(at, id, bytes);
+        all.holders.on_accepted(index, id, bytes);
         all.holders.stamps.extend(self.checker.sent.get(&id).map(|sent| (id, sent.stamp_time)));
-        let running = all.of(at);
+        let running = all.of(index);
         if running.behaviour.replicas > 0 {
             running.unconfirmed.push((id, self.at + nanos(REPLICAS_TIMEOUT)));
         }
         if let Err(what) = running.subscriber.on_accepted(&self.checker.sent, id) {
-            self.checker.violated(self.at, self.members[at].id, what);
+            self.checker.violated(self.at, self.members[index].id, what);
         }
     }
 
     /// Starts a hand-over and returns true, unless the application's hand-over timeout is zero.
-    pub(super) fn hand_over(&mut self, at: usize) -> bool {
+    pub(super) fn hand_over(&mut self, index: usize) -> bool {
         let Some(all) = &mut self.applications else { return false };
-        let timeout = all.of(at).behaviour.hand_over_timeout;
+        let timeout = all.of(index).behaviour.hand_over_timeout;
         if timeout.is_zero() {
             return false;
         }
-        if !self.members[at].leaving && all.of(at).leaves_by.is_none() {
-            all.of(at).leaves_by = Some(self.at + nanos(timeout));
-            let node = self.members[at].node.as_ref();
+        if !self.members[index].leaving && all.of(index).leaves_by.is_none() {
+            all.of(index).leaves_by = Some(self.at + nanos(timeout));
+            let node = self.members[index].node.as_ref();
             let held = self.checker.sent.keys().filter(|id| node.is_some_and(|it| it.holds(**id)));
-            let unavailable = self.members.iter().enumerate().filter(|(at, member)| {
-                let is_handing_over = all.running.get(*at).is_some_and(|it| it.leaves_by.is_some());
+            let unavailable = self.members.iter().enumerate().filter(|(index, member)| {
+                let is_handing_over =
+                    all.running.get(*index).is_some_and(|it| it.leaves_by.is_some());
                 !member.is_alive() || member.leaving || is_handing_over
             });
             let drain = Drain::new(held.copied().collect(), unavailable.map(|(_, it)| it));
-            all.of(at).drain = Some(drain);
+            all.of(index).drain = Some(drain);
         }
-        self.drive(at, |node, now, _| node.hand_over(now));
+        self.drive(index, |node, now, _| node.hand_over(now));
         true
     }
 
     /// Lets a member's application read and save after a flush, and checks the results.
-    pub(super) fn run_application(&mut self, at: usize) {
-        if let Err(what) = self.try_application(at) {
-            self.checker.violated(self.at, self.members[at].id, what);
+    pub(super) fn run_application(&mut self, index: usize) {
+        if let Err(what) = self.try_application(index) {
+            self.checker.violated(self.at, self.members[index].id, what);
         }
     }
 
-    fn try_application(&mut self, at: usize) -> Result<(), String> {
+    fn try_application(&mut self, index: usize) -> Result<(), String> {
         let Self { applications: Some(all), members, checker, out, at: time, .. } = self else {
             return Ok(());
         };
-        let (member, time) = (&members[at], *time);
+        let (member, time) = (&members[index], *time);
         let Some(node) = member.node.as_deref() else { return Ok(()) };
-        for (id, count) in std::mem::take(&mut all.of(at).counted) {
-            all.holders.check_replicas(members, at, id, count)?;
+        for (id, count) in std::mem::take(&mut all.of(index).replica_counts) {
+            all.holders.check_replicas(members, index, id, count)?;
         }
-        all.of(at).met.extend(out.events.iter().filter_map(|event| match event {
+        all.of(index).peers_seen.extend(out.events.iter().filter_map(|event| match event {
             Event::PeerAlive { node } => Some(*node),
             _ => None,
         }));
-        if let Some(drain) = all.of(at).drain.take_if(|drain| drain.is_over())
+        if let Some(drain) = all.of(index).drain.take_if(|drain| drain.is_over())
             && self.config.spreading.repair
         {
-            drain.check(&all.holders, (members, at), &all.running[at].met)?;
+            drain.check(&all.holders, (members, index), &all.running[index].peers_seen)?;
         }
         let has_disks = || all.running.iter().any(|it| it.disk.is_used());
         let has_disks =
-            all.running.get(at).is_some_and(|it| it.subscriber.is_late()) && has_disks();
-        let Running { behaviour, subscriber, disk, audit_at, .. } = all.of(at);
+            all.running.get(index).is_some_and(|it| it.subscriber.is_late()) && has_disks();
+        let Running { behaviour, subscriber, disk, audit_at, .. } = all.of(index);
         if behaviour.save_interval.is_some_and(|interval| disk.saved_at + nanos(interval) <= time)
             && member.number == member.id
         {
@@ -294,27 +299,27 @@ impl Simulation {
             subscriber.check_delay(node, time, resumed, is_audit)?;
         }
         if is_audit && self.config.spreading.repair {
-            all.holders.check_unshared(members, at)?;
+            all.holders.check_unshared(members, index)?;
         }
         Ok(())
     }
 
     /// Stops the application of a member whose node is about to end.
-    pub(super) fn end_application(&mut self, at: usize, is_graceful: bool) {
-        let (Some(all), member) = (&mut self.applications, &self.members[at]) else { return };
+    pub(super) fn end_application(&mut self, index: usize, is_graceful: bool) {
+        let (Some(all), member) = (&mut self.applications, &self.members[index]) else { return };
         let Some(node) = member.node.as_deref() else { return };
         if self.config.spreading.repair
-            && let Err(what) = all.holders.check_unshared(&self.members, at)
+            && let Err(what) = all.holders.check_unshared(&self.members, index)
         {
             self.checker.violated(self.at, member.id, what);
         }
         all.holders.on_end(member, self.checker.sent.keys().copied());
-        let running = all.of(at);
+        let running = all.of(index);
         if is_graceful && running.behaviour.save_interval.is_some() && member.number == member.id {
             running.disk.save(node, self.at);
         }
         running.unconfirmed.clear();
-        running.met.clear();
+        running.peers_seen.clear();
         (running.leaves_by, running.drain) = (None, None);
     }
 }

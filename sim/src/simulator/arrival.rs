@@ -2,7 +2,7 @@
 
 use gossip_protocol::{Node, NodeId, inspect};
 
-use super::{Event, Life, Simulation, eavesdropper, note, secrecy};
+use super::{Event, Life, Simulation, eavesdropper, log_event, secrecy};
 
 /// The maximum number of datagrams read between flushes, as in the socket loop.
 const DRAIN_MAX: usize = 64;
@@ -11,7 +11,7 @@ impl Simulation {
     /// Delivers or buffers a datagram. `from` and `to` are member indices.
     pub(super) fn arrive(&mut self, from: u32, to: u32, bytes: &[u8]) {
         let at = self.at;
-        note(&mut self.trace, at, || {
+        log_event(&mut self.trace, at, || {
             let (shown, hash) = (inspect::describe(bytes), blake3::hash(bytes).to_hex());
             format!("{} ➜ {} {shown} {}", from + 1, to + 1, &hash[..16])
         });
@@ -40,7 +40,7 @@ impl Simulation {
                     .unwrap_or_else(|what| self.checker.violated(at, NodeId(to + 1), what));
                 self.checker.on_receive(at, sender, NodeId(to + 1), bytes);
                 if accepted {
-                    self.note_counted(to as usize, bytes);
+                    self.report_accepted(to as usize, bytes);
                 }
             }
             Life::Up => {
@@ -55,17 +55,17 @@ impl Simulation {
     }
 
     /// Reads the receive buffer in bounded batches, ticking and flushing after each.
-    pub(super) fn drain(&mut self, at: usize) {
-        self.members[at].drain_scheduled = false;
-        while self.members[at].life == Life::Up && !self.members[at].buffer.is_empty() {
-            let member = &mut self.members[at];
+    pub(super) fn drain(&mut self, index: usize) {
+        self.members[index].drain_scheduled = false;
+        while self.members[index].life == Life::Up && !self.members[index].buffer.is_empty() {
+            let member = &mut self.members[index];
             let batch: Vec<_> = std::iter::from_fn(|| member.unbuffer()).take(DRAIN_MAX).collect();
             let (mut accepted, addresses) = (Vec::new(), self.addresses);
             let has_eavesdropper = self.eavesdropper.is_some();
             let id = member.id;
             let (requires_encryption, mut clear_text_check) =
                 (self.checker.requires_encryption(id), Ok(()));
-            self.drive(at, |node, now, _| {
+            self.drive(index, |node, now, _| {
                 for (from, bytes) in &batch {
                     let from = addresses.of(NodeId(from + 1)).into();
                     let receive = |node: &mut Node| node.receive(now, from, bytes);
@@ -81,16 +81,16 @@ impl Simulation {
             });
             clear_text_check.unwrap_or_else(|what| self.checker.violated(self.at, id, what));
             for (from, bytes) in &batch {
-                self.checker.on_receive(self.at, NodeId(from + 1), self.members[at].id, bytes);
+                self.checker.on_receive(self.at, NodeId(from + 1), self.members[index].id, bytes);
             }
-            accepted.into_iter().for_each(|bytes| self.note_counted(at, bytes));
+            accepted.into_iter().for_each(|bytes| self.report_accepted(index, bytes));
         }
     }
 
     /// Tells the eavesdropper that a node accepted a datagram.
-    fn note_counted(&mut self, at: usize, bytes: &[u8]) {
+    fn report_accepted(&mut self, index: usize, bytes: &[u8]) {
         if let Some(eavesdropper) = &mut self.eavesdropper {
-            eavesdropper.on_accepted(self.at, self.members[at].id, bytes, &mut self.checker);
+            eavesdropper.on_accepted(self.at, self.members[index].id, bytes, &mut self.checker);
         }
     }
 }

@@ -65,12 +65,12 @@ impl Simulation {
         let Some(Ok(id)) = self.ask(node, |node, now| node.survey(now, query, timeout)) else {
             return Ok(None);
         };
-        let at = node as usize - 1;
-        let starts = self.members[at].starts;
-        while self.life(node) == Life::Up && self.members[at].starts == starts {
-            match self.members[at].node.as_mut().and_then(|node| node.next_survey()) {
+        let index = node as usize - 1;
+        let starts = self.members[index].starts;
+        while self.life(node) == Life::Up && self.members[index].starts == starts {
+            match self.members[index].node.as_mut().and_then(|node| node.next_survey()) {
                 Some((finished, survey)) if finished == id => {
-                    self.checker.check_survey(self.at, &self.members[at], &survey);
+                    self.checker.check_survey(self.at, &self.members[index], &survey);
                     return self.checker.violation.clone().map_or(Ok(Some(survey)), Err);
                 }
                 _ => self.run_for(SURVEY_STEP)?,

@@ -6,9 +6,9 @@ use super::{Simulation, member, nanos};
 
 impl Simulation {
     /// Hands the datagrams that a node has just flushed to the network.
-    pub(super) fn send_datagrams(&mut self, at: usize) {
+    pub(super) fn send_datagrams(&mut self, index: usize) {
         let Self { members, out, checker, network, queue, eavesdropper, at: time, .. } = self;
-        let (from, nodes) = (members[at].id, members.len() as u32);
+        let (from, nodes) = (members[index].id, members.len() as u32);
         for (to, bytes) in out.datagrams() {
             let Some(to) = node_at(to) else { continue };
             // Addresses beyond the last node belong to the eavesdropper.
@@ -21,7 +21,7 @@ impl Simulation {
             if let Some(eavesdropper) = eavesdropper {
                 eavesdropper.record((from.0 - 1, to.0 - 1, bytes.into()));
             }
-            checker.on_send(*time, members, (at, to), bytes);
+            checker.on_send(*time, members, (index, to), bytes);
             let decision = network.carry(*time, from, to, bytes);
             let passes = match &mut self.paths {
                 Some(paths) => paths.send(*time, (from, to), bytes, decision.as_ref(), queue),

@@ -46,25 +46,26 @@ impl Drain {
     }
 
     /// Checks that each message that a running peer lacks is named, or is stored by a node that was
-    /// not stopping yet and so takes over this duty. `met` has the peers that were ever alive.
+    /// not stopping yet and so takes over this duty. `peers_seen` has the peers that were ever
+    /// alive.
     pub(super) fn check(
         &self,
         holders: &Holders,
-        (members, at): (&[Member], usize),
-        met: &BTreeSet<NodeId>,
+        (members, index): (&[Member], usize),
+        peers_seen: &BTreeSet<NodeId>,
     ) -> Result<(), String> {
-        let (Some(named), Some(node)) = (&self.named, &members[at].node) else {
+        let (Some(named), Some(node)) = (&self.named, &members[index].node) else {
             return Ok(());
         };
         let member = |id: NodeId| &members[id.0 as usize - 1];
         let counts = |(peer, state): &&(NodeId, PeerState)| {
             matches!(state, PeerState::Alive | PeerState::Dead)
-                && met.contains(peer)
+                && peers_seen.contains(peer)
                 && member(*peer).life == Life::Up
         };
         let is_available = |id: NodeId| !self.unavailable.contains(&(id, member(id).starts));
         for id in self.held.iter().copied().filter(|id| node.holds(*id) && !named.contains(id)) {
-            if members[at].is_relaying
+            if members[index].is_relaying
                 && !holders.storing(members, id).any(|(holder, _)| is_available(holder))
                 && let Some((peer, _)) = self
                     .peers

@@ -121,7 +121,7 @@ impl EventQueue {
 
     /// Peeks at the event roughly `by` positions after the next one, and its node index. Returns
     /// `None` beyond the sorted bucket, and for a global event.
-    fn ahead(&self, by: usize) -> Option<(u32, &Event)> {
+    fn peek(&self, by: usize) -> Option<(u32, &Event)> {
         let entry = self.current.entries.iter().nth_back(by)?;
         Some((node_order(entry.at, entry.rank?), &entry.event))
     }

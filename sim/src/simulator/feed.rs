@@ -36,11 +36,11 @@ impl Simulation {
     }
 
     fn start_feed(&mut self, node: u32, texts: u32, bytes: Option<usize>) {
-        let at = node as usize - 1;
-        self.feeds.remove(&at);
+        let index = node as usize - 1;
+        self.feeds.remove(&index);
         if texts > 0 && self.life(node) == Life::Up {
-            self.feeds.insert(at, Feed { texts, bytes, since: self.at });
-            self.offer(at);
+            self.feeds.insert(index, Feed { texts, bytes, since: self.at });
+            self.offer(index);
         }
     }
 
@@ -56,14 +56,14 @@ impl Simulation {
     }
 
     fn query_window(&mut self, node: u32, window: impl FnOnce(&mut Node, Now) -> usize) -> usize {
-        let at = node as usize - 1;
-        let member = &mut self.members[at];
+        let index = node as usize - 1;
+        let member = &mut self.members[index];
         let now = member.now(self.at);
         let node = member.node.as_mut().filter(|_| member.life == Life::Up);
         let window = node.map_or(0, |node| window(node, now));
         // Querying a closed window starts a timer in the node. Arm it, or the node would mistake
         // the missed deadline for a pause.
-        self.arm(at);
+        self.arm(index);
         window
     }
 
@@ -74,10 +74,10 @@ impl Simulation {
     }
 
     /// Sends as many queued messages as the window allows.
-    pub(super) fn offer(&mut self, at: usize) {
+    pub(super) fn offer(&mut self, index: usize) {
         // Take the feed out of the map first, because sending re-enters this function.
-        let Some(mut feed) = self.feeds.remove(&at) else { return };
-        let node = self.members[at].id.0;
+        let Some(mut feed) = self.feeds.remove(&index) else { return };
+        let node = self.members[index].id.0;
         self.held_up = self.held_up.max(Duration::from_nanos(self.at - feed.since));
         let length = feed.bytes.unwrap_or(TEXT.len());
         while feed.texts > 0 && self.send_window_for(node, length) > 0 {
@@ -95,14 +95,14 @@ impl Simulation {
             (feed.texts, feed.since) = (feed.texts - 1, self.at);
         }
         if feed.texts > 0 {
-            self.feeds.insert(at, feed);
+            self.feeds.insert(index, feed);
         }
     }
 
     /// Records that a node has resumed, so that the pause does not count as time spent blocked.
-    pub(super) fn on_resume(&mut self, at: usize) {
-        self.checker.resumed.insert(self.members[at].id, self.at);
-        if let Some(feed) = self.feeds.get_mut(&at) {
+    pub(super) fn on_resume(&mut self, index: usize) {
+        self.checker.resumed.insert(self.members[index].id, self.at);
+        if let Some(feed) = self.feeds.get_mut(&index) {
             feed.since = self.at;
         }
     }

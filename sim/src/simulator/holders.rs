@@ -20,9 +20,9 @@ pub(super) struct Holders {
 }
 
 impl Holders {
-    pub(super) fn on_accepted(&mut self, at: usize, id: MessageId, bytes: usize) {
+    pub(super) fn on_accepted(&mut self, index: usize, id: MessageId, bytes: usize) {
         self.bytes.insert(id, bytes);
-        self.unshared.entry(at).or_default().push(id);
+        self.unshared.entry(index).or_default().push(id);
     }
 
     pub(super) fn on_end(&mut self, member: &Member, sent: impl Iterator<Item = MessageId>) {
@@ -58,12 +58,12 @@ impl Holders {
     pub(super) fn check_replicas(
         &self,
         members: &[Member],
-        at: usize,
+        index: usize,
         id: MessageId,
         count: usize,
     ) -> Result<(), String> {
         let mut numbers: BTreeSet<NodeId> = self.storing(members, id).map(|(_, it)| it).collect();
-        numbers.remove(&members[at].number);
+        numbers.remove(&members[index].number);
         if count > numbers.len() {
             return Err(format!("counts {count} replicas of {id}, but {numbers:?} stored it"));
         }
@@ -72,16 +72,20 @@ impl Holders {
 
     /// Checks that a node reports as unshared each stored message that it accepted and no other
     /// member stored.
-    pub(super) fn check_unshared(&mut self, members: &[Member], at: usize) -> Result<(), String> {
-        let (me, Some(node)) = (members[at].id, &members[at].node) else { return Ok(()) };
-        let Some(mut ids) = self.unshared.remove(&at) else { return Ok(()) };
+    pub(super) fn check_unshared(
+        &mut self,
+        members: &[Member],
+        index: usize,
+    ) -> Result<(), String> {
+        let (me, Some(node)) = (members[index].id, &members[index].node) else { return Ok(()) };
+        let Some(mut ids) = self.unshared.remove(&index) else { return Ok(()) };
         ids.retain(|id| self.storing(members, *id).all(|(member, _)| member == me));
         if ids.is_empty() {
             return Ok(());
         }
         let reported: BTreeSet<MessageId> = node.unshared().collect();
         let omitted = ids.iter().copied().find(|id| node.holds(*id) && !reported.contains(id));
-        self.unshared.insert(at, ids);
+        self.unshared.insert(index, ids);
         // A node without peers is standalone, so it needs no handover.
         match omitted.filter(|_| !node.links().is_empty()) {
             Some(id) => Err(format!("reports {id} as shared, but no other node stored it")),

@@ -17,7 +17,7 @@ use super::{Event, Options, Simulation, nanos};
 mod intact;
 mod shaper;
 
-use intact::{Intact, Ticket};
+use intact::{IntactDatagrams, Ticket};
 use shaper::Queue;
 pub use shaper::Shaper;
 
@@ -146,7 +146,7 @@ pub(super) struct Paths {
     hosts: Hosts,
     /// Each host and its queues, indexed by node number. Grows when a node first sends or receives.
     ends: Vec<End>,
-    intact: Intact,
+    intact: IntactDatagrams,
     /// The longest delays so far, in nanoseconds. The first is uplink queueing plus both hosts'
     /// `delay`; the second is downlink queueing.
     longest_delays: (u64, u64),
@@ -218,7 +218,7 @@ impl Paths {
         Self {
             hosts: Hosts::default(),
             ends: Vec::new(),
-            intact: Intact::default(),
+            intact: IntactDatagrams::default(),
             longest_delays: (0, 0),
             // Inverted, so that this stream differs from the simulation's own.
             rng: Xoshiro256PlusPlus::seed_from_u64(!seed),

@@ -111,7 +111,7 @@ impl Receipt {
 
 impl Sent {
     /// Whether a member has received the message since its latest start.
-    pub(super) fn is_at(&self, member: &Member) -> bool {
+    pub(super) fn is_received_by(&self, member: &Member) -> bool {
         let receipt = &self.receipts[member.id.0 as usize - 1];
         receipt.start > 0 && receipt.start == member.starts
     }
@@ -142,7 +142,7 @@ pub(super) struct Checker {
     /// The number of messages delivered to live members, summed over those members.
     pub(super) held: u64,
     /// The time of the last datagram received, keyed by sender and receiver.
-    last_carried: HashMap<(NodeId, NodeId), u64>,
+    last_received_at: HashMap<(NodeId, NodeId), u64>,
     /// The time at which each member last resumed after a pause.
     pub(super) resumed: HashMap<NodeId, u64>,
     secrecy: Option<Box<Secrecy>>,
@@ -161,7 +161,7 @@ impl Checker {
             is_flood: strategy == StrategyChoice::default(),
             suspect_after: Timing::default().suspect_after,
             held: 0,
-            last_carried: HashMap::default(),
+            last_received_at: HashMap::default(),
             resumed: HashMap::default(),
             secrecy: None,
             other_keys: Vec::new(),
@@ -244,7 +244,7 @@ impl Checker {
 
     /// Records that a member stopped, so that its messages no longer count as held.
     pub(super) fn ended(&mut self, member: &Member) {
-        self.held -= self.sent.values().filter(|sent| sent.is_at(member)).count() as u64;
+        self.held -= self.sent.values().filter(|sent| sent.is_received_by(member)).count() as u64;
     }
 
     /// Checks an event that a node emitted.
@@ -256,7 +256,7 @@ impl Checker {
         let Some(sent) = self.sent.get_mut(id) else {
             return self.violated(at, member.id, format!("delivered {id}, which was never sent"));
         };
-        let (altered, is_duplicate) = (!sent.payload.matches(payload), sent.is_at(member));
+        let (altered, is_duplicate) = (!sent.payload.matches(payload), sent.is_received_by(member));
         if !sent.receipts[member.id.0 as usize - 1].has_arrived() {
             let node = member.node.as_ref();
             sent.repaired += u64::from(node.is_some_and(|node| node.was_repaired(*id)));
@@ -335,7 +335,7 @@ impl Checker {
             return;
         }
         // A node that has not started yet counts as being in its first incarnation.
-        let (incarnations, from) = (members[to.0 as usize - 1].lives.max(1), &members[from]);
+        let (incarnations, from) = (members[to.0 as usize - 1].incarnations.max(1), &members[from]);
         let encrypted = self.secrecy.as_ref().and_then(|secrecy| secrecy.contents(bytes));
         let encrypted = encrypted.map(|contents| contents.rumors.clone());
         let check = |rumor: inspect::RumorSeen| {
@@ -380,10 +380,10 @@ impl Checker {
     /// member cannot distinguish the last replies on a broken link from replies on a slow one.
     pub(super) fn on_receive(&mut self, at: u64, from: NodeId, to: NodeId, bytes: &[u8]) {
         if self.checks == Checks::All {
-            self.last_carried.insert((from, to), at);
+            self.last_received_at.insert((from, to), at);
             let encrypted = self.secrecy.as_ref().and_then(|secrecy| secrecy.contents(bytes));
             if encrypted.map_or_else(|| inspect::answers(bytes), |contents| contents.answers) {
-                self.last_carried.insert((to, from), at);
+                self.last_received_at.insert((to, from), at);
             }
         }
     }
@@ -398,8 +398,10 @@ impl Checker {
         let (me, timeout) = (member.id, self.suspect_after);
         for peer in node.awaited() {
             let Some(other) = node_at(peer.addr) else { continue };
-            let last_worked =
-                self.last_carried.get(&(me, other)).min(self.last_carried.get(&(other, me)));
+            let last_worked = self
+                .last_received_at
+                .get(&(me, other))
+                .min(self.last_received_at.get(&(other, me)));
             let broken =
                 Duration::from_nanos(at - last_worked.max(self.resumed.get(&me)).unwrap_or(&0));
             if broken <= timeout {

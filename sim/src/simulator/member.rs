@@ -54,7 +54,7 @@ pub(super) struct Member {
     pub(super) starts: u32,
     /// The number of incarnations so far. This can exceed `starts`, because a running node may
     /// raise its incarnation.
-    pub(super) lives: u32,
+    pub(super) incarnations: u32,
     /// Whether it has no subscriber, and so emits no message events.
     pub(super) is_silent: bool,
     /// Whether its node passes on the messages of others.
@@ -69,11 +69,11 @@ pub(super) struct Member {
     pub(super) leaving: bool,
     /// How far its monotonic clock is ahead of the simulation's, in nanoseconds. As on real hosts,
     /// every member's clock differs.
-    pub(super) ahead: u64,
+    pub(super) clock_offset_ns: u64,
     /// The error of its wall clock, in nanoseconds.
-    pub(super) wall_off: i64,
+    pub(super) wall_error_ns: i64,
     /// When its timer expires; `u64::MAX` if none is armed.
-    pub(super) armed: u64,
+    pub(super) timer_at: u64,
     /// The receive buffer: unread datagrams, each with its sender's index.
     pub(super) buffer: VecDeque<(u32, Vec<u8>)>,
     pub(super) buffered_bytes: usize,
@@ -94,16 +94,16 @@ impl Member {
             number: id,
             incarnation: 0,
             starts: 0,
-            lives: 0,
+            incarnations: 0,
             is_silent: false,
             is_relaying: true,
             message_bytes_max: usize::MAX,
             neighbours: neighbours.into(),
             sample_seed: rng.next_u64(),
             leaving: false,
-            ahead: rng.next_u64() >> 16,
-            wall_off: 0,
-            armed: u64::MAX,
+            clock_offset_ns: rng.next_u64() >> 16,
+            wall_error_ns: 0,
+            timer_at: u64::MAX,
             buffer: VecDeque::new(),
             buffered_bytes: 0,
             drain_scheduled: false,
@@ -116,21 +116,21 @@ impl Member {
         let Some(incarnation) = self.node.as_ref().map(|node| node.incarnation()) else { return };
         if incarnation != self.incarnation {
             self.incarnation = incarnation;
-            self.lives += 1;
+            self.incarnations += 1;
         }
     }
 
     /// This member's clocks at a time of the simulation.
     pub(super) fn now(&self, at: u64) -> Now {
-        let wall = wall(at).saturating_add_signed(self.wall_off);
-        Now { monotonic: Monotonic(at + self.ahead), wall: Wall(wall) }
+        let wall = wall(at).saturating_add_signed(self.wall_error_ns);
+        Now { monotonic: Monotonic(at + self.clock_offset_ns), wall: Wall(wall) }
     }
 
     /// When its node or its fault injector must next run, in the simulation's time.
     pub(super) fn due(&self) -> Option<u64> {
         let held_back = self.faults.as_ref().and_then(|faults| faults.deadline());
         let deadline = Monotonic::earliest([self.node.as_ref()?.deadline(), held_back])?;
-        Some(deadline.0.saturating_sub(self.ahead))
+        Some(deadline.0.saturating_sub(self.clock_offset_ns))
     }
 
     /// Sets the fault rules for its outgoing datagrams.
@@ -143,7 +143,7 @@ impl Member {
     }
 
     /// Applies the fault rules to the datagrams of a flush. Returns whether any are delayed.
-    pub(super) fn treat(&mut self, now: Now, out: &mut Outputs) -> bool {
+    pub(super) fn apply_faults(&mut self, now: Now, out: &mut Outputs) -> bool {
         let Some(faults) = &mut self.faults else { return false };
         let counts = faults.treat(now.monotonic, out);
         if let Some(node) = &mut self.node {
@@ -174,7 +174,7 @@ impl Member {
         self.dead = self.node.take();
         self.faults = None;
         self.leaving = false;
-        self.armed = u64::MAX;
+        self.timer_at = u64::MAX;
         self.buffer.clear();
         self.buffered_bytes = 0;
     }

@@ -39,7 +39,7 @@ impl Simulation {
             let refuses = |node: &Node| {
                 node.is_behind_horizon(id, sent.stamp_time) || node.is_blocked_by_holes(id)
             };
-            sent.is_at(member)
+            sent.is_received_by(member)
                 || (member.is_silent || is_refused) && knows()
                 || member.node.as_deref().is_some_and(refuses)
         };

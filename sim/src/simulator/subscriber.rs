@@ -149,7 +149,7 @@ impl Subscriber {
     }
 
     /// Raises `latest_seen` to the stamp of this message.
-    fn see(&mut self, sent: &AllSent, id: MessageId) {
+    fn note_stamp(&mut self, sent: &AllSent, id: MessageId) {
         self.latest_seen = self.latest_seen.max(sent.get(&id).map(|it| (it.stamp_time, id)));
     }
 
@@ -158,7 +158,7 @@ impl Subscriber {
         self.timeout = self.timeout.max(node.gap_timeout());
         for event in events {
             if let Event::Delivered { id, .. } = event {
-                self.see(sent, *id);
+                self.note_stamp(sent, *id);
                 let offset = sent.get(id).map(|it| i128::from(it.stamp_time) - slow_time(at));
                 self.stamp_offset = self.stamp_offset.max(offset);
             }
@@ -168,7 +168,7 @@ impl Subscriber {
     /// Checks that the node's new message has a higher stamp than all that it has seen, by about
     /// the time that has passed since, whatever the wall clocks did.
     pub(super) fn on_accepted(&mut self, sent: &AllSent, id: MessageId) -> Result<(), String> {
-        self.see(sent, id);
+        self.note_stamp(sent, id);
         let offset = sent.get(&id).map(|it| i128::from(it.stamp_time) - slow_time(it.at));
         self.stamp_offset = self.stamp_offset.max(offset);
         if let Some((offset, highest)) = offset.zip(self.stamp_offset)
@@ -208,7 +208,7 @@ impl Subscriber {
                 let first = match item {
                     Item::Message(message) => {
                         check_message(message, filter, sent)?;
-                        self.see(sent, message.id);
+                        self.note_stamp(sent, message.id);
                         message.id
                     }
                     Item::Gap(gap) => check_gap(gap, node, sent).map(|()| gap.first)?,

@@ -41,15 +41,15 @@ pub(super) fn links(
         for degree in &mut degrees {
             *degree = nodes - 1 - *degree;
         }
-        return complement(nodes, &simple(&degrees, rng));
+        return complement(nodes, &random_simple_graph(&degrees, rng));
     }
-    let mut links = simple(&degrees, rng);
+    let mut links = random_simple_graph(&degrees, rng);
     connect(nodes, &mut links, rng);
     links
 }
 
 /// A random simple graph with these degrees.
-fn simple(degrees: &[u32], rng: &mut Generator) -> Vec<Link> {
+fn random_simple_graph(degrees: &[u32], rng: &mut Generator) -> Vec<Link> {
     let mut stubs: Vec<u32> = Vec::new();
     for (node, &degree) in (0u32..).zip(degrees) {
         stubs.extend((0..degree).map(|_| node));

@@ -16,7 +16,7 @@ impl Fields {
     }
 
     /// Lists the paths that `now` lacks, or has with a new type.
-    pub(super) fn breaks(&self, now: &Self) -> impl Iterator<Item = String> {
+    pub(super) fn breaking_changes(&self, now: &Self) -> impl Iterator<Item = String> {
         self.0.iter().filter_map(|(path, was)| {
             if let Some(types) = now.0.get(path) {
                 let new = types.split_whitespace().find(|name| !was.contains(name))?;
@@ -64,7 +64,7 @@ fn compare(was: Value, now: Value) -> Vec<String> {
     let (mut old, mut new) = (Fields::default(), Fields::default());
     old.add(&was);
     new.add(&now);
-    old.breaks(&new).collect()
+    old.breaking_changes(&new).collect()
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::process::Child;
 use serde_json::Value;
 
 use super::Output;
-use crate::harness::{Lab, Lines, PATIENCE, finish};
+use crate::harness::{Lab, Lines, TEST_TIMEOUT, finish};
 
 /// The experiment file that steps refer to as `study.toml`.
 const STUDY: &str = r#"topology = "circular"
@@ -80,7 +80,7 @@ fn documents(text: &str) -> impl Iterator<Item = Value> {
 /// The names of the series at a metrics endpoint.
 fn series(port: &str) -> Vec<String> {
     let request = minreq::get(format!("http://127.0.0.1:{port}/metrics"));
-    let response = request.with_timeout(PATIENCE.as_secs()).send().unwrap();
+    let response = request.with_timeout(TEST_TIMEOUT.as_secs()).send().unwrap();
     let samples = response.as_str().unwrap().lines().filter(|line| !line.starts_with('#'));
     samples.filter_map(|line| Some(format!("series {}", line.split_once(['{', ' '])?.0))).collect()
 }

@@ -12,7 +12,7 @@ use rand::{RngExt, SeedableRng};
 use rustix::process::Signal;
 
 use super::{NodeProcess, addr, connector, lab, start};
-use crate::harness::{PATIENCE, pause, signal, wait_until};
+use crate::harness::{TEST_TIMEOUT, pause, signal, wait_until};
 
 const ROUNDS: u32 = 200;
 const HOSTS: [u16; 3] = [1, 2, 3];
@@ -72,7 +72,7 @@ impl Consumer {
         let first_missing = |consumer: &Self| {
             sent.iter().find(|(id, text)| consumer.received.get(id) != Some(text)).map(|it| *it.0)
         };
-        wait_until("every message whose id was returned", PATIENCE, || {
+        wait_until("every message whose id was returned", TEST_TIMEOUT, || {
             let timeout = crossbeam_channel::after(Duration::from_secs(5));
             self.resume(connect(), |it| first_missing(it).is_none() || timeout.try_recv().is_ok());
             first_missing(self).map_or(Ok(()), |id| Err(format!("{id} is missing")))

@@ -5,7 +5,7 @@ use std::time::Duration;
 use gossip_protocol::{Effect, FaultRule, MessageId};
 
 use super::lab::Lab;
-use crate::harness::{PATIENCE, pause};
+use crate::harness::{TEST_TIMEOUT, pause};
 
 #[test]
 fn ring_heals() {
@@ -28,7 +28,7 @@ fn cut_and_heal(topology: &str) {
     pause(Duration::from_secs(17));
     ids.extend((1..=32).map(|node| lab.send(node, "late")));
     pause(Duration::from_secs(1));
-    lab.until_all_hold(32, PATIENCE);
+    lab.until_all_hold(32, TEST_TIMEOUT);
     for node in 1..=32 {
         let held = lab.status(node).messages;
         assert_eq!(held, 32, "node {node} has the messages of its own side, and no more");

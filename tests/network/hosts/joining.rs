@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use gossip_node::runtime::DRAWN_NUMBERS;
 
 use crate::harness::hosts::{HostNode, broadcast, with_hosts};
-use crate::harness::{PATIENCE, wait_until};
+use crate::harness::{TEST_TIMEOUT, wait_until};
 
 #[test]
 fn identical_command_lines_form_cluster() {
@@ -51,7 +51,7 @@ fn retries_unresolved_seed() {
 /// most 6.
 #[track_caller]
 fn until_well_connected(nodes: &[HostNode<'_>]) {
-    wait_until("a random overlay", PATIENCE, || {
+    wait_until("a random overlay", TEST_TIMEOUT, || {
         let links = |node: &HostNode<'_>| node.neighbours().iter().map(|peer| peer.0).collect();
         let graph: BTreeMap<u32, Vec<u32>> =
             nodes.iter().map(|it| (it.number, links(it))).collect();
@@ -112,7 +112,7 @@ fn crashed_nodes_leave_no_records() {
         let another = || host.start("--join 192.0.2.1 --listen 0.0.0.0:7001");
         for _ in 0..3 {
             let crashing = another();
-            host.run("check-node --live").misuses("two local nodes");
+            host.run("check-node --live").fails_usage("two local nodes");
             drop(crashing);
             assert_eq!(host.json("check-node --live")["node"], first.number);
         }

@@ -13,7 +13,7 @@ use crate::harness::{await_delivery, millis, secs, started};
 const YEAR_MS: i64 = 365 * 86_400_000;
 
 /// Makes node 3 send one message with a clock that is a year ahead, and lets that message expire.
-fn poison(simulation: &mut Simulation) {
+fn send_from_fast_clock(simulation: &mut Simulation) {
     let mut options = NodeOptions::default();
     options.retention_age = Some(secs(2));
     simulation.set_node_options(options);
@@ -42,7 +42,7 @@ fn assert_later_write_wins(simulation: &mut Simulation, writers: &[u32]) {
 #[test]
 fn later_write_wins_after_future_stamp() {
     for mut simulation in [started(Kind::Full, 4, 1), formed(4, &[1], 1)] {
-        poison(&mut simulation);
+        send_from_fast_clock(&mut simulation);
         simulation.act(&Action::Add(vec![1]));
         simulation.run_for(millis(500)).unwrap();
         assert_later_write_wins(&mut simulation, &[2, 1, 5, 4, 2, 5]);
@@ -53,7 +53,7 @@ fn later_write_wins_after_future_stamp() {
 fn stamp_clock_spreads_beyond_new_link() {
     let mut simulation = formed(8, &[1], 1);
     simulation.act(&Action::Partition(vec![(1, 3)]));
-    poison(&mut simulation);
+    send_from_fast_clock(&mut simulation);
     simulation.act(&Action::Heal);
     let is_whole = |it: &Simulation| it.apart().is_none();
     simulation.run_until(secs(90), millis(100), is_whole).unwrap().unwrap();
@@ -65,7 +65,7 @@ fn stamp_clock_spreads_beyond_new_link() {
 fn stamp_clock_survives_restart_in_partition() {
     let mut simulation = started(Kind::Full, 3, 1);
     set_application(&mut simulation, 1, |it| it.save_interval = Some(millis(50)));
-    poison(&mut simulation);
+    send_from_fast_clock(&mut simulation);
     simulation.act(&Action::Partition(vec![(1, 1)]));
     simulation.crash(1);
     simulation.run_for(secs(20)).unwrap();

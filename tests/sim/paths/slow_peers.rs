@@ -10,7 +10,7 @@ use super::{FAST, LAN, SLOW, Setup, assert_within, delivered, time_until, transp
 use crate::harness::{millis, secs};
 
 /// Whether the four healthy hosts have `messages`.
-fn healthy_have(simulation: &Simulation, messages: u64) -> bool {
+fn healthy_hosts_have(simulation: &Simulation, messages: u64) -> bool {
     (1..=4).all(|node| delivered(simulation, node) == messages)
 }
 
@@ -36,7 +36,7 @@ fn slow_host_delays_no_others() {
         [healthy.clone(), healthy.behind(5, SLOW)].map(|setup| {
             let mut simulation = setup.start();
             simulation.feed_bytes(1, 3_000, 200);
-            (time_until(&mut simulation, secs(200), |s| healthy_have(s, 3_000)), simulation)
+            (time_until(&mut simulation, secs(200), |s| healthy_hosts_have(s, 3_000)), simulation)
         });
     let slow = simulation.run_until(secs(300), millis(100), |s| delivered(s, 5) == 3_000).unwrap();
     let dead = simulation.counters().peers_dead;
@@ -85,7 +85,7 @@ fn wait_ends_when_slow_peer_dies() {
     simulation.run_for(secs(2)).unwrap();
     assert!(simulation.sent() < 3_000);
     simulation.crash(5);
-    let took = time_until(&mut simulation, secs(60), |s| healthy_have(s, 3_000));
+    let took = time_until(&mut simulation, secs(60), |s| healthy_hosts_have(s, 3_000));
     println!("the healthy hosts had all {took:?} after the crash");
     assert_within(took, secs(15));
 }
@@ -96,7 +96,7 @@ fn skip_never_blocks_senders() {
     simulation.feed_bytes(1, 5_000, 200);
     let took = time_until(&mut simulation, secs(200), |s| {
         assert!((1..=4).all(|node| transport(s, node).waiting_for.is_empty()));
-        healthy_have(s, 5_000)
+        healthy_hosts_have(s, 5_000)
     });
     let catch_up_time =
         simulation.run_until(secs(200), secs(1), |s| s.lacking().is_none()).unwrap();

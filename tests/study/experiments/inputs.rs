@@ -117,7 +117,10 @@ fn windows_encodings_are_accepted() {
         assert_eq!(lab.json("run-experiment links.toml --seeds 1"), expected);
     }
     write(&lab, "latin.toml", b"seeds = 1\ntitle = \"caf\xe9\"\n");
-    assert_mentions(&lab.run("run-experiment latin.toml").misuses("Latin-1"), &["line 2", "UTF-8"]);
+    assert_mentions(
+        &lab.run("run-experiment latin.toml").fails_usage("Latin-1"),
+        &["line 2", "UTF-8"],
+    );
 }
 
 /// Copies the two shards that release 577b404 wrote from `study.toml` and `ring.txt`.

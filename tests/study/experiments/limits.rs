@@ -37,10 +37,13 @@ fn oversized_experiments_are_rejected() {
         (format!("loss = {}", "[".repeat(100_000)), "line 1"),
     ] {
         write(&lab, "large.toml", &text);
-        let error = run_limited(&lab, "run-experiment large.toml --out out").misuses(mentioned);
+        let error = run_limited(&lab, "run-experiment large.toml --out out").fails_usage(mentioned);
         assert_mentions(&error, &[mentioned]);
     }
-    assert_mentions(&run_limited(&lab, "run-experiment /dev/zero").misuses("endless"), &["1 MiB"]);
+    assert_mentions(
+        &run_limited(&lab, "run-experiment /dev/zero").fails_usage("endless"),
+        &["1 MiB"],
+    );
     assert!(!lab.directory().join("out").exists());
 }
 

@@ -67,7 +67,7 @@ fn options_override_gml_host_bandwidths() {
     let run = lab.run(&format!("{line} 1"));
     assert_mentions(&run.stdout, &["uplink 20 Mbit/s from the file"]);
     assert_mentions(&run.stderr, &["warning", "ignored: 1"]);
-    let error = lab.run("compare-strategies file:net.gml --world both").misuses("on processes");
+    let error = lab.run("compare-strategies file:net.gml --world both").fails_usage("on processes");
     assert_mentions(&error, &["host_bandwidth_up"]);
 }
 
@@ -169,7 +169,7 @@ fn invalid_workloads_are_rejected() {
         ("--churn 100%/s --interval 5h", "20000"),
         ("--batch 5ms --replay r.csv", "--replay"),
     ] {
-        let error = lab.run(&format!("simulate line -n 2 {options}")).misuses(options);
+        let error = lab.run(&format!("simulate line -n 2 {options}")).fails_usage(options);
         assert_mentions(&error, &[part]);
     }
     // The limits that the error message suggests make the large message acceptable.
@@ -187,7 +187,7 @@ fn invalid_workloads_are_rejected() {
         ("batch = \"5ms\"\nworld = \"both\"\nhop-times = \"measured\"", "line 3"),
     ] {
         write(&lab, "a.toml", text);
-        assert_mentions(&lab.run("run-experiment a.toml").misuses(text), &[part]);
+        assert_mentions(&lab.run("run-experiment a.toml").fails_usage(text), &[part]);
     }
 }
 
@@ -318,9 +318,9 @@ fn processes_reject_unsupported_options() {
         ("--size 1MB -m 100 --interval 1s", "retained-bytes-max"),
     ] {
         let line = format!("compare-strategies -n 4 --world processes {options}");
-        assert_mentions(&lab.run(&line).misuses(options), &["processes", name]);
+        assert_mentions(&lab.run(&line).fails_usage(options), &["processes", name]);
     }
     write(&lab, "a.toml", "num-nodes = 4\nworld = \"both\"\nuplink = [false, \"1Mbit\"]\n");
-    assert_mentions(&lab.run("run-experiment a.toml").misuses("a file"), &["uplink"]);
+    assert_mentions(&lab.run("run-experiment a.toml").fails_usage("a file"), &["uplink"]);
     assert!(!lab.directory().join("a-results").exists());
 }

@@ -11,7 +11,7 @@ use std::process::{Child, Command, Stdio};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 
-use crate::harness::{Lines, PATIENCE, wait_for};
+use crate::harness::{Lines, TEST_TIMEOUT, wait_for};
 
 /// Lets Chromium run as root in a container, without a GPU or background network requests.
 const FLAGS: [&str; 11] = [
@@ -208,7 +208,7 @@ pub(crate) fn url_of(file: &Path) -> String {
 /// Sends a request to the driver, and returns the `value` of its response.
 #[track_caller]
 fn send_request(request: minreq::Request, body: Option<&Value>) -> Value {
-    let request = request.with_timeout(PATIENCE.as_secs());
+    let request = request.with_timeout(TEST_TIMEOUT.as_secs());
     let request = match body {
         Some(body) => {
             request.with_body(body.to_string()).with_header("Content-Type", "application/json")

@@ -75,7 +75,7 @@ fn oversized_file_and_pipe_are_rejected() {
     let lab = Lab::new();
     let path = lab.directory().join("sparse");
     File::create(&path).unwrap().set_len(BYTES_MAX as u64 + 1).unwrap();
-    let error = lab.run("simulate file:sparse").misuses("a large file");
+    let error = lab.run("simulate file:sparse").fails_usage("a large file");
     fs::remove_file(path).unwrap();
     assert!(error.contains("1024 MiB"), "{error}");
 
@@ -83,5 +83,5 @@ fn oversized_file_and_pipe_are_rejected() {
     let (mut stdin, block) = (child.stdin.take().unwrap(), "1 2\n".repeat(1 << 18));
     let blocks = (0..BYTES_MAX >> 20).take_while(|_| stdin.write_all(block.as_bytes()).is_ok());
     assert_eq!(blocks.count(), STREAM_BYTES_MAX >> 20);
-    assert!(finish(child).misuses("an endless pipe").contains("256 MiB"));
+    assert!(finish(child).fails_usage("an endless pipe").contains("256 MiB"));
 }

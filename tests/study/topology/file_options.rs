@@ -22,7 +22,7 @@ fn ambiguity_error_names_an_option() {
     let lab = Lab::new();
     for (index, (file, option, value, nodes)) in AMBIGUOUS.into_iter().enumerate() {
         fs::write(lab.directory().join("links"), file).unwrap();
-        let error = lab.run("simulate file:links").misuses(option);
+        let error = lab.run("simulate file:links").fails_usage(option);
         assert!(error.contains(&format!("--{option}")), "{index}: {error}");
         let line = format!("simulate file:links --{option} {value} --largest-piece");
         assert_eq!(lab.json(&line)["node_count"], nodes, "{index}");

@@ -147,7 +147,7 @@ fn unusable_files_are_rejected_with_advice() {
         ("file:pieces --largest-piece -n 7", "3 nodes", "--num-nodes"),
     ] {
         for command in ["simulate", "start-network"] {
-            let error = lab.run(&format!("{command} {line}")).misuses(line);
+            let error = lab.run(&format!("{command} {line}")).fails_usage(line);
             assert!(error.contains(why) && error.contains(next), "{line}: {error}");
         }
     }

@@ -25,7 +25,7 @@ pub(crate) fn bytes(digits: &str) -> Vec<u8> {
 pub(crate) const TAG: &str = "00000000000000000000000000000000";
 const NONCE: &str = "77777777777777777777777777777777";
 
-const BANANA: &str = "00 08 01 01 fd15cd853dfe9c9717 03 00 01 01 08 06 62616e616e61";
+const RUMOR: &str = "00 08 01 01 fd15cd853dfe9c9717 03 00 01 01 08 06 62616e616e61";
 const RELAYED: &str = "00 08 01 01 fd15cd853dfe9c9717 03 00 02 02 08 09 06 62616e616e61";
 const HAVE: &str = "01 01 08 01 01 00";
 
@@ -120,7 +120,7 @@ fn info_describes_each_frame() {
         INFO_TEXTS.iter().map(|(frames, _)| datagram(frames)).collect();
     let mut expected: Vec<String> =
         INFO_TEXTS.iter().map(|(_, text)| format!("node 9 {text}")).collect();
-    datagrams.push(datagram_from(8, BANANA));
+    datagrams.push(datagram_from(8, RUMOR));
     expected.push("node 8 sends its 8.1 “banana”".into());
     // Control characters are escaped.
     let text = "1b5b326a e280ae 61 c285";
@@ -217,7 +217,7 @@ fn flags_malformed_datagrams_with_reason() {
         (datagram("0e fd0100000000000000"), "fd begins no number of 32 bits, at byte 11"),
         (datagram("0b 02"), "a flag of 2 at byte 11"),
         (datagram("0d 08 02 7f000001"), "an address that is neither IPv4 nor IPv6, at byte 12"),
-        (datagram(BANANA), "the path 8, sent by node 9"),
+        (datagram(RUMOR), "the path 8, sent by node 9"),
         (datagram(&RELAYED.replace("02 02", "03 02")), "3 hops on the path 8 ➜ 9"),
         (datagram(&RELAYED.replace(" 03 00", " 11 00")), "a relays limit of 17"),
         (bytes(&format!("67c5 02 07 09 {TAG}")), "a datagram of unknown form 7"),
@@ -245,7 +245,7 @@ fn flags_malformed_datagrams_with_reason() {
 fn copies_link_to_the_first() {
     let lab = Lab::new();
     let mut pcap = Pcap::new();
-    pcap.datagram(PORT, &datagram_from(8, BANANA));
+    pcap.datagram(PORT, &datagram_from(8, RUMOR));
     pcap.datagram(PORT, &datagram(&format!("{RELAYED} 11")));
     // "Port unreachable", which quotes the datagram that caused it.
     let mut unreachable = vec![3, 3, 0, 0, 0, 0, 0, 0];

@@ -143,7 +143,7 @@ fn assert_flags(flags: &[Vec<String>], corpus: &[Vec<u8>]) {
     assert_eq!(flags.len(), corpus.len());
     let mut mismatches = Vec::new();
     for (flag, bytes) in flags.iter().zip(corpus) {
-        let valid = fuzzing::is_sound(bytes);
+        let valid = fuzzing::is_well_formed(bytes);
         if (flag[0].is_empty()) != valid {
             let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
             mismatches.push(format!("valid: {valid}, {hex}"));
@@ -161,7 +161,7 @@ fn assert_flags(flags: &[Vec<String>], corpus: &[Vec<u8>]) {
 fn flags_exactly_the_malformed_datagrams() {
     let lab = Lab::new();
     let corpus = corpus();
-    let valid = corpus.iter().filter(|bytes| fuzzing::is_sound(bytes)).count();
+    let valid = corpus.iter().filter(|bytes| fuzzing::is_well_formed(bytes)).count();
     assert!((DATAGRAMS / 5..DATAGRAMS / 2).contains(&valid), "{valid} valid datagrams");
     let tshark = Pcap::of(&corpus).into_tshark(lab.directory());
     // The dissector recognises datagrams by their magic.

@@ -13,7 +13,7 @@ use serde_json::Value;
 use super::examples::bytes;
 use super::tshark::Tshark;
 use crate::harness::namespace;
-use crate::harness::{Lab, PATIENCE, finish, signal, wait_for};
+use crate::harness::{Lab, TEST_TIMEOUT, finish, signal, wait_for};
 
 const NODES: u64 = 8;
 /// The number of links in a 3-regular graph of `NODES` nodes.
@@ -142,7 +142,7 @@ impl Capture {
 
     /// Repeats `action` until a frame of each of these kinds has been captured.
     fn wait_for_kinds(&self, kinds: &[u32], action: impl Fn()) {
-        let deadline = clock::now().monotonic + PATIENCE;
+        let deadline = clock::now().monotonic + TEST_TIMEOUT;
         loop {
             action();
             let seen = self.kinds();

@@ -31,7 +31,7 @@ fn document_shows_examples() {
 
 #[test]
 fn relays_annotation_with_unknown_fields() {
-    assert_eq!(Bench::new().feed(8, ON_TOPIC), [(addr(10), hex(ON_TOPIC_RELAYED))]);
+    assert_eq!(Fixture::new().feed(8, ON_TOPIC), [(addr(10), hex(ON_TOPIC_RELAYED))]);
     let longer = |frame: &str| {
         let mut bytes = hex(&frame.replace(" 07 00 05 ", " 08 00 05 "));
         bytes[2] += 1;
@@ -39,42 +39,42 @@ fn relays_annotation_with_unknown_fields() {
         bytes
     };
     let frame: String = longer(ON_TOPIC).iter().map(|byte| format!("{byte:02x}")).collect();
-    assert_eq!(Bench::new().feed(8, &frame), [(addr(10), longer(ON_TOPIC_RELAYED))]);
+    assert_eq!(Fixture::new().feed(8, &frame), [(addr(10), longer(ON_TOPIC_RELAYED))]);
 }
 
 #[test]
 fn lead_requires_extension_support() {
     for (reply, expected) in [(CAPABILITIES, WITH_LEAD), (OLD_ANSWER, WITHOUT_LEAD)] {
-        let mut bench = Bench::unacquainted();
-        bench.feed(8, RUMOR);
-        bench.node.send(at(0), b"cherry", 3).unwrap();
-        assert_sent(&bench.sent(), 10, CAPABILITY_PROBE);
-        assert_sent(&bench.feed(10, reply), 10, expected);
+        let mut fixture = Fixture::with_unknown_features();
+        fixture.feed(8, RUMOR);
+        fixture.node.send(at(0), b"cherry", 3).unwrap();
+        assert_sent(&fixture.sent(), 10, CAPABILITY_PROBE);
+        assert_sent(&fixture.feed(10, reply), 10, expected);
     }
 }
 
 #[test]
 fn repair_states_age() {
-    let mut bench = Bench::new().joined();
-    bench.feed(8, RUMOR);
-    bench.node.send(at(0), b"cherry", 3).unwrap();
-    bench.sent();
-    bench.now = 2_000;
-    assert_sent(&bench.feed(10, "03 01 09 01 01 00"), 10, WITH_AGE);
+    let mut fixture = Fixture::new().joined();
+    fixture.feed(8, RUMOR);
+    fixture.node.send(at(0), b"cherry", 3).unwrap();
+    fixture.sent();
+    fixture.now = 2_000;
+    assert_sent(&fixture.feed(10, "03 01 09 01 01 00"), 10, WITH_AGE);
 }
 
 #[test]
 fn annotation_follows_manifest() {
-    let mut bench = Bench::new().joined();
-    bench.node.send_on(at(0), &cache(), &payload(), 3).unwrap();
-    assert_sent(&bench.sent(), 10, LARGE_ON_TOPIC);
+    let mut fixture = Fixture::new().joined();
+    fixture.node.send_on(at(0), &cache(), &payload(), 3).unwrap();
+    assert_sent(&fixture.sent(), 10, LARGE_ON_TOPIC);
 }
 
 #[test]
 fn old_peer_gets_no_topic_messages() {
-    let mut bench = Bench::unacquainted();
-    bench.node.send_on(at(0), &cache(), b"banana", 3).unwrap();
-    let sent = [bench.sent(), bench.feed(10, OLD_ANSWER), bench.pass(1_000)].concat();
+    let mut fixture = Fixture::with_unknown_features();
+    fixture.node.send_on(at(0), &cache(), b"banana", 3).unwrap();
+    let sent = [fixture.sent(), fixture.feed(10, OLD_ANSWER), fixture.advance(1_000)].concat();
     // Kind 0 is a rumor, and kind 23 an extension.
     assert!(sent.iter().all(|(_, frame)| !matches!(frame[0], 0 | 23)), "{sent:02x?}");
 }

@@ -27,29 +27,29 @@ impl Strategy for Example {
     }
 }
 
-fn with_example(mut bench: Bench) -> Bench {
+fn with_example(mut fixture: Fixture) -> Fixture {
     // Registration fails if another test in this process has already done it.
     let _ = strategy::register(Factory::new("example", "a test", |_| Example));
-    bench.node.set_strategy(at(0), "example".parse().unwrap());
-    bench
+    fixture.node.set_strategy(at(0), "example".parse().unwrap());
+    fixture
 }
 
 #[test]
 fn signal_carries_strategy_hash() {
     assert_eq!(hex(CUSTOM_SIGNAL)[3..7], blake3::hash(b"example").as_bytes()[..4]);
-    let mut bench = with_example(Bench::new());
-    assert_sent(&bench.feed(8, RUMOR), 10, CUSTOM_SIGNAL);
-    assert_eq!(bench.feed(8, CUSTOM_DATA), [(addr(8), hex(CUSTOM_DATA))]);
-    assert_eq!(bench.feed(8, "17 0d 09 00000000 06 00 02 abcd"), []);
-    assert_eq!(Bench::new().feed(8, CUSTOM_DATA), []);
+    let mut fixture = with_example(Fixture::new());
+    assert_sent(&fixture.feed(8, RUMOR), 10, CUSTOM_SIGNAL);
+    assert_eq!(fixture.feed(8, CUSTOM_DATA), [(addr(8), hex(CUSTOM_DATA))]);
+    assert_eq!(fixture.feed(8, "17 0d 09 00000000 06 00 02 abcd"), []);
+    assert_eq!(Fixture::new().feed(8, CUSTOM_DATA), []);
 }
 
 #[test]
 fn signal_requires_peer_support() {
     for (reply, is_sent) in [(CAPABILITIES, true), ("17 00 01 03", false), (OLD_ANSWER, false)] {
-        let mut bench = with_example(Bench::unacquainted());
-        assert_sent(&bench.feed(8, RUMOR), 10, CAPABILITY_PROBE);
-        let sent = [bench.feed(10, reply), bench.pass(1_000)].concat();
+        let mut fixture = with_example(Fixture::with_unknown_features());
+        assert_sent(&fixture.feed(8, RUMOR), 10, CAPABILITY_PROBE);
+        let sent = [fixture.feed(10, reply), fixture.advance(1_000)].concat();
         // Frame kind 23 is an extension.
         let extensions: Vec<_> = sent.into_iter().filter(|(_, frame)| frame[0] == 23).collect();
         assert_eq!(extensions, Vec::from_iter(is_sent.then(|| (addr(10), hex(CUSTOM_SIGNAL)))));

@@ -8,7 +8,7 @@ use super::*;
 const INITIATION: &str = "17 0b 31";
 const RESPONSE: &str = "17 0c 30";
 
-impl Bench {
+impl Fixture {
     /// Sets the encryption mode of a node that has not run yet. Unless the mode is `Off`, both
     /// neighbours initiate a key exchange, which their next datagram confirms.
     pub(super) fn secured(mut self, encryption: Encryption) -> Self {
@@ -53,78 +53,79 @@ impl Bench {
 
 #[test]
 fn responds_to_key_exchange_and_relays() {
-    let mut bench = Bench::new().secured(Encryption::Required).joined();
-    assert_eq!(bench.feed(8, RUMOR)[0], (addr(10), hex(RELAYED)));
-    assert!(bench.forms_sent().iter().all(|form| *form == 6));
-    assert_eq!(bench.node.security_status().key_exchanges, 2);
+    let mut fixture = Fixture::new().secured(Encryption::Required).joined();
+    assert_eq!(fixture.feed(8, RUMOR)[0], (addr(10), hex(RELAYED)));
+    assert!(fixture.forms_sent().iter().all(|form| *form == 6));
+    assert_eq!(fixture.node.security_status().key_exchanges, 2);
 }
 
 #[test]
 fn initiates_and_confirms_key_exchange() {
     for (encryption, flags) in [(Encryption::Transitional, 0), (Encryption::Required, 1)] {
-        let mut bench = Bench::new();
-        bench.secure(encryption, None);
-        let (_, initiation) = bench.feed(8, PROBE).pop().unwrap();
+        let mut fixture = Fixture::new();
+        fixture.secure(encryption, None);
+        let (_, initiation) = fixture.feed(8, PROBE).pop().unwrap();
         let body = initiation.strip_prefix(&hex(INITIATION)[..]).unwrap();
         assert_eq!(body[48..], [flags]);
-        let mut handshake = Handshake::new(&bench.sessions[&8].0.key, false);
+        let mut handshake = Handshake::new(&fixture.sessions[&8].0.key, false);
         handshake.read(&body[..48]);
         let response = [&hex(RESPONSE)[..], &handshake.write()].concat();
-        bench.use_keys(8, handshake);
-        assert_eq!(bench.feed_clear(8, &response), [(addr(8), Vec::new())]);
-        assert_eq!(bench.feed(8, PROBE), [(addr(8), hex(ANSWER))]);
-        assert_eq!(bench.forms_sent(), [6]);
+        fixture.use_keys(8, handshake);
+        assert_eq!(fixture.feed_clear(8, &response), [(addr(8), Vec::new())]);
+        assert_eq!(fixture.feed(8, PROBE), [(addr(8), hex(ANSWER))]);
+        assert_eq!(fixture.forms_sent(), [6]);
     }
 }
 
 #[test]
 fn old_keys_decrypt_after_rekey() {
-    let mut bench = Bench::new().secured(Encryption::Required).joined();
-    bench.now = 120_000;
-    let sent = bench.feed(8, PROBE);
+    let mut fixture = Fixture::new().secured(Encryption::Required).joined();
+    fixture.now = 120_000;
+    let sent = fixture.feed(8, PROBE);
     let body = sent.iter().find_map(|(_, frames)| frames.strip_prefix(&hex(INITIATION)[..]));
-    let mut handshake = Handshake::new(&bench.sessions[&8].0.key, false);
+    let mut handshake = Handshake::new(&fixture.sessions[&8].0.key, false);
     handshake.read(&body.unwrap()[..48]);
     let response = [&hex(RESPONSE)[..], &handshake.write()].concat();
-    let old = bench.datagram(8, &[PROBE]);
-    bench.use_keys(8, handshake);
-    bench.feed_clear(8, &response);
-    assert_eq!(bench.feed_bytes(8, &old), [(addr(8), hex(ANSWER))]);
-    assert_ne!(bench.out.datagrams().next().unwrap().1[9..11], old[9..11]);
+    let old = fixture.datagram(8, &[PROBE]);
+    fixture.use_keys(8, handshake);
+    fixture.feed_clear(8, &response);
+    assert_eq!(fixture.feed_bytes(8, &old), [(addr(8), hex(ANSWER))]);
+    assert_ne!(fixture.out.datagrams().next().unwrap().1[9..11], old[9..11]);
 }
 
 #[test]
 fn required_encryption_rejects_clear_frames() {
     for (encryption, answers) in [(Encryption::Transitional, 1), (Encryption::Required, 0)] {
-        let mut bench = Bench::new().secured(encryption).joined();
-        assert_eq!(bench.feed_clear(8, &hex(PROBE)).len(), answers);
-        assert_eq!(bench.node.security_status().dropped_clear, 1 - answers as u64);
+        let mut fixture = Fixture::new().secured(encryption).joined();
+        assert_eq!(fixture.feed_clear(8, &hex(PROBE)).len(), answers);
+        assert_eq!(fixture.node.security_status().dropped_clear, 1 - answers as u64);
     }
 }
 
 /// The header is not part of the Noise message, so it must have only one encoding.
 #[test]
 fn rejects_non_minimal_encrypted_header() {
-    let mut bench = Bench::new().secured(Encryption::Required).joined();
-    let good = bench.datagram(8, &[PROBE]);
+    let mut fixture = Fixture::new().secured(Encryption::Required).joined();
+    let good = fixture.datagram(8, &[PROBE]);
     // The offsets of the header's two varints: the sender and the counter.
     for at in [4, 11] {
         let longer = [&good[..at], &[0xfb, good[at], 0], &good[at + 1..]].concat();
-        assert_eq!(bench.feed_bytes(8, &longer), []);
+        assert_eq!(fixture.feed_bytes(8, &longer), []);
     }
-    assert_eq!(bench.feed_bytes(8, &good), [(addr(8), hex(ANSWER))]);
+    assert_eq!(fixture.feed_bytes(8, &good), [(addr(8), hex(ANSWER))]);
 }
 
 #[test]
 fn label_derives_network_key() {
-    let mut bench = Bench::new();
-    bench.secure(Encryption::Off, Some("blue"));
-    let unlabelled = hand::hello((11, 1), (9, 0), [0x77; 16]);
-    assert_eq!(bench.feed_bytes(11, &unlabelled), []);
+    let mut fixture = Fixture::new();
+    fixture.secure(Encryption::Off, Some("blue"));
+    let unlabelled = reference_codec::hello((11, 1), (9, 0), [0x77; 16]);
+    assert_eq!(fixture.feed_bytes(11, &unlabelled), []);
     let context = documented("gossip-network 2026 cluster label v1");
     let derived = blake3::derive_key(context, &[&key().0[..], b"blue"].concat());
-    let hello = hand::tagged(&derived, unlabelled[..unlabelled.len() - TAG_BYTES].to_vec());
-    assert_eq!(bench.feed_bytes(11, &hello).len(), 1);
+    let hello =
+        reference_codec::tagged(&derived, unlabelled[..unlabelled.len() - TAG_BYTES].to_vec());
+    assert_eq!(fixture.feed_bytes(11, &hello).len(), 1);
 }
 
 #[test]

@@ -34,20 +34,20 @@ pub(crate) fn datagram(fence: &str) -> Vec<u8> {
 
 #[test]
 fn datagram_matches_document() {
-    let mut bench = Bench::new();
-    bench.feed(8, RUMOR);
-    let sent: Vec<_> = bench.out.datagrams().collect();
+    let mut fixture = Fixture::new();
+    fixture.feed(8, RUMOR);
+    let sent: Vec<_> = fixture.out.datagrams().collect();
     assert_eq!(sent, [(addr(10), &datagram("datagram")[..])]);
 }
 
 #[test]
 fn handshake_matches_document() {
-    let mut bench = Bench::new();
-    bench.now = 5_000;
-    let sent = bench.feed_bytes(12, &datagram("hello"));
+    let mut fixture = Fixture::new();
+    fixture.now = 5_000;
+    let sent = fixture.feed_bytes(12, &datagram("hello"));
     assert_eq!(sent, [(addr(12), datagram("welcome"))]);
-    bench.feed_bytes(12, &datagram("opening"));
-    let sent: Vec<_> = bench.out.datagrams().collect();
+    fixture.feed_bytes(12, &datagram("opening"));
+    let sent: Vec<_> = fixture.out.datagrams().collect();
     assert_eq!(sent, [(addr(12), &datagram("answer")[..])]);
 }
 

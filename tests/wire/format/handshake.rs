@@ -4,20 +4,20 @@
 //! initiator's first datagrams in the session, called openings, repeat both nonces. The tests
 //! advance the clock by 9 s to let a nonce expire.
 
-use super::hand::{hello, hello_with_address, tagged, verify_welcome};
+use super::reference_codec::{hello, hello_with_address, tagged, verify_welcome};
 use super::*;
 
 /// Returns the node's counter with this name.
-fn count(bench: &Bench, name: &str) -> u64 {
-    let counters = bench.node.status().counters.list();
+fn count(fixture: &Fixture, name: &str) -> u64 {
+    let counters = fixture.node.status().counters.list();
     counters.iter().find(|(counter, _)| *counter == name).unwrap().1
 }
 
 /// Node 9, started separately from its neighbours, so that it needs a handshake with each.
-fn without_sessions() -> Bench {
-    let mut bench = Bench::with(|config| config.launch = None);
-    bench.sessions.clear();
-    bench
+fn without_sessions() -> Fixture {
+    let mut fixture = Fixture::with(|config| config.launch = None);
+    fixture.sessions.clear();
+    fixture
 }
 
 /// The nonce in a hello.
@@ -34,26 +34,26 @@ fn verify_hello(bytes: &[u8], to: (u32, u64)) -> [u8; 16] {
 
 #[test]
 fn frames_follow_the_welcome() {
-    let mut bench = without_sessions();
-    bench.node.send(at(0), b"banana", 3).unwrap();
-    let sent = bench.sent();
+    let mut fixture = without_sessions();
+    fixture.node.send(at(0), b"banana", 3).unwrap();
+    let sent = fixture.sent();
     assert_eq!(sent.iter().map(|(to, _)| *to).collect::<Vec<_>>(), [addr(8), addr(10)]);
     let nonce = verify_hello(&sent[0].1, (8, 0));
     let (answer, session) =
         ([0x88; 16], Session::from_handshake((9, 1), (8, 1), nonce, [0x88; 16]));
     let body = [&hex("67c5 02 01 08 01 09")[..], &nonce, &answer].concat();
-    let opened = bench.feed_bytes(8, &tagged(&session.key, body));
+    let opened = fixture.feed_bytes(8, &tagged(&session.key, body));
     let rumor = "00 09 01 01 fd15cd853dfe9c9717 03 00 01 01 09 06 62616e616e61";
     assert_eq!(opened, [(addr(8), session.opening((9, 1), 0, &hex(rumor)))]);
     // Once the peer has used the session, datagrams no longer need to carry the nonces.
-    let sent = bench.feed_bytes(8, &session.datagram(8, 0, &hex(PROBE)));
+    let sent = fixture.feed_bytes(8, &session.datagram(8, 0, &hex(PROBE)));
     assert_eq!(sent, [(addr(8), session.datagram(9, 1, &hex(ANSWER)))]);
 }
 
 #[test]
 fn welcome_must_match_hello() {
-    let mut bench = without_sessions();
-    let sent = bench.pass(100);
+    let mut fixture = without_sessions();
+    let sent = fixture.advance(100);
     let nonce = verify_hello(&sent[0].1, (8, 0));
     let welcome = |sender: u32, receiver: u32, nonce: [u8; 16]| {
         let session = Session::from_handshake((9, 1), (sender, 1), nonce, [0x88; 16]);
@@ -71,53 +71,53 @@ fn welcome_must_match_hello() {
         (8, welcome(8, 9, [0x99; 16]), "dropped_session"),
         (8, flipped, "dropped_tag"),
     ] {
-        let before = count(&bench, counter);
-        assert_eq!(bench.feed_bytes(from, &bytes), []);
-        assert_eq!(count(&bench, counter), before + 1, "{counter}");
-        assert_eq!(count(&bench, "sessions_made"), 0);
+        let before = count(&fixture, counter);
+        assert_eq!(fixture.feed_bytes(from, &bytes), []);
+        assert_eq!(count(&fixture, counter), before + 1, "{counter}");
+        assert_eq!(count(&fixture, "sessions_made"), 0);
     }
-    bench.now += 9_000;
-    bench.feed_bytes(8, &good);
-    assert_eq!(count(&bench, "sessions_made"), 0, "nine seconds later");
+    fixture.now += 9_000;
+    fixture.feed_bytes(8, &good);
+    assert_eq!(count(&fixture, "sessions_made"), 0, "nine seconds later");
 }
 
 #[test]
 fn ignores_repeated_welcome() {
-    let mut bench = without_sessions();
-    let sent = bench.pass(100);
+    let mut fixture = without_sessions();
+    let sent = fixture.advance(100);
     let nonce = verify_hello(&sent[0].1, (8, 0));
     let session = Session::from_handshake((9, 1), (8, 1), nonce, [0x88; 16]);
     let body = [&hex("67c5 02 01 08 01 09")[..], &nonce, &[0x88; 16]].concat();
     let welcome = tagged(&session.key, body);
     for _ in 0..3 {
-        bench.feed_bytes(8, &welcome);
+        fixture.feed_bytes(8, &welcome);
     }
-    assert_eq!(count(&bench, "sessions_made"), 1);
-    assert_eq!(bench.feed_bytes(8, &welcome), []);
+    assert_eq!(count(&fixture, "sessions_made"), 1);
+    assert_eq!(fixture.feed_bytes(8, &welcome), []);
 }
 
 #[test]
 fn rejects_replayed_misaddressed_or_stale_opening() {
     let nonce = [0x77; 16];
-    let opening = |bench: &mut Bench| {
-        let sent = bench.feed_bytes(11, &hello((11, 1), (9, 0), nonce));
+    let opening = |fixture: &mut Fixture| {
+        let sent = fixture.feed_bytes(11, &hello((11, 1), (9, 0), nonce));
         let session = verify_welcome(&sent[0].1, (9, 1), (11, 1), nonce);
         session.opening((11, 1), 0, &hex(PROBE))
     };
-    let mut bench = Bench::new();
-    let good = opening(&mut bench);
-    assert_eq!(bench.feed_bytes(12, &good), [], "the welcome went to another address");
-    assert_eq!(count(&bench, "dropped_session"), 1);
-    assert_eq!(bench.feed_bytes(11, &good).len(), 1);
-    assert_eq!(bench.feed_bytes(11, &good), []);
-    assert_eq!(count(&bench, "dropped_replayed"), 1);
-    let mut bench = Bench::new();
-    let good = opening(&mut bench);
-    bench.now += 9_000;
-    assert_eq!(bench.feed_bytes(11, &good), []);
-    assert_eq!(count(&bench, "dropped_session"), 1);
+    let mut fixture = Fixture::new();
+    let good = opening(&mut fixture);
+    assert_eq!(fixture.feed_bytes(12, &good), [], "the welcome went to another address");
+    assert_eq!(count(&fixture, "dropped_session"), 1);
+    assert_eq!(fixture.feed_bytes(11, &good).len(), 1);
+    assert_eq!(fixture.feed_bytes(11, &good), []);
+    assert_eq!(count(&fixture, "dropped_replayed"), 1);
+    let mut fixture = Fixture::new();
+    let good = opening(&mut fixture);
+    fixture.now += 9_000;
+    assert_eq!(fixture.feed_bytes(11, &good), []);
+    assert_eq!(count(&fixture, "dropped_session"), 1);
     // The same node has different nonces after a restart.
-    let mut other = Bench::with(|config| config.start.nonce = [3; 16]);
+    let mut other = Fixture::with(|config| config.start.nonce = [3; 16]);
     assert_eq!(other.feed_bytes(11, &good), []);
     assert_eq!(count(&other, "sessions_made"), 0);
 }
@@ -125,16 +125,16 @@ fn rejects_replayed_misaddressed_or_stale_opening() {
 #[test]
 fn rejects_replayed_datagram() {
     for mode in MODES {
-        let mut bench = Bench::new().secured(mode).joined();
-        let rumor = bench.datagram(8, &[RUMOR]);
-        let probe = bench.datagram(8, &[PROBE]);
+        let mut fixture = Fixture::new().secured(mode).joined();
+        let rumor = fixture.datagram(8, &[RUMOR]);
+        let probe = fixture.datagram(8, &[PROBE]);
         // Reordered datagrams are accepted.
-        assert_eq!(bench.feed_bytes(8, &probe), [(addr(8), hex(ANSWER))]);
-        assert_eq!(bench.feed_bytes(8, &rumor)[0], (addr(10), hex(RELAYED)));
+        assert_eq!(fixture.feed_bytes(8, &probe), [(addr(8), hex(ANSWER))]);
+        assert_eq!(fixture.feed_bytes(8, &rumor)[0], (addr(10), hex(RELAYED)));
         for bytes in [&rumor, &probe] {
-            assert_eq!(bench.feed_bytes(8, bytes), []);
+            assert_eq!(fixture.feed_bytes(8, bytes), []);
         }
-        assert_eq!(count(&bench, "dropped_replayed"), 2);
+        assert_eq!(count(&fixture, "dropped_replayed"), 2);
     }
 }
 
@@ -143,35 +143,35 @@ fn rejects_replayed_datagram() {
 #[test]
 fn unknown_address_gets_only_hello() {
     for mode in MODES {
-        let mut bench = Bench::new().secured(mode).joined();
-        bench.feed(8, RUMOR);
-        let want = bench.datagram(10, &["03 01 08 01 01 00"]);
-        let sent = bench.feed_bytes(66, &want);
+        let mut fixture = Fixture::new().secured(mode).joined();
+        fixture.feed(8, RUMOR);
+        let want = fixture.datagram(10, &["03 01 08 01 01 00"]);
+        let sent = fixture.feed_bytes(66, &want);
         let [(to, bytes)] = &sent[..] else { panic!("{sent:?}") };
         assert_eq!(*to, addr(66));
         verify_hello(bytes, (10, 1));
         assert!(bytes.len() <= 2 * want.len());
-        assert_eq!(bench.feed_bytes(66, &want), [], "hellos are rate-limited");
-        assert_eq!(count(&bench, "dropped_elsewhere"), 2);
+        assert_eq!(fixture.feed_bytes(66, &want), [], "hellos are rate-limited");
+        assert_eq!(count(&fixture, "dropped_elsewhere"), 2);
         // The original is still accepted, and the reply goes to the peer's real address.
-        assert_eq!(bench.feed_bytes(10, &want), [(addr(10), hex(REPAIRED))]);
-        assert_eq!(bench.feed_bytes(66, &want), []);
-        assert_eq!(count(&bench, "dropped_replayed"), 1);
+        assert_eq!(fixture.feed_bytes(10, &want), [(addr(10), hex(REPAIRED))]);
+        assert_eq!(fixture.feed_bytes(66, &want), []);
+        assert_eq!(count(&fixture, "dropped_replayed"), 1);
     }
 }
 
 #[test]
 fn follows_moved_peer_after_handshake() {
-    let mut bench = Bench::new().joined();
-    let probe = bench.datagram(8, &[PROBE]);
-    let sent = bench.feed_bytes(18, &probe);
+    let mut fixture = Fixture::new().joined();
+    let probe = fixture.datagram(8, &[PROBE]);
+    let sent = fixture.feed_bytes(18, &probe);
     let nonce = verify_hello(&sent[0].1, (8, 1));
     let session = Session::from_handshake((9, 1), (8, 1), nonce, [0x88; 16]);
     let body = [&hex("67c5 02 01 08 01 09")[..], &nonce, &[0x88; 16]].concat();
-    bench.feed_bytes(18, &tagged(&session.key, body));
-    let moved = bench.node.status().peers;
+    fixture.feed_bytes(18, &tagged(&session.key, body));
+    let moved = fixture.node.status().peers;
     assert_eq!(moved.iter().find(|peer| peer.node == NodeId(8)).unwrap().addr, addr(18));
-    let sent = bench.feed_bytes(18, &session.datagram(8, 0, &hex(PROBE)));
+    let sent = fixture.feed_bytes(18, &session.datagram(8, 0, &hex(PROBE)));
     assert_eq!(sent, [(addr(18), session.datagram(9, 0, &hex(ANSWER)))]);
 }
 
@@ -184,73 +184,73 @@ fn assert_hello_reply(sent: &[Sent], to: (u32, u64), known_address: &str) {
 
 #[test]
 fn hello_reply_reports_known_address() {
-    let mut bench = Bench::new().joined();
+    let mut fixture = Fixture::new().joined();
     // The sender could be node 8 itself, a restart of it, or another node with its number.
     for incarnation in [1, 2] {
-        let sent = bench.feed_bytes(66, &hello((8, incarnation), (9, 0), [0x77; 16]));
+        let sent = fixture.feed_bytes(66, &hello((8, incarnation), (9, 0), [0x77; 16]));
         assert_eq!(sent[0].0, addr(66));
         assert_hello_reply(&sent, (8, 1), "01 00 7f000001 fb601b");
     }
-    let before = bench.state();
-    bench.now += 2_500;
-    let sent = bench.feed_bytes(66, &hello((8, 1), (9, 0), [0x77; 16]));
+    let before = fixture.state();
+    fixture.now += 2_500;
+    let sent = fixture.feed_bytes(66, &hello((8, 1), (9, 0), [0x77; 16]));
     verify_welcome(&sent[0].1, (9, 1), (8, 1), [0x77; 16]);
     assert_eq!(sent[0].0, addr(66));
-    assert_eq!(bench.state().peers.len(), before.peers.len());
+    assert_eq!(fixture.state().peers.len(), before.peers.len());
 }
 
 #[test]
 fn raises_incarnation_above_known_one() {
-    let mut bench = without_sessions();
-    let before = bench.node.send(at(0), b"banana", 3).unwrap();
-    bench.sent();
+    let mut fixture = without_sessions();
+    let before = fixture.node.send(at(0), b"banana", 3).unwrap();
+    fixture.sent();
     let hello_bytes = hello((8, 1), (9, 700), [0x77; 16]);
-    let sent = bench.feed_bytes(8, &hello_bytes);
-    let now = bench.state().incarnation;
+    let sent = fixture.feed_bytes(8, &hello_bytes);
+    let now = fixture.state().incarnation;
     assert!(now > 700);
     let (nonce, answer) = (nonce_of(&sent[0].1), [0x88; 16]);
     assert_eq!(sent[0], (addr(8), hello((9, now), (8, 0), nonce)));
     let raised = Event::IncarnationRaised { before: 1, known: 700, now };
-    assert!(bench.out.events.contains(&raised), "{:?}", bench.out.events);
+    assert!(fixture.out.events.contains(&raised), "{:?}", fixture.out.events);
     // The queued message is now sent, and keeps its original ID.
     let session = Session::from_handshake((9, now), (8, 1), nonce, answer);
     let body = [&hex("67c5 02 01 08 01 09")[..], &nonce, &answer].concat();
-    let sent = bench.feed_bytes(8, &tagged(&session.key, body));
+    let sent = fixture.feed_bytes(8, &tagged(&session.key, body));
     assert_eq!(before.to_string(), "9.1");
     let rumor = hex("00 09 01 01 fd15cd853dfe9c9717 03 00 01 01 09 06 62616e616e61");
     assert_eq!(sent, [(addr(8), session.opening((9, now), 0, &rumor))]);
     // A replay of that hello, or one with the current incarnation, changes nothing.
     for known in [700, now] {
-        bench.feed_bytes(8, &hello((8, 1), (9, known), [0x78; 16]));
-        assert_eq!(bench.state().incarnation, now);
+        fixture.feed_bytes(8, &hello((8, 1), (9, known), [0x78; 16]));
+        assert_eq!(fixture.state().incarnation, now);
     }
 }
 
 #[test]
 fn verifies_node_number_conflict() {
-    let taken = |bench: &Bench| {
+    let taken = |fixture: &Fixture| {
         let taken = Event::NumberTaken { addr: addr(66) };
-        bench.out.events.contains(&taken)
+        fixture.out.events.contains(&taken)
     };
-    let mut bench = without_sessions();
+    let mut fixture = without_sessions();
     let conflict = hello_with_address((8, 1), (9, 5), "01 00 7f000001 fb9a1b", [0x77; 16]);
-    let sent = bench.feed_bytes(8, &conflict);
+    let sent = fixture.feed_bytes(8, &conflict);
     assert_eq!((sent.len(), sent[0].0), (1, addr(66)));
     let nonce = verify_hello(&sent[0].1, (9, 0));
     // The node recognises and drops its own hello from any address. Otherwise it would mistake its
     // own reply for that of another node.
     for from in [8, 9, 66] {
-        assert_eq!(bench.feed_bytes(from, &sent[0].1), []);
+        assert_eq!(fixture.feed_bytes(from, &sent[0].1), []);
     }
-    assert_eq!(count(&bench, "dropped_own"), 3);
+    assert_eq!(count(&fixture, "dropped_own"), 3);
     for (nonce, is_fresh) in [([0x99; 16], false), (nonce, true)] {
         let session = Session::from_handshake((9, 1), (9, 1), nonce, [0x88; 16]);
         let body = [&hex("67c5 02 01 09 01 09")[..], &nonce, &[0x88; 16]].concat();
-        bench.feed_bytes(66, &tagged(&session.key, body));
-        assert_eq!(taken(&bench), is_fresh);
+        fixture.feed_bytes(66, &tagged(&session.key, body));
+        assert_eq!(taken(&fixture), is_fresh);
     }
     // The other node with this number sends a welcome, and is otherwise unaffected.
-    let mut other = Bench::with(|config| config.start.nonce = [3; 16]).joined();
+    let mut other = Fixture::with(|config| config.start.nonce = [3; 16]).joined();
     let before = other.state();
     let answer = other.feed_bytes(12, &sent[0].1);
     verify_welcome(&answer[0].1, (9, 1), (9, 1), nonce);
@@ -259,59 +259,59 @@ fn verifies_node_number_conflict() {
 
 #[test]
 fn restarted_peer_gets_new_session() {
-    let mut bench = Bench::new().joined();
+    let mut fixture = Fixture::new().joined();
     let nonce = [0x77; 16];
-    let old = bench.datagram(8, &[PROBE]);
-    bench.sessions.remove(&8);
-    let sent = bench.feed_bytes(8, &hello((8, 2), (9, 0), nonce));
+    let old = fixture.datagram(8, &[PROBE]);
+    fixture.sessions.remove(&8);
+    let sent = fixture.feed_bytes(8, &hello((8, 2), (9, 0), nonce));
     let session = verify_welcome(&sent[0].1, (9, 1), (8, 2), nonce);
-    assert_eq!(bench.feed_bytes(8, &session.opening((8, 2), 0, &hex(PROBE))).len(), 1);
-    assert_eq!(bench.feed_bytes(8, &old), [], "the old session has ended");
-    assert_eq!(count(&bench, "dropped_session"), 1);
-    assert_hello_reply(&bench.feed_bytes(8, &hello((8, 1), (9, 0), [0x78; 16])), (8, 2), "00");
-    assert_eq!(count(&bench, "dropped_stale"), 1);
+    assert_eq!(fixture.feed_bytes(8, &session.opening((8, 2), 0, &hex(PROBE))).len(), 1);
+    assert_eq!(fixture.feed_bytes(8, &old), [], "the old session has ended");
+    assert_eq!(count(&fixture, "dropped_session"), 1);
+    assert_hello_reply(&fixture.feed_bytes(8, &hello((8, 1), (9, 0), [0x78; 16])), (8, 2), "00");
+    assert_eq!(count(&fixture, "dropped_stale"), 1);
 }
 
 #[test]
 fn drops_misaddressed_and_unauthenticated_hellos() {
-    let mut bench = Bench::new();
-    assert_eq!(bench.feed_bytes(11, &hello((11, 1), (8, 0), [0x77; 16])), []);
-    assert_eq!(count(&bench, "dropped_session"), 1);
+    let mut fixture = Fixture::new();
+    assert_eq!(fixture.feed_bytes(11, &hello((11, 1), (8, 0), [0x77; 16])), []);
+    assert_eq!(count(&fixture, "dropped_session"), 1);
     let good = hello((11, 1), (9, 0), [0x77; 16]);
     let wrong_key = tagged(&[7; 32], good[..good.len() - 16].to_vec());
-    assert_eq!(bench.feed_bytes(11, &wrong_key), []);
-    assert_eq!(count(&bench, "dropped_tag"), 1);
+    assert_eq!(fixture.feed_bytes(11, &wrong_key), []);
+    assert_eq!(count(&fixture, "dropped_tag"), 1);
 }
 
 /// A peer gets at most two sessions within the lifetime of a nonce. Otherwise an evicted session
 /// could be recreated by replay, and its datagrams would be accepted again.
 #[test]
 fn rate_limits_new_sessions() {
-    let mut bench = Bench::new();
-    let opening = |bench: &mut Bench, nonce: [u8; 16]| {
-        let sent = bench.feed_bytes(11, &hello((11, 1), (9, 0), nonce));
+    let mut fixture = Fixture::new();
+    let opening = |fixture: &mut Fixture, nonce: [u8; 16]| {
+        let sent = fixture.feed_bytes(11, &hello((11, 1), (9, 0), nonce));
         let session = verify_welcome(&sent[0].1, (9, 1), (11, 1), nonce);
-        bench.feed_bytes(11, &session.opening((11, 1), 0, &hex(PROBE))).len()
+        fixture.feed_bytes(11, &session.opening((11, 1), 0, &hex(PROBE))).len()
     };
-    assert_eq!([1, 2, 3].map(|nonce| opening(&mut bench, [nonce; 16])), [1, 1, 0]);
-    assert_eq!(count(&bench, "limit_sessions_refused"), 1);
-    bench.now += 9_000;
-    assert_eq!(opening(&mut bench, [4; 16]), 1);
+    assert_eq!([1, 2, 3].map(|nonce| opening(&mut fixture, [nonce; 16])), [1, 1, 0]);
+    assert_eq!(count(&fixture, "limit_sessions_refused"), 1);
+    fixture.now += 9_000;
+    assert_eq!(opening(&mut fixture, [4; 16]), 1);
 }
 
 /// After nine seconds of silence the peer may have discarded the session, so the node sends only
 /// hellos.
 #[test]
 fn long_silence_requires_new_handshake() {
-    let mut bench = Bench::new().joined();
-    let sent = bench.pass(1_900);
+    let mut fixture = Fixture::new().joined();
+    let sent = fixture.advance(1_900);
     assert!(sent.iter().all(|(_, bytes)| !bytes.starts_with(&MAGIC)), "only frames");
-    let sent = bench.pass(2_000);
+    let sent = fixture.advance(2_000);
     let is_hello = |(_, bytes): &&Sent| bytes.starts_with(&hex("67c5 02 00"));
     let hellos = sent.iter().filter(is_hello).count();
     assert!(hellos > 0 && hellos < sent.len(), "both hellos and frames");
-    bench.pass(6_000);
-    let sent = bench.pass(5_000);
+    fixture.advance(6_000);
+    let sent = fixture.advance(5_000);
     assert!(!sent.is_empty() && sent.iter().all(|sent| is_hello(&sent)), "only hellos");
 }
 
@@ -322,26 +322,26 @@ proptest! {
         steps in prop::collection::vec((any::<prop::sample::Index>(), 66u32..68, 0u64..300), 1..60),
         mode in prop::sample::select(&MODES),
     ) {
-        let mut bench = Bench::new().secured(mode).joined();
-        bench.feed(8, RUMOR);
+        let mut fixture = Fixture::new().secured(mode).joined();
+        fixture.feed(8, RUMOR);
         let mut recorded = vec![
             hello((8, 1), (9, 0), [1; 16]),
             hello((11, 1), (9, 0), [2; 16]),
-            bench.datagram(8, &[PROBE]),
-            bench.datagram(10, &["03 01 08 01 01 00"]),
-            bench.datagram(8, &[LEAVE]),
+            fixture.datagram(8, &[PROBE]),
+            fixture.datagram(10, &["03 01 08 01 01 00"]),
+            fixture.datagram(8, &[LEAVE]),
             // If it is encrypted, this is the shortest valid datagram.
-            bench.datagram(8, &[]),
+            fixture.datagram(8, &[]),
         ];
-        let sent = bench.feed_bytes(11, &recorded[1].clone());
+        let sent = fixture.feed_bytes(11, &recorded[1].clone());
         let session = verify_welcome(&sent[0].1, (9, 1), (11, 1), [2; 16]);
-        recorded.push(session.opening((11, 1), 0, &hex(ASKING)));
+        recorded.push(session.opening((11, 1), 0, &hex(LINK_REQUEST)));
         let mut balance = BTreeMap::<u32, (usize, usize)>::new();
         for (which, from, ms) in steps {
             let bytes = which.get(&recorded).clone();
             balance.entry(from).or_default().0 += bytes.len();
-            let mut sent = bench.feed_bytes(from, &bytes);
-            sent.extend(bench.pass(ms));
+            let mut sent = fixture.feed_bytes(from, &bytes);
+            sent.extend(fixture.advance(ms));
             for (to, bytes) in sent {
                 // Only the attacker's addresses are above this port.
                 if to.port() > 7_060 {
@@ -352,7 +352,7 @@ proptest! {
         for (node, (sent, got)) in balance {
             prop_assert!(got <= 3 * sent, "{node} sent {sent} bytes and got {got}");
         }
-        let known = bench.node.status().peers;
+        let known = fixture.node.status().peers;
         prop_assert!(known.iter().all(|peer| peer.addr.port() < 7_060), "{known:?}");
     }
 }

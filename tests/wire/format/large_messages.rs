@@ -14,7 +14,7 @@ pub(super) fn payload() -> Vec<u8> {
     [&[b'a'; 1_024][..], &[b'b'; 1_024], b"banana"].concat()
 }
 
-fn hashed(frame: &str) -> String {
+fn with_hash(frame: &str) -> String {
     frame.replace("HASH", &blake3::hash(&payload()).to_hex())
 }
 
@@ -25,36 +25,36 @@ fn chunk(packet: u8, index: u8) -> String {
 }
 
 /// Node 9 after it has received the copy from node 8, and the frames that it sent in response.
-fn fetching() -> (Bench, Vec<Sent>) {
-    let mut bench = Bench::new().joined();
-    let sent = bench.feed(8, &hashed(COPY));
-    (bench, sent)
+fn fetching() -> (Fixture, Vec<Sent>) {
+    let mut fixture = Fixture::new().joined();
+    let sent = fixture.feed(8, &with_hash(COPY));
+    (fixture, sent)
 }
 
 /// Node 9 with the whole message.
-fn holding() -> Bench {
-    let (mut bench, _) = fetching();
-    bench.feed(8, &[ACCEPTED, &chunk(1, 0), &chunk(2, 1), LAST_CHUNK].join(" "));
-    assert_eq!(delivered(&bench), [payload()]);
-    bench
+fn holding() -> Fixture {
+    let (mut fixture, _) = fetching();
+    fixture.feed(8, &[ACCEPTED, &chunk(1, 0), &chunk(2, 1), LAST_CHUNK].join(" "));
+    assert_eq!(delivered(&fixture), [payload()]);
+    fixture
 }
 
-fn delivered(bench: &Bench) -> Vec<Vec<u8>> {
+fn delivered(fixture: &Fixture) -> Vec<Vec<u8>> {
     let payload = |event: &Event| match event {
         Event::Delivered { payload, .. } => Some(payload.clone()),
         _ => None,
     };
-    bench.out.events.iter().filter_map(payload).collect()
+    fixture.out.events.iter().filter_map(payload).collect()
 }
 
 #[track_caller]
 pub(super) fn assert_sent(sent: &[Sent], to: u32, frame: &str) {
-    assert!(sent.contains(&(addr(to), hex(&hashed(frame)))), "no {frame} in {sent:02x?}");
+    assert!(sent.contains(&(addr(to), hex(&with_hash(frame)))), "no {frame} in {sent:02x?}");
 }
 
 #[test]
 fn document_shows_manifests() {
-    assert!([COPY, RELAYED_COPY, ANNOUNCE, &hashed("HASH")].into_iter().all(has));
+    assert!([COPY, RELAYED_COPY, ANNOUNCE, &with_hash("HASH")].into_iter().all(has));
 }
 
 #[test]
@@ -66,47 +66,47 @@ fn copy_triggers_fetch_and_announce() {
 
 #[test]
 fn reports_loss_and_relays_when_complete() {
-    let (mut bench, _) = fetching();
-    bench.feed(8, &[ACCEPTED, "17 08 01 00", &chunk(1, 0)].join(" "));
-    assert_sent(&bench.feed(8, LAST_CHUNK), 8, ACK);
-    assert!(delivered(&bench).is_empty());
-    assert_sent(&bench.feed(8, PING), 8, &ACK.replace("03 fe f9", "04 fe f2"));
-    assert_sent(&bench.feed(8, &chunk(5, 1)), 10, RELAYED_COPY);
-    assert_eq!(delivered(&bench), [payload()]);
+    let (mut fixture, _) = fetching();
+    fixture.feed(8, &[ACCEPTED, "17 08 01 00", &chunk(1, 0)].join(" "));
+    assert_sent(&fixture.feed(8, LAST_CHUNK), 8, ACK);
+    assert!(delivered(&fixture).is_empty());
+    assert_sent(&fixture.feed(8, PING), 8, &ACK.replace("03 fe f9", "04 fe f2"));
+    assert_sent(&fixture.feed(8, &chunk(5, 1)), 10, RELAYED_COPY);
+    assert_eq!(delivered(&fixture), [payload()]);
 }
 
 #[test]
 fn fetch_gets_chunks() {
-    let mut bench = holding();
-    let sent = bench.feed(10, "17 05 06 08 01 01 01 02 01");
+    let mut fixture = holding();
+    let sent = fixture.feed(10, "17 05 06 08 01 01 01 02 01");
     assert_sent(&sent, 10, ACCEPTED);
     assert_sent(&sent, 10, &LAST_CHUNK.replacen("03", "00", 1));
     // Without an acknowledgement, the node asks for one.
-    assert_sent(&bench.pass(1_500), 10, &PING.replace("04", "01"));
+    assert_sent(&fixture.advance(1_500), 10, &PING.replace("04", "01"));
 }
 
 #[test]
 fn refuses_fetch_of_unknown_message() {
-    assert_sent(&Bench::new().joined().feed(10, FETCH), 10, REFUSED);
+    assert_sent(&Fixture::new().joined().feed(10, FETCH), 10, REFUSED);
 }
 
 #[test]
 fn whole_rumor_cancels_fetch() {
-    let (mut bench, _) = fetching();
+    let (mut fixture, _) = fetching();
     let text: String = payload().iter().map(|byte| format!("{byte:02x}")).collect();
     let rumor = format!("00 08 01 01 fd15cd853dfe9c9717 03 00 02 02 08 0a fb0608 {text}");
-    bench.feed(10, &rumor);
-    assert_eq!(delivered(&bench), [payload()]);
-    assert_sent(&bench.feed(8, LAST_CHUNK), 8, CANCEL);
+    fixture.feed(10, &rumor);
+    assert_eq!(delivered(&fixture), [payload()]);
+    assert_sent(&fixture.feed(8, LAST_CHUNK), 8, CANCEL);
 }
 
 #[test]
 fn peer_without_chunks_gets_whole_rumor() {
     for reply in [OLD_ANSWER, "17 00 01 01"] {
-        let mut bench = Bench::unacquainted();
-        bench.node.send(at(0), &payload(), 3).unwrap();
-        assert_sent(&bench.sent(), 10, CAPABILITY_PROBE);
-        let sent = bench.feed(10, reply);
+        let mut fixture = Fixture::with_unknown_features();
+        fixture.node.send(at(0), &payload(), 3).unwrap();
+        assert_sent(&fixture.sent(), 10, CAPABILITY_PROBE);
+        let sent = fixture.feed(10, reply);
         let start = hex("00 09 01 01 fd15cd853dfe9c9717 03 00 01 01 09 fb0608");
         assert!(sent.contains(&(addr(10), [start, payload()].concat())), "{sent:02x?}");
         // Frame kind 23 is an extension.

@@ -9,19 +9,19 @@ use super::*;
 
 /// Runs the node for some seconds between two such neighbours. Fails if either is sent an extension
 /// frame, and returns the number of capability probes that they answered.
-fn run_between_old_peers(bench: &mut Bench, seconds: u64) -> usize {
+fn run_between_old_peers(fixture: &mut Fixture, seconds: u64) -> usize {
     let mut probes = 0;
     for step in 0..seconds * 100 {
-        let mut sent = bench.sent();
-        sent.extend(bench.pass(10));
+        let mut sent = fixture.sent();
+        sent.extend(fixture.advance(10));
         if step % 20 == 0 {
-            sent.extend([8, 10].into_iter().flat_map(|node| bench.feed(node, BEAT)));
+            sent.extend([8, 10].into_iter().flat_map(|node| fixture.feed(node, HEARTBEAT)));
         }
         while let Some((to, frame)) = sent.pop() {
             assert_ne!(frame[0], 23, "an extension frame for {to}");
             if frame == hex(CAPABILITY_PROBE) {
                 probes += 1;
-                sent.extend(bench.feed(u32::from(to.port()) - 7000, OLD_ANSWER));
+                sent.extend(fixture.feed(u32::from(to.port()) - 7000, OLD_ANSWER));
             }
         }
     }
@@ -29,56 +29,56 @@ fn run_between_old_peers(bench: &mut Bench, seconds: u64) -> usize {
 }
 
 /// The peers that the node has reported as not supporting queries since the last call.
-fn reported(bench: &mut Bench) -> Vec<SocketAddr> {
+fn reported(fixture: &mut Fixture) -> Vec<SocketAddr> {
     let addr = |notice| match notice {
         Notice::QueriesUnsupported { addr, .. } => addr,
         other => panic!("{other:?}"),
     };
-    let mut addrs: Vec<_> = std::iter::from_fn(|| bench.node.next_notice()).map(addr).collect();
+    let mut addrs: Vec<_> = std::iter::from_fn(|| fixture.node.next_notice()).map(addr).collect();
     addrs.sort_unstable();
     addrs
 }
 
 #[test]
 fn probes_and_reports_old_peer_once() {
-    let mut bench = Bench::unacquainted();
-    assert_eq!(run_between_old_peers(&mut bench, 5), 0, "nothing needs an extension yet");
+    let mut fixture = Fixture::with_unknown_features();
+    assert_eq!(run_between_old_peers(&mut fixture, 5), 0, "nothing needs an extension yet");
     let mut probes = 0;
     for _ in 0..3 {
-        bench.node.survey(at(bench.now), Query::Members, Duration::from_secs(2)).unwrap();
-        probes += run_between_old_peers(&mut bench, 1);
-        let (_, survey) = bench.node.next_survey().expect("it ends before its timeout");
+        fixture.node.survey(at(fixture.now), Query::Members, Duration::from_secs(2)).unwrap();
+        probes += run_between_old_peers(&mut fixture, 1);
+        let (_, survey) = fixture.node.next_survey().expect("it ends before its timeout");
         let states: Vec<_> = survey.members.iter().map(|it| (it.node.0, it.state)).collect();
         let (old, alive) = (MemberState::Unsupported, MemberState::Alive);
         assert_eq!(states, [(8, old), (9, alive), (10, old)]);
         assert!(!survey.is_complete());
-        probes += run_between_old_peers(&mut bench, 30);
+        probes += run_between_old_peers(&mut fixture, 30);
     }
     assert_eq!(probes, 2, "one for each peer");
-    assert_eq!(reported(&mut bench), [addr(8), addr(10)]);
+    assert_eq!(reported(&mut fixture), [addr(8), addr(10)]);
 }
 
 #[test]
 fn request_via_old_peer_is_unsupported() {
-    let mut bench = Bench::unacquainted();
-    assert_eq!(bench.feed(8, REQUEST_FOR_10), [(addr(10), hex(CAPABILITY_PROBE))]);
-    assert!(bench.feed(10, OLD_ANSWER).iter().all(|(to, _)| *to != addr(10)));
+    let mut fixture = Fixture::with_unknown_features();
+    assert_eq!(fixture.feed(8, REQUEST_FOR_10), [(addr(10), hex(CAPABILITY_PROBE))]);
+    assert!(fixture.feed(10, OLD_ANSWER).iter().all(|(to, _)| *to != addr(10)));
     for _ in 0..3 {
-        assert_eq!(bench.feed(8, REQUEST_FOR_10), [(addr(8), hex(UNSUPPORTED))]);
+        assert_eq!(fixture.feed(8, REQUEST_FOR_10), [(addr(8), hex(UNSUPPORTED))]);
     }
-    assert_eq!(reported(&mut bench), [addr(10)]);
+    assert_eq!(reported(&mut fixture), [addr(10)]);
 }
 
 #[test]
 fn probing_stops_when_survey_ends() {
-    let mut bench = Bench::unacquainted();
-    bench.node.survey(at(0), Query::Members, Duration::from_secs(1)).unwrap();
-    let mut sent = bench.sent();
-    sent.extend(bench.pass(1_100));
-    let (_, survey) = bench.node.next_survey().unwrap();
+    let mut fixture = Fixture::with_unknown_features();
+    fixture.node.survey(at(0), Query::Members, Duration::from_secs(1)).unwrap();
+    let mut sent = fixture.sent();
+    sent.extend(fixture.advance(1_100));
+    let (_, survey) = fixture.node.next_survey().unwrap();
     assert_eq!(survey.members[0].state, MemberState::NoAnswer);
     assert!(sent.iter().all(|(_, frame)| frame[0] != 23));
     let probes = sent.iter().filter(|sent| **sent == (addr(8), hex(CAPABILITY_PROBE))).count();
     assert!((2..=10).contains(&probes), "{probes} probes");
-    assert!(bench.pass(30_000).iter().all(|(_, frame)| *frame != hex(CAPABILITY_PROBE)));
+    assert!(fixture.advance(30_000).iter().all(|(_, frame)| *frame != hex(CAPABILITY_PROBE)));
 }

@@ -3,15 +3,15 @@
 use super::*;
 
 /// Delivers bytes that must be refused, and returns the name of the counter that increased.
-fn counter_for(bench: &mut Bench, bytes: &[u8]) -> &'static str {
-    let (before, counters) = (bench.state(), bench.node.status().counters);
-    let deadline = bench.node.deadline();
-    let sent = bench.feed_bytes(8, bytes);
+fn counter_for(fixture: &mut Fixture, bytes: &[u8]) -> &'static str {
+    let (before, counters) = (fixture.state(), fixture.node.status().counters);
+    let deadline = fixture.node.deadline();
+    let sent = fixture.feed_bytes(8, bytes);
     assert_eq!(sent, [], "an answer to a refused datagram");
-    assert_eq!(bench.out.events, []);
-    assert_eq!(bench.state(), before);
-    assert_eq!(bench.node.deadline(), deadline);
-    let after = bench.node.status().counters;
+    assert_eq!(fixture.out.events, []);
+    assert_eq!(fixture.state(), before);
+    assert_eq!(fixture.node.deadline(), deadline);
+    let after = fixture.node.status().counters;
     assert_eq!(after.datagrams_received, counters.datagrams_received + 1);
     assert_eq!(after.bytes_received, counters.bytes_received + bytes.len() as u64);
     let pairs = counters.list().into_iter().zip(after.list());
@@ -25,12 +25,12 @@ fn counter_for(bench: &mut Bench, bytes: &[u8]) -> &'static str {
 
 #[track_caller]
 fn assert_refused(bytes: &[u8], counter: &str) {
-    assert_eq!(counter_for(&mut Bench::new().joined(), bytes), counter);
+    assert_eq!(counter_for(&mut Fixture::new().joined(), bytes), counter);
 }
 
 /// The datagram that node 8 sends next to a bench whose neighbours have joined.
 fn next_datagram(frames: &[&str]) -> Vec<u8> {
-    Bench::new().joined().datagram(8, frames)
+    Fixture::new().joined().datagram(8, frames)
 }
 
 #[test]
@@ -42,7 +42,7 @@ fn rejects_other_protocols_and_versions() {
     assert_refused(&hex("67c5"), "dropped_magic");
     assert_refused(&hex("67c5 02 03 08 01"), "dropped_magic");
     assert_refused(&hex("67c5 01 08 01"), "dropped_version");
-    assert_refused(&hand::tagged(&key().0, hex("67c5 01 08 01 09")), "dropped_version");
+    assert_refused(&reference_codec::tagged(&key().0, hex("67c5 01 08 01 09")), "dropped_version");
 }
 
 #[test]
@@ -61,7 +61,7 @@ fn rejects_invalid_tags() {
     assert_refused(&[&good[..], &[0]].concat(), "dropped_tag");
     let body = &good[..good.len() - 16];
     for key in [[7; 32], key().0, Session::launched(9, 10).key] {
-        assert_refused(&hand::tagged(&key, body.to_vec()), "dropped_tag");
+        assert_refused(&reference_codec::tagged(&key, body.to_vec()), "dropped_tag");
     }
     let keyless = blake3::hash(body);
     assert_refused(&[body, &keyless.as_bytes()[..16]].concat(), "dropped_tag");
@@ -69,17 +69,18 @@ fn rejects_invalid_tags() {
 
 #[test]
 fn rejects_bit_flips_when_encrypted() {
-    let mut bench = Bench::new().secured(Encryption::Required).joined();
-    let good = bench.datagram(8, &[RUMOR]);
+    let mut fixture = Fixture::new().secured(Encryption::Required).joined();
+    let good = fixture.datagram(8, &[RUMOR]);
     for (at, bit) in (0..good.len()).flat_map(|at| (0..8).map(move |bit| (at, bit))) {
         let mut flipped = good.clone();
         flipped[at] ^= 1 << bit;
         // Changes in the 12-byte header may be dropped for other reasons.
-        assert!(counter_for(&mut bench, &flipped) == "dropped_tag" || at < 12);
+        assert!(counter_for(&mut fixture, &flipped) == "dropped_tag" || at < 12);
     }
-    let tagged = hand::tagged(&Session::launched(8, 9).key, good[..good.len() - 16].to_vec());
-    assert_eq!(counter_for(&mut bench, &tagged), "dropped_tag");
-    assert_eq!(bench.feed_bytes(8, &good)[0], (addr(10), hex(RELAYED)));
+    let tagged =
+        reference_codec::tagged(&Session::launched(8, 9).key, good[..good.len() - 16].to_vec());
+    assert_eq!(counter_for(&mut fixture, &tagged), "dropped_tag");
+    assert_eq!(fixture.feed_bytes(8, &good)[0], (addr(10), hex(RELAYED)));
 }
 
 #[test]
@@ -97,7 +98,7 @@ fn rejects_unknown_sessions() {
 
 #[test]
 fn rejects_own_node_number() {
-    assert_refused(&Session::launched(9, 8).datagram(9, 5, &hex(BEAT)), "dropped_own");
+    assert_refused(&Session::launched(9, 8).datagram(9, 5, &hex(HEARTBEAT)), "dropped_own");
 }
 
 /// A malformed header is refused early, even with a valid tag.
@@ -133,7 +134,10 @@ fn rejects_malformed_headers() {
         ("a truncated opening", "67c5 02 02 08 01 77777777777777777777777777777777 77"),
     ] {
         for key in [key().0, session.key] {
-            let counter = counter_for(&mut Bench::new().joined(), &hand::tagged(&key, hex(header)));
+            let counter = counter_for(
+                &mut Fixture::new().joined(),
+                &reference_codec::tagged(&key, hex(header)),
+            );
             assert_eq!(counter, "dropped_malformed", "{why}");
         }
     }
@@ -145,9 +149,9 @@ fn rejects_unauthenticated_or_unsolicited_discovery() {
     for fence in ["discover", "identity"] {
         let mut bytes = examples_shown::datagram(fence);
         bytes.truncate(bytes.len() - TAG_BYTES);
-        let mut bench = Bench::new().joined();
-        assert_eq!(bench.feed_bytes(8, &hand::tagged(&[7; 32], bytes)), []);
-        assert_eq!(bench.node.status().counters.dropped_tag, 1, "{fence}");
+        let mut fixture = Fixture::new().joined();
+        assert_eq!(fixture.feed_bytes(8, &reference_codec::tagged(&[7; 32], bytes)), []);
+        assert_eq!(fixture.node.status().counters.dropped_tag, 1, "{fence}");
     }
 }
 
@@ -196,11 +200,15 @@ fn rejects_malformed_frames() {
         ("an aggregation of node 0", &HALF.replace("14 08", "14 00")),
     ] {
         for mode in MODES {
-            let mut bench = Bench::new().secured(mode).joined();
+            let mut fixture = Fixture::new().secured(mode).joined();
             // One invalid frame invalidates the whole datagram, including a valid frame before it.
             for frames in [&[frames][..], &[RUMOR, frames]] {
-                let bytes = bench.datagram(8, frames);
-                assert_eq!(counter_for(&mut bench, &bytes), "dropped_malformed", "{why}, {mode:?}");
+                let bytes = fixture.datagram(8, frames);
+                assert_eq!(
+                    counter_for(&mut fixture, &bytes),
+                    "dropped_malformed",
+                    "{why}, {mode:?}"
+                );
             }
         }
     }

@@ -41,8 +41,8 @@ fn request(query: &str) -> Vec<u8> {
     [hex("17 01"), list(&body)].concat()
 }
 
-fn feed(bench: &mut Bench, from: u32, frame: &[u8]) -> Vec<Sent> {
-    bench.feed(from, &frame.iter().map(|byte| format!("{byte:02x}")).collect::<String>())
+fn feed(fixture: &mut Fixture, from: u32, frame: &[u8]) -> Vec<Sent> {
+    fixture.feed(from, &frame.iter().map(|byte| format!("{byte:02x}")).collect::<String>())
 }
 
 /// The document's answer of node 9 without its result.
@@ -52,36 +52,36 @@ fn member_info() -> Vec<u8> {
 }
 
 /// Node 9 in the state that the document's example response describes.
-fn responder() -> Bench {
-    let mut bench = Bench::named().joined();
-    bench.feed(8, "08 01 00 01 09 00 7f000001 fb611b");
-    bench
+fn responder() -> Fixture {
+    let mut fixture = Fixture::named().joined();
+    fixture.feed(8, "08 01 00 01 09 00 7f000001 fb611b");
+    fixture
 }
 
 /// Has node 8 run a survey in which node 9 gives this answer, in pages of 50 bytes.
 fn decoded(query: Query, encoded_query: &str, answer: &[u8]) -> Answer {
-    let mut bench = Bench::with(|config| {
+    let mut fixture = Fixture::with(|config| {
         config.node = NodeId(8);
         config.neighbours = vec![PeerAddr { node: NodeId(9), addr: addr(9) }];
     });
-    bench.sessions = [(9, (Session::launched(8, 9), 0, 0))].into();
-    bench.feed(9, BEAT);
-    bench.node.survey(at(0), query, Duration::from_secs(1)).unwrap();
+    fixture.sessions = [(9, (Session::launched(8, 9), 0, 0))].into();
+    fixture.feed(9, HEARTBEAT);
+    fixture.node.survey(at(0), query, Duration::from_secs(1)).unwrap();
     let envelope = [hex("02 08 09"), varint(SENT_AT), varint(0)].concat();
     let body = [&envelope[..], &[0], &list(&hex(encoded_query))].concat();
-    assert_eq!(bench.sent(), [(addr(9), [hex("17 01"), list(&body)].concat())]);
+    assert_eq!(fixture.sent(), [(addr(9), [hex("17 01"), list(&body)].concat())]);
     for start in (0..answer.len()).step_by(50) {
-        feed(&mut bench, 9, &page(&envelope, answer, start..answer.len().min(start + 50)));
+        feed(&mut fixture, 9, &page(&envelope, answer, start..answer.len().min(start + 50)));
     }
     // Node 10, which the answer names, never responds.
-    bench.pass(1_100);
-    let (_, mut survey) = bench.node.next_survey().unwrap();
+    fixture.advance(1_100);
+    let (_, mut survey) = fixture.node.next_survey().unwrap();
     survey.members.swap_remove(1).answer.expect("the answer is valid")
 }
 
 #[test]
 fn capability_probe_gets_capabilities() {
-    let sent = Bench::new().joined().feed(8, "0b 01 08 00 00000000 00");
+    let sent = Fixture::new().joined().feed(8, "0b 01 08 00 00000000 00");
     assert_eq!(sent, [(addr(8), hex(CAPABILITIES))]);
 }
 
@@ -95,20 +95,20 @@ fn skips_unknown_and_invalid_extensions() {
         ("a route that does not lead here", "17 01 08 02 0a 09 07 05 00 01 00"),
         ("an unknown outcome", "17 02 07 03 0a 09 08 07 05 03"),
     ] {
-        let mut bench = Bench::new().joined();
-        assert_eq!(bench.feed(8, &format!("{frame} {PROBE}")), [(addr(8), hex(ANSWER))], "{why}");
-        assert_eq!(bench.node.status().counters.dropped_malformed, 0, "{why}");
+        let mut fixture = Fixture::new().joined();
+        assert_eq!(fixture.feed(8, &format!("{frame} {PROBE}")), [(addr(8), hex(ANSWER))], "{why}");
+        assert_eq!(fixture.node.status().counters.dropped_malformed, 0, "{why}");
     }
 }
 
 #[test]
 fn requests_and_responses_follow_their_route() {
-    let mut bench = Bench::unacquainted();
-    assert_eq!(bench.feed(8, REQUEST_FOR_10), [(addr(10), hex(CAPABILITY_PROBE))]);
-    assert_eq!(bench.feed(10, CAPABILITIES), [(addr(10), hex(REQUEST_FOR_10))]);
-    assert_eq!(bench.feed(10, UNSUPPORTED), [(addr(8), hex(UNSUPPORTED))]);
+    let mut fixture = Fixture::with_unknown_features();
+    assert_eq!(fixture.feed(8, REQUEST_FOR_10), [(addr(10), hex(CAPABILITY_PROBE))]);
+    assert_eq!(fixture.feed(10, CAPABILITIES), [(addr(10), hex(REQUEST_FOR_10))]);
+    assert_eq!(fixture.feed(10, UNSUPPORTED), [(addr(8), hex(UNSUPPORTED))]);
     let for_12 = REQUEST_FOR_10.replace("0a", "0c");
-    assert_eq!(bench.feed(8, &for_12), [(addr(8), hex(UNREACHABLE))]);
+    assert_eq!(fixture.feed(8, &for_12), [(addr(8), hex(UNREACHABLE))]);
 }
 
 #[test]
@@ -123,12 +123,12 @@ fn answer_matches_document() {
     let shown = &response[ANSWER_FROM..];
     assert_eq!(page(&envelope, shown, 0..shown.len()), response);
     // Only the version differs between releases.
-    let mut bench = responder();
+    let mut fixture = responder();
     // The timeouts in the answer depend on the RTT.
-    bench.feed(8, super::ECHO);
-    let version = list(bench.node.member_info().version.as_bytes());
+    fixture.feed(8, super::ECHO);
+    let version = list(fixture.node.member_info().version.as_bytes());
     let answer = [&shown[..8], &version, &shown[14..]].concat();
-    assert_eq!(bench.feed(8, REQUEST), [(addr(8), page(&envelope, &answer, 0..answer.len()))]);
+    assert_eq!(fixture.feed(8, REQUEST), [(addr(8), page(&envelope, &answer, 0..answer.len()))]);
 }
 
 #[test]
@@ -155,9 +155,9 @@ fn message_results_keep_their_encoding() {
         (PAYLOAD_BYTES, "05 01 06"),
         ("05 08 01 02", "05 00"),
     ] {
-        let mut bench = responder();
-        bench.feed(8, RUMOR);
-        let sent = feed(&mut bench, 8, &request(query));
+        let mut fixture = responder();
+        fixture.feed(8, RUMOR);
+        let sent = feed(&mut fixture, 8, &request(query));
         assert!(sent[0].1.ends_with(&hex(result)), "{query}: {:02x?}", sent[0].1);
     }
     let id = MessageId::new(8, 1, 1);

@@ -7,23 +7,23 @@ use super::*;
 const ANSWER_BYTES_MAX: usize = (64 << 10) + UDP_PAYLOAD_BYTES_MAX + 32_768;
 
 /// A joined node that holds its own messages and one from a peer.
-fn busy_node(mode: Encryption) -> Bench {
-    let mut bench = Bench::with(|config| config.limits_mut().packed_datagram_bytes_max = 8_192)
+fn busy_node(mode: Encryption) -> Fixture {
+    let mut fixture = Fixture::with(|config| config.limits_mut().packed_datagram_bytes_max = 8_192)
         .secured(mode)
         .joined();
-    bench.feed(8, RUMOR);
+    fixture.feed(8, RUMOR);
     for _ in 0..5 {
-        bench.node.send(at(0), &[b'x'; 30_000], 2).unwrap();
+        fixture.node.send(at(0), &[b'x'; 30_000], 2).unwrap();
     }
-    bench.sent();
-    bench
+    fixture.sent();
+    fixture
 }
 
 /// Delivers a datagram, advances time, and checks that the node's output stays within bounds.
-fn assert_bounded(bench: &mut Bench, bytes: &[u8]) {
-    let sent: usize = bench.feed_bytes(8, bytes).iter().map(|(_, bytes)| bytes.len()).sum();
+fn assert_bounded(fixture: &mut Fixture, bytes: &[u8]) {
+    let sent: usize = fixture.feed_bytes(8, bytes).iter().map(|(_, bytes)| bytes.len()).sum();
     assert!(sent <= ANSWER_BYTES_MAX, "{sent} bytes sent");
-    let sent: usize = bench.pass(7).iter().map(|(_, bytes)| bytes.len()).sum();
+    let sent: usize = fixture.advance(7).iter().map(|(_, bytes)| bytes.len()).sum();
     assert!(sent <= 4 * ANSWER_BYTES_MAX, "{sent} bytes sent");
 }
 
@@ -54,10 +54,10 @@ fn session_key() -> [u8; 32] {
 }
 
 /// Seals mutated bytes in the session of node 8. If the header was mutated too, only tags them.
-fn resealed(bench: &Bench, header: &[u8], bytes: Vec<u8>) -> Vec<u8> {
+fn resealed(fixture: &Fixture, header: &[u8], bytes: Vec<u8>) -> Vec<u8> {
     match bytes.strip_prefix(header) {
-        Some(frames) => bench.sessions[&8].0.sealed(header, frames),
-        None => hand::tagged(&session_key(), bytes),
+        Some(frames) => fixture.sessions[&8].0.sealed(header, frames),
+        None => reference_codec::tagged(&session_key(), bytes),
     }
 }
 
@@ -66,15 +66,15 @@ proptest! {
     fn rejects_mutation_without_new_tag(
         frames in frames(), mutations in mutations(), mode in prop::sample::select(&MODES),
     ) {
-        let mut bench = Bench::new().secured(mode).joined();
-        let good = bench.datagram(8, &frames);
+        let mut fixture = Fixture::new().secured(mode).joined();
+        let good = fixture.datagram(8, &frames);
         let bad = mutations.into_iter().fold(good.clone(), |bytes, mutation| {
             if bytes.is_empty() { bytes } else { mutate(bytes, mutation) }
         });
         prop_assume!(bad != good);
-        let before = (bench.state(), bench.node.deadline());
-        prop_assert_eq!(bench.feed_bytes(8, &bad), []);
-        prop_assert_eq!((bench.state(), bench.node.deadline()), before);
+        let before = (fixture.state(), fixture.node.deadline());
+        prop_assert_eq!(fixture.feed_bytes(8, &bad), []);
+        prop_assert_eq!((fixture.state(), fixture.node.deadline()), before);
     }
 
     #[test]
@@ -82,19 +82,19 @@ proptest! {
         datagrams in prop::collection::vec((frames(), mutations(), any::<bool>()), 1..12),
         mode in prop::sample::select(&MODES),
     ) {
-        let mut bench = busy_node(mode);
+        let mut fixture = busy_node(mode);
         for (frames, mutations, in_header) in datagrams {
-            let (header, frames) = bench.unsealed(8, &frames);
+            let (header, frames) = fixture.unsealed(8, &frames);
             let good = [&header[..], &frames].concat();
             let (kept, body) = good.split_at(if in_header { 3 } else { header.len() });
             let body = mutations.into_iter().fold(body.to_vec(), |bytes, mutation| {
                 if bytes.is_empty() { bytes } else { mutate(bytes, mutation) }
             });
-            let bad = resealed(&bench, &header, [kept, &body].concat());
-            assert_bounded(&mut bench, &bad);
+            let bad = resealed(&fixture, &header, [kept, &body].concat());
+            assert_bounded(&mut fixture, &bad);
         }
-        bench.pass(3_000);
-        let status = bench.node.status();
+        fixture.advance(3_000);
+        let status = fixture.node.status();
         prop_assert!(status.peers.len() <= status.limits.neighbours_max + status.limits.contacts_max);
         prop_assert!(status.sample.len() <= status.limits.sample_max);
     }
@@ -103,12 +103,12 @@ proptest! {
     fn authenticated_garbage_is_harmless(
         body in prop::collection::vec(any::<u8>(), 0..400), mode in prop::sample::select(&MODES),
     ) {
-        let mut bench = busy_node(mode);
-        let (header, _) = bench.unsealed(8, &[]);
-        let bad = resealed(&bench, &header, [&header[..], &body].concat());
-        assert_bounded(&mut bench, &bad);
+        let mut fixture = busy_node(mode);
+        let (header, _) = fixture.unsealed(8, &[]);
+        let bad = resealed(&fixture, &header, [&header[..], &body].concat());
+        assert_bounded(&mut fixture, &bad);
         for key in [session_key(), key().0] {
-            assert_bounded(&mut bench, &hand::tagged(&key, [&header[..3], &body].concat()));
+            assert_bounded(&mut fixture, &reference_codec::tagged(&key, [&header[..3], &body].concat()));
         }
     }
 }
@@ -117,11 +117,12 @@ proptest! {
 fn every_truncation_is_refused_or_harmless() {
     for mode in MODES {
         for frame in ALL {
-            let (mut bench, mut target) = (Bench::new().secured(mode).joined(), busy_node(mode));
-            let (good, before) = (bench.datagram(8, &[frame]), bench.state());
+            let (mut fixture, mut target) =
+                (Fixture::new().secured(mode).joined(), busy_node(mode));
+            let (good, before) = (fixture.datagram(8, &[frame]), fixture.state());
             for end in 0..good.len() {
-                assert_eq!(bench.feed_bytes(8, &good[..end]), []);
-                assert_eq!(bench.state(), before, "{frame}, {end} bytes");
+                assert_eq!(fixture.feed_bytes(8, &good[..end]), []);
+                assert_eq!(fixture.state(), before, "{frame}, {end} bytes");
                 if end > 3 {
                     // Use a fresh node for each length, except with encryption, where the key
                     // exchanges would make that too slow.
@@ -140,15 +141,15 @@ fn every_truncation_is_refused_or_harmless() {
 
 #[test]
 fn large_request_is_answered_in_batches() {
-    let mut bench = busy_node(Encryption::Off);
+    let mut fixture = busy_node(Encryption::Off);
     // Node 10 announces no support for chunks, so it gets the five messages of 30,000 bytes whole.
-    bench.feed(10, "17 00 01 01");
+    fixture.feed(10, "17 00 01 01");
     let (mut frames, mut batches) = (String::from("03 01 09 01 01 fc00ffff00"), Vec::new());
     for _ in 0..10 {
-        let sent = [bench.feed(10, &frames), bench.pass(5)].concat();
+        let sent = [fixture.feed(10, &frames), fixture.advance(5)].concat();
         batches.push(sent.iter().filter(|(_, bytes)| bytes.len() > 30_000).count());
         // Echo node 9's timestamps, to reopen its congestion window.
-        frames = BEAT.into();
+        frames = HEARTBEAT.into();
         for (_, packed) in sent.iter().filter(|(to, _)| *to == addr(10)) {
             if let [0x15, stamp @ ..] = &packed[..] {
                 let width = match stamp[0] {

@@ -106,7 +106,7 @@ impl PayloadClient {
             PayloadResponse::Excerpt(excerpt) => {
                 Ok(Excerpt { response: self.client.accept(excerpt.response)?, ..excerpt })
             }
-            _ => Err(self.rubbish()),
+            _ => Err(self.unexpected_response()),
         }
     }
 
@@ -137,7 +137,7 @@ impl PayloadClient {
         if self.is_old {
             return match self.client.ask(&Request::Send { texts, relays })? {
                 Response::Sent { ids, refused } => Ok((ids, refused)),
-                _ => Err(self.rubbish().into()),
+                _ => Err(self.unexpected_response().into()),
             };
         }
         match self.exchange(&PayloadRequest::SendTexts {
@@ -147,7 +147,7 @@ impl PayloadClient {
         })? {
             PayloadResponse::SentTexts { ids, refused } => Ok((ids, refused)),
             PayloadResponse::StorageFailed(failure) => Err(self.with_ids(failure)),
-            _ => Err(self.rubbish().into()),
+            _ => Err(self.unexpected_response().into()),
         }
     }
 
@@ -174,7 +174,7 @@ impl PayloadClient {
                 PayloadResponse::Replicas(count)
                     if count < wanted && clock::monotonic() < until => {}
                 PayloadResponse::Replicas(count) => return Ok(Some(count)),
-                _ => return Err(self.rubbish()),
+                _ => return Err(self.unexpected_response()),
             }
         }
     }
@@ -190,7 +190,7 @@ impl PayloadClient {
         }
         match self.exchange(&PayloadRequest::Delivery)? {
             PayloadResponse::Delivery(status) => Ok(Some(status)),
-            _ => Err(self.rubbish()),
+            _ => Err(self.unexpected_response()),
         }
     }
 
@@ -205,7 +205,7 @@ impl PayloadClient {
         }
         match self.exchange(&PayloadRequest::Security)? {
             PayloadResponse::Security(status) => Ok(Some(status)),
-            _ => Err(self.rubbish()),
+            _ => Err(self.unexpected_response()),
         }
     }
 
@@ -240,7 +240,7 @@ impl PayloadClient {
         let follow = PayloadRequest::Follow { topic, from_now: *start == StartAt::Now };
         for request in seeks.chain([follow]) {
             if self.exchange(&request)? != PayloadResponse::Proceed {
-                return Err(self.rubbish());
+                return Err(self.unexpected_response());
             }
         }
         Ok(Some(Follower(self.client)))
@@ -270,7 +270,7 @@ impl PayloadClient {
                     (ids, _) if !ids.is_empty() => Ok(ids[0]),
                     (_, Some(Refused::Full)) if keep_waiting() => continue,
                     (_, Some(refused)) => Err(refused.into()),
-                    _ => Err(self.rubbish().into()),
+                    _ => Err(self.unexpected_response().into()),
                 };
             }
         }
@@ -293,7 +293,7 @@ impl PayloadClient {
                 PayloadResponse::Sent(id) => return Ok(id),
                 PayloadResponse::StorageFailed(failure) => return Err(self.with_ids(failure)),
                 PayloadResponse::Refused(refused) => return Err(refused.into()),
-                _ => return Err(self.rubbish().into()),
+                _ => return Err(self.unexpected_response().into()),
             };
         }
     }
@@ -319,7 +319,7 @@ impl PayloadClient {
         match self.exchange(&PayloadRequest::Check { bytes })? {
             PayloadResponse::Proceed => Ok(()),
             PayloadResponse::Refused(refused) => Err(refused.into()),
-            _ => Err(self.rubbish().into()),
+            _ => Err(self.unexpected_response().into()),
         }
     }
 
@@ -334,7 +334,7 @@ impl PayloadClient {
             return match self.client.ask(&Request::Message(id))? {
                 Response::Message(Holding::Held(message, _)) => Ok(Some(message.payload)),
                 Response::Message(_) => Ok(None),
-                _ => Err(self.rubbish()),
+                _ => Err(self.unexpected_response()),
             };
         }
         self.client.raise_timeout(STEP_TIMEOUT_MIN)?;
@@ -350,7 +350,7 @@ impl PayloadClient {
                     let read = frame::timed(stream, *timeout).read_exact(&mut payload);
                     return read.map(|()| Some(payload)).map_err(failed(*addr, *timeout));
                 }
-                _ => return Err(self.rubbish()),
+                _ => return Err(self.unexpected_response()),
             }
         }
     }
@@ -367,7 +367,7 @@ impl PayloadClient {
         }
         match self.exchange(&PayloadRequest::Transport)? {
             PayloadResponse::Transport(status) => Ok(Some(*status)),
-            _ => Err(self.rubbish()),
+            _ => Err(self.unexpected_response()),
         }
     }
 
@@ -383,7 +383,7 @@ impl PayloadClient {
         }
         match self.exchange(&PayloadRequest::Traffic)? {
             PayloadResponse::Traffic(traffic) => Ok(Some(traffic)),
-            _ => Err(self.rubbish()),
+            _ => Err(self.unexpected_response()),
         }
     }
 
@@ -397,7 +397,7 @@ impl PayloadClient {
             return Ok(statistics);
         }
         let Response::Status(status) = self.ask(Request::Status)?.response else {
-            return Err(self.rubbish());
+            return Err(self.unexpected_response());
         };
         Ok(Reports {
             status: Some(&status),
@@ -475,7 +475,7 @@ impl PayloadClient {
     /// The same as [`Client::ask`].
     pub fn subscribe(mut self) -> Result<ExcerptSubscription, Error> {
         if self.ask(Request::Subscribe)?.response != Response::Done {
-            return Err(self.rubbish());
+            return Err(self.unexpected_response());
         }
         let (addr, is_old) = (self.client.addr, self.is_old);
         Ok(ExcerptSubscription { events: self.client.into_subscription()?, addr, is_old })
@@ -513,9 +513,9 @@ impl PayloadClient {
         match self.exchange(&request) {
             Ok(PayloadResponse::Named(None)) => Ok(None),
             Ok(PayloadResponse::Named(Some(fields))) => {
-                fields.decode().map(Some).ok_or_else(|| self.rubbish())
+                fields.decode().map(Some).ok_or_else(|| self.unexpected_response())
             }
-            Ok(_) => Err(self.rubbish()),
+            Ok(_) => Err(self.unexpected_response()),
             // Release 0.1.1 closes the connection. If the node has stopped, reconnecting fails.
             Err(Error::Closed(_)) => {
                 self.version = None;
@@ -533,7 +533,7 @@ impl PayloadClient {
     }
 
     /// The error for a response that does not fit the request.
-    fn rubbish(&self) -> Error {
+    fn unexpected_response(&self) -> Error {
         Error::Rubbish(self.client.addr)
     }
 }

@@ -117,13 +117,13 @@ fn close_outwaits_a_sender() {
     let (mut fixture, hang) = Fixture::hanging();
     let waiting = fixture.send(&["apple"]);
     // By the real clock, the sender's deadline has passed and that of the write has not.
-    let patience = Duration::from_secs(60);
-    let until = clock::monotonic() + patience;
+    let timeout = Duration::from_secs(60);
+    let until = clock::monotonic() + timeout;
     fixture.journal.replies[0].until = Monotonic(0);
     fixture.journal.written_at = until;
     thread::scope(|scope| {
         scope.spawn(move || {
-            assert!(waiting.recv_timeout(patience).unwrap().is_err());
+            assert!(waiting.recv_timeout(timeout).unwrap().is_err());
             drop(hang);
         });
         assert_eq!(fixture.journal.close_by(&fixture.node, until), Ok(()));

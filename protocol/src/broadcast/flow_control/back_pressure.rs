@@ -131,7 +131,7 @@ impl BackPressureState {
 mod tests {
     use super::*;
     use crate::Node;
-    use crate::testing::table::Table;
+    use crate::testing::network::TestNetwork;
     use crate::time::Now;
 
     const SECOND: Duration = Duration::from_secs(1);
@@ -143,62 +143,62 @@ mod tests {
 
     #[test]
     fn extended_pause_wakes_driver() {
-        let mut table = Table::ring(3);
-        table.run(SECOND);
+        let mut network = TestNetwork::ring(3);
+        network.run(SECOND);
         for wave in 1..=3 {
-            table.feed(1, 2, &[Frame::BackPressure(BackPressure { wave })]);
-            table.run(Duration::from_millis(60));
+            network.feed(1, 2, &[Frame::BackPressure(BackPressure { wave })]);
+            network.run(Duration::from_millis(60));
         }
-        let now = table.now();
-        let node = table.node(1);
+        let now = network.now();
+        let node = network.node(1);
         assert_eq!(node.send_window(now), 0);
         assert!(node.deadline().is_some_and(|due| due <= node.broadcast.flow.back_pressure.until));
     }
 
-    fn windows_open(table: &mut Table) -> Vec<bool> {
-        let now = table.now();
-        (1..=3).map(|node| table.node(node).send_window(now) > 0).collect()
+    fn windows_open(network: &mut TestNetwork) -> Vec<bool> {
+        let now = network.now();
+        (1..=3).map(|node| network.node(node).send_window(now) > 0).collect()
     }
 
     #[test]
     fn wave_floods_once_and_expires() {
-        let mut table = Table::ring(3);
-        table.run(SECOND);
+        let mut network = TestNetwork::ring(3);
+        network.run(SECOND);
         let request = |wave| [Frame::BackPressure(BackPressure { wave })];
-        table.feed(1, 2, &request(7));
-        table.run(BACK_PRESSURE_FOR / 2);
-        assert_eq!(windows_open(&mut table), [false; 3]);
-        assert_eq!(table.count(|c| c.back_pressure_sent), 3, "not returned to its sender");
-        table.run(BACK_PRESSURE_FOR);
-        assert_eq!(windows_open(&mut table), [true; 3]);
+        network.feed(1, 2, &request(7));
+        network.run(BACK_PRESSURE_FOR / 2);
+        assert_eq!(windows_open(&mut network), [false; 3]);
+        assert_eq!(network.count(|c| c.back_pressure_sent), 3, "not returned to its sender");
+        network.run(BACK_PRESSURE_FOR);
+        assert_eq!(windows_open(&mut network), [true; 3]);
         // A replayed or older wave does not pause anything.
-        table.feed(1, 2, &request(7));
-        table.feed(1, 3, &request(6));
-        table.run(Duration::from_millis(10));
-        assert_eq!(windows_open(&mut table), [true; 3]);
-        assert_eq!(table.count(|c| c.back_pressure_sent), 4, "an old wave gets a reply");
+        network.feed(1, 2, &request(7));
+        network.feed(1, 3, &request(6));
+        network.run(Duration::from_millis(10));
+        assert_eq!(windows_open(&mut network), [true; 3]);
+        assert_eq!(network.count(|c| c.back_pressure_sent), 4, "an old wave gets a reply");
     }
 
     #[test]
     fn restarted_node_resynchronises_wave() {
-        let mut table = Table::ring(3);
-        table.run(SECOND);
+        let mut network = TestNetwork::ring(3);
+        network.run(SECOND);
         for node in [2, 3] {
-            table.node(node).broadcast.flow.back_pressure.wave = 1_000;
+            network.node(node).broadcast.flow.back_pressure.wave = 1_000;
         }
-        let now = table.now();
-        start_wave_at(table.node(1), now, 1);
-        table.run(BACK_PRESSURE_FOR * 2);
-        let now = table.now();
-        let wave = table.node(1).broadcast.flow.back_pressure.wave;
-        start_wave_at(table.node(1), now, wave + 1);
-        table.run(Duration::from_millis(10));
-        assert_eq!(windows_open(&mut table), [false; 3]);
-        table.feed(1, 2, &[Frame::BackPressure(BackPressure { wave: u64::MAX })]);
-        table.run(BACK_PRESSURE_FOR);
-        let now = table.now();
-        start_wave_at(table.node(1), now, u64::MAX);
-        table.run(BACK_PRESSURE_FOR * 2);
-        assert_eq!(windows_open(&mut table), [true; 3], "the maximum wave also expires");
+        let now = network.now();
+        start_wave_at(network.node(1), now, 1);
+        network.run(BACK_PRESSURE_FOR * 2);
+        let now = network.now();
+        let wave = network.node(1).broadcast.flow.back_pressure.wave;
+        start_wave_at(network.node(1), now, wave + 1);
+        network.run(Duration::from_millis(10));
+        assert_eq!(windows_open(&mut network), [false; 3]);
+        network.feed(1, 2, &[Frame::BackPressure(BackPressure { wave: u64::MAX })]);
+        network.run(BACK_PRESSURE_FOR);
+        let now = network.now();
+        start_wave_at(network.node(1), now, u64::MAX);
+        network.run(BACK_PRESSURE_FOR * 2);
+        assert_eq!(windows_open(&mut network), [true; 3], "the maximum wave also expires");
     }
 }

@@ -104,7 +104,7 @@ impl SendWindow {
     }
 
     /// Returns how many more messages fit the window.
-    fn left(&self, limits: &Limits, is_short: bool) -> usize {
+    fn remaining(&self, limits: &Limits, is_short: bool) -> usize {
         let (most, Accepted { messages, bytes }) = (self.capacity(limits), self.accepted);
         let bytes = counted_bytes(limits, is_short, messages, bytes);
         // At its maximum size, the window sets no limit beyond that on messages in flight. An
@@ -144,7 +144,7 @@ impl SendWindow {
         } else {
             usize::from(self.is_starved(fx.now, store, links, last_sent))
         };
-        room.min(self.left(limits, is_short))
+        room.min(self.remaining(limits, is_short))
     }
 
     /// Returns whether relayed messages have kept a link full for too long, although all neighbours
@@ -200,7 +200,8 @@ impl SendWindow {
             || (is_held && only_large_are_left(limits, store, backlog.first..used.end, messages))
         {
             // Half the threshold, since the other nodes may double their windows as well.
-            let used = if is_short { store.without_large(store.up_to_now(used)) } else { used };
+            let used =
+                if is_short { store.without_large(store.extend_to_newest(used)) } else { used };
             let has_headroom = !store.exceeds_fraction(limits, used, LAG_DIVISOR * 2);
             self.reset(self.halved.saturating_sub(u32::from(has_headroom)));
         } else if now.since(since) > timeout {

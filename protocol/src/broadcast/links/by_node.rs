@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::LinkRecord;
 use crate::ids::NodeId;
-use crate::ids::link::{Link, LinkId, count_scan, place};
+use crate::ids::link::{Link, LinkId, count_scan, search_by_link};
 
 /// A list of up to this many links is scanned, which needs no memory.
 const SCANNED_MAX: usize = 32;
@@ -20,7 +20,7 @@ impl ByNode {
             count_scan(list.len());
             return list.iter().position(|record| record.link.node == node);
         }
-        place(list, *self.0.get(&node)?, |record| record.link.id).ok()
+        search_by_link(list, *self.0.get(&node)?, |record| record.link.id).ok()
     }
 
     /// Records a link that has just been inserted into `list`.

@@ -2,7 +2,7 @@
 
 use smallvec::SmallVec;
 
-use crate::ids::link::{LinkId, place};
+use crate::ids::link::{LinkId, search_by_link};
 
 /// The copies of one message that went over one link.
 #[derive(Clone, Copy, Debug)]
@@ -54,7 +54,7 @@ impl LinkCopies {
     /// Returns whether a received copy shows that the peer has the payload. A non-neighbour may
     /// have restarted unnoticed, so its copies count only if repair can restore the payload.
     pub(crate) fn peer_has_payload(&self, repair: bool) -> bool {
-        self.received > 0 && (repair || self.link.unwatched_node().is_none())
+        self.received > 0 && (repair || self.link.virtual_peer().is_none())
     }
 
     /// Whether the other end got a copy or an offer, and is not known to have it.
@@ -73,12 +73,12 @@ pub(crate) struct Copies {
 impl Copies {
     /// Returns the counts for a link, if it has an entry.
     pub(crate) fn get(&self, link: LinkId) -> Option<&LinkCopies> {
-        self.place(link).ok().map(|at| &self.links[at])
+        self.search(link).ok().map(|at| &self.links[at])
     }
 
     /// Returns the counts for a link, creating its entry if necessary.
     pub(crate) fn on(&mut self, link: LinkId) -> &mut LinkCopies {
-        let at = self.place(link).unwrap_or_else(|at| {
+        let at = self.search(link).unwrap_or_else(|at| {
             let none = LinkCopies { link, sent: 0, sent_bare: 0, received: 0, ack: Ack::Open };
             self.links.insert(at, none);
             at
@@ -86,13 +86,13 @@ impl Copies {
         &mut self.links[at]
     }
 
-    fn place(&self, link: LinkId) -> Result<usize, usize> {
-        place(&self.links, link, |copies| copies.link)
+    fn search(&self, link: LinkId) -> Result<usize, usize> {
+        search_by_link(&self.links, link, |copies| copies.link)
     }
 
     /// Counts one copy on a link as having carried the payload, which the peer fetched afterwards.
     pub(crate) fn count_payload(&mut self, link: LinkId) {
-        let Ok(at) = self.place(link) else { return };
+        let Ok(at) = self.search(link) else { return };
         let copies = &mut self.links[at];
         if copies.sent_bare == copies.sent {
             copies.sent_bare = copies.sent_bare.saturating_sub(1);

@@ -42,7 +42,7 @@ pub(super) fn quick_timeout(rtt: RoundTrip, timing: &Timing) -> Duration {
 
 /// The message being timed. As in TCP, there is one at a time (RFC 6298, section 4).
 #[derive(Clone, Copy, Debug)]
-struct Timed {
+struct TimedMessage {
     slot: Slot,
     since: Monotonic,
     /// Whether it was probed for, so that the answer may have overtaken the acknowledgement.
@@ -55,7 +55,7 @@ pub(crate) struct InFlight {
     /// The time from sending a copy to its acknowledgement. A flood returns the copy by another
     /// path: on a ring, all the way round.
     pub(crate) ack_time: RoundTrip,
-    timed: Option<Timed>,
+    timed: Option<TimedMessage>,
     /// The largest sample in the current period, and when the period ends.
     slowest: Duration,
     period_end: Monotonic,
@@ -78,7 +78,7 @@ impl InFlight {
         self.pending.push_back((now, slot));
         // Replace the timed message after a while, because it may never be acknowledged.
         if self.timed.is_none_or(|timed| now.since(timed.since) > TIMED_FOR) {
-            self.timed = Some(Timed { slot, since: now, was_probed: false });
+            self.timed = Some(TimedMessage { slot, since: now, was_probed: false });
         }
     }
 

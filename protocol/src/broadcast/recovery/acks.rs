@@ -9,7 +9,7 @@ use super::probes::Probes;
 use crate::broadcast::flow_control::FlowControl;
 use crate::broadcast::links::Links;
 use crate::broadcast::links::copies::Ack;
-use crate::broadcast::store::{Answer, Found, Record, Slot, Store};
+use crate::broadcast::store::{AckLevel, Lookup, Record, Slot, Store};
 use crate::datagram::extension::{RECEIPTS, Verdict};
 use crate::datagram::frame::Frame;
 use crate::datagram::transfer::CHUNK_BYTES;
@@ -32,7 +32,7 @@ pub(in crate::broadcast) struct Acks {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Settled {
     /// The peer has stored or refused it. It need not be a neighbour.
-    Answered { answer: Answer, is_up: bool },
+    Answered { ack_level: AckLevel, is_up: bool },
     /// The neighbour cannot get it.
     GivenUp,
 }
@@ -74,7 +74,7 @@ impl Acks {
             let link = links.get(link)?.link;
             (link.state == LinkState::Alive).then_some(link.node)
         };
-        let waits = store.update_at(slot, |record| record.waits(|link| alive(link).is_some()));
+        let waits = store.update_at(slot, |record| record.awaits_ack(|link| alive(link).is_some()));
         let Some(record) = store.at(slot).filter(|_| waits == Some(false)) else { return };
         let upstream =
             record.copies.iter().filter(|copies| copies.received > 0 && copies.sent == 0);
@@ -115,7 +115,7 @@ impl Acks {
         links: &mut Links,
         probes: &mut Probes,
         link: LinkId,
-        (answer, ranges): (Answer, &[IdRange]),
+        (ack_level, ranges): (AckLevel, &[IdRange]),
     ) -> bool {
         let held = store.held();
         // Iterate over stored ids only, since a forged range may name 2⁶⁴ − 1 ids.
@@ -125,7 +125,7 @@ impl Acks {
         let mut had_some = false;
         for id in ids {
             had_some |= self.sample_rtt(now, store, links, link, id);
-            self.settle(store, links, probes, link, Settled::Answered { answer, is_up }, id);
+            self.settle(store, links, probes, link, Settled::Answered { ack_level, is_up }, id);
         }
         had_some
     }
@@ -140,7 +140,7 @@ impl Acks {
         link: LinkId,
         id: MessageId,
     ) -> bool {
-        let Found::Held(slot) = store.find(id) else { return false };
+        let Lookup::Held(slot) = store.find(id) else { return false };
         let is_timed = |record: &Record| record.acknowledges(link) && record.repairs_sent == 0;
         let is_timed = store.at(slot).is_some_and(is_timed);
         // A large message's transfer time does not predict the RTT of short messages.
@@ -163,13 +163,13 @@ impl Acks {
         why: Settled,
         id: MessageId,
     ) {
-        let Found::Held(slot) = store.find(id) else { return };
-        let (answer, is_up) = match why {
-            Settled::Answered { answer, is_up } => (answer, is_up),
-            Settled::GivenUp => (Answer::None, true),
+        let Lookup::Held(slot) = store.find(id) else { return };
+        let (ack_level, is_up) = match why {
+            Settled::Answered { ack_level, is_up } => (ack_level, is_up),
+            Settled::GivenUp => (AckLevel::None, true),
         };
         let acknowledged = store.update_at(slot, |record| {
-            record.answer = record.answer.max(answer);
+            record.ack_level = record.ack_level.max(ack_level);
             // Only record links that a copy took or may take: forged senders must cost no memory.
             if record.copies.get(link).is_none() && !(is_up && link <= record.newest_link) {
                 return None;
@@ -201,18 +201,18 @@ mod tests {
     use crate::datagram::frame::Rumor;
     use crate::node::Node;
     use crate::report::Event;
-    use crate::testing::table::Table;
+    use crate::testing::network::TestNetwork;
     use crate::time::Wall;
 
     const SECOND: Duration = Duration::from_secs(1);
     /// Shorter than any probe timeout.
-    const MOMENT: Duration = Duration::from_millis(20);
+    const SHORT_WAIT: Duration = Duration::from_millis(20);
     const LINE: [(u32, u32); 4] = [(1, 2), (2, 3), (3, 4), (4, 5)];
     const STAR: [(u32, u32); 4] = [(1, 2), (1, 3), (1, 4), (1, 5)];
 
-    fn in_flight(table: &mut Table) -> u64 {
-        let nodes = 1..=u32::try_from(table.nodes.len()).unwrap();
-        nodes.map(|node| table.nodes[node as usize - 1].as_ref().map_or(0, Node::in_flight)).sum()
+    fn in_flight(network: &mut TestNetwork) -> u64 {
+        let nodes = 1..=u32::try_from(network.nodes.len()).unwrap();
+        nodes.map(|node| network.nodes[node as usize - 1].as_ref().map_or(0, Node::in_flight)).sum()
     }
 
     #[test]
@@ -220,82 +220,82 @@ mod tests {
         let cases =
             [(2, &LINE[..1], 1), (5, &STAR, 1), (5, &STAR, 3), (5, &LINE, 1), (5, &LINE, 3)];
         for (nodes, links, origin) in cases {
-            let mut table = Table::with_links(nodes, links);
-            table.run(SECOND);
+            let mut network = TestNetwork::with_links(nodes, links);
+            network.run(SECOND);
             // Send more messages than one frame can acknowledge.
             for _ in 0..2_000 {
-                table.send(origin, "banana");
+                network.send(origin, "banana");
             }
-            table.run(MOMENT);
-            let probes_sent = table.count(|c| c.haves_sent);
-            assert_eq!((in_flight(&mut table), probes_sent), (0, 0), "{origin} of {links:?}");
+            network.run(SHORT_WAIT);
+            let probes_sent = network.count(|c| c.haves_sent);
+            assert_eq!((in_flight(&mut network), probes_sent), (0, 0), "{origin} of {links:?}");
         }
     }
 
     #[test]
     fn ring_needs_no_explicit_acks() {
-        let mut table = Table::ring(5);
-        table.run(SECOND);
-        table.passes = Box::new(|_, _, frames| {
+        let mut network = TestNetwork::ring(5);
+        network.run(SECOND);
+        network.filter = Box::new(|_, _, frames| {
             assert!(!frames.iter().any(|frame| matches!(frame, Frame::Got(_))));
             true
         });
         for node in 1..=5 {
-            table.send(node, "banana");
+            network.send(node, "banana");
         }
-        table.run(SECOND);
-        assert_eq!(in_flight(&mut table), 0);
+        network.run(SECOND);
+        assert_eq!(in_flight(&mut network), 0);
     }
 
     #[test]
     fn suspected_leaf_does_not_delay_acks() {
-        let mut table = Table::with_links(3, &LINE[..2]);
-        table.run(SECOND);
-        table.kill(3);
+        let mut network = TestNetwork::with_links(3, &LINE[..2]);
+        network.run(SECOND);
+        network.kill(3);
         let suspected = Event::PeerSuspected { node: NodeId(3) };
-        while table.count_events(|_, event| *event == suspected) == 0 {
-            table.run(MOMENT);
+        while network.count_events(|_, event| *event == suspected) == 0 {
+            network.run(SHORT_WAIT);
         }
-        table.send(1, "banana");
-        table.run(MOMENT);
-        assert_eq!(table.node(1).in_flight(), 0);
+        network.send(1, "banana");
+        network.run(SHORT_WAIT);
+        assert_eq!(network.node(1).in_flight(), 0);
     }
 
     #[test]
     fn lost_ack_triggers_probe() {
-        let mut table = Table::with_links(2, &LINE[..1]);
-        table.run(SECOND);
+        let mut network = TestNetwork::with_links(2, &LINE[..1]);
+        network.run(SECOND);
         let mut lost = 0;
-        table.passes = Box::new(move |_, _, frames| {
+        network.filter = Box::new(move |_, _, frames| {
             let acknowledges = frames.iter().any(|frame| matches!(frame, Frame::Got(_)));
             lost += u32::from(acknowledges);
             !acknowledges || lost > 1
         });
-        table.send(1, "banana");
-        table.run(MOMENT);
-        assert_eq!(table.node(1).in_flight(), 1);
-        table.run(SECOND);
-        assert_eq!((table.node(1).in_flight(), table.count(|c| c.haves_sent)), (0, 1));
+        network.send(1, "banana");
+        network.run(SHORT_WAIT);
+        assert_eq!(network.node(1).in_flight(), 1);
+        network.run(SECOND);
+        assert_eq!((network.node(1).in_flight(), network.count(|c| c.haves_sent)), (0, 1));
     }
 
     #[test]
     fn forged_acks_use_no_memory() {
-        let mut table = Table::ring(3);
-        table.run(SECOND);
-        let id = table.send(1, "banana");
-        table.run(SECOND);
-        let bytes = table.node(1).status().retained_bytes;
+        let mut network = TestNetwork::ring(3);
+        network.run(SECOND);
+        let id = network.send(1, "banana");
+        network.run(SECOND);
+        let bytes = network.node(1).status().retained_bytes;
         for sender in 10..4_010 {
-            table.feed(1, sender, &[Frame::Got(vec![IdRange::one(id)])]);
+            network.feed(1, sender, &[Frame::Got(vec![IdRange::one(id)])]);
         }
-        assert_eq!(table.node(1).status().retained_bytes, bytes);
+        assert_eq!(network.node(1).status().retained_bytes, bytes);
     }
 
     /// Fetched messages have no per-link state yet, so acknowledgements make their records grow.
     #[test]
     fn acks_respect_byte_limit() {
-        let mut table = Table::with_links(5, &STAR);
-        table.run(SECOND);
+        let mut network = TestNetwork::with_links(5, &STAR);
+        network.run(SECOND);
         let (id, sent_at, payload) = (MessageId::new(9, 1, 1), Wall(1), &b"banana"[..]);
         let rumor = Rumor {
             id,
@@ -311,14 +311,14 @@ mod tests {
             let rumor = Rumor { id: MessageId { sequence, ..id }, ..rumor };
             let (received_at, arrived, newest_link) = (Wall(1), Monotonic(1), LinkId(4));
             let arrival = Arrival { rumor, received_at, arrived, newest_link };
-            table.node(1).broadcast.store.insert(&arrival, Default::default());
+            network.node(1).broadcast.store.insert(&arrival, Default::default());
         }
         let all = IdRange { more: 99, ..IdRange::one(id) };
-        let bytes = table.node(1).broadcast.store.bytes;
-        Arc::make_mut(&mut table.node(1).fx.config.limits).retained_bytes_max = bytes;
+        let bytes = network.node(1).broadcast.store.bytes;
+        Arc::make_mut(&mut network.node(1).fx.config.limits).retained_bytes_max = bytes;
         for neighbour in 2..=5 {
-            table.feed(1, neighbour, &[Frame::Got(vec![all])]);
+            network.feed(1, neighbour, &[Frame::Got(vec![all])]);
         }
-        assert!(table.node(1).broadcast.store.bytes <= bytes);
+        assert!(network.node(1).broadcast.store.bytes <= bytes);
     }
 }

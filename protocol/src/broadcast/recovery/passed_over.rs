@@ -41,7 +41,7 @@ impl PassedOver {
         probes: &mut Probes,
         flow: &mut FlowControl,
     ) {
-        let mut backlog = store.up_to_now(self.not_offered);
+        let mut backlog = store.extend_to_newest(self.not_offered);
         while backlog.first + 1 < backlog.end {
             self.offer_oldest(fx, store, links, probes, flow, backlog);
             backlog = self.not_offered;
@@ -58,7 +58,7 @@ impl PassedOver {
         probes: &mut Probes,
         flow: &mut FlowControl,
     ) {
-        let backlog = store.up_to_now(self.not_offered);
+        let backlog = store.extend_to_newest(self.not_offered);
         if store.exceeds_fraction(&fx.config.limits, backlog, NOT_OFFERED_DIVISOR) {
             self.offer_oldest(fx, store, links, probes, flow, backlog);
         }
@@ -77,12 +77,12 @@ impl PassedOver {
         // An offer must not fill a link by itself.
         let most = (window_max(&fx.config.limits) / 4).clamp(1, OFFERED_MAX) as u64;
         let end = backlog.first.midpoint(backlog.end).min(backlog.first + most);
-        self.not_offered = store.rest_from(backlog, end);
+        self.not_offered = store.suffix_from(backlog, end);
         for link in links.awaited().map(|record| record.link).collect::<Vec<Link>>() {
             let (mut ids, mut bytes) = (Vec::new(), 0);
             for slot in backlog.first..end {
                 store.update_at(Slot(slot), |record| {
-                    if fx.may_pass_on(record.id) && record.copies.on(link.id).offer() {
+                    if fx.may_forward(record.id) && record.copies.on(link.id).offer() {
                         record.copied = fx.now;
                         ids.push(record.id);
                         bytes += record.in_flight_bytes();

@@ -70,15 +70,15 @@ impl Probes {
         }
     }
 
-    /// Shortens or restores the probe timeout; see [`Links::is_pressed`].
-    pub(in crate::broadcast) fn set_pressed(
+    /// Shortens or restores the probe timeout; see [`Links::is_window_nearly_full`].
+    pub(in crate::broadcast) fn set_window_nearly_full(
         &mut self,
         now: Monotonic,
         links: &mut Links,
-        is_pressed: bool,
+        is_window_nearly_full: bool,
     ) {
-        links.is_pressed = is_pressed && links.in_flight > 0;
-        if links.is_pressed {
+        links.is_window_nearly_full = is_window_nearly_full && links.in_flight > 0;
+        if links.is_window_nearly_full {
             self.timer.at(now + SLOW_AFTER + GRANULARITY);
         }
     }
@@ -86,7 +86,7 @@ impl Probes {
     /// Takes an acknowledged message of `bytes` out of flight on `link`.
     pub(in crate::broadcast) fn on_acked(&mut self, links: &mut Links, link: LinkId, bytes: u64) {
         if links.on_acked(link, bytes).is_some() && links.in_flight == 0 {
-            (self.timer, links.is_pressed) = (Due::default(), false);
+            (self.timer, links.is_window_nearly_full) = (Due::default(), false);
         }
     }
 

@@ -48,7 +48,7 @@ pub(crate) struct Repair {
     pub(in crate::broadcast) timer: Due,
     /// Set when a non-neighbour supplied a missing message. The neighbours may then have evicted
     /// more messages that other nodes still hold.
-    pub(crate) repaired_by_stranger: bool,
+    pub(crate) repaired_by_non_neighbour: bool,
     /// Whether the node is in catch-up mode, which lasts until nothing is missing.
     catching_up: bool,
 }
@@ -222,7 +222,7 @@ impl Repair {
         fx.counters.repairs_received += u64::from(rumor.repaired);
         // A copy from another path says nothing about the requested peer.
         let is_answer = rumor.repaired && from == wanted.asked;
-        self.repaired_by_stranger |= is_answer && links.get(link).is_none();
+        self.repaired_by_non_neighbour |= is_answer && links.get(link).is_none();
         if let Some(peer) = self.sources.get_mut(&wanted.asked) {
             // Saturate, because the source may have been removed and added again with a count of 0.
             peer.asked = peer.asked.saturating_sub(1);
@@ -405,7 +405,7 @@ mod tests {
 
     use super::*;
     use crate::Event;
-    use crate::testing::table::Table;
+    use crate::testing::network::TestNetwork;
 
     const SECOND: Duration = Duration::from_secs(1);
 
@@ -421,165 +421,170 @@ mod tests {
     #[test]
     fn recovers_quickly_after_heavy_loss() {
         for (seed, lost) in [(1, 0.8), (2, 0.9), (3, 0.95)] {
-            let mut table = Table::ring(3);
-            table.run(SECOND);
+            let mut network = TestNetwork::ring(3);
+            network.run(SECOND);
             let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
-            table.passes = Box::new(move |_, to, _| to != 2 || !rng.random_bool(lost));
+            network.filter = Box::new(move |_, to, _| to != 2 || !rng.random_bool(lost));
             for _ in 0..3_000 {
-                table.send(1, "banana");
-                table.run(SECOND / 50);
+                network.send(1, "banana");
+                network.run(SECOND / 50);
             }
-            table.passes = Box::new(|_, _, _| true);
-            let ended = table.now;
-            while table.held(2) < 3_000 {
-                table.run(SECOND / 10);
-                let took = table.now.since(ended);
-                assert!(took <= SECOND * 5, "{lost} lost: {} after {took:?}", table.held(2));
+            network.filter = Box::new(|_, _, _| true);
+            let ended = network.now;
+            while network.stored_count(2) < 3_000 {
+                network.run(SECOND / 10);
+                let took = network.now.since(ended);
+                assert!(
+                    took <= SECOND * 5,
+                    "{lost} lost: {} after {took:?}",
+                    network.stored_count(2)
+                );
             }
-            println!("{lost} lost: all after {:?}", table.now.since(ended));
+            println!("{lost} lost: all after {:?}", network.now.since(ended));
         }
     }
 
     #[test]
     fn drops_stale_offers_immediately() {
         for offered in [2_000, 8_000] {
-            let mut table = Table::with_links(3, &[(1, 2), (1, 3)]);
-            table.run(SECOND);
+            let mut network = TestNetwork::with_links(3, &[(1, 2), (1, 3)]);
+            network.run(SECOND);
             let ids = IdRange { more: offered - 1, ..IdRange::one(MessageId::new(9, 1, 1)) };
             let held = IdRange { first: offered - 99, more: 99, ..ids };
-            table.passes = Box::new(|_, _, _| false);
-            table.hold(3, held);
-            table.passes = Box::new(|_, _, _| true);
-            table.feed(1, 2, &[Frame::Have(vec![ids])]);
-            table.feed(1, 3, &[Frame::Have(vec![held])]);
-            table.run(SECOND);
-            assert_eq!((table.held(1), table.node(1).status().missing), (100, 0));
+            network.filter = Box::new(|_, _, _| false);
+            network.preload(3, held);
+            network.filter = Box::new(|_, _, _| true);
+            network.feed(1, 2, &[Frame::Have(vec![ids])]);
+            network.feed(1, 3, &[Frame::Have(vec![held])]);
+            network.run(SECOND);
+            assert_eq!((network.stored_count(1), network.node(1).status().missing), (100, 0));
         }
     }
 
     #[test]
     fn range_limit_causes_no_endless_requests() {
         let star = [(2, 1), (2, 3), (2, 4), (2, 5)];
-        let mut table = Table::with(5, &star, |config| {
+        let mut network = TestNetwork::with(5, &star, |config| {
             if config.node == NodeId(2) {
                 config.limits_mut().id_ranges_max = 3;
             }
         });
-        table.run(SECOND);
+        network.run(SECOND);
         for node in 1..=5 {
-            table.send(node, "banana");
+            network.send(node, "banana");
         }
-        table.run(SECOND * 5);
-        assert_eq!(table.held(2), 3);
-        assert!(table.node(2).status().counters.limit_ranges_refused > 0);
+        network.run(SECOND * 5);
+        assert_eq!(network.stored_count(2), 3);
+        assert!(network.node(2).status().counters.limit_ranges_refused > 0);
         // The other nodes get the refused messages from each other through shuffles.
-        table.run(SECOND * 120);
-        let asked = |table: &Table| table.count(|c| c.haves_sent + c.wants_sent + c.ranges_sent);
-        let before = asked(&table);
-        table.run(SECOND * 60);
-        assert_eq!(asked(&table), before);
-        let in_flight: Vec<u64> = (1..=5).map(|node| table.node(node).in_flight()).collect();
+        network.run(SECOND * 120);
+        let asked =
+            |network: &TestNetwork| network.count(|c| c.haves_sent + c.wants_sent + c.ranges_sent);
+        let before = asked(&network);
+        network.run(SECOND * 60);
+        assert_eq!(asked(&network), before);
+        let in_flight: Vec<u64> = (1..=5).map(|node| network.node(node).in_flight()).collect();
         assert_eq!(in_flight, [0; 5]);
     }
 
     #[test]
     fn lost_copy_is_repaired() {
-        let mut table = Table::with_links(2, &[(1, 2)]);
-        table.run(SECOND);
+        let mut network = TestNetwork::with_links(2, &[(1, 2)]);
+        network.run(SECOND);
         let mut lost = 0;
-        table.passes = Box::new(move |_, _, frames| {
+        network.filter = Box::new(move |_, _, frames| {
             lost += u32::from(is_rumor(frames));
             !is_rumor(frames) || lost > 1
         });
-        let id = table.send(1, "banana");
-        table.run(SECOND);
-        assert_eq!(table.held(2), 1);
-        let info = table.node(2).message(id).unwrap();
+        let id = network.send(1, "banana");
+        network.run(SECOND);
+        assert_eq!(network.stored_count(2), 1);
+        let info = network.node(2).message(id).unwrap();
         assert!(info.repaired);
         assert_eq!(info.paths[0].path, vec![Some(NodeId(1)), Some(NodeId(2))]);
-        assert_eq!(table.count(|c| c.rumors_sent), 1);
-        assert_eq!(table.count(|c| c.repairs_sent), 1);
-        assert_eq!(table.node(1).in_flight(), 0);
+        assert_eq!(network.count(|c| c.rumors_sent), 1);
+        assert_eq!(network.count(|c| c.repairs_sent), 1);
+        assert_eq!(network.node(1).in_flight(), 0);
     }
 
     #[test]
     fn lossless_ring_needs_no_probes() {
-        let mut table = Table::ring(8);
-        table.run(SECOND);
+        let mut network = TestNetwork::ring(8);
+        network.run(SECOND);
         for _ in 0..20 {
-            table.send(1, "banana");
-            table.run(SECOND / 10);
+            network.send(1, "banana");
+            network.run(SECOND / 10);
         }
-        table.run(SECOND);
-        assert_eq!(table.count(|c| c.haves_sent + c.wants_sent + c.repairs_sent), 0);
-        let acknowledged = table.node(1).peers()[0].ack_time_us.unwrap();
+        network.run(SECOND);
+        assert_eq!(network.count(|c| c.haves_sent + c.wants_sent + c.repairs_sent), 0);
+        let acknowledged = network.node(1).peers()[0].ack_time_us.unwrap();
         assert!((7_000..9_000).contains(&acknowledged), "once round the ring: {acknowledged} µs");
     }
 
     #[test]
     fn requests_one_source_at_a_time() {
-        let mut table = Table::with_links(3, &[(1, 2), (1, 3)]);
-        table.run(SECOND);
-        table.passes = Box::new(|_, _, frames| !frames.iter().any(is_lacks));
+        let mut network = TestNetwork::with_links(3, &[(1, 2), (1, 3)]);
+        network.run(SECOND);
+        network.filter = Box::new(|_, _, frames| !frames.iter().any(is_lacks));
         let range = IdRange::one(MessageId::new(9, 1, 1));
-        table.feed(1, 2, &[Frame::Have(vec![range])]);
-        table.feed(1, 3, &[Frame::Have(vec![range])]);
-        table.run(Duration::from_millis(3));
-        assert_eq!(table.node(1).status().counters.wants_sent, 1);
+        network.feed(1, 2, &[Frame::Have(vec![range])]);
+        network.feed(1, 3, &[Frame::Have(vec![range])]);
+        network.run(Duration::from_millis(3));
+        assert_eq!(network.node(1).status().counters.wants_sent, 1);
         // Neither replies, so the request alternates between them until its attempts run out.
-        table.run(SECOND * 60);
-        let wants = table.node(1).status().counters.wants_sent;
+        network.run(SECOND * 60);
+        let wants = network.node(1).status().counters.wants_sent;
         assert_eq!(wants, 1 + u64::from(WANT_ATTEMPTS_MAX));
-        assert_eq!(table.node(1).status().missing, 0);
+        assert_eq!(network.node(1).status().missing, 0);
     }
 
     #[test]
     fn switches_source_when_peer_leaves() {
-        let mut table = Table::with_links(3, &[(1, 2), (1, 3)]);
-        table.run(SECOND);
+        let mut network = TestNetwork::with_links(3, &[(1, 2), (1, 3)]);
+        network.run(SECOND);
         // Few enough for a single request.
         let ids = IdRange { more: 3, ..IdRange::one(MessageId::new(9, 1, 1)) };
-        table.hold(3, ids);
-        table.passes = Box::new(|from, to, _| from != 2 && to != 2);
-        table.feed(1, 2, &[Frame::Have(vec![ids])]);
-        table.feed(1, 3, &[Frame::Have(vec![ids])]);
-        table.run(Duration::from_millis(5));
-        assert_eq!(table.held(1), 0, "node 2 was asked");
-        table.feed(1, 2, &[Frame::Leave]);
-        table.run(Duration::from_millis(5));
-        assert_eq!(table.held(1), 4);
+        network.preload(3, ids);
+        network.filter = Box::new(|from, to, _| from != 2 && to != 2);
+        network.feed(1, 2, &[Frame::Have(vec![ids])]);
+        network.feed(1, 3, &[Frame::Have(vec![ids])]);
+        network.run(Duration::from_millis(5));
+        assert_eq!(network.stored_count(1), 0, "node 2 was asked");
+        network.feed(1, 2, &[Frame::Leave]);
+        network.run(Duration::from_millis(5));
+        assert_eq!(network.stored_count(1), 4);
     }
 
     #[test]
     fn repairs_do_not_affect_ack_time() {
-        let mut table = Table::ring(3);
-        table.run(SECOND);
+        let mut network = TestNetwork::ring(3);
+        network.run(SECOND);
         // The copy from 1 to 2 is lost, so the message takes the other way round the ring.
-        table.passes = Box::new(|from, to, frames| !(from == 1 && to == 2 && is_rumor(frames)));
-        table.send(1, "banana");
-        table.run(SECOND);
-        table.passes = Box::new(|_, _, _| true);
-        table.send(1, "apple");
-        table.run(SECOND);
-        let acknowledged = table.node(1).peers()[0].ack_time_us.unwrap();
+        network.filter = Box::new(|from, to, frames| !(from == 1 && to == 2 && is_rumor(frames)));
+        network.send(1, "banana");
+        network.run(SECOND);
+        network.filter = Box::new(|_, _, _| true);
+        network.send(1, "apple");
+        network.run(SECOND);
+        let acknowledged = network.node(1).peers()[0].ack_time_us.unwrap();
         assert!(acknowledged < 10_000, "{acknowledged} µs");
-        assert_eq!(table.held(2), 2);
+        assert_eq!(network.stored_count(2), 2);
     }
 
     #[test]
     fn delivers_exactly_once_under_loss() {
-        let mut table = Table::ring(4);
-        table.run(SECOND);
+        let mut network = TestNetwork::ring(4);
+        network.run(SECOND);
         let mut count = 0;
-        table.passes = Box::new(move |_, _, _| {
+        network.filter = Box::new(move |_, _, _| {
             count += 1;
             count % 3 != 0
         });
         for _ in 0..30 {
-            table.send(2, "banana");
+            network.send(2, "banana");
         }
-        table.run(SECOND * 10);
-        assert_eq!((1..=4).map(|node| table.held(node)).collect::<Vec<_>>(), vec![30; 4]);
-        assert_eq!(table.count_events(|_, event| matches!(event, Event::Delivered { .. })), 90);
+        network.run(SECOND * 10);
+        assert_eq!((1..=4).map(|node| network.stored_count(node)).collect::<Vec<_>>(), vec![30; 4]);
+        assert_eq!(network.count_events(|_, event| matches!(event, Event::Delivered { .. })), 90);
     }
 }

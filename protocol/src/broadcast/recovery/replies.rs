@@ -8,7 +8,7 @@ use stuck::StuckMessages;
 use super::IDS_PER_FRAME_MAX;
 use crate::broadcast::form::Form;
 use crate::broadcast::links::Links;
-use crate::broadcast::store::{Found, Store};
+use crate::broadcast::store::{Lookup, Store};
 use crate::broadcast::transmit;
 use crate::broadcast::transport::Transport;
 use crate::datagram::frame::{Frame, Rumor};
@@ -24,7 +24,7 @@ mod stuck;
 /// The longest that a message is presumed to be in transit. After that it counts as missing.
 pub(in crate::broadcast) const TRANSIT_TIME_MAX: Duration = Duration::from_secs(5);
 /// The time allowed for a message to reach a non-neighbour (64 hops) and a neighbour, in link RTTs.
-const ROUND_TRIPS_TO_STRANGER: u32 = 32;
+const ROUND_TRIPS_TO_NON_NEIGHBOUR: u32 = 32;
 const ROUND_TRIPS_TO_NEIGHBOUR: u32 = 8;
 
 /// The messages that peers have requested and not been sent yet.
@@ -40,13 +40,13 @@ pub(crate) struct Replies {
 /// Why a requested message cannot reach a peer without chunk support.
 pub(super) enum Failure {
     /// It has a topic, or does not fit a datagram.
-    Impossible,
+    Unsupported,
     /// It needs IP fragments, and was lost again and again.
     Stuck,
 }
 
 /// What a node knows about how far its messages have spread.
-pub(super) struct Spread<'a> {
+pub(super) struct Propagation<'a> {
     pub(super) store: &'a Store,
     pub(super) links: &'a Links,
     pub(super) transport: &'a Transport,
@@ -59,11 +59,11 @@ impl Replies {
     pub(super) fn on_want(
         &mut self,
         fx: &mut Effects,
-        spread: &Spread<'_>,
+        spread: &Propagation<'_>,
         from: Sender,
         ranges: &[IdRange],
     ) -> u64 {
-        let Spread { store, links, .. } = spread;
+        let Propagation { store, links, .. } = spread;
         // Evicted messages cannot be sent, so they are reported as lacking.
         let held = store.held();
         let lacks = ranges.iter().flat_map(|range| held.missing_in(*range));
@@ -78,7 +78,7 @@ impl Replies {
             is_lost != Some(false)
         };
         let is_declined =
-            |id: &MessageId| !fx.may_pass_on(*id) || may_arrive_otherwise(fx, spread, from, *id);
+            |id: &MessageId| !fx.may_forward(*id) || may_arrive_otherwise(fx, spread, from, *id);
         let (declined, ids): (Vec<MessageId>, Vec<MessageId>) =
             ids.filter(is_needed).partition(is_declined);
         fx.send_ids(from.node, Frame::Lacks, set::to_ranges(declined));
@@ -135,7 +135,7 @@ impl Replies {
             let channel = transport.channel(fx, *to);
             while let Some(&id) = ids.front() {
                 // It may have been evicted since it was requested.
-                if let Found::Held(slot) = store.find(id)
+                if let Lookup::Held(slot) = store.find(id)
                     && let Some(record) = store.at(slot)
                 {
                     let annotation = &store.annotation_at(slot, fx.now);
@@ -144,9 +144,9 @@ impl Replies {
                     let form = may_send.then(|| Form::for_channel(fx, channel, &rumor, true));
                     let Some(form) = form.flatten() else { return true };
                     let was_sent = record.repairs_sent > 0;
-                    if form == Form::Impossible {
+                    if form == Form::Unsupported {
                         fx.send(*to, &Frame::Lacks(vec![IdRange::one(id)]));
-                        failures.push((*to, id, Failure::Impossible));
+                        failures.push((*to, id, Failure::Unsupported));
                     } else if let Some(frame) = transmit::encode(fx, store, slot, form, true) {
                         store.update_at(slot, |it| {
                             it.repairs_sent = it.repairs_sent.saturating_add(1)
@@ -198,8 +198,13 @@ fn is_lost(
 
 /// Returns whether a message is recent enough to reach `peer` by another path. This applies to a
 /// non-neighbour met in a shuffle, many hops away, and to a neighbour that the strategy skipped.
-fn may_arrive_otherwise(fx: &Effects, spread: &Spread<'_>, peer: Sender, id: MessageId) -> bool {
-    let Spread { store, links, transport, is_flooding } = spread;
+fn may_arrive_otherwise(
+    fx: &Effects,
+    spread: &Propagation<'_>,
+    peer: Sender,
+    id: MessageId,
+) -> bool {
+    let Propagation { store, links, transport, is_flooding } = spread;
     let Some(record) = store.get(id) else { return false };
     if record.copies.get(links.counting_link(peer)).is_some() {
         return false;
@@ -212,7 +217,7 @@ fn may_arrive_otherwise(fx: &Effects, spread: &Spread<'_>, peer: Sender, id: Mes
     }
     let rtt = fx.sessions.overall_rtt().smoothed().unwrap_or_default() + links.batch_delay();
     let transit_time = if is_stranger {
-        (rtt * ROUND_TRIPS_TO_STRANGER).max(fx.config.timing.recent_window)
+        (rtt * ROUND_TRIPS_TO_NON_NEIGHBOUR).max(fx.config.timing.recent_window)
     } else if !is_flooding {
         rtt * ROUND_TRIPS_TO_NEIGHBOUR
     } else {
@@ -224,22 +229,22 @@ fn may_arrive_otherwise(fx: &Effects, spread: &Spread<'_>, peer: Sender, id: Mes
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::table::Table;
+    use crate::testing::network::TestNetwork;
 
     const SECOND: Duration = Duration::from_secs(1);
 
     #[test]
     fn drops_replies_to_departed_peer() {
-        let mut table = Table::with_links(3, &[(1, 2), (1, 3)]);
-        table.run(SECOND);
+        let mut network = TestNetwork::with_links(3, &[(1, 2), (1, 3)]);
+        network.run(SECOND);
         let ids = IdRange { more: 199, ..IdRange::one(MessageId::new(9, 1, 1)) };
-        table.hold(1, ids);
+        network.preload(1, ids);
         for node in [2, 3] {
-            table.feed(1, node, &[Frame::Want(vec![ids])]);
+            network.feed(1, node, &[Frame::Want(vec![ids])]);
         }
-        assert!(table.node(1).broadcast.recovery.replies.is_pending_for(NodeId(2)));
-        table.feed(1, 2, &[Frame::Leave]);
-        let replies = &table.node(1).broadcast.recovery.replies;
+        assert!(network.node(1).broadcast.recovery.replies.is_pending_for(NodeId(2)));
+        network.feed(1, 2, &[Frame::Leave]);
+        let replies = &network.node(1).broadcast.recovery.replies;
         assert_eq!(
             (replies.is_pending_for(NodeId(2)), replies.is_pending_for(NodeId(3))),
             (false, true)
@@ -249,40 +254,40 @@ mod tests {
 
     #[test]
     fn replies_are_fair_and_ordered() {
-        let mut table = Table::with_links(3, &[(1, 2), (1, 3)]);
-        table.run(SECOND);
+        let mut network = TestNetwork::with_links(3, &[(1, 2), (1, 3)]);
+        network.run(SECOND);
         let ids = IdRange { more: 3_999, ..IdRange::one(MessageId::new(9, 1, 1)) };
-        table.hold(1, ids);
+        network.preload(1, ids);
         for first in [1_000, 2_000, 3_000] {
-            table.feed(1, 2, &[Frame::Want(vec![IdRange { first, more: 999, ..ids }])]);
+            network.feed(1, 2, &[Frame::Want(vec![IdRange { first, more: 999, ..ids }])]);
         }
-        table.feed(1, 2, &[Frame::Want(vec![IdRange { more: 9, ..ids }])]);
-        let (to, queue) = &table.node(1).broadcast.recovery.replies.queues[0];
+        network.feed(1, 2, &[Frame::Want(vec![IdRange { more: 9, ..ids }])]);
+        let (to, queue) = &network.node(1).broadcast.recovery.replies.queues[0];
         let last = queue.back().map(|id| id.sequence);
         assert_eq!((*to, last, queue.len() > 100), (NodeId(2), Some(10), true));
-        table.feed(1, 3, &[Frame::Want(vec![IdRange::one(ids.first_id())])]);
-        table.run(SECOND / 1_000);
-        assert_eq!(table.held(3), 1);
-        assert!(table.held(2) < 3_000, "{}", table.held(2));
+        network.feed(1, 3, &[Frame::Want(vec![IdRange::one(ids.first_id())])]);
+        network.run(SECOND / 1_000);
+        assert_eq!(network.stored_count(3), 1);
+        assert!(network.stored_count(2) < 3_000, "{}", network.stored_count(2));
     }
 
     #[test]
     fn replies_respect_congestion_window() {
-        let mut table = Table::with_links(2, &[(1, 2)]);
-        table.run(SECOND);
+        let mut network = TestNetwork::with_links(2, &[(1, 2)]);
+        network.run(SECOND);
         for _ in 0..200 {
-            table.send(1, &"x".repeat(1_000));
+            network.send(1, &"x".repeat(1_000));
         }
         // Wait until the congestion window has expired.
-        table.run(SECOND * 15);
-        table.sent.clear();
+        network.run(SECOND * 15);
+        network.sent.clear();
         let origin = MessageId::new(1, 1, 1).origin;
         let all = IdRange { origin, first: 1, more: u64::MAX - 1 };
-        table.feed(1, 2, &[Frame::Want(vec![all; 50])]);
-        table.run(Duration::ZERO);
-        let bytes: usize = table.sent.iter().map(|(_, _, bytes)| bytes).sum();
+        network.feed(1, 2, &[Frame::Want(vec![all; 50])]);
+        network.run(Duration::ZERO);
+        let bytes: usize = network.sent.iter().map(|(_, _, bytes)| bytes).sum();
         assert!((32_000..36_000).contains(&bytes), "{bytes}");
-        table.run(SECOND);
-        assert_eq!(table.node(1).status().counters.repairs_sent, 200, "each once, paced");
+        network.run(SECOND);
+        assert_eq!(network.node(1).status().counters.repairs_sent, 200, "each once, paced");
     }
 }

@@ -61,7 +61,7 @@ impl<'a> Copier<'a> {
                 self.components.signals.queue(fx, to, kind, About { id, value });
                 continue;
             }
-            if !fx.may_pass_on(id) {
+            if !fx.may_forward(id) {
                 continue;
             }
             let on_link = copies.on(link);
@@ -74,7 +74,7 @@ impl<'a> Copier<'a> {
             let is_first = on_link.sent == 1 && on_link.ack == Ack::Open;
             let is_bare = on_link.peer_has_payload(repair);
             // Without acknowledgements there is no congestion control either.
-            let is_awaited = repair && link.unwatched_node().is_none();
+            let is_awaited = repair && link.virtual_peer().is_none();
             let is_sent = self.try_send(fx, to, (is_first, is_bare, is_awaited));
             // Nothing is queued for an unreachable peer, or every neighbour would later send it the
             // whole history. It fetches each message once instead.

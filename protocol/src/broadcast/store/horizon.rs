@@ -6,7 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Date, Listing, Sender, Store};
+use super::{Date, Listing, SenderInfo, Store};
 use crate::datagram::frame::Rumor;
 use crate::ids::{Incarnation, MessageId, Origin};
 use crate::time::Monotonic;
@@ -49,7 +49,7 @@ impl Store {
             && self.origins.listing(origin) != Some(Listing::Full)
     }
 
-    /// Marks a message from behind the horizon as known. The account does not change, because it
+    /// Marks a message from behind the horizon as known. The checksum does not change, because it
     /// usually includes the id already.
     pub(super) fn refuse_forgotten(&mut self, id: MessageId, stamp: u64) {
         let listing = self.origins.listing(id.origin).unwrap_or(Listing::None);
@@ -70,13 +70,13 @@ impl Store {
     }
 
     /// Marks the messages of `senders` for eviction, and with them all that arrived earlier.
-    pub(crate) fn expire_senders(&mut self, senders: &[Sender]) {
+    pub(crate) fn expire_senders(&mut self, senders: &[SenderInfo]) {
         let slots = senders.iter().filter_map(|sender| self.origins.last_slot(sender.origin));
         self.expired_before = slots.map(|slot| slot.0 + 1).fold(self.expired_before, u64::max);
     }
 
     /// Folds a sender, none of whose messages may be stored, into the horizon.
-    pub(crate) fn forget(&mut self, sender: &Sender) {
+    pub(crate) fn forget(&mut self, sender: &SenderInfo) {
         let (horizon, new) = (self.horizon.get_or_insert_default(), sender.origin.incarnation);
         let (low, high) = horizon.incarnations.unwrap_or((new, new));
         horizon.incarnations = Some((low.min(new), high.max(new)));

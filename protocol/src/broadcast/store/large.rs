@@ -77,7 +77,7 @@ impl Store {
             large.offsets.push_back((slot.0, large.bytes));
             large.bytes += in_flight_bytes(rumor.payload.len());
         }
-        if !rumor.suits_every_release() {
+        if !rumor.is_legacy_compatible() {
             self.large.get_or_insert_default().extended.insert(rumor.id);
         }
     }

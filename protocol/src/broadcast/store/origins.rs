@@ -25,14 +25,14 @@ pub(crate) struct Slot(pub(crate) u64);
 
 /// The index of one origin's messages.
 #[derive(Debug, Default)]
-pub(crate) struct OfOrigin {
+pub(crate) struct OriginIndex {
     /// All known sequence numbers, including those of evicted messages.
     known: Numbers,
     /// The sequence numbers of stored messages.
     held: Numbers,
     /// The sequence number and slot of each stored message, sorted by sequence number.
     slots: VecDeque<(u64, u64)>,
-    /// See [`Sender`].
+    /// See [`SenderInfo`].
     stamp: u64,
     heard: u64,
     listing: Listing,
@@ -54,7 +54,7 @@ pub(crate) enum Listing {
 
 /// The facts that decide when a sender is forgotten.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Sender {
+pub(crate) struct SenderInfo {
     pub(crate) origin: Origin,
     /// The highest stamp of its messages; 0 if it was saved without one.
     pub(crate) stamp: u64,
@@ -66,17 +66,17 @@ pub(crate) struct Sender {
 /// The index of all messages.
 #[derive(Debug, Default)]
 pub(crate) struct Origins {
-    origins: ByOrigin<OfOrigin>,
+    origins: ByOrigin<OriginIndex>,
     known_ranges: usize,
     held_ranges: usize,
     listed_ranges: usize,
-    /// The highest [`Sender::heard`].
+    /// The highest [`SenderInfo::heard`].
     heard: u64,
 }
 
 /// The result of looking up a message id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Found {
+pub(crate) enum Lookup {
     /// The message is stored in this slot.
     Held(Slot),
     /// The id is known, but the message was evicted or refused.
@@ -89,22 +89,22 @@ impl Origins {
     pub(crate) const ENTRY_BYTES: usize = 2 * size_of::<(u64, u64)>();
 
     /// Returns all known ids.
-    pub(crate) fn known(&self) -> Ids<'_, OfOrigin> {
+    pub(crate) fn known(&self) -> Ids<'_, OriginIndex> {
         Ids::new(&self.origins, self.known_ranges, |entry| &entry.known)
     }
 
     /// Returns the ids of the stored messages.
-    pub(crate) fn held(&self) -> Ids<'_, OfOrigin> {
+    pub(crate) fn held(&self) -> Ids<'_, OriginIndex> {
         Ids::new(&self.origins, self.held_ranges, |entry| &entry.held)
     }
 
     /// Returns the known ids that anti-entropy lists.
-    pub(crate) fn listed(&self) -> Ids<'_, OfOrigin> {
-        Ids::new(&self.origins, self.listed_ranges, OfOrigin::listed)
+    pub(crate) fn listed(&self) -> Ids<'_, OriginIndex> {
+        Ids::new(&self.origins, self.listed_ranges, OriginIndex::listed)
     }
 
     /// Returns the stored ids that anti-entropy offers. Their range count is an upper bound.
-    pub(crate) fn offered(&self) -> Ids<'_, OfOrigin> {
+    pub(crate) fn offered(&self) -> Ids<'_, OriginIndex> {
         Ids::new(&self.origins, self.held_ranges, |entry| match entry.listing {
             Listing::Full => &entry.held,
             Listing::Evicted | Listing::None => &NO_NUMBERS,
@@ -116,9 +116,9 @@ impl Origins {
         self.origins.len()
     }
 
-    pub(crate) fn senders(&self) -> impl Iterator<Item = Sender> {
+    pub(crate) fn senders(&self) -> impl Iterator<Item = SenderInfo> {
         let all = self.origins.iter_from(Origin { node: NodeId(0), incarnation: 0 });
-        all.map(|(origin, &OfOrigin { stamp, heard, listing, .. })| Sender {
+        all.map(|(origin, &OriginIndex { stamp, heard, listing, .. })| SenderInfo {
             origin,
             stamp,
             heard,
@@ -169,18 +169,18 @@ impl Origins {
     }
 
     pub(super) fn remove(&mut self, origin: Origin) {
-        self.change(origin, |entry| *entry = OfOrigin::default());
+        self.change(origin, |entry| *entry = OriginIndex::default());
         self.origins.remove(origin);
     }
 
     /// Looks up a message id.
-    pub(crate) fn find(&self, id: MessageId) -> Found {
-        let Some(entry) = self.origins.get(id.origin) else { return Found::Unknown };
+    pub(crate) fn find(&self, id: MessageId) -> Lookup {
+        let Some(entry) = self.origins.get(id.origin) else { return Lookup::Unknown };
         if !entry.known.contains(id.sequence) {
-            return Found::Unknown;
+            return Lookup::Unknown;
         }
         // A known id without a slot was evicted or refused.
-        entry.search(id.sequence).map_or(Found::Gone, |at| Found::Held(Slot(entry.slots[at].1)))
+        entry.search(id.sequence).map_or(Lookup::Gone, |at| Lookup::Held(Slot(entry.slots[at].1)))
     }
 
     /// Records the slot of a message, whose id must be new. Insertion, like eviction, moves at most
@@ -225,9 +225,9 @@ impl Origins {
     }
 
     /// Modifies an origin's entry and updates the range counts.
-    fn change(&mut self, origin: Origin, change: impl FnOnce(&mut OfOrigin)) {
+    fn change(&mut self, origin: Origin, change: impl FnOnce(&mut OriginIndex)) {
         let entry = self.origins.or_default(origin);
-        let ranges = |entry: &OfOrigin| {
+        let ranges = |entry: &OriginIndex| {
             [&entry.known, &entry.held, entry.listed()].map(|numbers| numbers.ranges().len())
         };
         let before = ranges(entry);
@@ -239,7 +239,7 @@ impl Origins {
     }
 }
 
-impl OfOrigin {
+impl OriginIndex {
     fn on_heard(&mut self, stamp: u64, heard: u64, listing: Listing) {
         (self.stamp, self.heard, self.listing) = (self.stamp.max(stamp), heard, listing);
     }
@@ -297,12 +297,12 @@ mod tests {
         let capacity =
             |origins: &Origins| origins.origins.get(id(1).origin).unwrap().slots.capacity();
         assert!(capacity(&origins) <= 2 * CAPACITY_KEPT, "{}", capacity(&origins));
-        assert_eq!(origins.find(id(10_000)), Found::Held(Slot(10_000)));
+        assert_eq!(origins.find(id(10_000)), Lookup::Held(Slot(10_000)));
         origins.mark_evicted(id(10_000));
-        assert_eq!((capacity(&origins), origins.find(id(10_000))), (0, Found::Gone));
+        assert_eq!((capacity(&origins), origins.find(id(10_000))), (0, Lookup::Gone));
     }
 
-    fn members(ids: Ids<'_, OfOrigin>) -> BTreeSet<MessageId> {
+    fn members(ids: Ids<'_, OriginIndex>) -> BTreeSet<MessageId> {
         let all = |range: IdRange| (0..=range.more).map(move |n| (range, range.first + n));
         ids.iter()
             .flat_map(all)
@@ -319,24 +319,24 @@ mod tests {
                 match (operation, model.get(&id)) {
                     (0 | 1, None) => {
                         origins.insert_stored(id, Slot(number), 0);
-                        model.insert(id, Found::Held(Slot(number)));
+                        model.insert(id, Lookup::Held(Slot(number)));
                     }
                     (2, None) => {
                         origins.insert_known(id);
-                        model.insert(id, Found::Gone);
+                        model.insert(id, Lookup::Gone);
                     }
                     (3, Some(_)) => {
                         origins.mark_evicted(id);
-                        model.insert(id, Found::Gone);
+                        model.insert(id, Lookup::Gone);
                     }
                     _ => {}
                 }
-                prop_assert_eq!(origins.find(id), model.get(&id).copied().unwrap_or(Found::Unknown));
+                prop_assert_eq!(origins.find(id), model.get(&id).copied().unwrap_or(Lookup::Unknown));
             }
             for (id, found) in &model {
                 prop_assert_eq!(origins.find(*id), *found);
             }
-            let held = model.iter().filter(|(_, found)| **found != Found::Gone).map(|(id, _)| *id);
+            let held = model.iter().filter(|(_, found)| **found != Lookup::Gone).map(|(id, _)| *id);
             prop_assert_eq!(members(origins.held()), held.collect());
             prop_assert_eq!(members(origins.known()), model.keys().copied().collect());
             for ids in [origins.known(), origins.held()] {

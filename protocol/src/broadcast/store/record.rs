@@ -42,7 +42,7 @@ pub(crate) struct Record {
     pub(crate) relays: u8,
     pub(crate) repaired: bool,
     pub(crate) read: bool,
-    pub(crate) answer: Answer,
+    pub(crate) ack_level: AckLevel,
     paths: u16,
     annotation_bytes: u16,
     payload_bytes: u32,
@@ -56,7 +56,7 @@ pub(crate) struct Record {
 
 /// The best acknowledgement that any peer has given for a message, in ascending order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Answer {
+pub(crate) enum AckLevel {
     None,
     Refused,
     Stored,
@@ -132,7 +132,7 @@ impl Record {
             relays,
             repaired,
             read: false,
-            answer: Answer::None,
+            ack_level: AckLevel::None,
             paths: 1,
             annotation_bytes: u16::try_from(annotation.len()).unwrap_or(u16::MAX),
             payload_bytes: u32::try_from(payload.len()).unwrap_or(u32::MAX),
@@ -165,8 +165,8 @@ impl Record {
     }
 
     /// Returns whether it originated here and no peer is known to have stored it.
-    pub(crate) fn is_only_here(&self) -> bool {
-        self.copies_received == 0 && self.answer != Answer::Stored
+    pub(crate) fn is_unshared(&self) -> bool {
+        self.copies_received == 0 && self.ack_level != AckLevel::Stored
     }
 
     /// Returns whether the peer on a link has the message or cannot get it.
@@ -175,7 +175,7 @@ impl Record {
     }
 
     /// The other nodes on the retained paths.
-    pub(crate) fn nodes_passed(&self) -> impl Iterator<Item = NodeId> {
+    pub(crate) fn nodes_on_paths(&self) -> impl Iterator<Item = NodeId> {
         self.stored_paths().flat_map(|stored| path::decode(stored.nodes)).flatten()
     }
 
@@ -206,7 +206,7 @@ impl Record {
     /// Returns whether a copy received over this link is a valid sample of the time that the flood
     /// takes to return one. It must be the first from that link, and no repair may be involved. A
     /// probe sent in the meantime does not invalidate it.
-    pub(crate) fn is_timed_by(&self, from: LinkId, repaired: bool) -> bool {
+    pub(crate) fn is_timing_sample(&self, from: LinkId, repaired: bool) -> bool {
         let is_first = |copies: &LinkCopies| {
             copies.sent > 0 && copies.received == 0 && copies.ack != Ack::Queued
         };
@@ -217,7 +217,7 @@ impl Record {
     /// Returns whether an awaited link has yet to acknowledge its copy. The scan resumes where it
     /// stopped, so all calls together take one step per link. A link that is later inserted before
     /// the scan position is not awaited.
-    pub(crate) fn waits(&mut self, is_awaited: impl Fn(LinkId) -> bool) -> bool {
+    pub(crate) fn awaits_ack(&mut self, is_awaited: impl Fn(LinkId) -> bool) -> bool {
         let rest = self.copies.iter().skip(self.settled as usize);
         // A queued copy may take long, and must not delay the nodes upstream.
         let is_settled = |copies: &&LinkCopies| {

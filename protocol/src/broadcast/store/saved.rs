@@ -10,7 +10,7 @@ use crate::datagram::frame::Rumor;
 use crate::datagram::{codec, path};
 use crate::ids::NodeId;
 use crate::ids::link::LinkId;
-use crate::ids::set::{Account, IdRange};
+use crate::ids::set::{Checksum, IdRange};
 use crate::time::{Monotonic, Wall};
 
 /// Saved bytes could not be decoded, or contradict each other.
@@ -31,8 +31,8 @@ pub enum RestoreError {
 /// The first copy without its payload, the annotation, the arrival time, and the payload's length.
 /// The payload comes last, after any later fields.
 type MessageHead<'a> = (Rumor<'a>, &'a [u8], Wall, u32);
-/// The lowest stamp for the next message, and the account and ranges of the evicted ids.
-type Evicted = (u64, Account, Vec<IdRange>);
+/// The lowest stamp for the next message, and the checksum and ranges of the evicted ids.
+type Evicted = (u64, Checksum, Vec<IdRange>);
 /// What follows [`Evicted`] since release 0.1.2: the horizon, and the sender of each range.
 type Senders = (Horizon, Vec<SavedSender>);
 /// The highest stamp, and the sequence number, send time and age in milliseconds of a [`Date`].
@@ -53,7 +53,7 @@ impl Store {
 
     pub(crate) fn save_evicted(&self, now: Monotonic, stamp_floor: u64) -> Vec<u8> {
         let gone = self.known().iter().flat_map(|range| self.held().missing_in(range));
-        let evicted: Evicted = (stamp_floor, self.gone, gone.collect());
+        let evicted: Evicted = (stamp_floor, self.evicted_checksum, gone.collect());
         let sender = |range: &IdRange| {
             let date = self.origins.date(range.origin).unwrap_or_default();
             (self.origins.stamp(range.origin), date.sequence, date.sent_at, date.age_ms(now))
@@ -75,7 +75,7 @@ impl Store {
             return Err(RestoreError::NotEmpty);
         }
         let decoded = bytes.map_or(Some(Default::default()), decode_evicted);
-        let ((stamp_floor, account, ranges), (horizon, senders)) =
+        let ((stamp_floor, checksum, ranges), (horizon, senders)) =
             decoded.ok_or(RestoreError::Evicted)?;
         // The index must have room to grow.
         if first > u64::MAX / 2 {
@@ -89,7 +89,7 @@ impl Store {
             self.origins.set_date(range.origin, date);
         }
         self.horizon = (horizon != Horizon::default()).then(|| Box::new(horizon));
-        (self.account, self.gone) = (account, account);
+        (self.checksum, self.evicted_checksum) = (checksum, checksum);
         (self.messages.first, self.messages.end, self.acknowledged_before) = (first, first, first);
         Ok(stamp_floor)
     }
@@ -131,7 +131,7 @@ fn decode_message(me: NodeId, now: Monotonic, bytes: &[u8]) -> Option<Arrival<'_
         && rumor.hops == 0
         && rumor.id.origin.node == me
         && (1..=RELAYS_MAX).contains(&rumor.relays);
-    let is_relayed = || path::check(rumor.path).is_some_and(|path| rumor.is_sound(path.last));
+    let is_relayed = || path::check(rumor.path).is_some_and(|path| rumor.is_valid(path.last));
     let has_id = IdRange::one(rumor.id).last().is_some();
     let is_valid = length > 0 && has_id && rumor.path.len() <= u16::MAX.into();
     // No link gets a copy: peers learn of it from summaries.

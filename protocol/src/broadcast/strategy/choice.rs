@@ -32,7 +32,7 @@ pub enum StrategyError {
         name: String,
     },
     /// The strategy has no such parameter.
-    #[error("{strategy} has no parameter {text:?}; {}", described(strategy))]
+    #[error("{strategy} has no parameter {text:?}; {}", describe(strategy))]
     Parameter {
         /// The strategy's name.
         strategy: &'static str,
@@ -105,13 +105,13 @@ impl StrategyChoice {
     /// no message to spread.
     #[must_use]
     pub fn calls_at_rest(&self) -> bool {
-        self.make(RoundPhase::default()).polls_when_idle()
+        self.instantiate(RoundPhase::default()).polls_when_idle()
     }
 
     /// Returns whether the strategy adapts its routes based on earlier messages.
     #[must_use]
     pub fn learns(&self) -> bool {
-        self.make(RoundPhase::default()).learns_routes()
+        self.instantiate(RoundPhase::default()).learns_routes()
     }
 
     /// Returns the round length, if the strategy has a `round` parameter.
@@ -126,7 +126,7 @@ impl StrategyChoice {
     /// Describes each parameter, for example `fanout from 1 to 1000 (default 3)`.
     #[must_use]
     pub fn parameters(&self) -> Vec<String> {
-        self.settings().map(|(parameter, _)| parameter.described()).collect()
+        self.settings().map(|(parameter, _)| parameter.describe()).collect()
     }
 
     /// Returns the specification with its effective values, if they differ from those in `text`.
@@ -147,7 +147,7 @@ impl StrategyChoice {
     }
 
     /// Creates one node's instance of the strategy.
-    pub(crate) fn make(&self, phase: RoundPhase) -> Box<dyn Strategy> {
+    pub(crate) fn instantiate(&self, phase: RoundPhase) -> Box<dyn Strategy> {
         let Some(entry) = self.entry() else { return Box::new(Unavailable) };
         (entry.factory.build)(&mut Settings::reading(&entry.parameters, self.values, phase))
     }
@@ -158,7 +158,7 @@ impl StrategyChoice {
     }
 
     /// Returns the strategy at this index of the registry, with its effective defaults.
-    pub(super) fn by_default(strategy: u8) -> Self {
+    pub(super) fn with_defaults(strategy: u8) -> Self {
         Self::declared(strategy).reconciled()
     }
 
@@ -267,19 +267,19 @@ fn names() -> String {
 }
 
 /// Lists a strategy's parameters, for error messages.
-fn described(strategy: &str) -> String {
+fn describe(strategy: &str) -> String {
     let parameters = parameters_of(strategy);
     if parameters.is_empty() {
         return "it takes none".into();
     }
-    let described: Vec<String> = parameters.iter().map(Parameter::described).collect();
+    let described: Vec<String> = parameters.iter().map(Parameter::describe).collect();
     format!("it takes {}", described.join(", "))
 }
 
 /// Describes the values of one parameter, for error messages.
 fn expected(strategy: &str, name: &str) -> String {
     let parameter = parameters_of(strategy).iter().find(|parameter| parameter.name == name);
-    parameter.map_or_else(|| described(strategy), |parameter| parameter.values.expected())
+    parameter.map_or_else(|| describe(strategy), |parameter| parameter.values.expected())
 }
 
 fn parameters_of(strategy: &str) -> &'static [Parameter] {

@@ -237,9 +237,9 @@ impl<'a> Message<'a> {
         std::iter::from_fn(move || {
             loop {
                 let link = self.peers.at(indices.next()?);
-                // Links to nodes of `Config::directory` (see `LinkId::unwatched_node`) exist from
+                // Links to nodes of `Config::directory` (see `LinkId::virtual_peer`) exist from
                 // the start, so `newest` does not apply to them.
-                if link > self.newest && link.unwatched_node().is_none() {
+                if link > self.newest && link.virtual_peer().is_none() {
                     return None;
                 }
                 if self.copies_sent(link) < self.relays {

@@ -49,11 +49,11 @@ impl Strategy for Flood {
 
 #[cfg(test)]
 mod tests {
-    use super::super::ideal::{Ideal, complete, mean, regular};
+    use super::super::ideal::{IdealNetwork, complete, mean, regular};
 
     /// Returns the maximum and minimum copies that any link carried in one direction.
     fn carried(neighbours: &[Vec<u32>], relays: u8) -> (u32, u32) {
-        let mut network = Ideal::new("flood", neighbours, 1);
+        let mut network = IdealNetwork::new("flood", neighbours, 1);
         network.spread(0, relays);
         let links = || network.carried.values().copied();
         assert_eq!(links().count(), neighbours.iter().map(Vec::len).sum::<usize>());
@@ -92,7 +92,7 @@ mod tests {
             let expected = 1.0 - missed(h).powi(degree);
             let run = |seed| {
                 let neighbours = regular(1_000, degree as u32, seed);
-                let mut network = Ideal::new("flood", &neighbours, seed);
+                let mut network = IdealNetwork::new("flood", &neighbours, seed);
                 network.lost = lost;
                 network.spread(0, 1)
             };
@@ -106,7 +106,7 @@ mod tests {
 
     #[test]
     fn leaf_sends_nothing_back() {
-        let mut line = Ideal::new("flood", &[vec![1], vec![0, 2], vec![1]], 1);
+        let mut line = IdealNetwork::new("flood", &[vec![1], vec![0, 2], vec![1]], 1);
         line.spread(0, 3);
         assert_eq!(line.carried.into_iter().collect::<Vec<_>>(), [((0, 1), 1), ((1, 2), 1)]);
     }

@@ -80,7 +80,7 @@ enum Input {
 }
 
 /// The network. Nodes are indexed from 0, and times are in nanoseconds.
-pub(super) struct Ideal {
+pub(super) struct IdealNetwork {
     nodes: Vec<IdealNode>,
     rng: Xoshiro256PlusPlus,
     now: u64,
@@ -105,7 +105,7 @@ pub(super) struct Outcome {
     pub(super) last_round: u64,
 }
 
-impl Ideal {
+impl IdealNetwork {
     pub(super) fn new(strategy: &str, neighbours: &[Vec<u32>], seed: u64) -> Self {
         Self::with(strategy, neighbours, RoundPhase::Aligned, seed)
     }
@@ -121,7 +121,7 @@ impl Ideal {
             let mut links: Vec<LinkId> = neighbours.iter().copied().map(LinkId).collect();
             links.sort_unstable();
             IdealNode {
-                strategy: choice.make(phase),
+                strategy: choice.instantiate(phase),
                 links: Neighbours(links),
                 held: Held::default(),
                 sent: 0,
@@ -310,7 +310,9 @@ pub(super) fn regular(nodes: u32, degree: u32, seed: u64) -> Vec<Vec<u32>> {
 /// Spreads one message in each of `runs` complete graphs.
 pub(super) fn outcomes(strategy: &str, nodes: u32, phase: RoundPhase, runs: u64) -> Vec<Outcome> {
     let neighbours = complete(nodes);
-    (0..runs).map(|seed| Ideal::with(strategy, &neighbours, phase, seed).spread(0, 1)).collect()
+    (0..runs)
+        .map(|seed| IdealNetwork::with(strategy, &neighbours, phase, seed).spread(0, 1))
+        .collect()
 }
 
 /// The mean of a measure, and its standard error.

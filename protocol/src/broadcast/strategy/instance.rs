@@ -46,6 +46,6 @@ impl Instance {
 impl Default for Instance {
     /// Returns an instance of `flood`.
     fn default() -> Self {
-        Self::new(StrategyChoice::default().make(RoundPhase::default()))
+        Self::new(StrategyChoice::default().instantiate(RoundPhase::default()))
     }
 }

@@ -239,11 +239,11 @@ impl Strategy for Mesh {
 
 #[cfg(test)]
 mod tests {
-    use super::super::ideal::{Ideal, complete};
+    use super::super::ideal::{IdealNetwork, complete};
 
     #[test]
     fn reaches_all_with_bounded_copies() {
-        let mut network = Ideal::new("mesh", &complete(200), 1);
+        let mut network = IdealNetwork::new("mesh", &complete(200), 1);
         for origin in 0..20 {
             let outcome = network.spread(origin, 1);
             assert_eq!(outcome.reached, 200);
@@ -261,7 +261,7 @@ mod tests {
         const LEAVES: u32 = 199;
         let hub = (1..=LEAVES).collect();
         let star: Vec<Vec<u32>> = [hub].into_iter().chain((0..LEAVES).map(|_| vec![0])).collect();
-        let mut network = Ideal::new("mesh", &star, 1);
+        let mut network = IdealNetwork::new("mesh", &star, 1);
         let reached: usize = (0..40).map(|_| network.spread(0, 1).reached - 1).sum();
         let coverage = reached as f64 / 40.0 / f64::from(LEAVES);
         // The 6 to 12 leaves in the mesh get every message.
@@ -271,7 +271,7 @@ mod tests {
     #[test]
     fn low_degree_behaves_like_flood() {
         let ring: Vec<Vec<u32>> = (0..30).map(|n| vec![(n + 29) % 30, (n + 1) % 30]).collect();
-        let outcome = Ideal::new("mesh", &ring, 1).spread(0, 1);
+        let outcome = IdealNetwork::new("mesh", &ring, 1).spread(0, 1);
         assert_eq!((outcome.reached, outcome.copies), (30, 31));
     }
 }

@@ -72,7 +72,7 @@ struct PlumTree {
     /// The per-sender trees.
     trees: BTreeMap<NodeId, Tree>,
     /// Announced messages that have not arrived.
-    announced: BTreeMap<MessageId, Announced>,
+    announced: BTreeMap<MessageId, Announcements>,
     /// The earliest graft deadline.
     due: Due,
 }
@@ -96,7 +96,7 @@ struct Tree {
 
 /// The announcements of a missing message.
 #[derive(Debug)]
-struct Announced {
+struct Announcements {
     /// The link and hop count of each announcement, in the order in which to graft.
     by: SmallVec<[(LinkId, u32); 2]>,
     /// When to graft the next link.
@@ -163,7 +163,7 @@ impl PlumTree {
             }
         } else if self.announced.len() < ANNOUNCED_MAX {
             let by = SmallVec::from_iter([(from, about.value)]);
-            self.announced.insert(about.id, Announced { by, due });
+            self.announced.insert(about.id, Announcements { by, due });
             self.due.at(due);
         }
     }
@@ -288,14 +288,14 @@ mod tests {
     use rand::rngs::Xoshiro256PlusPlus;
     use rand::{RngExt, SeedableRng};
 
-    use super::super::ideal::{Ideal, Outcome, regular};
+    use super::super::ideal::{IdealNetwork, Outcome, regular};
 
     const NODES: u32 = 1_000;
 
     /// Returns the relative message redundancy, m / (n − 1) − 1, of ten messages after a warm-up of
     /// twenty.
     fn redundancy(strategy: &str, one_sender: bool) -> f64 {
-        let mut network = Ideal::new(strategy, &regular(NODES, 6, 1), 1);
+        let mut network = IdealNetwork::new(strategy, &regular(NODES, 6, 1), 1);
         let mut rng = Xoshiro256PlusPlus::seed_from_u64(2);
         let mut sender = || if one_sender { 7 } else { rng.random_range(0..NODES) };
         let outcomes: Vec<Outcome> = (0..30).map(|_| network.spread(sender(), 1)).collect();

@@ -46,12 +46,12 @@ struct PushPull {
     count_max: u32,
     rounds: Rounds,
     /// The messages that this node spreads.
-    spread: BTreeMap<MessageId, Count>,
+    spread: BTreeMap<MessageId, MedianCounter>,
 }
 
 /// The median counter of one message.
 #[derive(Debug)]
-struct Count {
+struct MedianCounter {
     /// Starts at 1. Above the maximum, it counts the final rounds.
     count: u32,
     /// This round's partners with an equal or higher count, minus those with a lower one.
@@ -69,12 +69,12 @@ impl PushPull {
     fn begin(&mut self, id: MessageId) {
         // Without aligned rounds, a new message is spread immediately.
         let is_fresh = self.rounds.are_aligned();
-        let count = Count { count: 1, ahead: 0, met_final: false, is_fresh, rounds: 0 };
+        let count = MedianCounter { count: 1, ahead: 0, met_final: false, is_fresh, rounds: 0 };
         self.spread.insert(id, count);
     }
 
     /// Updates a counter at the end of a round. Returns whether to keep spreading.
-    fn end_round(&self, count: &mut Count) -> bool {
+    fn end_round(&self, count: &mut MedianCounter) -> bool {
         let (is_fresh, ahead) =
             (std::mem::take(&mut count.is_fresh), std::mem::take(&mut count.ahead));
         if count.count > self.count_max {

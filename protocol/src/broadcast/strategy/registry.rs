@@ -101,7 +101,7 @@ pub fn register(factory: Factory) -> Result<StrategyChoice, RegisterError> {
             slot.get_or_init(|| new.take().expect("the loop ends when it is taken"))
         });
         if new.is_none() {
-            return Ok(StrategyChoice::by_default(index));
+            return Ok(StrategyChoice::with_defaults(index));
         }
         if other.tag == tag {
             return Err(RegisterError::Duplicate { strategy, other: other.factory.name });
@@ -113,7 +113,7 @@ pub fn register(factory: Factory) -> Result<StrategyChoice, RegisterError> {
 /// Returns every strategy with its defaults: the built-in ones, then the others in the order of
 /// their registration.
 pub fn all() -> impl Iterator<Item = StrategyChoice> {
-    entries().map(|(index, _)| StrategyChoice::by_default(index))
+    entries().map(|(index, _)| StrategyChoice::with_defaults(index))
 }
 
 /// The error returned by [`register`].

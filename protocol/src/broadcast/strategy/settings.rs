@@ -172,9 +172,9 @@ pub(super) struct Parameter {
 }
 
 impl Parameter {
-    pub(super) fn described(&self) -> String {
+    pub(super) fn describe(&self) -> String {
         let Self { name, values, default } = self;
-        format!("{name} {} (default {})", values.described(), values.text(*default))
+        format!("{name} {} (default {})", values.describe(), values.text(*default))
     }
 
     /// Returns whether the default is one of the values.
@@ -240,14 +240,14 @@ impl Values {
     }
 
     /// Describes the accepted values, for help texts.
-    fn described(&self) -> String {
+    fn describe(&self) -> String {
         match *self {
             Self::Integers(min, max) | Self::Durations(min, max) => {
                 format!("from {} to {}", self.text(min), self.text(max))
             }
             Self::Fractions => "from 0 to 1".into(),
             Self::DurationsOrAuto(min, max) => {
-                format!("{} or auto", Self::Durations(min, max).described())
+                format!("{} or auto", Self::Durations(min, max).describe())
             }
             Self::Names(ref names) => names.join(" or "),
         }
@@ -255,7 +255,7 @@ impl Values {
 
     /// Describes the accepted values, for error messages.
     pub(super) fn expected(&self) -> String {
-        let values = self.described();
+        let values = self.describe();
         match self {
             Self::Integers(..) => format!("expected an integer {values}"),
             Self::Fractions => format!(

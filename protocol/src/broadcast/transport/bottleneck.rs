@@ -39,7 +39,7 @@ impl Link {
 }
 
 /// The algorithm that sets a flow's window.
-enum Sender {
+enum Algorithm {
     Gossip(Box<Controller>),
     Cubic(Cubic),
 }
@@ -84,7 +84,7 @@ impl Cubic {
 
 /// A flow that sends as much as it may during `active`.
 struct Flow {
-    sender: Sender,
+    sender: Algorithm,
     active: Range<Monotonic>,
     flight: VecDeque<Packet>,
     /// The packets sent since an acknowledgement was last requested.
@@ -95,14 +95,14 @@ struct Flow {
 
 impl Flow {
     fn gossip(active_ms: Range<u64>) -> Self {
-        Self::new(Sender::Gossip(Box::new(Controller::new(Monotonic(0), false))), active_ms)
+        Self::new(Algorithm::Gossip(Box::new(Controller::new(Monotonic(0), false))), active_ms)
     }
 
     fn cubic(active_ms: Range<u64>) -> Self {
-        Self::new(Sender::Cubic(Cubic { window: 10.0, ..Cubic::default() }), active_ms)
+        Self::new(Algorithm::Cubic(Cubic { window: 10.0, ..Cubic::default() }), active_ms)
     }
 
-    fn new(sender: Sender, active_ms: Range<u64>) -> Self {
+    fn new(sender: Algorithm, active_ms: Range<u64>) -> Self {
         let active = Monotonic(active_ms.start * 1_000_000)..Monotonic(active_ms.end * 1_000_000);
         Self { sender, active, flight: VecDeque::new(), unrequested: 0, shares: Vec::new() }
     }
@@ -114,16 +114,16 @@ impl Flow {
         // If every request was lost, a probe gets the answer.
         let is_silent = self.flight.back().is_some_and(|packet| packet.due + QUEUE_MAX <= now);
         let Some(last) = last.or(is_silent.then(|| self.flight.len() - 1)) else { return };
-        if let (Sender::Gossip(controller), false) = (&mut self.sender, is_silent) {
+        if let (Algorithm::Gossip(controller), false) = (&mut self.sender, is_silent) {
             let (sent_at, mut rtt) = (self.flight[last].sent.at, controller.rtt);
             rtt.measure_path(now.since(sent_at));
             controller.on_rtt(now, sent_at, rtt);
         }
         for packet in self.flight.drain(..=last) {
             match &mut self.sender {
-                Sender::Gossip(it) if packet.is_lost => it.on_lost(now, packet.sent),
-                Sender::Gossip(it) => it.on_acked(now, packet.sent),
-                Sender::Cubic(it) => it.on_packet(now, &packet),
+                Algorithm::Gossip(it) if packet.is_lost => it.on_lost(now, packet.sent),
+                Algorithm::Gossip(it) => it.on_acked(now, packet.sent),
+                Algorithm::Cubic(it) => it.on_packet(now, &packet),
             }
             if let (Some(share), false) = (self.shares.last_mut(), packet.is_lost) {
                 *share += packet.sent.bytes as f64 / BYTES_PER_SECOND;
@@ -135,16 +135,16 @@ impl Flow {
     fn send(&mut self, now: Monotonic, link: &mut Link) {
         while self.active.contains(&now) {
             let (bytes, window, packets_per_ack) = match &self.sender {
-                Sender::Gossip(it) if it.paced_until(now).is_some() => return,
-                Sender::Gossip(it) => {
+                Algorithm::Gossip(it) if it.paced_until(now).is_some() => return,
+                Algorithm::Gossip(it) => {
                     (PACKET_BYTES, it.window(), (it.window() / 4).div_ceil(PACKET_BYTES).min(16))
                 }
-                Sender::Cubic(it) => (SEGMENT_BYTES, it.window as usize * SEGMENT_BYTES, 2),
+                Algorithm::Cubic(it) => (SEGMENT_BYTES, it.window as usize * SEGMENT_BYTES, 2),
             };
             if self.flight.len() * bytes >= window {
                 return;
             }
-            if let Sender::Gossip(controller) = &mut self.sender {
+            if let Algorithm::Gossip(controller) = &mut self.sender {
                 controller.on_sent(now, bytes);
             }
             self.unrequested =

@@ -154,7 +154,7 @@ impl Upload {
 
 /// One chunk fits any path. Loopback takes several, which saves system calls.
 fn chunks_per_frame(fx: &Effects, to: NodeId, window: usize) -> u32 {
-    if !fx.is_near(to) {
+    if !fx.is_loopback(to) {
         return 1;
     }
     let overhead = CHUNK_OVERHEAD_BYTES + HEADER_BYTES_MAX + TAG_BYTES;

@@ -245,20 +245,20 @@ impl Exchange {
         });
     }
 
-    /// Decrypts a datagram's frames into `plain`, and returns the generation of its key.
+    /// Decrypts a datagram's frames into `plaintext`, and returns the generation of its key.
     pub(super) fn decrypt(
         &self,
         id: KeyId,
         counter: u64,
         datagram: &Sealed<'_>,
-        plain: &mut Vec<u8>,
+        plaintext: &mut Vec<u8>,
     ) -> Option<u64> {
         let (frames, tag) = datagram.noise_message()?;
         let mut candidates = self.generations.iter().filter(|it| it.ciphers.id == id);
         let found = candidates.find(|generation| {
-            plain.clear();
-            plain.extend_from_slice(frames);
-            generation.ciphers.decrypt(counter, plain, tag)
+            plaintext.clear();
+            plaintext.extend_from_slice(frames);
+            generation.ciphers.decrypt(counter, plaintext, tag)
         });
         found.map(|generation| generation.number)
     }

@@ -39,24 +39,24 @@ impl<'a> Incoming<'a, '_> {
         self.frames(sender, receipt, datagram.frames)
     }
 
-    /// Decrypts frames into `plain`. A datagram without frames only confirms new keys.
+    /// Decrypts frames into `plaintext`. A datagram without frames only confirms new keys.
     pub(super) fn encrypted(
         &mut self,
         at: usize,
         id: SessionId,
         nonce: (KeyId, u64),
-        plain: &'a mut Vec<u8>,
+        plaintext: &'a mut Vec<u8>,
     ) -> Result<Option<Datagram<'a>>, Dropped> {
         let (now, from, datagram) = (self.now, self.from, self.datagram);
         let could_encrypt = self.sessions.can_encrypt(at);
         let take =
-            |session: &mut Session| session.take_encrypted(now, from, nonce, &datagram, plain);
+            |session: &mut Session| session.take_encrypted(now, from, nonce, &datagram, plaintext);
         let (sender, (receipt, confirms)) = self.take(at, id, take)?;
         if let Some(ring) = self.sessions.keyring.as_mut().filter(|_| confirms) {
             ring.key_exchanges += 1;
         }
         let has_first_keys = self.sessions.on_keys(at, now, could_encrypt);
-        let datagram = self.frames(sender, receipt, plain)?;
+        let datagram = self.frames(sender, receipt, plaintext)?;
         Ok((has_first_keys || !datagram.frames.is_empty()).then_some(datagram))
     }
 
@@ -99,7 +99,7 @@ impl<'a> Incoming<'a, '_> {
                 Ok((Origin { node, incarnation }, receipt))
             }
             Err(reason) => {
-                if reason == Dropped::Elsewhere {
+                if reason == Dropped::WrongAddress {
                     self.probe_new_address(at);
                 }
                 Err(reason)
@@ -115,7 +115,7 @@ impl<'a> Incoming<'a, '_> {
             entry.handshake_state().next_address_probe = self.now + HELLO_INTERVAL;
             let (remote, known) =
                 (PeerAddr { node: entry.node, addr: self.from }, entry.incarnation());
-            self.say_hello(remote, known, None);
+            self.queue_hello(remote, known, None);
         }
     }
 
@@ -124,7 +124,7 @@ impl<'a> Incoming<'a, '_> {
     fn probe_own_number(&mut self, addr: SocketAddr) {
         if self.sessions.next_own_number_probe <= self.now {
             self.sessions.next_own_number_probe = self.now + HELLO_INTERVAL;
-            self.say_hello(
+            self.queue_hello(
                 PeerAddr { node: self.config.node, addr },
                 self.sessions.age_in_millis(self.now),
                 None,
@@ -133,10 +133,10 @@ impl<'a> Incoming<'a, '_> {
     }
 
     /// Queues a hello unless the reply queue is full.
-    fn say_hello(&mut self, to: PeerAddr, known: Incarnation, elsewhere: Option<SocketAddr>) {
+    fn queue_hello(&mut self, to: PeerAddr, known: Incarnation, elsewhere: Option<SocketAddr>) {
         if self.may_reply() {
             let Self { config, now, counters, .. } = self;
-            self.sessions.say_hello(config, *now, to, known, elsewhere, counters);
+            self.sessions.queue_hello(config, *now, to, known, elsewhere, counters);
         }
     }
 
@@ -239,8 +239,8 @@ impl<'a> Incoming<'a, '_> {
         });
         let elsewhere = elsewhere.map(|session| session.addr);
         if elsewhere.is_some() || sender.incarnation < known {
-            self.say_hello(remote, known, elsewhere);
-            return Err(elsewhere.map_or(Dropped::Stale, |_| Dropped::Elsewhere));
+            self.queue_hello(remote, known, elsewhere);
+            return Err(elsewhere.map_or(Dropped::Stale, |_| Dropped::WrongAddress));
         }
         if self.may_reply() {
             let responder = handshake::responder_nonce(config, remote, now, initiator);
@@ -282,7 +282,7 @@ impl<'a> Incoming<'a, '_> {
         {
             let (is_unconfirmed, entry) = (session.is_unconfirmed(), &mut self.sessions.peers[at]);
             // A repeated welcome shows that the peer lacks the session that we send in.
-            if is_unconfirmed && entry.before.as_ref().is_some_and(|s| s.id() == secret.id) {
+            if is_unconfirmed && entry.previous.as_ref().is_some_and(|s| s.id() == secret.id) {
                 entry.swap();
             }
             return Ok(None);
@@ -320,7 +320,7 @@ impl<'a> Incoming<'a, '_> {
         // Probe the original address. If the peer is still there, an attacker forwarded its
         // handshake (RFC 9000, section 9.3.3).
         if let Some(original_addr) = self.sessions.peers[at].handshake_state().original_addr {
-            self.say_hello(
+            self.queue_hello(
                 PeerAddr { node: peer.node, addr: original_addr },
                 peer.incarnation,
                 None,

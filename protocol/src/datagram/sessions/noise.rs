@@ -175,11 +175,11 @@ impl Cipher for ChaChaPoly {
         self.0.0.0 = *key;
     }
 
-    fn encrypt(&self, counter: u64, associated: &[u8], plain: &[u8], out: &mut [u8]) -> usize {
-        let (text, tag) = out[..plain.len() + TAG_BYTES].split_at_mut(plain.len());
-        text.copy_from_slice(plain);
+    fn encrypt(&self, counter: u64, associated: &[u8], plaintext: &[u8], out: &mut [u8]) -> usize {
+        let (text, tag) = out[..plaintext.len() + TAG_BYTES].split_at_mut(plaintext.len());
+        text.copy_from_slice(plaintext);
         tag.copy_from_slice(&encrypt(&self.0, counter, associated, text));
-        plain.len() + TAG_BYTES
+        plaintext.len() + TAG_BYTES
     }
 
     fn decrypt(

@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use super::Sessions;
 use crate::config::{Config, UDP_PAYLOAD_BYTES_MAX};
 use crate::datagram::header::{HEADER_BYTES_MAX, TAG_BYTES};
-use crate::datagram::outbox::{Item, Outbox, Outputs, REMOTE_BYTES_MAX, count, is_near};
+use crate::datagram::outbox::{Item, Outbox, Outputs, REMOTE_BYTES_MAX, count, is_loopback};
 use crate::datagram::purpose::MessageTraffic;
 use crate::ids::{NodeId, PeerAddr};
 use crate::report::statistics::Recorded;
@@ -41,7 +41,7 @@ impl Packing<'_> {
         let Some(session) = sessions.ready(config, *now, to, counters) else {
             for item in items {
                 if item.frame.summary {
-                    sessions.owe_summary(to.node);
+                    sessions.schedule_summary(to.node);
                 } else {
                     sessions.wait(*now, to.node, item.frame, buffer, counters);
                 }
@@ -51,7 +51,7 @@ impl Packing<'_> {
         // The datagrams go to the session's address, which need not be the one that was named.
         let addr = sessions.addr_of(to.node).unwrap_or(to.addr);
         while !items.is_empty() {
-            let (packed, later) = items.split_at(fitting(items, addr, config));
+            let (packed, later) = items.split_at(count_fitting(items, addr, config));
             items = later;
             let length = sessions.seal(session, config, out, |datagram| {
                 packed.iter().for_each(|item| datagram.extend_from_slice(bytes(item)));
@@ -64,15 +64,15 @@ impl Packing<'_> {
 }
 
 /// Returns how many bytes of frames may be packed into one datagram.
-pub(crate) fn room(is_near: bool, config: &Config) -> usize {
-    let path_max = if is_near { UDP_PAYLOAD_BYTES_MAX } else { REMOTE_BYTES_MAX };
+pub(crate) fn room(is_loopback: bool, config: &Config) -> usize {
+    let path_max = if is_loopback { UDP_PAYLOAD_BYTES_MAX } else { REMOTE_BYTES_MAX };
     let bytes_max = config.limits.packed_datagram_bytes_max.min(path_max);
     bytes_max.saturating_sub(HEADER_BYTES_MAX + TAG_BYTES)
 }
 
 /// Returns how many of `items` fit into one datagram; at least one.
-fn fitting(items: &[Item], to: SocketAddr, config: &Config) -> usize {
-    let (bytes_max, mut bytes) = (room(is_near(to), config), 0);
+fn count_fitting(items: &[Item], to: SocketAddr, config: &Config) -> usize {
+    let (bytes_max, mut bytes) = (room(is_loopback(to), config), 0);
     let fits = items.iter().take_while(|item| {
         bytes += item.frame.len();
         bytes <= bytes_max
@@ -130,9 +130,9 @@ mod tests {
             let mut sessions = Sessions::new(&theirs, NOW);
             let (settings, mut counters) = (theirs.clone(), Recorded::default());
             let bytes = &out.bytes[range.clone()];
-            let plain = &mut Vec::new();
+            let plaintext = &mut Vec::new();
             let opened =
-                sessions.open(&settings, NOW, addr(NodeId(1)), bytes, plain, &mut counters);
+                sessions.open(&settings, NOW, addr(NodeId(1)), bytes, plaintext, &mut counters);
             let frames = opened.unwrap().unwrap().frames;
             (to.node.0, format!("{frames:?}"), bytes.len())
         };

@@ -78,14 +78,14 @@ impl ReplayWindow {
     }
 
     /// Records a counter that [`ReplayWindow::admits`].
-    pub(super) fn note(&mut self, counter: u64, now: Monotonic) -> Receipt {
+    pub(super) fn record(&mut self, counter: u64, now: Monotonic) -> Receipt {
         let top = self.top;
         self.top = top.max(counter + 1);
         if self.gaps.is_none() && counter == top {
             return Receipt { is_newest: true, lost: 0, was_lost: false };
         }
         let gaps = self.gaps.get_or_insert_with(|| Box::new(Gaps::first(top, counter, now)));
-        gaps.note(top, counter, now)
+        gaps.record(top, counter, now)
     }
 }
 
@@ -124,7 +124,7 @@ impl Gaps {
     }
 
     /// Records a counter. `top` is the value from before its arrival.
-    fn note(&mut self, top: u64, counter: u64, now: Monotonic) -> Receipt {
+    fn record(&mut self, top: u64, counter: u64, now: Monotonic) -> Receipt {
         if now.since(self.period_start) >= FLOOR_PERIOD {
             // Start the next period where the last one ended, or a silence would lengthen it.
             let ended = self.period_start + FLOOR_PERIOD;
@@ -177,7 +177,7 @@ mod tests {
         let now = START + Duration::from_millis(ms);
         let admitted = window.admits(counter, now);
         if admitted {
-            window.note(counter, now);
+            window.record(counter, now);
             assert!(!window.admits(counter, now), "{counter} accepted twice");
         }
         admitted
@@ -197,7 +197,7 @@ mod tests {
     #[test]
     fn loss_threshold_adapts_to_reordering() {
         let mut window = ReplayWindow::default();
-        let mut lost = |counter| window.note(counter, START).lost;
+        let mut lost = |counter| window.record(counter, START).lost;
         // Counters before the first one received are not losses.
         assert_eq!([7, 8, 9].map(&mut lost), [0; 3]);
         assert_eq!([12, 14].map(&mut lost), [2, 1]);

@@ -38,17 +38,17 @@ impl Entry {
     /// are not if the peer has probably dropped the previous session, or if this node would reject
     /// replies in it.
     fn sends_in_previous(&self) -> bool {
-        let (Some(newest), Some(before)) = (&self.newest, &self.before) else { return false };
-        before.can_encrypt()
+        let (Some(newest), Some(previous)) = (&self.newest, &self.previous) else { return false };
+        previous.can_encrypt()
             && !newest.can_encrypt()
-            && before.serial == newest.serial
-            && same_addr(before.addr, newest.addr)
-            && !self.is_superseded(before.id())
+            && previous.serial == newest.serial
+            && same_addr(previous.addr, newest.addr)
+            && !self.is_superseded(previous.id())
     }
 
     /// The session for frames.
     pub(super) fn sending(&mut self) -> Option<&mut Session> {
-        if self.sends_in_previous() { self.before.as_deref_mut() } else { self.newest.as_mut() }
+        if self.sends_in_previous() { self.previous.as_deref_mut() } else { self.newest.as_mut() }
     }
 
     fn can_encrypt(&self) -> bool {
@@ -57,15 +57,15 @@ impl Entry {
 
     /// Ends the sessions whose network key is gone.
     fn retain_keys(&mut self, now: Monotonic, ring: &Keyring) {
-        let sessions = self.newest.iter().chain(self.before.as_deref());
+        let sessions = self.newest.iter().chain(self.previous.as_deref());
         let gone: Vec<_> = sessions.filter(|it| !ring.has(it.serial)).map(Ended::of).collect();
         gone.into_iter().for_each(|ended| self.handshake_state().note_ended(now, ended));
         // Assignment drops a session in place, which zeroes its keys without leaving a copy.
-        if self.before.as_ref().is_some_and(|session| !ring.has(session.serial)) {
-            self.before = None;
+        if self.previous.as_ref().is_some_and(|session| !ring.has(session.serial)) {
+            self.previous = None;
         }
         if self.newest.as_ref().is_some_and(|session| !ring.has(session.serial)) {
-            self.newest = self.before.take().map(|session| *session);
+            self.newest = self.previous.take().map(|session| *session);
         }
     }
 }
@@ -102,15 +102,15 @@ impl Sessions {
         for entry in std::mem::take(&mut self.peers) {
             let Some(session) = &entry.newest else { continue };
             let peer = PeerAddr { node: entry.node, addr: session.addr };
-            self.know(config, launch, peer, session.incarnation, session.created_at);
+            self.add_launch_session(config, launch, peer, session.incarnation, session.created_at);
         }
     }
 
     /// Zeroes the encryption keys that are too old.
     pub(crate) fn expire_keys(&mut self, now: Monotonic) {
         let Some(ring) = &self.keyring else { return };
-        for Entry { newest, before, .. } in &mut self.peers {
-            for session in newest.iter_mut().chain(before.as_deref_mut()) {
+        for Entry { newest, previous, .. } in &mut self.peers {
+            for session in newest.iter_mut().chain(previous.as_deref_mut()) {
                 session.expire_keys(now, ring.security.rekey_after);
             }
         }
@@ -131,7 +131,7 @@ impl Sessions {
 
     /// Handles and removes any key exchange step in a clear-text datagram. Rejects other frames if
     /// encryption is required.
-    pub(super) fn screen<'a>(
+    pub(super) fn filter_clear_text<'a>(
         &mut self,
         now: Monotonic,
         id: SessionId,
@@ -237,7 +237,7 @@ impl Sessions {
             }
         }
         for (peer, incarnation) in cut_off {
-            self.say_hello(config, now, peer, incarnation, None, counters);
+            self.queue_hello(config, now, peer, incarnation, None, counters);
         }
     }
 
@@ -256,11 +256,11 @@ impl Sessions {
         };
         let entry = &self.peers[self.index_of(to).ok()?];
         let session =
-            entry.newest.iter().chain(entry.before.as_deref()).find(|it| it.id() == session)?;
+            entry.newest.iter().chain(entry.previous.as_deref()).find(|it| it.id() == session)?;
         let (frames, tag) = datagram.noise_message()?;
         session.exchange()?.with_id(key).find_map(|ciphers| {
-            let ((theirs, hash), mut plain) = (ciphers.mirrored(), frames.to_vec());
-            theirs.decrypt(counter, &mut plain, tag).then_some((plain, hash))
+            let ((theirs, hash), mut plaintext) = (ciphers.mirrored(), frames.to_vec());
+            theirs.decrypt(counter, &mut plaintext, tag).then_some((plaintext, hash))
         })
     }
 

@@ -93,7 +93,7 @@ impl Session {
         self.accept(now, from, counter)
     }
 
-    /// Like [`Session::take`], and decrypts the frames into `plain`. Also returns whether the
+    /// Like [`Session::take`], and decrypts the frames into `plaintext`. Also returns whether the
     /// datagram completes a key exchange.
     pub(super) fn take_encrypted(
         &mut self,
@@ -101,13 +101,13 @@ impl Session {
         from: SocketAddr,
         (key, counter): (KeyId, u64),
         datagram: &Sealed<'_>,
-        plain: &mut Vec<u8>,
+        plaintext: &mut Vec<u8>,
     ) -> Result<(Receipt, bool), Dropped> {
         if !self.window.admits(counter, now) {
             return Err(Dropped::Replayed);
         }
         let generation =
-            self.exchange.as_ref().and_then(|it| it.decrypt(key, counter, datagram, plain));
+            self.exchange.as_ref().and_then(|it| it.decrypt(key, counter, datagram, plaintext));
         let generation = generation.ok_or(Dropped::Tag)?;
         let receipt = self.accept(now, from, counter)?;
         let exchange = self.exchange.as_mut();
@@ -124,9 +124,9 @@ impl Session {
     ) -> Result<Receipt, Dropped> {
         // Leave the counter unrecorded, so that the original is still accepted if this is a replay.
         if !same_addr(from, self.addr) {
-            return Err(Dropped::Elsewhere);
+            return Err(Dropped::WrongAddress);
         }
-        let receipt = self.window.note(counter, now);
+        let receipt = self.window.record(counter, now);
         // An older datagram may have been withheld, so it is not evidence that the peer is alive.
         if receipt.is_newest {
             self.heard = now;

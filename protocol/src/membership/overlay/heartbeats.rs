@@ -11,8 +11,8 @@ use smallvec::SmallVec;
 
 use super::Overlay;
 use crate::datagram::extension::CHUNKS;
-use crate::datagram::frame::{Beat, Frame, Neighbours};
-use crate::datagram::outbox::is_near;
+use crate::datagram::frame::{Frame, Heartbeat, Neighbours};
+use crate::datagram::outbox::is_loopback;
 use crate::effects::Effects;
 use crate::ids::{NodeId, PeerAddr};
 use crate::membership::Membership;
@@ -27,9 +27,9 @@ const LIST_BYTES_PER_ROUND: usize = 64 << 10;
 
 impl Overlay {
     /// Builds the heartbeat frame for a peer.
-    fn beat_to(&self, peer: &Peer, now: Monotonic) -> Frame<'static> {
+    fn heartbeat_to(&self, peer: &Peer, now: Monotonic) -> Frame<'static> {
         let heard = peer.last_heard.map(|at| now.since(at).as_millis());
-        Frame::Beat(Beat {
+        Frame::Beat(Heartbeat {
             asking: matches!(peer.status, PeerStatus::Joining { .. }),
             version: self.version,
             seen: peer.neighbours_version,
@@ -62,7 +62,7 @@ impl Overlay {
 
 impl Membership {
     /// Maintains the links and sends a round of heartbeats, if one is due.
-    pub(in crate::membership) fn beat(&mut self, fx: &mut Effects) {
+    pub(in crate::membership) fn tick_heartbeats(&mut self, fx: &mut Effects) {
         if self.leaving.is_some() {
             return;
         }
@@ -75,7 +75,7 @@ impl Membership {
             self.prune_overlay(fx);
             self.update_list();
             self.renew_component(fx);
-            self.send_beats(fx);
+            self.send_heartbeats(fx);
             self.probe_dead_indirectly(fx);
             self.shuffle_with_heartbeats(fx);
         }
@@ -86,12 +86,12 @@ impl Membership {
     ///
     /// Heartbeats bypass the outbox's limit on control frames, because a neighbour that misses them
     /// suspects this node.
-    fn send_beats(&mut self, fx: &mut Effects) {
+    fn send_heartbeats(&mut self, fx: &mut Effects) {
         let component = fx.outbox.encode(&Frame::Component(self.component(fx.now)));
         for peer in self.peers.linked() {
             let node = peer.addr.node;
-            let beat = fx.outbox.encode(&self.overlay.beat_to(peer, fx.now));
-            fx.outbox.put(node, beat);
+            let heartbeat = fx.outbox.encode(&self.overlay.heartbeat_to(peer, fx.now));
+            fx.outbox.put(node, heartbeat);
             // A peer that has never been heard from may not exist, so it gets only the heartbeat.
             if peer.incarnation > 0 {
                 fx.outbox.put(node, component);
@@ -107,7 +107,7 @@ impl Membership {
     /// needed.
     fn measure_paths(&mut self, fx: &mut Effects) {
         for peer in self.peers.iter_mut().filter(|peer| peer.is_linked()) {
-            let (node, is_loopback) = (peer.addr.node, is_near(peer.addr.addr));
+            let (node, is_loopback) = (peer.addr.node, is_loopback(peer.addr.addr));
             // Without a session, the timestamp would wait for the handshake.
             if peer.rtt_schedule.is_awaited(fx.now) || fx.sessions.addr_of(node).is_none() {
                 continue;
@@ -168,14 +168,14 @@ impl Membership {
     }
 
     /// Sends only a heartbeat, subject to the outbox's limit on control frames.
-    pub(in crate::membership) fn send_beat_only(&self, fx: &mut Effects, node: NodeId) {
+    pub(in crate::membership) fn send_heartbeat_only(&self, fx: &mut Effects, node: NodeId) {
         let Some(peer) = self.peers.get(node) else { return };
-        fx.send(node, &self.overlay.beat_to(peer, fx.now));
+        fx.send(node, &self.overlay.heartbeat_to(peer, fx.now));
     }
 
     /// Sends an unscheduled heartbeat, with the neighbour list if the peer needs it.
-    pub(super) fn send_beat(&mut self, fx: &mut Effects, node: NodeId) {
-        self.send_beat_only(fx, node);
+    pub(super) fn send_heartbeat(&mut self, fx: &mut Effects, node: NodeId) {
+        self.send_heartbeat_only(fx, node);
         let is_outdated = self.peers.get(node).is_some_and(|peer| self.overlay.needs_list(peer));
         if is_outdated && self.overlay.list_bytes_sent < LIST_BYTES_PER_ROUND {
             let list_frame = fx.outbox.encode(&Frame::Neighbours(self.neighbours_for(node)));
@@ -193,7 +193,7 @@ impl Membership {
         if self.overlay.list_bytes_sent < LIST_BYTES_PER_ROUND {
             self.update_list();
         }
-        self.send_beat(fx, node);
+        self.send_heartbeat(fx, node);
         fx.send(node, &Frame::Component(self.component(fx.now)));
         // A datagram may hold thousands of heartbeats: one summary answers them all.
         if self.needs_summary.last() != Some(&node) {
@@ -228,12 +228,12 @@ impl Membership {
     }
 
     /// Handles a heartbeat, by which a peer maintains or requests a link.
-    pub(crate) fn on_beat(&mut self, fx: &mut Effects, from: NodeId, beat: &Beat) {
+    pub(crate) fn on_heartbeat(&mut self, fx: &mut Effects, from: NodeId, heartbeat: &Heartbeat) {
         if self.leaving.is_some() {
             return;
         }
         let Some(peer) = self.peers.get_mut(from) else { return };
-        let heard = beat.heard.map(|millis| Duration::from_millis(millis.into()));
+        let heard = heartbeat.heard.map(|millis| Duration::from_millis(millis.into()));
         let timing = &fx.config.timing;
         // How long ago the peer heard this node, if that is within the suspicion timeout.
         let recent = heard.filter(|ago| *ago < timing.suspect_after + rtt_allowance(fx, from));
@@ -247,12 +247,12 @@ impl Membership {
                 self.retire_stand_ins(fx);
                 true
             }
-            // `hear` has probed the peer, and the answer will confirm the link.
+            // `on_heard` has probed the peer, and the answer will confirm the link.
             PeerStatus::Lost { .. } if !confirms_link => return,
             // This incarnation has left, so the heartbeat is a delayed one.
             PeerStatus::Removed => return,
             PeerStatus::Contact => {
-                if !self.accept(fx, from, beat.asking) {
+                if !self.accept(fx, from, heartbeat.asking) {
                     return;
                 }
                 true
@@ -264,7 +264,7 @@ impl Membership {
         }
         let Some(peer) = self.peers.get_mut(from) else { return };
         // Recorded only here, so that a refused peer's acknowledgement is ignored.
-        peer.seen_version = beat.seen;
+        peer.seen_version = heartbeat.seen;
         if recent.is_none() && peer.unconfirmed_since.is_none() {
             peer.unconfirm_link(fx.now);
             let target = peer.addr;
@@ -276,7 +276,7 @@ impl Membership {
             // If other nodes can reach the peer, senders need not wait for this link.
             self.probe_indirectly(fx, target);
         }
-        if is_new_link || beat.asking {
+        if is_new_link || heartbeat.asking {
             self.greet(fx, from);
         }
     }
@@ -325,32 +325,35 @@ impl Membership {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::table::Table;
+    use crate::testing::network::TestNetwork;
 
     const SECOND: Duration = Duration::from_secs(1);
 
     /// Node 1 is the hub; the others are linked to it alone.
-    fn star(leaves: u32) -> Table {
+    fn star(leaves: u32) -> TestNetwork {
         let links: Vec<(u32, u32)> = (2..=leaves + 1).map(|leaf| (1, leaf)).collect();
-        Table::with(leaves + 1, &links, |config| config.limits_mut().neighbours_max = 2_000)
+        TestNetwork::with(leaves + 1, &links, |config| config.limits_mut().neighbours_max = 2_000)
     }
 
     #[test]
     fn large_hub_loses_no_heartbeats() {
-        let mut table = star(800);
-        table.run(SECOND * 5);
-        assert_eq!(table.neighbours(1).len(), 800);
-        table.kill(700);
-        table.sent.clear();
-        table.run(SECOND * 30);
+        let mut network = star(800);
+        network.run(SECOND * 5);
+        assert_eq!(network.neighbours(1).len(), 800);
+        network.kill(700);
+        network.sent.clear();
+        network.run(SECOND * 30);
         // The hub's suspicion of the dead node is the only one.
-        assert_eq!(table.count_events(|_, event| matches!(event, Event::PeerSuspected { .. })), 1);
+        assert_eq!(
+            network.count_events(|_, event| matches!(event, Event::PeerSuspected { .. })),
+            1
+        );
         let dead =
             |event: &Event| matches!(event, Event::PeerDead { node } if *node == NodeId(700));
-        assert_eq!(table.count_events(|node, event| node == 1 && dead(event)), 1);
-        assert_eq!(table.count(|counters| counters.limit_control_dropped), 0);
+        assert_eq!(network.count_events(|node, event| node == 1 && dead(event)), 1);
+        assert_eq!(network.count(|counters| counters.limit_control_dropped), 0);
         // Only datagrams with the hub's neighbour list are this long.
-        let links = table.sent.iter().filter(|(from, _, bytes)| *from == 1 && *bytes > 4_096);
+        let links = network.sent.iter().filter(|(from, _, bytes)| *from == 1 && *bytes > 4_096);
         let bytes: usize = links.map(|(.., bytes)| bytes).sum();
         // Rounds are at least half a second apart, except for a few after the death.
         assert!((1 << 20..70 * LIST_BYTES_PER_ROUND).contains(&bytes), "{bytes} bytes of links");
@@ -360,14 +363,14 @@ mod tests {
     fn unacknowledged_lists_starve_no_neighbour() {
         // Leaves 2 to 41 never receive the list, and leaf 401 dies. The other 359 must get the
         // list.
-        let mut table = star(400);
-        table.passes = Box::new(|_, to, frames| {
+        let mut network = star(400);
+        network.filter = Box::new(|_, to, frames| {
             !(2..=41).contains(&to) || !frames.iter().any(|f| matches!(f, Frame::Neighbours(_)))
         });
-        table.run(SECOND * 5);
-        table.kill(401);
-        table.run(SECOND * 60);
-        let membership = &table.node(1).membership;
+        network.run(SECOND * 5);
+        network.kill(401);
+        network.run(SECOND * 60);
+        let membership = &network.node(1).membership;
         let linked = membership.peers.linked();
         let others = linked.filter(|peer| peer.addr.node.0 > 41);
         let (seen, unseen): (Vec<&Peer>, Vec<&Peer>) =

@@ -6,174 +6,174 @@ use std::time::Duration;
 use crate::config::BATCH_MAX;
 use crate::datagram::frame::Frame;
 use crate::effects::Buffers;
-use crate::testing::table::Table;
+use crate::testing::network::TestNetwork;
 
 const MS: Duration = Duration::from_millis(1);
 const STRATEGIES: [&str; 6] = ["flood", "push", "mongering", "push-pull", "tree", "mesh"];
 
 /// Two linked nodes that batch for 100 ms, after their first heartbeats.
-fn batching_pair() -> Table {
-    let mut table = Table::with_links(2, &[(1, 2)]);
-    (1..=2).for_each(|node| table.node(node).set_batch(100 * MS));
-    table.run(10_000 * MS);
-    table
+fn batching_pair() -> TestNetwork {
+    let mut network = TestNetwork::with_links(2, &[(1, 2)]);
+    (1..=2).for_each(|node| network.node(node).set_batch(100 * MS));
+    network.run(10_000 * MS);
+    network
 }
 
 #[test]
 fn messages_within_the_batch_time_share_one_datagram_and_one_acknowledgement() {
-    let mut table = batching_pair();
+    let mut network = batching_pair();
     for _ in 0..5 {
-        table.send(1, "banana");
-        table.run(19 * MS);
+        network.send(1, "banana");
+        network.run(19 * MS);
     }
-    assert_eq!(table.held(2), 0);
-    assert!(table.node(1).owes_copies());
-    table.run(7 * MS);
-    assert_eq!(table.held(2), 5);
-    table.run(1_000 * MS);
-    assert_eq!(table.node(1).in_flight(), 0);
-    assert_eq!(table.node(1).traffic().for_messages().datagrams, 1);
-    assert_eq!(table.node(2).traffic().for_messages().datagrams, 1);
+    assert_eq!(network.stored_count(2), 0);
+    assert!(network.node(1).owes_copies());
+    network.run(7 * MS);
+    assert_eq!(network.stored_count(2), 5);
+    network.run(1_000 * MS);
+    assert_eq!(network.node(1).in_flight(), 0);
+    assert_eq!(network.node(1).traffic().for_messages().datagrams, 1);
+    assert_eq!(network.node(2).traffic().for_messages().datagrams, 1);
 }
 
 #[test]
 fn early_heartbeats_do_not_end_a_batch() {
     for batch in [100 * MS, BATCH_MAX / 2] {
-        let mut table = Table::with_links(2, &[(1, 2)]);
-        (1..=2).for_each(|node| table.node(node).set_batch(batch));
+        let mut network = TestNetwork::with_links(2, &[(1, 2)]);
+        (1..=2).for_each(|node| network.node(node).set_batch(batch));
         // The very first heartbeats measure the RTT, which does end a batch.
-        table.run(5 * MS);
-        table.send(1, "banana");
-        table.run(batch - MS);
-        assert_eq!(table.held(2), 0);
-        table.run(3 * MS);
-        assert_eq!(table.held(2), 1);
+        network.run(5 * MS);
+        network.send(1, "banana");
+        network.run(batch - MS);
+        assert_eq!(network.stored_count(2), 0);
+        network.run(3 * MS);
+        assert_eq!(network.stored_count(2), 1);
     }
 }
 
 #[test]
 fn a_full_batch_and_a_large_message_do_not_wait() {
-    let mut table = batching_pair();
-    let now = table.now();
+    let mut network = batching_pair();
+    let now = network.now();
     for _ in 0..10 {
-        table.node(1).send_anyway(now, &[7; 1_000], 1).unwrap();
-        table.flush_all();
+        network.node(1).send_anyway(now, &[7; 1_000], 1).unwrap();
+        network.flush_all();
     }
-    table.run(2 * MS);
-    assert!(table.held(2) >= 7);
+    network.run(2 * MS);
+    assert!(network.stored_count(2) >= 7);
 
-    let mut table = batching_pair();
-    table.send(1, &"x".repeat(100_000));
-    table.run(50 * MS);
-    assert_eq!(table.held(2), 1);
+    let mut network = batching_pair();
+    network.send(1, &"x".repeat(100_000));
+    network.run(50 * MS);
+    assert_eq!(network.stored_count(2), 1);
 }
 
 #[test]
 fn leaving_or_turning_it_off_sends_the_batch() {
     for leaves in [false, true] {
-        let mut table = batching_pair();
-        table.send(1, "banana");
-        table.run(MS);
-        let now = table.now();
+        let mut network = batching_pair();
+        network.send(1, "banana");
+        network.run(MS);
+        let now = network.now();
         if leaves {
-            table.node(1).leave(now)
+            network.node(1).leave(now)
         } else {
-            table.node(1).set_batch(Duration::ZERO)
+            network.node(1).set_batch(Duration::ZERO)
         }
-        table.run(2 * MS);
-        assert_eq!(table.held(2), 1);
+        network.run(2 * MS);
+        assert_eq!(network.stored_count(2), 1);
     }
 }
 
 #[test]
 fn the_longest_batch_causes_no_repair_and_no_suspicion() {
-    let mut table = Table::ring(6);
-    (1..=6).for_each(|node| table.node(node).set_batch(Duration::MAX));
-    assert_eq!(table.node(1).batch(), BATCH_MAX);
-    table.run(5_000 * MS);
+    let mut network = TestNetwork::ring(6);
+    (1..=6).for_each(|node| network.node(node).set_batch(Duration::MAX));
+    assert_eq!(network.node(1).batch(), BATCH_MAX);
+    network.run(5_000 * MS);
     for round in 0..100 {
-        table.send(1 + round % 6, "banana");
-        table.run(100 * MS);
+        network.send(1 + round % 6, "banana");
+        network.run(100 * MS);
     }
-    table.run(10_000 * MS);
-    assert!((1..=6).all(|node| table.held(node) == 100));
-    assert_eq!(table.count(|counters| counters.repairs_sent + counters.peers_suspected), 0);
+    network.run(10_000 * MS);
+    assert!((1..=6).all(|node| network.stored_count(node) == 100));
+    assert_eq!(network.count(|counters| counters.repairs_sent + counters.peers_suspected), 0);
 }
 
 /// A network in which node 2 does not relay.
-fn with_free_rider(nodes: u32, links: &[(u32, u32)], strategy: &str) -> Table {
-    let mut table = Table::with(nodes, links, |config| {
+fn with_free_rider(nodes: u32, links: &[(u32, u32)], strategy: &str) -> TestNetwork {
+    let mut network = TestNetwork::with(nodes, links, |config| {
         Arc::make_mut(&mut config.spreading).strategy = strategy.parse().unwrap();
     });
-    table.node(2).set_relaying(false);
-    table.run(1_000 * MS);
-    table
+    network.node(2).set_relaying(false);
+    network.run(1_000 * MS);
+    network
 }
 
 #[test]
 fn a_node_that_does_not_relay_supplies_only_its_own_messages() {
     for strategy in STRATEGIES {
         for text in ["banana".to_owned(), "x".repeat(20_000)] {
-            let mut table = with_free_rider(4, &[(1, 2), (2, 3), (3, 4), (4, 1)], strategy);
-            table.send(1, &text);
-            table.run(20_000 * MS);
-            assert!((1..=4).all(|node| table.held(node) == 1), "{strategy}");
-            let counters = table.node(2).status().counters;
+            let mut network = with_free_rider(4, &[(1, 2), (2, 3), (3, 4), (4, 1)], strategy);
+            network.send(1, &text);
+            network.run(20_000 * MS);
+            assert!((1..=4).all(|node| network.stored_count(node) == 1), "{strategy}");
+            let counters = network.node(2).status().counters;
             assert_eq!(counters.rumors_sent + counters.repairs_sent, 0, "{strategy}");
-            assert!((1..=4).all(|node| table.node(node).in_flight() == 0), "{strategy}");
+            assert!((1..=4).all(|node| network.node(node).in_flight() == 0), "{strategy}");
 
-            table.send(2, &text);
-            table.run(20_000 * MS);
-            assert!((1..=4).all(|node| table.held(node) == 2), "{strategy}");
+            network.send(2, &text);
+            network.run(20_000 * MS);
+            assert!((1..=4).all(|node| network.stored_count(node) == 2), "{strategy}");
         }
     }
 }
 
 #[test]
 fn a_node_that_only_a_free_rider_could_supply_stops_asking() {
-    let mut table = with_free_rider(3, &[(1, 2), (2, 3)], "flood");
-    table.send(1, "banana");
-    table.run(1_000 * MS);
-    table.kill(1);
-    table.run(60_000 * MS);
-    let before = table.count(|counters| counters.ranges_sent + counters.wants_sent);
-    table.run(60_000 * MS);
-    assert_eq!(table.count(|counters| counters.ranges_sent + counters.wants_sent), before);
-    assert_eq!(table.node(2).status().counters.repairs_sent, 0);
+    let mut network = with_free_rider(3, &[(1, 2), (2, 3)], "flood");
+    network.send(1, "banana");
+    network.run(1_000 * MS);
+    network.kill(1);
+    network.run(60_000 * MS);
+    let before = network.count(|counters| counters.ranges_sent + counters.wants_sent);
+    network.run(60_000 * MS);
+    assert_eq!(network.count(|counters| counters.ranges_sent + counters.wants_sent), before);
+    assert_eq!(network.node(2).status().counters.repairs_sent, 0);
 }
 
 #[test]
 fn nodes_with_the_same_buffers_store_a_payload_once() {
-    let (mut table, text) = (Table::with_links(2, &[(1, 2)]), "x".repeat(1_000));
-    let mut alone = Table::with_links(2, &[(1, 2)]);
+    let (mut network, text) = (TestNetwork::with_links(2, &[(1, 2)]), "x".repeat(1_000));
+    let mut alone = TestNetwork::with_links(2, &[(1, 2)]);
     let id = alone.send(1, &text);
 
-    table.node(1).lend_buffers(Buffers::default());
-    table.send(1, &text);
-    table.flush_all();
-    let buffers = table.node(1).take_buffers();
-    table.node(2).lend_buffers(buffers);
-    [&mut table, &mut alone].into_iter().for_each(|table| table.run(100 * MS));
+    network.node(1).lend_buffers(Buffers::default());
+    network.send(1, &text);
+    network.flush_all();
+    let buffers = network.node(1).take_buffers();
+    network.node(2).lend_buffers(buffers);
+    [&mut network, &mut alone].into_iter().for_each(|network| network.run(100 * MS));
 
-    let mut address = |node| table.node(node).broadcast.store.get(id).unwrap().payload().as_ptr();
+    let mut address = |node| network.node(node).broadcast.store.get(id).unwrap().payload().as_ptr();
     assert_eq!(address(1), address(2));
-    assert_eq!(table.node(2).message(id), alone.node(2).message(id));
+    assert_eq!(network.node(2).message(id), alone.node(2).message(id));
 }
 
 #[test]
 fn a_pushed_payload_is_repaired_in_chunks_if_the_path_drops_fragments() {
     for (drops_fragments, chunk_bytes) in [(false, 0), (true, 50_000)] {
-        let mut table = Table::with(2, &[(1, 2)], |config| {
+        let mut network = TestNetwork::with(2, &[(1, 2)], |config| {
             Arc::make_mut(&mut config.spreading).strategy = "mesh:large=push".parse().unwrap();
         });
         let is_whole =
             |frame: &Frame<'_>| matches!(frame, Frame::Rumor(it) if it.payload.len() > 1_200);
-        table.passes =
+        network.filter =
             Box::new(move |_, _, frames| !(drops_fragments && frames.iter().any(is_whole)));
-        table.run(1_000 * MS);
-        table.send(1, &"x".repeat(50_000));
-        table.run(10_000 * MS);
-        assert_eq!(table.held(2), 1);
-        assert_eq!(table.node(2).transport_status().counters.chunk_bytes_received, chunk_bytes);
+        network.run(1_000 * MS);
+        network.send(1, &"x".repeat(50_000));
+        network.run(10_000 * MS);
+        assert_eq!(network.stored_count(2), 1);
+        assert_eq!(network.node(2).transport_status().counters.chunk_bytes_received, chunk_bytes);
     }
 }

@@ -9,7 +9,7 @@ use rand::{RngExt, SeedableRng};
 
 use crate::MessageId;
 use crate::report::Event;
-use crate::testing::table::Table;
+use crate::testing::network::TestNetwork;
 use crate::time::Monotonic;
 
 const MS: Duration = Duration::from_millis(1);
@@ -25,21 +25,21 @@ fn random_links(nodes: u32, seed: u64) -> Vec<(u32, u32)> {
 
 /// The sorted times, in milliseconds, that messages took to reach all nodes. Datagrams take 1 ms,
 /// and a fraction `loss` of them is dropped.
-fn delivery_times(table: &mut Table, loss: f64, messages: u32) -> Vec<u128> {
-    let nodes = u32::try_from(table.nodes.len()).unwrap();
+fn delivery_times(network: &mut TestNetwork, loss: f64, messages: u32) -> Vec<u128> {
+    let nodes = u32::try_from(network.nodes.len()).unwrap();
     let mut rng = Xoshiro256PlusPlus::seed_from_u64(1);
-    table.passes = Box::new(move |_, _, _| !rng.random_bool(loss));
+    network.filter = Box::new(move |_, _, _| !rng.random_bool(loss));
     // For each message: when it was sent, how many nodes have it, and when the last one got it.
     let mut spreads: BTreeMap<MessageId, (Monotonic, u32, Monotonic)> = BTreeMap::new();
     for count in 0..messages {
-        let id = table.send(count * 7 % nodes + 1, "banana");
-        spreads.insert(id, (table.now, 1, table.now));
+        let id = network.send(count * 7 % nodes + 1, "banana");
+        spreads.insert(id, (network.now, 1, network.now));
         for _ in 0..if count + 1 < messages { 100 } else { 2_000 } {
-            table.run(MS);
-            for (_, event) in table.events.drain(..) {
+            network.run(MS);
+            for (_, event) in network.events.drain(..) {
                 if let Event::Delivered { id, .. } = event {
                     let (_, reached, last) = spreads.get_mut(&id).unwrap();
-                    (*reached, *last) = (*reached + 1, table.now);
+                    (*reached, *last) = (*reached + 1, network.now);
                 }
             }
         }
@@ -57,61 +57,61 @@ fn delivery_times(table: &mut Table, loss: f64, messages: u32) -> Vec<u128> {
 fn losses_cost_a_few_rtts() {
     // Without loss all nodes have a message after 8 ms.
     for (loss, median_max, time_max) in [(0.2, 20, 100), (0.4, 40, 400)] {
-        let mut table = Table::with_links(100, &random_links(100, 1));
-        let times = delivery_times(&mut table, loss, 60);
+        let mut network = TestNetwork::with_links(100, &random_links(100, 1));
+        let times = delivery_times(&mut network, loss, 60);
         assert!(times[30] <= median_max && times[59] <= time_max, "{loss} lost: {times:?} ms");
     }
 }
 
 #[test]
 fn lossless_path_needs_few_probes() {
-    let mut table = Table::with_links(100, &random_links(100, 1));
-    delivery_times(&mut table, 0.0, 60);
-    let [probes, copies] = [table.count(|c| c.haves_sent), table.count(|c| c.rumors_sent)];
+    let mut network = TestNetwork::with_links(100, &random_links(100, 1));
+    delivery_times(&mut network, 0.0, 60);
+    let [probes, copies] = [network.count(|c| c.haves_sent), network.count(|c| c.rumors_sent)];
     assert!(probes * 500 < copies, "{probes} probes for {copies} copies");
-    assert_eq!(table.count(|c| c.repairs_sent + c.datagrams_lost), 0);
+    assert_eq!(network.count(|c| c.repairs_sent + c.datagrams_lost), 0);
 }
 
 /// Regression: each new probe also covered the messages probed half an RTT earlier, and resent
 /// their payloads. So 394 of 400 messages were probed twice.
 #[test]
 fn single_loss_causes_few_retransmissions() {
-    let mut table = Table::ring(8);
-    table.latency = MS * 10;
-    let stream = |table: &mut Table, messages: u32| {
+    let mut network = TestNetwork::ring(8);
+    network.latency = MS * 10;
+    let stream = |network: &mut TestNetwork, messages: u32| {
         for _ in 0..messages {
-            table.send(1, "banana");
-            table.run(MS * 5);
+            network.send(1, "banana");
+            network.run(MS * 5);
         }
     };
-    stream(&mut table, 200);
+    stream(&mut network, 200);
     let mut drops_left = 1;
-    table.passes = Box::new(move |from, to, _| {
+    network.filter = Box::new(move |from, to, _| {
         let passes = (from, to) != (1, 2) || drops_left == 0;
         drops_left -= u32::from(!passes);
         passes
     });
-    stream(&mut table, 400);
-    table.run(MS * 2_000);
-    assert_eq!((1..=8).map(|node| table.held(node)).collect::<Vec<_>>(), [600; 8]);
-    let repairs = table.count(|c| c.repairs_sent);
+    stream(&mut network, 400);
+    network.run(MS * 2_000);
+    assert_eq!((1..=8).map(|node| network.stored_count(node)).collect::<Vec<_>>(), [600; 8]);
+    let repairs = network.count(|c| c.repairs_sent);
     assert!(repairs < 10, "{repairs} sent again");
 }
 
 #[test]
 fn probe_timeout_follows_rising_rtt() {
-    let mut table = Table::ring(3);
+    let mut network = TestNetwork::ring(3);
     let mut rng = Xoshiro256PlusPlus::seed_from_u64(1);
-    table.passes = Box::new(move |_, _, _| !rng.random_bool(0.05));
+    network.filter = Box::new(move |_, _, _| !rng.random_bool(0.05));
     let mut repeats = Vec::new();
     for latency in [5, 25, 25] {
-        table.latency = MS * latency;
-        let before = table.count(|c| c.haves_sent + c.repairs_sent);
+        network.latency = MS * latency;
+        let before = network.count(|c| c.haves_sent + c.repairs_sent);
         for _ in 0..200 {
-            table.send(1, "banana");
-            table.run(MS * 100);
+            network.send(1, "banana");
+            network.run(MS * 100);
         }
-        repeats.push(table.count(|c| c.haves_sent + c.repairs_sent) - before);
+        repeats.push(network.count(|c| c.haves_sent + c.repairs_sent) - before);
     }
     // Back to the earlier level once the timers have adapted.
     assert!(repeats[2] <= repeats[0] * 3 / 2 + 20, "{repeats:?}");
@@ -119,17 +119,17 @@ fn probe_timeout_follows_rising_rtt() {
 
 #[test]
 fn probes_to_silent_peer_are_bounded() {
-    let mut table = Table::ring(3);
-    table.run(MS * 1_000);
-    delivery_times(&mut table, 0.2, 20);
-    let before = table.sent.len();
+    let mut network = TestNetwork::ring(3);
+    network.run(MS * 1_000);
+    delivery_times(&mut network, 0.2, 20);
+    let before = network.sent.len();
     // Node 2 receives everything, but its own datagrams are dropped.
-    table.passes = Box::new(|from, _, _| from != 2);
+    network.filter = Box::new(|from, _, _| from != 2);
     for _ in 0..100 {
-        table.send(1, "banana");
-        table.run(MS * 10);
+        network.send(1, "banana");
+        network.run(MS * 10);
     }
     let to_node_2 =
-        table.sent[before..].iter().filter(|(from, to, _)| (*from, *to) == (1, 2)).count();
+        network.sent[before..].iter().filter(|(from, to, _)| (*from, *to) == (1, 2)).count();
     assert!(to_node_2 < 600, "{to_node_2} datagrams about 100 messages");
 }

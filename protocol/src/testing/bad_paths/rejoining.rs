@@ -3,82 +3,82 @@
 use std::time::Duration;
 
 use crate::datagram::frame::Frame;
-use crate::testing::table::{Table, addr};
+use crate::testing::network::{TestNetwork, addr};
 use crate::*;
 
 const SECOND: Duration = Duration::from_secs(1);
 
 /// The state of peer `of`, as `node` sees it.
-fn state(table: &mut Table, node: u32, of: u32) -> PeerState {
-    table.node(node).peers().iter().find(|peer| peer.node.0 == of).unwrap().state
+fn state(network: &mut TestNetwork, node: u32, of: u32) -> PeerState {
+    network.node(node).peers().iter().find(|peer| peer.node.0 == of).unwrap().state
 }
 
 #[test]
 fn empty_sample_still_heals_overlay() {
     let ring: Vec<(u32, u32)> = (1..=8).map(|node| (node, node % 8 + 1)).collect();
     for seed in 1..=10 {
-        let mut table = Table::with(8, &ring, |config| config.seed += seed * 100);
-        table.run(SECOND * 60);
+        let mut network = TestNetwork::with(8, &ring, |config| config.seed += seed * 100);
+        network.run(SECOND * 60);
         for node in [2, 3, 6, 7] {
-            table.kill(node);
+            network.kill(node);
         }
-        table.run(SECOND * 10);
-        table.send(1, "banana");
-        table.run(SECOND / 10);
-        assert_eq!([1, 4, 5, 8].map(|node| table.held(node)), [1; 4], "seed {seed}");
+        network.run(SECOND * 10);
+        network.send(1, "banana");
+        network.run(SECOND / 10);
+        assert_eq!([1, 4, 5, 8].map(|node| network.stored_count(node)), [1; 4], "seed {seed}");
     }
 }
 
 /// A complete graph in which nodes 1 and 2 cannot hear each other. Indirect probes are dropped too,
 /// unless `indirect_probes` is set.
-fn with_cut_link(nodes: u32, indirect_probes: bool) -> Table {
+fn with_cut_link(nodes: u32, indirect_probes: bool) -> TestNetwork {
     let links: Vec<(u32, u32)> =
         (1..nodes).flat_map(|a| (a + 1..=nodes).map(move |b| (a, b))).collect();
-    let mut table = Table::with_links(nodes, &links);
-    table.run(SECOND * 5);
-    table.passes = Box::new(move |from, to, frames| {
+    let mut network = TestNetwork::with_links(nodes, &links);
+    network.run(SECOND * 5);
+    network.filter = Box::new(move |from, to, frames| {
         let is_indirect = frames.iter().any(|frame| matches!(frame, Frame::ProbeFor { .. }));
         !matches!((from, to), (1, 2) | (2, 1)) && (indirect_probes || !is_indirect)
     });
-    table
+    network
 }
 
 #[test]
 fn dead_becomes_cut_when_vouched_for() {
-    let mut table = with_cut_link(4, false);
-    table.run(SECOND * 10);
-    assert_eq!([(1, 2), (2, 1)].map(|(a, b)| state(&mut table, a, b)), [PeerState::Dead; 2]);
-    table.passes = Box::new(|from, to, _| !matches!((from, to), (1, 2) | (2, 1)));
-    table.run(SECOND * 15);
-    assert_eq!([(1, 2), (2, 1)].map(|(a, b)| state(&mut table, a, b)), [PeerState::Cut; 2]);
+    let mut network = with_cut_link(4, false);
+    network.run(SECOND * 10);
+    assert_eq!([(1, 2), (2, 1)].map(|(a, b)| state(&mut network, a, b)), [PeerState::Dead; 2]);
+    network.filter = Box::new(|from, to, _| !matches!((from, to), (1, 2) | (2, 1)));
+    network.run(SECOND * 15);
+    assert_eq!([(1, 2), (2, 1)].map(|(a, b)| state(&mut network, a, b)), [PeerState::Cut; 2]);
     // The state is stable.
-    table.events.clear();
-    table.run(SECOND * 600);
-    assert_eq!(table.count_events(|_, event| !matches!(event, Event::LimitHit { .. })), 0);
+    network.events.clear();
+    network.run(SECOND * 600);
+    assert_eq!(network.count_events(|_, event| !matches!(event, Event::LimitHit { .. })), 0);
 }
 
 #[test]
 fn cut_peer_is_eventually_declared_dead() {
-    let mut table = with_cut_link(4, true);
-    table.run(SECOND * 300);
-    assert_eq!(state(&mut table, 1, 2), PeerState::Cut);
-    table.kill(2);
-    table.run(SECOND * 120);
-    assert_eq!([1, 3, 4].map(|node| state(&mut table, node, 2)), [PeerState::Dead; 3]);
+    let mut network = with_cut_link(4, true);
+    network.run(SECOND * 300);
+    assert_eq!(state(&mut network, 1, 2), PeerState::Cut);
+    network.kill(2);
+    network.run(SECOND * 120);
+    assert_eq!([1, 3, 4].map(|node| state(&mut network, node, 2)), [PeerState::Dead; 3]);
 }
 
 #[test]
 fn neighbours_reconnect_after_both_move() {
-    let mut table = Table::ring(6);
-    table.run(SECOND * 5);
+    let mut network = TestNetwork::ring(6);
+    network.run(SECOND * 5);
     for node in [1, 2] {
-        table.homes[node - 1] = ([127, 0, 0, 2], table.homes[node - 1].port()).into();
+        network.addresses[node - 1] = ([127, 0, 0, 2], network.addresses[node - 1].port()).into();
     }
-    table.run(SECOND * 10);
+    network.run(SECOND * 10);
     for node in 1..=6u32 {
         let mut ring = vec![(node + 4) % 6 + 1, node % 6 + 1];
         ring.sort_unstable();
-        assert_eq!(table.neighbours(node), ring, "node {node}");
+        assert_eq!(network.neighbours(node), ring, "node {node}");
     }
 }
 
@@ -88,14 +88,14 @@ fn lost_node_is_retried_rarely() {
         config.sample = (1..=12).map(addr).filter(|peer| peer.node != config.node).collect();
     };
     let ring: Vec<(u32, u32)> = (1..=12).map(|node| (node, node % 12 + 1)).collect();
-    let mut table = Table::with(12, &ring, sample);
-    table.run(SECOND * 10);
-    table.kill(7);
-    table.run(SECOND * 1_800);
-    table.sent.clear();
-    table.run(SECOND * 1_200);
+    let mut network = TestNetwork::with(12, &ring, sample);
+    network.run(SECOND * 10);
+    network.kill(7);
+    network.run(SECOND * 1_800);
+    network.sent.clear();
+    network.run(SECOND * 1_200);
     for node in [1, 2, 3, 4, 5, 9, 10, 11, 12] {
-        let asked = table.sent.iter().filter(|(from, to, _)| (*from, *to) == (node, 7)).count();
+        let asked = network.sent.iter().filter(|(from, to, _)| (*from, *to) == (node, 7)).count();
         assert!((1..=40).contains(&asked), "node {node} asked it {asked} times in twenty minutes");
     }
 }
@@ -105,20 +105,20 @@ fn ring_is_restored_after_links_recover() {
     let ring: Vec<(u32, u32)> = (1..=12).map(|node| (node, node % 12 + 1)).collect();
     for (seed, broken) in (1..=8).flat_map(|seed| [(seed, (3, 4)), (seed, (2, 3)), (seed, (5, 6))])
     {
-        let mut table = Table::with(12, &ring, |config| {
+        let mut network = TestNetwork::with(12, &ring, |config| {
             config.seed += seed * 100;
             config.sample = (1..=12).map(addr).filter(|peer| peer.node != config.node).collect();
         });
-        table.run(SECOND * 5);
+        network.run(SECOND * 5);
         let is_broken = move |ends| ends == (1, 2) || ends == broken;
-        table.passes = Box::new(move |from, to, _| !is_broken((from.min(to), from.max(to))));
-        table.run(SECOND * 60);
-        table.passes = Box::new(|_, _, _| true);
-        table.run(SECOND * 60);
+        network.filter = Box::new(move |from, to, _| !is_broken((from.min(to), from.max(to))));
+        network.run(SECOND * 60);
+        network.filter = Box::new(|_, _, _| true);
+        network.run(SECOND * 60);
         for node in 1..=12u32 {
             let mut expected = vec![(node + 10) % 12 + 1, node % 12 + 1];
             expected.sort_unstable();
-            assert_eq!(table.neighbours(node), expected, "node {node}, seed {seed}, {broken:?}");
+            assert_eq!(network.neighbours(node), expected, "node {node}, seed {seed}, {broken:?}");
         }
     }
 }

@@ -49,53 +49,54 @@ mod tests {
     /// Runs `work` so deep in the stack that the search overwrites nothing of it, and checks that it
     /// leaves no secret there.
     #[track_caller]
-    fn leaves_nothing(work: impl FnOnce()) {
+    fn assert_no_secret_left(work: impl FnOnce()) {
         #[inline(never)]
-        fn deep(work: impl FnOnce()) -> u64 {
+        fn run_deep_in_stack(work: impl FnOnce()) -> u64 {
             let padding = [0u8; 32 << 10];
             let top = black_box(&padding).as_ptr().addr() as u64;
             scrubbed::<0, _>(work);
             black_box(&padding);
             top
         }
-        let top = deep(work);
+        let top = run_deep_in_stack(work);
         assert_eq!(copies(Some(top - STACK_BYTES as u64..top)), 0);
     }
 
-    /// Passes what one of two nodes has sent to the other. The table would decrypt it on this stack.
-    fn deliver(table: &mut Table, from: u32) {
+    /// Passes what one of two nodes has sent to the other. The test network would decrypt it on
+    /// this stack.
+    fn deliver(network: &mut TestNetwork, from: u32) {
         let mut out = Outputs::default();
-        leaves_nothing(|| table.node(from).flush(&mut out));
+        assert_no_secret_left(|| network.node(from).flush(&mut out));
         for (_, range) in out.datagrams.clone() {
-            leaves_nothing(|| table.inject(3 - from, from, &out.bytes[range]));
+            assert_no_secret_left(|| network.inject(3 - from, from, &out.bytes[range]));
         }
     }
 
     #[test]
     fn no_secret_outlives_a_dead_peer() {
-        let mut table = Table::with_links(2, &[(1, 2)]);
+        let mut network = TestNetwork::with_links(2, &[(1, 2)]);
         // The label and the entropy keep the secrets apart from those of other tests.
         let label = Some("erasure".into());
         let security = Security { encryption: Encryption::Required, label, ..Security::default() };
         let entropy = |node: u32| [200 + node as u8; 32];
-        let nonce = table.node(1).fx.config.start.nonce;
+        let nonce = network.node(1).fx.config.start.nonce;
         let seed = |node| seed_entropy(&mut entropy(node), &nonce).0.0.map(|byte| !byte);
         SECRETS.set(Some(scrubbed::<STACK_BYTES, _>(|| vec![seed(1), seed(2)])));
         for node in [1, 2] {
-            leaves_nothing(|| table.node(node).secure(&security, entropy(node)).unwrap());
+            assert_no_secret_left(|| network.node(node).secure(&security, entropy(node)).unwrap());
         }
         // The cipher takes another path for long texts.
-        table.send(1, &"banana".repeat(150));
+        network.send(1, &"banana".repeat(150));
         for from in [1, 2, 1, 2] {
-            deliver(&mut table, from);
+            deliver(&mut network, from);
         }
-        assert_eq!(table.held(2), 1);
+        assert_eq!(network.stored_count(2), 1);
         assert!(copies(mappings()) > 0, "the search finds the keys in use");
 
-        table.nodes[1] = None;
+        network.nodes[1] = None;
         for _ in 0..182 {
-            table.now = table.now + SECOND;
-            let (now, node) = (table.now(), table.node(1));
+            network.now = network.now + SECOND;
+            let (now, node) = (network.now(), network.node(1));
             node.tick(now);
             node.flush(&mut Outputs::default());
         }

@@ -6,8 +6,8 @@ use crate::datagram::header::{self, Header};
 use crate::datagram::sessions::exchange::Step;
 
 /// The ids of the keys with which a node has encrypted its datagrams, in order of use.
-fn key_ids(table: &Table, from: u32) -> Vec<[u8; 2]> {
-    let sent = table.recorded.iter().flatten().filter(|(sender, ..)| *sender == from);
+fn key_ids(network: &TestNetwork, from: u32) -> Vec<[u8; 2]> {
+    let sent = network.recorded.iter().flatten().filter(|(sender, ..)| *sender == from);
     let id = |(.., bytes): &(u32, u32, Vec<u8>)| match header::read(bytes).unwrap().header {
         Header::Encrypted { key, .. } => Some(key.0),
         _ => None,
@@ -21,80 +21,80 @@ fn key_ids(table: &Table, from: u32) -> Vec<[u8; 2]> {
 /// must keep rekeying its session, although the peer sends only key exchange messages in it.
 #[test]
 fn rekeys_after_simultaneous_hellos() {
-    let mut table = line(&[Encryption::Required; 2]);
-    stream(&mut table, SECOND * 22);
-    assert_eq!(table.count(|c| c.sessions_made), 4);
-    assert!((1..=2).all(|node| key_ids(&table, node).len() >= 5));
-    assert_eq!(table.count(|c| c.dropped_session), 0);
+    let mut network = line(&[Encryption::Required; 2]);
+    stream(&mut network, SECOND * 22);
+    assert_eq!(network.count(|c| c.sessions_made), 4);
+    assert!((1..=2).all(|node| key_ids(&network, node).len() >= 5));
+    assert_eq!(network.count(|c| c.dropped_session), 0);
 }
 
 #[test]
 fn keys_expire_without_key_exchange() {
-    let mut table = line(&[Encryption::Required; 2]);
-    table.run(SECOND);
-    table.passes = Box::new(|_, _, frames| Step::of(frames).is_none());
-    table.run(SECOND * 60);
-    assert_eq!(suspicions(&table), 0);
-    table.run(SECOND * 7);
-    table.recorded = Some(Vec::new());
-    table.send(1, "banana");
-    table.run(SECOND);
-    assert!(key_ids(&table, 1).is_empty() && !is_readable(&table, 1, "banana"));
-    table.passes = Box::new(|_, _, _| true);
-    table.run(SECOND * 10);
-    assert_eq!(table.held(2), 1);
+    let mut network = line(&[Encryption::Required; 2]);
+    network.run(SECOND);
+    network.filter = Box::new(|_, _, frames| Step::of(frames).is_none());
+    network.run(SECOND * 60);
+    assert_eq!(suspicions(&network), 0);
+    network.run(SECOND * 7);
+    network.recorded = Some(Vec::new());
+    network.send(1, "banana");
+    network.run(SECOND);
+    assert!(key_ids(&network, 1).is_empty() && !is_readable(&network, 1, "banana"));
+    network.filter = Box::new(|_, _, _| true);
+    network.run(SECOND * 10);
+    assert_eq!(network.stored_count(2), 1);
 }
 
 #[test]
 fn unused_session_keys_are_erased() {
-    let mut table = line(&[Encryption::Required; 2]);
-    stream(&mut table, SECOND);
-    let sent = table.recorded.iter().flatten().rfind(|(from, ..)| *from == 1).unwrap().2.clone();
-    table.kill(2);
-    assert!(table.node(1).reveal(NodeId(2), &sent).is_some());
-    table.run(SECOND * 70);
-    assert!(table.node(1).reveal(NodeId(2), &sent).is_none());
+    let mut network = line(&[Encryption::Required; 2]);
+    stream(&mut network, SECOND);
+    let sent = network.recorded.iter().flatten().rfind(|(from, ..)| *from == 1).unwrap().2.clone();
+    network.kill(2);
+    assert!(network.node(1).reveal(NodeId(2), &sent).is_some());
+    network.run(SECOND * 70);
+    assert!(network.node(1).reveal(NodeId(2), &sent).is_none());
 }
 
 /// The peer must not reply in the old session, which has expired at the sender.
 #[test]
 fn reply_arrives_after_long_silence() {
-    let mut table = Table::with(2, &[], |config| {
+    let mut network = TestNetwork::with(2, &[], |config| {
         (config.launch, config.start.nonce) = (None, [config.node.0 as u8; 16]);
         std::sync::Arc::make_mut(&mut config.spreading).healing = false;
     })
     .secured(Encryption::Required);
     for _ in 0..3 {
-        let now = table.now();
-        table.node(1).fx.set_time(now);
-        table.node(1).fx.send_to(addr(2), &Frame::Probe { on_behalf_of: None });
-        table.run(SECOND * 15);
+        let now = network.now();
+        network.node(1).fx.set_time(now);
+        network.node(1).fx.send_to(addr(2), &Frame::Probe { on_behalf_of: None });
+        network.run(SECOND * 15);
     }
-    assert_eq!(table.count(|c| c.sessions_made), 6);
-    assert_eq!(table.count(|c| c.dropped_session), 0);
+    assert_eq!(network.count(|c| c.sessions_made), 6);
+    assert_eq!(network.count(|c| c.dropped_session), 0);
 }
 
 /// A key exchange message must count as received in a session. The driver then remembers the local
 /// address at which it arrived, so that a host with several addresses responds from that one.
 #[test]
 fn key_exchange_validates_address() {
-    let mut table = Table::with_links(2, &[(1, 2)]).secured(Encryption::Required);
-    table.recorded = Some(Vec::new());
-    table.send(1, "banana");
-    table.flush_all();
-    let (.., initiation) = table.recorded.take().unwrap().swap_remove(0);
-    table.inject(2, 1, &initiation);
-    assert!(table.node(2).last_datagram_was_in_session());
+    let mut network = TestNetwork::with_links(2, &[(1, 2)]).secured(Encryption::Required);
+    network.recorded = Some(Vec::new());
+    network.send(1, "banana");
+    network.flush_all();
+    let (.., initiation) = network.recorded.take().unwrap().swap_remove(0);
+    network.inject(2, 1, &initiation);
+    assert!(network.node(2).last_datagram_was_in_session());
 }
 
 /// Delivery takes five datagrams: the hello, the welcome, both messages of the key exchange, and
 /// the message.
 #[test]
 fn encryption_adds_one_round_trip() {
-    let mut table = line(&[Encryption::Required; 2]);
-    table.send(1, "banana");
-    table.run(Duration::from_millis(4));
-    assert_eq!(table.held(2), 0);
-    table.run(Duration::from_millis(1));
-    assert_eq!(table.held(2), 1);
+    let mut network = line(&[Encryption::Required; 2]);
+    network.send(1, "banana");
+    network.run(Duration::from_millis(4));
+    assert_eq!(network.stored_count(2), 0);
+    network.run(Duration::from_millis(1));
+    assert_eq!(network.stored_count(2), 1);
 }

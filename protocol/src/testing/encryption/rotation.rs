@@ -8,16 +8,16 @@ use crate::ids::Origin;
 #[test]
 fn key_removal_right_after_handshake() {
     for mode in MODES {
-        let mut table = line(&[mode; 2]);
-        let mut sent = stream(&mut table, SECOND / 10);
-        assert_eq!(table.count(|c| c.sessions_made), 4);
-        set_keys(&mut table, 2, &[NEW_KEY, KEY]);
-        set_keys(&mut table, 1, &[NEW_KEY]);
-        sent += stream(&mut table, SECOND);
-        table.run(SECOND / 2);
-        assert_eq!((table.held(1), table.held(2)), (sent, sent), "{mode:?}");
-        table.run(SECOND * 10);
-        assert_eq!((suspicions(&table), table.count(|c| c.limit_sessions_refused)), (0, 0));
+        let mut network = line(&[mode; 2]);
+        let mut sent = stream(&mut network, SECOND / 10);
+        assert_eq!(network.count(|c| c.sessions_made), 4);
+        set_keys(&mut network, 2, &[NEW_KEY, KEY]);
+        set_keys(&mut network, 1, &[NEW_KEY]);
+        sent += stream(&mut network, SECOND);
+        network.run(SECOND / 2);
+        assert_eq!((network.stored_count(1), network.stored_count(2)), (sent, sent), "{mode:?}");
+        network.run(SECOND * 10);
+        assert_eq!((suspicions(&network), network.count(|c| c.limit_sessions_refused)), (0, 0));
     }
 }
 
@@ -26,28 +26,28 @@ fn key_removal_right_after_handshake() {
 #[test]
 fn restored_key_revives_no_session() {
     for mode in MODES {
-        let mut table = line(&[mode; 2]);
-        (1..=2).for_each(|node| set_keys(&mut table, node, &[NEW_KEY, KEY]));
-        stream(&mut table, SECOND / 10);
-        set_keys(&mut table, 2, &[KEY]);
-        set_keys(&mut table, 2, &[NEW_KEY, KEY]);
-        for (_, _, bytes) in table.recorded.take().unwrap().iter().filter(|sent| sent.0 == 1) {
-            table.inject(2, 1, bytes);
-            assert!(!table.node(2).last_datagram_was_in_session(), "{mode:?}");
+        let mut network = line(&[mode; 2]);
+        (1..=2).for_each(|node| set_keys(&mut network, node, &[NEW_KEY, KEY]));
+        stream(&mut network, SECOND / 10);
+        set_keys(&mut network, 2, &[KEY]);
+        set_keys(&mut network, 2, &[NEW_KEY, KEY]);
+        for (_, _, bytes) in network.recorded.take().unwrap().iter().filter(|sent| sent.0 == 1) {
+            network.inject(2, 1, bytes);
+            assert!(!network.node(2).last_datagram_was_in_session(), "{mode:?}");
         }
     }
 }
 
 #[test]
 fn seed_answers_with_same_key() {
-    let mut table = Table::with_links(1, &[]);
-    table.recorded = Some(Vec::new());
-    set_keys(&mut table, 1, &[KEY, NEW_KEY]);
+    let mut network = TestNetwork::with_links(1, &[]);
+    network.recorded = Some(Vec::new());
+    set_keys(&mut network, 1, &[KEY, NEW_KEY]);
     for key in [KEY, NEW_KEY] {
         let sender = Origin { node: NodeId(9), incarnation: 1 };
-        table.inject(1, 9, &Discovery::Discover(Discover { sender, nonce: [1; 16] }).seal(&key));
-        table.flush_all();
-        let (.., answer) = table.recorded.as_mut().unwrap().pop().unwrap();
+        network.inject(1, 9, &Discovery::Discover(Discover { sender, nonce: [1; 16] }).seal(&key));
+        network.flush_all();
+        let (.., answer) = network.recorded.as_mut().unwrap().pop().unwrap();
         assert!(Discovery::open(&answer, [&key]).is_ok());
     }
 }
@@ -55,11 +55,11 @@ fn seed_answers_with_same_key() {
 #[test]
 fn labels_separate_shared_launch() {
     for (label, held) in [("a", 1), ("b", 0)] {
-        let mut table = Table::with_links(2, &[(1, 2)]);
-        secure(&mut table, 1, Encryption::Off, Some("a"));
-        secure(&mut table, 2, Encryption::Off, Some(label));
-        table.send(1, "banana");
-        table.run(Duration::from_millis(1));
-        assert_eq!(table.held(2), held);
+        let mut network = TestNetwork::with_links(2, &[(1, 2)]);
+        secure(&mut network, 1, Encryption::Off, Some("a"));
+        secure(&mut network, 2, Encryption::Off, Some(label));
+        network.send(1, "banana");
+        network.run(Duration::from_millis(1));
+        assert_eq!(network.stored_count(2), held);
     }
 }

@@ -8,9 +8,9 @@ use crate::datagram::sessions::noise::OPERATIONS;
 #[test]
 fn outsiders_cause_no_public_key_work() {
     for mode in [Encryption::Transitional, Encryption::Required] {
-        let mut table = line(&[mode; 2]);
-        stream(&mut table, SECOND / 10);
-        let recorded = table.recorded.take().unwrap();
+        let mut network = line(&[mode; 2]);
+        stream(&mut network, SECOND / 10);
+        let recorded = network.recorded.take().unwrap();
         let before = OPERATIONS.get();
         assert!(before > 0, "the counter works");
         for (from, to, bytes) in &recorded {
@@ -27,20 +27,20 @@ fn outsiders_cause_no_public_key_work() {
             header::seal(&mut forged, 0, &NEW_KEY.0);
             // From the real sender's address, and from an address that belongs to no node.
             for source in [*from, 66] {
-                table.inject(*to, source, bytes);
-                table.inject(*to, source, &forged);
+                network.inject(*to, source, bytes);
+                network.inject(*to, source, &forged);
             }
-            table.flush_all();
+            network.flush_all();
         }
         assert_eq!(OPERATIONS.get(), before, "{mode:?}");
 
         // After a restart, the node has no session yet, and the same recording has no effect.
-        table.kill(1);
-        table.start(2, 2, &[]);
-        secure(&mut table, 2, mode, None);
+        network.kill(1);
+        network.start(2, 2, &[]);
+        secure(&mut network, 2, mode, None);
         for (from, _, bytes) in recorded.iter().filter(|(_, to, _)| *to == 2) {
-            table.inject(2, *from, bytes);
-            table.flush_all();
+            network.inject(2, *from, bytes);
+            network.flush_all();
         }
         assert_eq!(OPERATIONS.get(), before, "{mode:?}");
     }
@@ -49,13 +49,13 @@ fn outsiders_cause_no_public_key_work() {
 /// Derived keys count too, so this looks for any array of 32 bytes, and any 64 hexadecimal digits.
 #[test]
 fn debug_output_contains_no_key() {
-    let mut table = line(&[Encryption::Required; 2]);
-    set_keys(&mut table, 1, &[KEY, NEW_KEY]);
+    let mut network = line(&[Encryption::Required; 2]);
+    set_keys(&mut network, 1, &[KEY, NEW_KEY]);
     let keys = Keys::new([KEY, NEW_KEY]).unwrap();
     let mut shown = format!("{keys:?} {:?} {:?}", Security::default(), "07".parse::<Keys>());
     for _ in 0..200 {
-        table.run(Duration::from_millis(1));
-        let node = table.node(1);
+        network.run(Duration::from_millis(1));
+        let node = network.node(1);
         shown += &format!("{node:?} {:?}", node.security_status());
     }
     assert!(shown.contains("Keyring") && shown.contains("handshakes: 1"));

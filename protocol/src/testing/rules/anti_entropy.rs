@@ -22,7 +22,7 @@ fn recent_count(fixture: &mut Fixture) -> u64 {
     let listed =
         |(_, frame)| if let Frame::Summary(summary) = frame { summary.recent } else { vec![] };
     fixture
-        .receive(2, beat(true, Some(0)))
+        .receive(2, heartbeat(true, Some(0)))
         .into_iter()
         .flat_map(listed)
         .map(|range| range.more + 1)
@@ -50,7 +50,10 @@ fn agreement_lasts_until_sets_match() {
     assert!(sends_listing(&mut fixture, knows(2)));
     fixture.wait(500);
     assert!(!sends_listing(&mut fixture, knows(1)));
-    assert!(!sends_listing(&mut fixture, Summary { account: Account::default(), recent: vec![] }));
+    assert!(!sends_listing(
+        &mut fixture,
+        Summary { checksum: Checksum::default(), recent: vec![] }
+    ));
     assert!(sends_listing(&mut fixture, knows(1)));
 }
 
@@ -60,7 +63,7 @@ fn agreement_needs_complete_fruitless_listing() {
     fixture.receive(2, evicted_listing(Page { end: Some(id(5)), ..all_ids() }));
     assert!(sends_listing(&mut fixture, knows(1)));
     let mut fixture = Fixture::new(&[2]);
-    fixture.table.hold(1, IdRange::one(id(7)));
+    fixture.network.preload(1, IdRange::one(id(7)));
     fixture.receive(2, evicted_listing(all_ids()));
     assert!(sends_listing(&mut fixture, knows(1)));
 }
@@ -81,7 +84,7 @@ fn answer_without_wants_makes_agreement() {
 #[test]
 fn a_page_has_a_thousand_ranges() {
     let mut fixture = Fixture::new(&[2]);
-    (1..=1_100).for_each(|number| fixture.table.hold(1, IdRange::one(id(2 * number))));
+    (1..=1_100).for_each(|number| fixture.network.preload(1, IdRange::one(id(2 * number))));
     let sent = fixture.receive(2, Frame::Summary(knows(1)));
     let [(2, Frame::Ranges(listed))] = &sent[..] else { panic!("{sent:?}") };
     assert_eq!((listed.held.len(), listed.page.end), (1_000, Some(id(2_002))));
@@ -94,7 +97,7 @@ fn recent_period_follows_latency_and_loss() {
     {
         let mut fixture = Fixture::with(&[2], spread_by(strategy));
         fixture.learn_round_trip(2, 1);
-        let now = fixture.table.now;
+        let now = fixture.network.now;
         fixture.node().broadcast.links.ack_time.measure(MS * rtt_ms);
         fixture.node().broadcast.on_losses(now, lost);
         fixture.copy(2, 1, false, "banana");
@@ -109,7 +112,7 @@ fn recent_period_follows_latency_and_loss() {
 fn recent_messages_are_bounded() {
     let mut fixture = Fixture::new(&[]);
     for _ in 0..33_000 {
-        fixture.table.send(1, "banana");
+        fixture.network.send(1, "banana");
     }
     assert_eq!(recent_count(&mut fixture), 32_768);
 }

@@ -18,20 +18,20 @@ fn retaining_2_mib(in_flight_max: usize) -> Fixture {
 /// Polls the send window, which also updates it. Returns the room left and the window's size, both
 /// in messages.
 fn window(fixture: &mut Fixture) -> (usize, usize) {
-    let now = fixture.table.now();
+    let now = fixture.network.now();
     (fixture.node().send_window(now), fixture.node().send_window_size())
 }
 
 /// Sends a message, and returns the frame that would acknowledge it.
 fn send(fixture: &mut Fixture, bytes: usize) -> Frame<'static> {
-    Frame::Got(vec![IdRange::one(fixture.table.send(1, &"x".repeat(bytes)))])
+    Frame::Got(vec![IdRange::one(fixture.network.send(1, &"x".repeat(bytes)))])
 }
 
 #[test]
 fn long_message_closes_window_briefly() {
     let mut fixture = retaining_2_mib(256);
     send(&mut fixture, 5_000);
-    let now = fixture.table.now();
+    let now = fixture.network.now();
     for _ in 0..3 {
         assert_eq!(fixture.node().send(now, &[7; 2_000], 1), Err(Refused::Full));
     }
@@ -58,7 +58,7 @@ fn window_stays_under_relay_load() {
     let got = [6; 4].map(|bytes| send(&mut fixture, bytes));
     window(&mut fixture);
     (1..=35).for_each(|number| drop(fixture.copy(2, number, false, "banana")));
-    fixture.table.feed(1, 2, &got);
+    fixture.network.feed(1, 2, &got);
     assert_eq!(window(&mut fixture), (8, 8));
 }
 
@@ -67,7 +67,7 @@ fn largest_window_counts_only_bytes() {
     let mut fixture = retaining_2_mib(8);
     let got = [50_000; 3].map(|bytes| send(&mut fixture, bytes));
     assert_eq!(window(&mut fixture).0, 0);
-    fixture.table.feed(1, 2, &got[..1]);
+    fixture.network.feed(1, 2, &got[..1]);
     assert_eq!(window(&mut fixture).0, 6);
 }
 
@@ -86,7 +86,7 @@ fn lagging_neighbour_triggers_back_pressure() {
 #[test]
 fn joining_neighbour_causes_no_back_pressure() {
     let mut fixture = Fixture::started(&[2], |config| config.limits_mut().messages_max = 16);
-    fixture.receive(3, beat(true, Some(0)));
+    fixture.receive(3, heartbeat(true, Some(0)));
     for number in 1..=8 {
         fixture.copy(3, number, false, "banana");
     }
@@ -127,8 +127,8 @@ fn full_links_admit_one_message() {
     assert_eq!([room_after(&mut fixture, 10), room_after(&mut fixture, 1)], [0, 1]);
     let got = [send(&mut fixture, 6)];
     assert_eq!(room_after(&mut fixture, 15), 0);
-    fixture.table.feed(1, 2, &got);
-    fixture.table.feed(1, 3, &got);
+    fixture.network.feed(1, 2, &got);
+    fixture.network.feed(1, 3, &got);
     assert_eq!(window(&mut fixture).0, 1);
 }
 
@@ -150,7 +150,7 @@ fn window_grows_despite_one_straggler() {
     let mut fixture = retaining_2_mib(256);
     let got = [6; 4].map(|bytes| send(&mut fixture, bytes));
     window(&mut fixture);
-    fixture.table.feed(1, 2, &got[1..]);
+    fixture.network.feed(1, 2, &got[1..]);
     assert_eq!(window(&mut fixture).1, 16);
 }
 
@@ -213,8 +213,8 @@ fn distant_neighbour_is_pinged_early() {
 fn pause_does_not_expire_link() {
     let mut fixture = with_slow_probes();
     fixture.wait(0);
-    fixture.table.now = fixture.table.now + MS * 5_000;
-    let now = fixture.table.now();
+    fixture.network.now = fixture.network.now + MS * 5_000;
+    let now = fixture.network.now();
     fixture.node().tick(now);
     assert_eq!(fixture.node().in_flight(), 1);
 }
@@ -250,7 +250,7 @@ fn skipped_neighbours_get_offers() {
 fn offer_is_bounded_and_omits_flooded() {
     let mut fixture = Fixture::with(&[2, 3], |config| config.limits_mut().in_flight_max = 40);
     (1..=100).for_each(|number| drop(fixture.copy(2, number, false, "banana")));
-    let now = fixture.table.now();
+    let now = fixture.network.now();
     fixture.node().set_strategy(now, "mongering".parse().unwrap());
     let sent = (101..=882).flat_map(|number| fixture.copy(2, number, false, "banana"));
     let offers: Sent = sent.filter(|(_, frame)| matches!(frame, Frame::Have(_))).collect();
@@ -280,7 +280,7 @@ fn large_message_outwaits_back_pressure_gaps() {
     fixture.receive(2, Frame::BackPressure(crate::datagram::frame::BackPressure { wave: 1 }));
     for (after, is_open) in [(0, [false, false]), (100, [true, false]), (900, [true, true])] {
         fixture.wait(after);
-        let now = fixture.table.now();
+        let now = fixture.network.now();
         assert_eq!(
             [6, 60_001].map(|bytes| fixture.node().send_window_for(now, bytes) > 0),
             is_open

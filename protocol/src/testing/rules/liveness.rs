@@ -17,8 +17,11 @@ fn suspect_is_probed_twelve_times() {
     let (mut fixture, sent) = silent_for(4_500);
     assert_eq!(receivers!(sent, Frame::Probe { .. }), [2; 12]);
     assert_eq!(receivers!(sent, Frame::ProbeFor { .. }), [4, 3].repeat(6));
-    let beats = receivers!(sent, Frame::Beat(Beat { heard: Some(2_000..), .. }));
-    assert!((10..=12).contains(&beats.len()), "heartbeats from the third probe on: {beats:?}");
+    let heartbeats = receivers!(sent, Frame::Beat(Heartbeat { heard: Some(2_000..), .. }));
+    assert!(
+        (10..=12).contains(&heartbeats.len()),
+        "heartbeats from the third probe on: {heartbeats:?}"
+    );
     assert_eq!((fixture.counters().probes_sent, fixture.counters().peers_dead), (24, 1));
     let asked = receivers!(fixture.wait(30_000), Frame::ProbeFor { .. });
     assert_eq!(asked.len(), 3, "once in ten seconds");
@@ -28,20 +31,20 @@ fn suspect_is_probed_twelve_times() {
 fn any_datagram_clears_suspicion() {
     let (mut fixture, _) = silent_for(2_100);
     assert_eq!(fixture.state(2), Some(Suspected));
-    fixture.table.events.clear();
+    fixture.network.events.clear();
     fixture.receive(2, PROBE);
-    assert_eq!(fixture.table.events, [(1, Event::PeerAlive { node: NodeId(2) })]);
+    assert_eq!(fixture.network.events, [(1, Event::PeerAlive { node: NodeId(2) })]);
 }
 
 #[test]
 fn deaf_neighbour_needs_confirmation() {
     let (mut fixture, _) = silent_for(0);
     let indirect = Frame::ProbeFor { target: addr(2) };
-    assert_eq!(fixture.receive(2, beat(false, Some(2_000))), [(2, PROBE), (4, indirect)]);
+    assert_eq!(fixture.receive(2, heartbeat(false, Some(2_000))), [(2, PROBE), (4, indirect)]);
     assert_eq!(fixture.counters().probes_sent, 2);
     fixture.wait(100);
     // Node 2 last heard node 1 200 ms ago, which is before the link became unconfirmed.
-    fixture.receive(2, beat(false, Some(200)));
+    fixture.receive(2, heartbeat(false, Some(200)));
     fixture.wait(1_900);
     assert_eq!(fixture.state(2), Some(Suspected));
     fixture.receive(2, PROBE);
@@ -53,7 +56,7 @@ fn deaf_neighbour_needs_confirmation() {
 #[test]
 fn senders_wait_two_seconds_for_join() {
     let mut fixture = Fixture::started(&[2], |_| ());
-    fixture.table.send(1, "banana");
+    fixture.network.send(1, "banana");
     for (after, in_flight) in [(1_999, 1), (1, 0)] {
         fixture.wait(after);
         assert_eq!(fixture.node().in_flight(), in_flight);
@@ -65,21 +68,21 @@ fn senders_wait_two_seconds_for_join() {
 #[test]
 fn dead_peer_returns_after_confirmation() {
     let (mut fixture, _) = silent_for(4_500);
-    assert_eq!(fixture.receive(2, beat(true, None)), [(2, PROBE)]);
-    assert_eq!(fixture.receive(2, beat(true, None)), []);
+    assert_eq!(fixture.receive(2, heartbeat(true, None)), [(2, PROBE)]);
+    assert_eq!(fixture.receive(2, heartbeat(true, None)), []);
     assert_eq!((fixture.state(2), fixture.counters().probes_sent), (Some(Dead), 25));
-    fixture.receive(2, beat(false, Some(0)));
+    fixture.receive(2, heartbeat(false, Some(0)));
     assert_eq!((fixture.state(2), fixture.counters().peers_returned), (Some(Alive), 1));
 }
 
 #[test]
 fn only_restart_clears_in_flight() {
     let (mut fixture, _) = silent_for(2_100);
-    fixture.table.send(1, "banana");
+    fixture.network.send(1, "banana");
     fixture.receive(2, PROBE);
     assert_eq!(fixture.node().peers()[0].in_flight, 1);
-    let (now, node) = (fixture.table.now(), fixture.node());
-    node.membership.hear(&mut node.fx, addr(2), 2);
+    let (now, node) = (fixture.network.now(), fixture.node());
+    node.membership.on_heard(&mut node.fx, addr(2), 2);
     node.tick(now);
     assert_eq!(node.peers()[0].in_flight, 0);
 }
@@ -87,11 +90,11 @@ fn only_restart_clears_in_flight() {
 #[test]
 fn pause_restarts_peer_timeouts() {
     let mut fixture = Fixture::started(&[2, 3, 4], |_| ());
-    fixture.receive(2, beat(false, Some(0)));
+    fixture.receive(2, heartbeat(false, Some(0)));
     fixture.wait(2_100);
-    fixture.table.feed(1, 4, &[links(&[1, 5], false), Frame::Leave]);
+    fixture.network.feed(1, 4, &[links(&[1, 5], false), Frame::Leave]);
     assert_eq!([2, 3, 5].map(|node| fixture.state(node)), [Suspected, Joining, Joining].map(Some));
-    fixture.table.now = fixture.table.now + MS * 60_000;
+    fixture.network.now = fixture.network.now + MS * 60_000;
     fixture.wait(1);
     assert_eq!([2, 3, 5].map(|node| fixture.state(node)), [Some(Alive), Some(Joining), None]);
 }
@@ -111,9 +114,9 @@ fn other_links_do_not_clear_suspicion() {
     let (mut fixture, _) = silent_for(1_500);
     fixture.beating = vec![4];
     fixture.wait(2_500);
-    let now = fixture.table.now();
+    let now = fixture.network.now();
     fixture.node().link(now, &[addr(5)]);
-    fixture.receive(4, beat(true, None));
+    fixture.receive(4, heartbeat(true, None));
     fixture.wait(1);
     assert_eq!([2, 3].map(|node| fixture.state(node)), [Dead, Suspected].map(Some));
 }

@@ -18,9 +18,9 @@ fn leave(fixture: &mut Fixture, node: u32, theirs: &[u32]) -> Sent {
 #[test]
 fn new_neighbour_gets_list_until_acknowledged() {
     let mut fixture = Fixture::new(&[2]);
-    let sent = fixture.receive(3, beat(false, Some(0)));
+    let sent = fixture.receive(3, heartbeat(false, Some(0)));
     let [
-        (3, Frame::Beat(Beat { version, .. })),
+        (3, Frame::Beat(Heartbeat { version, .. })),
         (3, Frame::Neighbours(_)),
         _,
         (3, Frame::Summary(_)),
@@ -29,7 +29,7 @@ fn new_neighbour_gets_list_until_acknowledged() {
         panic!("{sent:?}")
     };
     assert_eq!(fixture.counters().links_made, 1);
-    let again = Beat { asking: true, version: 0, seen: version, heard: Some(0) };
+    let again = Heartbeat { asking: true, version: 0, seen: version, heard: Some(0) };
     assert_eq!(fixture.receive(3, Frame::Beat(again)).len(), 3);
 }
 
@@ -37,9 +37,9 @@ fn new_neighbour_gets_list_until_acknowledged() {
 fn late_heartbeat_restores_no_link() {
     let mut fixture = Fixture::new(&[2, 3]);
     fixture.receive(2, Frame::Unlink);
-    assert_eq!(fixture.receive(2, beat(false, Some(0))), [(2, Frame::Unlink)]);
+    assert_eq!(fixture.receive(2, heartbeat(false, Some(0))), [(2, Frame::Unlink)]);
     fixture.receive(3, Frame::Leave);
-    assert_eq!(fixture.receive(3, beat(true, Some(0))), []);
+    assert_eq!(fixture.receive(3, heartbeat(true, Some(0))), []);
 }
 
 #[test]
@@ -47,7 +47,7 @@ fn healing_skips_gone_nodes() {
     let mut fixture = Fixture::new(&[2, 3, 4]);
     leave(&mut fixture, 2, &[]);
     let sent = leave(&mut fixture, 3, &[1, 2, 5, 6]);
-    assert_eq!(receivers!(sent, Frame::Beat(Beat { asking: true, .. })), [5]);
+    assert_eq!(receivers!(sent, Frame::Beat(Heartbeat { asking: true, .. })), [5]);
     assert_eq!(fixture.counters().links_made, 1);
     fixture.wait(1_500);
     assert_eq!(joining(&mut fixture), [6]);
@@ -91,7 +91,7 @@ fn asks_two_nodes_per_missing_link() {
 #[test]
 fn commanded_link_is_not_spare() {
     let mut fixture = Fixture::new(&[2]);
-    let now = fixture.table.now();
+    let now = fixture.network.now();
     fixture.node().link(now, &[addr(0), addr(1), addr(3)]);
     let sent = fixture.wait(1_000);
     assert_eq!((joining(&mut fixture), fixture.node().peers().len()), (vec![3], 2));
@@ -101,18 +101,18 @@ fn commanded_link_is_not_spare() {
 #[test]
 fn link_added_during_rewiring_stays() {
     let mut fixture = Fixture::new(&[2, 3, 4]);
-    let now = fixture.table.now();
+    let now = fixture.network.now();
     fixture.node().rewire(now, &[addr(2)]);
     fixture.node().link(now, &[addr(3)]);
     fixture.wait(500);
-    assert_eq!(fixture.table.neighbours(1), [2, 3]);
+    assert_eq!(fixture.network.neighbours(1), [2, 3]);
 }
 
 #[test]
 fn surplus_link_is_retried_then_forgotten() {
     let mut fixture = Fixture::new(&[2]);
     fixture.beating.clear();
-    fixture.receive(3, beat(true, Some(0)));
+    fixture.receive(3, heartbeat(true, Some(0)));
     fixture.receive(2, Frame::Unlink);
     leave(&mut fixture, 3, &[]);
     fixture.wait(1_000);
@@ -127,10 +127,10 @@ fn needed_stand_in_is_kept() {
     fixture.receive(2, links(&[1, 5], false));
     fixture.beating = vec![3];
     fixture.wait(4_500);
-    fixture.receive(5, beat(false, Some(0)));
+    fixture.receive(5, heartbeat(false, Some(0)));
     leave(&mut fixture, 3, &[]);
     fixture.receive(2, ANSWER);
-    assert_eq!(fixture.table.neighbours(1), [2, 5]);
+    assert_eq!(fixture.network.neighbours(1), [2, 5]);
 }
 
 #[test]
@@ -139,7 +139,7 @@ fn triangle_drops_at_most_one_link() {
     // `third`, whose neighbours are `of_third`.
     let drops = |spare: u32, third: u32, of_third: &[u32]| {
         let mut fixture = Fixture::new(&[third]);
-        fixture.receive(spare, beat(true, Some(0)));
+        fixture.receive(spare, heartbeat(true, Some(0)));
         fixture.receive(spare, links(&[1, third], true));
         fixture.receive(third, links(of_third, false));
         receivers!(fixture.wait(500), Frame::Unlink).len()
@@ -159,15 +159,15 @@ fn stand_in_goes_when_neighbour_returns() {
     let mut fixture = Fixture::with(&[2, 3], |config| config.sample = vec![addr(4)]);
     fixture.beating = vec![2];
     fixture.wait(4_500);
-    fixture.receive(4, beat(false, Some(0)));
+    fixture.receive(4, heartbeat(false, Some(0)));
     // Every new link makes the node look for stand-ins to drop.
-    let now = fixture.table.now();
-    fixture.receive(6, beat(true, Some(0)));
+    let now = fixture.network.now();
+    fixture.receive(6, heartbeat(true, Some(0)));
     fixture.node().link(now, &[addr(5)]);
-    fixture.receive(5, beat(false, Some(0)));
-    assert_eq!(fixture.table.neighbours(1), [2, 4, 5, 6]);
+    fixture.receive(5, heartbeat(false, Some(0)));
+    assert_eq!(fixture.network.neighbours(1), [2, 4, 5, 6]);
     fixture.receive(3, ANSWER);
-    assert_eq!(fixture.table.neighbours(1), [2, 3, 5, 6]);
+    assert_eq!(fixture.network.neighbours(1), [2, 3, 5, 6]);
 }
 
 #[test]
@@ -176,7 +176,7 @@ fn leaving_node_requests_no_links() {
         let mut fixture = Fixture::new(&[2]);
         fixture.receive(2, links(&[1, 3], false));
         if is_leaving {
-            let now = fixture.table.now();
+            let now = fixture.network.now();
             fixture.node().leave(now);
         }
         let asked = receivers!(fixture.receive(2, Frame::Leave), Frame::Beat(_));

@@ -37,7 +37,7 @@ fn exceeded_limits_are_counted() {
         let limits = config.limits_mut();
         (limits.text_bytes_max, limits.paths_max) = (6, 4);
     });
-    fixture.table.send(1, "apple");
+    fixture.network.send(1, "apple");
     for from in 2..=6 {
         fixture.copy(from, 1, false, "banana");
         fixture.copy(from, 2, false, "pineapple");

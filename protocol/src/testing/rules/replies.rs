@@ -30,7 +30,7 @@ fn request_is_refused_during_spreading() {
         let mut fixture = Fixture::with(&[2], spread_by(strategy));
         fixture.learn_round_trip(2, 20);
         fixture.copy(2, 1, false, "banana");
-        fixture.receive(3, beat(true, Some(0)));
+        fixture.receive(3, heartbeat(true, Some(0)));
         if wait > 0 {
             fixture.wait(wait - 1);
             assert_eq!(
@@ -48,7 +48,7 @@ fn reply_queue_is_windowed_and_bounded() {
     let mut fixture = Fixture::with(&[2, 3], |config| config.limits_mut().repair_replies_max = 40);
     for number in 1..=80 {
         let mut arrival = crate::broadcast::store::Arrival::of(id(number), &[7; 1_024], 1, &[9]);
-        arrival.arrived = fixture.table.now;
+        arrival.arrived = fixture.network.now;
         fixture.node().broadcast.store.insert(&arrival, Default::default());
     }
     let replies = |sent: Sent| receivers!(sent, Frame::Rumor(_)).len();
@@ -59,7 +59,7 @@ fn reply_queue_is_windowed_and_bounded() {
     );
     fixture.receive(2, Frame::Leave);
     assert_eq!(replies(fixture.receive(3, Frame::Want(ids(1..=40)))), 32);
-    let stamp = crate::time::round_trip::timestamp(fixture.table.now);
+    let stamp = crate::time::round_trip::timestamp(fixture.network.now);
     assert_eq!(replies(fixture.wait(5)), 0);
     assert_eq!(replies(fixture.receive(3, Frame::Echo(stamp))), 8);
     assert_eq!(fixture.counters().limit_repair_replies_cut, 1);
@@ -75,11 +75,11 @@ fn unchunked_message_sticks_after_nine_replies() {
 
 #[test]
 fn peer_restarts_reset_stuck_count() {
-    let mut table = Table::with_links(2, &[(1, 2)]);
-    table.send(1, &"x".repeat(2_000));
+    let mut network = TestNetwork::with_links(2, &[(1, 2)]);
+    network.send(1, &"x".repeat(2_000));
     for incarnation in 2..=14 {
-        table.start(2, incarnation, &[1]);
-        table.run(MS * 2_000);
-        assert_eq!((table.held(2), table.count(|c| c.messages_stuck)), (1, 0));
+        network.start(2, incarnation, &[1]);
+        network.run(MS * 2_000);
+        assert_eq!((network.stored_count(2), network.count(|c| c.messages_stuck)), (1, 0));
     }
 }

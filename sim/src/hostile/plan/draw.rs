@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gossip_protocol::{Effect, FaultRule, Keys, Limits, NodeOptions, Security};
-use hazards::{Hazard, least_of};
+use hazards::{Hazard, minimum_of};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
@@ -14,7 +14,7 @@ use crate::topology::{self, Graph, Kind};
 pub mod hazards;
 
 /// A plan that is being drawn.
-pub(super) struct Draw {
+pub(super) struct PlanBuilder {
     rng: Xoshiro256PlusPlus,
     nodes: u32,
     options: Options,
@@ -35,7 +35,7 @@ pub(super) struct Draw {
     cuts: Vec<FaultRule>,
 }
 
-impl Draw {
+impl PlanBuilder {
     /// The plan of a seed.
     pub(super) fn plan(seed: u64, hazards: &[Hazard]) -> Plan {
         let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
@@ -43,7 +43,7 @@ impl Draw {
         let nodes =
             if rng.random_bool(0.1) { rng.random_range(25..=64) } else { rng.random_range(2..=24) };
         let faulty_for = Duration::from_millis(rng.random_range(2_000..=45_000));
-        let mut draw = Self {
+        let mut builder = Self {
             rng,
             nodes,
             options: Options::new(&Graph::default(), 0),
@@ -60,21 +60,21 @@ impl Draw {
             everywhere: Vec::new(),
             cuts: Vec::new(),
         };
-        draw.options = draw.options();
-        draw.messages();
-        draw.late_joiners();
-        draw.general_faults();
-        let faults = draw.rng.random_range(0..16);
-        let mut times: Vec<Duration> = (0..faults).map(|_| draw.time()).collect();
+        builder.options = builder.options();
+        builder.messages();
+        builder.late_joiners();
+        builder.general_faults();
+        let faults = builder.rng.random_range(0..16);
+        let mut times: Vec<Duration> = (0..faults).map(|_| builder.time()).collect();
         times.sort_unstable();
         for at in times {
-            draw.fault(at);
+            builder.fault(at);
         }
-        draw.end_faults();
-        draw.replays();
-        hazards.iter().for_each(|hazard| hazard.draw(seed, &mut draw));
+        builder.end_faults();
+        builder.replays();
+        hazards.iter().for_each(|hazard| hazard.draw(seed, &mut builder));
         // The sort is stable, so simultaneous actions keep their order.
-        draw.actions.sort_by_key(|(at, _)| *at);
+        builder.actions.sort_by_key(|(at, _)| *at);
         let Self {
             options,
             hosts,
@@ -86,7 +86,7 @@ impl Draw {
             late,
             actions,
             ..
-        } = draw;
+        } = builder;
         let hazards = hazards.to_vec();
         Plan {
             seed,
@@ -134,7 +134,7 @@ impl Draw {
 
     /// Limits low enough to be reached. The guarantees then cover only the retained messages.
     fn tiny_limits(&mut self) -> Limits {
-        let messages_min = least_of(|limits| &mut limits.messages_max, self.nodes);
+        let messages_min = minimum_of(|limits| &mut limits.messages_max, self.nodes);
         Limits {
             messages_max: messages_min + self.rng.random_range(0..50),
             paths_max: self.rng.random_range(1..4),
@@ -268,7 +268,7 @@ impl Draw {
     }
 
     /// How many more nodes may stop: at least half keep running.
-    fn spare(&self) -> usize {
+    fn stoppable_nodes(&self) -> usize {
         let down = self.up.iter().filter(|up| !**up).count();
         (self.nodes as usize / 2).saturating_sub(down)
     }
@@ -279,7 +279,7 @@ impl Draw {
 
     /// Stops a node, unless it is down or too few would be left.
     fn stop(&mut self, at: Duration, node: u32, stop: fn(u32) -> Action) {
-        if self.spare() > 0 && self.is_up(node) {
+        if self.stoppable_nodes() > 0 && self.is_up(node) {
             self.up[node as usize - 1] = false;
             self.at(at, stop(node));
         }

@@ -21,9 +21,8 @@ impl Simulation {
     /// Each stage loads the pointers that the next one follows.
     pub(in crate::simulator) fn prefetch(&self) {
         // Skip packet events: they only enter a downlink queue, and do not touch the node.
-        let ahead =
-            |by| self.queue.ahead(by).filter(|(_, event)| !matches!(event, Event::Packet(_)));
-        if let Some((index, event)) = ahead(3) {
+        let peek = |by| self.queue.peek(by).filter(|(_, event)| !matches!(event, Event::Packet(_)));
+        if let Some((index, event)) = peek(3) {
             fetch(memory_of(&self.members[index as usize]));
             match event {
                 Event::Datagram { bytes, .. } => fetch(memory_of(&**bytes)),
@@ -32,7 +31,7 @@ impl Simulation {
             }
         }
         let node = |by| {
-            let (index, previous) = (ahead(by)?.0, ahead(by - 1).map(|(index, _)| index));
+            let (index, previous) = (peek(by)?.0, peek(by - 1).map(|(index, _)| index));
             self.members[index as usize].node.as_deref().filter(|_| Some(index) != previous)
         };
         node(2).map(memory_of).into_iter().for_each(fetch);

@@ -90,7 +90,7 @@ pub struct Plan {
     /// The number of messages that will be sent. None is sent while a fixed origin is down.
     pub messages: u32,
     /// The state of each node at the point that planning has reached.
-    lives: Vec<Life>,
+    node_states: Vec<Life>,
     /// The fixed origin, which random choices exclude.
     sender: Option<u32>,
     /// Chooses nodes; derived from the noise seed.
@@ -111,14 +111,14 @@ impl Plan {
     pub fn with_workload(experiment: &Experiment, workload: &Workload, nodes: u32) -> Self {
         // Invert the seed, so that this stream differs from the simulation's, which uses it as is.
         let rng = Xoshiro256PlusPlus::seed_from_u64(!experiment.seeds.noise);
-        let lives = vec![Life::Up; nodes as usize];
+        let node_states = vec![Life::Up; nodes as usize];
         let (actions, incidents) = (Vec::new(), Vec::new());
         let mut plan = Self {
             actions,
             incidents,
             warm_up: Vec::new(),
             messages: 0,
-            lives,
+            node_states,
             sender: experiment.from,
             rng,
             churn: workload.churn.map(|churn| ChurnSchedule::new(churn, experiment, nodes)),
@@ -150,11 +150,12 @@ impl Plan {
     /// Plans the crashes and restarts that churn causes up to this time.
     fn churn_until(&mut self, until: Duration) {
         let Some(churn) = &mut self.churn else { return };
-        while let Some((at, step)) = churn.next(until, self.lives.len() as u32) {
+        while let Some((at, step)) = churn.next(until, self.node_states.len() as u32) {
             let only = |node| Chosen::Nodes(vec![(node, node)]);
             let (node, life, action, incident) = match step {
                 Step::Crash(node) => {
-                    if self.lives[node as usize - 1] != Life::Up || self.sender == Some(node) {
+                    if self.node_states[node as usize - 1] != Life::Up || self.sender == Some(node)
+                    {
                         continue;
                     }
                     churn.on_crash(at, node);
@@ -164,7 +165,7 @@ impl Plan {
                     (node, Life::Up, Action::Start(node), Incident::Start(only(node)))
                 }
             };
-            self.lives[node as usize - 1] = life;
+            self.node_states[node as usize - 1] = life;
             self.actions.push((at, action));
             self.incidents.push((at, incident));
         }
@@ -173,11 +174,11 @@ impl Plan {
     /// Returns the origin of the next message: `named`, or a random running node if that is `None`.
     /// Returns `None` if the named node is down or no node is up.
     fn origin(&self, named: Option<u32>, rng: &mut impl Rng) -> Option<u32> {
-        let is_up = |node: &u32| self.lives[*node as usize - 1] == Life::Up;
-        if named.is_some() || !self.lives.contains(&Life::Up) {
+        let is_up = |node: &u32| self.node_states[*node as usize - 1] == Life::Up;
+        if named.is_some() || !self.node_states.contains(&Life::Up) {
             return named.filter(is_up);
         }
-        let nodes = self.lives.len() as u32;
+        let nodes = self.node_states.len() as u32;
         std::iter::repeat_with(|| rng.random_range(1..=nodes)).find(is_up)
     }
 
@@ -191,7 +192,7 @@ impl Plan {
             Incident::Kill(Chosen::Nodes(named)) | Incident::Remove(Chosen::Nodes(named)),
         ) = (&mut self.churn, &incident)
         {
-            let last = self.lives.len() as u32;
+            let last = self.node_states.len() as u32;
             named.iter().flat_map(|(a, b)| *a..=last.min(*b)).for_each(|node| churn.release(node));
         }
         let incident = match incident {
@@ -249,9 +250,10 @@ impl Plan {
         let mut up = self.choose(&Chosen::Nodes(vec![(1, u32::MAX)]), &[Life::Up]);
         for _ in 0..count {
             let drawn = seq::index::sample(&mut self.rng, up.len(), LINKS_OF_ADDED.min(up.len()));
-            self.actions.push((after, Action::Add(drawn.into_iter().map(|at| up[at]).collect())));
-            self.lives.push(Life::Up);
-            up.push(self.lives.len() as u32);
+            self.actions
+                .push((after, Action::Add(drawn.into_iter().map(|index| up[index]).collect())));
+            self.node_states.push(Life::Up);
+            up.push(self.node_states.len() as u32);
         }
     }
 
@@ -266,7 +268,7 @@ impl Plan {
     ) -> Chosen {
         let nodes = self.choose(chosen, from);
         for node in &nodes {
-            self.lives[*node as usize - 1] = to;
+            self.node_states[*node as usize - 1] = to;
             self.churn.iter_mut().for_each(|churn| churn.release(*node));
             self.actions.push((after, action(*node)));
         }
@@ -276,7 +278,7 @@ impl Plan {
     /// Resolves `chosen` among the nodes whose state is in `states`. The result is in ascending
     /// order.
     fn choose(&mut self, chosen: &Chosen, states: &[Life]) -> Vec<u32> {
-        let all = (1..).zip(&self.lives).filter(|(_, life)| states.contains(life));
+        let all = (1..).zip(&self.node_states).filter(|(_, life)| states.contains(life));
         let mut nodes: Vec<u32> = all.map(|(node, _)| node).collect();
         match chosen {
             Chosen::Nodes(named) => {
@@ -287,7 +289,7 @@ impl Plan {
                 nodes.retain(|node| Some(*node) != self.sender);
                 let count = (nodes.len() as f64 * share).round() as usize;
                 let drawn = seq::index::sample(&mut self.rng, nodes.len(), count);
-                nodes = drawn.into_iter().map(|at| nodes[at]).collect();
+                nodes = drawn.into_iter().map(|index| nodes[index]).collect();
                 nodes.sort_unstable();
             }
         }

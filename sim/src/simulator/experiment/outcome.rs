@@ -45,7 +45,7 @@ pub struct Outcome {
 
 /// A snapshot of the counters at the end of the warm-up, which is subtracted from the results.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Before {
+pub(super) struct Baseline {
     at: u64,
     counters: Counters,
     pub(super) traffic: TrafficCounters,
@@ -53,7 +53,7 @@ pub(super) struct Before {
     costs: Vec<Cost>,
 }
 
-impl Before {
+impl Baseline {
     /// Takes a snapshot of the counters.
     pub(super) fn of(simulation: &Simulation) -> Self {
         let at = simulation.at;
@@ -129,33 +129,33 @@ impl Outcome {
     pub(super) fn of(
         simulation: &Simulation,
         messages: u32,
-        before: &Before,
+        baseline: &Baseline,
         incidents: &[(Duration, Incident)],
         ending: Ending,
     ) -> Self {
         let mut sent: Vec<(&MessageId, &Sent)> =
-            simulation.checker.sent.iter().filter(|(_, sent)| sent.at >= before.at).collect();
+            simulation.checker.sent.iter().filter(|(_, sent)| sent.at >= baseline.at).collect();
         sent.sort_by_key(|(_, sent)| sent.at);
-        let last = || sent.iter().map(|(_, sent)| sent.last_at).max().unwrap_or(before.at);
-        let since = |at: u64| Duration::from_nanos(at.saturating_sub(before.at));
+        let last = || sent.iter().map(|(_, sent)| sent.last_at).max().unwrap_or(baseline.at);
+        let since = |at: u64| Duration::from_nanos(at.saturating_sub(baseline.at));
         let unsent = messages - u32::try_from(sent.len()).unwrap_or(messages);
         let mut counters = simulation.counters();
-        counters.subtract(&before.counters);
-        let is_everywhere = unsent == 0 && simulation.is_everywhere();
+        counters.subtract(&baseline.counters);
+        let is_fully_delivered = unsent == 0 && simulation.is_fully_delivered();
         Self {
             nodes: simulation.nodes(),
             spread: simulation.spread_of(sent.iter().map(|(_, sent)| *sent)),
-            messages: simulation.courses(&sent, before.at),
+            messages: simulation.message_results(&sent, baseline.at),
             unsent,
-            everywhere_after: is_everywhere.then(|| since(last())),
-            last_copy_after: simulation.last_arrival_at.filter(|at| *at >= before.at).map(since),
+            everywhere_after: is_fully_delivered.then(|| since(last())),
+            last_copy_after: simulation.last_arrival_at.filter(|at| *at >= baseline.at).map(since),
             is_quiet: simulation.is_quiet(),
             incidents: incidents.to_vec(),
             ending,
-            warm_up: Duration::from_nanos(before.at),
+            warm_up: Duration::from_nanos(baseline.at),
             elapsed: since(simulation.at),
             counters,
-            load: before.load(simulation, |cost| cost.copies),
+            load: baseline.load(simulation, |cost| cost.copies),
         }
     }
 }
@@ -186,7 +186,7 @@ impl Simulation {
     }
 
     /// How each of these messages spread so far.
-    fn courses(&self, sent: &[(&MessageId, &Sent)], began: u64) -> Vec<Course> {
+    fn message_results(&self, sent: &[(&MessageId, &Sent)], began: u64) -> Vec<Course> {
         let course = |(id, sent): &(&MessageId, &Sent)| {
             let spread = self.spread_of([*sent].into_iter());
             let Message { id, sent_after, reached, nodes, last_delivery_hop, reached_after } =

@@ -3,7 +3,7 @@
 use gossip_protocol::Volume;
 
 use super::incidents::Plan;
-use super::outcome::Before;
+use super::outcome::Baseline;
 use super::{Experiment, Outcome, Until, Workload};
 use crate::analysis::accounting::Accounting;
 use crate::simulator::member::{Life, Member};
@@ -39,7 +39,7 @@ pub struct Running {
     plan: Plan,
     messages: u32,
     /// The counters at the end of the warm-up; `None` until then.
-    before: Option<Before>,
+    baseline: Option<Baseline>,
     until: Until,
     repair: bool,
     sends_warm_up: bool,
@@ -64,7 +64,7 @@ impl Running {
             plan: Plan::with_workload(experiment, workload, simulation.nodes()),
             simulation,
             messages: experiment.messages,
-            before: None,
+            baseline: None,
             until: experiment.until,
             repair: experiment.spreading.repair,
             sends_warm_up: workload.sends_warm_up(experiment),
@@ -86,14 +86,14 @@ impl Running {
     ///
     /// As [`Experiment::run`].
     pub fn go_on(&mut self) -> Result<Option<Ending>, Violation> {
-        if self.started < self.simulation.first_nodes {
-            self.start_some();
+        if self.started < self.simulation.initial_nodes {
+            self.start_next_batch();
             return Ok(None);
         }
         if !self.simulation.advance(self.check_at, EVENTS_PER_STEP)? {
             return Ok(None);
         }
-        let ending = match self.before {
+        let ending = match self.baseline {
             Some(_) => self.ending(),
             None => {
                 self.warm_up();
@@ -115,7 +115,7 @@ impl Running {
             return;
         }
         let simulation = &mut self.simulation;
-        let is_done = simulation.is_everywhere() || !self.repair;
+        let is_done = simulation.is_fully_delivered() || !self.repair;
         // If the warm-up times out, start measuring anyway.
         let is_late = simulation.at >= self.within;
         if simulation.sent() > 0 && !(is_done && simulation.is_quiet() || is_late) {
@@ -131,7 +131,7 @@ impl Running {
     /// Schedules the measured messages and the incidents.
     fn begin(&mut self) {
         let simulation = &mut self.simulation;
-        self.before = Some(Before::of(simulation));
+        self.baseline = Some(Baseline::of(simulation));
         self.within += simulation.at;
         for (after, action) in std::mem::take(&mut self.plan.actions) {
             simulation.schedule(after, action);
@@ -139,8 +139,8 @@ impl Running {
     }
 
     /// Starts the next batch of nodes.
-    fn start_some(&mut self) {
-        let last = self.simulation.first_nodes.min(self.started + STARTS_PER_STEP);
+    fn start_next_batch(&mut self) {
+        let last = self.simulation.initial_nodes.min(self.started + STARTS_PER_STEP);
         for node in self.started + 1..=last {
             self.simulation.start(node);
             if self.skips_greetings {
@@ -153,10 +153,10 @@ impl Running {
     /// Returns why the experiment has ended, or `None` if it has not.
     fn ending(&self) -> Option<Ending> {
         let simulation = &self.simulation;
-        let is_everywhere = simulation.is_everywhere();
-        let is_done = is_everywhere || simulation.to_do == 0 && !self.repair;
+        let is_fully_delivered = simulation.is_fully_delivered();
+        let is_done = is_fully_delivered || simulation.pending_actions == 0 && !self.repair;
         match self.until {
-            Until::Covered if is_everywhere => Some(Ending::Covered),
+            Until::Covered if is_fully_delivered => Some(Ending::Covered),
             _ if is_done && simulation.is_quiet() => Some(Ending::Quiet),
             _ if simulation.at >= self.within => Some(Ending::TimeLimit),
             _ => None,
@@ -174,21 +174,24 @@ impl Running {
     /// Returns the measurements so far.
     #[must_use]
     pub fn outcome(&self, ending: Ending) -> Outcome {
-        let before = self.before.clone().unwrap_or_default();
-        Outcome::of(&self.simulation, self.messages, &before, &self.plan.incidents, ending)
+        let baseline = self.baseline.clone().unwrap_or_default();
+        Outcome::of(&self.simulation, self.messages, &baseline, &self.plan.incidents, ending)
     }
 
     /// Returns the traffic and the repairs since the warm-up. The idle rate is not measured.
     #[must_use]
     pub fn accounting(&self) -> Accounting {
-        self.before.as_ref().map(|before| before.accounting(&self.simulation)).unwrap_or_default()
+        self.baseline
+            .as_ref()
+            .map(|baseline| baseline.accounting(&self.simulation))
+            .unwrap_or_default()
     }
 
     /// Returns the traffic of the warm-up, which [`Running::accounting`] excludes.
     #[must_use]
     pub fn warm_up_traffic(&self) -> Volume {
         let so_far = || self.simulation.traffic_by_purpose();
-        self.before.as_ref().map_or_else(so_far, |before| before.traffic).total()
+        self.baseline.as_ref().map_or_else(so_far, |baseline| baseline.traffic).total()
     }
 
     /// The underlying simulation.
@@ -201,8 +204,8 @@ impl Running {
     /// caller to drive.
     #[must_use]
     pub fn into_simulation(mut self) -> Simulation {
-        while self.started < self.simulation.first_nodes {
-            self.start_some();
+        while self.started < self.simulation.initial_nodes {
+            self.start_next_batch();
         }
         self.simulation
     }
@@ -226,8 +229,8 @@ impl Simulation {
     }
 
     /// Whether all scheduled actions have been applied, and every live node has every message.
-    pub(super) fn is_everywhere(&self) -> bool {
-        self.to_do == 0 && self.checker.held == self.sent() as u64 * self.living
+    pub(super) fn is_fully_delivered(&self) -> bool {
+        self.pending_actions == 0 && self.checker.held == self.sent() as u64 * self.live_nodes
     }
 
     /// Whether the messages cause no more traffic: no node sent any within the longest RTT,

@@ -13,7 +13,7 @@ pub(super) struct Ticket {
 
 /// A generational slab of datagrams. A search tree would be too slow for a large network.
 #[derive(Debug, Default)]
-pub(super) struct Intact {
+pub(super) struct IntactDatagrams {
     slots: Vec<Slot>,
     free: Vec<u32>,
 }
@@ -26,7 +26,7 @@ struct Slot {
     bytes: Vec<u8>,
 }
 
-impl Intact {
+impl IntactDatagrams {
     pub(super) fn insert(&mut self, from: NodeId, bytes: Vec<u8>) -> Ticket {
         let index = self.free.pop().unwrap_or_else(|| {
             self.slots.push(Slot { generation: NonZeroU32::MIN, from, bytes: Vec::new() });

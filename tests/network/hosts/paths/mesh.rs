@@ -9,10 +9,10 @@ use gossip_protocol::{PeerState, Status};
 use serde_json::Value;
 
 use crate::harness::hosts::{Host, HostNode, Hosts};
-use crate::harness::{PATIENCE, finish, wait_until};
+use crate::harness::{TEST_TIMEOUT, finish, wait_until};
 
 /// Several times what the slowest path needs.
-const DEADLINE: Duration = PATIENCE.saturating_mul(3);
+const DEADLINE: Duration = TEST_TIMEOUT.saturating_mul(3);
 
 pub(super) struct Mesh<'a> {
     net: &'a Hosts,

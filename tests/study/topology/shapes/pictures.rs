@@ -3,20 +3,20 @@
 use super::*;
 
 /// A node as Graphviz placed it: its centre and its diameter, in inches.
-struct Drawn {
+struct PlacedNode {
     number: u32,
     at: (f64, f64),
     inches: f64,
 }
 
 /// Lays out DOT text with `dot` and no further options. Returns the nodes and the links.
-fn laid_out(dot: &str) -> (Vec<Drawn>, Vec<(u32, u32)>) {
+fn graphviz_layout(dot: &str) -> (Vec<PlacedNode>, Vec<(u32, u32)>) {
     let plain = graphviz("-Tplain", dot);
     let (mut nodes, mut links) = (Vec::new(), Vec::new());
     for line in plain.lines() {
         let words: Vec<&str> = line.split_whitespace().collect();
         match words[..] {
-            ["node", name, x, y, width, ..] => nodes.push(Drawn {
+            ["node", name, x, y, width, ..] => nodes.push(PlacedNode {
                 number: name.parse().unwrap(),
                 at: (x.parse().unwrap(), y.parse().unwrap()),
                 inches: width.parse().unwrap(),
@@ -59,7 +59,7 @@ fn distance(a: (f64, f64), b: (f64, f64)) -> f64 {
 
 fn assert_drawn_without_overlap(kind: Kind, nodes: u32) {
     let graph = built(kind, nodes, 7);
-    let (drawn, drawn_links) = laid_out(&dot(&graph, kind, "default"));
+    let (drawn, drawn_links) = graphviz_layout(&dot(&graph, kind, "default"));
     let numbers: Vec<u32> = drawn.iter().map(|node| node.number).collect();
     assert_eq!(numbers, (1..=nodes).collect::<Vec<u32>>(), "{kind}, {nodes} nodes");
     assert_eq!(drawn_links, links(&graph), "{kind}, {nodes} nodes");
@@ -101,7 +101,7 @@ fn large_graphs_have_no_overlap() {
 fn ring_is_drawn_as_a_circle() {
     for nodes in [3u32, 8, 32, 64, 256, 1000] {
         let ring = built(Kind::Circular, nodes, 0);
-        let (drawn, drawn_links) = laid_out(&dot(&ring, Kind::Circular, "default"));
+        let (drawn, drawn_links) = graphviz_layout(&dot(&ring, Kind::Circular, "default"));
         assert_eq!(drawn_links, links(&ring));
         let count = f64::from(nodes);
         let sum = drawn.iter().fold((0.0, 0.0), |s, n| (s.0 + n.at.0, s.1 + n.at.1));
@@ -123,7 +123,7 @@ fn ring_is_drawn_as_a_circle() {
 fn tiny_rings_are_drawn() {
     for nodes in [1, 2] {
         let ring = built(Kind::Circular, nodes, 0);
-        let (drawn, drawn_links) = laid_out(&dot(&ring, Kind::Circular, "default"));
+        let (drawn, drawn_links) = graphviz_layout(&dot(&ring, Kind::Circular, "default"));
         assert_eq!((drawn.len(), drawn_links), (nodes as usize, links(&ring)));
     }
 }

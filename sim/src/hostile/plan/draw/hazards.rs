@@ -9,7 +9,7 @@ use gossip_protocol::{BATCH_MAX, Limits};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
-use super::Draw;
+use super::PlanBuilder;
 use crate::simulator::Action;
 use crate::topology::Bounds;
 
@@ -26,15 +26,15 @@ pub struct Hazard {
     pub name: &'static str,
     /// Its probability is `1 / one_in`.
     one_in: usize,
-    draw: fn(&mut Draw),
+    draw: fn(&mut PlanBuilder),
 }
 
 /// All hazards. Append new ones, because a hazard's RNG depends on its index.
 pub const ALL: [Hazard; 19] = [
     Hazard { name: "broken-links", one_in: 3, draw: break_links },
     Hazard { name: "links-made", one_in: 3, draw: make_links },
-    Hazard { name: "least-limits", one_in: 6, draw: take_least_limits },
-    Hazard { name: "number-taken", one_in: 6, draw: take_a_number_twice },
+    Hazard { name: "least-limits", one_in: 6, draw: use_minimum_limits },
+    Hazard { name: "number-taken", one_in: 6, draw: duplicate_node_number },
     Hazard { name: "quick-restarts", one_in: 4, draw: restart_quickly },
     Hazard { name: "wrong-clocks", one_in: 4, draw: restart_with_another_clock },
     Hazard { name: "silent-nodes", one_in: 3, draw: silence },
@@ -54,64 +54,64 @@ pub const ALL: [Hazard; 19] = [
 
 impl Hazard {
     /// Adds the hazard to a plan, with its probability.
-    pub(super) fn draw(&self, seed: u64, draw: &mut Draw) {
+    pub(super) fn draw(&self, seed: u64, builder: &mut PlanBuilder) {
         let index = ALL.iter().position(|hazard| hazard.name == self.name);
         let index = 1 + index.expect("a hazard of the list") as u64;
-        draw.rng = Xoshiro256PlusPlus::seed_from_u64(seed ^ index << 56);
-        if draw.below(self.one_in) == 0 {
-            (self.draw)(draw);
+        builder.rng = Xoshiro256PlusPlus::seed_from_u64(seed ^ index << 56);
+        if builder.below(self.one_in) == 0 {
+            (self.draw)(builder);
         }
     }
 }
 
 /// All nodes batch, for up to the maximum time.
-fn batch(draw: &mut Draw) {
-    draw.node_options.batch = BATCH_MAX / [1, 10, 10, 100, 1_000][draw.below(5)];
+fn batch(builder: &mut PlanBuilder) {
+    builder.node_options.batch = BATCH_MAX / [1, 10, 10, 100, 1_000][builder.below(5)];
 }
 
 /// Picks two nodes that stay up, if at least four do.
-fn two_up(draw: &mut Draw) -> Option<(u32, u32)> {
-    let mut up: Vec<u32> = (1..=draw.nodes).filter(|node| draw.is_up(*node)).collect();
+fn pick_two_running(builder: &mut PlanBuilder) -> Option<(u32, u32)> {
+    let mut up: Vec<u32> = (1..=builder.nodes).filter(|node| builder.is_up(*node)).collect();
     if up.len() < 4 {
         return None;
     }
-    let first = up.remove(draw.below(up.len()));
-    Some((first, up[draw.below(up.len())]))
+    let first = up.remove(builder.below(up.len()));
+    Some((first, up[builder.below(up.len())]))
 }
 
 /// Breaks one or two links for good, in one or both directions, usually between initial neighbours.
-fn break_links(draw: &mut Draw) {
-    for _ in 0..=draw.below(2) {
-        let Some((mut from, to)) = two_up(draw) else { return };
-        let mut neighbours = draw.options.neighbours[to as usize - 1].iter().copied();
-        if let Some(neighbour) = neighbours.find(|node| draw.is_up(*node)) {
+fn break_links(builder: &mut PlanBuilder) {
+    for _ in 0..=builder.below(2) {
+        let Some((mut from, to)) = pick_two_running(builder) else { return };
+        let mut neighbours = builder.options.neighbours[to as usize - 1].iter().copied();
+        if let Some(neighbour) = neighbours.find(|node| builder.is_up(*node)) {
             from = neighbour;
         }
-        let at = draw.time();
-        draw.at(at, Action::Break { from, to });
-        if draw.rng.random_bool(0.5) {
-            draw.at(at, Action::Break { from: to, to: from });
+        let at = builder.time();
+        builder.at(at, Action::Break { from, to });
+        if builder.rng.random_bool(0.5) {
+            builder.at(at, Action::Break { from: to, to: from });
         }
     }
 }
 
 /// An operator adds links or rewires the network.
-fn make_links(draw: &mut Draw) {
-    for _ in 0..=draw.below(4) {
-        let at = draw.time();
-        let action = if draw.rng.random_bool(0.5) {
-            Action::Link { node: draw.node(), to: draw.node() }
+fn make_links(builder: &mut PlanBuilder) {
+    for _ in 0..=builder.below(4) {
+        let at = builder.time();
+        let action = if builder.rng.random_bool(0.5) {
+            Action::Link { node: builder.node(), to: builder.node() }
         } else {
-            let min = draw.rng.random_range(2..=3);
-            let bounds = Bounds { min, max: min + draw.rng.random_range(1..=2) };
-            Action::Rewire { bounds, seed: draw.rng.random() }
+            let min = builder.rng.random_range(2..=3);
+            let bounds = Bounds { min, max: min + builder.rng.random_range(1..=2) };
+            Action::Rewire { bounds, seed: builder.rng.random() }
         };
-        draw.at(at, action);
+        builder.at(at, action);
     }
 }
 
 /// Sets some limits to their smallest allowed values.
-fn take_least_limits(draw: &mut Draw) {
+fn use_minimum_limits(builder: &mut PlanBuilder) {
     // The message size, and the limits that connectivity and deduplication need, keep their defaults.
     let limits: [fn(&mut Limits) -> &mut usize; 11] = [
         |limits| &mut limits.packed_datagram_bytes_max,
@@ -128,15 +128,15 @@ fn take_least_limits(draw: &mut Draw) {
     ];
     let mut drawn = Limits::default();
     for limit in limits {
-        if draw.rng.random_bool(0.5) {
-            *limit(&mut drawn) = least_of(limit, draw.nodes);
+        if builder.rng.random_bool(0.5) {
+            *limit(&mut drawn) = minimum_of(limit, builder.nodes);
         }
     }
-    draw.options.limits = Arc::new(drawn);
+    builder.options.limits = Arc::new(drawn);
 }
 
 /// The smallest value of a limit that a network of this many nodes is allowed.
-pub(super) fn least_of(limit: fn(&mut Limits) -> &mut usize, nodes: u32) -> usize {
+pub(super) fn minimum_of(limit: fn(&mut Limits) -> &mut usize, nodes: u32) -> usize {
     let is_allowed = |value| {
         let mut limits = Limits::default();
         *limit(&mut limits) = value;
@@ -151,62 +151,62 @@ pub(super) fn least_of(limit: fn(&mut Limits) -> &mut usize, nodes: u32) -> usiz
 }
 
 /// A node runs with another node's number for a while.
-fn take_a_number_twice(draw: &mut Draw) {
-    let Some((node, number)) = two_up(draw) else { return };
-    let at = draw.time();
-    let noticed = at + Duration::from_millis(draw.rng.random_range(1..20_000));
+fn duplicate_node_number(builder: &mut PlanBuilder) {
+    let Some((node, number)) = pick_two_running(builder) else { return };
+    let at = builder.time();
+    let noticed = at + Duration::from_millis(builder.rng.random_range(1..20_000));
     for (at, action) in [
         (at, Action::Crash(node)),
         (at, Action::Run { node, number }),
         (noticed, Action::Crash(node)),
         (noticed, Action::Run { node, number: node }),
     ] {
-        draw.at(at, action);
+        builder.at(at, action);
     }
 }
 
 /// A node is in a crash loop.
-fn restart_quickly(draw: &mut Draw) {
-    let Some((node, _)) = two_up(draw) else { return };
-    let mut at = draw.time();
-    for _ in 0..=draw.below(6) {
-        draw.at(at, Action::Crash(node));
-        at += Duration::from_micros(draw.rng.random_range(1_000..200_000));
-        draw.at(at, Action::Run { node, number: node });
-        at += Duration::from_micros(draw.rng.random_range(1_000..1_000_000));
+fn restart_quickly(builder: &mut PlanBuilder) {
+    let Some((node, _)) = pick_two_running(builder) else { return };
+    let mut at = builder.time();
+    for _ in 0..=builder.below(6) {
+        builder.at(at, Action::Crash(node));
+        at += Duration::from_micros(builder.rng.random_range(1_000..200_000));
+        builder.at(at, Action::Run { node, number: node });
+        at += Duration::from_micros(builder.rng.random_range(1_000..1_000_000));
     }
 }
 
 /// A node's clock is wrong at one start, and right at the next.
-fn restart_with_another_clock(draw: &mut Draw) {
-    let Some((node, _)) = two_up(draw) else { return };
-    let by_ms = draw.rng.random_range(-10_000_000..10_000_000);
-    let mut times = [draw.time(), draw.time()];
+fn restart_with_another_clock(builder: &mut PlanBuilder) {
+    let Some((node, _)) = pick_two_running(builder) else { return };
+    let by_ms = builder.rng.random_range(-10_000_000..10_000_000);
+    let mut times = [builder.time(), builder.time()];
     times.sort_unstable();
     for (at, by_ms) in times.into_iter().zip([by_ms, -by_ms]) {
-        draw.at(at, Action::Crash(node));
-        draw.at(at, Action::StepWall { node, by_ms });
-        draw.at(at, Action::Run { node, number: node });
+        builder.at(at, Action::Crash(node));
+        builder.at(at, Action::StepWall { node, by_ms });
+        builder.at(at, Action::Run { node, number: node });
     }
 }
 
 /// Most or all nodes have no subscriber.
-fn silence(draw: &mut Draw) {
-    let fraction = [0.8, 1.0][draw.below(2)];
-    let silent = (1..=draw.nodes).filter(|_| draw.rng.random_bool(fraction));
-    draw.options.silent = silent.collect();
+fn silence(builder: &mut PlanBuilder) {
+    let fraction = [0.8, 1.0][builder.below(2)];
+    let silent = (1..=builder.nodes).filter(|_| builder.rng.random_bool(fraction));
+    builder.options.silent = silent.collect();
 }
 
 /// Some nodes always have something to send.
-fn feed(draw: &mut Draw) {
-    for _ in 0..=draw.below(3) {
-        let (at, node) = (draw.time(), draw.node());
-        let texts = draw.rng.random_range(20..400);
-        draw.at(at, Action::Feed { node, texts });
-        draw.at(Duration::MAX, Action::Feed { node, texts: 0 });
+fn feed(builder: &mut PlanBuilder) {
+    for _ in 0..=builder.below(3) {
+        let (at, node) = (builder.time(), builder.node());
+        let texts = builder.rng.random_range(20..400);
+        builder.at(at, Action::Feed { node, texts });
+        builder.at(Duration::MAX, Action::Feed { node, texts: 0 });
     }
     // Usually lower the in-flight limit, so that a few messages fill a link.
-    if draw.rng.random_bool(0.7) {
-        Arc::make_mut(&mut draw.options.limits).in_flight_max = draw.rng.random_range(8..64);
+    if builder.rng.random_bool(0.7) {
+        Arc::make_mut(&mut builder.options.limits).in_flight_max = builder.rng.random_range(8..64);
     }
 }

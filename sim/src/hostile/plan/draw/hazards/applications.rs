@@ -6,65 +6,70 @@ use std::time::Duration;
 use gossip_protocol::Topic;
 use rand::RngExt;
 
-use crate::hostile::plan::draw::Draw;
+use crate::hostile::plan::draw::PlanBuilder;
 use crate::simulator::Action;
 
-fn topic(draw: &mut Draw) -> Topic {
-    ["", "", "a", &"long".repeat(63)][draw.below(4)].parse().expect("a valid topic")
+fn topic(builder: &mut PlanBuilder) -> Topic {
+    ["", "", "a", &"long".repeat(63)][builder.below(4)].parse().expect("a valid topic")
 }
 
 /// Draws filters, stalls and lost cursors. None of these changes what the nodes do.
-pub(super) fn draw_subscribers(draw: &mut Draw) {
-    for at in 0..draw.applications.len() {
-        let filter = draw.rng.random_bool(0.3).then(|| topic(draw));
-        let stalled =
-            if draw.rng.random_bool(0.3) { draw.time()..draw.time() } else { <_>::default() };
-        let application = &mut draw.applications[at];
+pub(super) fn draw_subscribers(builder: &mut PlanBuilder) {
+    for at in 0..builder.applications.len() {
+        let filter = builder.rng.random_bool(0.3).then(|| topic(builder));
+        let stalled = if builder.rng.random_bool(0.3) {
+            builder.time()..builder.time()
+        } else {
+            <_>::default()
+        };
+        let application = &mut builder.applications[at];
         (application.filter, application.stalled) = (filter, stalled);
-        application.forgets_cursor = draw.rng.random_bool(0.2);
+        application.forgets_cursor = builder.rng.random_bool(0.2);
     }
 }
 
 /// Draws topics, durable nodes, confirmed sends, hand-overs, the gap timeout and retention by age.
-pub(super) fn draw(draw: &mut Draw) {
-    let durable = [0.0, 0.5, 1.0][draw.below(3)];
-    for at in 0..draw.applications.len() {
-        let sends_on = topic(draw);
-        let save_interval = Duration::from_millis([0, 20, 2_000][draw.below(3)]);
-        let (replicas, hand_over_ms) = (draw.below(4), [0, 300, 2_000][draw.below(3)]);
-        let application = &mut draw.applications[at];
+pub(super) fn draw(builder: &mut PlanBuilder) {
+    let durable = [0.0, 0.5, 1.0][builder.below(3)];
+    for at in 0..builder.applications.len() {
+        let sends_on = topic(builder);
+        let save_interval = Duration::from_millis([0, 20, 2_000][builder.below(3)]);
+        let (replicas, hand_over_ms) = (builder.below(4), [0, 300, 2_000][builder.below(3)]);
+        let application = &mut builder.applications[at];
         application.sends_on = sends_on;
-        application.save_interval = draw.rng.random_bool(durable).then_some(save_interval);
+        application.save_interval = builder.rng.random_bool(durable).then_some(save_interval);
         (application.replicas, application.hand_over_timeout) =
             (replicas, Duration::from_millis(hand_over_ms));
     }
-    if draw.rng.random_bool(0.3) {
-        draw.node_options.gap_timeout = Duration::from_millis(draw.rng.random_range(0..2_000));
+    if builder.rng.random_bool(0.3) {
+        builder.node_options.gap_timeout =
+            Duration::from_millis(builder.rng.random_range(0..2_000));
     }
-    if draw.rng.random_bool(0.3) {
-        draw.node_options.retention_age =
-            Some(Duration::from_millis(draw.rng.random_range(1_000..20_000)));
+    if builder.rng.random_bool(0.3) {
+        builder.node_options.retention_age =
+            Some(Duration::from_millis(builder.rng.random_range(1_000..20_000)));
     }
 }
 
 /// One node restarts and sends so often that all nodes have to forget senders.
-pub(super) fn draw_short_lived(draw: &mut Draw) {
-    let Some((node, _)) = super::two_up(draw) else { return };
-    let ranges_max = 2 * draw.nodes + draw.rng.random_range(16..32);
-    Arc::make_mut(&mut draw.options.limits).id_ranges_max = ranges_max as usize;
+pub(super) fn draw_short_lived(builder: &mut PlanBuilder) {
+    let Some((node, _)) = super::pick_two_running(builder) else { return };
+    let ranges_max = 2 * builder.nodes + builder.rng.random_range(16..32);
+    Arc::make_mut(&mut builder.options.limits).id_ranges_max = ranges_max as usize;
     let starts = 2 * ranges_max;
-    let life = draw.faulty_for / starts;
+    let life = builder.faulty_for / starts;
     for start in 0..starts {
         let text = format!("start {start}");
-        draw.at(life * start, Action::Crash(node));
-        draw.at(life * start, Action::Start(node));
-        draw.at(life * start + life / 2, Action::Send { node, text, relays: 1 });
+        builder.at(life * start, Action::Crash(node));
+        builder.at(life * start, Action::Start(node));
+        builder.at(life * start + life / 2, Action::Send { node, text, relays: 1 });
     }
 }
 
 /// Some applications subscribe late, and only to what is sent from then on.
-pub(super) fn draw_late_subscribers(draw: &mut Draw) {
-    for at in 0..draw.applications.len() {
-        draw.applications[at].subscribes_at = draw.rng.random_bool(0.3).then(|| draw.time());
+pub(super) fn draw_late_subscribers(builder: &mut PlanBuilder) {
+    for at in 0..builder.applications.len() {
+        builder.applications[at].subscribes_at =
+            builder.rng.random_bool(0.3).then(|| builder.time());
     }
 }

@@ -7,7 +7,7 @@ use rand::RngExt;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::SliceRandom;
 
-use crate::hostile::plan::draw::Draw;
+use crate::hostile::plan::draw::PlanBuilder;
 use crate::simulator::Simulation;
 
 /// The key after a rotation.
@@ -52,14 +52,14 @@ pub fn rotation(rng: &mut Xoshiro256PlusPlus, nodes: u32) -> Vec<(u32, Keys)> {
     changes
 }
 
-pub(super) fn draw(draw: &mut Draw) {
-    draw.security = security(&mut draw.rng, draw.nodes);
+pub(super) fn draw(builder: &mut PlanBuilder) {
+    builder.security = security(&mut builder.rng, builder.nodes);
     // Without the `encryption` feature, only the keys change.
-    if draw.security.iter().any(|security| security.validate().is_err()) {
-        draw.security.clear();
+    if builder.security.iter().any(|security| security.validate().is_err()) {
+        builder.security.clear();
     }
-    let changes = rotation(&mut draw.rng, draw.nodes);
-    let mut times: Vec<Duration> = changes.iter().map(|_| draw.time()).collect();
+    let changes = rotation(&mut builder.rng, builder.nodes);
+    let mut times: Vec<Duration> = changes.iter().map(|_| builder.time()).collect();
     times.sort_unstable();
-    draw.key_changes = times.into_iter().zip(changes).collect();
+    builder.key_changes = times.into_iter().zip(changes).collect();
 }

@@ -6,61 +6,63 @@ use std::time::Duration;
 use gossip_protocol::Limits;
 use rand::RngExt;
 
-use super::least_of;
-use crate::hostile::plan::draw::Draw;
+use super::minimum_of;
+use crate::hostile::plan::draw::PlanBuilder;
 use crate::simulator::Action;
 
 /// Some nodes refuse long messages or retain few, and others send such messages with replicas.
-pub(super) fn mix_limits(draw: &mut Draw) {
-    for _ in 0..=draw.below(3) {
-        let mut limits = Limits::clone(&draw.options.limits);
-        if draw.rng.random_bool(0.8) {
-            limits.text_bytes_max = [100, 2_000, 60_000][draw.below(3)];
+pub(super) fn mix_limits(builder: &mut PlanBuilder) {
+    for _ in 0..=builder.below(3) {
+        let mut limits = Limits::clone(&builder.options.limits);
+        if builder.rng.random_bool(0.8) {
+            limits.text_bytes_max = [100, 2_000, 60_000][builder.below(3)];
         } else {
-            limits.messages_max = least_of(|limits| &mut limits.messages_max, draw.nodes);
+            limits.messages_max = minimum_of(|limits| &mut limits.messages_max, builder.nodes);
         }
-        let node = draw.node();
-        draw.limits.push((node, Arc::new(limits)));
+        let node = builder.node();
+        builder.limits.push((node, Arc::new(limits)));
     }
-    for _ in 0..=draw.below(3) {
-        let (at, node, bytes) = (draw.time(), draw.node(), [500, 5_000, 70_000][draw.below(3)]);
-        send_confirmed(draw, at, node, bytes);
+    for _ in 0..=builder.below(3) {
+        let (at, node, bytes) =
+            (builder.time(), builder.node(), [500, 5_000, 70_000][builder.below(3)]);
+        send_confirmed(builder, at, node, bytes);
     }
 }
 
 /// Several nodes stop cleanly at about the same time, just after one has sent a message. They may
 /// be cut off from the rest by then. All start again later.
-pub(super) fn drain(draw: &mut Draw) {
-    let mut up: Vec<u32> = (1..=draw.nodes).filter(|node| draw.is_up(*node)).collect();
+pub(super) fn drain(builder: &mut PlanBuilder) {
+    let mut up: Vec<u32> = (1..=builder.nodes).filter(|node| builder.is_up(*node)).collect();
     if up.len() < 3 {
         return;
     }
     // Consecutive numbers are neighbours in a ring.
-    let (first, count) = (draw.below(up.len()), 2 + draw.below((up.len() - 2).min(4)));
+    let (first, count) = (builder.below(up.len()), 2 + builder.below((up.len() - 2).min(4)));
     up.rotate_left(first);
     up.truncate(count);
-    let at = draw.time();
-    if draw.rng.random_bool(0.6) {
-        let cut_at = at.saturating_sub(Duration::from_millis([0, 500, 6_000][draw.below(3)]));
-        draw.at(cut_at, Action::Partition(up.iter().map(|node| (*node, *node)).collect()));
-        let healed_at = at + Duration::from_millis(draw.rng.random_range(0..8_000));
-        draw.at(healed_at, Action::Heal);
+    let at = builder.time();
+    if builder.rng.random_bool(0.6) {
+        let cut_at = at.saturating_sub(Duration::from_millis([0, 500, 6_000][builder.below(3)]));
+        builder.at(cut_at, Action::Partition(up.iter().map(|node| (*node, *node)).collect()));
+        let healed_at = at + Duration::from_millis(builder.rng.random_range(0..8_000));
+        builder.at(healed_at, Action::Heal);
     }
-    let bytes = [20, 20, 70_000][draw.below(3)];
-    send_confirmed(draw, at, up[0], bytes);
-    let spread_ms = [1, 50, 3_000][draw.below(3)];
+    let bytes = [20, 20, 70_000][builder.below(3)];
+    send_confirmed(builder, at, up[0], bytes);
+    let spread_ms = [1, 50, 3_000][builder.below(3)];
     for node in up {
-        let timeout = Duration::from_millis([300, 2_000][draw.below(2)]);
-        draw.applications[node as usize - 1].hand_over_timeout = timeout;
-        let leaves_at = at + Duration::from_millis(100 + draw.rng.random_range(0..spread_ms));
-        draw.at(leaves_at, Action::Leave(node));
-        let back_at = leaves_at + timeout + Duration::from_millis(draw.rng.random_range(0..5_000));
-        draw.at(back_at, Action::Crash(node));
-        draw.at(back_at, Action::Start(node));
+        let timeout = Duration::from_millis([300, 2_000][builder.below(2)]);
+        builder.applications[node as usize - 1].hand_over_timeout = timeout;
+        let leaves_at = at + Duration::from_millis(100 + builder.rng.random_range(0..spread_ms));
+        builder.at(leaves_at, Action::Leave(node));
+        let back_at =
+            leaves_at + timeout + Duration::from_millis(builder.rng.random_range(0..5_000));
+        builder.at(back_at, Action::Crash(node));
+        builder.at(back_at, Action::Start(node));
     }
 }
 
-fn send_confirmed(draw: &mut Draw, at: Duration, node: u32, bytes: usize) {
-    draw.applications[node as usize - 1].replicas = 1 + draw.below(3);
-    draw.at(at, Action::Send { node, text: "x".repeat(bytes), relays: 1 });
+fn send_confirmed(builder: &mut PlanBuilder, at: Duration, node: u32, bytes: usize) {
+    builder.applications[node as usize - 1].replicas = 1 + builder.below(3);
+    builder.at(at, Action::Send { node, text: "x".repeat(bytes), relays: 1 });
 }

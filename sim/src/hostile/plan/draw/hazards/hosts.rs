@@ -5,7 +5,7 @@ use std::time::Duration;
 use rand::RngExt;
 
 use crate::hostile::plan::Plan;
-use crate::hostile::plan::draw::Draw;
+use crate::hostile::plan::draw::PlanBuilder;
 use crate::simulator::{Action, Host, Hosts, Shaper};
 
 /// The headers, id and path that accompany a short payload, and its acknowledgement.
@@ -16,44 +16,44 @@ const LINKS_GAINED: usize = 2;
 const SETTLING_RTTS: u32 = 20;
 
 /// Draws the MTU, loss, rates, queues and delays, and some large messages.
-pub(super) fn draw(draw: &mut Draw) {
+pub(super) fn draw(builder: &mut PlanBuilder) {
     let mut hosts = Hosts::default();
-    hosts.mtu = [576, 1_280, 1_280, 1_500, 1_500, 9_000][draw.below(6)];
-    hosts.drop_fragments = hosts.mtu >= 1_280 && draw.rng.random_bool(0.5);
-    if draw.rng.random_bool(0.5) {
-        hosts.packet_loss = draw.rng.random_range(0.0..0.1);
+    hosts.mtu = [576, 1_280, 1_280, 1_500, 1_500, 9_000][builder.below(6)];
+    hosts.drop_fragments = hosts.mtu >= 1_280 && builder.rng.random_bool(0.5);
+    if builder.rng.random_bool(0.5) {
+        hosts.packet_loss = builder.rng.random_range(0.0..0.1);
     }
-    if draw.rng.random_bool(0.7) {
-        hosts.host = host(draw, [2_000_000, 20_000_000, 1_000_000_000]);
+    if builder.rng.random_bool(0.7) {
+        hosts.host = host(builder, [2_000_000, 20_000_000, 1_000_000_000]);
     }
-    for _ in 0..draw.below(3) {
-        let mut slow = host(draw, [128_000, 256_000, 1_000_000]);
-        slow.delay = Duration::from_millis([0, 0, 50, 300][draw.below(4)]);
-        hosts.exceptions.insert(draw.node(), slow);
+    for _ in 0..builder.below(3) {
+        let mut slow = host(builder, [128_000, 256_000, 1_000_000]);
+        slow.delay = Duration::from_millis([0, 0, 50, 300][builder.below(4)]);
+        hosts.exceptions.insert(builder.node(), slow);
     }
-    if draw.rng.random_bool(0.25) {
-        draw.options.latency = Duration::from_millis([100, 400, 1_100][draw.below(3)]);
+    if builder.rng.random_bool(0.25) {
+        builder.options.latency = Duration::from_millis([100, 400, 1_100][builder.below(3)]);
     }
-    draw.hosts = Some(hosts);
-    for _ in 0..=draw.below(6) {
-        let bytes_max = if draw.rng.random_bool(0.03) { 1_000_000 } else { 80_000 };
-        let bytes = draw.rng.random_range(1_000..bytes_max);
+    builder.hosts = Some(hosts);
+    for _ in 0..=builder.below(6) {
+        let bytes_max = if builder.rng.random_bool(0.03) { 1_000_000 } else { 80_000 };
+        let bytes = builder.rng.random_range(1_000..bytes_max);
         // Numbered, so that no two chunks are equal.
-        let first: u32 = draw.rng.random();
+        let first: u32 = builder.rng.random();
         let text = (0..bytes / 8).map(|word| format!("{:08x}", first ^ word)).collect();
-        let (at, node, relays) = (draw.time(), draw.node(), draw.rng.random_range(1..=2));
-        draw.at(at, Action::Send { node, text, relays });
+        let (at, node, relays) = (builder.time(), builder.node(), builder.rng.random_range(1..=2));
+        builder.at(at, Action::Send { node, text, relays });
     }
 }
 
 /// Draws a host whose uplink, downlink or both are limited to one of `rates`.
-fn host(draw: &mut Draw, rates: [u64; 3]) -> Host {
-    let rate = rates[draw.below(3)];
-    let queue_ms = [5, 50, 250, 2_000][draw.below(4)];
+fn host(builder: &mut PlanBuilder, rates: [u64; 3]) -> Host {
+    let rate = rates[builder.below(3)];
+    let queue_ms = [5, 50, 250, 2_000][builder.below(4)];
     let queue_bytes = (rate / 8 * queue_ms / 1_000).max(6_000);
     let mut host =
-        Host::behind(Shaper::new(rate, queue_bytes).with_burst([0, 3_000][draw.below(2)]));
-    match draw.below(4) {
+        Host::behind(Shaper::new(rate, queue_bytes).with_burst([0, 3_000][builder.below(2)]));
+    match builder.below(4) {
         0 => host.uplink = None,
         1 => host.downlink = None,
         _ => {}

@@ -1,7 +1,7 @@
 //! A small in-memory network for unit tests. Datagrams take 1 ms unless the test drops them.
 //!
-//! [`Table`] is the network. It runs on simulated time, and names nodes by plain numbers from 1. A
-//! test drops datagrams by setting `passes`, and pauses a node by taking it out of `nodes` and
+//! A [`TestNetwork`] runs on simulated time, and names nodes by plain numbers from 1. A
+//! test drops datagrams by setting `filter`, and pauses a node by taking it out of `nodes` and
 //! putting it back later.
 //!
 //! Callbacks and logs give the sender first, but `feed`, `sealed` and `inject` take the receiver
@@ -59,7 +59,7 @@ pub(crate) fn encoded(frames: &[Frame<'_>]) -> Vec<u8> {
 type Filter = Box<dyn FnMut(u32, u32, &[Frame<'_>]) -> bool>;
 
 /// The test network: nodes 1, 2, … and the datagrams in flight between them.
-pub(crate) struct Table {
+pub(crate) struct TestNetwork {
     /// Node `n` is at index `n - 1`, and is `None` while it is killed or paused.
     pub(crate) nodes: Vec<Option<Node>>,
     /// Killed nodes, kept so that tests can still seal datagrams with their sessions.
@@ -73,21 +73,21 @@ pub(crate) struct Table {
     pub(crate) latency: Duration,
     /// The packet filter. It is called with the sender, the receiver and the frames of each
     /// datagram, and returns false to drop the datagram.
-    pub(crate) passes: Filter,
+    pub(crate) filter: Filter,
     /// Paths with limited bandwidth, by sender and receiver.
-    pub(crate) narrow: BTreeMap<(u32, u32), NarrowPath>,
+    pub(crate) narrow_paths: BTreeMap<(u32, u32), NarrowPath>,
     /// All events so far, each with the node that emitted it.
     pub(crate) events: Vec<(u32, Event)>,
     /// The sender, receiver and length of each datagram sent, including dropped ones.
     pub(crate) sent: Vec<(u32, u32, usize)>,
     /// Each node's current address, indexed like `nodes`. Change an entry to move a node.
-    pub(crate) homes: Vec<SocketAddr>,
+    pub(crate) addresses: Vec<SocketAddr>,
     /// The sender, receiver and bytes of each datagram sent. Set it to `Some` to start recording.
     pub(crate) recorded: Option<Vec<(u32, u32, Vec<u8>)>>,
     encryption: Encryption,
 }
 
-impl Table {
+impl TestNetwork {
     /// Creates `nodes` nodes with these links and the default configuration.
     pub(crate) fn with_links(nodes: u32, links: &[(u32, u32)]) -> Self {
         Self::with(nodes, links, |_| {})
@@ -114,11 +114,11 @@ impl Table {
             now,
             in_flight: VecDeque::new(),
             latency: LATENCY,
-            passes: Box::new(|_, _, _| true),
-            narrow: BTreeMap::new(),
+            filter: Box::new(|_, _, _| true),
+            narrow_paths: BTreeMap::new(),
             events: Vec::new(),
             sent: Vec::new(),
-            homes: (1..=nodes).map(|node| addr(node).addr).collect(),
+            addresses: (1..=nodes).map(|node| addr(node).addr).collect(),
             recorded: None,
             encryption: Encryption::Off,
         }
@@ -201,7 +201,7 @@ impl Table {
             let now = self.now;
             for (node, peer) in [(to, from), (from, to)] {
                 let Effects { sessions, config, .. } = self.effects(node);
-                sessions.know(config, &LAUNCH, addr(peer), 1, now);
+                sessions.add_launch_session(config, &LAUNCH, addr(peer), 1, now);
             }
         }
         let Effects { sessions, config, .. } = self.effects(from);
@@ -213,7 +213,7 @@ impl Table {
         let now = self.now;
         if !self.session_peers.contains_key(&number) {
             let Effects { sessions, config, .. } = self.effects(to);
-            sessions.know(config, &LAUNCH, addr(number), 1, now);
+            sessions.add_launch_session(config, &LAUNCH, addr(number), 1, now);
         }
         self.session_peers.entry(number).or_insert_with(|| {
             let mut config = Config::new(NodeId(number), start(1), KEY, 1);
@@ -254,7 +254,7 @@ impl Table {
                     break;
                 }
                 if let Some(node) = &mut self.nodes[to as usize - 1] {
-                    node.receive(now, self.homes[from as usize - 1], &bytes);
+                    node.receive(now, self.addresses[from as usize - 1], &bytes);
                 }
             }
             for node in self.nodes.iter_mut().flatten() {
@@ -274,7 +274,7 @@ impl Table {
             node.flush(&mut out);
             self.events.extend(out.events.drain(..).map(|event| (number, event)));
             for (to_addr, bytes) in out.datagrams() {
-                let receiver = self.homes.iter().position(|addr| *addr == to_addr);
+                let receiver = self.addresses.iter().position(|addr| *addr == to_addr);
                 let to = receiver.map_or(number_of(to_addr), |at| at as u32 + 1);
                 self.sent.push((number, to, bytes.len()));
                 if let Some(recorded) = &mut self.recorded {
@@ -285,10 +285,10 @@ impl Table {
                 let frames =
                     if is_discovery { <_>::default() } else { inspect::parse(bytes).unwrap().1 };
                 let frames: Vec<_> = frames.into_iter().map(|it| without_age(number, it)).collect();
-                if !(self.passes)(number, to, &frames) || receiver.is_none() {
+                if !(self.filter)(number, to, &frames) || receiver.is_none() {
                     continue;
                 }
-                let path = self.narrow.get_mut(&(number, to));
+                let path = self.narrow_paths.get_mut(&(number, to));
                 let passed = path.map_or(Some(self.now), |path| path.carry(self.now, bytes.len()));
                 if let Some(at) = passed.map(|passed| passed + self.latency) {
                     let index = self.in_flight.partition_point(|(before, ..)| *before <= at);
@@ -300,7 +300,7 @@ impl Table {
     }
 
     /// Stores messages at a node, as if node 9 had sent them over a link that no longer exists.
-    pub(crate) fn hold(&mut self, node: u32, ids: IdRange) {
+    pub(crate) fn preload(&mut self, node: u32, ids: IdRange) {
         let (sent_at, payload) = (Wall(1), &b"banana"[..]);
         for sequence in ids.first..=ids.first + ids.more {
             let id = MessageId { origin: ids.origin, sequence };
@@ -321,7 +321,7 @@ impl Table {
     }
 
     /// How many messages a node holds.
-    pub(crate) fn held(&mut self, node: u32) -> u64 {
+    pub(crate) fn stored_count(&mut self, node: u32) -> u64 {
         self.node(node).status().messages
     }
 

@@ -7,7 +7,8 @@
 //!
 //! - A half that arrives within four rounds is counted.
 //! - A half that arrives later, or finds the reply cache full, is returned in the reply.
-//! - A half without a reply after eight rounds ([`TRIES`] attempts) is reclaimed by its sender.
+//! - A half without a reply after eight rounds ([`ATTEMPTS_MAX`] attempts) is reclaimed by its
+//!   sender.
 //!
 //! A node that dies therefore takes only its own mass with it. A half counts twice only if the
 //! replies to some thirty attempts are all lost.
@@ -17,7 +18,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::Others;
+use super::AggregationPeers;
 use crate::datagram::frame::{Frame, Share, Step};
 use crate::effects::Effects;
 use crate::ids::{NodeId, Origin};
@@ -26,7 +27,7 @@ use crate::time::Monotonic;
 use crate::time::timers::between;
 
 /// The number of times a half is sent within [`AggregationTask::answered_within`].
-const TRIES: u32 = 64;
+const ATTEMPTS_MAX: u32 = 64;
 /// The number of rounds for which a reply is cached, which is longer than any sender retransmits.
 /// The cache has room for one reply per possible partner and round.
 const REPLY_CACHE_ROUNDS: u32 = 16;
@@ -35,7 +36,7 @@ const KEPT_FOR: Duration = Duration::from_secs(10);
 
 /// One node's mass and progress in one aggregation.
 #[derive(Debug)]
-pub(super) struct Part {
+pub(super) struct Participant {
     id: AggregationId,
     pub(super) task: AggregationTask,
     mass: Mass,
@@ -45,7 +46,7 @@ pub(super) struct Part {
     round: u32,
     /// When the current round began.
     began: Monotonic,
-    /// The number of rounds that this node runs, which [`Part::end`] may reduce.
+    /// The number of rounds that this node runs, which [`Participant::end`] may reduce.
     rounds: u32,
     /// When this state expires. The aggregation must be over everywhere by then, or another node
     /// could restart it here.
@@ -83,7 +84,7 @@ fn combine(aggregate: Aggregate, a: Mass, b: Mass) -> Mass {
     if keeps_a { a } else { b }
 }
 
-impl Part {
+impl Participant {
     /// Joins the aggregation at `round` with the node's value.
     pub(super) fn new(
         fx: &mut Effects,
@@ -92,7 +93,7 @@ impl Part {
         round: u32,
     ) -> Self {
         let mass = task.aggregate.mass(value, id.starter == fx.me());
-        let mut part = Self {
+        let mut participant = Self {
             id,
             task,
             mass,
@@ -112,8 +113,8 @@ impl Part {
             replies_max: (fx.config.limits.neighbours_max + fx.config.directory.len())
                 .saturating_mul(REPLY_CACHE_ROUNDS as usize),
         };
-        part.begin(fx, round, fx.now);
-        part
+        participant.begin(fx, round, fx.now);
+        participant
     }
 
     fn is_over(&self) -> bool {
@@ -154,10 +155,10 @@ impl Part {
         let is_counted_later = self.task.mixing == Mixing::PushSum && !self.is_over();
         let to = if is_counted_later { &mut self.received } else { &mut self.mass };
         let sum = combine(self.task.aggregate, *to, mass);
-        if sum.is_sound() {
+        if sum.is_valid() {
             *to = sum;
         }
-        sum.is_sound()
+        sum.is_valid()
     }
 
     /// Splits off half of this node's mass for a partner. The minimum and maximum are copied
@@ -221,7 +222,7 @@ impl Part {
     }
 
     /// Advances the round, sends this round's half, and retransmits or reclaims unanswered halves.
-    pub(super) fn tick(&mut self, fx: &mut Effects, others: &dyn Others) {
+    pub(super) fn tick(&mut self, fx: &mut Effects, others: &dyn AggregationPeers) {
         self.advance_rounds(fx);
         if self.send_at.take_if(|at| *at <= fx.now).is_some()
             && let Some(to) = others.draw(&mut fx.rng)
@@ -229,13 +230,13 @@ impl Part {
             let sent = SentHalf { to, half: self.halve(), tries: 0, retry_at: fx.now };
             self.sent.insert(self.round, sent);
         }
-        let interval = self.task.answered_within() / TRIES;
+        let interval = self.task.answered_within() / ATTEMPTS_MAX;
         let (mut reclaimed, half) = (Vec::new(), self.share(Step::Half));
         self.sent.retain(|given_in, sent| {
             if sent.retry_at > fx.now {
                 return true;
             }
-            if sent.tries == TRIES {
+            if sent.tries == ATTEMPTS_MAX {
                 reclaimed.push(sent.half);
                 return false;
             }
