@@ -209,8 +209,8 @@ impl Effects {
         // Most flushes find nothing to send.
         if !outbox.is_empty() {
             let in_directory = |node| {
-                let at = config.directory.binary_search_by_key(&node, |peer| peer.node).ok()?;
-                Some(config.directory[at].addr)
+                let index = config.directory.binary_search_by_key(&node, |peer| peer.node).ok()?;
+                Some(config.directory[index].addr)
             };
             let addr_of = |node| addr_of(node).or_else(|| in_directory(node));
             Packing { config, now: *now, sessions, out, counters, traffic }.pack(outbox, addr_of);

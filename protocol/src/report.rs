@@ -59,7 +59,7 @@ pub enum Refused {
     Full,
 }
 
-/// A message filter.
+/// Selects the messages that a [`MessageQuery`] returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Which {
     /// Messages not yet marked as shown.

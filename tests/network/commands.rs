@@ -24,9 +24,9 @@ fn is_ring(output: &Value, nodes: &[u64]) -> bool {
     let links = links(output);
     let count = nodes.len();
     links.len() == count
-        && links.iter().enumerate().all(|(at, (node, peers))| {
-            let next = [nodes[(at + 1) % count], nodes[(at + count - 1) % count]];
-            *node == nodes[at] && *peers == BTreeSet::from(next)
+        && links.iter().enumerate().all(|(index, (node, peers))| {
+            let next = [nodes[(index + 1) % count], nodes[(index + count - 1) % count]];
+            *node == nodes[index] && *peers == BTreeSet::from(next)
         })
 }
 

@@ -116,11 +116,11 @@ fn assert_page_agrees(trace: &Value, page: &str) {
     let message = &data["messages"][0];
     assert_eq!(message["id"], trace["id"]);
     assert_eq!(message["figures"], without_deprecated(&trace["figures"], &message["figures"]));
-    for (at, traced) in list(&trace["nodes"]).iter().enumerate() {
-        assert_eq!(data["nodes"][at]["n"], traced["node"]);
-        assert_eq!(message["has"][at], traced["has"]);
-        assert_eq!(message["why"][at].is_null(), traced["why"].is_null(), "{traced}");
-        let (shown, receipt) = (&message["receipts"][at], &traced["receipt"]);
+    for (index, traced) in list(&trace["nodes"]).iter().enumerate() {
+        assert_eq!(data["nodes"][index]["n"], traced["node"]);
+        assert_eq!(message["has"][index], traced["has"]);
+        assert_eq!(message["why"][index].is_null(), traced["why"].is_null(), "{traced}");
+        let (shown, receipt) = (&message["receipts"][index], &traced["receipt"]);
         if receipt.is_null() {
             let inferred = ["t", "hops"].map(|name| &shown[name]);
             assert_eq!(inferred, ["by_us", "hops"].map(|name| &traced["passed_on"][name]));

@@ -62,11 +62,12 @@ fn largest_file_arrives_intact() {
 fn stdin_and_stdout_carry_any_bytes() {
     let lab = Lab::new();
     lab.start("circular -n 2");
-    for (at, payload) in [&b"\n"[..], b"a\r\n\0\xfe\n\n", b"\xef\xbb\xbfb\n"].iter().enumerate() {
+    for (index, payload) in [&b"\n"[..], b"a\r\n\0\xfe\n\n", b"\xef\xbb\xbfb\n"].iter().enumerate()
+    {
         fs::write(lab.directory().join("sent"), payload).unwrap();
         let stdin = File::open(lab.directory().join("sent")).unwrap();
         let sent = lab.command("send-message 1 --file -").stdin(stdin).spawn().unwrap();
-        assert_eq!(finish(sent).ok("--file -"), format!("1.{}\n", at + 1));
+        assert_eq!(finish(sent).ok("--file -"), format!("1.{}\n", index + 1));
         lab.ok("wait-message last --timeout 60s");
         let got = lab.command("get-messages 2 unread --output -").output().unwrap();
         assert_eq!((got.status.code(), &got.stdout[..]), (Some(0), *payload));

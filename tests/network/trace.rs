@@ -332,13 +332,13 @@ fn reports_untraceable_messages() {
 fn accepts_unambiguous_short_id() {
     let lab = Lab::new();
     lab.start("circular -n 3");
-    for (at, id) in ["2.1@2", "2.1@3"].into_iter().enumerate() {
+    for (index, id) in ["2.1@2", "2.1@3"].into_iter().enumerate() {
         lab.ok("kill-node 2");
         lab.ok("start-node 2");
         assert_eq!(send(&lab, "2 banana"), id);
-        lab.until_messages(1, at + 1);
+        lab.until_messages(1, index + 1);
         assert_eq!(lab.json(&format!("trace-message {id}"))["traces"][0]["id"], id);
-        if at == 0 {
+        if index == 0 {
             assert_eq!(lab.json("trace-message 2.1")["traces"][0]["id"], id);
         }
     }

@@ -184,8 +184,8 @@ fn long_pauses_use_logarithmic_time(browser: &Browser) {
     let receipts = traces[0].nodes.iter_mut().filter_map(|node| node.receipt.as_mut());
     let mut receipts: Vec<_> = receipts.collect();
     receipts.sort_by(|a, b| a.after_us.total_cmp(&b.after_us));
-    for (at, receipt) in receipts.into_iter().enumerate().skip(7) {
-        receipt.after_us += if at < 12 { 1.9e6 } else { 3.7e6 };
+    for (index, receipt) in receipts.into_iter().enumerate().skip(7) {
+        receipt.after_us += if index < 12 { 1.9e6 } else { 3.7e6 };
         receipt.repaired = true;
     }
     let file = browser.directory().join("long_pauses_use_logarithmic_time.html");
@@ -426,7 +426,7 @@ fn fits_every_screen_and_theme() {
             let png = browser.screenshot();
             let too_wide = browser.eval(LARGE_NUMBERS);
             assert!(too_wide.as_i64().unwrap() <= 0, "{name}: the table overflows by {too_wide}");
-            let side = |at: usize| u32::from_be_bytes(png[at..at + 4].try_into().unwrap());
+            let side = |index: usize| u32::from_be_bytes(png[index..index + 4].try_into().unwrap());
             assert_eq!((side(16), side(20)), size);
             let picture = pictures.join(format!("{nodes}-{scheme}-{name}.png"));
             fs::write(&picture, png).unwrap();

@@ -116,7 +116,7 @@ fn faults_take_effect_on_time() {
     let line = "simulate circular -n 20 --from 1 --messages 3 --interval 1s --seed 1 \
                 --partition 11-20 --at 500ms --heal --at 1500ms --kill 2-6 --at 1900ms";
     let json = lab.json(line);
-    let time = |at: usize| json["spreads"][at]["time_to_us"]["p100"].as_u64().unwrap();
+    let time = |index: usize| json["spreads"][index]["time_to_us"]["p100"].as_u64().unwrap();
     assert!(time(0) < 100_000 && time(1) > 500_000, "{json}");
     assert_eq!((&json["coverage"], &json["ended"]), (&1.0.into(), &"quiet".into()));
     let incidents = json["incidents"].as_array().unwrap();
@@ -213,7 +213,8 @@ pub(crate) fn datagrams(capture: &[u8]) -> Vec<(&[u8], bool)> {
     let mut rest = capture;
     let mut found = Vec::new();
     while !rest.is_empty() {
-        let number = |at: usize| u32::from_le_bytes(rest[at..at + 4].try_into().unwrap()) as usize;
+        let number =
+            |index: usize| u32::from_le_bytes(rest[index..index + 4].try_into().unwrap()) as usize;
         let (kind, length) = (number(0), number(4));
         assert_eq!(number(length - 4), length, "each block ends with its length");
         // An Enhanced Packet Block: the captured length is at offset 20, and the packet at 28. The

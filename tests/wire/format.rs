@@ -40,8 +40,8 @@ fn at(ms: u64) -> Now {
 /// this holds all its bytes instead of its frames.
 type Sent = (SocketAddr, Vec<u8>);
 
-/// The node under test: node 9, launched together with its neighbours 8 and 10.
-/// The tests play those neighbours.
+/// The node under test: node 9, launched together with its neighbours 8 and 10. The tests play
+/// those neighbours.
 struct Fixture {
     node: Node,
     number: u32,

@@ -61,8 +61,8 @@ fn random_control_frames_never_panic() {
                 // that client's request enum.
                 data.insert(0, 0);
             }
-            let at = rng.random_range(0..data.len());
-            data[at] = rng.random();
+            let index = rng.random_range(0..data.len());
+            data[index] = rng.random();
         }
         control::fuzzing_frames::control(&data);
         1

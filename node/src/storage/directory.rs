@@ -1,6 +1,6 @@
 //! The files of a data directory: the lock, the format marker and atomic creation.
 //!
-//! Creation builds the database as [`TEMPORARY_DATABASE`], adds the marker and renames the draft to
+//! Creation builds the database as [`DRAFT_DATABASE`], adds the marker and renames the draft to
 //! [`DATABASE`]. So a draft never holds a commit, and a marker with neither file means data loss.
 
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions, TryLockError};
@@ -16,7 +16,7 @@ const VERSION: u32 = 1;
 /// half written, and a flipped bit in a file cannot pass for a newer format.
 const MARKER_PREFIX: &str = "gossip-format-";
 pub(super) const DATABASE: &str = "gossip.redb";
-pub(super) const TEMPORARY_DATABASE: &str = "gossip.redb.new";
+pub(super) const DRAFT_DATABASE: &str = "gossip.redb.new";
 
 const DIRECTORY_MODE: u32 = 0o700;
 const FILE_MODE: u32 = 0o600;
@@ -69,7 +69,7 @@ impl Directory {
                 Some(DATABASE) if entry.path().is_file() => database = true,
                 // Require a regular file: a draft is overwritten, which would destroy a symbolic
                 // link's target.
-                Some(TEMPORARY_DATABASE) if entry.file_type()?.is_file() => draft = true,
+                Some(DRAFT_DATABASE) if entry.file_type()?.is_file() => draft = true,
                 name => match name.and_then(marker_version) {
                     Some(found) => version = version.max(Some(found)),
                     None => others = true,
@@ -100,7 +100,7 @@ impl Directory {
     /// Opens the database file, or the draft in a vacant directory.
     pub(super) fn open_database(&self, state: State) -> io::Result<File> {
         match state {
-            State::Vacant => self.create_file(TEMPORARY_DATABASE),
+            State::Vacant => self.create_file(DRAFT_DATABASE),
             State::Complete => {
                 File::options().read(true).write(true).open(self.path.join(DATABASE))
             }
@@ -117,7 +117,7 @@ impl Directory {
         self.sync()?;
         self.create_file(&format!("{MARKER_PREFIX}{VERSION}"))?.sync_all()?;
         self.sync()?;
-        fs::rename(self.path.join(TEMPORARY_DATABASE), self.path.join(DATABASE))?;
+        fs::rename(self.path.join(DRAFT_DATABASE), self.path.join(DATABASE))?;
         self.sync()
     }
 

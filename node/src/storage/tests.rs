@@ -8,7 +8,7 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 use rustix::io::Errno;
 
-use super::directory::{DATABASE, TEMPORARY_DATABASE};
+use super::directory::{DATABASE, DRAFT_DATABASE};
 use super::header::SEALED_BYTES;
 use super::testing::{Disk, Files, TempDir, appending, bytes};
 use super::{Batch, Contents, DataDir, StorageError};
@@ -167,7 +167,7 @@ fn refuses_foreign_files() {
     let redb = fs::read(&path).unwrap();
     for foreign in [
         files(&[(".profile", b"text")]),
-        files(&[("notes", b"text"), (TEMPORARY_DATABASE, b"")]),
+        files(&[("notes", b"text"), (DRAFT_DATABASE, b"")]),
         files(&[(DATABASE, b"")]),
         files(&[(DATABASE, &redb)]),
         files(&[(DATABASE, &redb), (MARKER, b"")]),
@@ -217,8 +217,11 @@ fn any_damage_to_the_header_is_corrupt() {
     let Sample { contents, crashed, closed } = Sample::new();
     for files in [crashed, closed] {
         // Bit 0 of byte 9 selects the previous commit.
-        for at in (0..32).chain((32..SEALED_BYTES).step_by(7)) {
-            assert!(is_refused(&files, &contents, "header", |file| file[at] ^= 1), "byte {at}");
+        for index in (0..32).chain((32..SEALED_BYTES).step_by(7)) {
+            assert!(
+                is_refused(&files, &contents, "header", |file| file[index] ^= 1),
+                "byte {index}"
+            );
         }
     }
 }
@@ -229,7 +232,7 @@ fn damage_randomly(files: &Files, contents: &Contents) {
         is_refused(files, contents, &format!("seed {seed}"), |file| {
             let mut rng = rng(seed);
             let used: Vec<_> =
-                (0..file.len()).step_by(PAGE_BYTES).filter(|&at| file[at] != 0).collect();
+                (0..file.len()).step_by(PAGE_BYTES).filter(|&index| file[index] != 0).collect();
             let [page, other] = [(); 2].map(|()| used[rng.random_range(0..used.len())]);
             let len = file.len();
             match seed % 8 {
@@ -274,7 +277,7 @@ fn creation_survives_a_kill_at_any_step() {
         assert_eq!(dir.open().unwrap().1, Contents::default());
         assert!(dir.files().keys().eq([MARKER, DATABASE]));
     }
-    let before_rename = TempDir::with(&files(&[(MARKER, b""), (TEMPORARY_DATABASE, b"partial")]));
+    let before_rename = TempDir::with(&files(&[(MARKER, b""), (DRAFT_DATABASE, b"partial")]));
     assert_eq!(before_rename.open().unwrap().1, Contents::default());
     assert!(before_rename.files().keys().eq([MARKER, DATABASE]));
 }

@@ -131,8 +131,8 @@ pub fn decide(
         decided.copies += u8::from(decided.copies == 1 && happens(duplicate, rng));
         if happens(corrupt, rng) && !bytes.is_empty() {
             let changed = decided.changed.get_or_insert_with(|| bytes.to_vec());
-            let at = timers::below(rng, changed.len());
-            changed[at] ^= 1 << rng.random_range(0..8);
+            let index = timers::below(rng, changed.len());
+            changed[index] ^= 1 << rng.random_range(0..8);
         }
     }
     Some(decided)

@@ -606,7 +606,7 @@ mod tests {
             numbers in any::<[(u64, u8); 5]>(),
             (relays, repaired) in any::<(u8, bool)>(),
             payload in prop::collection::vec(any::<u8>(), 0..300),
-            (at, byte) in (1..48usize, prop_oneof![0u8..3, 250u8..]),
+            (index, byte) in (1..48usize, prop_oneof![0u8..3, 250u8..]),
         ) {
             let [node, incarnation, sequence, time, hops] = numbers.map(|(n, by)| n >> (by % 64));
             let id = MessageId::new(node as u32, incarnation, sequence);
@@ -618,9 +618,9 @@ mod tests {
             frame.encode_into(&mut bytes);
             prop_assert_eq!(&bytes, &codec::encode(&frame));
             prop_assert_eq!(decode_frame(&bytes), Some((frame, bytes.len())));
-            let at = at.min(bytes.len() - 1);
-            bytes[at] = byte;
-            for bytes in [&bytes[..], &bytes[..at]] {
+            let index = index.min(bytes.len() - 1);
+            bytes[index] = byte;
+            for bytes in [&bytes[..], &bytes[..index]] {
                 prop_assert_eq!(decode_frame(bytes), codec::decode_prefix(bytes).ok());
             }
         }

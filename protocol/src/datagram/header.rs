@@ -434,12 +434,12 @@ mod tests {
         assert_eq!(reason(b"GET / HTTP/1.1\r\n"), Dropped::Magic);
         assert_eq!(reason(&good[..10]), Dropped::Magic);
         // Bytes 2, 3 and 4 are the version, the form and the sender.
-        for (at, value, why) in
+        for (index, value, why) in
             [(2, 1, Dropped::Version), (3, 4, Dropped::Malformed), (4, 0, Dropped::Malformed)]
         {
             let mut other = good.clone();
-            other[at] = value;
-            assert_eq!(reason(&other), why, "{value} at {at}");
+            other[index] = value;
+            assert_eq!(reason(&other), why, "{value} at {index}");
         }
         assert_eq!(reason(&sealed(&session, &[])), Dropped::Malformed, "no frames");
         let frame_bytes_max = DATAGRAM_BYTES_MAX - good.len() + 1;

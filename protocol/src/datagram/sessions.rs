@@ -348,11 +348,11 @@ impl Sessions {
         let mut session = Session::new(secret, incarnation, peer.addr, None, now);
         // Nodes of one launch run the same program, so they have the same features.
         session.features = Some(SUPPORTED);
-        let at = self.index_of(peer.node).unwrap_or_else(|at| {
-            self.peers.insert(at, Entry::new(peer.node));
-            at
+        let index = self.index_of(peer.node).unwrap_or_else(|index| {
+            self.peers.insert(index, Entry::new(peer.node));
+            index
         });
-        self.peers[at].renew(session);
+        self.peers[index].renew(session);
     }
 
     /// Shortly after a launch, creates a session with any node in the directory. Returns its index.
@@ -364,11 +364,11 @@ impl Sessions {
     ) -> Option<usize> {
         let is_early = now < self.started + LAUNCH_PERIOD;
         let launch = config.launch.filter(|_| is_early && node != config.node)?;
-        let at = config.directory.binary_search_by_key(&node, |peer| peer.node).ok()?;
+        let index = config.directory.binary_search_by_key(&node, |peer| peer.node).ok()?;
         self.add_launch_session(
             config,
             &launch,
-            config.directory[at],
+            config.directory[index],
             config.start.incarnation,
             now,
         );
@@ -383,8 +383,8 @@ impl Sessions {
     /// full.
     fn ensure(&mut self, config: &Config, now: Monotonic, node: NodeId) -> Option<usize> {
         let known = self.index_of(node).ok();
-        if let Some(at) = known.or_else(|| self.add_from_directory(config, now, node)) {
-            return Some(at);
+        if let Some(index) = known.or_else(|| self.add_from_directory(config, now, node)) {
+            return Some(index);
         }
         let is_full = self.peers.len() >= peers_max(&config.limits, config.directory.len());
         let kept_min = if is_full { KEPT_MIN } else { KEPT_IF_ROOM };
@@ -393,9 +393,9 @@ impl Sessions {
         if self.peers.len() >= peers_max(&config.limits, config.directory.len()) {
             return None;
         }
-        let at = self.index_of(node).unwrap_or_else(|at| at);
-        self.peers.insert(at, Entry::new(node));
-        Some(at)
+        let index = self.index_of(node).unwrap_or_else(|index| index);
+        self.peers.insert(index, Entry::new(node));
+        Some(index)
     }
 
     /// Authenticates and decodes a datagram. Returns `None` if only the session layer needs it, and
@@ -419,15 +419,15 @@ impl Sessions {
         let mut arrival = Incoming { sessions: self, config, now, from, datagram, counters };
         match datagram.header {
             Header::Session { sender, session, counter } => {
-                let at = arrival.sessions.index_of(sender).or_else(|_| {
+                let index = arrival.sessions.index_of(sender).or_else(|_| {
                     arrival.sessions.add_from_directory(config, now, sender).ok_or(Dropped::Session)
                 })?;
-                let datagram = arrival.in_session(at, session, counter)?;
+                let datagram = arrival.in_session(index, session, counter)?;
                 self.filter_clear_text(now, session, datagram)
             }
             Header::Encrypted { sender, session, key, counter } => {
-                let at = arrival.sessions.index_of(sender).map_err(|_| Dropped::Session)?;
-                arrival.encrypted(at, session, (key, counter), plaintext)
+                let index = arrival.sessions.index_of(sender).map_err(|_| Dropped::Session)?;
+                arrival.encrypted(index, session, (key, counter), plaintext)
             }
             Header::Opening { sender, nonces, counter } => {
                 let (session, datagram) = arrival.on_opening(sender, nonces, counter)?;
@@ -456,8 +456,8 @@ impl Sessions {
     }
 
     /// Schedules a peer's waiting frames and summary for the next flush.
-    fn on_usable(&mut self, at: usize, now: Monotonic) {
-        let entry = &mut self.peers[at];
+    fn on_usable(&mut self, index: usize, now: Monotonic) {
+        let entry = &mut self.peers[index];
         if entry.has_waiting(now) {
             self.released.push(entry.node);
         }
@@ -469,8 +469,8 @@ impl Sessions {
     /// Puts frames that no longer need to wait into the outbox.
     pub(crate) fn release(&mut self, now: Monotonic, outbox: &mut Outbox) {
         for node in std::mem::take(&mut self.released) {
-            let Ok(at) = self.index_of(node) else { continue };
-            let waited = std::mem::take(&mut self.peers[at].handshake_state().waiting);
+            let Ok(index) = self.index_of(node) else { continue };
+            let waited = std::mem::take(&mut self.peers[index].handshake_state().waiting);
             if waited.is_fresh(now) {
                 outbox.put_ahead(node, &waited.frames, waited.rumors, waited.purpose);
             }
@@ -497,15 +497,17 @@ impl Sessions {
         to: PeerAddr,
         counters: &mut Recorded,
     ) -> Option<usize> {
-        let Some(at) = self.ensure(config, now, to.node) else {
+        let Some(index) = self.ensure(config, now, to.node) else {
             counters.limit_sessions_refused += 1;
             return None;
         };
-        let entry = &mut self.peers[at];
+        let entry = &mut self.peers[index];
         let silent = entry.heard().map(|session| now.since(session.heard));
         let suspect_after = config.timing.suspect_after;
         let (interval, must_wait) = match silent {
-            Some(silent) if silent < suspect_after => return self.secure(at, now).then_some(at),
+            Some(silent) if silent < suspect_after => {
+                return self.secure(index, now).then_some(index);
+            }
             // Keep using the session until a third one may be created; see `Entry::renew`.
             Some(silent) if silent < handshake::NONCE_LIFE_MAX.max(suspect_after * 4) => {
                 (HELLO_INTERVAL, false)
@@ -528,7 +530,7 @@ impl Sessions {
                 self.queue_hello(config, now, target, known, None, counters);
             }
         }
-        (!must_wait && self.secure(at, now)).then_some(at)
+        (!must_wait && self.secure(index, now)).then_some(index)
     }
 
     /// Queues a hello. `known` is the peer's latest known incarnation, or 0. `elsewhere` is the
@@ -563,13 +565,14 @@ impl Sessions {
     /// Appends a datagram for the peer at this index, and returns its length.
     pub(crate) fn seal(
         &mut self,
-        at: usize,
+        index: usize,
         config: &Config,
         out: &mut Outputs,
         frames: impl FnOnce(&mut Vec<u8>),
     ) -> usize {
-        let (node, is_required) = (self.peers[at].node, self.encryption() == Encryption::Required);
-        let session = self.peers[at].sending().filter(|it| !is_required || it.can_encrypt());
+        let (node, is_required) =
+            (self.peers[index].node, self.encryption() == Encryption::Required);
+        let session = self.peers[index].sending().filter(|it| !is_required || it.can_encrypt());
         let session = session.expect("a ready peer has a usable session");
         let start = out.bytes.len();
         session.seal(config, &mut out.bytes, frames);
@@ -589,14 +592,14 @@ impl Sessions {
     ) {
         let kept = self
             .index_of(to)
-            .is_ok_and(|at| self.peers[at].handshake_state().waiting.put(frame, buffer, now));
+            .is_ok_and(|index| self.peers[index].handshake_state().waiting.put(frame, buffer, now));
         counters.limit_waiting_dropped += u64::from(!kept);
     }
 
     /// Schedules a summary for when there is a session with this peer.
     pub(crate) fn schedule_summary(&mut self, to: NodeId) {
-        if let Ok(at) = self.index_of(to) {
-            self.peers[at].handshake_state().waiting.summary = true;
+        if let Ok(index) = self.index_of(to) {
+            self.peers[index].handshake_state().waiting.summary = true;
         }
     }
 
@@ -635,8 +638,8 @@ impl Sessions {
 
     /// Records the features of a peer, which hold until it restarts.
     pub(crate) fn set_features(&mut self, node: NodeId, features: u64) {
-        let Ok(at) = self.index_of(node) else { return };
-        let Entry { newest, previous, .. } = &mut self.peers[at];
+        let Ok(index) = self.index_of(node) else { return };
+        let Entry { newest, previous, .. } = &mut self.peers[index];
         for session in newest.iter_mut().chain(previous.as_deref_mut()) {
             session.features = Some(features as u8 & SUPPORTED);
         }
@@ -651,7 +654,7 @@ impl Sessions {
     /// Returns the index of a peer that has a session, however long it has been silent.
     #[cfg(any(test, feature = "testing"))]
     pub(crate) fn with(&self, node: NodeId) -> Option<usize> {
-        self.index_of(node).ok().filter(|at| self.peers[*at].newest.is_some())
+        self.index_of(node).ok().filter(|index| self.peers[*index].newest.is_some())
     }
 
     /// Returns the table, for measuring its memory.

@@ -38,7 +38,7 @@ impl<T> ByOrigin<T> {
 
     pub(crate) fn get(&self, origin: Origin) -> Option<&T> {
         match self {
-            Self::Few(list) => search(list, origin).ok().map(|at| &list[at].1),
+            Self::Few(list) => search(list, origin).ok().map(|index| &list[index].1),
             Self::Many(tree) => tree.get(&origin),
         }
     }
@@ -73,13 +73,13 @@ impl<T: Default> ByOrigin<T> {
         }
         match self {
             Self::Few(list) => {
-                let at = search(list, origin).unwrap_or_else(|at| {
+                let index = search(list, origin).unwrap_or_else(|index| {
                     // Allocate only one slot for the first entry, since it may be the only one.
                     list.reserve_exact(usize::from(list.capacity() == 0));
-                    list.insert(at, (origin, T::default()));
-                    at
+                    list.insert(index, (origin, T::default()));
+                    index
                 });
-                &mut list[at].1
+                &mut list[index].1
             }
             Self::Many(tree) => tree.entry(origin).or_default(),
         }

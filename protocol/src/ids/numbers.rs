@@ -64,18 +64,18 @@ impl Numbers {
 
     /// Removes one number.
     pub(crate) fn remove(&mut self, number: u64) {
-        let at = self.0.partition_point(|range| range.1 < number);
-        let Some(range) = self.0.get(at).copied().filter(|range| range.0 <= number) else {
+        let index = self.0.partition_point(|range| range.1 < number);
+        let Some(range) = self.0.get(index).copied().filter(|range| range.0 <= number) else {
             return;
         };
         // Keep what remains of its range on either side.
         match (range.0 < number, number < range.1) {
-            (false, false) => drop(self.0.remove(at)),
-            (false, true) => self.0[at].0 = number + 1,
-            (true, false) => self.0[at].1 = number - 1,
+            (false, false) => drop(self.0.remove(index)),
+            (false, true) => self.0[index].0 = number + 1,
+            (true, false) => self.0[index].1 = number - 1,
             (true, true) => {
-                self.0[at].1 = number - 1;
-                self.0.insert(at + 1, (number + 1, range.1));
+                self.0[index].1 = number - 1;
+                self.0.insert(index + 1, (number + 1, range.1));
             }
         }
     }

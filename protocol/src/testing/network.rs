@@ -1,8 +1,8 @@
 //! A small in-memory network for unit tests. Datagrams take 1 ms unless the test drops them.
 //!
-//! A [`TestNetwork`] runs on simulated time, and names nodes by plain numbers from 1. A
-//! test drops datagrams by setting `filter`, and pauses a node by taking it out of `nodes` and
-//! putting it back later.
+//! A [`TestNetwork`] runs on simulated time, and names nodes by plain numbers from 1. A test drops
+//! datagrams by setting `filter`, and pauses a node by taking it out of `nodes` and putting it back
+//! later.
 //!
 //! Callbacks and logs give the sender first, but `feed`, `sealed` and `inject` take the receiver
 //! first.

@@ -259,7 +259,7 @@ mod tests {
         assert_eq!(over_time[16], (HOP * 16, 1.0));
         assert_eq!(ring.coverage_over_time(1_000), over_time, "one point for each change");
         let few = ring.coverage_over_time(5);
-        assert_eq!(few, [0, 4, 8, 12, 16].map(|at| over_time[at]));
+        assert_eq!(few, [0, 4, 8, 12, 16].map(|index| over_time[index]));
     }
 
     #[test]

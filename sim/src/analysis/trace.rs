@@ -250,8 +250,8 @@ impl Trace {
     /// Looks up a node by number.
     #[must_use]
     pub fn node(&self, node: NodeId) -> Option<&TraceNode> {
-        let at = self.nodes.binary_search_by_key(&node, |other| other.node).ok()?;
-        Some(&self.nodes[at])
+        let index = self.nodes.binary_search_by_key(&node, |other| other.node).ok()?;
+        Some(&self.nodes[index])
     }
 
     /// Groups the nodes that do not report holding the message by whether they received it and by

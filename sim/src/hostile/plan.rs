@@ -37,7 +37,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// The most datagrams a second that each end of a link sends in a network at rest.
 const IDLE_DATAGRAMS_PER_END: f64 = 1.0;
 
-/// A scenario.
+/// A scenario: a network, and the faults and messages scheduled in it.
 #[derive(Clone, Debug)]
 pub struct Plan {
     /// The seed from which it was drawn.

@@ -334,8 +334,8 @@ impl Entry {
     }
 
     /// Parses the parameter at this index.
-    fn value(&'static self, at: usize, text: &str) -> Result<f64, KindError> {
-        let parameter = &self.parameters[at];
+    fn value(&'static self, index: usize, text: &str) -> Result<f64, KindError> {
+        let parameter = &self.parameters[index];
         let (min, max) = parameter.range;
         let fits = |value: &f64| {
             // A parameter without a fixed default must be above 0; see `range_text`.
@@ -446,9 +446,9 @@ impl FromStr for Kind {
             return Err(KindError::TooMany { name: entry.name, most });
         }
         let mut values = Values::default();
-        for (at, parameter) in entry.parameters.iter().enumerate() {
-            let given = given.get(at).map(|text| entry.value(at, text)).transpose()?;
-            values[at] = given.or(parameter.default);
+        for (index, parameter) in entry.parameters.iter().enumerate() {
+            let given = given.get(index).map(|text| entry.value(index, text)).transpose()?;
+            values[index] = given.or(parameter.default);
         }
         Ok((entry.make)(values))
     }
@@ -459,8 +459,8 @@ impl fmt::Display for Kind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (name, values) = self.parts();
         f.write_str(name)?;
-        for (at, value) in values.iter().flatten().enumerate() {
-            let separator = match (at, self) {
+        for (index, value) in values.iter().flatten().enumerate() {
+            let separator = match (index, self) {
                 (0, Self::Random { .. }) => ' ',
                 (0, _) => ':',
                 _ => ',',

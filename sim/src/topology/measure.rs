@@ -147,8 +147,8 @@ pub fn hops(neighbours: &[Vec<usize>], from: impl IntoIterator<Item = usize>) ->
     for (start, _) in &queue {
         hops[*start] = Some(0);
     }
-    while let Some((at, distance)) = queue.pop_front() {
-        for &next in &neighbours[at] {
+    while let Some((index, distance)) = queue.pop_front() {
+        for &next in &neighbours[index] {
             if hops[next].is_none() {
                 hops[next] = Some(distance + 1);
                 queue.push_back((next, distance + 1));

@@ -165,9 +165,9 @@ fn rejects_unusable_directory() {
 
     // A stored message is corrupt.
     let mut bytes = fs::read(&database).unwrap();
-    for at in 0..bytes.len() - 5 {
-        if &bytes[at..at + 5] == b"apple" {
-            bytes[at] = b'A';
+    for index in 0..bytes.len() - 5 {
+        if &bytes[index..index + 5] == b"apple" {
+            bytes[index] = b'A';
         }
     }
     fs::write(&database, bytes).unwrap();

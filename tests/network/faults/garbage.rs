@@ -135,9 +135,9 @@ fn flood_udp(addrs: &[SocketAddr], real: &[u8], stopped: &AtomicBool, count: &At
                 1..20 => &[],
                 20..40 => &real[..rng.random_range(0..real.len())],
                 40..50 => {
-                    let at = rng.random_range(0..altered.len());
+                    let index = rng.random_range(0..altered.len());
                     altered.copy_from_slice(real);
-                    altered[at] ^= 1 << rng.random_range(0..8);
+                    altered[index] ^= 1 << rng.random_range(0..8);
                     &altered
                 }
                 _ => random,

@@ -31,10 +31,10 @@ fn replayed_datagrams_have_no_effect() {
         let before = lab.counters();
         let mut eavesdropper = Eavesdropper::new();
         // Replay each datagram from a foreign address, to its destination and to another node.
-        for at in 0..sniffer.captured.len() {
-            let (bytes, to) = (&sniffer.captured[at].bytes, sniffer.captured[at].to);
+        for index in 0..sniffer.captured.len() {
+            let (bytes, to) = (&sniffer.captured[index].bytes, sniffer.captured[index].to);
             eavesdropper.send(bytes, to);
-            eavesdropper.send(bytes, lab.addr(1 + at as u32 % 8));
+            eavesdropper.send(bytes, lab.addr(1 + index as u32 % 8));
         }
         ids.push(lab.send(1, "apple"));
         lab.until_all_hold(9, Duration::from_secs(5));

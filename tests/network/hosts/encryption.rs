@@ -137,18 +137,19 @@ fn rolling_enablement_loses_nothing() {
     with_hosts(|net| {
         let hosts = net.add_many(HOSTS);
         net.resolve("seeds", hosts[..3].iter().map(Host::ipv4));
-        let start =
-            |at: usize, option: &str| hosts[at].start(&format!("{} --join seeds {option}", at + 1));
-        let mut nodes: Vec<_> = (0..hosts.len()).map(|at| start(at, "")).collect();
+        let start = |index: usize, option: &str| {
+            hosts[index].start(&format!("{} --join seeds {option}", index + 1))
+        };
+        let mut nodes: Vec<_> = (0..hosts.len()).map(|index| start(index, "")).collect();
         let mut count = 0;
         for mode in ["transitional", "required"] {
-            for at in 0..hosts.len() {
-                until_all(&hosts[at], Value::is_object);
-                assert_nothing_lost(&mut nodes[at..=at], count);
-                count += stream(&hosts[(at + 1) % hosts.len()], || {
-                    nodes.remove(at).stop();
-                    nodes.insert(at, start(at, &format!("--encrypt={mode}")));
-                    nodes[at].until_ready();
+            for index in 0..hosts.len() {
+                until_all(&hosts[index], Value::is_object);
+                assert_nothing_lost(&mut nodes[index..=index], count);
+                count += stream(&hosts[(index + 1) % hosts.len()], || {
+                    nodes.remove(index).stop();
+                    nodes.insert(index, start(index, &format!("--encrypt={mode}")));
+                    nodes[index].until_ready();
                 });
             }
             until_all(&hosts[0], |it| it["encryption"] == mode && it["clear_neighbours"] == 0);

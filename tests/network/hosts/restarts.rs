@@ -64,14 +64,14 @@ fn three_fixed_peers_rejoin_cluster() {
 fn rolling_restart_on_new_addresses() {
     with_hosts(|net| {
         let hosts = net.add_many(6);
-        let start = |at: usize| hosts[at].start(&format!("{} --join seeds", at % 3 + 1));
+        let start = |index: usize| hosts[index].start(&format!("{} --join seeds", index % 3 + 1));
         net.resolve("seeds", hosts[..3].iter().map(Host::ipv4));
         let mut nodes: Vec<_> = (0..3).map(start).collect();
         broadcast(&mut nodes, "before");
-        for at in 3..6 {
+        for index in 3..6 {
             nodes.remove(0).stop();
-            net.resolve("seeds", hosts[at - 2..=at].iter().map(Host::ipv4));
-            nodes.push(start(at));
+            net.resolve("seeds", hosts[index - 2..=index].iter().map(Host::ipv4));
+            nodes.push(start(index));
         }
         broadcast(&mut nodes, "after");
     });

@@ -18,9 +18,9 @@ fn logs_send_errors_once() {
         ];
         let links = ["1 --peer 9@192.0.2.9:7000", "--join 192.0.2.9"];
         let cases = faults.iter().flat_map(|fault| links.map(|link| (fault, link)));
-        let start = |(at, (&(script, listen, cause), link)): (usize, (&(&str, &str, _), _))| {
-            hosts[at].shell(script);
-            (hosts[at].start(&format!("{link} {listen}")), cause)
+        let start = |(index, (&(script, listen, cause), link)): (usize, (&(&str, &str, _), _))| {
+            hosts[index].shell(script);
+            (hosts[index].start(&format!("{link} {listen}")), cause)
         };
         for (mut node, cause) in cases.enumerate().map(start).collect::<Vec<_>>() {
             node.until_logged(&["WARN", "to=192.0.2.9:7000", "error=", cause]);

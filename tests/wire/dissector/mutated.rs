@@ -56,17 +56,17 @@ fn mutated(rng: &mut Xoshiro256PlusPlus) -> Vec<u8> {
         if first >= last {
             continue;
         }
-        let at = rng.random_range(first..last);
+        let index = rng.random_range(first..last);
         match rng.random_range(0..6) {
-            0 => bytes.truncate(at),
-            1 => bytes[at] ^= 1 << rng.random_range(0..8),
+            0 => bytes.truncate(index),
+            1 => bytes[index] ^= 1 << rng.random_range(0..8),
             // The prefixes of multi-byte varints, and the values just below and above them.
-            2 => bytes[at] = rng.random_range(248..=255),
-            3 => bytes[at] = rng.random_range(0..20),
+            2 => bytes[index] = rng.random_range(248..=255),
+            3 => bytes[index] = rng.random_range(0..20),
             4 => {
-                bytes.remove(at);
+                bytes.remove(index);
             }
-            _ => bytes.insert(at, rng.random_range(0..=255)),
+            _ => bytes.insert(index, rng.random_range(0..=255)),
         }
     }
     bytes
@@ -108,12 +108,13 @@ fn with_random_path(rng: &mut Xoshiro256PlusPlus) -> Vec<u8> {
     bytes
 }
 
-/// A frame with a huge varint after `at` one-byte fields. `high_byte` is its most significant byte.
-fn with_huge_varint(at: usize, high_byte: u8) -> Vec<u8> {
+/// A frame with a huge varint after `index` one-byte fields. `high_byte` is its most significant
+/// byte.
+fn with_huge_varint(index: usize, high_byte: u8) -> Vec<u8> {
     let mut bytes = MAGIC.to_vec();
     bytes.extend(HEADER);
     bytes.push(1);
-    bytes.extend(vec![1; at]);
+    bytes.extend(vec![1; index]);
     bytes.extend([[0xfd].as_slice(), &[0xff; 7], &[high_byte]].concat());
     bytes.extend([1; 40]);
     bytes

@@ -52,7 +52,7 @@ fn lua_frames() -> Vec<(usize, String)> {
 fn frames_match_rust_source() {
     let frames = rust_frames();
     assert_eq!(frames.len(), 24);
-    assert!(frames.iter().enumerate().all(|(at, (number, _))| at == *number), "{frames:?}");
+    assert!(frames.iter().enumerate().all(|(index, (number, _))| index == *number), "{frames:?}");
     assert_eq!(
         lua_frames(),
         frames,

@@ -184,8 +184,8 @@ fn wait_for_neighbour_lists(lab: &Lab) {
             let mut entries = node["status"]["peers"].as_array().unwrap().iter();
             own.len() == 3
                 && entries.all(|peer| {
-                    let at = usize::try_from(peer["node"].as_u64().unwrap()).unwrap() - 1;
-                    peers(peer, "neighbours") == peers(&nodes[at]["status"], "peers")
+                    let index = usize::try_from(peer["node"].as_u64().unwrap()).unwrap() - 1;
+                    peers(peer, "neighbours") == peers(&nodes[index]["status"], "peers")
                 })
         })
     });
@@ -204,8 +204,8 @@ fn send_messages(lab: &Lab) -> BTreeMap<String, Sent> {
     let texts = ["banana", "ünï ➜ “quoted”, a \\ and a \"", &long, "a,b;c\u{7}d"];
     let mut sent = BTreeMap::new();
     let mut copies = 0;
-    for (at, text) in texts.iter().enumerate() {
-        let (node, relays) = (at as u64 % 3 + 1, at as u64 % 3 + 1);
+    for (index, text) in texts.iter().enumerate() {
+        let (node, relays) = (index as u64 % 3 + 1, index as u64 % 3 + 1);
         let id = lab
             .run_words(["send-message", &node.to_string(), text, "--relays", &relays.to_string()])
             .ok(text);

@@ -108,8 +108,8 @@ fn rejects_non_minimal_encrypted_header() {
     let mut fixture = Fixture::new().secured(Encryption::Required).joined();
     let good = fixture.datagram(8, &[PROBE]);
     // The offsets of the header's two varints: the sender and the counter.
-    for at in [4, 11] {
-        let longer = [&good[..at], &[0xfb, good[at], 0], &good[at + 1..]].concat();
+    for index in [4, 11] {
+        let longer = [&good[..index], &[0xfb, good[index], 0], &good[index + 1..]].concat();
         assert_eq!(fixture.feed_bytes(8, &longer), []);
     }
     assert_eq!(fixture.feed_bytes(8, &good), [(addr(8), hex(ANSWER))]);

@@ -50,11 +50,11 @@ fn rejects_invalid_tags() {
     let good = next_datagram(&[RUMOR]);
     assert_eq!(good[3..5], [3, 8]);
     // Starts at the datagram counter. Changes to earlier bytes are dropped for other reasons.
-    for at in 9..good.len() {
+    for index in 9..good.len() {
         let mut flipped = good.clone();
-        flipped[at] ^= 1;
+        flipped[index] ^= 1;
         // Flipping the counter from 1 to 0 makes this a replay: the heartbeat used counter 0.
-        let counter = if at == 9 { "dropped_replayed" } else { "dropped_tag" };
+        let counter = if index == 9 { "dropped_replayed" } else { "dropped_tag" };
         assert_refused(&flipped, counter);
     }
     assert_refused(&good[..good.len() - 1], "dropped_tag");
@@ -71,11 +71,11 @@ fn rejects_invalid_tags() {
 fn rejects_bit_flips_when_encrypted() {
     let mut fixture = Fixture::new().secured(Encryption::Required).joined();
     let good = fixture.datagram(8, &[RUMOR]);
-    for (at, bit) in (0..good.len()).flat_map(|at| (0..8).map(move |bit| (at, bit))) {
+    for (index, bit) in (0..good.len()).flat_map(|index| (0..8).map(move |bit| (index, bit))) {
         let mut flipped = good.clone();
-        flipped[at] ^= 1 << bit;
+        flipped[index] ^= 1 << bit;
         // Changes in the 12-byte header may be dropped for other reasons.
-        assert!(counter_for(&mut fixture, &flipped) == "dropped_tag" || at < 12);
+        assert!(counter_for(&mut fixture, &flipped) == "dropped_tag" || index < 12);
     }
     let tagged =
         reference_codec::tagged(&Session::launched(8, 9).key, good[..good.len() - 16].to_vec());
@@ -86,9 +86,9 @@ fn rejects_bit_flips_when_encrypted() {
 #[test]
 fn rejects_unknown_sessions() {
     let good = next_datagram(&[RUMOR]);
-    for at in 5..9 {
+    for index in 5..9 {
         let mut flipped = good.clone();
-        flipped[at] ^= 1;
+        flipped[index] ^= 1;
         assert_refused(&flipped, "dropped_session");
     }
     // Sessions that node 9 does not have: between nodes 8 and 10, and with node 11.

@@ -30,32 +30,33 @@ impl<'a> Incoming<'a, '_> {
     /// Handles frames in an existing session.
     pub(super) fn in_session(
         &mut self,
-        at: usize,
+        index: usize,
         id: SessionId,
         counter: u64,
     ) -> Result<Datagram<'a>, Dropped> {
         let (now, from, datagram) = (self.now, self.from, self.datagram);
-        let (sender, receipt) = self.take(at, id, |it| it.take(now, from, counter, &datagram))?;
+        let (sender, receipt) =
+            self.take(index, id, |it| it.take(now, from, counter, &datagram))?;
         self.frames(sender, receipt, datagram.frames)
     }
 
     /// Decrypts frames into `plaintext`. A datagram without frames only confirms new keys.
     pub(super) fn encrypted(
         &mut self,
-        at: usize,
+        index: usize,
         id: SessionId,
         nonce: (KeyId, u64),
         plaintext: &'a mut Vec<u8>,
     ) -> Result<Option<Datagram<'a>>, Dropped> {
         let (now, from, datagram) = (self.now, self.from, self.datagram);
-        let could_encrypt = self.sessions.can_encrypt(at);
+        let could_encrypt = self.sessions.can_encrypt(index);
         let take =
             |session: &mut Session| session.take_encrypted(now, from, nonce, &datagram, plaintext);
-        let (sender, (receipt, confirms)) = self.take(at, id, take)?;
+        let (sender, (receipt, confirms)) = self.take(index, id, take)?;
         if let Some(ring) = self.sessions.keyring.as_mut().filter(|_| confirms) {
             ring.key_exchanges += 1;
         }
-        let has_first_keys = self.sessions.on_keys(at, now, could_encrypt);
+        let has_first_keys = self.sessions.on_keys(index, now, could_encrypt);
         let datagram = self.frames(sender, receipt, plaintext)?;
         Ok((has_first_keys || !datagram.frames.is_empty()).then_some(datagram))
     }
@@ -63,11 +64,11 @@ impl<'a> Incoming<'a, '_> {
     /// Looks up the session and validates the datagram with `take`.
     fn take<T>(
         &mut self,
-        at: usize,
+        index: usize,
         id: SessionId,
         take: impl FnOnce(&mut Session) -> Result<T, Dropped>,
     ) -> Result<(Origin, T), Dropped> {
-        let entry = &mut self.sessions.peers[at];
+        let entry = &mut self.sessions.peers[index];
         let node = entry.node;
         let is_superseded = entry.is_superseded(id);
         let session = entry.session(id).ok_or(Dropped::Session)?;
@@ -100,7 +101,7 @@ impl<'a> Incoming<'a, '_> {
             }
             Err(reason) => {
                 if reason == Dropped::WrongAddress {
-                    self.probe_new_address(at);
+                    self.probe_new_address(index);
                 }
                 Err(reason)
             }
@@ -109,8 +110,8 @@ impl<'a> Incoming<'a, '_> {
 
     /// Sends a hello to the unexpected source address of an authentic datagram. Either the peer has
     /// moved or the datagram is a replay, and only the real peer can reply.
-    fn probe_new_address(&mut self, at: usize) {
-        let entry = &mut self.sessions.peers[at];
+    fn probe_new_address(&mut self, index: usize) {
+        let entry = &mut self.sessions.peers[index];
         if entry.handshake_state().next_address_probe <= self.now {
             entry.handshake_state().next_address_probe = self.now + HELLO_INTERVAL;
             let (remote, known) =
@@ -149,13 +150,13 @@ impl<'a> Incoming<'a, '_> {
     ) -> Result<(SessionId, Datagram<'a>), Dropped> {
         let Self { config, now, from, datagram, .. } = *self;
         let secrets = self.secrets(sender, me(config), nonces);
-        if let Ok(at) = self.sessions.index_of(sender.node)
+        if let Ok(index) = self.sessions.index_of(sender.node)
             && let Some(id) = secrets
                 .iter()
                 .map(|it| it.id)
-                .find(|id| self.sessions.peers[at].session(*id).is_some())
+                .find(|id| self.sessions.peers[index].session(*id).is_some())
         {
-            return Ok((id, self.in_session(at, id, counter)?));
+            return Ok((id, self.in_session(index, id, counter)?));
         }
         let remote = PeerAddr { node: sender.node, addr: from };
         if !handshake::is_our_welcome(config, remote, now, nonces) {
@@ -230,7 +231,8 @@ impl<'a> Incoming<'a, '_> {
             // acting on a replayed hello is harmless.
             return Err(Dropped::Outdated(known));
         }
-        let entry = self.sessions.index_of(sender.node).ok().map(|at| &self.sessions.peers[at]);
+        let entry =
+            self.sessions.index_of(sender.node).ok().map(|index| &self.sessions.peers[index]);
         let known = entry.map_or(0, Entry::incarnation);
         // An active peer keeps its address, so neither a replayed hello nor another node with its
         // number can divert its traffic.
@@ -272,30 +274,31 @@ impl<'a> Incoming<'a, '_> {
         if sender.node == config.node {
             return Err(Dropped::NumberTaken);
         }
-        if let Ok(at) = self.sessions.index_of(sender.node)
-            && self.sessions.peers[at].is_active_at(sender, from, now, config)
+        if let Ok(index) = self.sessions.index_of(sender.node)
+            && self.sessions.peers[index].is_active_at(sender, from, now, config)
         {
             return Ok(None);
         }
-        if let Ok(at) = self.sessions.index_of(sender.node)
-            && let Some(session) = self.sessions.peers[at].session(secret.id)
+        if let Ok(index) = self.sessions.index_of(sender.node)
+            && let Some(session) = self.sessions.peers[index].session(secret.id)
         {
-            let (is_unconfirmed, entry) = (session.is_unconfirmed(), &mut self.sessions.peers[at]);
+            let (is_unconfirmed, entry) =
+                (session.is_unconfirmed(), &mut self.sessions.peers[index]);
             // A repeated welcome shows that the peer lacks the session that we send in.
             if is_unconfirmed && entry.previous.as_ref().is_some_and(|s| s.id() == secret.id) {
                 entry.swap();
             }
             return Ok(None);
         }
-        if let Ok(at) = self.sessions.index_of(sender.node)
-            && self.sessions.peers[at].is_opening(sender, from, now)
+        if let Ok(index) = self.sessions.index_of(sender.node)
+            && self.sessions.peers[index].is_opening(sender, from, now)
         {
             return Ok(None);
         }
         let session = Session::new(secret, sender.incarnation, from, Some(nonces), now);
         self.add_session(sender, session)?;
-        if let Ok(at) = self.sessions.index_of(sender.node)
-            && let Some(sent) = self.sessions.peers[at].handshake_state().timed_hello.take()
+        if let Ok(index) = self.sessions.index_of(sender.node)
+            && let Some(sent) = self.sessions.peers[index].handshake_state().timed_hello.take()
         {
             self.sessions.on_rtt_sample(sender.node, now.since(sent));
         }
@@ -305,10 +308,10 @@ impl<'a> Incoming<'a, '_> {
 
     /// Adds a new session to the table.
     fn add_session(&mut self, peer: Origin, session: Session) -> Result<(), Dropped> {
-        let Some(at) = self.sessions.ensure(self.config, self.now, peer.node) else {
+        let Some(index) = self.sessions.ensure(self.config, self.now, peer.node) else {
             return Err(Dropped::Refused);
         };
-        let entry = &mut self.sessions.peers[at];
+        let entry = &mut self.sessions.peers[index];
         if peer.incarnation < entry.incarnation() {
             return Err(Dropped::Stale);
         }
@@ -316,10 +319,10 @@ impl<'a> Incoming<'a, '_> {
             return Err(Dropped::Refused);
         }
         self.counters.sessions_made += 1;
-        self.sessions.on_usable(at, self.now);
+        self.sessions.on_usable(index, self.now);
         // Probe the original address. If the peer is still there, an attacker forwarded its
         // handshake (RFC 9000, section 9.3.3).
-        if let Some(original_addr) = self.sessions.peers[at].handshake_state().original_addr {
+        if let Some(original_addr) = self.sessions.peers[index].handshake_state().original_addr {
             self.queue_hello(
                 PeerAddr { node: peer.node, addr: original_addr },
                 peer.incarnation,

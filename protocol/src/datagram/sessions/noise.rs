@@ -338,8 +338,8 @@ mod tests {
         assert!(ends.iter().all(|end| end.get_handshake_hash() == hash));
 
         let ends = ends.map(|mut end| Ciphers::of(&mut end).unwrap());
-        for (at, (payload, ciphertext)) in messages[2..].iter().enumerate() {
-            let (from, counter, mut text) = (at % 2, at as u64 / 2, payload.clone());
+        for (index, (payload, ciphertext)) in messages[2..].iter().enumerate() {
+            let (from, counter, mut text) = (index % 2, index as u64 / 2, payload.clone());
             let tag = ends[from].encrypt(counter, &mut text);
             assert_eq!([&text[..], &tag].concat(), *ciphertext);
             assert!(ends[1 - from].decrypt(counter, &mut text, &tag) && text == *payload);
@@ -352,9 +352,9 @@ mod tests {
         let (initiator, first) = Initiator::new(&key(1), key(2)).unwrap();
         assert!(respond(&key(9), key(3), &first).is_none(), "another pre-shared key");
         let (theirs, response) = respond(&key(1), key(3), &first).unwrap();
-        for at in [0, 47] {
+        for index in [0, 47] {
             let mut wrong = response;
-            wrong[at] ^= 1;
+            wrong[index] ^= 1;
             assert!(initiator.finish(&wrong).is_none());
         }
         assert!(initiator.finish(&[0; 48]).is_none(), "a point of low order");

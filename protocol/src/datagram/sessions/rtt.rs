@@ -12,7 +12,7 @@ use crate::time::round_trip::RoundTrip;
 impl Sessions {
     /// Returns a peer's RTT, which is empty until it has been measured.
     pub(crate) fn rtt(&self, node: NodeId) -> RoundTrip {
-        self.index_of(node).map_or_else(|_| RoundTrip::default(), |at| self.peers[at].rtt)
+        self.index_of(node).map_or_else(|_| RoundTrip::default(), |index| self.peers[index].rtt)
     }
 
     /// Returns the RTT over all peers.
@@ -27,8 +27,8 @@ impl Sessions {
 
     /// Adds a sample of a peer's RTT.
     pub(crate) fn on_rtt_sample(&mut self, node: NodeId, sample: Duration) {
-        if let Ok(at) = self.index_of(node) {
-            self.peers[at].rtt.measure_path(sample);
+        if let Ok(index) = self.index_of(node) {
+            self.peers[index].rtt.measure_path(sample);
             self.overall_rtt.measure_path(sample);
         }
     }

@@ -91,7 +91,7 @@ impl Sessions {
     /// Whether frames to this peer go out in clear text.
     pub(crate) fn is_clear(&self, node: NodeId) -> bool {
         self.encryption() != Encryption::Required
-            && !self.index_of(node).is_ok_and(|at| self.can_encrypt(at))
+            && !self.index_of(node).is_ok_and(|index| self.can_encrypt(index))
     }
 
     /// Installs the keyring before the node first runs, and binds the sessions created at launch to
@@ -117,10 +117,10 @@ impl Sessions {
     }
 
     /// Starts or repeats a key exchange if it is due. Returns whether frames may be sent now.
-    pub(super) fn secure(&mut self, at: usize, now: Monotonic) -> bool {
+    pub(super) fn secure(&mut self, index: usize, now: Monotonic) -> bool {
         let is_on = |ring: &&mut Keyring| ring.security.encryption != Encryption::Off;
         let Some(ring) = self.keyring.as_deref_mut().filter(is_on) else { return true };
-        let entry = &mut self.peers[at];
+        let entry = &mut self.peers[index];
         if let Some(session) = &mut entry.newest
             && let Some(step) = session.poll_exchange(now, ring)
         {
@@ -150,16 +150,16 @@ impl Sessions {
             }
             _ => {}
         }
-        let at = self.index_of(datagram.sender.node).map_err(|_| Dropped::Session)?;
+        let index = self.index_of(datagram.sender.node).map_err(|_| Dropped::Session)?;
         let (entry, ring) =
-            (&mut self.peers[at], self.keyring.as_deref_mut().ok_or(Dropped::Session)?);
+            (&mut self.peers[index], self.keyring.as_deref_mut().ok_or(Dropped::Session)?);
         let could_encrypt = entry.can_encrypt();
         let Some(step) = step else {
             ring.dropped_clear += 1;
             let since = *entry.handshake_state().clear_since.get_or_insert(now);
             // Start a key exchange: a peer in transitional mode stops sending clear text once it
             // has the keys.
-            self.secure(at, now);
+            self.secure(index, now);
             let is_persistent = !could_encrypt && now.since(since) >= CLEAR_REPORTED_AFTER;
             return Err(Dropped::Clear { is_persistent });
         };
@@ -168,22 +168,22 @@ impl Sessions {
             self.steps.push(Unsent { to: entry.node, session: id, step });
         }
         datagram.frames.clear();
-        Ok(self.on_keys(at, now, could_encrypt).then_some(datagram))
+        Ok(self.on_keys(index, now, could_encrypt).then_some(datagram))
     }
 
     /// Releases the waiting frames if encryption with this peer has just become possible, and
     /// returns whether it has.
-    pub(super) fn on_keys(&mut self, at: usize, now: Monotonic, could_encrypt: bool) -> bool {
-        let is_new = !could_encrypt && self.peers[at].can_encrypt();
+    pub(super) fn on_keys(&mut self, index: usize, now: Monotonic, could_encrypt: bool) -> bool {
+        let is_new = !could_encrypt && self.peers[index].can_encrypt();
         if is_new {
-            self.peers[at].handshake_state().clear_since = None;
-            self.on_usable(at, now);
+            self.peers[index].handshake_state().clear_since = None;
+            self.on_usable(index, now);
         }
         is_new
     }
 
-    pub(super) fn can_encrypt(&self, at: usize) -> bool {
-        self.peers[at].can_encrypt()
+    pub(super) fn can_encrypt(&self, index: usize) -> bool {
+        self.peers[index].can_encrypt()
     }
 
     /// Appends the steps of key exchanges.
@@ -194,7 +194,7 @@ impl Sessions {
         counters: &mut Recorded,
     ) {
         for Unsent { to, session, step } in std::mem::take(&mut self.steps) {
-            let entry = self.index_of(to).ok().map(|at| &mut self.peers[at]);
+            let entry = self.index_of(to).ok().map(|index| &mut self.peers[index]);
             let Some(session) = entry.and_then(|entry| entry.session(session)) else { continue };
             let start = out.bytes.len();
             match step.encode() {
@@ -274,8 +274,8 @@ impl Sessions {
     /// the node encrypts.
     #[cfg(any(test, feature = "testing"))]
     pub(crate) fn forge(&mut self, config: &Config, to: NodeId, frames: &[u8]) -> Option<Vec<u8>> {
-        let (at, mut bytes) = (self.index_of(to).ok()?, Vec::new());
-        self.peers[at].newest.as_mut()?.seal_clear(config, &mut bytes, |it| it.extend(frames));
+        let (index, mut bytes) = (self.index_of(to).ok()?, Vec::new());
+        self.peers[index].newest.as_mut()?.seal_clear(config, &mut bytes, |it| it.extend(frames));
         Some(bytes)
     }
 }

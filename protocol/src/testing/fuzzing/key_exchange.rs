@@ -244,13 +244,13 @@ impl Pair {
 
 /// Corrupts `bytes` in about half of the calls.
 fn mutate(input: &mut Input<'_>, bytes: &mut Vec<u8>) {
-    let at = usize::from(input.byte()) % bytes.len().max(1);
+    let index = usize::from(input.byte()) % bytes.len().max(1);
     match input.below(10) {
         _ if bytes.is_empty() => {}
-        5 => bytes[at] ^= 1 << input.below(8),
-        6 => bytes[at] = input.byte(),
-        7 => bytes.truncate(at),
-        8 => bytes.insert(at, input.byte()),
+        5 => bytes[index] ^= 1 << input.below(8),
+        6 => bytes[index] = input.byte(),
+        7 => bytes.truncate(index),
+        8 => bytes.insert(index, input.byte()),
         // In a key exchange message, this is a low-order public key.
         9 => bytes.iter_mut().take(32).for_each(|byte| *byte = 0),
         _ => {}

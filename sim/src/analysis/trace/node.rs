@@ -181,7 +181,7 @@ impl Receipt {
         let first = info.paths.first();
         let path = first.map(|first| first.path.clone()).unwrap_or_default();
         // The path ends with this node, preceded by the sender.
-        let from = path.len().checked_sub(2).and_then(|at| path[at]);
+        let from = path.len().checked_sub(2).and_then(|index| path[index]);
         let hops_max = info.paths.iter().map(|path| path.hops).max().unwrap_or(0);
         Self {
             after_us: micros(info.received_at.since(sent_at)),

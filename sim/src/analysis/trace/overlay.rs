@@ -121,7 +121,8 @@ impl Overlay {
             |wanted: &[PeerState]| wanted.iter().any(|wanted| reported.contains(wanted));
         let (u, v) = ends;
         let indices = (self.place(u), self.place(v));
-        let is_member = |at: Option<usize>| at.is_none_or(|at| self.nodes[at].1.lives());
+        let is_member =
+            |index: Option<usize>| index.is_none_or(|index| self.nodes[index].1.lives());
         let both_members = is_member(indices.0) && is_member(indices.1);
         let used = both_members && any_reports(&[Joining, Alive, Suspected]);
         let state = match () {

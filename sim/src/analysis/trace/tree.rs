@@ -63,21 +63,21 @@ impl Tree {
         by_us[0] = 0.0;
         let mut passed_on = BTreeMap::new();
         // Reverse order visits children before their parents, so times propagate upwards.
-        for (at, branch) in self.branches.iter().enumerate().rev() {
+        for (index, branch) in self.branches.iter().enumerate().rev() {
             for child in &branch.children {
                 // After a truncated path, the real parent may be another node.
                 if self.branches[*child].hops == branch.hops + 1 {
                     from[*child] = Some(branch.node);
                 }
                 if branch.after_us.is_none() {
-                    by_us[at] = by_us[at].min(by_us[*child]);
+                    by_us[index] = by_us[index].min(by_us[*child]);
                 }
             }
         }
-        for (at, branch) in self.branches.iter().enumerate().rev() {
+        for (index, branch) in self.branches.iter().enumerate().rev() {
             if branch.after_us.is_none() {
-                let by_us = Some(by_us[at]);
-                let passed = PassedOn { by_us, from: from[at], hops: branch.hops };
+                let by_us = Some(by_us[index]);
+                let passed = PassedOn { by_us, from: from[index], hops: branch.hops };
                 passed_on.insert(branch.node, passed);
             }
         }
@@ -93,15 +93,15 @@ pub(super) fn intermediate_nodes<'a>(
     let mut nodes: BTreeMap<NodeId, PassedOn> = BTreeMap::new();
     for PathInfo { hops, path } in paths {
         let prefix_len = path.iter().take_while(|node| node.is_some()).count();
-        for (at, node) in path.iter().enumerate().take(path.len().saturating_sub(1)) {
+        for (index, node) in path.iter().enumerate().take(path.len().saturating_sub(1)) {
             let Some(node) = node else { continue };
             // After the truncation, only the distance from the end is known.
-            let to_end = u32::try_from(path.len() - 1 - at).unwrap_or(u32::MAX);
-            let hops = match u32::try_from(at) {
-                Ok(at_hops) if at < prefix_len => at_hops,
+            let to_end = u32::try_from(path.len() - 1 - index).unwrap_or(u32::MAX);
+            let hops = match u32::try_from(index) {
+                Ok(at_hops) if index < prefix_len => at_hops,
                 _ => hops.saturating_sub(to_end),
             };
-            let from = at.checked_sub(1).and_then(|before| path[before]);
+            let from = index.checked_sub(1).and_then(|before| path[before]);
             let passed = PassedOn { by_us: None, from, hops };
             let known = nodes.entry(*node).or_insert(passed);
             if hops < known.hops {
@@ -182,10 +182,11 @@ mod tests {
     }
 
     /// Renders a subtree as `1(2 3(4))`, with `?` after inferred nodes.
-    fn render(tree: &Tree, at: usize) -> String {
-        let branch = &tree.branches[at];
+    fn render(tree: &Tree, index: usize) -> String {
+        let branch = &tree.branches[index];
         let mark = if branch.after_us.is_none() { "?" } else { "" };
-        let children: Vec<String> = branch.children.iter().map(|at| render(tree, *at)).collect();
+        let children: Vec<String> =
+            branch.children.iter().map(|index| render(tree, *index)).collect();
         match children.as_slice() {
             [] => format!("{}{mark}", branch.node),
             children => format!("{}{mark}({})", branch.node, children.join(" ")),

@@ -238,17 +238,18 @@ fn append(text: &mut String, more: &str) -> Result<(), Limit> {
 
 /// Replaces each `\r` that is not part of `\r\n` with `\n`, except at the very end of the text.
 fn with_line_feeds(text: Cow<'_, str>) -> Result<Cow<'_, str>, Limit> {
-    let is_alone = |bytes: &[u8], at: usize| bytes.get(at + 1).is_some_and(|next| *next != b'\n');
-    if !text.match_indices('\r').any(|(at, _)| is_alone(text.as_bytes(), at)) {
+    let is_alone =
+        |bytes: &[u8], offset: usize| bytes.get(offset + 1).is_some_and(|next| *next != b'\n');
+    if !text.match_indices('\r').any(|(offset, _)| is_alone(text.as_bytes(), offset)) {
         return Ok(text);
     }
     if text.len() > STREAM_BYTES_MAX {
         return Err(Limit::StreamBytes);
     }
     let mut bytes = text.into_owned().into_bytes();
-    for at in 0..bytes.len() {
-        if bytes[at] == b'\r' && is_alone(&bytes, at) {
-            bytes[at] = b'\n';
+    for offset in 0..bytes.len() {
+        if bytes[offset] == b'\r' && is_alone(&bytes, offset) {
+            bytes[offset] = b'\n';
         }
     }
     Ok(String::from_utf8(bytes).expect("ASCII was replaced with ASCII").into())

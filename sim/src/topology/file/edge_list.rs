@@ -45,7 +45,9 @@ pub(super) fn read(
     let start = declared.map_or(0, |(_, start)| start);
     let separator = match options.separator.or(declared.map(|(separator, _)| separator)) {
         Some(separator) => separator,
-        None => separator::detect(text).map_err(|cause| ReadError::Ambiguous { at: 0, cause })?,
+        None => {
+            separator::detect(text).map_err(|cause| ReadError::Ambiguous { offset: 0, cause })?
+        }
     };
     let sample = Sample::take(Rows::new(text, start, separator))?;
     if sample.rows.is_empty() {
@@ -135,7 +137,7 @@ impl<'r> Reader<'r> {
         let [source, target] = ends.map(|column| row.cell(column));
         // Concatenated files repeat their header.
         if !is_number_like(source)
-            && ends.iter().all(|at| names.get(*at).is_some_and(|it| it == row.cell(*at)))
+            && ends.iter().all(|index| names.get(*index).is_some_and(|it| it == row.cell(*index)))
         {
             return Ok(());
         }
@@ -146,10 +148,10 @@ impl<'r> Reader<'r> {
         };
         if is_absent(source, target) || is_absent(target, source) {
             let what = format!("expected two nodes, found `{}`", excerpt(row.line));
-            return Err(ReadError::syntax(row.at, what));
+            return Err(ReadError::syntax(row.offset, what));
         }
         if [source, target].iter().any(|id| id.contains('\n') && id.contains(line::DELIMITERS)) {
-            return Err(ReadError::syntax(row.at, "a quote is not closed on its line"));
+            return Err(ReadError::syntax(row.offset, "a quote is not closed on its line"));
         }
         self.has_comments |= self.builder.links().len() > 0 && row.comments().next().is_some();
         let mut link = LinkAttributes::with_direction(self.banner.direction);
@@ -189,10 +191,10 @@ impl<'r> Reader<'r> {
                 self.builder.attribute(link, meaning, cell)
             }
             _ if line::has_attributes(cell) => self.on_attributes(cell, link),
-            _ if is_second_arrow => return Err(ReadError::syntax(row.at, "expected one link")),
+            _ if is_second_arrow => return Err(ReadError::syntax(row.offset, "expected one link")),
             _ if is_extra() => {
                 let cause = Ambiguity::ExtraColumns(excerpt(row.line));
-                return Err(ReadError::Ambiguous { at: row.at, cause });
+                return Err(ReadError::Ambiguous { offset: row.offset, cause });
             }
             _ if is_number_like(cell) && is_quantity(cell) => {
                 self.builder.unapplied(|| format!("column {}", self.layout.column(column)));
@@ -241,7 +243,7 @@ impl<'r> Reader<'r> {
         }
         if self.is_header_a_link() || self.is_first_link_a_header(first) {
             let cause = Ambiguity::Header(excerpt(first.line));
-            return Err(ReadError::Ambiguous { at: first.at, cause });
+            return Err(ReadError::Ambiguous { offset: first.offset, cause });
         }
         if self.is_first_link_a_count(first) {
             self.builder.warn(Warning::CountsRow(excerpt(first.line)));

@@ -136,14 +136,14 @@ impl From<ImportError> for Unread {
 /// An error inside a reader, which knows byte offsets but not line numbers.
 #[derive(Debug, PartialEq)]
 pub(super) enum ReadError {
-    Syntax { at: usize, what: String },
-    Ambiguous { at: usize, cause: Ambiguity },
+    Syntax { offset: usize, what: String },
+    Ambiguous { offset: usize, cause: Ambiguity },
     Other(ImportError),
 }
 
 impl ReadError {
-    pub(super) fn syntax(at: usize, what: impl Into<String>) -> Self {
-        Self::Syntax { at, what: what.into() }
+    pub(super) fn syntax(offset: usize, what: impl Into<String>) -> Self {
+        Self::Syntax { offset, what: what.into() }
     }
 
     pub(super) fn unsupported(what: impl Into<String>) -> Self {
@@ -152,10 +152,14 @@ impl ReadError {
 
     /// Converts to an [`ImportError`], replacing the byte offset with its line number in `text`.
     pub(super) fn locate(self, text: &str, format: FileFormat) -> ImportError {
-        let line = |at| line_at(text.as_bytes(), at);
+        let line = |offset| line_at(text.as_bytes(), offset);
         match self {
-            Self::Syntax { at, what } => ImportError::Syntax { format, line: line(at), what },
-            Self::Ambiguous { at, cause } => ImportError::Ambiguous { line: line(at), cause },
+            Self::Syntax { offset, what } => {
+                ImportError::Syntax { format, line: line(offset), what }
+            }
+            Self::Ambiguous { offset, cause } => {
+                ImportError::Ambiguous { line: line(offset), cause }
+            }
             Self::Other(error) => error,
         }
     }

@@ -56,7 +56,7 @@ fn read_nodes(parser: &mut Parser<'_>, builder: &mut Builder) -> Result<Directio
     let mut direction = Direction::Undirected;
     while let Some(entry) = parser.entry()? {
         if entry.is_list("node") {
-            read_node(parser, entry.at, builder)?;
+            read_node(parser, entry.offset, builder)?;
             continue;
         }
         match entry.value {
@@ -70,7 +70,11 @@ fn read_nodes(parser: &mut Parser<'_>, builder: &mut Builder) -> Result<Directio
     Ok(direction)
 }
 
-fn read_node(parser: &mut Parser<'_>, at: usize, builder: &mut Builder) -> Result<(), ReadError> {
+fn read_node(
+    parser: &mut Parser<'_>,
+    offset: usize,
+    builder: &mut Builder,
+) -> Result<(), ReadError> {
     let (mut id, mut label, mut name, mut is_group) = (None, None, None, false);
     let (mut up, mut down) = (None, None);
     while let Some(entry) = parser.entry()? {
@@ -87,7 +91,8 @@ fn read_node(parser: &mut Parser<'_>, at: usize, builder: &mut Builder) -> Resul
             Some(_) => builder.foreign_attribute("node", entry.key),
         }
     }
-    let node = builder.declare(id.ok_or_else(|| ReadError::syntax(at, "the node has no id"))?)?;
+    let node =
+        builder.declare(id.ok_or_else(|| ReadError::syntax(offset, "the node has no id"))?)?;
     builder.label(node, &without_entities(label.or(name).unwrap_or_default()));
     builder.host(node, up, down);
     if is_group {
@@ -119,7 +124,7 @@ fn read_edges(
                 }
             }
         }
-        let missing = |end| ReadError::syntax(edge.at, format!("the link has no {end}"));
+        let missing = |end| ReadError::syntax(edge.offset, format!("the link has no {end}"));
         let source = builder.node(source.ok_or_else(|| missing("source"))?)?;
         let target = builder.node(target.ok_or_else(|| missing("target"))?)?;
         builder.link((source, target), &link)?;
@@ -133,7 +138,7 @@ fn is_true(value: &str) -> bool {
 
 /// A key and its value.
 struct Entry<'a> {
-    at: usize,
+    offset: usize,
     key: &'a str,
     /// `None` if the value is a list. The parser is then positioned inside that list.
     value: Option<&'a str>,
@@ -161,18 +166,18 @@ struct Parser<'a> {
 impl<'a> Parser<'a> {
     /// Returns the next entry of the innermost open list, or leaves that list and returns `None`.
     fn entry(&mut self) -> Result<Option<Entry<'a>>, ReadError> {
-        let at = self.skip_blanks();
+        let offset = self.skip_blanks();
         let key = self.word();
-        match (key, self.text.as_bytes().get(at)) {
+        match (key, self.text.as_bytes().get(offset)) {
             ("", Some(b']')) if self.depth > 0 => {
                 self.position += 1;
                 self.depth -= 1;
                 Ok(None)
             }
             ("", None) if self.depth == 0 => Ok(None),
-            ("", None) => Err(ReadError::syntax(at, "unterminated list")),
-            ("", Some(_)) => Err(ReadError::syntax(at, "expected a key")),
-            _ => Ok(Some(Entry { at, key, value: self.value()? })),
+            ("", None) => Err(ReadError::syntax(offset, "unterminated list")),
+            ("", Some(_)) => Err(ReadError::syntax(offset, "expected a key")),
+            _ => Ok(Some(Entry { offset, key, value: self.value()? })),
         }
     }
 
@@ -186,8 +191,8 @@ impl<'a> Parser<'a> {
     }
 
     fn value(&mut self) -> Result<Option<&'a str>, ReadError> {
-        let at = self.skip_blanks();
-        match self.text.as_bytes().get(at) {
+        let offset = self.skip_blanks();
+        match self.text.as_bytes().get(offset) {
             Some(b'[') if self.depth == DEPTH_MAX => Err(Limit::Depth.into()),
             Some(b'[') => {
                 self.position += 1;
@@ -195,14 +200,14 @@ impl<'a> Parser<'a> {
                 Ok(None)
             }
             Some(b'"') => {
-                let (string, _) = self.text[at + 1..]
+                let (string, _) = self.text[offset + 1..]
                     .split_once('"')
-                    .ok_or_else(|| ReadError::syntax(at, "unterminated string"))?;
+                    .ok_or_else(|| ReadError::syntax(offset, "unterminated string"))?;
                 self.position += string.len() + 2;
                 Ok(Some(string))
             }
             _ => match self.word() {
-                "" => Err(ReadError::syntax(at, "expected a value")),
+                "" => Err(ReadError::syntax(offset, "expected a value")),
                 word => Ok(Some(word)),
             },
         }

@@ -49,11 +49,12 @@ fn scan<'a>(
     let Err(error) = (&mut events).deserialize(&mut deserializer) else {
         return deserializer.end().map_err(|_| not_node_link("JSON Lines"));
     };
-    let at = text.split_inclusive('\n').take(error.line().saturating_sub(1)).map(str::len).sum();
+    let offset =
+        text.split_inclusive('\n').take(error.line().saturating_sub(1)).map(str::len).sum();
     Err(match events.error {
-        Some(ReadError::Syntax { what, .. }) => ReadError::syntax(at, what),
+        Some(ReadError::Syntax { what, .. }) => ReadError::syntax(offset, what),
         Some(other) => other,
-        None => ReadError::syntax(at, error.to_string().split(" at line").next().unwrap_or("")),
+        None => ReadError::syntax(offset, error.to_string().split(" at line").next().unwrap_or("")),
     })
 }
 

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// A notice about something that was changed or ignored.
+/// A notice about something that was changed or ignored while reading a topology file.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Told {
     /// Self-loops were dropped.

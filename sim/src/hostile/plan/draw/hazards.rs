@@ -19,7 +19,7 @@ pub mod encryption;
 mod handover;
 pub(in crate::hostile) mod hosts;
 
-/// One hazard.
+/// An optional kind of fault or setting that a scenario may include.
 #[derive(Clone, Copy, Debug)]
 pub struct Hazard {
     /// The name that selects it.

@@ -134,7 +134,7 @@ impl<'a> Lexer<'a> {
             self.position = self.text.len() - rest.len();
             let length = match rest.as_bytes() {
                 [b'#', ..] | [b'/', b'/', ..] => rest.find('\n'),
-                [b'/', b'*', ..] => rest[2..].find("*/").map(|at| at + 4),
+                [b'/', b'*', ..] => rest[2..].find("*/").map(|offset| offset + 4),
                 _ => return,
             };
             self.position += length.unwrap_or(rest.len());

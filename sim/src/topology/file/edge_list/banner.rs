@@ -16,7 +16,7 @@ pub(super) struct Banner {
 impl Banner {
     /// Reads the comments above a row.
     pub(super) fn on_comments(&mut self, row: &Row<'_>) {
-        let is_first_row = row.at == row.above.len();
+        let is_first_row = row.offset == row.above.len();
         for (index, comment) in row.comments().enumerate() {
             let mut words = comment.split_whitespace();
             let first_word = words.next().unwrap_or_default();

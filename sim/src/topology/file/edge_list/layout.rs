@@ -39,7 +39,8 @@ impl Layout {
         options: &ImportOptions,
     ) -> Result<Self, ReadError> {
         let rows = &sample.rows[..];
-        let ambiguous = |row: usize, cause| ReadError::Ambiguous { at: rows[row].at, cause };
+        let ambiguous =
+            |row: usize, cause| ReadError::Ambiguous { offset: rows[row].offset, cause };
         let (titles, header) = preamble(rows, separator, options);
         let skipped = titles + usize::from(header.is_some());
         let body = &rows[skipped..];
@@ -104,17 +105,17 @@ fn preamble<'r, 'a>(
 ) -> (usize, Option<&'r Row<'a>>) {
     let candidates = rows.len().min(PREAMBLE_ROWS_MAX + 1);
     // Prefer a header with requested or well-known names. All rows above it are titles.
-    let is_header = |at: &usize| {
-        is_named_header(&rows[*at], &rows[at + 1..], separator, options)
-            && !rows[..*at].iter().any(|title| resembles_link(title, &rows[at + 1..]))
+    let is_header = |index: &usize| {
+        is_named_header(&rows[*index], &rows[index + 1..], separator, options)
+            && !rows[..*index].iter().any(|title| resembles_link(title, &rows[index + 1..]))
     };
     let named = (0..candidates).rev().find(is_header).filter(|_| options.header != Some(false));
-    if let Some(at) = named {
-        return (at, Some(&rows[at]));
+    if let Some(index) = named {
+        return (index, Some(&rows[index]));
     }
     // Otherwise skip the leading rows that are not links. The last of them may be the header.
-    let is_preamble = |at: &usize| {
-        let (row, below) = (&rows[*at], &rows[at + 1..]);
+    let is_preamble = |index: &usize| {
+        let (row, below) = (&rows[*index], &rows[index + 1..]);
         row.filled().count() < 2 && !resembles_link(row, below)
             || options.header != Some(false) && is_heading(row, below)
     };

@@ -42,23 +42,23 @@ pub(super) fn split_tail(line: &str) -> (&str, Option<&str>) {
     let (mut is_quoted, mut cells, mut previous) = (false, 0, ' ');
     let trimmed = line.trim_end().trim_end_matches(';');
     let last_equals = line.rfind('=');
-    for (at, c) in line.char_indices() {
+    for (offset, c) in line.char_indices() {
         if !is_quoted && is_any_separator(previous) && !is_any_separator(c) {
-            let rest = &line[at + c.len_utf8()..];
+            let rest = &line[offset + c.len_utf8()..];
             let is_attributes = match c {
                 '{' => rest.starts_with(['\'', '"', '}']),
-                '[' => trimmed.ends_with(']') && last_equals > Some(at),
+                '[' => trimmed.ends_with(']') && last_equals > Some(offset),
                 _ => false,
             };
             if cells >= 2 && is_attributes {
-                return (&line[..at - previous.len_utf8()], Some(&line[at..]));
+                return (&line[..offset - previous.len_utf8()], Some(&line[offset..]));
             }
             // A `#` before a number, as in `Room # 5`, is part of a name.
             let is_comment = c == '#'
                 && previous.is_whitespace()
                 && rest.strip_prefix(' ').is_some_and(|it| !it.starts_with(char::is_numeric));
             if cells >= 2 && is_comment {
-                return (line[..at].trim_end(), None);
+                return (line[..offset].trim_end(), None);
             }
             cells += 1;
         }
@@ -85,7 +85,9 @@ pub(super) fn words(line: &str, is_separator: fn(char) -> bool) -> impl Iterator
             |from: usize| rest[from..].find(is_separator).map_or(rest.len(), |it| from + it);
         let mut end = word_end(0);
         let opening = rest[..end].find('"').or(rest.starts_with('(').then_some(0));
-        if let Some(opening) = opening.filter(|at| may_group && (*at == 0 || word_count > 2)) {
+        if let Some(opening) =
+            opening.filter(|offset| may_group && (*offset == 0 || word_count > 2))
+        {
             let closing = if rest[opening..].starts_with('"') { '"' } else { ')' };
             let length = rest[opening + 1..].find(closing);
             may_group = length.is_some();
@@ -129,10 +131,10 @@ pub(super) fn split_at_arrow(line: &str) -> Option<[&str; 3]> {
     let unspaced = || {
         let arrows = ARROWS.iter().filter(|arrow| **arrow != "-");
         let found = arrows.filter_map(|arrow| Some((line.find(arrow)?, *arrow)));
-        found.min_by_key(|(at, _)| *at).filter(|_| !line.contains(char::is_whitespace))
+        found.min_by_key(|(offset, _)| *offset).filter(|_| !line.contains(char::is_whitespace))
     };
-    let (at, arrow) = spaced(false).or_else(|| spaced(true)).or_else(unspaced)?;
-    Some([line[..at].trim(), arrow, line[at + arrow.len()..].trim()])
+    let (offset, arrow) = spaced(false).or_else(|| spaced(true)).or_else(unspaced)?;
+    Some([line[..offset].trim(), arrow, line[offset + arrow.len()..].trim()])
 }
 
 /// Whether a cell is a decimal number, with a point or a comma.

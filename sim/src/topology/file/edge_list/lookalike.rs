@@ -56,7 +56,7 @@ pub(super) fn is_matrix(rows: &[Row<'_>], labels: usize, is_complete: bool) -> b
     let entry = |row: usize, column: usize| value(rows[row].cell(labels + column));
     let size = rows.len().min(width);
     let is_binary = entries().all(|cell| matches!(value(cell), Some(0.0 | 1.0)));
-    let has_zero_diagonal = (0..size).all(|at| entry(at, at) == Some(0.0));
+    let has_zero_diagonal = (0..size).all(|index| entry(index, index) == Some(0.0));
     let is_symmetric = || (0..size).all(|a| (0..a).all(|b| entry(a, b) == entry(b, a)));
     let is_square = if is_complete { rows.len() == width } else { width >= MATRIX_WIDTH };
     is_binary && labels == 0 || is_square && (has_zero_diagonal || width > 3 && is_symmetric())
@@ -95,10 +95,10 @@ fn is_lgl(rows: &[Row<'_>]) -> bool {
 
 /// TGF lists the nodes with their labels, then a line with just `#`, then the links.
 fn is_tgf(rows: &[Row<'_>]) -> bool {
-    let Some(at) = rows.iter().skip(1).position(|row| row.above.trim() == "#") else {
+    let Some(index) = rows.iter().skip(1).position(|row| row.above.trim() == "#") else {
         return false;
     };
-    let (nodes, links) = rows.split_at(at + 1);
+    let (nodes, links) = rows.split_at(index + 1);
     let ids = values(nodes, 0);
     let is_link = |row: &Row<'_>| ids.contains(row.cell(0)) && ids.contains(row.cell(1));
     ids.len() == nodes.len() && links.iter().all(is_link) && !nodes.iter().all(is_link)

@@ -82,7 +82,7 @@ pub(super) fn ends<'n>(names: impl Iterator<Item = &'n str>) -> Option<[usize; 2
     let qualified = |[source, target]: &[&str; 2]| {
         let ends = [find(&[source])?, find(&[target])?];
         let affixes = [(ends[0], source), (ends[1], target)]
-            .map(|(at, it)| normalised[at].replacen(it, "", 1));
+            .map(|(index, it)| normalised[index].replacen(it, "", 1));
         (!affixes[0].is_empty() && affixes[0] == affixes[1]).then_some(ends)
     };
     let weak = |pair @ [source, target]: &[&str; 2]| {

@@ -13,7 +13,7 @@ use crate::topology::file::options::Separator;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Row<'a> {
     /// The offset of the row in the file.
-    pub(super) at: usize,
+    pub(super) offset: usize,
     /// The row's first line. A quoted CSV cell may continue on further lines.
     pub(super) line: &'a str,
     /// The comments and empty lines between the previous row and this one.
@@ -88,7 +88,7 @@ impl<'a> Rows<'a> {
         let line = loop {
             let rest = self.text[self.position..].trim_start_matches(['\r', '\n']);
             let (line, after) = first_line(rest);
-            row.at = self.text.len() - rest.len();
+            row.offset = self.text.len() - rest.len();
             self.position = self.text.len() - after.len();
             if rest.is_empty() || has_content(line) {
                 break line;
@@ -99,7 +99,7 @@ impl<'a> Rows<'a> {
         }
         let head;
         (head, row.tail) = split_tail(line);
-        (row.line, row.above) = (line, &self.text[start..row.at]);
+        (row.line, row.above) = (line, &self.text[start..row.offset]);
         row.text.clear();
         row.cells.clear();
         match self.separator {
@@ -122,7 +122,7 @@ impl<'a> Rows<'a> {
         let mut line = head.trim_start_matches(' ');
         while !(self.feed(line, &mut filled)? || self.feed("\n", &mut filled)?) {
             if self.position == self.text.len() {
-                return Err(ReadError::syntax(row.at, "unterminated quote"));
+                return Err(ReadError::syntax(row.offset, "unterminated quote"));
             }
             let after;
             (line, after) = first_line(&self.text[self.position..]);

@@ -34,7 +34,9 @@ pub(super) fn detect(text: &str) -> Result<Separator, Ambiguity> {
         })
     };
     let first_arrow = lines.iter().take(PREAMBLE_ROWS_MAX).position(is_arrow_row);
-    if first_arrow.is_some_and(|at| 2 * at <= lines.len() && lines[at..].iter().all(is_arrow_row)) {
+    if first_arrow
+        .is_some_and(|index| 2 * index <= lines.len() && lines[index..].iter().all(is_arrow_row))
+    {
         return Ok(Separator::Arrow);
     }
     let spaces = Split::new(&lines, Separator::Space);
@@ -201,7 +203,7 @@ fn masked_lines(mut text: &str) -> Vec<String> {
 fn mask(line: &str) -> (String, bool) {
     let last_parenthesis = line.rfind(')');
     let (mut closing, mut previous) = (None, ' ');
-    let masked = line.char_indices().map(|(at, c)| {
+    let masked = line.char_indices().map(|(offset, c)| {
         let starts_cell = is_any_separator(previous) || previous == '"' || previous == '=';
         previous = c;
         match c {
@@ -209,7 +211,7 @@ fn mask(line: &str) -> (String, bool) {
             _ if closing.is_some() && (is_any_separator(c) || "-<>".contains(c)) => return '_',
             _ if closing.is_some() || !starts_cell => {}
             '"' => closing = Some('"'),
-            '(' if last_parenthesis > Some(at) => closing = Some(')'),
+            '(' if last_parenthesis > Some(offset) => closing = Some(')'),
             _ => {}
         }
         c

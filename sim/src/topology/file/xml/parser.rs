@@ -13,7 +13,7 @@ use crate::topology::file::limits::{DEPTH_MAX, Limit};
 
 /// The start tag of an element.
 pub(super) struct Element<'a> {
-    at: usize,
+    offset: usize,
     tag: BytesStart<'a>,
 }
 
@@ -31,7 +31,8 @@ impl Element<'_> {
     }
 
     pub(super) fn required(&self, name: &str) -> Result<Cow<'_, str>, ReadError> {
-        let missing = || ReadError::syntax(self.at, format!("the {} has no {name}", self.name()));
+        let missing =
+            || ReadError::syntax(self.offset, format!("the {} has no {name}", self.name()));
         self.attribute(name)?.ok_or_else(missing)
     }
 
@@ -43,16 +44,16 @@ impl Element<'_> {
         // Disable the check for duplicate attributes, which would be repeated at every lookup.
         attributes.with_checks(false);
         attributes.map(|attribute| {
-            let attribute = attribute.map_err(|error| invalid(self.at, &error))?;
+            let attribute = attribute.map_err(|error| invalid(self.offset, &error))?;
             let value = attribute.normalized_value(XmlVersion::Implicit1_0);
-            Ok((attribute.key.into_inner(), value.map_err(|error| invalid(self.at, &error))?))
+            Ok((attribute.key.into_inner(), value.map_err(|error| invalid(self.offset, &error))?))
         })
     }
 }
 
-fn invalid(at: usize, error: &dyn std::error::Error) -> ReadError {
+fn invalid(offset: usize, error: &dyn std::error::Error) -> ReadError {
     // The message may quote a name of any length.
-    ReadError::syntax(at, error.to_string().chars().take(200).collect::<String>())
+    ReadError::syntax(offset, error.to_string().chars().take(200).collect::<String>())
 }
 
 pub(super) struct Parser<'a> {
@@ -102,7 +103,7 @@ impl<'a> Parser<'a> {
 
     fn next(&mut self, mut text: Option<&mut String>) -> Result<Option<Element<'a>>, ReadError> {
         loop {
-            let at = self.reader.buffer_position() as usize;
+            let offset = self.reader.buffer_position() as usize;
             let event = self.reader.read_event();
             let event =
                 event.map_err(|error| invalid(self.reader.error_position() as usize, &error))?;
@@ -110,19 +111,20 @@ impl<'a> Parser<'a> {
                 (Event::Start(_), _) if self.depth == DEPTH_MAX => return Err(Limit::Depth.into()),
                 (Event::Start(tag), _) => {
                     self.depth += 1;
-                    return Ok(Some(Element { at, tag }));
+                    return Ok(Some(Element { offset, tag }));
                 }
                 (Event::End(_), _) => {
                     self.depth = self.depth.saturating_sub(1);
                     return Ok(None);
                 }
                 (Event::Eof, _) if self.depth == 0 => return Ok(None),
-                (Event::Eof, _) => return Err(ReadError::syntax(at, "unterminated element")),
+                (Event::Eof, _) => return Err(ReadError::syntax(offset, "unterminated element")),
                 (Event::Text(part), Some(text)) => text.push_str(&part),
                 (Event::CData(part), Some(text)) => text.push_str(&part),
                 (Event::GeneralRef(name), text) => {
                     let what = || format!("unsupported entity `&{};`", excerpt(&name));
-                    let character = entity(&name).ok_or_else(|| ReadError::syntax(at, what()))?;
+                    let character =
+                        entity(&name).ok_or_else(|| ReadError::syntax(offset, what()))?;
                     text.iter_mut().for_each(|text| text.push(character));
                 }
                 _ => {}

@@ -15,14 +15,14 @@ fn topic(builder: &mut PlanBuilder) -> Topic {
 
 /// Draws filters, stalls and lost cursors. None of these changes what the nodes do.
 pub(super) fn draw_subscribers(builder: &mut PlanBuilder) {
-    for at in 0..builder.applications.len() {
+    for index in 0..builder.applications.len() {
         let filter = builder.rng.random_bool(0.3).then(|| topic(builder));
         let stalled = if builder.rng.random_bool(0.3) {
             builder.time()..builder.time()
         } else {
             <_>::default()
         };
-        let application = &mut builder.applications[at];
+        let application = &mut builder.applications[index];
         (application.filter, application.stalled) = (filter, stalled);
         application.forgets_cursor = builder.rng.random_bool(0.2);
     }
@@ -31,11 +31,11 @@ pub(super) fn draw_subscribers(builder: &mut PlanBuilder) {
 /// Draws topics, durable nodes, confirmed sends, hand-overs, the gap timeout and retention by age.
 pub(super) fn draw(builder: &mut PlanBuilder) {
     let durable = [0.0, 0.5, 1.0][builder.below(3)];
-    for at in 0..builder.applications.len() {
+    for index in 0..builder.applications.len() {
         let sends_on = topic(builder);
         let save_interval = Duration::from_millis([0, 20, 2_000][builder.below(3)]);
         let (replicas, hand_over_ms) = (builder.below(4), [0, 300, 2_000][builder.below(3)]);
-        let application = &mut builder.applications[at];
+        let application = &mut builder.applications[index];
         application.sends_on = sends_on;
         application.save_interval = builder.rng.random_bool(durable).then_some(save_interval);
         (application.replicas, application.hand_over_timeout) =
@@ -68,8 +68,8 @@ pub(super) fn draw_short_lived(builder: &mut PlanBuilder) {
 
 /// Some applications subscribe late, and only to what is sent from then on.
 pub(super) fn draw_late_subscribers(builder: &mut PlanBuilder) {
-    for at in 0..builder.applications.len() {
-        builder.applications[at].subscribes_at =
+    for index in 0..builder.applications.len() {
+        builder.applications[index].subscribes_at =
             builder.rng.random_bool(0.3).then(|| builder.time());
     }
 }
