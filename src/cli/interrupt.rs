@@ -118,3 +118,45 @@ pub(crate) fn notices(name: &str, mut wait: impl FnMut() -> bool + Send + 'stati
         Err(_) => never(),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::io::{Read, Write};
+    use std::os::fd::OwnedFd;
+    use std::os::unix::net::UnixStream;
+    use std::process::{Command, Stdio};
+
+    use rustix::process::{getpid, kill_process};
+
+    use super::*;
+
+    /// The watchdog ends its process, so the test runs itself as a child with this variable set.
+    const IS_CHILD: &str = "GOSSIP_TEST_STUCK";
+
+    #[test]
+    fn watchdog_ends_a_stuck_process() {
+        if std::env::var_os(IS_CHILD).is_some() {
+            let _interrupt = watch_with_timeout(Duration::from_millis(20)).unwrap();
+            kill_process(getpid(), rustix::process::Signal::TERM).unwrap();
+            // Without the watchdog, the child passes after this time and exits with 0.
+            let _ = never::<()>().recv_timeout(Duration::from_secs(60));
+            return;
+        }
+        for is_stderr_blocked in [false, true] {
+            let (mut reader, mut writer) = UnixStream::pair().unwrap();
+            writer.set_nonblocking(true).unwrap();
+            while is_stderr_blocked && writer.write(&[0; 1024]).is_ok() {}
+            writer.set_nonblocking(false).unwrap();
+            let status = Command::new(std::env::current_exe().unwrap())
+                .arg("tests::watchdog_ends_a_stuck_process")
+                .env(IS_CHILD, "1")
+                .stdout(Stdio::null())
+                .stderr(OwnedFd::from(writer))
+                .status();
+            assert_eq!(status.unwrap().code(), Some(1), "blocked: {is_stderr_blocked}");
+            let mut stderr = String::new();
+            reader.read_to_string(&mut stderr).unwrap();
+            assert_eq!(stderr.contains("error: "), !is_stderr_blocked);
+        }
+    }
+}
