@@ -18,6 +18,11 @@ use crate::control::StorageFailure;
 /// After this wait, one message is accepted even if the window is closed, so that a nearly stalled
 /// network is slow rather than failing. See [`WaitPolicy`] for the exceptions.
 pub(crate) const ADMISSION_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long accepted messages wait for the disk. Their sender then gets an error with their ids.
+pub(crate) const SAVE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a sender waits for the loop's reply: both timeouts above, and a margin.
+pub(crate) const SEND_TIMEOUT: Duration =
+    Duration::from_secs(ADMISSION_TIMEOUT.as_secs() + SAVE_TIMEOUT.as_secs() + 1);
 /// The most messages taken from one request; the client resends the rest. This bounds the queue and
 /// keeps the reply within one frame.
 pub(crate) const TEXTS_MAX: usize = 16_384;

@@ -9,7 +9,7 @@ use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
 use gossip_protocol::{Node, Query, Survey};
 use rustix::net::{SendFlags, sendto};
 
-use super::admission::{Admitted, Texts};
+use super::admission::{Admitted, SEND_TIMEOUT, Texts};
 use super::{Runtime, clock};
 use crate::addresses::canonical;
 use crate::control::Unanswered;
@@ -176,7 +176,7 @@ impl CommandQueue {
         let answer = self.request(|runtime, reply| {
             runtime.admission.put(clock::monotonic(), texts, reply, &runtime.node);
         })?;
-        self.wait(&answer, ANSWER_TIMEOUT)
+        self.wait(&answer, SEND_TIMEOUT)
     }
 
     /// Starts a survey. The reply is `None` if the node is busy.

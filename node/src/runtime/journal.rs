@@ -18,7 +18,7 @@ use std::time::Duration;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
 use gossip_protocol::{Monotonic, Node, PeerState};
 
-use super::admission::{Admission, Admitted};
+use super::admission::{Admission, Admitted, SAVE_TIMEOUT};
 use super::command_queue::CommandQueue;
 use super::{Runtime, clock};
 use crate::control::StorageFailure;
@@ -40,9 +40,6 @@ const BATCH_MESSAGES: usize = 16_384;
 const BATCH_BYTES: usize = 4 << 20;
 /// A transaction is stalled after this time.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(8);
-/// A transaction is also stalled once a sender has waited this long, so that the sender learns the
-/// ids of its messages before its own timeout.
-const REPLY_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long a stopping node may take to save its backlog and close the database.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -78,7 +75,7 @@ pub(super) struct Journal {
 struct Reply {
     /// The index that `saved` must reach.
     end: u64,
-    /// When the sender has waited for [`REPLY_TIMEOUT`].
+    /// When the sender has waited for [`SAVE_TIMEOUT`].
     until: Monotonic,
     sender: Sender<Admitted>,
     admitted: Admitted,
@@ -162,7 +159,8 @@ impl Journal {
 
     /// Fails the waiting senders, because the node's store was replaced.
     pub(super) fn on_node_replaced(&mut self, node: &mut Node) {
-        self.fail_replies("the node had to change its number before the message was saved");
+        let reason = "the node had to change its number before the message was saved";
+        self.fail_replies(self.replies.len(), reason);
         node.report_storage(self.error.clone().map_or(Ok(()), Err));
     }
 
@@ -172,7 +170,7 @@ impl Journal {
             admitted.as_ref().is_ok_and(|(ids, _)| !ids.is_empty())
         };
         let (end, done) = (node.stored().end, admission.done.extract_if(.., has_ids));
-        let until = now + REPLY_TIMEOUT;
+        let until = now + SAVE_TIMEOUT;
         self.replies.extend(done.map(|(sender, admitted)| Reply { end, until, sender, admitted }));
         if self.writing.is_some() {
             match self.results.try_recv() {
@@ -185,7 +183,7 @@ impl Journal {
             node.report_storage(self.error.clone().map_or(Ok(()), Err));
             admission.storage_error.clone_from(&self.error);
         }
-        self.send_replies();
+        self.send_replies(now);
         if self.identity_checked_at + SLOW_INTERVAL <= now {
             self.identity_checked_at = now;
             self.update_identity(node);
@@ -201,14 +199,18 @@ impl Journal {
     /// Returns when to call [`Journal::serve`] at the latest.
     pub(super) fn deadline(&self, node: &Node) -> Option<Monotonic> {
         match self.writing {
-            Some(_) => self.error.is_none().then(|| self.stalls_at()),
+            Some(_) => self.error.is_none().then(|| self.or_next_reply(self.stalls_at())),
             None => self.next_write(node),
         }
     }
 
     /// Returns when the transaction in progress counts as stalled.
     fn stalls_at(&self) -> Monotonic {
-        let until = self.written_at + WRITE_TIMEOUT;
+        self.written_at + WRITE_TIMEOUT
+    }
+
+    /// Returns `until`, or the deadline of a waiting sender if that is earlier.
+    fn or_next_reply(&self, until: Monotonic) -> Monotonic {
         self.replies.front().map_or(until, |reply| reply.until.min(until))
     }
 
@@ -295,19 +297,23 @@ impl Journal {
         self.error = error;
     }
 
-    fn send_replies(&mut self) {
+    fn send_replies(&mut self, now: Monotonic) {
         let count = self.replies.partition_point(|reply| reply.end <= self.saved.end);
         for reply in self.replies.drain(..count) {
             // The client may have hung up.
             let _ = reply.sender.try_send(reply.admitted);
         }
-        if let Some(reason) = self.error.clone().filter(|_| !self.replies.is_empty()) {
-            self.fail_replies(&reason);
+        // A sender may wait for several transactions, so its timeout is no sign of a stall.
+        let count = self.replies.partition_point(|it| self.error.is_some() || it.until <= now);
+        if count > 0 {
+            let slow = || format!("data directory {} is too slow", self.path.display());
+            self.fail_replies(count, &self.error.clone().unwrap_or_else(slow));
         }
     }
 
-    fn fail_replies(&mut self, reason: &str) {
-        for Reply { sender, admitted, .. } in self.replies.drain(..) {
+    /// Fails the `count` senders that have waited longest.
+    fn fail_replies(&mut self, count: usize, reason: &str) {
+        for Reply { sender, admitted, .. } in self.replies.drain(..count) {
             let failed = admitted.and_then(|(ids, _)| Err(StorageFailure::new(reason.into(), ids)));
             let _ = sender.try_send(failed);
         }
@@ -346,20 +352,19 @@ impl Journal {
     /// Waits for the transaction in progress, if there is one. Returns `false` if it has not
     /// finished by `until` or within [`WRITE_TIMEOUT`].
     fn await_write(&mut self, until: Monotonic) -> bool {
-        let until = until.min(self.written_at + WRITE_TIMEOUT);
+        let until = until.min(self.stalls_at());
         while self.writing.is_some() {
-            // A sender's earlier deadline fails the waiting senders, but the write may still finish.
-            let due = until.min(self.stalls_at());
+            let due = self.or_next_reply(until);
             match self.results.recv_timeout(due.since(clock::monotonic())) {
                 Ok(result) => self.on_written(result.map_err(|error| describe(&error))),
-                Err(_) => self.on_stalled(),
+                Err(_) if due < until => self.send_replies(due),
+                Err(_) => {
+                    self.on_stalled();
+                    break;
+                }
             }
-            if due == until {
-                break;
-            }
-            self.send_replies();
         }
-        self.send_replies();
+        self.send_replies(clock::monotonic());
         self.writing.is_none()
     }
 }

@@ -20,13 +20,13 @@ use super::{
 use crate::control::client::{Client, Error, Subscription, failed};
 use crate::control::fields::Fields;
 use crate::control::{self, Request, Response, StorageFailure, Token, cluster, frame};
+use crate::runtime::admission::SEND_TIMEOUT;
 use crate::runtime::clock;
 
 /// The shortest timeout for a step of a transfer. The node responds at least every two seconds.
 const STEP_TIMEOUT_MIN: Duration = Duration::from_secs(5);
-/// The shortest timeout for a send. The node waits up to two seconds for the send window, and then
-/// up to four for its disk.
-const SEND_TIMEOUT_MIN: Duration = Duration::from_secs(8);
+/// The shortest timeout for a send, which outlasts the node's wait for the send window and its disk.
+const SEND_TIMEOUT_MIN: Duration = Duration::from_secs(SEND_TIMEOUT.as_secs() + 1);
 /// How long a download is retried. Within this time the node disconnects any client that has
 /// stalled in a download, which frees its permit.
 const DOWNLOAD_WAIT_MAX: Duration = Duration::from_secs(30);

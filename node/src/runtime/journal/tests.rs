@@ -46,10 +46,33 @@ impl Fixture {
         self.serve();
     }
 
-    fn serve_after_write(&mut self) {
+    fn await_result(&self) {
         let mut select = crossbeam_channel::Select::new();
         select.recv(&self.journal.results);
         select.ready_timeout(Duration::from_secs(60)).unwrap();
+    }
+
+    fn serve_after_write(&mut self) {
+        self.await_result();
+        self.serve();
+    }
+
+    /// Sends a message just after a commit has begun, and lets that one take `time`. The message's
+    /// own commit has then begun, and hangs until the returned sender is dropped.
+    fn behind_a_commit(time: Duration) -> (Self, Receiver<Admitted>, Sender<()>) {
+        let (mut fixture, hang) = Self::hanging();
+        let (first, second) = (fixture.send(&["apple"]), fixture.send(&["pear"]));
+        fixture.serve_after(time);
+        drop(hang);
+        fixture.await_result();
+        let hang = fixture.disk.hang();
+        fixture.serve();
+        assert!(first.try_recv().unwrap().is_ok());
+        (fixture, second, hang)
+    }
+
+    fn serve_after(&mut self, time: Duration) {
+        self.now.monotonic = self.now.monotonic + time;
         self.serve();
     }
 
@@ -72,7 +95,7 @@ fn stall_names_relayed_messages_and_refuses_new_ones() {
     let waiting = fixture.send(&["apple", "pear"]);
     assert!(waiting.is_empty() && !fixture.is_failing());
     fixture.serve_at_deadline();
-    assert_eq!(fixture.now.monotonic, Monotonic(0) + REPLY_TIMEOUT);
+    assert_eq!(fixture.now.monotonic, Monotonic(0) + WRITE_TIMEOUT);
     let failure = waiting.try_recv().unwrap().unwrap_err();
     assert_eq!(failure.ids, [1, 2].map(|sequence| MessageId::new(1, 1, sequence)));
     assert!(failure.was_relayed && failure.to_string().contains("1.1 to 1.2"), "{failure}");
@@ -90,6 +113,32 @@ fn stall_names_relayed_messages_and_refuses_new_ones() {
     fixture.serve_after_write();
     assert!(saved.try_recv().unwrap().is_ok());
     assert_eq!(fixture.journal.saved, 0..3);
+}
+
+#[test]
+fn slow_commits_fail_nothing() {
+    let commit = Duration::from_millis(4_900);
+    let (mut fixture, waiting, hang) = Fixture::behind_a_commit(commit);
+    fixture.serve_after(commit);
+    assert!(waiting.is_empty() && !fixture.is_failing());
+    drop(hang);
+    fixture.serve_after_write();
+    assert!(waiting.try_recv().unwrap().is_ok());
+}
+
+#[test]
+fn timeout_fails_only_its_sender() {
+    let (mut fixture, waiting, hang) = Fixture::behind_a_commit(Duration::from_secs(7));
+    let later = fixture.send(&["plum"]);
+    fixture.serve_at_deadline();
+    assert_eq!(fixture.now.monotonic, Monotonic(0) + SAVE_TIMEOUT);
+    assert_eq!(waiting.try_recv().unwrap().unwrap_err().ids, [MessageId::new(1, 1, 2)]);
+    assert!(later.is_empty() && !fixture.is_failing());
+    drop(hang);
+    while later.is_empty() {
+        fixture.serve_after_write();
+    }
+    assert!(later.try_recv().unwrap().is_ok());
 }
 
 #[test]
