@@ -1,8 +1,12 @@
 //! The message selector and the coverage check of `trace-message` and `wait-message`.
 
+use gossip_sim::analysis::trace::Has;
+
+use super::render::cluster::members_text;
 use super::render::percent;
 use super::render::trace::{covered, lacking_line};
 use super::{Error, cluster_view};
+use crate::network::cluster::Member;
 use crate::network::trace::{Gathered, Selector};
 
 pub(crate) fn selector(text: &str) -> Result<Selector, String> {
@@ -25,14 +29,21 @@ pub(crate) fn check_coverage(gathered: &Gathered, expected: f64) -> Result<(), E
         let why = "some nodes have neighbours that are not recorded on this host";
         return Err(Error::failed(what, why, "`gossip list-members` lists them"));
     }
-    // Nodes in an unknown state count as lacking the message.
-    let least = coverage.have as f64 / (coverage.nodes + coverage.unknown) as f64;
-    if least >= expected {
+    // Nodes in an unknown state count as lacking the message. So do dead members, even if the path
+    // of a copy shows that they had it.
+    let had_it = |member: &&Member| trace.node(member.node).is_some_and(|it| it.has == Has::Yes);
+    let dead_holders = || cluster.unanswered().filter(had_it);
+    let have = coverage.have - dead_holders().count() as u64;
+    let nodes = coverage.nodes + coverage.unknown;
+    if have as f64 / nodes as f64 >= expected {
         return Ok(());
     }
+    let lacking = (coverage.have < nodes).then(|| format!("; {}", lacking_line(trace)));
+    let dead = members_text(dead_holders()).map(|it| format!("; dead, so not counted: {it}"));
+    let reasons: String = lacking.into_iter().chain(dead).collect();
     Err(Error::failed(
         format!("message {id} has not reached {} of the nodes", percent(expected)),
-        format!("{} have it; {}", covered(coverage), lacking_line(trace)),
+        format!("{} have it{reasons}", covered(coverage)),
         format!(
             "`gossip trace-message {id}` shows how it spread; `gossip list-faults` shows faults \
              that may delay it"

@@ -214,15 +214,7 @@ impl Tracer<'_> {
         if omitted > 0 {
             raise_floor(&mut trace.figures.bytes, copy_bytes, omitted);
         }
-        if !cluster.is_complete() {
-            let (coverage, times) = (trace.figures.coverage, trace.figures.time_to_us);
-            trace = trace.of_partial_view();
-            // The cost stays unknown: a member that was declared dead may have sent any number of
-            // copies behind a partition.
-            if cluster.lists_all_members() {
-                (trace.figures.coverage, trace.figures.time_to_us) = (coverage, times);
-            }
-        }
+        let trace = cluster.without_unknowns(trace);
         // Remote nodes each have their own configuration.
         let trace = match cluster.remote().next() {
             Some(_) => trace.spread_by(None),

@@ -49,7 +49,10 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         id = Selector::Id(gathered.trace.id);
         check_coverage(&gathered, args.coverage).map(|()| gathered)
     })?;
-    cluster_view::warn_if_partial(&cluster);
+    // The check has passed, so the only members that did not answer are dead.
+    if let Some(dead) = cluster::members_text(cluster.unanswered()) {
+        output::warn(&format!("dead, so counted as not reached: {dead}"));
+    }
     let coverage = trace.figures.coverage;
     let document = api::MessageAwaited {
         network: global.network.clone(),

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use gossip_protocol::{MemberState, NodeId, PeerInfo, PeerState, Query, QueryResult};
+use gossip_sim::analysis::trace::Trace;
 
 use super::{Cluster, Member, control};
 use crate::network::Record;
@@ -35,6 +36,21 @@ impl Cluster {
             && self.unanswered().all(|member| has_live_link && hides_none(member))
     }
 
+    /// Removes the metrics of a trace that this view cannot know.
+    pub(in crate::network) fn without_unknowns(&self, trace: Trace) -> Trace {
+        if self.is_complete() {
+            return trace;
+        }
+        let (coverage, times) = (trace.figures.coverage, trace.figures.time_to_us);
+        let mut trace = trace.of_partial_view();
+        // The cost stays unknown: a member that was declared dead may have sent any number of
+        // copies behind a partition.
+        if self.lists_all_members() {
+            (trace.figures.coverage, trace.figures.time_to_us) = (coverage, times);
+        }
+        trace
+    }
+
     /// Asks for the names of the dead remote members through `gateway`, if there are any.
     pub(super) fn name_dead(
         &mut self,
@@ -60,7 +76,8 @@ impl Cluster {
 #[cfg(test)]
 mod tests {
     use gossip_protocol::PeerAddr;
-    use gossip_sim::analysis::trace::testing::said;
+    use gossip_sim::analysis::trace::NodeState;
+    use gossip_sim::analysis::trace::testing::{held, said, state, trace};
 
     use super::*;
 
@@ -92,5 +109,21 @@ mod tests {
         assert!(!view(MemberState::Dead, &[]).lists_all_members());
         assert!(!view(MemberState::NoAnswer, &[1, 2]).lists_all_members());
         assert!(!Cluster { truncated: true, ..view(MemberState::Dead, &[1]) }.lists_all_members());
+    }
+
+    #[test]
+    fn dead_member_makes_the_cost_incomplete() {
+        let dead = state(said(3, None, &[]), NodeState::Down);
+        let measured = trace(vec![held(1, &[1], 2, &[2]), held(2, &[1, 2], 1, &[1]), dead]);
+        for (neighbours, is_coverage_known) in [([1, 2], true), ([1, 5], false)] {
+            let shown = view(MemberState::Dead, &neighbours).without_unknowns(measured.clone());
+            let figures = &shown.figures;
+            assert_eq!((figures.copies.value, figures.bytes.value), (3.0, 120.0));
+            assert!(!figures.all_told && !shown.sent_known);
+            assert_eq!((figures.copies.theory, figures.relative_message_redundancy), (None, None));
+            assert_eq!((figures.coverage.have, figures.coverage.unknown), (2, 1));
+            assert_eq!(figures.coverage.all_known, is_coverage_known);
+            assert_eq!(figures.time_to_us.p50.is_some(), is_coverage_known);
+        }
     }
 }
