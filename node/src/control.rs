@@ -46,6 +46,10 @@ pub mod payloads;
 #[cfg(feature = "control")]
 pub mod server;
 
+#[cfg(feature = "control")]
+#[doc(hidden)]
+pub use handshake::{is_proven, set_proven};
+
 /// The maximum frame length in either direction, not counting one large payload in a response.
 pub const FRAME_BYTES_MAX: u32 = 1 << 20;
 /// The maximum length of a response. A page of messages ends after its first large payload.

@@ -34,6 +34,8 @@ impl StateDir {
         keys: &Keys,
         node: NodeRecord,
     ) -> Result<(), Error> {
+        // Before the record is read, which may list an earlier node on this port.
+        let has_handshake = gossip_node::control::is_proven(node.addr.port());
         let dir = self.network(name)?;
         let _lock = dir.create_and_lock(&|| false)?;
         let mut record = match dir.read()? {
@@ -50,6 +52,9 @@ impl StateDir {
             && record.is_up(there)
         {
             return Err(Error::NodeUp(node.node, there.process.pid));
+        }
+        if has_handshake {
+            dir.add_proven(&record, node.process)?;
         }
         record.put(node, clock::now().wall);
         dir.write(&record)

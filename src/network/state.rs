@@ -23,6 +23,7 @@ pub(super) mod join;
 mod location;
 pub(super) mod options;
 pub(super) mod place;
+mod proven;
 pub(super) mod strategies;
 mod trusted_files;
 
@@ -158,7 +159,7 @@ impl NetworkDir {
         Ok(Some(text))
     }
 
-    /// The record, if there is one.
+    /// The record, if there is one. Also notes which of its nodes must never be sent the token.
     pub(super) fn read(&self) -> Result<Option<Record>, Error> {
         let Some(text) = self.read_bytes()? else { return Ok(None) };
         let path = self.record_file();
@@ -168,17 +169,22 @@ impl NetworkDir {
             let reason = format!("a copy of a record from host {}", record.host);
             return Err(Error::StateBroken(path, reason));
         }
+        self.require_handshakes(&record)?;
         Ok(Some(record))
     }
 
     /// Replaces the record. Call it with the lock held.
     pub(super) fn write(&self, record: &Record) -> Result<(), Error> {
         let text = serde_json::to_vec(record).expect("a record is plain data with text for keys");
+        self.replace(&self.record_file(), &text)
+    }
+
+    /// Replaces one of the network's files atomically. Call it with the lock held.
+    fn replace(&self, path: &Path, text: &[u8]) -> Result<(), Error> {
         let new = self.path.join("network.json.new");
         let mut file = open_to_write(File::options().write(true).truncate(true), &new)?;
-        file.write_all(&text).map_err(Error::state("write", &new))?;
-        let path = self.record_file();
-        fs::rename(&new, &path).map_err(Error::state("write", &path))
+        file.write_all(text).map_err(Error::state("write", &new))?;
+        fs::rename(&new, path).map_err(Error::state("write", path))
     }
 
     /// Creates the directory, then locks it like [`NetworkDir::lock`].

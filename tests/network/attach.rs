@@ -1,13 +1,16 @@
 //! `attach-node`, with a node that is embedded in the test's own process.
 
-use std::net::TcpListener;
+use std::fs::File;
+use std::io;
+use std::net::{Shutdown, TcpListener, TcpStream};
+use std::thread;
 
 use gossip_node::control::{Hello, Response, Token, frame};
 use gossip_node::{Builder, Handle, NodeId, read_keys};
 use rustix::process::Signal;
 
 use crate::follow::{Background, parse};
-use crate::harness::{Lab, Lines, TEST_TIMEOUT, finish, wait_until};
+use crate::harness::{Lab, Lines, TEST_TIMEOUT, finish, signal, wait_for, wait_until};
 
 /// Starts a node in this process, on the lab's first port.
 fn embed(lab: &Lab, number: u32) -> Handle {
@@ -21,6 +24,25 @@ fn embed(lab: &Lab, number: u32) -> Handle {
         Ok(())
     });
     node.unwrap()
+}
+
+/// Takes a port, without blocking in `accept`.
+fn listen(port: u16) -> TcpListener {
+    let mut listener = None;
+    wait_until("the port to be free", TEST_TIMEOUT, || {
+        listener = Some(TcpListener::bind(("127.0.0.1", port)).map_err(|it| it.to_string())?);
+        Ok(())
+    });
+    listener.inspect(|it| it.set_nonblocking(true).unwrap()).unwrap()
+}
+
+/// Answers a waiting connection as release 0.1.1 answers the handshake, and returns its first frame.
+fn refuse(listener: &TcpListener) -> Option<Hello> {
+    let (mut stream, _) = listener.accept().ok()?;
+    stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
+    let hello = frame::read(&mut stream).unwrap();
+    frame::write(&mut stream, &Response::NotAllowed).unwrap();
+    Some(hello)
 }
 
 #[test]
@@ -77,19 +99,9 @@ fn withholds_token_from_the_next_listener() {
     node.shutdown().unwrap();
     drop(node);
 
-    let mut listener = None;
-    wait_until("the port to be free", TEST_TIMEOUT, || {
-        listener = Some(TcpListener::bind(("127.0.0.1", port)).map_err(|it| it.to_string())?);
-        Ok(())
-    });
-    let (listener, mut hellos) = (listener.unwrap(), Vec::new());
-    listener.set_nonblocking(true).unwrap();
+    let (listener, mut hellos) = (listen(port), Vec::new());
     wait_until("three connections", TEST_TIMEOUT, || {
-        let (mut stream, _) = listener.accept().map_err(|error| error.to_string())?;
-        stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
-        hellos.push(frame::read::<Hello>(&mut stream).unwrap());
-        // This is how release 0.1.1 answers the handshake.
-        frame::write(&mut stream, &Response::NotAllowed).unwrap();
+        hellos.extend(refuse(&listener));
         if hellos.len() < 3 { Err(format!("{} so far", hellos.len())) } else { Ok(()) }
     });
     assert!(hellos.iter().all(|hello| hello.token != token));
@@ -99,4 +111,59 @@ fn withholds_token_from_the_next_listener() {
     attached.next("the node to be attached again");
     lab.ok("stop-network");
     finish(child).ok("attach-node");
+}
+
+#[test]
+fn new_command_withholds_token_from_the_next_listener() {
+    let lab = Lab::new();
+    lab.ok("new-key my.key");
+    let (node, port) = (embed(&lab, 7), lab.ports_origin() + 1);
+    let mut child = lab.command(&format!("attach-node {port} --key-file my.key")).spawn().unwrap();
+    let mut attached = Lines::of(child.stdout.take().unwrap());
+    attached.next("the node to be attached");
+    let token = Token::of(&lab.record().key);
+    // The lock keeps the node in the record after it has stopped.
+    let lock = File::open(lab.network_dir("default").join("lock")).unwrap();
+    lock.lock().unwrap();
+    node.shutdown().unwrap();
+    drop(node);
+
+    let (listener, mut hellos) = (listen(port), Vec::new());
+    let mut command = lab.command("send-message 7 apple").spawn().unwrap();
+    wait_for("the command to exit", || {
+        hellos.extend(refuse(&listener));
+        command.try_wait().unwrap().is_some()
+    });
+    assert_eq!(finish(command).code, Some(1));
+    assert!(!hellos.is_empty() && hellos.iter().all(|hello| hello.token != token));
+    drop((listener, lock));
+    signal(child.id().try_into().unwrap(), Signal::TERM);
+    finish(child);
+}
+
+#[test]
+fn explains_a_forwarded_port() {
+    let lab = Lab::new();
+    lab.ok("new-key my.key");
+    let (_node, port) = (embed(&lab, 7), lab.ports_origin() + 1);
+    let listener = listen(port + 1);
+    let line = format!("attach-node {} --key-file my.key", port + 1);
+    let (child, mut near) = (lab.command(&line).spawn().unwrap(), None);
+    wait_for("a connection", || {
+        near = listener.accept().ok();
+        near.is_some()
+    });
+    let (near, far) = (near.unwrap().0, TcpStream::connect(("127.0.0.1", port)).unwrap());
+    let forward = |mut from: &TcpStream, mut to: &TcpStream| {
+        from.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
+        let _ = io::copy(&mut from, &mut to);
+        let _ = to.shutdown(Shutdown::Write);
+    };
+    thread::scope(|scope| {
+        scope.spawn(|| forward(&near, &far));
+        forward(&far, &near);
+    });
+    let run = finish(child);
+    assert!(run.code == Some(1) && run.stderr.contains("forwarded"), "{run:?}");
+    assert!(listener.accept().is_err(), "it connected again to send the token");
 }

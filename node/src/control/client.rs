@@ -64,8 +64,9 @@ pub enum Error {
     /// The reply is not valid in the control protocol.
     #[error("the program listening on {0} does not speak gossip's control protocol")]
     Rubbish(SocketAddr),
-    /// The node rejected the token because it has a different key.
-    #[error("the node on {0} belongs to a network with a different key")]
+    /// The node rejected the token because it has a different key, or because the connection passes
+    /// through a proxy.
+    #[error("the node on {0} belongs to a network with a different key, or the port is forwarded")]
     NotAllowed(SocketAddr),
     /// The node uses another version of the control protocol.
     #[error("the node on {0} uses control protocol version {1}, but this program uses {VERSION}")]

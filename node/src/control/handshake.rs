@@ -11,7 +11,7 @@
 //!
 //! Releases up to 0.1.1 take the first frame for a wrong token, and the client then reconnects and
 //! sends the token itself. Any program can imitate that refusal, so a process never falls back on
-//! a port where a node has proved itself before.
+//! a port where a node has proved itself before, or is known to be able to.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr, TcpStream};
@@ -43,8 +43,14 @@ pub(super) type Challenge = Option<(Nonce, [u8; 32])>;
 static PROVEN: [AtomicU64; 1 << 10] = [const { AtomicU64::new(0) }; 1 << 10];
 
 /// Whether a node has ever proved itself to this process on this port.
-pub(super) fn is_proven(port: u16) -> bool {
+pub fn is_proven(port: u16) -> bool {
     PROVEN[usize::from(port / 64)].load(Ordering::Acquire) & (1 << (port % 64)) != 0
+}
+
+/// Notes that the node on this port has the handshake, so that this process never sends a token
+/// there.
+pub fn set_proven(port: u16) {
+    PROVEN[usize::from(port / 64)].fetch_or(1 << (port % 64), Ordering::AcqRel);
 }
 
 /// What the tag and both proofs of a connection depend on.
@@ -69,8 +75,7 @@ impl Transcript {
         if !constant_time_eq_32(proof, &self.node_proof(nonce)) {
             return None;
         }
-        let port = self.node.port();
-        PROVEN[usize::from(port / 64)].fetch_or(1 << (port % 64), Ordering::AcqRel);
+        set_proven(self.node.port());
         Some(Hello { version, token: self.client_proof(nonce, version) })
     }
 

@@ -56,7 +56,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         interrupt: interrupt::watch()?,
     };
     let mut found = Some(attachment.find().map_err(|error| unreachable(args.port, &error))?);
-    let mut was_withheld = false;
+    let mut was_rejected = false;
     loop {
         if let Some((client, record)) = found
             && !attachment.keep(client, record)?
@@ -68,11 +68,11 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         }
         attachment.reload_keys();
         let result = attachment.find();
-        let withheld = result.as_ref().err().filter(|error| is_token_withheld(error));
-        if let Some(error) = withheld.filter(|_| !was_withheld) {
+        let rejected = result.as_ref().err().filter(|error| is_authentication_failure(error));
+        if let Some(error) = rejected.filter(|_| !was_rejected) {
             output::note(&format!("warning: {error}"));
         }
-        was_withheld = withheld.is_some();
+        was_rejected = rejected.is_some();
         found = result.ok();
     }
 }
@@ -145,14 +145,20 @@ impl Attachment<'_> {
     }
 }
 
-/// Whether the port now has an older release than before, or a program that poses as one.
-fn is_token_withheld(error: &client::Error) -> bool {
-    matches!(error, client::Error::Io(_, error) if error.kind() == ErrorKind::PermissionDenied)
+fn is_authentication_failure(error: &client::Error) -> bool {
+    match error {
+        // The port now has an older release than before, or a program that poses as one.
+        client::Error::Io(_, error) => error.kind() == ErrorKind::PermissionDenied,
+        error => matches!(error, client::Error::NotAllowed(_)),
+    }
 }
 
 fn unreachable(port: u16, error: &client::Error) -> Error {
     let next = match error {
-        client::Error::NotAllowed(_) => "give --key-file the key that the program uses",
+        client::Error::NotAllowed(_) => {
+            "give --key-file the key that the program uses; instead of forwarding the port, run \
+             gossip on the node's host, with `ssh` or `kubectl exec`"
+        }
         _ => "check the port with `ss -ltnp`, and that the program calls `Builder::control_port`",
     };
     Error::failed(format!("cannot attach the node at port {port}"), error.to_string(), next)

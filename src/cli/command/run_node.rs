@@ -162,6 +162,8 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let process = ProcessId::current().map_err(|error| Error::no_proc(CANNOT_RUN, &error))?;
     let (addr, peers) = (runtime.local_addr(), args.peers.iter().map(|peer| peer.node).collect());
     let record = NodeRecord { node, addr, incarnation, process, removed: false, peers };
+    // Registering passes this on to other commands.
+    gossip_node::control::set_proven(addr.port());
     state.register_with_keys(&global.network, &keys, record)?;
     // The node has its own copy, which it zeroes when a key is removed.
     drop(keys);
