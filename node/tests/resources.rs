@@ -30,7 +30,7 @@ fn shutdown_and_drop_release_everything() {
         node.send("read", "x").unwrap();
         next_message(&subscriptions[0]);
         let metrics = node.metrics_addr().unwrap();
-        assert!(metrics_answer(metrics).starts_with("HTTP/1.1 200"));
+        assert!(scrape_metrics(metrics).starts_with("HTTP/1.1 200"));
 
         // A handle and subscriptions that outlive the node must not keep its ports or its lock.
         let kept = (!is_dropped).then_some(node).inspect(|node| node.shutdown().unwrap());
@@ -47,7 +47,7 @@ fn shutdown_and_drop_release_everything() {
     wait_until("only the node's thread is left", || count("task") == threads + 1);
 }
 
-fn metrics_answer(addr: std::net::SocketAddr) -> String {
+fn scrape_metrics(addr: std::net::SocketAddr) -> String {
     let mut stream = TcpStream::connect(addr).unwrap();
     std::io::Write::write_all(&mut stream, b"GET /metrics HTTP/1.1\r\n\r\n").unwrap();
     std::io::read_to_string(stream).unwrap()

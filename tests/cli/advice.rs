@@ -32,10 +32,10 @@ fn listen_errors_name_the_address() {
 #[test]
 fn no_chmod_advice_for_devices() {
     let lab = Lab::new();
-    let line = format!("run-node 1 --listen 127.0.0.1:{} --key-file", lab.ports_origin() + 1);
-    let run = lab.run(&format!("{line} /dev/null"));
+    let args = format!("run-node 1 --listen 127.0.0.1:{} --key-file", lab.ports_origin() + 1);
+    let run = lab.run(&format!("{args} /dev/null"));
     assert!(!run.stderr.contains("chmod"), "{run:?}");
-    assert_mentions(&run.fails("no key"), &["/dev/null", "gossip new-key"]);
+    assert_mentions(&run.fails("an empty key file"), &["/dev/null", "gossip new-key"]);
 }
 
 #[test]
@@ -56,7 +56,7 @@ fn reports_inotify_limit() {
     unshare.args(["--user", "--map-root-user", "sh", "-c"]);
     let script = "echo 0 > /proc/sys/user/max_inotify_instances; exec \"$0\" watch-network";
     unshare.args([script, env!("CARGO_BIN_EXE_gossip")]);
-    let error = finish(unshare.spawn().unwrap()).fails("no watches");
+    let error = finish(unshare.spawn().unwrap()).fails("watch-network at the inotify limit");
     assert_mentions(&error, &["fs.inotify.max_user_instances", "`sysctl "]);
 }
 

@@ -29,18 +29,19 @@ fn busy_default_ports_are_skipped() {
 #[test]
 fn environment_selects_the_network() {
     let lab = Lab::new();
-    let named = |name: &str, line: &str| {
-        finish(lab.command(line).env("GOSSIP_NETWORK", name).spawn().unwrap())
+    let with_network = |name: &str, args: &str| {
+        finish(lab.command(args).env("GOSSIP_NETWORK", name).spawn().unwrap())
     };
-    let line = format!("start-network circular -n 2 --ports-origin {}", lab.ports_origin());
-    named("ring", &line).ok(&line);
+    let args = format!("start-network circular -n 2 --ports-origin {}", lab.ports_origin());
+    with_network("ring", &args).ok(&args);
     assert_eq!(lab.json("list-networks")["networks"][0]["network"], "ring");
-    named("ring", "send-message 1 apple").ok("the selected network");
-    let error = named("none", "send-message 1 apple").fails("a network that is not running");
+    with_network("ring", "send-message 1 apple").ok("the selected network");
+    let error = with_network("none", "send-message 1 apple").fails("a network that is not running");
     assert!(error.contains("network none") && error.contains(" ring"), "{error}");
-    named("ring", "send-message 1 apple --network none").fails("--network overrides the variable");
-    named("", "send-message 1 apple").ok("an empty variable is ignored");
-    let error = named("../up", "show-network").fails_usage("an invalid name");
+    with_network("ring", "send-message 1 apple --network none")
+        .fails("--network overrides the variable");
+    with_network("", "send-message 1 apple").ok("an empty variable is ignored");
+    let error = with_network("../up", "show-network").fails_usage("an invalid name");
     assert!(error.contains("GOSSIP_NETWORK"), "{error}");
 }
 

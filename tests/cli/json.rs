@@ -76,8 +76,8 @@ fn session(lab: &Lab) -> Vec<Printed> {
     let mut all =
         vec![("NetworkStarted", "start-network", read(&lab.start("circular -n 5 --json")))];
     let mut watch = lab.command("watch-network --json").spawn().unwrap();
-    let mut notes = Lines::of(watch.stderr.take().unwrap());
-    notes.next("the note that watching has begun");
+    let mut stderr = Lines::of(watch.stderr.take().unwrap());
+    stderr.next("watch-network's startup message");
     for (name, line) in SESSION.lines().filter_map(|line| line.trim().split_once(' ')) {
         let json = lab.json(line);
         fs::write(lab.directory().join(name), json.to_string()).unwrap();

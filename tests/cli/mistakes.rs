@@ -62,8 +62,8 @@ fn mistakes_get_advice() {
         let next = error.lines().last().unwrap();
         assert!(next.contains(advice), "{line}: {error}");
         // The same error as JSON.
-        let at = words.iter().position(|word| word.starts_with("--")).unwrap_or(0);
-        let run = lab.run_words([&words[..at], &["--json"], &words[at..]].concat());
+        let index = words.iter().position(|word| word.starts_with("--")).unwrap_or(0);
+        let run = lab.run_words([&words[..index], &["--json"], &words[index..]].concat());
         let document: Value = serde_json::from_str(&run.stderr).unwrap();
         assert_eq!((&document["exit_code"], run.code), (&2.into(), Some(2)), "{line}");
         assert!(document["next"].as_str().unwrap().contains(advice), "{line}: {document}");

@@ -142,7 +142,8 @@ fn stops_network_with_read_only_state() {
 fn newlines_in_file_names_are_escaped() {
     let lab = Lab::new();
     lab.start("circular -n 1");
-    let error = lab.run_words(["plot-network", "none/\nerror: x"]).fails("a name of two lines");
+    let error =
+        lab.run_words(["plot-network", "none/\nerror: x"]).fails("a file name with a newline");
     assert!(error.contains("none/\\nerror: x"), "{error}");
 }
 

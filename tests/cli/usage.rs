@@ -66,7 +66,7 @@ fn every_command_prints_the_version() {
 #[test]
 fn usage_errors_exit_with_2() {
     let lab = Lab::new();
-    for line in [
+    for args in [
         "",
         "start",
         "--network",
@@ -100,17 +100,17 @@ fn usage_errors_exit_with_2() {
         "new-key",
         "stop-network now",
     ] {
-        let run = lab.run(line);
-        assert_eq!(run.code, Some(2), "{line}: {run:?}");
-        assert_eq!(run.stdout, "", "{line}");
-        assert!(!run.stderr.is_empty(), "{line}");
+        let run = lab.run(args);
+        assert_eq!(run.code, Some(2), "{args}: {run:?}");
+        assert_eq!(run.stdout, "", "{args}");
+        assert!(!run.stderr.is_empty(), "{args}");
     }
 }
 
 #[test]
 fn impossible_values_fail_before_launch() {
     let lab = Lab::new();
-    for (line, what, why) in [
+    for (args, what, why) in [
         ("mesh", "topology `mesh`", "line, circular, star, tree, grid, torus,"),
         ("circular 3", "topology `circular 3`", "takes no parameter"),
         ("grid -n 31", "grid:2 with 31 nodes", "30 (5 × 6) or 32 (4 × 8)"),
@@ -132,8 +132,8 @@ fn impossible_values_fail_before_launch() {
             "id-ranges-max is 3 and there are 4 nodes",
         ),
     ] {
-        let error = lab.run(&format!("start-network {line}")).fails_usage(line);
-        assert!(error.contains(what) && error.contains(why), "{line}: {error}");
+        let error = lab.run(&format!("start-network {args}")).fails_usage(args);
+        assert!(error.contains(what) && error.contains(why), "{args}: {error}");
     }
     assert!(!lab.state_home().exists(), "an invalid network must leave no state");
 }
@@ -141,12 +141,12 @@ fn impossible_values_fail_before_launch() {
 #[test]
 fn missing_network_gives_advice() {
     let lab = Lab::new();
-    for line in NEED_A_NETWORK {
-        let error = lab.fails(line);
-        assert!(error.contains("no network default"), "{line}: {error}");
-        assert!(error.contains("`gossip start-network`"), "{line}: {error}");
-        let error = lab.fails(&format!("{line} --network ring --json"));
-        assert!(error.contains("`gossip start-network --network ring`"), "{line}: {error}");
+    for args in NEED_A_NETWORK {
+        let error = lab.fails(args);
+        assert!(error.contains("no network default"), "{args}: {error}");
+        assert!(error.contains("`gossip start-network`"), "{args}: {error}");
+        let error = lab.fails(&format!("{args} --network ring --json"));
+        assert!(error.contains("`gossip start-network --network ring`"), "{args}: {error}");
     }
     assert!(!lab.state_home().exists(), "a lookup must create no files");
 }
@@ -201,7 +201,7 @@ fn key_is_private_and_never_overwritten() {
 }
 
 #[test]
-fn missing_and_invalid_keys_differ() {
+fn missing_and_invalid_keys_give_different_errors() {
     let lab = Lab::new();
     let run_node = "run-node 1 --listen 127.0.0.1:0 --key-file";
     let error = lab.fails(&format!("{run_node} none"));
@@ -221,9 +221,9 @@ fn unusable_state_directory_gives_advice() {
     let lab = Lab::new();
     fs::write(lab.state_home(), "a file where a directory should be").unwrap();
     let start = format!("start-network -n 2 --ports-origin {}", lab.ports_origin());
-    for line in NEED_A_NETWORK.into_iter().chain([start.as_str(), "list-networks"]) {
-        let error = lab.fails(line);
-        assert!(error.contains("XDG_STATE_HOME"), "{line}: {error}");
+    for args in NEED_A_NETWORK.into_iter().chain([start.as_str(), "list-networks"]) {
+        let error = lab.fails(args);
+        assert!(error.contains("XDG_STATE_HOME"), "{args}: {error}");
     }
     assert!(lab.processes().is_empty());
 }
@@ -277,9 +277,9 @@ fn unreadable_state_is_left_unchanged() {
         (intact.replacen("\"version\":1", "\"version\":99", 1), "version 99"),
     ] {
         write_state(&lab, &text);
-        for line in NEED_A_NETWORK.into_iter().chain([start.as_str()]) {
-            let error = lab.fails(line);
-            assert!(error.contains(why) && error.contains("network.json"), "{line}: {error}");
+        for args in NEED_A_NETWORK.into_iter().chain([start.as_str()]) {
+            let error = lab.fails(args);
+            assert!(error.contains(why) && error.contains("network.json"), "{args}: {error}");
         }
         let listed = lab.json("list-networks");
         assert_eq!(listed["networks"][0]["network"], "default");
@@ -296,9 +296,9 @@ fn non_regular_state_fails_immediately() {
     write_state(&lab, "");
     let path = lab.network_dir("default").join("network.json");
     let refused = |why: &str| {
-        for line in NEED_A_NETWORK {
-            let error = lab.fails(line);
-            assert!(error.contains(why), "{line}: {error}");
+        for args in NEED_A_NETWORK {
+            let error = lab.fails(args);
+            assert!(error.contains(why), "{args}: {error}");
         }
         assert!(lab.ok("list-networks").contains("broken: "), "{why}");
         fs::remove_file(&path).unwrap();
@@ -378,9 +378,9 @@ fn invalid_control_response_is_reported() {
         }
     };
     with_control_port(garbage, |lab| {
-        for line in NODE_QUERIES {
-            let error = lab.fails(line);
-            assert!(error.contains("invalid response"), "{line}: {error}");
+        for args in NODE_QUERIES {
+            let error = lab.fails(args);
+            assert!(error.contains("invalid response"), "{args}: {error}");
         }
         assert_eq!(lab.json("show-network")["nodes"][0]["state"], "silent");
     });
@@ -391,9 +391,9 @@ fn control_port_hang_up_is_reported() {
     with_control_port(
         |listener| listener.incoming().for_each(drop),
         |lab| {
-            for line in NODE_QUERIES {
-                let error = lab.fails(line);
-                assert!(error.contains("not answer"), "{line}: {error}");
+            for args in NODE_QUERIES {
+                let error = lab.fails(args);
+                assert!(error.contains("not answer"), "{args}: {error}");
             }
         },
     );
@@ -416,9 +416,9 @@ fn silent_control_port_times_out() {
 #[test]
 fn refused_control_connection_is_reported() {
     with_control_port(drop, |lab| {
-        for line in NODE_QUERIES {
-            let error = lab.fails(line);
-            assert!(error.contains("not answer"), "{line}: {error}");
+        for args in NODE_QUERIES {
+            let error = lab.fails(args);
+            assert!(error.contains("not answer"), "{args}: {error}");
         }
     });
 }
@@ -426,10 +426,10 @@ fn refused_control_connection_is_reported() {
 #[test]
 fn unknown_node_is_reported() {
     with_control_port(drop, |lab| {
-        for line in ["send-message 2 apple", "get-messages 99", "list-peers 2", "remove-node 2"] {
-            let error = lab.fails(line);
-            assert!(error.contains("no node"), "{line}: {error}");
-            assert!(error.contains("only node 1"), "{line}: {error}");
+        for args in ["send-message 2 apple", "get-messages 99", "list-peers 2", "remove-node 2"] {
+            let error = lab.fails(args);
+            assert!(error.contains("no node"), "{args}: {error}");
+            assert!(error.contains("only node 1"), "{args}: {error}");
         }
     });
 }

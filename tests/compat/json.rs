@@ -114,7 +114,7 @@ fn trace_keeps_node_counts() {
 }
 
 #[test]
-fn restarted_node_is_cut_off() {
+fn trace_reports_restarted_node_as_cut_off() {
     let lab = ring_with_message();
     for command in ["kill-node 1", "partition-network 1 2-6", "start-node 1"] {
         lab.ok(command);

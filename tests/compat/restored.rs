@@ -99,8 +99,8 @@ fn lists_and_stops_old_network() {
         assert_eq!((&listed["up"], &listed["topology"]["kind"]), (&json!(4), &kind), "{listed}");
     }
     assert_eq!(lab.json("status")["networks"][0]["network"], "default");
-    for line in ["start-network", "send-message 1 apple", "add-node"] {
-        assert!(lab.fails(line).contains("gossip stop-network"), "{line}");
+    for args in ["start-network", "send-message 1 apple", "add-node"] {
+        assert!(lab.fails(args).contains("gossip stop-network"), "{args}");
     }
     // A current network is preferred, whatever its name.
     lab.ok(&format!("start-network -n 2 --network b --ports-origin {}", lab.ports_origin() + 10));

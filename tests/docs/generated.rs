@@ -10,10 +10,10 @@ const MARK: &str =
 
 /// Asserts that the generated part of `file` equals `generated`.
 #[track_caller]
-pub(crate) fn holds(file: &str, generated: &str) {
+pub(crate) fn assert_up_to_date(file: &str, generated: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(file);
     let found = fs::read_to_string(&path).unwrap_or_default();
-    let head = found.find(MARK).map_or("", |at| &found[..at + MARK.len()]);
+    let head = found.find(MARK).map_or("", |offset| &found[..offset + MARK.len()]);
     let wanted = format!("{head}{generated}");
     if env::var_os("GOSSIP_WRITE_DOCS").is_some() {
         return fs::write(path, wanted).unwrap();

@@ -115,7 +115,7 @@ fn json_docs_are_up_to_date() {
     let rows: String = alternatives(&schema).map(row).collect();
     let sections: String = entries(&schema["$defs"]).map(section).collect();
     let head = "\n## Documents\n\n| Command | Prints |\n|---|---|";
-    generated::holds("docs/json.md", &format!("{head}\n{rows}\n## Types\n{sections}"));
+    generated::assert_up_to_date("docs/json.md", &format!("{head}\n{rows}\n## Types\n{sections}"));
 
     // One line per type keeps the file short, and a diff still shows which type changed.
     let line = |(name, value): (&String, &Value)| format!("\"{name}\": {value}");
@@ -123,7 +123,7 @@ fn json_docs_are_up_to_date() {
         entries(&schema).filter(|(name, _)| *name != "$defs").map(line).collect();
     let types: Vec<String> = entries(&schema["$defs"]).map(line).collect();
     let text = format!("{{\n{},\n\"$defs\": {{\n{}\n}}\n}}\n", head.join(",\n"), types.join(",\n"));
-    generated::holds("docs/json.schema.json", &text);
+    generated::assert_up_to_date("docs/json.schema.json", &text);
 }
 
 /// The JSON type of a field's non-null values.

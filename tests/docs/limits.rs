@@ -103,7 +103,7 @@ fn tables_are_up_to_date() {
         limits.iter().map(limit_row).collect::<String>(),
         timing.iter().map(timing_row).collect::<String>(),
     );
-    generated::holds("docs/limits.md", &tables);
+    generated::assert_up_to_date("docs/limits.md", &tables);
 }
 
 #[test]

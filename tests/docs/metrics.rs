@@ -73,7 +73,10 @@ fn series_are_up_to_date() {
     let (_, text) = get(start(&lab, 1), "/metrics");
     let helps = text.lines().filter_map(|line| line.strip_prefix("# HELP ")?.split_once(' '));
     let rows: String = helps.map(|(name, help)| format!("| `{name}` | {help} |\n")).collect();
-    generated::holds("docs/metrics.md", &format!("\n| Series | Meaning |\n|---|---|\n{rows}"));
+    generated::assert_up_to_date(
+        "docs/metrics.md",
+        &format!("\n| Series | Meaning |\n|---|---|\n{rows}"),
+    );
 }
 
 #[test]
@@ -98,7 +101,7 @@ fn readiness_needs_a_neighbour() {
 }
 
 #[test]
-fn only_sole_seed_ready_alone() {
+fn only_a_sole_seed_is_ready_without_neighbours() {
     let lab = Lab::new();
     lab.ok("new-key my.key");
     let [one, two, port] = [1, 2, 3].map(|offset| lab.ports_origin() + offset);
@@ -149,8 +152,12 @@ fn unusable_address_starts_no_node() {
         lab.run(&format!("start-network circular -n 3 --ports-origin {origin} --metrics {addr}"))
     };
     let _taken = TcpListener::bind(("127.0.0.1", origin + 42)).unwrap();
-    assert!(run(&(origin + 40).to_string()).fails("taken").contains("node 2 cannot serve metrics"));
-    assert!(run("65535").fails("too high").contains("above 65535"));
+    assert!(
+        run(&(origin + 40).to_string())
+            .fails("a port in use")
+            .contains("node 2 cannot serve metrics")
+    );
+    assert!(run("65535").fails("a port above 65535").contains("above 65535"));
     for wrong in ["0", "localhost", ":9100"] {
         assert!(run(wrong).fails_usage(wrong).contains("0.0.0.0:9100"));
     }

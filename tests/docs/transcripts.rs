@@ -184,7 +184,7 @@ fn matches(actual: &[String], expected: &[String], is_seeded: bool) -> bool {
 }
 
 /// Waits until every copy has arrived, so that the next command sees the final state.
-fn await_acknowledgements(lab: &Lab) {
+fn await_all_copies(lab: &Lab) {
     lab.until("show-network", |network| {
         let totals = &network["totals"];
         let counters = &totals["counters"];
@@ -236,7 +236,7 @@ fn check_transcripts(document: &str, commands_min: usize) {
         }
         let faults = || lab.json("list-faults")["faults"].as_array().unwrap().len();
         if command.contains("send-message") && output.len() == 1 && faults() == 0 {
-            await_acknowledgements(&lab);
+            await_all_copies(&lab);
         }
     }
     lab.until_empty();

@@ -36,7 +36,7 @@ pub(crate) struct Host<'a> {
     hosts: &'a Hosts,
     pub(crate) number: u8,
     /// An idle process that keeps the host's namespaces alive.
-    holder: Child,
+    keeper: Child,
 }
 
 /// A `run-node` process, which is killed on drop.
@@ -76,7 +76,7 @@ impl Hosts {
         let host = self.add_unconnected(number);
         self.shell(&format!(
             "ip link add port{number} master bridge0 up type veth peer name eth0 netns {}",
-            host.holder.id()
+            host.keeper.id()
         ));
         host.shell(&format!(
             "ip link set lo up
@@ -102,7 +102,7 @@ impl Hosts {
         self.shell("echo 1 > /proc/sys/net/ipv4/ip_forward");
         let add = |number| {
             let host = self.add_unconnected(number);
-            let (port, ip, pid) = (format!("port{number}"), host.ipv4(), host.holder.id());
+            let (port, ip, pid) = (format!("port{number}"), host.ipv4(), host.keeper.id());
             self.shell(&format!(
                 "ip link add {port} mtu {mtu} up type veth peer name eth0 mtu {mtu} netns {pid}
                  ip address add 192.0.2.254/32 dev {port}
@@ -146,15 +146,15 @@ impl Hosts {
         let mut unshare = self.tool("unshare");
         let script = format!("hostname host{number} && echo ready && exec cat");
         unshare.args(["--net", "--uts", "sh", "-c", &script]).stdin(Stdio::piped());
-        let mut holder = unshare.stderr(Stdio::inherit()).spawn().unwrap();
-        Lines::of(holder.stdout.take().unwrap()).next("the host's namespaces");
-        Host { hosts: self, number, holder }
+        let mut keeper = unshare.stderr(Stdio::inherit()).spawn().unwrap();
+        Lines::of(keeper.stdout.take().unwrap()).next("the host's namespaces");
+        Host { hosts: self, number, keeper }
     }
 
     /// The key in `my.key`.
     fn key(&self) -> Key {
         let hex = fs::read_to_string(self.lab.directory().join("my.key")).unwrap();
-        Key(std::array::from_fn(|at| u8::from_str_radix(&hex[2 * at..][..2], 16).unwrap()))
+        Key(std::array::from_fn(|index| u8::from_str_radix(&hex[2 * index..][..2], 16).unwrap()))
     }
 
     fn tool(&self, program: &str) -> Command {
@@ -182,7 +182,7 @@ impl Host<'_> {
 
     /// The bytes that `eth0` has received and sent, including all headers.
     pub(crate) fn traffic(&self) -> (u64, u64) {
-        let table = fs::read_to_string(format!("/proc/{}/net/dev", self.holder.id())).unwrap();
+        let table = fs::read_to_string(format!("/proc/{}/net/dev", self.keeper.id())).unwrap();
         let counts: Vec<&str> = table.split_once("eth0:").unwrap().1.split_whitespace().collect();
         // The receive and transmit sections have eight columns each, and start with the bytes.
         (counts[0].parse().unwrap(), counts[8].parse().unwrap())
@@ -191,7 +191,7 @@ impl Host<'_> {
     /// Connects to the control port of this host's node on port 7000. Unlike a command, a request
     /// over this connection starts no process.
     pub(crate) fn control(&self) -> Client {
-        let namespace = File::open(format!("/proc/{}/ns/net", self.holder.id())).unwrap();
+        let namespace = File::open(format!("/proc/{}/ns/net", self.keeper.id())).unwrap();
         let token = Token::of(&self.hosts.key());
         let connect = move || {
             move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network)).unwrap();
@@ -203,7 +203,7 @@ impl Host<'_> {
     /// Builds a command that runs any program on this host.
     pub(crate) fn tool(&self, program: &str) -> Command {
         let mut command = self.hosts.tool("nsenter");
-        command.args(["--net", "--uts", "--target", &self.holder.id().to_string(), program]);
+        command.args(["--net", "--uts", "--target", &self.keeper.id().to_string(), program]);
         command.env("XDG_STATE_HOME", self.state_home());
         command
     }
@@ -215,30 +215,30 @@ impl Host<'_> {
     }
 
     /// Builds a `gossip` command from arguments separated by whitespace.
-    pub(crate) fn command(&self, line: &str) -> Command {
+    pub(crate) fn command(&self, args: &str) -> Command {
         let mut command = self.tool(env!("CARGO_BIN_EXE_gossip"));
-        command.args(line.split_whitespace());
+        command.args(args.split_whitespace());
         command
     }
 
-    pub(crate) fn run(&self, line: &str) -> Run {
-        finish(self.command(line).spawn().unwrap())
+    pub(crate) fn run(&self, args: &str) -> Run {
+        finish(self.command(args).spawn().unwrap())
     }
 
     /// Runs a command with `--json` that must succeed, and parses its output.
     #[track_caller]
-    pub(crate) fn json(&self, line: &str) -> Value {
-        serde_json::from_str(&self.run(&format!("{line} --json")).ok(line)).unwrap()
+    pub(crate) fn json(&self, args: &str) -> Value {
+        serde_json::from_str(&self.run(&format!("{args} --json")).ok(args)).unwrap()
     }
 
-    /// Polls a command until it succeeds and its JSON output satisfies `holds`.
+    /// Polls a command until it succeeds and its JSON output satisfies `condition`.
     #[track_caller]
-    pub(crate) fn until(&self, line: &str, holds: impl Fn(&Value) -> bool) -> Value {
+    pub(crate) fn until(&self, args: &str, condition: impl Fn(&Value) -> bool) -> Value {
         let mut reply = Value::Null;
-        wait_until(&format!("`{line}` on host {}", self.number), TEST_TIMEOUT, || {
-            let run = self.run(&format!("{line} --json"));
+        wait_until(&format!("`{args}` on host {}", self.number), TEST_TIMEOUT, || {
+            let run = self.run(&format!("{args} --json"));
             reply = serde_json::from_str(&run.stdout).unwrap_or_default();
-            if run.code == Some(0) && holds(&reply) { Ok(()) } else { Err(format!("{run:?}")) }
+            if run.code == Some(0) && condition(&reply) { Ok(()) } else { Err(format!("{run:?}")) }
         });
         reply
     }
@@ -263,8 +263,8 @@ impl Host<'_> {
 
 impl Drop for Host<'_> {
     fn drop(&mut self) {
-        let _ = self.holder.kill();
-        let _ = self.holder.wait();
+        let _ = self.keeper.kill();
+        let _ = self.keeper.wait();
     }
 }
 

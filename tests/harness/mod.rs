@@ -113,8 +113,8 @@ impl Lab {
     }
 
     /// Builds a `gossip` command from arguments separated by whitespace.
-    pub(crate) fn command(&self, line: &str) -> Command {
-        self.command_of(line.split_whitespace())
+    pub(crate) fn command(&self, args: &str) -> Command {
+        self.command_of(args.split_whitespace())
     }
 
     /// Builds a `gossip` command from separate arguments, which may contain whitespace.
@@ -143,8 +143,8 @@ impl Lab {
     }
 
     /// Runs a command to completion.
-    pub(crate) fn run(&self, line: &str) -> Run {
-        finish(self.command(line).spawn().unwrap())
+    pub(crate) fn run(&self, args: &str) -> Run {
+        finish(self.command(args).spawn().unwrap())
     }
 
     /// Like [`Lab::run`], with separate arguments, which may contain whitespace.
@@ -153,19 +153,19 @@ impl Lab {
     }
 
     /// Runs a command that must succeed, and returns its stdout.
-    pub(crate) fn ok(&self, line: &str) -> String {
-        self.run(line).ok(line)
+    pub(crate) fn ok(&self, args: &str) -> String {
+        self.run(args).ok(args)
     }
 
     /// Runs a command with `--json` that must succeed, and parses its output.
-    pub(crate) fn json(&self, line: &str) -> Value {
-        let text = self.ok(&format!("{line} --json"));
-        serde_json::from_str(&text).unwrap_or_else(|error| panic!("{line}: {error}: {text}"))
+    pub(crate) fn json(&self, args: &str) -> Value {
+        let text = self.ok(&format!("{args} --json"));
+        serde_json::from_str(&text).unwrap_or_else(|error| panic!("{args}: {error}: {text}"))
     }
 
     /// Runs a command that must fail with a three-line error, and returns the error.
-    pub(crate) fn fails(&self, line: &str) -> String {
-        self.run(line).fails(line)
+    pub(crate) fn fails(&self, args: &str) -> String {
+        self.run(args).fails(args)
     }
 
     /// Runs `start-network` on the lab's ports, and returns its stdout.
@@ -186,13 +186,13 @@ impl Lab {
         }
     }
 
-    /// Polls a command until its JSON output satisfies `holds`, and returns that output.
+    /// Polls a command until its JSON output satisfies `condition`, and returns that output.
     #[track_caller]
-    pub(crate) fn until(&self, line: &str, holds: impl Fn(&Value) -> bool) -> Value {
+    pub(crate) fn until(&self, args: &str, condition: impl Fn(&Value) -> bool) -> Value {
         let mut reply = Value::Null;
-        wait_until(&format!("`{line}`"), TEST_TIMEOUT, || {
-            reply = self.json(line);
-            if holds(&reply) { Ok(()) } else { Err(reply.to_string()) }
+        wait_until(&format!("`{args}`"), TEST_TIMEOUT, || {
+            reply = self.json(args);
+            if condition(&reply) { Ok(()) } else { Err(reply.to_string()) }
         });
         reply
     }
@@ -200,8 +200,8 @@ impl Lab {
     /// Waits until a node holds at least `count` messages.
     #[track_caller]
     pub(crate) fn until_messages(&self, node: u32, count: usize) -> Value {
-        let line = format!("get-messages {node}");
-        self.until(&line, |reply| reply["messages"].as_array().unwrap().len() >= count)
+        let args = format!("get-messages {node}");
+        self.until(&args, |reply| reply["messages"].as_array().unwrap().len() >= count)
     }
 
     /// The number of nodes that are up in the first network, or 0 if there is no network.
@@ -268,8 +268,8 @@ impl Run {
         assert_eq!(self.code, Some(code), "{what}: {self:?}");
         assert_eq!(self.stdout, "", "{what}");
         let stderr = json_error_as_text(&self.stderr).unwrap_or(self.stderr.clone());
-        let at = stderr.find("error: ").unwrap_or_else(|| panic!("{what}: {self:?}"));
-        let error = &stderr[at..];
+        let start = stderr.find("error: ").unwrap_or_else(|| panic!("{what}: {self:?}"));
+        let error = &stderr[start..];
         let lines: Vec<&str> = error.lines().collect();
         assert_eq!(lines.len(), 3, "{what}: {error}");
         assert!(lines[1].starts_with("  why:  ") && lines[2].starts_with("  next: "), "{error}");
@@ -369,9 +369,9 @@ impl UnrelatedProcess {
 
     /// Whether the process is alive and still echoes its input.
     pub(crate) fn echoes(&mut self) -> bool {
-        let mut back = [0; 3];
+        let mut echo = [0; 3];
         let written = self.0.stdin.as_mut().unwrap().write_all(b"hi\n");
-        written.is_ok() && self.0.stdout.as_mut().unwrap().read_exact(&mut back).is_ok()
+        written.is_ok() && self.0.stdout.as_mut().unwrap().read_exact(&mut echo).is_ok()
     }
 }
 

@@ -31,29 +31,29 @@ pub(crate) fn wait_until(
         let waited = clock::now().monotonic.since(start);
         match found {
             Ok(()) => return waited,
-            Err(seen) => {
-                assert!(waited < within, "timed out after {within:?} waiting for {what}: {seen}")
+            Err(state) => {
+                assert!(waited < within, "timed out after {within:?} waiting for {what}: {state}")
             }
         }
         pause((waited / 4).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX));
     }
 }
 
-/// Polls until `holds` returns true.
+/// Polls until `condition` returns true.
 #[track_caller]
-pub(crate) fn wait_for(what: &str, mut holds: impl FnMut() -> bool) {
-    wait_until(what, TEST_TIMEOUT, || if holds() { Ok(()) } else { Err("not yet".into()) });
+pub(crate) fn wait_for(what: &str, mut condition: impl FnMut() -> bool) {
+    wait_until(what, TEST_TIMEOUT, || if condition() { Ok(()) } else { Err("not yet".into()) });
 }
 
-/// Runs `act` in a thread, and returns its result, or `None` on timeout.
+/// Runs `action` in a thread, and returns its result, or `None` on timeout.
 pub(crate) fn try_within<T: Send + 'static>(
     within: Duration,
-    act: impl FnOnce() -> T + Send + 'static,
+    action: impl FnOnce() -> T + Send + 'static,
 ) -> Option<T> {
     let (sender, receiver) = bounded(1);
     // A result that comes too late is dropped.
-    let act = move || drop(sender.send(act()));
-    thread::Builder::new().name("act".into()).spawn(act).unwrap();
+    let action = move || drop(sender.send(action()));
+    thread::Builder::new().name("action".into()).spawn(action).unwrap();
     receiver.recv_timeout(within).ok()
 }
 

@@ -88,7 +88,7 @@ fn inspects_embedded_node_across_restarts() {
 }
 
 #[test]
-fn withholds_token_from_the_next_listener() {
+fn token_is_not_sent_to_another_listener_on_the_port() {
     let lab = Lab::new();
     lab.ok("new-key my.key");
     let token = Token::of(read_keys(lab.directory().join("my.key")).unwrap().first());

@@ -13,8 +13,8 @@ fn datagrams(lab: &Lab, node: usize) -> u64 {
 #[test]
 fn batches_share_datagrams_and_flush() {
     let lab = Lab::new();
-    let line = format!("start-network line -n 3 --ports-origin {}", lab.ports_origin());
-    finish(lab.command(&line).env("GOSSIP_BATCH", "1s").spawn().unwrap()).ok(&line);
+    let args = format!("start-network line -n 3 --ports-origin {}", lab.ports_origin());
+    finish(lab.command(&args).env("GOSSIP_BATCH", "1s").spawn().unwrap()).ok(&args);
     // `--batch` must also apply to a restarted node.
     lab.ok("kill-node 1");
     lab.ok("start-node 1");

@@ -31,18 +31,24 @@ struct Host {
 }
 
 impl Host {
-    /// Starts a node that joins through the first node of `seed`, and uses its key.
-    fn start(lab: Lab, seed: Option<&Lab>, number: u32, name: &str) -> Self {
-        Self::start_with(lab, seed, number, name, "")
+    /// Starts a node that joins through the first node of `seed_lab`, and uses its key.
+    fn start(lab: Lab, seed_lab: Option<&Lab>, number: u32, name: &str) -> Self {
+        Self::start_with(lab, seed_lab, number, name, "")
     }
 
-    fn start_with(lab: Lab, seed: Option<&Lab>, number: u32, name: &str, options: &str) -> Self {
-        let seed = seed.unwrap_or(&lab);
-        let (port, seed_port) = (lab.ports_origin() + 1, seed.ports_origin() + 1);
+    fn start_with(
+        lab: Lab,
+        seed_lab: Option<&Lab>,
+        number: u32,
+        name: &str,
+        options: &str,
+    ) -> Self {
+        let seed_lab = seed_lab.unwrap_or(&lab);
+        let (port, seed_port) = (lab.ports_origin() + 1, seed_lab.ports_origin() + 1);
         let line =
             format!("run-node {number} --listen 127.0.0.1:{port} --join 127.0.0.1:{seed_port}");
         let mut command = lab.command(&format!("{line} {options}"));
-        command.args(["--name", name, "--key-file"]).arg(seed.directory().join("my.key"));
+        command.args(["--name", name, "--key-file"]).arg(seed_lab.directory().join("my.key"));
         let node = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
         Self { lab, node }
     }
@@ -51,15 +57,15 @@ impl Host {
         signal(self.node.id().try_into().unwrap(), what);
     }
 
-    /// Polls the member list until it satisfies `holds`, even if it is incomplete.
+    /// Polls the member list until it satisfies `condition`, even if it is incomplete.
     #[track_caller]
-    fn until_members(&self, holds: impl Fn(&Value) -> bool) -> Value {
+    fn until_members(&self, condition: impl Fn(&Value) -> bool) -> Value {
         let mut list = Value::Null;
         wait_until("the member list", TEST_TIMEOUT, || {
             let run = self.lab.run(&format!("list-members --json {SHORT_TIMEOUT}"));
             list = serde_json::from_str(&run.stdout).map_err(|_| format!("{run:?}"))?;
             assert_eq!(run.code, Some(i32::from(list["complete"] != true)), "{run:?}");
-            if holds(&list) { Ok(()) } else { Err(list.to_string()) }
+            if condition(&list) { Ok(()) } else { Err(list.to_string()) }
         });
         list
     }
@@ -101,13 +107,13 @@ fn send(host: &Host, text: &str) -> String {
 }
 
 #[track_caller]
-fn assert_exits_with_1_and_names(run: &Run, node: u32) {
+fn assert_fails_mentioning_node(run: &Run, node: u32) {
     assert_eq!(run.code, Some(1), "{run:?}");
     assert!(run.stderr.contains(&node.to_string()), "{run:?}");
 }
 
 #[test]
-fn reports_remote_only_facts() {
+fn reports_state_known_only_to_remote_nodes() {
     let (near, far) = (Lab::new(), Lab::new());
     near.ok("new-key my.key");
     // The near node refuses the message as too long, so it can learn the length only from a survey.
@@ -206,7 +212,7 @@ fn isolated_node_reports_failure() {
             "wait-network --nodes 2".into(),
             "list-members".into(),
         ] {
-            assert_exits_with_1_and_names(&lab.run(&format!("{line} {SHORT_TIMEOUT}")), NUMBERS[1]);
+            assert_fails_mentioning_node(&lab.run(&format!("{line} {SHORT_TIMEOUT}")), NUMBERS[1]);
         }
     };
     // Both before and after the node has given up on its neighbours.
@@ -227,7 +233,7 @@ fn unjoined_node_has_partial_view() {
     host.until_members(|list| list["cut_off"] == json!([NUMBERS[1]]));
     let id = send(&host, "apple");
     let run = host.lab.run(&format!("wait-message {id} {SHORT_TIMEOUT}"));
-    assert_exits_with_1_and_names(&run, NUMBERS[1]);
+    assert_fails_mentioning_node(&run, NUMBERS[1]);
     let trace = &host.lab.json("trace-message last")["traces"][0];
     assert_eq!(trace["figures"]["coverage"]["value"], Value::Null);
 }
@@ -259,12 +265,12 @@ fn reports_paused_and_killed_members() {
     assert_eq!(trace["clocks"]["corrected"], false, "its origin was killed");
     // The two nodes lack this message, whether or not they have been declared dead by now.
     let id = send(&hosts[0], "banana");
-    assert_exits_with_1_and_names(
+    assert_fails_mentioning_node(
         &lab.run(&format!("wait-message {id} {SHORT_TIMEOUT}")),
         NUMBERS[2],
     );
     let run = lab.run(&format!("list-peers {} {SHORT_TIMEOUT}", NUMBERS[1]));
-    assert_exits_with_1_and_names(&run, NUMBERS[1]);
+    assert_fails_mentioning_node(&run, NUMBERS[1]);
     lab.ok(&format!("wait-network --nodes 2 {LONG_TIMEOUT}"));
 
     hosts[1].signal(Signal::CONT);
@@ -277,10 +283,10 @@ fn reports_paused_and_killed_members() {
 fn dead_member_counts_as_not_reached() {
     let hosts = cluster(&NAMES[..3]);
     let lab = &hosts[0].lab;
-    // Wait until the node that will die has told a neighbour its name and its links.
+    // Wait until the node that will die has sent its name and its links to a neighbour.
     let token = Token::of(&lab.record().key);
     let addr = ([127, 0, 0, 1], lab.ports_origin() + 1).into();
-    wait_for("the name to be known", || {
+    wait_for("a neighbour to learn the third node's name and links", || {
         let mut client = PayloadClient::connect(addr, &token, TEST_TIMEOUT).unwrap();
         let survey = client.survey(Query::PeerNames, TEST_TIMEOUT).unwrap().unwrap();
         survey.members.into_iter().filter_map(|member| member.answer).any(|answer| {
@@ -303,7 +309,7 @@ fn dead_member_counts_as_not_reached() {
         let run = lab.run(&format!("wait-message {id} --coverage 60% {LONG_TIMEOUT}"));
         assert!(run.code == Some(0) && run.stderr.contains(NAMES[2]), "{run:?}");
         let run = lab.run(&format!("wait-message {id} --coverage 70% {SHORT_TIMEOUT}"));
-        assert_exits_with_1_and_names(&run, NUMBERS[2]);
+        assert_fails_mentioning_node(&run, NUMBERS[2]);
     }
 }
 
@@ -369,6 +375,6 @@ fn lists_members_of_local_network() {
     assert_eq!(lab.json("show-network").get("cluster"), None);
     lab.run("get-messages local").fails_usage("`local` with two nodes");
     lab.ok("pause-node 2");
-    assert_exits_with_1_and_names(&lab.run("list-members"), 2);
+    assert_fails_mentioning_node(&lab.run("list-members"), 2);
     assert_eq!(lab.run("stop-network").stderr, "");
 }

@@ -68,10 +68,10 @@ fn rules_of(lab: &Lab, node: u32) -> Vec<FaultRule> {
 }
 
 /// Runs a command that the argument parser must reject, and returns its stderr.
-fn refused(lab: &Lab, line: &str) -> String {
-    let run = lab.run(line);
-    assert_eq!(run.code, Some(2), "{line}: {run:?}");
-    assert_eq!(run.stdout, "", "{line}");
+fn usage_error(lab: &Lab, args: &str) -> String {
+    let run = lab.run(args);
+    assert_eq!(run.code, Some(2), "{args}: {run:?}");
+    assert_eq!(run.stdout, "", "{args}");
     run.stderr
 }
 
@@ -98,7 +98,7 @@ fn ring_survives_churn() {
     lab.ok("kill-node 5");
     lab.ok("start-node 5");
     until_ring(&[1, 2, 3, 4, 5, 6]);
-    // Restart a node after the others have closed the gap in the ring.
+    // Restart a node after the others have closed the ring without it.
     lab.ok("kill-node 1");
     until_ring(&[2, 3, 4, 5, 6]);
     lab.ok("start-node 1");
@@ -150,7 +150,7 @@ fn added_node_uses_given_peers() {
     lab.ok("remove-node 2");
     assert!(lab.fails("add-node --peers 2,3").contains("gossip start-node 2"));
     assert!(lab.fails("add-node --peers 7").contains("there is no node 7"));
-    assert!(refused(&lab, "add-node --peers 3,x").contains("starting at 1"));
+    assert!(usage_error(&lab, "add-node --peers 3,x").contains("starting at 1"));
 }
 
 #[test]
@@ -172,8 +172,8 @@ fn paused_node_resumes() {
     assert!(lab.ok("list-networks").contains("3 of 4"));
     assert_eq!(lab.json("list-networks")["networks"][0]["up"], 3);
     lab.ok("pause-node 3");
-    for line in ["get-messages 3", "send-message 3 plum", "list-peers 3"] {
-        let reply = lab.fails(line);
+    for args in ["get-messages 3", "send-message 3 plum", "list-peers 3"] {
+        let reply = lab.fails(args);
         assert!(reply.contains("paused"), "{reply}");
         assert!(reply.contains("`gossip resume-node 3`"), "{reply}");
     }
@@ -205,13 +205,13 @@ fn relay_stores_forwarded_message() {
 }
 
 #[test]
-fn missing_nodes_are_named() {
+fn errors_identify_unavailable_nodes() {
     let lab = Lab::new();
-    for line in ["add-node", "kill-node 1", "rewire-network", "inject-faults --loss 1%"] {
-        assert!(lab.fails(line).contains("no network default is running"), "{line}");
+    for args in ["add-node", "kill-node 1", "rewire-network", "inject-faults --loss 1%"] {
+        assert!(lab.fails(args).contains("no network default is running"), "{args}");
     }
-    for line in ["partition-network 1 2", "heal-network", "list-faults", "start-node 1"] {
-        assert!(lab.fails(line).contains("no network default is running"), "{line}");
+    for args in ["partition-network 1 2", "heal-network", "list-faults", "start-node 1"] {
+        assert!(lab.fails(args).contains("no network default is running"), "{args}");
     }
     lab.start("circular -n 4");
     lab.ok("kill-node 2");
@@ -223,7 +223,7 @@ fn missing_nodes_are_named() {
             "{command}"
         );
         assert!(lab.fails(&format!("{command} 5")).contains("range from 1 to 4"), "{command}");
-        assert!(refused(&lab, &format!("{command} 0")).contains("starting at 1"), "{command}");
+        assert!(usage_error(&lab, &format!("{command} 0")).contains("starting at 1"), "{command}");
     }
     assert!(lab.fails("start-node 1").contains("it is already running"));
     assert!(lab.fails("start-node 5").contains("there is no node 5"));
@@ -234,8 +234,8 @@ fn rewiring_loses_no_message() {
     let lab = Lab::new();
     lab.start("circular -n 12");
     lab.ok("send-message 1 before");
-    let line = "rewire-network --min-peers 2 --max-peers 5 --seed 7";
-    let reply = lab.json(line);
+    let args = "rewire-network --min-peers 2 --max-peers 5 --seed 7";
+    let reply = lab.json(args);
     lab.ok("send-message 2 during");
     assert_eq!((&reply["node_count"], &reply["seed"]), (&json!(12), &json!(7)));
     assert_eq!(reply["unreached"], json!([]));
@@ -253,7 +253,7 @@ fn rewiring_loses_no_message() {
 
     // The seed determines the links. A node added afterwards no longer joins a ring.
     lab.ok("rewire-network");
-    lab.ok(line);
+    lab.ok(args);
     assert_eq!(links(&lab.until("show-network", has_assigned_peers)), new_links);
     let added = lab.json("add-node");
     assert!(added["peers"].as_array().unwrap().len() > 1, "{added}");
@@ -298,20 +298,20 @@ fn later_nodes_inherit_partners() {
 fn impossible_links_are_refused() {
     let lab = Lab::new();
     lab.start("circular -n 3");
-    for (line, why) in [
+    for (args, why) in [
         ("--min-peers 3", "at most 2 others"),
         ("--max-peers 1", "disconnected pairs"),
         ("--min-peers 1 --max-peers 1", "disconnected pairs"),
     ] {
-        let error = lab.fails(&format!("rewire-network {line}"));
-        assert!(error.contains(why), "{line}: {error}");
+        let error = lab.fails(&format!("rewire-network {args}"));
+        assert!(error.contains(why), "{args}: {error}");
     }
-    for (line, why) in [
+    for (args, why) in [
         ("--min-peers 0", "raise --min-peers"),
         ("--min-peers 2 --max-peers 1", "(2) exceeds the maximum (1)"),
     ] {
-        let error = lab.run(&format!("rewire-network {line}")).fails_usage(line);
-        assert!(error.contains(why), "{line}: {error}");
+        let error = lab.run(&format!("rewire-network {args}")).fails_usage(args);
+        assert!(error.contains(why), "{args}: {error}");
     }
     assert_eq!(lab.json("show-network")["rewired"], Value::Null);
     lab.ok("kill-node 1");
@@ -324,8 +324,8 @@ fn lists_peers_by_depth() {
     let lab = Lab::new();
     lab.start("circular -n 6");
     lab.until("show-network", |output| is_ring(output, &[1, 2, 3, 4, 5, 6]));
-    let list_peers = |line: &str| -> Vec<(u64, u64, u64)> {
-        let reply = lab.json(line);
+    let list_peers = |args: &str| -> Vec<(u64, u64, u64)> {
+        let reply = lab.json(args);
         assert_eq!(reply["node"], 1);
         let number = |value: &Value| value.as_u64().unwrap();
         let hops_node_via =
@@ -355,7 +355,7 @@ fn lists_peers_by_depth() {
     assert_eq!(reply["unreached"], json!([2]));
     let run = lab.run("list-peers 1 --depth 2");
     assert!(run.stderr.contains("did not answer"), "{run:?}");
-    assert!(refused(&lab, "list-peers 1 --depth 0").contains("--depth"));
+    assert!(usage_error(&lab, "list-peers 1 --depth 0").contains("--depth"));
 }
 
 #[test]
@@ -411,7 +411,7 @@ fn faults_accumulate() {
     assert_eq!(reply["unreached"], json!([]));
     assert_eq!(lab.json("list-faults")["faults"], reply["faults"]);
     assert_eq!(lab.json("show-network")["faults"], reply["faults"]);
-    for output in ["list-faults", "show-network"].map(|line| lab.ok(line)) {
+    for output in ["list-faults", "show-network"].map(|args| lab.ok(args)) {
         assert!(output.contains(&injected) && output.contains("1 | 2,4"), "{output}");
     }
     assert_eq!([1, 2, 3, 4].map(|node| rules_of(&lab, node).len()), [2, 2, 0, 1]);
@@ -443,7 +443,7 @@ fn delivers_under_combined_faults() {
 fn rejects_invalid_faults() {
     let lab = Lab::new();
     lab.start("circular -n 4");
-    for (line, why) in [
+    for (args, why) in [
         ("inject-faults --loss 101%", "at most 100%"),
         ("inject-faults --loss 20", "20% or a fraction such as 0.2"),
         ("inject-faults --loss=-1%", "20% or a fraction such as 0.2"),
@@ -454,19 +454,19 @@ fn rejects_invalid_faults() {
         ("partition-network 1-2", "at least 2, got 1"),
         ("partition-network 1-2 x", "'x'"),
     ] {
-        let reply = refused(&lab, line);
-        assert!(reply.contains(why), "{line}: {reply}");
+        let reply = usage_error(&lab, args);
+        assert!(reply.contains(why), "{args}: {reply}");
     }
-    for (line, why) in [
+    for (args, why) in [
         ("inject-faults", "no fraction or duration"),
         ("inject-faults --from 1 --loss 0%", "no fraction or duration"),
         ("partition-network 1-3 3-4", "node 3 is in more than one group"),
     ] {
-        let error = lab.run(line).fails_usage(line);
-        assert!(error.contains(why), "{line}: {error}");
+        let error = lab.run(args).fails_usage(args);
+        assert!(error.contains(why), "{args}: {error}");
     }
-    for line in ["inject-faults --to 2-5 --loss 1%", "partition-network 1-2 3-5"] {
-        assert!(lab.fails(line).contains("there is no node 5"), "{line}");
+    for args in ["inject-faults --to 2-5 --loss 1%", "partition-network 1-2 3-5"] {
+        assert!(lab.fails(args).contains("there is no node 5"), "{args}");
     }
     assert_eq!(lab.json("list-faults")["faults"], json!([]));
 }
@@ -477,13 +477,13 @@ fn enforces_control_connection_limit() {
     lab.start("circular -n 1 --limit control-connections-max=1");
     // The node may not have closed the launcher's connection yet.
     let mut held = None;
-    wait_for("the only connection", || {
+    wait_for("the only connection slot to be free", || {
         held = lab.record().connect(NodeId(1)).ok();
         held.is_some()
     });
     assert!(lab.fails("get-messages 1").contains("too many connections"));
     drop(held);
-    let refused =
+    let has_refused_connection =
         |reply: &Value| reply["totals"]["counters"]["limit_connections_refused"].as_u64() > Some(0);
-    lab.until("show-network", refused);
+    lab.until("show-network", has_refused_connection);
 }

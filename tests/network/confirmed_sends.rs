@@ -61,9 +61,9 @@ fn remove_node_reports_lost_messages() {
 fn failed_handover_fails_stop() {
     let lab = Lab::new();
     lab.ok("new-key my.key");
-    let line = format!("1 --peer 2@127.0.0.1:{} --handover-timeout 100ms", lab.ports_origin() + 2);
+    let args = format!("1 --peer 2@127.0.0.1:{} --handover-timeout 100ms", lab.ports_origin() + 2);
     for stop in ["remove-node 1", "stop-network"] {
-        let node = Background::node(&lab, 1, &line);
+        let node = Background::node(&lab, 1, &args);
         let id = lab.ok("send-message 1 apple");
         let run = lab.run(stop);
         assert!(run.code == Some(1) && run.stderr.contains(id.trim()), "{run:?}");

@@ -52,11 +52,11 @@ fn list(value: &Value) -> &[Value] {
 
 /// Each node's counts of the copies that it sent and received.
 fn copy_counts(network: &Value) -> Vec<Value> {
-    let of_node = |node: &Value| {
+    let node_counts = |node: &Value| {
         let counters = &node["status"]["counters"];
         json!(["rumors_sent", "repairs_sent", "rumors_received"].map(|name| &counters[name]))
     };
-    list(&network["nodes"]).iter().map(of_node).collect()
+    list(&network["nodes"]).iter().map(node_counts).collect()
 }
 
 /// The messages of a traced node, or null if it is not up.
@@ -207,7 +207,7 @@ fn quantities(row: &str) -> Vec<(f64, f64)> {
 }
 
 #[test]
-fn healthy_network() {
+fn reports_agree_on_healthy_network() {
     let lab = Lab::new();
     lab.start("random 3 -n 12");
     let id = lab.ok("send-message 8 banana --relays 2");
@@ -215,7 +215,7 @@ fn healthy_network() {
 }
 
 #[test]
-fn failed_and_late_nodes() {
+fn reports_agree_with_failed_and_late_nodes() {
     let lab = Lab::new();
     lab.start("random 3 -n 12");
     lab.ok("kill-node 3");
@@ -230,7 +230,7 @@ fn failed_and_late_nodes() {
 }
 
 #[test]
-fn healed_partition() {
+fn reports_agree_after_healed_partition() {
     let lab = Lab::new();
     lab.start("circular -n 12");
     lab.ok("partition-network 1-6 7-12");
@@ -241,7 +241,7 @@ fn healed_partition() {
 }
 
 #[test]
-fn lossy_network() {
+fn reports_agree_on_lossy_network() {
     let lab = Lab::new();
     lab.start("random 3 -n 12");
     lab.ok("inject-faults --loss 40%");

@@ -40,7 +40,7 @@ fn other_topics_cause_no_gap() {
     let arguments = "1 --topic a --cursor cursor";
     let follower = Background::follow(&lab, arguments);
     send_numbers(&lab, "1 --topic b", 1..=900);
-    wait_for("the cursor to skip them", || {
+    wait_for("the cursor to skip the other topic's messages", || {
         fs::read_to_string(lab.directory().join("cursor")).unwrap().contains("\"1.900\"")
     });
     follower.end(Signal::KILL);
@@ -72,7 +72,7 @@ fn rejects_unusable_cursor_file() {
 }
 
 #[test]
-fn from_now_outlives_the_follower_until_a_reboot() {
+fn cursor_keeps_from_now_start_time_until_reboot() {
     let lab = Lab::new();
     lab.start("circular -n 1");
     lab.ok("send-message 1 old");

@@ -64,7 +64,7 @@ fn start(lab: &Lab, host: u16, options: &str) -> NodeProcess {
     let mut child = command.stdout(Stdio::null()).spawn().unwrap();
     let log = Lines::of(child.stderr.take().unwrap());
     let mut running = NodeProcess { child, log };
-    running.log.until("the start", |line| line.contains(" listens on "));
+    running.log.until("the node to listen", |line| line.contains(" listens on "));
     running
 }
 

@@ -40,9 +40,9 @@ fn largest_file_arrives_intact() {
     lab.ok("get-messages 2 --id 1.1 --output got --keep-unread");
     assert!(read(&lab, "got") == payload);
 
-    for line in ["get-messages 2", "status", "trace-message last", "trace-message last --dot -"] {
-        let shown = lab.ok(line);
-        assert!(shown.len() < 10_000 && shown.contains("16777216 bytes"), "{line}: {shown}");
+    for args in ["get-messages 2", "status", "trace-message last", "trace-message last --dot -"] {
+        let shown = lab.ok(args);
+        assert!(shown.len() < 10_000 && shown.contains("16777216 bytes"), "{args}: {shown}");
     }
     let trace = &lab.json("trace-message 1.1")["traces"][0];
     for reply in [&lab.json("get-messages 2")["messages"][0], trace] {
@@ -86,7 +86,8 @@ fn rejects_unsendable_files_early() {
         assert!(error.contains("4194304") && error.contains("text-bytes-max"), "{error}");
     }
     let endless = File::open("/dev/zero").unwrap();
-    finish(lab.command("send-message 1 --file -").stdin(endless).spawn().unwrap()).fails("endless");
+    finish(lab.command("send-message 1 --file -").stdin(endless).spawn().unwrap())
+        .fails("endless stdin");
 
     File::create(lab.directory().join("empty")).unwrap();
     for name in ["empty", "missing", "state"] {
@@ -107,22 +108,22 @@ fn output_protects_files_and_terminals() {
     let payload = binary_file(&lab, "sent", 9);
     lab.ok("send-message 1 apple");
     lab.ok("send-message 1 --file sent");
-    for line in ["--output kept", "--id 1.3 --output kept", "--id 1.1 --output missing/file"] {
-        lab.fails(&format!("get-messages 1 {line}"));
+    for args in ["--output kept", "--id 1.3 --output kept", "--id 1.1 --output missing/file"] {
+        lab.fails(&format!("get-messages 1 {args}"));
     }
     lab.fails("get-messages 1 --id 1.1 --output /dev/full");
     let mut limited = lab.tool("bash");
     limited.args(["-c", "ulimit -f 0; gossip get-messages 1 --id 1.1 --output kept"]);
-    finish(limited.env("PATH", path_to_program()).spawn().unwrap()).fails("no room");
+    finish(limited.env("PATH", path_to_program()).spawn().unwrap()).fails("a file size limit of 0");
     assert_eq!(fs::read_dir(lab.directory()).unwrap().count(), 3, "state, sent and kept");
     lab.run("get-messages 1 --id 1.1 --output - --json").fails_usage("two results on stdout");
     let in_terminal = |id: &str| {
-        let line = format!("gossip get-messages 1 --keep-unread --id {id} --output -");
+        let args = format!("gossip get-messages 1 --keep-unread --id {id} --output -");
         let mut terminal = lab.tool("script");
-        terminal.args(["-qec", &line, "/dev/null"]).env("PATH", path_to_program());
+        terminal.args(["-qec", &args, "/dev/null"]).env("PATH", path_to_program());
         finish(terminal.spawn().unwrap())
     };
-    assert_eq!(in_terminal("1.1").ok("a text"), "apple");
+    assert_eq!(in_terminal("1.1").ok("a text message on a terminal"), "apple");
     assert_eq!(in_terminal("1.2").code, Some(2));
     assert_eq!(read(&lab, "kept"), b"an older and longer file");
     assert_eq!(lab.json("get-messages 1 read")["messages"], Value::Array(Vec::new()));
@@ -141,8 +142,8 @@ fn watchers_get_whole_large_text() {
     let text = "banana ".repeat(160_000);
     fs::write(lab.directory().join("sent"), &text).unwrap();
     let mut watch = lab.command("watch-network --json --kind message --node 2").spawn().unwrap();
-    let mut notes = Lines::of(watch.stderr.take().unwrap());
-    notes.next("the note that it watches");
+    let mut stderr = Lines::of(watch.stderr.take().unwrap());
+    stderr.next("watch-network's startup message");
     let mut lines = Lines::of(watch.stdout.take().unwrap());
     let mut events = lab.record().connect(NodeId(2)).unwrap().subscribe().unwrap();
     lab.ok("send-message 1 --file sent");
@@ -161,7 +162,7 @@ fn watchers_get_whole_large_text() {
 }
 
 #[test]
-fn serves_excess_clients_in_turn() {
+fn queues_clients_beyond_the_limit() {
     let lab = Lab::new();
     lab.start("circular -n 1");
     let record = lab.record();

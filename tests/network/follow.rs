@@ -16,7 +16,7 @@ use crate::harness::{Lab, Lines, finish, signal, wait_for};
 pub(crate) struct Background {
     pub(crate) child: Child,
     /// The command's stderr.
-    pub(crate) notes: Lines,
+    pub(crate) stderr: Lines,
 }
 
 impl Background {
@@ -27,9 +27,9 @@ impl Background {
 
     /// Wraps a running command, and waits for a line on stderr that contains `ready`.
     pub(crate) fn of(mut child: Child, ready: &str) -> Self {
-        let mut notes = Lines::of(child.stderr.take().unwrap());
-        notes.until(ready, |note| note.contains(ready));
-        Self { child, notes }
+        let mut stderr = Lines::of(child.stderr.take().unwrap());
+        stderr.until(ready, |line| line.contains(ready));
+        Self { child, stderr }
     }
 
     /// Starts `follow-messages --json`, and waits until it has subscribed.
@@ -90,7 +90,8 @@ fn filters_topics_and_preserves_bytes() {
     lab.start("circular -n 2");
     fs::write(lab.directory().join("binary"), b"\xff\0a").unwrap();
     lab.ok("send-message 1 plain");
-    lab.run_words(["send-message", "1", "--topic", "a", "one\n\x1b[2J"]).ok("a text");
+    lab.run_words(["send-message", "1", "--topic", "a", "one\n\x1b[2J"])
+        .ok("send-message with control characters");
     lab.ok("send-message 1 --topic b other");
     send_numbers(&lab, "1 --topic a", 1..=2);
     lab.ok("send-message 1 --topic a --file binary");
@@ -153,7 +154,7 @@ fn follows_node_across_restart() {
     expect_numbers(&mut lines, 1..=50);
 
     edge.end(Signal::KILL);
-    follower.notes.until("a note about the loss", |note| note.contains("lost node"));
+    follower.stderr.until("the report of the lost connection", |line| line.contains("lost node"));
     send_numbers(&lab, "seed", 51..=100);
     let edge = Background::node(&lab, 3, &join);
     expect_numbers(&mut lines, 51..=100);

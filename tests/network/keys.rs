@@ -6,13 +6,15 @@ use serde_json::Value;
 
 use crate::harness::{Lab, wait_for};
 
-/// Waits until there are `count` members, and each one's `security` object satisfies `holds`.
-fn until_all_members(lab: &Lab, count: usize, holds: impl Fn(&Value) -> bool) {
+/// Waits until there are `count` members, and each one's `security` object satisfies `condition`.
+fn until_all_members(lab: &Lab, count: usize, condition: impl Fn(&Value) -> bool) {
     wait_for("all members to agree", || {
         let reply: Value =
             serde_json::from_str(&lab.run("list-members --json").stdout).unwrap_or_default();
         let members = reply["members"].as_array();
-        members.is_some_and(|all| all.len() == count && all.iter().all(|it| holds(&it["security"])))
+        members.is_some_and(|all| {
+            all.len() == count && all.iter().all(|it| condition(&it["security"]))
+        })
     });
 }
 

@@ -74,7 +74,7 @@ fn busy_port_aborts_start() {
     let port = lab.ports_origin() + 3;
     let start = format!("start-network circular -n 4 --plot x.dot --ports-origin {}", port - 3);
     let assert_aborted = |run: Run| {
-        let error = run.fails("a taken port");
+        let error = run.fails("start-network on a port in use");
         assert!(error.contains(&format!("port {port}")), "{error}");
         assert!(error.contains(&format!("process {}", std::process::id())), "{error}");
         assert!(lab.processes().is_empty());
@@ -105,11 +105,11 @@ fn failed_plot_aborts_start() {
 fn interrupted_start_leaves_nothing() {
     let lab = Lab::new();
     let start = format!("start-network circular -n 60 --ports-origin {}", lab.ports_origin());
-    for what in [Signal::INT, Signal::TERM] {
+    for kind in [Signal::INT, Signal::TERM] {
         let child = lab.command(&start).spawn().unwrap();
         // Signal the command while it is still starting nodes.
-        wait_for("the first nodes", || lab.processes().len() > 3);
-        signal_child(&child, what);
+        wait_for("the first nodes to start", || lab.processes().len() > 3);
+        signal_child(&child, kind);
         let error = finish(child).fails("an interrupted start");
         assert!(error.contains("interrupted"), "{error}");
         assert!(lab.processes().is_empty());
@@ -154,11 +154,11 @@ fn one_concurrent_start_wins() {
     };
     let starts = [start(0), start(10), start(20)];
     let runs = starts.map(finish);
-    let won = runs.iter().filter(|run| run.code == Some(0)).count();
-    assert_eq!(won, 1, "{runs:?}");
+    let successes = runs.iter().filter(|run| run.code == Some(0)).count();
+    assert_eq!(successes, 1, "{runs:?}");
     for run in runs {
         if run.code != Some(0) {
-            let error = run.fails("the later start");
+            let error = run.fails("a start-network that lost the race");
             assert!(error.contains("is already running"), "{error}");
         }
     }
@@ -178,7 +178,10 @@ fn concurrent_stops_leave_nothing() {
     assert!(runs.iter().any(|run| run.code == Some(0)), "{runs:?}");
     for run in runs {
         if run.code != Some(0) {
-            assert!(run.fails("the later stop").contains("no network default is running"));
+            assert!(
+                run.fails("a stop-network that lost the race")
+                    .contains("no network default is running")
+            );
         }
     }
     lab.until_empty();
@@ -191,9 +194,9 @@ fn foreground_stops_on_signal() {
         format!("start-network circular -n 4 --foreground --ports-origin {}", lab.ports_origin());
     let mut child = lab.command(&line).spawn().unwrap();
     let mut lines = Lines::of(child.stdout.take().unwrap());
-    assert!(lines.next("the network").contains("default"));
-    let mut notes = Lines::of(child.stderr.take().unwrap());
-    assert!(notes.next("the first note").contains("Ctrl-C"));
+    assert!(lines.next("the network summary").contains("default"));
+    let mut stderr = Lines::of(child.stderr.take().unwrap());
+    assert!(stderr.next("the Ctrl-C hint").contains("Ctrl-C"));
     // Keep sending, because the command misses messages sent before it has subscribed.
     wait_for("a message to be shown", || {
         lab.ok("send-message 1 hello");
@@ -201,13 +204,13 @@ fn foreground_stops_on_signal() {
         lines.so_far().iter().any(shown)
     });
     lab.ok("remove-node 3");
-    let gone =
-        lines.until("node 3 to go", |line| line.contains("node 3  ") && line.contains("gone"));
+    let gone = lines
+        .until("node 3's exit event", |line| line.contains("node 3  ") && line.contains("gone"));
     assert!(gone.contains(':'), "{gone}");
     signal_child(&child, Signal::INT);
     lines.rest();
     assert!(!lines.so_far().iter().any(|line| line.contains("error")), "{:?}", lines.so_far());
-    assert!(notes.rest().last().unwrap().contains("stopped"));
+    assert!(stderr.rest().last().unwrap().contains("stopped"));
     assert_eq!(child.wait().unwrap().code(), Some(0));
     lab.until_empty();
 }
@@ -221,10 +224,10 @@ fn foreground_ends_with_network() {
     );
     let mut child = lab.command(&line).spawn().unwrap();
     let mut lines = Lines::of(child.stdout.take().unwrap());
-    let started: Value = serde_json::from_str(&lines.next("the network")).unwrap();
+    let started: Value = serde_json::from_str(&lines.next("the network summary")).unwrap();
     assert_eq!(started["node_count"], 3);
-    let mut notes = Lines::of(child.stderr.take().unwrap());
-    assert!(notes.next("the first note").contains("Ctrl-C"));
+    let mut stderr = Lines::of(child.stderr.take().unwrap());
+    assert!(stderr.next("the Ctrl-C hint").contains("Ctrl-C"));
     lab.ok("stop-network");
     let events = lines.rest();
     let events: Vec<Value> =
@@ -249,7 +252,7 @@ fn manual_nodes_form_network() {
     let origin = lab.ports_origin();
     let run = |node, peer| run_manually(&lab, node, peer);
     let mut nodes = [run(1, 2), run(2, 1)];
-    wait_for("both nodes to be known", || lab.nodes_up() == 2);
+    wait_for("both nodes to be up", || lab.nodes_up() == 2);
     let id = lab.ok("send-message 1 apple");
     assert!(id.starts_with("1.1@"), "a manual start never reuses an id: {id}");
     let reply = lab.until_messages(2, 1);
@@ -272,8 +275,8 @@ fn manual_nodes_form_network() {
     assert!(error.contains("different key"), "{error}");
 
     let mut events = Lines::of(nodes[1].stdout.take().unwrap());
-    for (node, what) in nodes.iter().zip([Signal::INT, Signal::TERM]) {
-        signal_child(node, what);
+    for (node, kind) in nodes.iter().zip([Signal::INT, Signal::TERM]) {
+        signal_child(node, kind);
     }
     let events = events.rest();
     let events: Vec<Value> =
@@ -304,7 +307,7 @@ fn dual_stack_hub_shares_usable_addresses() {
         let addr = format!("127.0.0.1:{}", port(node));
         peers.filter(|peer| peer["state"] == "alive").any(|peer| peer["addr"] == addr)
     };
-    wait_for("all nodes to be known", || lab.nodes_up() == 3);
+    wait_for("all nodes to be up", || lab.nodes_up() == 3);
     lab.until("list-peers 1", |reply| linked(reply, 2) && linked(reply, 3));
     // The other two know each other's address only through the hub.
     signal_child(&nodes[0], Signal::TERM);
@@ -324,7 +327,7 @@ fn rapid_restarts_lose_no_message() {
     let lab = Lab::new();
     lab.ok("new-key my.key");
     let run = |node, peer| run_manually(&lab, node, peer);
-    let until_up = |nodes| wait_for("the nodes to be known", || lab.nodes_up() == nodes);
+    let until_up = |nodes| wait_for("the nodes to be up", || lab.nodes_up() == nodes);
     let first = run(1, 2);
     until_up(1);
     for _ in 0..STARTS {
@@ -355,11 +358,11 @@ fn rejoins_after_clock_rollback() {
     let mut sent = Vec::new();
     for (incarnation, expects_warning) in [(9_000_000_000_000_000_u64, false), (500, true)] {
         let mut node = lab.command(&format!("{line} --incarnation {incarnation}")).spawn().unwrap();
-        let mut notes = Lines::of(node.stderr.take().unwrap());
-        assert!(notes.next("the start").starts_with("node 2 listens on"));
+        let mut stderr = Lines::of(node.stderr.take().unwrap());
+        assert!(stderr.next("the node to listen").starts_with("node 2 listens on"));
         sent.push(lab.ok("send-message 2 apple").trim().to_owned());
         if expects_warning {
-            let warning = notes.until("the warning", |line| line.contains("WARN"));
+            let warning = stderr.until("the warning", |line| line.contains("WARN"));
             let raised: u64 = warning.rsplit_once("now=").unwrap().1.trim().parse().unwrap();
             assert!(warning.contains("before=500") && raised > 9_000_000_000_000_000, "{warning}");
             sent.push(lab.ok("send-message 2 apple").trim().to_owned());
@@ -382,7 +385,7 @@ fn duplicate_node_number_exits() {
     let lab = Lab::new();
     lab.ok("new-key my.key");
     let nodes = [run_manually(&lab, 1, 2), run_manually(&lab, 2, 1)];
-    wait_for("both nodes to be there", || lab.nodes_up() == 2);
+    wait_for("both nodes to be up", || lab.nodes_up() == 2);
     lab.until("list-peers 1", |reply| reply["peers"][0]["state"] == "alive");
     let (port, peer_port) = (lab.ports_origin() + 3, lab.ports_origin() + 1);
     let line = format!(
@@ -414,15 +417,15 @@ fn warns_of_different_key() {
         .command(&format!("run-node 1 --listen 127.0.0.1:{one} --key-file my.key"))
         .spawn()
         .unwrap();
-    let mut notes = Lines::of(first.stderr.take().unwrap());
-    assert!(notes.next("the start").starts_with("node 1 listens on"));
+    let mut stderr = Lines::of(first.stderr.take().unwrap());
+    assert!(stderr.next("the node to listen").starts_with("node 1 listens on"));
     let second = lab
         .command(&format!(
             "run-node 2 --network two --listen 127.0.0.1:{two} --peer 1@127.0.0.1:{one} --key-file other.key"
         ))
         .spawn()
         .unwrap();
-    let warning = notes.until("the warning", |line| line.contains("WARN"));
+    let warning = stderr.until("the warning", |line| line.contains("WARN"));
     assert!(
         warning.contains(&format!("127.0.0.1:{two}")) && warning.contains("different key"),
         "{warning}"
@@ -441,10 +444,10 @@ fn warns_of_readable_key() {
     let line =
         format!("run-node 1 --listen 127.0.0.1:{} --key-file open.key", lab.ports_origin() + 1);
     let mut child = lab.command(&line).spawn().unwrap();
-    let mut notes = Lines::of(child.stderr.take().unwrap());
-    let warned = notes.next("the warning");
-    assert!(warned.starts_with("warning:") && warned.contains("open.key"), "{warned}");
-    assert!(notes.next("the start").starts_with("node 1 listens on"));
+    let mut stderr = Lines::of(child.stderr.take().unwrap());
+    let warning = stderr.next("the warning");
+    assert!(warning.starts_with("warning:") && warning.contains("open.key"), "{warning}");
+    assert!(stderr.next("the node to listen").starts_with("node 1 listens on"));
     signal_child(&child, Signal::INT);
     assert_eq!(child.wait().unwrap().code(), Some(0));
 }
@@ -463,7 +466,7 @@ fn foreground_stops_on_closed_stdout() {
     });
     assert!(first.as_ref().is_some_and(|line| line.contains("default")), "{first:?}");
     // The closed pipe is noticed at the next event.
-    wait_for("the network without a reader to end", || {
+    wait_for("start-network to exit after stdout is closed", || {
         let _ = lab.run("send-message 1 hello");
         child.try_wait().unwrap().is_some()
     });

@@ -63,10 +63,11 @@ fn assert_named(members: &[MemberInfo], first: u32, ordinal: u32) {
 #[test]
 fn two_rings_form_one_cluster() {
     namespace::inside(|| {
-        let (one, other) = (Lab::new(), Lab::new());
-        let firsts = [join(&one, &one, ""), join(&other, &one, "")];
-        let members = until_members(&other, 8);
-        for (first, index) in firsts.into_iter().flat_map(|first| (0..4).map(move |it| (first, it)))
+        let (first_lab, second_lab) = (Lab::new(), Lab::new());
+        let first_numbers = [join(&first_lab, &first_lab, ""), join(&second_lab, &first_lab, "")];
+        let members = until_members(&second_lab, 8);
+        for (first, index) in
+            first_numbers.into_iter().flat_map(|first| (0..4).map(move |it| (first, it)))
         {
             assert_named(&members, first, index + 1);
             let peers = &members.iter().find(|it| it.node.0 == first + index).unwrap().peers;
@@ -74,38 +75,38 @@ fn two_rings_form_one_cluster() {
             let alive: BTreeSet<u32> = alive.map(|peer| peer.node.0).collect();
             assert!(alive.contains(&(first + (index + 1) % 4)), "{index}: {alive:?}");
         }
-        one.ok(&format!("send-message {} banana", firsts[0] + 2));
-        other.until_messages(firsts[1] + 2, 1);
+        first_lab.ok(&format!("send-message {} banana", first_numbers[0] + 2));
+        second_lab.until_messages(first_numbers[1] + 2, 1);
 
         // The nodes leave, so the rest of the cluster does not list them as dead.
-        let directory = other.network_dir("default");
-        other.ok("stop-network");
+        let directory = second_lab.network_dir("default");
+        second_lab.ok("stop-network");
         assert!(!directory.exists());
-        until_members(&one, 4);
+        until_members(&first_lab, 4);
     });
 }
 
 #[test]
 fn later_nodes_join_too() {
     namespace::inside(|| {
-        let (one, other) = (Lab::new(), Lab::new());
-        let metrics = other.ports_origin() + 40;
-        let first = join(&other, &one, &format!("--metrics {metrics}"));
+        let (first_lab, second_lab) = (Lab::new(), Lab::new());
+        let metrics = second_lab.ports_origin() + 40;
+        let first = join(&second_lab, &first_lab, &format!("--metrics {metrics}"));
         // Replace every process before the seed node starts, so that only added and restarted nodes
         // can find it.
-        other.ok("add-node");
+        second_lab.ok("add-node");
         for node in first..first + 4 {
-            other.ok(&format!("kill-node {node}"));
-            other.ok(&format!("start-node {node}"));
+            second_lab.ok(&format!("kill-node {node}"));
+            second_lab.ok(&format!("start-node {node}"));
         }
-        let added = other.record().nodes[4].clone();
-        assert_eq!((added.node.0, added.addr.port()), (first + 4, other.ports_origin() + 5));
-        let shown = other.json("show-network")["nodes"][4]["metrics_addr"].clone();
+        let added = second_lab.record().nodes[4].clone();
+        assert_eq!((added.node.0, added.addr.port()), (first + 4, second_lab.ports_origin() + 5));
+        let shown = second_lab.json("show-network")["nodes"][4]["metrics_addr"].clone();
         assert_eq!(shown, format!("127.0.0.1:{}", metrics + 5));
         TcpStream::connect(("127.0.0.1", metrics + 5)).unwrap();
 
-        join(&one, &one, "");
-        let members = until_members(&one, 9);
+        join(&first_lab, &first_lab, "");
+        let members = until_members(&first_lab, 9);
         (1..=5).for_each(|ordinal| assert_named(&members, first, ordinal));
     });
 }

@@ -29,8 +29,11 @@ fn nodes_of(path: &Value) -> Vec<u64> {
 #[test]
 fn quick_start_works() {
     let lab = Lab::new();
-    let reply = lab.start("--plot");
-    assert!(["random 3", "16 nodes", "24 links"].iter().all(|it| reply.contains(it)), "{reply}");
+    let summary = lab.start("--plot");
+    assert!(
+        ["random 3", "16 nodes", "24 links"].iter().all(|it| summary.contains(it)),
+        "{summary}"
+    );
     let dot = fs::read_to_string(lab.directory().join("gossip-default.dot")).unwrap();
     assert!(dot.contains("graph"), "{dot}");
     let error = lab.fails("start-network random 5");
@@ -137,14 +140,14 @@ fn reading_marks_messages_read() {
     lab.ok("send-message 1 two");
     lab.until("show-network", |reply| reply["nodes"][1]["unread_count"] == 2);
 
-    let texts = |line: &str| -> Vec<String> {
-        let reply = lab.json(line);
+    let texts = |args: &str| -> Vec<String> {
+        let reply = lab.json(args);
         let messages = reply["messages"].as_array().unwrap().iter();
         messages.map(|message| message["text"].as_str().unwrap().into()).collect()
     };
     assert_eq!(texts("get-messages 2 read"), [""; 0], "listing read messages marks none");
-    for line in ["get-messages 2 unread --keep-unread", "get-messages 2 unread"] {
-        assert_eq!(lab.json(line)["messages"][0]["unread"], true, "{line}");
+    for args in ["get-messages 2 unread --keep-unread", "get-messages 2 unread"] {
+        assert_eq!(lab.json(args)["messages"][0]["unread"], true, "{args}");
     }
     assert_eq!(texts("get-messages 2 unread"), [""; 0]);
     assert_eq!(texts("get-messages 2 read"), ["one", "two"]);
@@ -161,18 +164,21 @@ fn repeated_time_flag_adds_detail() {
     lab.start("circular -n 3");
     lab.ok("send-message 1 apple");
     lab.until_messages(2, 1);
-    let first = |line: &str| lab.ok(line).lines().next().unwrap().to_owned();
+    let first_line = |args: &str| lab.ok(args).lines().next().unwrap().to_owned();
     // A line with -tt has six words: `1.1  14:03:22 2026-07-31  +412 µs  apple`.
-    let words = |line: &str| first(line).split_whitespace().count();
-    assert_eq!(first("get-messages 2"), "1.1  apple");
-    assert_eq!(words("get-messages 2 -t"), 3);
-    assert_eq!(words("get-messages 2 --time -t"), 6);
-    assert_eq!(words("get-messages 2 -ttt"), 7);
-    assert!(first("get-messages 2 -ttt").contains(" +00:00  +"));
+    let word_count = |args: &str| first_line(args).split_whitespace().count();
+    assert_eq!(first_line("get-messages 2"), "1.1  apple");
+    assert_eq!(word_count("get-messages 2 -t"), 3);
+    assert_eq!(word_count("get-messages 2 --time -t"), 6);
+    assert_eq!(word_count("get-messages 2 -ttt"), 7);
+    assert!(first_line("get-messages 2 -ttt").contains(" +00:00  +"));
     let message = &lab.json("get-messages 2")["messages"][0];
-    for at in ["sent_at", "received_at"] {
-        let at = message[at].as_str().unwrap();
-        assert!(at.ends_with('Z') && at.len() == "2026-07-31T12:00:00.000000000Z".len(), "{at}");
+    for field in ["sent_at", "received_at"] {
+        let time = message[field].as_str().unwrap();
+        assert!(
+            time.ends_with('Z') && time.len() == "2026-07-31T12:00:00.000000000Z".len(),
+            "{time}"
+        );
     }
 }
 
@@ -197,8 +203,8 @@ fn preserves_and_escapes_text() {
     let received = reply["messages"].as_array().unwrap().iter();
     let received: Vec<&str> = received.map(|message| message["text"].as_str().unwrap()).collect();
     assert_eq!(received, texts);
-    for line in ["get-messages 3", "get-messages 3 --json"] {
-        let shown = lab.ok(line);
+    for args in ["get-messages 3", "get-messages 3 --json"] {
+        let shown = lab.ok(args);
         let is_control = |c: char| c.is_control() && c != '\n';
         assert!(!shown.chars().any(is_control), "{shown:?}");
         assert!(!shown.contains(['\u{202e}', '\u{2066}', '\u{feff}']), "{shown:?}");
@@ -212,9 +218,10 @@ fn enforces_text_limit() {
     let lab = Lab::new();
     lab.start("circular -n 3 --limit text-bytes-max=100000");
     let longest = "x".repeat(100_000);
-    let error = lab.run_words(["send-message", "1", &format!("{longest}x")]).fails("too long");
+    let error =
+        lab.run_words(["send-message", "1", &format!("{longest}x")]).fails("a text over the limit");
     assert!(error.contains("100001 bytes") && error.contains("100000"), "{error}");
-    lab.run_words(["send-message", "1", &longest]).ok("the longest");
+    lab.run_words(["send-message", "1", &longest]).ok("a text at the limit");
     let reply = lab.until_messages(3, 1);
     assert_eq!(reply["messages"][0]["text"], longest.as_str());
     assert_eq!(reply["messages"].as_array().unwrap().len(), 1);
@@ -261,9 +268,9 @@ fn network_survives_node_removal() {
         json!({ "format": 1, "network": "default", "node": 2, "removed": true, "killed": false })
     );
     assert!(!lab.processes().contains(&pid));
-    for line in ["send-message 2 apple", "get-messages 2", "list-peers 2", "remove-node 2"] {
-        let error = lab.fails(line);
-        assert!(error.contains("it was removed"), "{line}: {error}");
+    for args in ["send-message 2 apple", "get-messages 2", "list-peers 2", "remove-node 2"] {
+        let error = lab.fails(args);
+        assert!(error.contains("it was removed"), "{args}: {error}");
     }
     assert_eq!(lab.json("show-network")["nodes"][1]["state"], "removed");
     lab.ok("send-message 1 apple");
@@ -279,9 +286,9 @@ fn killed_node_is_down() {
     let pid = pid_of(&lab, 3);
     signal(pid, Signal::KILL);
     lab.until("show-network", |reply| reply["nodes"][2]["state"] == "down");
-    for line in ["send-message 3 apple", "get-messages 3", "list-peers 3", "remove-node 3"] {
-        let error = lab.fails(line);
-        assert!(error.contains(&format!("pid {pid}")), "{line}: {error}");
+    for args in ["send-message 3 apple", "get-messages 3", "list-peers 3", "remove-node 3"] {
+        let error = lab.fails(args);
+        assert!(error.contains(&format!("pid {pid}")), "{args}: {error}");
     }
     assert_eq!(lab.json("list-networks")["networks"][0]["up"], 3);
     let reply = lab.json("stop-network");
@@ -296,10 +303,10 @@ fn stopped_process_is_paused() {
     let reply = lab.json("show-network");
     assert_eq!(reply["nodes"][1]["state"], "paused");
     assert_eq!(reply["totals"]["up"], 2);
-    for line in ["send-message 2 apple", "get-messages 2", "list-peers 2"] {
-        let error = lab.fails(line);
-        assert!(error.contains("paused"), "{line}: {error}");
-        assert!(error.contains("`gossip resume-node 2`"), "{line}: {error}");
+    for args in ["send-message 2 apple", "get-messages 2", "list-peers 2"] {
+        let error = lab.fails(args);
+        assert!(error.contains("paused"), "{args}: {error}");
+        assert!(error.contains("`gossip resume-node 2`"), "{args}: {error}");
     }
     signal(pid_of(&lab, 3), Signal::STOP);
     assert_eq!(lab.json("remove-node 3")["killed"], true);

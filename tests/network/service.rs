@@ -8,19 +8,19 @@ use crate::harness::{Lab, Lines, finish, signal, wait_for};
 use rustix::fs::{OFlags, fcntl_setfl};
 use rustix::process::{Signal, geteuid};
 
-/// Runs the program from a shell, after the shell command `before`.
-fn spawn_after(lab: &Lab, before: &str, line: &str) -> Child {
-    let script = format!("{before}; exec \"$0\" {line}");
+/// Runs the program from a shell, after the shell command `prelude`.
+fn spawn_after(lab: &Lab, prelude: &str, line: &str) -> Child {
+    let script = format!("{prelude}; exec \"$0\" {line}");
     lab.tool("sh").args(["-c", &script, env!("CARGO_BIN_EXE_gossip")]).spawn().unwrap()
 }
 
 /// The arguments that start a ring of three nodes.
-fn start_line(lab: &Lab) -> String {
+fn start_network_args(lab: &Lab) -> String {
     format!("start-network circular -n 3 --ports-origin {}", lab.ports_origin())
 }
 
 /// Creates a key, and returns the arguments that run a node with it.
-fn run_node_line(lab: &Lab) -> String {
+fn run_node_args(lab: &Lab) -> String {
     lab.ok("new-key my.key");
     format!("run-node 1 --listen 127.0.0.1:{} --key-file my.key", lab.ports_origin() + 1)
 }
@@ -29,38 +29,39 @@ fn pids(lab: &Lab) -> Vec<i32> {
     lab.record().nodes.iter().map(|node| i32::try_from(node.process.pid).unwrap()).collect()
 }
 
+/// A pipe whose buffer is full, so that every write blocks.
 fn full_pipe() -> (PipeReader, PipeWriter) {
-    let (unread, mut full) = std::io::pipe().unwrap();
+    let (reader, mut full) = std::io::pipe().unwrap();
     fcntl_setfl(&full, OFlags::NONBLOCK).unwrap();
     while full.write(&[b'x'; 4096]).is_ok() {}
     fcntl_setfl(&full, OFlags::empty()).unwrap();
-    (unread, full)
+    (reader, full)
 }
 
 /// Sends SIGTERM, and returns the exit code.
 fn terminate(mut child: Child) -> Option<i32> {
     signal(child.id().try_into().unwrap(), Signal::TERM);
-    wait_for("the exit", || child.try_wait().unwrap().is_some());
+    wait_for("the process to exit", || child.try_wait().unwrap().is_some());
     child.wait().unwrap().code()
 }
 
 #[test]
 fn node_stops_with_blocked_output() {
     let lab = Lab::new();
-    let (_unread, full) = full_pipe();
-    let mut command = lab.command(&run_node_line(&lab));
+    let (_reader, full) = full_pipe();
+    let mut command = lab.command(&run_node_args(&lab));
     let node = command.stdout(full.try_clone().unwrap()).stderr(full).spawn().unwrap();
-    wait_for("a message to be taken", || lab.run("send-message 1 apple").code == Some(0));
+    wait_for("the node to accept a message", || lab.run("send-message 1 apple").code == Some(0));
     assert_eq!(terminate(node), Some(0));
 }
 
 #[test]
 fn foreground_network_stops_with_blocked_output() {
     let lab = Lab::new();
-    let (_unread, full) = full_pipe();
-    let mut command = lab.command(&format!("{} --foreground", start_line(&lab)));
+    let (_reader, full) = full_pipe();
+    let mut command = lab.command(&format!("{} --foreground", start_network_args(&lab)));
     let network = command.stdout(full.try_clone().unwrap()).stderr(full).spawn().unwrap();
-    wait_for("the network", || lab.run("send-message 1 apple").code == Some(0));
+    wait_for("the network to accept a message", || lab.run("send-message 1 apple").code == Some(0));
     assert_eq!(terminate(network), Some(1));
     assert!(lab.processes().is_empty());
 }
@@ -68,10 +69,11 @@ fn foreground_network_stops_with_blocked_output() {
 #[test]
 fn nodes_inherit_no_descriptors() {
     let lab = Lab::new();
-    let before = "exec 9> lock; flock 9";
-    finish(spawn_after(&lab, before, &start_line(&lab))).ok("a start with a lock taken");
+    let prelude = "exec 9> lock; flock 9";
+    finish(spawn_after(&lab, prelude, &start_network_args(&lab)))
+        .ok("start-network while holding a file lock");
     let lock = File::open(lab.directory().join("lock")).unwrap();
-    assert!(lock.try_lock().is_ok(), "the lock is still taken");
+    assert!(lock.try_lock().is_ok(), "a node inherited the file lock");
     for pid in pids(&lab) {
         assert_eq!(fs::read_link(format!("/proc/{pid}/cwd")).unwrap().to_str(), Some("/"));
     }
@@ -80,8 +82,9 @@ fn nodes_inherit_no_descriptors() {
 #[test]
 fn ignored_signals_stay_ignored() {
     let lab = Lab::new();
-    let ignoring = "trap '' HUP INT";
-    finish(spawn_after(&lab, ignoring, &start_line(&lab))).ok("a start that ignores signals");
+    let ignore_signals = "trap '' HUP INT";
+    finish(spawn_after(&lab, ignore_signals, &start_network_args(&lab)))
+        .ok("start-network with SIGHUP and SIGINT ignored");
     for pid in pids(&lab) {
         signal(pid, Signal::HUP);
         signal(pid, Signal::INT);
@@ -89,9 +92,9 @@ fn ignored_signals_stay_ignored() {
     assert_eq!(lab.json("show-network")["totals"]["up"], 3);
     lab.ok("stop-network");
 
-    let node = spawn_after(&lab, ignoring, &run_node_line(&lab));
+    let node = spawn_after(&lab, ignore_signals, &run_node_args(&lab));
     let pid = i32::try_from(node.id()).unwrap();
-    wait_for("the node to be known", || lab.nodes_up() == 1);
+    wait_for("the node to be listed as up", || lab.nodes_up() == 1);
     signal(pid, Signal::HUP);
     signal(pid, Signal::INT);
     // A node that was shutting down would refuse these.
@@ -106,7 +109,8 @@ fn ignored_signals_stay_ignored() {
 fn survives_unwritable_log() {
     let lab = Lab::new();
     // A file size limit of 64 blocks simulates a full disk.
-    finish(spawn_after(&lab, "ulimit -f 64", &start_line(&lab))).ok("a start with small files");
+    finish(spawn_after(&lab, "ulimit -f 64", &start_network_args(&lab)))
+        .ok("start-network with a file size limit");
     let path = lab.network_dir("default").join("logs/node-1.log");
     let mut log = File::options().append(true).open(&path).unwrap();
     log.write_all(&[b'x'; 1 << 17]).unwrap();
@@ -123,22 +127,29 @@ fn survives_unwritable_log() {
 #[test]
 fn survives_unwritable_stdout() {
     let lab = Lab::new();
-    let line = run_node_line(&lab);
+    let line = run_node_args(&lab);
     let full = File::options().write(true).open("/dev/full").unwrap();
     let (reader, pipe) = std::io::pipe().unwrap();
     drop(reader);
     for (stdout, why) in [(Stdio::from(full), "no space left"), (Stdio::from(pipe), "broken pipe")]
     {
         let mut node = lab.command(&line).stdout(stdout).spawn().unwrap();
-        let mut notes = Lines::of(node.stderr.take().unwrap());
-        notes.until("the start", |line| line.starts_with("node 1 listens on"));
+        let mut stderr = Lines::of(node.stderr.take().unwrap());
+        stderr.until("the node to listen", |line| line.starts_with("node 1 listens on"));
         for _ in 0..3 {
-            wait_for("a message to be taken", || lab.run("send-message 1 apple").code == Some(0));
+            wait_for("the node to accept a message", || {
+                lab.run("send-message 1 apple").code == Some(0)
+            });
         }
-        notes.until("the reason", |line| line.contains(why) && line.contains("dropping lines"));
+        stderr.until("the warning about unwritable stdout", |line| {
+            line.contains(why) && line.contains("dropping lines")
+        });
         signal(i32::try_from(node.id()).unwrap(), Signal::TERM);
-        let reply = notes.rest();
-        assert!(reply.iter().any(|line| line.ends_with(" lines lost")), "{reply:?}");
+        let remaining_lines = stderr.rest();
+        assert!(
+            remaining_lines.iter().any(|line| line.ends_with(" lines lost")),
+            "{remaining_lines:?}"
+        );
         assert_eq!(node.wait().unwrap().code(), Some(0));
     }
 }
@@ -147,7 +158,7 @@ fn survives_unwritable_stdout() {
 fn survives_blocked_stderr() {
     let lab = Lab::new();
     lab.ok("new-key my.key");
-    let (_unread, full) = full_pipe();
+    let (_reader, full) = full_pipe();
     let origin = lab.ports_origin();
     let nodes = [1, 2].map(|node| {
         let (port, seed) = (origin + node, origin + 1);
@@ -203,12 +214,15 @@ fn pid_1_reaps_nodes() {
         unshare.args(["--user", "--map-root-user"]);
     }
     unshare.args(["--pid", "--mount", "--fork", "--kill-child", "--mount-proc"]);
-    unshare.arg(env!("CARGO_BIN_EXE_gossip")).args(start_line(&lab).split(' ')).arg("--foreground");
+    unshare
+        .arg(env!("CARGO_BIN_EXE_gossip"))
+        .args(start_network_args(&lab).split(' '))
+        .arg("--foreground");
     let mut container = unshare.spawn().unwrap();
     let mut lines = Lines::of(container.stdout.take().unwrap());
-    lines.next("the network");
-    let mut notes = Lines::of(container.stderr.take().unwrap());
-    notes.until("the foreground", |line| line.contains("Ctrl-C"));
+    lines.next("the network summary");
+    let mut stderr = Lines::of(container.stderr.take().unwrap());
+    stderr.until("the Ctrl-C hint", |line| line.contains("Ctrl-C"));
     let cmdline = |pid: i32| fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
     let is_node = |pid: &i32| cmdline(*pid).windows(10).any(|word| word == b"--launched");
     let node = lab.processes().into_iter().find(is_node).unwrap();

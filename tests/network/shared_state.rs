@@ -42,12 +42,12 @@ fn container_leaves_host_networks_alone() {
     assert_eq!(run.stderr.matches(&owner_note).count(), 2, "{run:?}");
     assert!(run.stderr.contains(directory.to_str().unwrap()), "{run:?}");
     // In the container, the same name refers to a different network.
-    let line = format!(
+    let args = format!(
         "\"$0\" start-network circular -n 2 --ports-origin {} && \"$0\" list-networks && \"$0\" stop-network",
         lab.ports_origin() + 10
     );
-    let reply = in_container(&lab, &line).ok(&line);
-    assert!(reply.contains("2 of 2 up") && reply.contains("stopped"), "{reply}");
+    let stdout = in_container(&lab, &args).ok(&args);
+    assert!(stdout.contains("2 of 2 up") && stdout.contains("stopped"), "{stdout}");
     assert_eq!(files(&directory), before);
     assert_eq!(lab.json("list-networks")["networks"][0]["up"], 3);
 }
@@ -55,9 +55,9 @@ fn container_leaves_host_networks_alone() {
 #[test]
 fn refuses_symbolic_links() {
     let lab = Lab::new();
-    let notes = lab.directory().join("notes");
-    fs::create_dir(&notes).unwrap();
-    fs::write(notes.join("node-1.log"), "milk").unwrap();
+    let unrelated_dir = lab.directory().join("notes");
+    fs::create_dir(&unrelated_dir).unwrap();
+    fs::write(unrelated_dir.join("node-1.log"), "milk").unwrap();
     let directory = lab.network_dir("default");
     for (link, target) in [
         ("lock", "notes/node-1.log"),
@@ -74,8 +74,8 @@ fn refuses_symbolic_links() {
         let start = format!("start-network circular -n 2 --ports-origin {}", lab.ports_origin());
         let error = lab.fails(&start);
         assert!(error.contains("it is a symbolic link"), "{link}: {error}");
-        assert_eq!(fs::read_to_string(notes.join("node-1.log")).unwrap(), "milk", "{link}");
-        assert_eq!(fs::read_dir(&notes).unwrap().count(), 1, "{link}");
+        assert_eq!(fs::read_to_string(unrelated_dir.join("node-1.log")).unwrap(), "milk", "{link}");
+        assert_eq!(fs::read_dir(&unrelated_dir).unwrap().count(), 1, "{link}");
         fs::remove_dir_all(directory.parent().unwrap()).unwrap();
     }
 }
@@ -90,10 +90,10 @@ fn needs_root_preserves_file_ownership() {
     // Other users may have no access to the build directory.
     let program = lab.directory().join("gossip");
     fs::copy(env!("CARGO_BIN_EXE_gossip"), &program).unwrap();
-    let as_user = |line: &str| {
+    let as_user = |args: &str| {
         let mut command = lab.tool(&program);
-        command.args(line.split_whitespace()).uid(USER).gid(USER);
-        finish(command.spawn().unwrap()).ok(line)
+        command.args(args.split_whitespace()).uid(USER).gid(USER);
+        finish(command.spawn().unwrap()).ok(args)
     };
     let assert_owned_by_user = || {
         let mut paths = vec![lab.state_home()];

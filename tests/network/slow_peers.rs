@@ -12,7 +12,7 @@ const LOW_RETENTION: &str =
     "circular -n 2 --limit retained-bytes-max=3000000 --timing suspect-after=10min";
 
 #[test]
-fn wait_holds_senders() {
+fn wait_policy_blocks_senders() {
     let lab = Lab::new();
     lab.start(LOW_RETENTION);
     binary_file(&lab, "sent", 180_000);
@@ -26,23 +26,23 @@ fn wait_holds_senders() {
             break slow;
         }
         sent += 1;
-        assert!(sent < 8, "senders are never held");
+        assert!(sent < 8, "senders were never blocked");
         lab.ok("send-message 1 --file sent");
     };
     let addr = lab.record().nodes[1].addr.to_string();
-    let named = json!([{ "node": 2, "name": null, "addr": addr, "reported_by": [1] }]);
-    assert_eq!((&slow["waiting_for"], &slow["unknown_at"]), (&named, &json!([2])));
+    let slow_peer = json!([{ "node": 2, "name": null, "addr": addr, "reported_by": [1] }]);
+    assert_eq!((&slow["waiting_for"], &slow["unknown_at"]), (&slow_peer, &json!([2])));
     assert!(lab.ok("status").contains(&addr));
 
-    // The lag is due to large messages, so it holds no short one.
+    // The lag is due to large messages, so short messages are not blocked.
     lab.ok("send-message 1 apple --timeout 60s");
     sent += 1;
-    let lines = ["send-message 1 --file sent", "send-message 1 -f sent"];
+    let commands = ["send-message 1 --file sent", "send-message 1 -f sent"];
     let [large, interrupted] =
-        lines.map(|line| lab.command(line).spawn().unwrap()).map(|mut it| {
-            let mut notes = Lines::of(it.stderr.take().unwrap());
-            assert!(notes.next("the reason for waiting").contains("node 2"));
-            (it, notes)
+        commands.map(|args| lab.command(args).spawn().unwrap()).map(|mut it| {
+            let mut stderr = Lines::of(it.stderr.take().unwrap());
+            assert!(stderr.next("the reason for waiting").contains("node 2"));
+            (it, stderr)
         });
     signal(interrupted.0.id().try_into().unwrap(), Signal::INT);
     assert_ne!(finish(interrupted.0).code, Some(0));
@@ -50,24 +50,24 @@ fn wait_holds_senders() {
     assert_eq!(lab.json("show-network")["nodes"][0]["status"]["counters"]["accepted"], sent);
 
     lab.ok("resume-node 2");
-    finish(large.0).ok("a sender that was held");
+    finish(large.0).ok("the blocked send-message");
     lab.until_messages(2, sent + 1);
     lab.until("status", |reply| reply["networks"][0]["slow_peers"]["waiting_for"] == json!([]));
 }
 
 #[test]
-fn skip_holds_no_sender() {
+fn skip_policy_blocks_no_sender() {
     let lab = Lab::new();
-    let line = format!("start-network {LOW_RETENTION} --ports-origin {}", lab.ports_origin());
-    finish(lab.command(&line).env("GOSSIP_SLOW_PEERS", "skip").spawn().unwrap()).ok(&line);
+    let args = format!("start-network {LOW_RETENTION} --ports-origin {}", lab.ports_origin());
+    finish(lab.command(&args).env("GOSSIP_SLOW_PEERS", "skip").spawn().unwrap()).ok(&args);
     binary_file(&lab, "sent", 180_000);
     lab.ok("pause-node 2");
     for _ in 0..5 {
         lab.ok("send-message 1 --file sent");
     }
     assert_eq!(lab.json("status")["networks"][0]["slow_peers"]["held"], json!([]));
-    for line in ["kill-node 2", "start-node 2", "add-node"] {
-        lab.ok(line);
+    for args in ["kill-node 2", "start-node 2", "add-node"] {
+        lab.ok(args);
     }
     assert_eq!(lab.json("status")["networks"][0]["slow_peers"]["skipping"], json!([1, 2, 3]));
     lab.ok("stop-network");

@@ -32,7 +32,7 @@ fn lacking(trace: &Value) -> Vec<(u64, String)> {
     nodes.filter_map(lacks).collect()
 }
 
-/// The nodes that reported receiving the traced message, each with its `number` object.
+/// The nodes that reported receiving the traced message, each with its `receipt` object.
 fn receipts(trace: &Value) -> Vec<(u64, &Value)> {
     let nodes = trace["nodes"].as_array().unwrap().iter();
     let number = |node: &'_ Value| node["node"].as_u64().unwrap();
@@ -46,7 +46,7 @@ fn receipts(trace: &Value) -> Vec<(u64, &Value)> {
 /// the total bytes, apart from omitted payloads. How many are omitted depends on which copies cross
 /// in flight.
 fn costs(kind: Kind, figures: &Value, hops: &[u64]) -> [u64; 4] {
-    let number = |name: &str, of: &str| figures[name][of].as_u64().unwrap();
+    let number = |name: &str, field: &str| figures[name][field].as_u64().unwrap();
     let (bytes, one_hop_bytes) = (number("bytes", "value"), number("bytes", "floor") / (NODES - 1));
     // Each extra hop adds a node number to the path, and numbers this small take one byte.
     let copy_hops = hops.iter().filter(|hops| **hops > 0);
@@ -65,13 +65,13 @@ fn costs(kind: Kind, figures: &Value, hops: &[u64]) -> [u64; 4] {
 
 /// The hop count of every path that any node stored for a message.
 fn stored_path_lengths(lab: &Lab, id: &str) -> Vec<u64> {
-    let of_node = |node| {
+    let path_lengths = |node| {
         let reply = lab.json(&format!("get-messages {node}"));
         let message = reply["messages"].as_array().unwrap().iter().find(|reply| reply["id"] == id);
         let paths = message.unwrap()["paths"].as_array().unwrap().clone();
         paths.into_iter().map(|path| path.as_array().unwrap().len() as u64 - 1)
     };
-    (1..=NODES).flat_map(of_node).collect()
+    (1..=NODES).flat_map(path_lengths).collect()
 }
 
 #[test]
@@ -218,8 +218,8 @@ fn explains_missing_deliveries() {
     let is_missing_at = |why: &'static str, nodes: &'static [u64]| {
         move |reply: &Value| {
             let lacking = lacking(&reply["traces"][0]);
-            let named = lacking.iter().filter(|(_, lacks)| lacks == why).map(|(node, _)| *node);
-            named.collect::<Vec<_>>() == nodes
+            let matching = lacking.iter().filter(|(_, lacks)| lacks == why).map(|(node, _)| *node);
+            matching.collect::<Vec<_>>() == nodes
         }
     };
     lab.until(&format!("trace-message {kept}"), is_missing_at("evicted", &[1, 2, 3, 4]));
@@ -303,9 +303,9 @@ fn reports_untraceable_messages() {
     assert!(unknown.contains("there is no message 2.9") && unknown.contains("2 nodes responded"));
     assert!(unknown.contains("`gossip get-messages 2`"), "{unknown}");
 
-    let nobody = lab.fails("trace-message 9.1");
-    assert!(nobody.contains("there is no message 9.1"), "{nobody}");
-    assert!(nobody.contains("next: `gossip show-network`"), "{nobody}");
+    let unknown_origin = lab.fails("trace-message 9.1");
+    assert!(unknown_origin.contains("there is no message 9.1"), "{unknown_origin}");
+    assert!(unknown_origin.contains("next: `gossip show-network`"), "{unknown_origin}");
 
     let gone = send(&lab, "1 gone");
     complete_trace(&lab, &gone);

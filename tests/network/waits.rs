@@ -33,7 +33,7 @@ fn waits_for_message_coverage() {
 }
 
 #[test]
-fn last_is_accepted_last_despite_wrong_clock() {
+fn status_shows_most_recent_message_despite_wrong_clock() {
     let lab = Lab::new();
     lab.start("circular -n 3");
     let record = lab.record();

@@ -17,7 +17,7 @@ struct Watcher {
     /// The command's stdout.
     lines: Lines,
     /// The command's stderr.
-    notes: Lines,
+    stderr: Lines,
 }
 
 impl Watcher {
@@ -25,10 +25,10 @@ impl Watcher {
     fn new(lab: &Lab, arguments: &str) -> Self {
         let mut child = lab.command(&format!("watch-network --json {arguments}")).spawn().unwrap();
         let lines = Lines::of(child.stdout.take().unwrap());
-        let mut notes = Lines::of(child.stderr.take().unwrap());
-        let note = notes.next("the startup note");
-        assert!(note.starts_with("watching "), "{note}");
-        Self { child, lines, notes }
+        let mut stderr = Lines::of(child.stderr.take().unwrap());
+        let first_line = stderr.next("the startup message");
+        assert!(first_line.starts_with("watching "), "{first_line}");
+        Self { child, lines, stderr }
     }
 
     /// Returns the first matching event, past or future, because nodes report in any order.
@@ -121,7 +121,7 @@ fn ends_at_count_or_network_stop() {
     assert_eq!(lines.len(), 2, "{lines:?}");
     let mut watcher = Watcher::new(&lab, "");
     lab.ok("stop-network");
-    assert_eq!(watcher.notes.rest().len(), 1, "a note says why it ends");
+    assert_eq!(watcher.stderr.rest().len(), 1, "stderr must say why the command ended");
     let gone = watcher.expect_success().iter().filter(|line| line.contains("\"gone\"")).count();
     assert_eq!(gone, 3);
 }
@@ -131,12 +131,12 @@ fn ends_on_closed_stdout() {
     let lab = Lab::new();
     lab.start("circular -n 1");
     let mut child = lab.command("watch-network").spawn().unwrap();
-    let mut notes = Lines::of(child.stderr.take().unwrap());
-    assert!(notes.next("the startup note").starts_with("watching 1 node "));
+    let mut stderr = Lines::of(child.stderr.take().unwrap());
+    assert!(stderr.next("the startup message").starts_with("watching 1 node "));
     drop(child.stdout.take());
     let run = finish(child);
     assert_eq!(run.code, Some(0), "{run:?}");
-    assert_eq!(notes.rest(), [""; 0]);
+    assert_eq!(stderr.rest(), [""; 0]);
 }
 
 #[test]
@@ -145,14 +145,14 @@ fn prints_one_line_per_event() {
     lab.start("circular -n 2");
     let mut child = lab.command("watch-network").spawn().unwrap();
     let mut shown = Lines::of(child.stdout.take().unwrap());
-    let note = Lines::of(child.stderr.take().unwrap()).next("the startup note");
-    assert!(note.contains("2 nodes") && note.contains("Ctrl-C"), "{note}");
-    lab.run_words(["send-message", "1", "two\nlines\x1b[2J"]).ok("send");
+    let first_line = Lines::of(child.stderr.take().unwrap()).next("the startup message");
+    assert!(first_line.contains("2 nodes") && first_line.contains("Ctrl-C"), "{first_line}");
+    lab.run_words(["send-message", "1", "two\nlines\x1b[2J"]).ok("send-message");
     // Either node may report first, and other events may come between.
-    shown.until("node 1 to send it", |line| {
+    shown.until("node 1 to accept the message", |line| {
         line.contains("  node 1  ") && line.ends_with("two\\nlines\\u{1b}[2J")
     });
-    shown.until("node 2 to get it", |line| {
+    shown.until("node 2 to deliver the message", |line| {
         ["  node 2  ", " 1.1 ", "1 hop"].iter().all(|part| line.contains(part))
     });
     let seen = shown.so_far();
@@ -197,7 +197,7 @@ fn filters_by_node_and_message() {
         assert_eq!(watcher.event(node, "delivered")["id"], "1.2");
     }
     assert_eq!(watcher.expect_success(), [""; 0]);
-    lab.run("watch-network --kind bananas").fails_usage("no such kind");
+    lab.run("watch-network --kind bananas").fails_usage("an unknown event kind");
 }
 
 fn subscribe(lab: &Lab, node: u32) -> Subscription {
@@ -212,7 +212,7 @@ const TEXT_BYTES: usize = 50_000;
 fn stalled_watcher_reports_lost_events() {
     let lab = Lab::new();
     lab.start("circular -n 2");
-    let (mut idle, mut watcher) = (subscribe(&lab, 2), Watcher::new(&lab, ""));
+    let (mut stalled_subscription, mut watcher) = (subscribe(&lab, 2), Watcher::new(&lab, ""));
     watcher.signal(Signal::STOP);
     let mut client = lab.record().connect(NodeId(1)).unwrap();
     for _ in 0..MESSAGES {
@@ -227,7 +227,7 @@ fn stalled_watcher_reports_lost_events() {
     let (mut seen, mut missed) = (0, 0);
     while seen + missed < MESSAGES {
         // On a slow machine, the node may have disconnected the stalled watcher by now.
-        let Ok(response) = idle.wait() else { break };
+        let Ok(response) = stalled_subscription.wait() else { break };
         match response {
             Response::Event { event, lost, .. } => {
                 seen += u64::from(matches!(event, Event::Delivered { .. }));
@@ -272,15 +272,15 @@ fn run_node_counts_dropped_events() {
     // Nothing reads stdout during a burst. Only the smaller burst fits in the queue.
     for (burst, fits) in [(3_000, true), (OVERFLOWING_BURST, false)] {
         let mut child = lab.command(&line).spawn().unwrap();
-        let mut notes = Lines::of(child.stderr.take().unwrap());
-        notes.until("the node to listen", |line| line.starts_with("node 1 listens on "));
+        let mut stderr = Lines::of(child.stderr.take().unwrap());
+        stderr.until("the node to listen", |line| line.starts_with("node 1 listens on "));
         let mut client = lab.record().connect(NodeId(1)).unwrap();
-        let mut left = burst;
-        while left > 0 {
-            let texts = vec!["x".to_owned(); usize::try_from(left.min(1_000)).unwrap()];
+        let mut unsent = burst;
+        while unsent > 0 {
+            let texts = vec!["x".to_owned(); usize::try_from(unsent.min(1_000)).unwrap()];
             let sent = client.ask(&Request::Send { texts, relays: 1 }).unwrap();
             let Response::Sent { ids, refused: None } = sent else { panic!("{sent:?}") };
-            left -= ids.len() as u64;
+            unsent -= ids.len() as u64;
         }
         harness::signal(i32::try_from(child.id()).unwrap(), Signal::INT);
         let shown = Lines::of(child.stdout.take().unwrap()).rest();

@@ -13,7 +13,7 @@ use gossip_protocol::{
 use gossip_sim::simulator::{Checks, Options, Simulation};
 use gossip_sim::topology::Kind;
 
-use super::harness::{graph, millis, on_all_links};
+use super::harness::{SimulationExt, graph, millis, on_all_links};
 
 fn task(aggregate: Aggregate, mixing: Mixing) -> AggregationTask {
     AggregationTask { aggregate, mixing, round_ms: 20, rounds: 30 }
@@ -122,13 +122,13 @@ fn mass_survives_loss_and_duplication() {
 /// them. They must not be counted twice.
 #[test]
 fn mass_survives_a_pause() {
-    for (paused, seed) in [(30, 1), (100, 2), (200, 3), (400, 4), (3_000, 5)] {
+    for (pause_ms, seed) in [(30, 1), (100, 2), (200, 3), (400, 4), (3_000, 5)] {
         let mut simulation = network(6, 40, PartnerChoice::Neighbours, seed);
         let task = task(Aggregate::Average, Mixing::PushPull);
         let id = start(&mut simulation, task);
         simulation.run_for(millis(110)).unwrap();
         simulation.pause(7);
-        simulation.run_for(millis(paused)).unwrap();
+        simulation.run_for(millis(pause_ms)).unwrap();
         simulation.resume(7);
         assert_mass(&final_masses(&mut simulation, id, task), 40.0, 820.0, seed);
     }
@@ -148,13 +148,13 @@ fn crashes_lose_only_their_own_mass() {
         {
             simulation.run_for(Duration::from_micros(100)).unwrap();
         }
-        let dead = [7, 8, 9].map(|node| {
+        let crashed_masses = [7, 8, 9].map(|node| {
             simulation.crash(node);
-            simulation.node_at_last(node).unwrap().aggregation(id).unwrap().holds
+            simulation.last_known_node(node).unwrap().aggregation(id).unwrap().holds
         });
         let mut all = final_masses(&mut simulation, id, task);
         assert_eq!(all.len(), 37);
-        all.extend(dead);
+        all.extend(crashed_masses);
         assert_mass(&all, 40.0, 820.0, seed);
     }
 }

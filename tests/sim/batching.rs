@@ -21,7 +21,7 @@ fn run(experiment: &Experiment, workload: &Workload, degree: u32, nodes: u32) ->
 /// median delivery time below 400 ms and a maximum below 600 ms. Only batching also keeps the cost
 /// below 40 datagrams per message.
 #[test]
-fn glomers_bounds_need_batching() {
+fn gossip_glomers_bounds_need_batching() {
     for (batch, seed) in [(145, 1), (145, 2), (0, 1)] {
         let experiment = Experiment {
             seeds: Seeds::drawn_from(seed),
@@ -36,10 +36,14 @@ fn glomers_bounds_need_batching() {
         let outcome = run(&experiment, &workload, 10, 25);
         assert_eq!(outcome.counters.datagrams_sent < 40 * 300, batch > 0);
         assert_eq!(outcome.counters.repairs_sent, 0);
-        let to_all = outcome.messages.iter().map(|it| it.reached_after.last().unwrap().unwrap());
-        let mut to_all: Vec<_> = to_all.collect();
-        to_all.sort_unstable();
-        assert!(to_all[150] < millis(400) && to_all[299] < millis(600), "{to_all:?}");
+        let delivery_times =
+            outcome.messages.iter().map(|it| it.reached_after.last().unwrap().unwrap());
+        let mut delivery_times: Vec<_> = delivery_times.collect();
+        delivery_times.sort_unstable();
+        assert!(
+            delivery_times[150] < millis(400) && delivery_times[299] < millis(600),
+            "{delivery_times:?}"
+        );
     }
 }
 

@@ -1,60 +1,57 @@
-//! Random joins, stops, crashes, restarts of seed nodes and partitions in a cluster.
+//! Random churn in a cluster: nodes join, stop and crash, seed nodes restart, and partitions form.
 //!
 //! Afterwards the nodes must form one network, hold every message that any of them holds, list each
 //! other in a survey, and be quiet.
-//!
-//! In this file, `seed` is the RNG seed of a scenario, and `seeds` are the nodes that others join
-//! through.
 
 use std::error::Error;
 use std::time::Duration;
 
 use gossip_protocol::{ClusterOptions, Keys, MemberState, PeerState, Query, QueryResult};
 use gossip_sim::hostile::plan::check_delivered;
-use gossip_sim::simulator::{Action, EARS, Life, Simulation};
+use gossip_sim::simulator::{Action, EARS as EAVESDROPPER_ADDRESSES, Life, Simulation};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
-use super::cluster::waiting;
-use super::harness::{loss, millis, secs};
+use super::cluster::unstarted_cluster;
+use super::harness::{SimulationExt, loss, millis, secs};
 use super::random_encryption;
 
 /// The name of every node, in the clusters that have names.
 const NAME: &str = "host";
 
-/// After a partition, a component notices within 10 s that its root, the node that names it, is
-/// gone. It polls a seed node within 5 s, and may need several polls to find one in another
-/// component.
-const ONE_NETWORK_WITHIN: Duration = secs(30);
+/// After a partition, a connected component notices within 10 s that its root is gone. (The root's
+/// number is the component's identifier.) The component polls a seed node within 5 s, and may need
+/// several polls to find one in another component.
+const CONVERGENCE_TIMEOUT: Duration = secs(30);
 /// Nodes keep trying to link to the dead nodes in their peer samples for a while.
-const IDLE_WITHIN: Duration = secs(90);
+const IDLE_TIMEOUT: Duration = secs(90);
 
-/// Seeds that exposed bugs: survivors that kept sending link requests to dead nodes (1113, 1119),
+/// RNG seeds that exposed bugs: survivors that kept requesting links to dead nodes (1113, 1119),
 /// and nodes whose peer samples listed only each other (10797).
 const REGRESSION_SEEDS: [u64; 3] = [1113, 1119, 10_797];
 
-/// Runs the scenario of a seed. The error ends with the command that replays it.
-pub(crate) fn run(seed: u64) -> Result<(), String> {
-    run_scenario(seed).map_err(|error| {
-        format!("seed {seed}: {error}\nreplay: GOSSIP_SEED={seed} scripts/test churn::")
+/// Runs the scenario of an RNG seed. The error ends with the command that replays it.
+pub(crate) fn run(rng_seed: u64) -> Result<(), String> {
+    run_scenario(rng_seed).map_err(|error| {
+        format!("seed {rng_seed}: {error}\nreplay: GOSSIP_SEED={rng_seed} scripts/test churn::")
     })
 }
 
-fn run_scenario(seed: u64) -> Result<(), Box<dyn Error>> {
-    let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
+fn run_scenario(rng_seed: u64) -> Result<(), Box<dyn Error>> {
+    let mut rng = Xoshiro256PlusPlus::seed_from_u64(rng_seed);
     let nodes = rng.random_range(2..=30);
-    let seeds: Vec<u32> = (1..=rng.random_range(1..=nodes.min(5))).collect();
+    let seed_nodes: Vec<u32> = (1..=rng.random_range(1..=nodes.min(5))).collect();
     let latency = Duration::from_micros([100, 2_000, 40_000][rng.random_range(0..3)]);
-    let mut simulation = waiting(nodes, seed, |options| options.latency = latency);
+    let mut simulation = unstarted_cluster(nodes, rng_seed, |options| options.latency = latency);
     let mut options = ClusterOptions::default();
     let links = [2, 3, 4, 4, 4, 6][rng.random_range(0..6)];
     options.links = Some(links);
-    let is_named = seed % 2 == 1 && !REGRESSION_SEEDS.contains(&seed);
+    let is_named = rng_seed % 2 == 1 && !REGRESSION_SEEDS.contains(&rng_seed);
     options.name = is_named.then(|| NAME.into());
     simulation.use_cluster_options(options);
-    simulation.set_seeds(&seeds);
-    simulation.listen();
-    let mut key_changes = draw_encryption(&mut simulation, seed).into_iter();
+    simulation.set_seeds(&seed_nodes);
+    simulation.start_eavesdropper();
+    let mut key_changes = randomize_encryption(&mut simulation, rng_seed).into_iter();
     for node in 1..=nodes {
         if rng.random_bool(0.7) {
             simulation.schedule(millis(rng.random_range(0..2_000)), Action::Start(node));
@@ -62,7 +59,7 @@ fn run_scenario(seed: u64) -> Result<(), Box<dyn Error>> {
     }
     for _ in 0..rng.random_range(5..60) {
         simulation.run_for(millis(rng.random_range(0..1_500)))?;
-        apply_random_action(&mut simulation, &mut rng, &seeds)?;
+        apply_random_action(&mut simulation, &mut rng, &seed_nodes)?;
         key_changes.by_ref().take(3).for_each(|(node, keys)| simulation.set_keys(node, &keys));
     }
     key_changes.for_each(|(node, keys)| simulation.set_keys(node, &keys));
@@ -70,8 +67,8 @@ fn run_scenario(seed: u64) -> Result<(), Box<dyn Error>> {
     (1..=nodes).for_each(|node| simulation.resume(node));
     // Let leaving nodes finish, then ensure that at least one seed node is running.
     simulation.run_for(secs(2))?;
-    simulation.start(seeds[rng.random_range(0..seeds.len())]);
-    check(&mut simulation, links)?;
+    simulation.start(seed_nodes[rng.random_range(0..seed_nodes.len())]);
+    check_converges_and_idles(&mut simulation, links)?;
     if is_named { check_names(&mut simulation) } else { Ok(()) }
 }
 
@@ -79,8 +76,12 @@ fn run_scenario(seed: u64) -> Result<(), Box<dyn Error>> {
 fn check_names(simulation: &mut Simulation) -> Result<(), Box<dyn Error>> {
     simulation.run_for(secs(5))?;
     let survey = simulation.survey(simulation.living()[0], Query::PeerNames, secs(2))?;
-    for answer in survey.ok_or("no survey")?.members.into_iter().filter_map(|it| it.answer) {
-        let QueryResult::PeerNames(names) = answer.result else { return Err("no names".into()) };
+    for answer in
+        survey.ok_or("the survey did not finish")?.members.into_iter().filter_map(|it| it.answer)
+    {
+        let QueryResult::PeerNames(names) = answer.result else {
+            return Err("the answer has no peer names".into());
+        };
         for peer in answer.info.peers.iter().filter(|peer| peer.state == PeerState::Alive) {
             if !names.contains(&(peer.node, NAME.into())) {
                 return Err(format!("{} lacks the name of {}", answer.info.node, peer.node).into());
@@ -92,9 +93,9 @@ fn check_names(simulation: &mut Simulation) -> Result<(), Box<dyn Error>> {
 
 /// Gives a third of the clusters random security options, and returns the steps of a key rotation.
 /// Uses a separate RNG, so that the rest of the scenario is unchanged.
-fn draw_encryption(simulation: &mut Simulation, seed: u64) -> Vec<(u32, Keys)> {
-    let (rng, nodes) = (&mut Xoshiro256PlusPlus::seed_from_u64(!seed), simulation.nodes());
-    if REGRESSION_SEEDS.contains(&seed) || rng.random_range(0..3) > 0 {
+fn randomize_encryption(simulation: &mut Simulation, rng_seed: u64) -> Vec<(u32, Keys)> {
+    let (rng, nodes) = (&mut Xoshiro256PlusPlus::seed_from_u64(!rng_seed), simulation.nodes());
+    if REGRESSION_SEEDS.contains(&rng_seed) || rng.random_range(0..3) > 0 {
         return Vec::new();
     }
     for (node, security) in (1..).zip(random_encryption::security(rng, nodes)) {
@@ -106,7 +107,7 @@ fn draw_encryption(simulation: &mut Simulation, seed: u64) -> Vec<(u32, Keys)> {
 fn apply_random_action(
     simulation: &mut Simulation,
     rng: &mut Xoshiro256PlusPlus,
-    seeds: &[u32],
+    seed_nodes: &[u32],
 ) -> Result<(), Box<dyn Error>> {
     let nodes = simulation.nodes();
     let node = rng.random_range(1..=nodes);
@@ -114,9 +115,9 @@ fn apply_random_action(
         0..=3 => simulation.start(node),
         4 | 5 => simulation.leave(node),
         6 => simulation.crash(node),
-        7 => seeds.iter().for_each(|seed| simulation.leave(*seed)),
-        8 => seeds.iter().for_each(|seed| simulation.crash(*seed)),
-        9 | 10 => seeds.iter().for_each(|seed| simulation.start(*seed)),
+        7 => seed_nodes.iter().for_each(|node| simulation.leave(*node)),
+        8 => seed_nodes.iter().for_each(|node| simulation.crash(*node)),
+        9 | 10 => seed_nodes.iter().for_each(|node| simulation.start(*node)),
         11 => (node..=nodes).for_each(|node| simulation.leave(node)),
         12 => (node..=nodes).for_each(|node| simulation.start(node)),
         13 => simulation.act(&Action::Partition(vec![(1, node)])),
@@ -126,7 +127,9 @@ fn apply_random_action(
         16 => simulation.pause(node),
         17 => {
             for back in 0..50 {
-                let from = rng.random_bool(0.5).then(|| rng.random_range(1..=nodes + EARS));
+                let from = rng
+                    .random_bool(0.5)
+                    .then(|| rng.random_range(1..=nodes + EAVESDROPPER_ADDRESSES));
                 simulation.act(&Action::Replay { back, from, to: None });
             }
         }
@@ -138,15 +141,18 @@ fn apply_random_action(
 }
 
 /// Checks that the cluster converges and becomes idle. `links` is the degree that nodes aim for.
-fn check(simulation: &mut Simulation, links: usize) -> Result<(), Box<dyn Error>> {
-    let problem = |s: &Simulation| s.apart().or_else(|| s.lacking());
-    if simulation.run_until(ONE_NETWORK_WITHIN, millis(100), |s| problem(s).is_none())?.is_none() {
+fn check_converges_and_idles(
+    simulation: &mut Simulation,
+    links: usize,
+) -> Result<(), Box<dyn Error>> {
+    let problem = |s: &Simulation| s.disconnected_node().or_else(|| s.missing_message());
+    if simulation.run_until(CONVERGENCE_TIMEOUT, millis(100), |s| problem(s).is_none())?.is_none() {
         return Err(problem(simulation).unwrap_or_default().into());
     }
     let began = simulation.elapsed();
     while let Err(error) = check_idle(simulation, links) {
         if error.is::<gossip_sim::simulator::Violation>()
-            || simulation.elapsed() - began > IDLE_WITHIN
+            || simulation.elapsed() - began > IDLE_TIMEOUT
         {
             return Err(error);
         }
@@ -160,13 +166,13 @@ fn check_idle(simulation: &mut Simulation, links: usize) -> Result<(), Box<dyn E
     let before = simulation.traffic().datagrams;
     simulation.run_for(secs(10))?;
     let rate = (simulation.traffic().datagrams - before) as f64 / 10.0;
-    if let Some(problem) = simulation.unrest() {
+    if let Some(problem) = simulation.convergence_problem() {
         return Err(problem.into());
     }
     let living = simulation.living();
     // One datagram per second for each end of a link, plus 1.5 per node for shuffles.
     let bound: f64 = living.iter().map(|node| simulation.links(*node) as f64 + 1.5).sum();
-    // A node without neighbours polls its seeds every second.
+    // A node without neighbours polls its seed nodes every second.
     if rate > bound && living.len() > 1 {
         return Err(format!("{rate:.1} datagrams per second when idle, limit {bound:.1}").into());
     }
@@ -176,7 +182,9 @@ fn check_idle(simulation: &mut Simulation, links: usize) -> Result<(), Box<dyn E
             return Err(format!("node {node} has {degree} neighbours, aiming for {links}").into());
         }
     }
-    let survey = simulation.survey(living[0], Query::Members, secs(2))?.ok_or("no survey")?;
+    let survey = simulation
+        .survey(living[0], Query::Members, secs(2))?
+        .ok_or("the survey did not finish")?;
     let alive = survey.members.iter().filter(|member| member.state == MemberState::Alive);
     let alive: Vec<u32> = alive.map(|member| member.node.0).collect();
     if alive != living {
@@ -188,7 +196,8 @@ fn check_idle(simulation: &mut Simulation, links: usize) -> Result<(), Box<dyn E
 #[test]
 fn cluster_converges_after_churn() {
     let all = || super::SEEDS.chain(REGRESSION_SEEDS).collect();
-    let rng_seeds: Vec<u64> = super::seed_from_env().map_or_else(all, |seed| vec![seed]);
-    let failures: Vec<String> = rng_seeds.into_iter().filter_map(|seed| run(seed).err()).collect();
+    let rng_seeds: Vec<u64> = super::seed_from_env().map_or_else(all, |rng_seed| vec![rng_seed]);
+    let failures: Vec<String> =
+        rng_seeds.into_iter().filter_map(|rng_seed| run(rng_seed).err()).collect();
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }

@@ -1,6 +1,4 @@
 //! Nodes that join through seed nodes form one random overlay, and form it again after restarts.
-//!
-//! In this file, `seeds` are the nodes that others join through, and `seed` is the RNG seed.
 
 use std::time::Duration;
 
@@ -8,23 +6,29 @@ use gossip_protocol::{ClusterOptions, Notice, PeerState};
 use gossip_sim::simulator::{Action, Checks, Life, Options, Simulation};
 use gossip_sim::topology::Kind;
 
-use super::harness::{await_delivery, graph, links, loss, mean_degree, millis, secs};
+use super::harness::{
+    SimulationExt, await_delivery, graph, links, loss, mean_degree, millis, secs,
+};
 
 /// `nodes` nodes without links, none of which has started.
-pub(crate) fn waiting(nodes: u32, seed: u64, change: impl FnOnce(&mut Options)) -> Simulation {
-    let mut options = Options::new(&graph(Kind::Line, nodes, seed), seed);
+pub(crate) fn unstarted_cluster(
+    nodes: u32,
+    rng_seed: u64,
+    change: impl FnOnce(&mut Options),
+) -> Simulation {
+    let mut options = Options::new(&graph(Kind::Line, nodes, rng_seed), rng_seed);
     options.neighbours.iter_mut().for_each(Vec::clear);
     change(&mut options);
     Simulation::waiting(options)
 }
 
 /// A cluster whose nodes started at the same moment, after it has settled.
-pub(crate) fn formed(nodes: u32, seeds: &[u32], seed: u64) -> Simulation {
-    let mut simulation = waiting(nodes, seed, |_| ());
-    simulation.set_seeds(seeds);
+pub(crate) fn settled_cluster(nodes: u32, seed_nodes: &[u32], rng_seed: u64) -> Simulation {
+    let mut simulation = unstarted_cluster(nodes, rng_seed, |_| ());
+    simulation.set_seeds(seed_nodes);
     (1..=nodes).for_each(|node| simulation.start(node));
     simulation.run_for(secs(15)).unwrap();
-    assert_eq!(simulation.unrest(), None, "seed {seed}");
+    assert_eq!(simulation.convergence_problem(), None, "seed {rng_seed}");
     simulation
 }
 
@@ -64,20 +68,25 @@ fn diameter(simulation: &Simulation) -> u32 {
 
 /// Asserts that the nodes become connected within `within`, and that a message then reaches all.
 #[track_caller]
-fn assert_one_network(simulation: &mut Simulation, within: Duration, seed: u64) {
-    let took = simulation.run_until(within, millis(100), |s| s.apart().is_none()).unwrap();
-    assert!(took.is_some(), "seed {seed}: {:?} after {within:?}", simulation.apart());
+fn assert_one_network(simulation: &mut Simulation, within: Duration, rng_seed: u64) {
+    let took =
+        simulation.run_until(within, millis(100), |s| s.disconnected_node().is_none()).unwrap();
+    assert!(
+        took.is_some(),
+        "seed {rng_seed}: {:?} after {within:?}",
+        simulation.disconnected_node()
+    );
     let id = simulation.send(simulation.living()[0], "to all", 1).unwrap();
     await_delivery(simulation, &[id], secs(5));
 }
 
 /// Asserts that the overlay is connected, with degrees from 2 to 8 and a bounded diameter.
 #[track_caller]
-fn assert_well_shaped(simulation: &Simulation, diameter_max: u32, seed: u64) {
-    assert_eq!(simulation.apart(), None, "seed {seed}");
+fn assert_well_shaped(simulation: &Simulation, diameter_max: u32, rng_seed: u64) {
+    assert_eq!(simulation.disconnected_node(), None, "seed {rng_seed}");
     let ((min, max), diameter) = (degrees(simulation), diameter(simulation));
-    assert!(min >= 2 && max <= 8, "seed {seed}: degrees from {min} to {max}");
-    assert!(diameter <= diameter_max, "seed {seed}: diameter {diameter}");
+    assert!(min >= 2 && max <= 8, "seed {rng_seed}: degrees from {min} to {max}");
+    assert!(diameter <= diameter_max, "seed {rng_seed}: diameter {diameter}");
 }
 
 fn stop_cleanly(simulation: &mut Simulation, nodes: impl IntoIterator<Item = u32> + Clone) {
@@ -89,22 +98,22 @@ fn stop_cleanly(simulation: &mut Simulation, nodes: impl IntoIterator<Item = u32
 #[test]
 fn fifty_nodes_join_within_five_seconds() {
     let all: Vec<u32> = (1..=50).collect();
-    for (seed, seeds) in (0..12).zip([&all[..1], &all[..3], &all].into_iter().cycle()) {
-        let mut simulation = waiting(50, seed, |_| ());
-        simulation.set_seeds(seeds);
+    for (rng_seed, seed_nodes) in (0..12).zip([&all[..1], &all[..3], &all].into_iter().cycle()) {
+        let mut simulation = unstarted_cluster(50, rng_seed, |_| ());
+        simulation.set_seeds(seed_nodes);
         all.iter().for_each(|node| simulation.start(*node));
         simulation.run_for(secs(5)).unwrap();
         for _ in 0..10 {
-            assert_well_shaped(&simulation, 6, seed);
+            assert_well_shaped(&simulation, 6, rng_seed);
             simulation.run_for(millis(1_500)).unwrap();
         }
-        assert!(mean_degree(&simulation) < 5.5, "seed {seed}");
+        assert!(mean_degree(&simulation) < 5.5, "seed {rng_seed}");
     }
 }
 
 #[test]
 fn sequential_joins_form_random_overlay() {
-    let mut simulation = waiting(200, 1, |options| options.checks = Checks::Deliveries);
+    let mut simulation = unstarted_cluster(200, 1, |options| options.checks = Checks::Deliveries);
     simulation.set_seeds(&[1]);
     for node in 1..=200 {
         simulation.start(node);
@@ -115,15 +124,16 @@ fn sequential_joins_form_random_overlay() {
 }
 
 #[test]
-fn ten_thousand_nodes_share_one_seed() {
-    let mut simulation = waiting(10_000, 1, |options| options.checks = Checks::Deliveries);
+fn ten_thousand_nodes_join_through_one_seed_node() {
+    let mut simulation =
+        unstarted_cluster(10_000, 1, |options| options.checks = Checks::Deliveries);
     simulation.set_seeds(&[1]);
     // Start 2,000 nodes per second.
     for node in 1..=10_000 {
         simulation.schedule(Duration::from_micros(500) * (node - 1), Action::Start(node));
     }
     simulation.run_for(secs(6)).unwrap();
-    let is_formed = |s: &Simulation| degrees(s).0 >= 2 && s.apart().is_none();
+    let is_formed = |s: &Simulation| degrees(s).0 >= 2 && s.disconnected_node().is_none();
     let took = simulation.run_until(secs(30), secs(1), is_formed).unwrap();
     println!("formed after {:?}", took.unwrap() + secs(6));
     assert_well_shaped(&simulation, 12, 1);
@@ -131,7 +141,7 @@ fn ten_thousand_nodes_share_one_seed() {
 
 #[test]
 fn overlay_survives_seed_crash() {
-    let mut simulation = formed(30, &[1], 1);
+    let mut simulation = settled_cluster(30, &[1], 1);
     simulation.crash(1);
     simulation.run_for(secs(10)).unwrap();
     assert_well_shaped(&simulation, 6, 1);
@@ -139,24 +149,24 @@ fn overlay_survives_seed_crash() {
 
 #[test]
 fn restarted_seeds_rejoin() {
-    for seed in 0..24 {
-        let (nodes, seeds) = [(5, 1), (8, 3), (30, 6)][seed as usize % 3];
-        let seeds: Vec<u32> = (1..=seeds).collect();
-        let mut simulation = formed(nodes, &seeds, seed);
-        if seed % 2 == 0 {
-            stop_cleanly(&mut simulation, seeds.iter().copied());
+    for rng_seed in 0..24 {
+        let (nodes, seed_count) = [(5, 1), (8, 3), (30, 6)][rng_seed as usize % 3];
+        let seed_nodes: Vec<u32> = (1..=seed_count).collect();
+        let mut simulation = settled_cluster(nodes, &seed_nodes, rng_seed);
+        if rng_seed % 2 == 0 {
+            stop_cleanly(&mut simulation, seed_nodes.iter().copied());
         } else {
-            seeds.iter().for_each(|node| simulation.crash(*node));
+            seed_nodes.iter().for_each(|node| simulation.crash(*node));
         }
-        simulation.run_for(secs(seed * 3)).unwrap();
-        seeds.iter().for_each(|node| simulation.start(*node));
-        assert_one_network(&mut simulation, secs(15), seed);
+        simulation.run_for(secs(rng_seed * 3)).unwrap();
+        seed_nodes.iter().for_each(|node| simulation.start(*node));
+        assert_one_network(&mut simulation, secs(15), rng_seed);
     }
 }
 
 #[test]
 fn cluster_moves_to_new_addresses() {
-    let mut simulation = formed(10, &[1, 2], 1);
+    let mut simulation = settled_cluster(10, &[1, 2], 1);
     for node in 1..=10 {
         simulation.crash(node);
         simulation.act(&Action::Add(Vec::new()));
@@ -169,11 +179,11 @@ fn cluster_moves_to_new_addresses() {
 #[test]
 fn readiness_needs_neighbour_or_sole_seed() {
     let is_ready = |simulation: &Simulation, node| simulation.node(node).unwrap().is_ready();
-    let mut simulation = waiting(3, 1, |_| ());
+    let mut simulation = unstarted_cluster(3, 1, |_| ());
     simulation.set_seeds(&[]);
     (1..=2).for_each(|node| simulation.start(node));
     simulation.run_for(secs(30)).unwrap();
-    assert!(!is_ready(&simulation, 1), "the name does not resolve");
+    assert!(!is_ready(&simulation, 1), "the node knows no seed address");
 
     simulation.set_seeds(&[3]);
     simulation.run_for(secs(30)).unwrap();
@@ -186,13 +196,13 @@ fn readiness_needs_neighbour_or_sole_seed() {
     assert!(is_ready(&simulation, 1) && is_ready(&simulation, 2));
 
     stop_cleanly(&mut simulation, [2]);
-    assert!(!is_ready(&simulation, 1), "the name still lists the other node");
+    assert!(!is_ready(&simulation, 1), "the seed list still includes the other node");
     simulation.set_seeds(&[1]);
     assert!(is_ready(&simulation, 1), "a cluster of one");
 }
 
 #[test]
-fn launched_nodes_need_a_seed() {
+fn launched_node_is_ready_only_once_its_seed_node_answers() {
     let mut simulation = Simulation::waiting(Options::new(&graph(Kind::Line, 4, 1), 1));
     (1..=3).for_each(|node| simulation.start(node));
     simulation.set_seeds(&[4]);
@@ -207,23 +217,23 @@ fn launched_nodes_need_a_seed() {
 
 #[test]
 fn islands_merge_after_long_partition() {
-    for seed in 0..4 {
-        let mut simulation = formed(20, &[1], seed);
+    for rng_seed in 0..4 {
+        let mut simulation = settled_cluster(20, &[1], rng_seed);
         simulation.act(&Action::Partition(vec![(1, 10)]));
         simulation.run_for(secs(400)).unwrap();
         let peers = simulation.node(15).unwrap().peers();
         assert!(peers.iter().all(|peer| peer.state != PeerState::Dead), "{peers:?}");
         simulation.act(&Action::Heal);
-        assert_one_network(&mut simulation, secs(15), seed);
+        assert_one_network(&mut simulation, secs(15), rng_seed);
         simulation.run_for(secs(60)).unwrap();
-        assert_eq!(simulation.apart(), None, "the bridge is kept");
+        assert_eq!(simulation.disconnected_node(), None, "the halves must stay connected");
     }
 }
 
 #[test]
 fn joins_despite_loss_and_latency() {
     for (latency, loss_rate) in [(millis(1), 0.3), (millis(150), 0.05)] {
-        let mut simulation = waiting(20, 1, |options| options.latency = latency);
+        let mut simulation = unstarted_cluster(20, 1, |options| options.latency = latency);
         simulation.set_faults(loss(loss_rate));
         simulation.set_seeds(&[1]);
         (1..=20).for_each(|node| simulation.start(node));
@@ -233,7 +243,7 @@ fn joins_despite_loss_and_latency() {
 
 #[test]
 fn younger_duplicate_node_exits() {
-    let mut simulation = waiting(2, 1, |_| ());
+    let mut simulation = unstarted_cluster(2, 1, |_| ());
     simulation.set_seeds(&[1]);
     simulation.start(1);
     simulation.run_for(secs(1)).unwrap();
@@ -245,7 +255,7 @@ fn younger_duplicate_node_exits() {
 #[test]
 fn fixed_links_return_after_restart() {
     for (nodes, hubs, down_for) in [(5, 1, 1), (5, 1, 600), (8, 3, 1), (8, 3, 60)] {
-        let mut simulation = waiting(nodes, 1, |options| {
+        let mut simulation = unstarted_cluster(nodes, 1, |options| {
             options.neighbours[hubs as usize..].fill((1..=hubs).collect());
         });
         let mut options = ClusterOptions::default();
@@ -270,7 +280,7 @@ fn fixed_links_return_after_restart() {
 #[test]
 fn idle_cluster_is_quiet() {
     for nodes in [2, 3, 5, 50] {
-        let mut simulation = formed(nodes, &Vec::from_iter(1..=nodes), 1);
+        let mut simulation = settled_cluster(nodes, &Vec::from_iter(1..=nodes), 1);
         let before = simulation.traffic().datagrams;
         simulation.run_for(secs(60)).unwrap();
         let rate = (simulation.traffic().datagrams - before) as f64 / 60.0;

@@ -23,7 +23,7 @@ fn set_application(simulation: &mut Simulation, node: u32, change: impl FnOnce(&
 }
 
 /// Returns what a node has read since the last call.
-fn take(simulation: &mut Simulation, node: u32) -> (Vec<Message>, Vec<Gap>) {
+fn take_delivered(simulation: &mut Simulation, node: u32) -> (Vec<Message>, Vec<Gap>) {
     let (mut messages, mut gaps) = (Vec::new(), Vec::new());
     for item in simulation.take_items(node) {
         match item {

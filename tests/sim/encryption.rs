@@ -5,7 +5,7 @@ use gossip_sim::simulator::{Hosts, Options, Simulation};
 use gossip_sim::topology::Kind;
 
 use super::harness::{
-    await_delivery, graph, millis, on_all_links, secs, secure, security, send_paced,
+    SimulationExt, await_delivery, graph, millis, on_all_links, secs, secure, security, send_paced,
 };
 
 mod rollouts;
@@ -25,11 +25,11 @@ fn hosts(seed: u64, packet_loss: f64) -> Simulation {
 }
 
 /// Starts all nodes with these security options, and runs until they form one cluster.
-fn form(mut simulation: Simulation, security: &Security) -> Simulation {
+fn form_cluster(mut simulation: Simulation, security: &Security) -> Simulation {
     secure(&mut simulation, security);
     (1..=NODES).for_each(|node| simulation.start(node));
     simulation.run_for(secs(15)).unwrap();
-    assert_eq!(simulation.apart(), None);
+    assert_eq!(simulation.disconnected_node(), None);
     simulation
 }
 
@@ -46,7 +46,7 @@ fn capture_reveals_no_plaintext() {
         simulation.capture();
         let mut security = security(mode);
         security.label = Some("secret-label".into());
-        let mut simulation = form(simulation, &security);
+        let mut simulation = form_cluster(simulation, &security);
         let ids = [1, 1_000].map(|times| {
             let (topic, payload) = ("secret-topic".parse().unwrap(), "secret-text".repeat(times));
             simulation.send_on(8, &topic, payload.as_bytes(), 1).unwrap()
@@ -55,9 +55,9 @@ fn capture_reveals_no_plaintext() {
         let survey = simulation.survey(1, Query::Members, secs(2)).unwrap().unwrap();
         assert!(survey.is_complete());
         let capture = simulation.take_captured();
-        let has = |text: &str| capture.windows(text.len()).any(|part| part == text.as_bytes());
-        assert_eq!(["secret-text", "secret-topic", "secret-name"].map(has), [is_readable; 3]);
-        assert!(!has("secret-label"));
+        let contains = |text: &str| capture.windows(text.len()).any(|part| part == text.as_bytes());
+        assert_eq!(["secret-text", "secret-topic", "secret-name"].map(contains), [is_readable; 3]);
+        assert!(!contains("secret-label"));
     }
 }
 
@@ -66,16 +66,16 @@ fn frequent_rekeying_loses_nothing() {
     for seed in 1..=3 {
         let mut security = security(Encryption::Required);
         security.rekey_after = secs(1);
-        let mut simulation = form(hosts(seed, 0.0), &security);
+        let mut simulation = form_cluster(hosts(seed, 0.0), &security);
         let effect = Effect { loss: 0.1, duplicate: 0.05, jitter: millis(100), ..<_>::default() };
         simulation.set_faults(on_all_links(effect));
         let before = key_exchanges(&simulation);
         let ids = send_paced(&mut simulation, 400, millis(50));
         await_delivery(&mut simulation, &ids, secs(10));
         let (exchanges, counters) = (key_exchanges(&simulation) - before, simulation.counters());
-        let links: usize = (1..=NODES).map(|node| simulation.neighbours(node).len()).sum();
-        println!("seed {seed}: {exchanges} exchanges at {links} ends of links in 20 s");
-        assert!(exchanges >= 10 * links as u64);
+        let link_ends: usize = (1..=NODES).map(|node| simulation.neighbours(node).len()).sum();
+        println!("seed {seed}: {exchanges} exchanges at {link_ends} ends of links in 20 s");
+        assert!(exchanges >= 10 * link_ends as u64);
         assert_eq!((counters.dropped_tag, counters.peers_dead), (0, 0), "seed {seed}");
     }
 }
@@ -85,7 +85,7 @@ fn frequent_rekeying_loses_nothing() {
 #[test]
 fn idle_cluster_stays_quiet() {
     for seed in 1..=3 {
-        let mut simulation = form(hosts(seed, 0.0), &security(Encryption::Required));
+        let mut simulation = form_cluster(hosts(seed, 0.0), &security(Encryption::Required));
         // One datagram per second for each end of a link, plus 1.5 per node for shuffles.
         let bound: f64 = (1..=NODES).map(|node| simulation.links(node) as f64 + 1.5).sum();
         let mut highest = 0.0_f64;
@@ -96,7 +96,10 @@ fn idle_cluster_stays_quiet() {
         }
         println!("seed {seed}: up to {highest} datagrams per second, limit {bound}");
         assert!(highest <= bound);
-        assert_eq!((simulation.unrest(), simulation.counters().peers_suspected), (None, 0));
+        assert_eq!(
+            (simulation.convergence_problem(), simulation.counters().peers_suspected),
+            (None, 0)
+        );
     }
 }
 
@@ -104,7 +107,7 @@ fn idle_cluster_stays_quiet() {
 #[test]
 fn labels_separate_clusters_sharing_a_key() {
     for mode in [Encryption::Off, Encryption::Required] {
-        for (labels, merge) in [([None; 2], true), ([Some("blue"), Some("green")], false)] {
+        for (labels, should_merge) in [([None; 2], true), ([Some("blue"), Some("green")], false)] {
             let mut simulation = hosts(1, 0.0);
             let start = |simulation: &mut Simulation, nodes: &[u32], label: Option<&str>| {
                 let mut security = security(mode);
@@ -125,7 +128,7 @@ fn labels_separate_clusters_sharing_a_key() {
             start(&mut simulation, &[4, 5, 6, 7, 8], labels[1]);
             let ids = [1, 8].map(|node| simulation.send(node, "ours", 1).unwrap());
             simulation.run_for(secs(60)).unwrap();
-            let expected = if merge { [8, 8] } else { [3, 5] };
+            let expected = if should_merge { [8, 8] } else { [3, 5] };
             assert_eq!(ids.map(|id| simulation.reached(id)), expected, "{mode:?}, {labels:?}");
         }
     }

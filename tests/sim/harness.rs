@@ -1,13 +1,9 @@
 //! Simulated networks, faults and queries that several tests share.
-//!
-//! The tests often use three convergence checks of [`Simulation`]: `apart` finds a disconnected
-//! node, `lacking` a node that misses a message, and `unrest` any reason why the network has not
-//! converged. Each describes the first problem that it finds, or returns `None`.
 
 use std::time::Duration;
 
-use gossip_protocol::{Effect, Encryption, FaultRule, MessageId, NodeId, Security};
-use gossip_sim::analysis::trace::{Faults, NodeState, Said, Trace};
+use gossip_protocol::{Effect, Encryption, FaultRule, MessageId, Node, NodeId, Security};
+use gossip_sim::analysis::trace::{Faults, NodeState, Said as NodeReport, Trace};
 use gossip_sim::simulator::{Life, Options, Simulation};
 use gossip_sim::topology::{self, Graph, Kind};
 
@@ -15,6 +11,48 @@ pub(crate) const RING: Kind = Kind::Circular;
 pub(crate) const RANDOM_3: Kind = Kind::Random { degree: Some(3) };
 /// For tests that run without and with encryption.
 pub(crate) const MODES: [Encryption; 2] = [Encryption::Off, Encryption::Required];
+
+/// Descriptive names for the [`Simulation`] methods that these tests use most.
+pub(crate) trait SimulationExt {
+    /// Describes the first live node that is disconnected from the network, if any.
+    fn disconnected_node(&self) -> Option<String>;
+    /// Describes the first message that a node lacks and a neighbour holds, if any.
+    fn missing_message(&self) -> Option<String>;
+    /// Describes the first reason why the network has not converged, if any.
+    fn convergence_problem(&self) -> Option<String>;
+    /// Starts recording all datagrams, so that they can be replayed.
+    fn start_eavesdropper(&mut self);
+    /// The longest time that a node with queued messages was blocked by its send window.
+    fn longest_send_block(&self) -> Duration;
+    /// A node's current state, or its state when it crashed or left.
+    fn last_known_node(&self, node: u32) -> Option<&Node>;
+}
+
+impl SimulationExt for Simulation {
+    fn disconnected_node(&self) -> Option<String> {
+        self.apart()
+    }
+
+    fn missing_message(&self) -> Option<String> {
+        self.lacking()
+    }
+
+    fn convergence_problem(&self) -> Option<String> {
+        self.unrest()
+    }
+
+    fn start_eavesdropper(&mut self) {
+        self.listen();
+    }
+
+    fn longest_send_block(&self) -> Duration {
+        self.held_up()
+    }
+
+    fn last_known_node(&self, node: u32) -> Option<&Node> {
+        self.node_at_last(node)
+    }
+}
 
 /// The default security options, with this encryption mode.
 pub(crate) fn security(encryption: Encryption) -> Security {
@@ -56,7 +94,11 @@ pub(crate) fn started_with(
     change(&mut options);
     let mut simulation = Simulation::new(options);
     simulation.run_for(secs(3)).unwrap();
-    assert_eq!(simulation.unrest(), None, "the network must be idle 3 s after its start");
+    assert_eq!(
+        simulation.convergence_problem(),
+        None,
+        "the network must be idle 3 s after its start"
+    );
     simulation
 }
 
@@ -112,7 +154,7 @@ pub(crate) fn await_delivery(
 ) -> Duration {
     let took = simulation.run_until(within, millis(10), |s| all_have(s, ids)).unwrap();
     took.unwrap_or_else(|| {
-        panic!("delivery is incomplete after {within:?}: {:?}", simulation.lacking())
+        panic!("delivery is incomplete after {within:?}: {:?}", simulation.missing_message())
     })
 }
 
@@ -138,7 +180,7 @@ pub(crate) fn mean_degree(simulation: &Simulation) -> f64 {
 pub(crate) fn is_a_ring(simulation: &Simulation) -> bool {
     let all_have_degree_2 =
         simulation.living().iter().all(|node| simulation.neighbours(*node).len() == 2);
-    all_have_degree_2 && simulation.apart().is_none()
+    all_have_degree_2 && simulation.disconnected_node().is_none()
 }
 
 /// Builds the trace of a message from the state of every node.
@@ -151,7 +193,7 @@ pub(crate) fn trace(simulation: &Simulation, id: MessageId) -> Trace {
             Life::Left => NodeState::Removed,
             Life::Waiting | Life::Crashed => NodeState::Down,
         };
-        Said {
+        NodeReport {
             node: NodeId(node),
             state,
             holding: simulation

@@ -6,8 +6,8 @@ use gossip_protocol::PeerState;
 use gossip_sim::simulator::{Action, Simulation};
 
 use super::harness::{
-    RANDOM_3, RING, await_delivery, cut, graph, is_a_ring, loss, millis, partition, secs, started,
-    started_with,
+    RANDOM_3, RING, SimulationExt, await_delivery, cut, graph, is_a_ring, loss, millis, partition,
+    secs, started, started_with,
 };
 
 #[test]
@@ -47,7 +47,7 @@ fn staggered_start_causes_no_false_deaths() {
         simulation.run_for(millis(30)).unwrap();
     }
     simulation.run_for(secs(5)).unwrap();
-    assert_eq!(simulation.unrest(), None);
+    assert_eq!(simulation.convergence_problem(), None);
     assert_eq!(simulation.counters().peers_dead, 0);
 }
 
@@ -63,7 +63,7 @@ fn paused_node_recovers_and_catches_up() {
         simulation.resume(5);
         await_delivery(&mut simulation, &[missed], secs(5));
         simulation.run_for(secs(20)).unwrap();
-        assert_eq!(simulation.unrest(), None);
+        assert_eq!(simulation.convergence_problem(), None);
         let dead = simulation.node(5).unwrap().status().counters.peers_dead;
         assert_eq!(dead, dead_before, "its own pause must not make it declare peers dead");
         assert!(kind != RING || is_a_ring(&simulation));
@@ -87,7 +87,7 @@ fn count_accepted(simulation: &mut Simulation, nodes: &[u32]) -> Vec<usize> {
 }
 
 #[test]
-fn senders_continue_past_broken_link() {
+fn broken_link_does_not_stall_senders() {
     for (seed, one_way) in [(1, false), (2, true)] {
         let mut simulation = started(RANDOM_3, 32, seed);
         let (end, other) = (1, simulation.neighbours(1)[0]);
@@ -99,22 +99,23 @@ fn senders_continue_past_broken_link() {
         println!("seed {seed}, one way {one_way}: {accepted:?} accepted in ten seconds");
         assert!(accepted.iter().all(|accepted| *accepted > 650), "{accepted:?}");
         simulation.run_for(secs(20)).unwrap();
-        assert_eq!(simulation.apart(), None);
+        assert_eq!(simulation.disconnected_node(), None);
         assert_eq!(
             [(end, other), (other, end)].map(|(a, b)| peer_state(&simulation, a, b)),
             [PeerState::Cut; 2]
         );
         assert_eq!(simulation.counters().peers_dead, 0);
         simulation.set_faults(vec![]);
-        let converged =
-            simulation.run_until(secs(10), millis(100), |s| s.unrest().is_none()).unwrap();
-        assert!(converged.is_some(), "seed {seed}: {:?}", simulation.unrest());
+        let converged = simulation
+            .run_until(secs(10), millis(100), |s| s.convergence_problem().is_none())
+            .unwrap();
+        assert!(converged.is_some(), "seed {seed}: {:?}", simulation.convergence_problem());
         assert!(simulation.linked(end, other) && simulation.linked(other, end));
     }
 }
 
 #[test]
-fn broken_link_blocks_only_near_retention() {
+fn broken_link_blocks_sender_only_near_retention_limit() {
     for (one_way, retained) in [(false, 100_000), (true, 100_000), (false, 400), (true, 400)] {
         let mut simulation = started_with(RANDOM_3, 8, 1, |options| {
             let limits = Arc::make_mut(&mut options.limits);
@@ -127,7 +128,7 @@ fn broken_link_blocks_only_near_retention() {
         }
         simulation.feed(1, 1_000);
         simulation.run_for(secs(10)).unwrap();
-        let (accepted, blocked) = (simulation.sent(), simulation.held_up());
+        let (accepted, blocked) = (simulation.sent(), simulation.longest_send_block());
         println!(
             "one way {one_way}, {retained} retained: {accepted} accepted, blocked for {blocked:?}"
         );
@@ -167,7 +168,7 @@ fn fault_blocks_sender_only_until_suspicion() {
             }
             simulation.feed(1, 300);
             simulation.run_for(secs(6)).unwrap();
-            let blocked = simulation.held_up();
+            let blocked = simulation.longest_send_block();
             assert!(blocked <= secs(2), "seed {seed}, {fault}: {blocked:?}");
             assert!(simulation.sent() >= 100, "seed {seed}, {fault}: {}", simulation.sent());
         }

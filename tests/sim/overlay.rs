@@ -4,8 +4,8 @@ use gossip_sim::simulator::{Checks, Options, Simulation};
 use gossip_sim::topology::Kind;
 
 use super::harness::{
-    RANDOM_3, RING, await_delivery, graph, is_a_ring, links, loss, mean_degree, millis, partition,
-    secs, send_paced, started, started_with,
+    RANDOM_3, RING, SimulationExt, await_delivery, graph, is_a_ring, links, loss, mean_degree,
+    millis, partition, secs, send_paced, started, started_with,
 };
 
 /// Crashes nodes simultaneously, and asserts that the survivors reconnect and get new messages.
@@ -17,9 +17,13 @@ fn crash_and_recover(
     for node in killed {
         simulation.crash(node);
     }
-    let connected = |s: &Simulation| s.apart().is_none();
+    let connected = |s: &Simulation| s.disconnected_node().is_none();
     let took = simulation.run_until(secs(10), millis(100), connected).unwrap();
-    assert!(took.is_some(), "{what}: not connected within 10 s: {:?}", simulation.apart());
+    assert!(
+        took.is_some(),
+        "{what}: not connected within 10 s: {:?}",
+        simulation.disconnected_node()
+    );
     let living = simulation.living();
     let senders = [living[0], living[living.len() / 2]];
     let ids = senders.map(|node| simulation.send(node, "still here", 1).unwrap());
@@ -56,7 +60,7 @@ fn leave_one_by_one(simulation: &mut Simulation, leavers: &[u32]) -> [f64; 3] {
     for (index, node) in leavers.iter().enumerate() {
         simulation.leave(*node);
         simulation.run_for(secs(2)).unwrap();
-        assert_eq!(simulation.apart(), None, "after node {node} left");
+        assert_eq!(simulation.disconnected_node(), None, "after node {node} left");
         if (index + 1) * 2 == leavers.len() {
             simulation.run_for(secs(10)).unwrap();
             means[1] = mean_degree(simulation);
@@ -64,7 +68,7 @@ fn leave_one_by_one(simulation: &mut Simulation, leavers: &[u32]) -> [f64; 3] {
     }
     simulation.run_for(secs(10)).unwrap();
     means[2] = mean_degree(simulation);
-    assert_eq!(simulation.unrest(), None);
+    assert_eq!(simulation.convergence_problem(), None);
     means
 }
 
@@ -105,9 +109,9 @@ fn partial_views_stay_small() {
     simulation.run_for(secs(60)).unwrap();
     let known =
         simulation.living().into_iter().map(|n| simulation.node(n).unwrap().status().known_nodes);
-    let most = known.max().unwrap();
-    println!("the largest partial view has {most} of 1,000 nodes");
-    assert!(most < 100, "a node knows {most} of 1,000");
+    let largest_view = known.max().unwrap();
+    println!("the largest partial view has {largest_view} of 1,000 nodes");
+    assert!(largest_view < 100, "a node knows {largest_view} of 1,000");
 }
 
 #[test]
@@ -161,14 +165,15 @@ fn assert_partition_heals(nodes: u32, seed: u64) {
     simulation.crash(1);
     simulation.crash(nodes / 2);
     simulation.run_for(secs(1_190)).unwrap();
-    assert!(simulation.apart().is_some());
+    assert!(simulation.disconnected_node().is_some());
     simulation.set_faults(vec![]);
-    let took = simulation.run_until(secs(120), millis(100), |s| s.apart().is_none()).unwrap();
+    let took =
+        simulation.run_until(secs(120), millis(100), |s| s.disconnected_node().is_none()).unwrap();
     println!(
         "ring of {nodes}, seed {seed}: merged in {took:?}, {} links",
         links(&simulation).len()
     );
-    assert!(took.is_some(), "ring of {nodes}, seed {seed}: {:?}", simulation.apart());
+    assert!(took.is_some(), "ring of {nodes}, seed {seed}: {:?}", simulation.disconnected_node());
 }
 
 #[test]
@@ -184,9 +189,11 @@ fn node_with_dead_neighbours_rejoins_quickly() {
         (4..=6).for_each(|node| simulation.crash(node));
         simulation.run_for(secs(20)).unwrap();
         simulation.start(5);
-        let took = simulation.run_until(secs(5), millis(100), |s| s.apart().is_none()).unwrap();
+        let took = simulation
+            .run_until(secs(5), millis(100), |s| s.disconnected_node().is_none())
+            .unwrap();
         println!("seed {seed}: {took:?}");
-        assert!(took.is_some(), "seed {seed}: {:?}", simulation.apart());
+        assert!(took.is_some(), "seed {seed}: {:?}", simulation.disconnected_node());
     }
 }
 

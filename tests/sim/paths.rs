@@ -10,7 +10,7 @@ use gossip_sim::topology::Kind;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng, SeedableRng};
 
-use super::harness::{graph, millis, secs};
+use super::harness::{SimulationExt, graph, millis, secs};
 
 mod bad_links;
 mod congestion;
@@ -74,8 +74,9 @@ impl Setup {
         let mut simulation = Simulation::on_hosts(self.options, self.hosts);
         (1..=simulation.nodes()).for_each(|node| simulation.start(node));
         simulation.run_for(settling).unwrap();
-        let converged = time_until(&mut simulation, secs(30), |s| s.unrest().is_none());
-        assert!(converged.is_some(), "{:?}", simulation.unrest());
+        let converged =
+            time_until(&mut simulation, secs(30), |s| s.convergence_problem().is_none());
+        assert!(converged.is_some(), "{:?}", simulation.convergence_problem());
         simulation
     }
 }

@@ -7,8 +7,8 @@ use gossip_sim::simulator::experiment::{Experiment, Seeds, Until};
 use gossip_sim::simulator::{Checks, Simulation};
 
 use super::harness::{
-    RANDOM_3, RING, all_have, await_delivery, graph, is_a_ring, links, loss, millis, on_all_links,
-    partition, secs, send_paced, started, started_with,
+    RANDOM_3, RING, SimulationExt, all_have, await_delivery, graph, is_a_ring, links, loss, millis,
+    on_all_links, partition, secs, send_paced, started, started_with,
 };
 
 /// Sends 50 messages from different nodes in a network of 32, and asserts that all arrive despite
@@ -46,7 +46,7 @@ fn delivers_soon_after_partition() {
         ids.push(simulation.send(1, "healed", 1).unwrap());
         await_delivery(&mut simulation, &ids, secs(5));
         simulation.run_for(secs(30)).unwrap();
-        assert_eq!(simulation.unrest(), None);
+        assert_eq!(simulation.convergence_problem(), None);
         if kind == RING {
             assert!(is_a_ring(&simulation));
             assert_eq!(links(&simulation), before, "it is the same ring");
@@ -148,7 +148,7 @@ fn send_many(simulation: &mut Simulation, messages: u64) -> Vec<gossip_protocol:
 }
 
 #[test]
-fn catch_up_cost_ignores_store_size() {
+fn catch_up_cost_is_independent_of_store_size() {
     let cost = |held: u64| {
         let mut simulation = Simulation::new(newcomer_options());
         simulation.run_for(secs(3)).unwrap();
@@ -190,16 +190,17 @@ fn evicted_messages_cause_no_traffic() {
 }
 
 #[test]
-fn nodes_without_subscribers_are_checked() {
+fn simulator_checks_nodes_without_subscribers() {
     let mut simulation = started_with(RING, 8, 1, |options| options.silent = (2..=8).collect());
     simulation.set_faults(loss(1.0));
     simulation.send(1, "banana", 1).unwrap();
     simulation.run_for(millis(100)).unwrap();
-    let lacking = simulation.lacking().unwrap();
-    assert!(["node 2", "1.1", "node 1"].iter().all(|part| lacking.contains(part)), "{lacking}");
+    let problem = simulation.missing_message().unwrap();
+    assert!(["node 2", "1.1", "node 1"].iter().all(|part| problem.contains(part)), "{problem}");
     simulation.set_faults(vec![]);
-    let took = simulation.run_until(secs(5), millis(10), |s| s.lacking().is_none()).unwrap();
-    assert!(took.is_some(), "{:?}", simulation.lacking());
+    let took =
+        simulation.run_until(secs(5), millis(10), |s| s.missing_message().is_none()).unwrap();
+    assert!(took.is_some(), "{:?}", simulation.missing_message());
     simulation.check_paths().unwrap();
     assert_eq!(simulation.counters().delivered, 8);
 }

@@ -7,7 +7,7 @@ use gossip_protocol::{Encryption, Holding, MessageId, NodeId, PeerState};
 use gossip_sim::simulator::{Action, Options, Simulation};
 use gossip_sim::topology::{self, Kind};
 
-use super::harness::{MODES, secure, security};
+use super::harness::{MODES, SimulationExt, secure, security};
 
 const SECOND: Duration = Duration::from_secs(1);
 const NODES: u32 = 12;
@@ -24,7 +24,7 @@ fn started(mode: Encryption, seed: u64) -> Simulation {
 /// simulation and the messages that each node holds at the end.
 fn with_replays(mode: Encryption, replays: u32) -> (Simulation, Vec<BTreeSet<MessageId>>) {
     let mut network = started(mode, 1);
-    network.listen();
+    network.start_eavesdropper();
     for step in 0..replays {
         // Vary the source (original, eavesdropper, another node), the destination and the age of
         // the replayed datagram.
@@ -49,11 +49,11 @@ fn with_replays(mode: Encryption, replays: u32) -> (Simulation, Vec<BTreeSet<Mes
 #[test]
 fn replays_change_nothing() {
     for mode in MODES {
-        let (plain, expected) = with_replays(mode, 0);
+        let (baseline, expected) = with_replays(mode, 0);
         let (network, held) = with_replays(mode, 2_000);
         assert_eq!(held, expected);
         assert!(held.iter().all(|ids| ids.len() == 10));
-        let (before, after) = (plain.counters(), network.counters());
+        let (before, after) = (baseline.counters(), network.counters());
         assert_eq!(after.delivered, before.delivered);
         assert_eq!((after.peers_suspected, after.links_made, after.links_dropped), (0, 0, 0));
         let dropped = after.dropped_replayed + after.dropped_session + after.dropped_elsewhere;
@@ -70,7 +70,7 @@ fn datagrams_of_earlier_launch_are_ignored() {
         assert!(recorded.len() > 256, "the recording must include old datagrams");
         let run = |injected: Vec<_>| {
             let mut later = started(mode, 2);
-            later.listen();
+            later.start_eavesdropper();
             later.run_for(SECOND).unwrap();
             injected.into_iter().for_each(|datagram| later.inject(datagram));
             later.run_for(SECOND).unwrap();
@@ -79,7 +79,7 @@ fn datagrams_of_earlier_launch_are_ignored() {
         let (later, undisturbed) = (run(recorded), run(Vec::new()));
         assert_eq!(later.counters().delivered, 0);
         assert_eq!(later.counters().sessions_made, undisturbed.counters().sessions_made);
-        assert_eq!(later.unrest(), None);
+        assert_eq!(later.convergence_problem(), None);
     }
 }
 
@@ -88,7 +88,7 @@ fn datagrams_of_earlier_launch_are_ignored() {
 fn replays_cannot_hide_a_crash() {
     for mode in MODES {
         let mut network = started(mode, 3);
-        network.listen();
+        network.start_eavesdropper();
         network.run_for(SECOND * 5).unwrap();
         network.crash(1);
         // Recordings identify nodes by index, so 0 is node 1.
@@ -102,8 +102,11 @@ fn replays_cannot_hide_a_crash() {
         }
         for node in 2..=NODES {
             let links = network.node(node).unwrap().status().peers;
-            let dead = links.iter().find(|peer| peer.node == NodeId(1));
-            assert!(dead.is_none_or(|peer| peer.state == PeerState::Dead), "{dead:?}");
+            let crashed_peer = links.iter().find(|peer| peer.node == NodeId(1));
+            assert!(
+                crashed_peer.is_none_or(|peer| peer.state == PeerState::Dead),
+                "{crashed_peer:?}"
+            );
         }
     }
 }

@@ -19,35 +19,35 @@ fn retaining(kind: Kind, nodes: u32, seed: u64, messages: usize, loss_rate: f64)
     simulation
 }
 
-/// Sends `each` messages from each node that is up, as soon as its send window is open.
-fn send_all_at_once(simulation: &mut Simulation, each: usize) -> Vec<MessageId> {
-    send_all_with(simulation, each, |_| "one of very many".into())
+/// Sends `per_node` messages from each node that is up, as soon as its send window is open.
+fn send_all_at_once(simulation: &mut Simulation, per_node: usize) -> Vec<MessageId> {
+    send_all_with(simulation, per_node, |_| "one of very many".into())
 }
 
 /// Like [`send_all_at_once`]. `text` maps a node's number of unsent messages to the next text.
 fn send_all_with(
     simulation: &mut Simulation,
-    each: usize,
+    per_node: usize,
     text: impl Fn(usize) -> String,
 ) -> Vec<MessageId> {
-    let mut left = vec![each; simulation.nodes() as usize];
+    let mut unsent = vec![per_node; simulation.nodes() as usize];
     let up: Vec<u32> =
         (1..=simulation.nodes()).filter(|node| simulation.life(*node) == Life::Up).collect();
     let mut ids = Vec::new();
     for _ in 0..300_000 {
         for node in &up {
-            let left = &mut left[*node as usize - 1];
-            while *left > 0 && simulation.send_window(*node) > 0 {
-                ids.push(simulation.send(*node, &text(*left), 1).unwrap());
-                *left -= 1;
+            let unsent = &mut unsent[*node as usize - 1];
+            while *unsent > 0 && simulation.send_window(*node) > 0 {
+                ids.push(simulation.send(*node, &text(*unsent), 1).unwrap());
+                *unsent -= 1;
             }
         }
-        if up.iter().all(|node| left[*node as usize - 1] == 0) {
+        if up.iter().all(|node| unsent[*node as usize - 1] == 0) {
             return ids;
         }
         simulation.run_for(millis(1)).unwrap();
     }
-    panic!("the send windows did not admit {left:?} within 300 s");
+    panic!("the send windows did not admit {unsent:?} within 300 s");
 }
 
 /// Every node sends 100 messages as fast as it can, in total more than a node retains. Asserts that
@@ -113,15 +113,15 @@ fn smallest_valid_limits_lose_nothing() {
                 (smallest_valid(nodes, few_messages), 30, 10),
                 (smallest_valid(nodes, few_bytes), 10, 10_000),
             ];
-            for (limits, each, bytes) in cases {
+            for (limits, per_node, bytes) in cases {
                 let mut simulation = started_with(kind, nodes, 1, |options| {
                     options.limits = Arc::new(limits);
                 });
                 simulation.set_faults(loss(loss_rate));
                 // Alternate long and short messages.
                 let text =
-                    |left: usize| "x".repeat(if left.is_multiple_of(2) { bytes } else { 10 });
-                let ids = send_all_with(&mut simulation, each, text);
+                    |unsent: usize| "x".repeat(if unsent.is_multiple_of(2) { bytes } else { 10 });
+                let ids = send_all_with(&mut simulation, per_node, text);
                 simulation.run_for(secs(10)).unwrap();
                 let case = format!("{kind}, {nodes} nodes, loss {loss_rate}, {bytes} bytes");
                 let lost = ids.iter().filter(|id| simulation.reached(**id) < nodes as usize);
@@ -209,7 +209,7 @@ fn every_strategy_delivers_beyond_retention() {
 }
 
 #[test]
-fn flood_spares_pending_slow_messages() {
+fn flood_does_not_evict_messages_of_slower_strategy() {
     let mut simulation = retaining(RANDOM_3, 8, 1, 1_280, 0.0);
     simulation.act(&Action::SetStrategy("mongering".parse().unwrap()));
     simulation.feed(1, 8);

@@ -7,7 +7,8 @@ use gossip_sim::simulator::{Checks, Simulation};
 use gossip_sim::topology::Kind;
 
 use super::harness::{
-    all_have, await_delivery, graph, loss, millis, on_all_links, secs, send_paced, started_with,
+    SimulationExt, all_have, await_delivery, graph, loss, millis, on_all_links, secs, send_paced,
+    started_with,
 };
 
 const RANDOM_8: Kind = Kind::Random { degree: Some(8) };
@@ -32,7 +33,7 @@ fn repair_completes_every_strategy() {
             println!("{strategy}, loss {loss_rate}, seed {seed}: delivered after {took:?}");
             simulation.set_faults(vec![]);
             simulation.run_for(secs(10)).unwrap();
-            assert_eq!(simulation.unrest(), None);
+            assert_eq!(simulation.convergence_problem(), None);
         }
     }
 }
@@ -111,7 +112,7 @@ fn round_counts_match_theory() {
 
 /// On 1,000 nodes of degree 6, sends one message from node 500 and then `count` from node 1.
 /// Returns the copies and the last delivery hop of each of node 1's messages.
-fn second_sender(strategy: &str, count: usize) -> Vec<(u64, u32)> {
+fn second_sender_costs(strategy: &str, count: usize) -> Vec<(u64, u32)> {
     let mut simulation = started_with(Kind::Random { degree: Some(6) }, 1_000, 1, |options| {
         (options.spreading.strategy, options.checks) =
             (strategy.parse().unwrap(), Checks::Deliveries);
@@ -131,17 +132,18 @@ fn second_sender(strategy: &str, count: usize) -> Vec<(u64, u32)> {
 #[test]
 fn optimisation_makes_tree_shallow() {
     // With equal link latencies, a flood is a breadth-first search.
-    let depth_max = second_sender("flood", 1)[0].1 * 3 / 2;
-    assert!(second_sender("tree", 20)[19].1 > depth_max, "the unoptimised tree must be deep");
+    let depth_max = second_sender_costs("flood", 1)[0].1 * 3 / 2;
+    assert!(second_sender_costs("tree", 20)[19].1 > depth_max, "the unoptimised tree must be deep");
     for strategy in ["tree:optimisation=1", "tree:optimisation=3,roots=per-source"] {
-        let (copies, depth) = second_sender(strategy, 20)[19];
+        let (copies, depth) = second_sender_costs(strategy, 20)[19];
         assert!(copies == 999 && depth <= depth_max, "{strategy}: {copies} copies, {depth} deep");
     }
 }
 
 #[test]
 fn only_separate_trees_flood_new_senders() {
-    let copies = |strategy| second_sender(strategy, 2).iter().map(|it| it.0).collect::<Vec<_>>();
+    let copies =
+        |strategy| second_sender_costs(strategy, 2).iter().map(|it| it.0).collect::<Vec<_>>();
     assert_eq!(copies("tree:roots=per-source"), [999, 999]);
     // A flood crosses all 6,000 directed links, except back to the 999 parents.
     assert_eq!(copies("tree:roots=separate"), [6_000 - 999, 999]);

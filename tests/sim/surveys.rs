@@ -4,7 +4,7 @@
 use gossip_protocol::{Holding, MemberState, NodeId, Query, QueryResult, Survey};
 use gossip_sim::simulator::{Action, Simulation};
 
-use super::cluster::formed;
+use super::cluster::settled_cluster;
 use super::harness::{RANDOM_3, RING, await_delivery, loss, millis, secs, started, started_with};
 
 fn survey(simulation: &mut Simulation, node: u32, query: Query) -> Survey {
@@ -41,7 +41,7 @@ fn survey_covers_a_long_ring() {
 
 #[test]
 fn long_answer_survives_loss() {
-    let mut simulation = formed(20, &[1], 1);
+    let mut simulation = settled_cluster(20, &[1], 1);
     let text = "0123456789".repeat(6_000);
     let id = simulation.send(9, &text, 1).unwrap();
     await_delivery(&mut simulation, &[id], secs(1));
@@ -58,7 +58,7 @@ fn long_answer_survives_loss() {
 
 #[test]
 fn lists_silent_and_dead_members() {
-    let mut simulation = formed(12, &[1], 1);
+    let mut simulation = settled_cluster(12, &[1], 1);
     simulation.crash(3);
     simulation.leave(4);
     simulation.run_for(secs(10)).unwrap();
@@ -84,9 +84,9 @@ fn dead_peer_keeps_its_neighbour_list() {
 }
 
 #[test]
-fn earlier_clean_stop_hides_no_crash() {
+fn crash_after_earlier_clean_stop_is_reported() {
     for seed in 0..5 {
-        let mut simulation = formed(20, &[1], seed);
+        let mut simulation = settled_cluster(20, &[1], seed);
         simulation.leave(8);
         simulation.run_for(secs(2)).unwrap();
         simulation.start(8);
@@ -99,8 +99,8 @@ fn earlier_clean_stop_hides_no_crash() {
 }
 
 #[test]
-fn restarted_sole_seed_is_incomplete() {
-    let mut simulation = formed(1, &[1], 1);
+fn survey_from_restarted_sole_seed_is_incomplete() {
+    let mut simulation = settled_cluster(1, &[1], 1);
     assert!(survey(&mut simulation, 1, Query::Members).is_complete());
     simulation.crash(1);
     simulation.start(1);
@@ -109,7 +109,7 @@ fn restarted_sole_seed_is_incomplete() {
 }
 
 #[test]
-fn last_node_is_complete() {
+fn survey_from_last_remaining_node_is_complete() {
     let mut simulation = started(RING, 3, 1);
     (2..=3).for_each(|node| simulation.leave(node));
     simulation.run_for(secs(10)).unwrap();
@@ -117,8 +117,8 @@ fn last_node_is_complete() {
 }
 
 #[test]
-fn isolated_node_is_never_complete() {
-    let mut simulation = formed(3, &[1], 1);
+fn survey_from_isolated_node_is_never_complete() {
+    let mut simulation = settled_cluster(3, &[1], 1);
     simulation.act(&Action::Partition(vec![(3, 3)]));
     for wait in [0, 10, 1_000] {
         simulation.run_for(secs(wait)).unwrap();

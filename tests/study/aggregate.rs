@@ -9,8 +9,8 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 /// Runs a command line with `--value-from command`.
-fn with_values(lab: &Lab, line: &str, command: &str) -> Run {
-    lab.run_words(line.split(' ').chain(["--value-from", command]))
+fn with_values(lab: &Lab, args: &str, command: &str) -> Run {
+    lab.run_words(args.split(' ').chain(["--value-from", command]))
 }
 
 #[test]
@@ -35,8 +35,8 @@ fn processes_agree_on_aggregates() {
 }
 
 /// Starts a command, and waits until node 8 has joined node 1's first aggregation.
-fn start_aggregation(lab: &Lab, line: &str) -> Child {
-    let child = lab.command(line).spawn().unwrap();
+fn start_aggregation(lab: &Lab, args: &str) -> Child {
+    let child = lab.command(args).spawn().unwrap();
     let starter = Origin { node: NodeId(1), incarnation: 1 };
     let request = Request::Aggregation { id: AggregationId { starter, number: 1 }, end: false };
     let mut client = lab.record().connect(NodeId(8)).unwrap();
@@ -69,13 +69,13 @@ fn partition_gives_partial_result() {
     let lab = Lab::new();
     // On `full`, every node hears of the aggregation before the partition begins.
     for topology in ["full", "line"] {
-        let line = format!(
+        let args = format!(
             "aggregate-network count --simulated {topology} -n 8 --partition 5-8 --rounds 300 --seed 1"
         );
-        let run = lab.run(&line);
+        let run = lab.run(&args);
         assert_eq!(run.code, Some(1), "{run:?}");
         assert!(run.stdout.contains("4 of 8 nodes"), "{run:?}");
-        let run = lab.run(&format!("{line} --json"));
+        let run = lab.run(&format!("{args} --json"));
         let mut documents = serde_json::Deserializer::from_str(&run.stdout).into_iter();
         let json: serde_json::Value = documents.next().unwrap().unwrap();
         let results = ["answer", "partial_answer", "exact"].map(|key| json[key].as_f64());
@@ -112,13 +112,13 @@ fn errors_give_cause_and_advice() {
     let partitioned = "aggregate-network count --simulated line -n 50 --partition 26-50 --rounds 9";
     let run = lab.run(&format!("{partitioned} --seed 1"));
     assert!([&run.stdout, &run.stderr].iter().all(|it| it.contains("reached 25 nodes")), "{run:?}");
-    for line in [
+    for args in [
         "set-value 1 pear",
         "set-value 1 1e101",
         "aggregate-network mean",
         "aggregate-network sum --loss 10%",
         "aggregate-network sum --round 9ms",
     ] {
-        assert_eq!(lab.run(line).code, Some(2), "{line}");
+        assert_eq!(lab.run(args).code, Some(2), "{args}");
     }
 }

@@ -172,7 +172,7 @@ fn invalid_options_are_rejected() {
 }
 
 #[test]
-fn only_selects_groups_and_metrics() {
+fn only_option_selects_groups_and_metrics() {
     let sizes = |line: &str, part: &str| -> Vec<u32> {
         options(line).unwrap().sizes(part, &[32, 64], &[32]).map(|(size, _)| size).collect()
     };

@@ -28,7 +28,7 @@ fn assert_close(found: f64, expected: f64, tolerance: f64, what: &str) {
 }
 
 #[test]
-fn run_length_changes_no_cost() {
+fn cost_is_independent_of_run_length() {
     let lab = Lab::new();
     let pulls = "mongering:mode=pull,mongering:mode=push-pull,digest=yes";
     let line = format!(
@@ -132,7 +132,7 @@ fn truncated_run_has_unknown_cost() {
 }
 
 #[test]
-fn repair_is_credited_with_missed_nodes() {
+fn repaired_fraction_matches_nodes_missed_without_repair() {
     let lab = Lab::new();
     let line = format!("{COMPARE} --strategies flood,push,mongering");
     let (repaired, unrepaired) = (lab.json(&line), lab.json(&format!("{line} --repair off")));

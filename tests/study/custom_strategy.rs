@@ -7,23 +7,23 @@ use serde_json::Value;
 
 use crate::harness::{Lab, Run, example, finish};
 
-fn hush(lab: &Lab, line: &str) -> Run {
-    finish(lab.tool(example("hush")).args(line.split_whitespace()).spawn().unwrap())
+fn hush(lab: &Lab, args: &str) -> Run {
+    finish(lab.tool(example("hush")).args(args.split_whitespace()).spawn().unwrap())
 }
 
-fn hush_json(lab: &Lab, line: &str) -> Value {
-    serde_json::from_str(&hush(lab, &format!("{line} --json")).ok(line)).unwrap()
+fn hush_json(lab: &Lab, args: &str) -> Value {
+    serde_json::from_str(&hush(lab, &format!("{args} --json")).ok(args)).unwrap()
 }
 
 #[test]
 fn runs_on_both_backends() {
     let lab = Lab::new();
-    let line = format!(
+    let args = format!(
         "compare-strategies full -n 12 --world both --strategies flood,hush:fanout=1,wait=1s \
          --repair off --runs 1 --seed 1 --ports-origin {}",
         lab.ports_origin()
     );
-    let json = hush_json(&lab, &line);
+    let json = hush_json(&lab, &args);
     let cases = json["cases"].as_array().unwrap();
     assert_eq!(cases.len(), 4);
     for case in cases {
@@ -56,8 +56,8 @@ fn stock_program_rejects_its_experiments() {
     let text = "num-nodes = 20\nstrategy = [\"flood\", \"hush:fanout=1\"]\nseeds = 2\n";
     fs::write(lab.directory().join("own.toml"), text).unwrap();
     assert_eq!(hush_json(&lab, "run-experiment own.toml")["cases"].as_array().unwrap().len(), 2);
-    for line in ["run-experiment own.toml", "merge-results own-results --out merged"] {
-        let run = lab.run(line);
+    for args in ["run-experiment own.toml", "merge-results own-results --out merged"] {
+        let run = lab.run(args);
         assert!(run.code == Some(2) && run.stderr.contains("unknown strategy \"hush\""), "{run:?}");
     }
 }
@@ -80,8 +80,8 @@ fn stock_program_manages_its_network() {
     // The stock program rewrites the network's record here, and must preserve the custom strategy.
     lab.ok("kill-node 2");
     assert_eq!(lab.json("show-network")["spreading"]["strategy"], strategy);
-    for line in ["add-node", "start-node 2"] {
-        assert!(lab.fails(line).contains("unknown strategy \"hush\""));
+    for args in ["add-node", "start-node 2"] {
+        assert!(lab.fails(args).contains("unknown strategy \"hush\""));
     }
     lab.ok("set-strategy flood");
     lab.ok("start-node 2");

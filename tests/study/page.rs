@@ -247,8 +247,8 @@ fn shows_faults_at_any_time(browser: &Browser) {
     }
     assert!(!legend.contains("not received"), "{legend}");
     let label = |node: u32| {
-        let of = format!("return document.querySelector('[data-node=\"{node}\"]').ariaLabel");
-        browser.eval(&of).as_str().unwrap().to_owned()
+        let script = format!("return document.querySelector('[data-node=\"{node}\"]').ariaLabel");
+        browser.eval(&script).as_str().unwrap().to_owned()
     };
     assert!(label(5).contains("Delivery unknown: did not answer"), "{}", label(5));
     assert!(label(2).contains("At the latest"), "{}", label(2));
@@ -261,9 +261,9 @@ fn shows_node_with_unknown_delivery_time(browser: &Browser) {
     let (graph, _) = build(Kind::Circular, 8, 1).unwrap();
     let mut trace = spread::trace(&graph, 1, 1, "banana", &[]);
     let (from, hops) = (Some(NodeId(2)), 2);
-    let three = &mut trace.nodes[2];
-    (three.state, three.lacks, three.receipt) = (NodeState::Down, Some(Lacks::Down), None);
-    three.passed_on = Some(PassedOn { by_us: None, from, hops });
+    let node_3 = &mut trace.nodes[2];
+    (node_3.state, node_3.lacks, node_3.receipt) = (NodeState::Down, Some(Lacks::Down), None);
+    node_3.passed_on = Some(PassedOn { by_us: None, from, hops });
     let file = browser.directory().join("shows_node_with_unknown_delivery_time.html");
     fs::write(&file, page(&[trace], &Scene { ring: true, ..Scene::default() }).unwrap()).unwrap();
     browser.open(&file);
@@ -380,11 +380,11 @@ fn walk_through_nodes(browser: &Browser) {
     let outline = browser
         .eval("return getComputedStyle(document.activeElement.querySelector('.rim')).stroke");
     assert_ne!(outline, "none", "the focus must be visible");
-    let walked = [ARROW_LEFT, ARROW_RIGHT].iter().any(|key| {
+    let focus_moved = [ARROW_LEFT, ARROW_RIGHT].iter().any(|key| {
         browser.press(key);
         browser.eval(&format!("return {focused}")) != first
     });
-    assert!(walked, "an arrow key must move the focus");
+    assert!(focus_moved, "an arrow key must move the focus");
     let unnamed = "[...document.querySelectorAll('button, select, input, #graph .node')].filter((one) => !one.getAttribute('aria-label') && !one.labels?.length).length";
     assert_eq!(
         browser.eval(&format!("return {unnamed}")),

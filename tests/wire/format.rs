@@ -56,7 +56,7 @@ impl Fixture {
         Self::with(|_| {})
     }
 
-    /// A bench whose configuration `change` adjusts. By default the node sends one frame per
+    /// A fixture whose configuration `change` adjusts. By default the node sends one frame per
     /// datagram, so that frames can be compared individually.
     fn with(change: impl FnOnce(&mut Config)) -> Self {
         Self::of(change, |config| Node::new(config, at(0)))
@@ -368,7 +368,7 @@ mod golden {
     }
 
     #[test]
-    fn have_gets_got_and_want() {
+    fn replies_to_have_with_got_and_want() {
         let mut fixture = Fixture::new();
         fixture.feed(8, RUMOR);
         assert_eq!(fixture.feed(10, HAVE), [(addr(10), hex(GOT))]);
@@ -379,7 +379,7 @@ mod golden {
     }
 
     #[test]
-    fn want_gets_the_message() {
+    fn replies_to_want_with_the_message() {
         let mut fixture = Fixture::new();
         fixture.feed(8, RUMOR);
         assert_eq!(fixture.feed(10, "03 01 08 01 01 00"), [(addr(10), hex(REPAIRED))]);
@@ -418,7 +418,7 @@ mod golden {
     }
 
     #[test]
-    fn differing_summary_gets_ranges() {
+    fn replies_to_differing_summary_with_ranges() {
         let mut fixture = Fixture::new().joined();
         fixture.feed(8, RUMOR);
         let sent = fixture.feed(10, "04 02 07 00");
@@ -426,7 +426,7 @@ mod golden {
     }
 
     #[test]
-    fn ranges_get_an_offer() {
+    fn replies_to_ranges_with_an_offer() {
         let mut fixture = Fixture::new().joined();
         fixture.feed(8, RUMOR);
         let sent = fixture.feed(10, "05 00 00 00 00 00 00 00 00 00");
@@ -434,7 +434,7 @@ mod golden {
     }
 
     #[test]
-    fn offer_gets_a_want() {
+    fn replies_to_offer_with_a_want() {
         let mut fixture = Fixture::new().joined();
         fixture.feed(8, RUMOR);
         let sent = fixture.feed(10, "06 00 00 00 00 00 00 00 00 01 08 01 02 03");
@@ -443,10 +443,10 @@ mod golden {
 
     #[test]
     fn sends_heartbeats_and_neighbour_lists() {
-        let asking = Fixture::new().advance(100);
+        let link_requests = Fixture::new().advance(100);
         // The timestamp is that of the first tick, at 1,000 µs.
         let first = |node| [LINK_REQUEST, "15 fb e803"].map(|frame| (addr(node), hex(frame)));
-        assert_eq!(asking, [first(8), first(10)].concat());
+        assert_eq!(link_requests, [first(8), first(10)].concat());
         let sent = Fixture::new().joined().advance(200);
         assert!(sent.contains(&(addr(8), hex(NEIGHBOURS))));
         let mut up_to_date = Fixture::new().joined();

@@ -29,7 +29,7 @@ impl Member {
             .links(4)
             .clock_skew_secs([0, 3_600, -3_600][number as usize % 3])
             .limits(retaining(RETAINED))
-            .gap_timeout(BRIEF)
+            .gap_timeout(SHORT_WAIT)
             .handover_timeout(Duration::ZERO)
             .spawn()
             .unwrap();

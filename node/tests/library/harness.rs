@@ -12,7 +12,7 @@ use gossip_node::{Builder, Handle, Item, Key, Limits, Message, NodeId, Subscript
 /// How long anything that must happen may take on a busy machine.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 /// How long to wait for something that must not happen.
-pub(crate) const BRIEF: Duration = Duration::from_millis(200);
+pub(crate) const SHORT_WAIT: Duration = Duration::from_millis(200);
 
 /// A node on a free port of loopback.
 pub(crate) fn builder() -> Builder {

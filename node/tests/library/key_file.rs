@@ -8,7 +8,7 @@ use gossip_node::Key;
 use crate::harness::{TempDir, builder, wait_until};
 
 #[test]
-fn follows_a_file_that_is_missing_or_a_pipe() {
+fn reloads_key_after_file_was_missing_or_a_pipe() {
     let directory = TempDir::new();
     fs::create_dir(directory.path()).unwrap();
     let [path, next] = ["my.key", "next"].map(|name| directory.path().join(name));

@@ -48,7 +48,7 @@ fn extreme_durations_are_accepted() {
 }
 
 #[test]
-fn lists_members_beyond_seed() {
+fn lists_members_other_than_the_seed() {
     let seed = builder().name("a").spawn().unwrap();
     let join = |name| builder().name(name).join([seed.local_addr()]).spawn().unwrap();
     let others = ["b", "c", "d"].map(join);
@@ -65,7 +65,7 @@ fn lists_members_beyond_seed() {
 fn eviction_survives_restart() {
     let directory = TempDir::new();
     let durable = builder().data_dir(directory.path());
-    let node = durable.clone().retention_age(BRIEF).spawn().unwrap();
+    let node = durable.clone().retention_age(SHORT_WAIT).spawn().unwrap();
     let id = node.send("", "old").unwrap();
     wait_until("the message is evicted", || node.status().unwrap().messages == 0);
     node.shutdown().unwrap();
@@ -120,7 +120,7 @@ fn restored_backup_reuses_no_id() {
 
 #[test]
 fn stamp_clock_survives_restart_without_messages() {
-    let ahead = builder().clock_skew_secs(86_400).retention_age(BRIEF).spawn().unwrap();
+    let ahead = builder().clock_skew_secs(86_400).retention_age(SHORT_WAIT).spawn().unwrap();
     ahead.send("", "ahead").unwrap();
     wait_until("the message is evicted", || ahead.status().unwrap().messages == 0);
     let directory = TempDir::new();
@@ -141,7 +141,7 @@ fn becomes_ready_without_former_peers() {
     let directory = TempDir::new();
     let durable = builder().data_dir(directory.path());
     drop(pair(durable.clone()));
-    let timing = Timing { first_contact_timeout: BRIEF, ..Timing::default() };
+    let timing = Timing { first_contact_timeout: SHORT_WAIT, ..Timing::default() };
     let node = durable.timing(timing).spawn().unwrap();
-    wait_until("it is ready", || node.info().unwrap().ready);
+    wait_until("the node is ready", || node.info().unwrap().ready);
 }

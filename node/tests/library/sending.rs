@@ -35,9 +35,9 @@ fn clones_send_from_many_threads() {
 fn full_window_applies_backpressure() {
     // The peer must not be declared dead, which would open the window.
     let timing = Timing { suspect_after: TIMEOUT, ..Timing::default() };
-    let patient = builder().timing(timing);
-    let node = patient.clone().spawn().unwrap();
-    let peer = patient.join([node.local_addr()]).spawn().unwrap();
+    let slow_to_suspect = builder().timing(timing);
+    let node = slow_to_suspect.clone().spawn().unwrap();
+    let peer = slow_to_suspect.join([node.local_addr()]).spawn().unwrap();
     node.send_confirmed("other", "linked", 1, TIMEOUT).unwrap();
     let subscription = peer.subscribe("t").unwrap();
     mute(&node);
@@ -53,15 +53,15 @@ fn full_window_applies_backpressure() {
     assert!(matches!(error, Error::Refused(Refused::Full)), "{error}");
 
     let start = clock::monotonic();
-    let error = node.send_timeout("t", "refused", BRIEF).unwrap_err();
+    let error = node.send_timeout("t", "refused", SHORT_WAIT).unwrap_err();
     assert!(matches!(error, Error::Refused(Refused::Full)), "{error}");
-    assert!(clock::monotonic().since(start) >= BRIEF);
+    assert!(clock::monotonic().since(start) >= SHORT_WAIT);
 
-    let held_up = || node.status().unwrap().counters.limit_in_flight_held_up;
-    let before = held_up();
+    let blocked_sends = || node.status().unwrap().counters.limit_in_flight_held_up;
+    let before = blocked_sends();
     thread::scope(|scope| {
         let sender = scope.spawn(|| node.send("t", "waits").unwrap());
-        wait_until("the sender waits", || held_up() > before);
+        wait_until("the sender waits", || blocked_sends() > before);
         node.set_faults(Vec::new()).unwrap();
         ids.push(sender.join().unwrap());
     });
@@ -146,7 +146,7 @@ fn unconfirmed_message_keeps_spreading() {
 
     mute(&node);
     let Err(Error::Unconfirmed { id, replicas: 0, wanted: 1 }) =
-        node.send_confirmed("late", "x", 1, BRIEF)
+        node.send_confirmed("late", "x", 1, SHORT_WAIT)
     else {
         panic!("a muted node got a confirmation");
     };

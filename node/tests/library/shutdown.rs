@@ -72,7 +72,7 @@ fn hands_over_after_outage() {
 }
 
 #[test]
-fn drop_hands_over_before_joining() {
+fn node_dropped_before_joining_hands_over() {
     let seed = builder().spawn().unwrap();
     let node = builder().handover_timeout(TIMEOUT).join([seed.local_addr()]).spawn().unwrap();
     let id = node.send("t", "x").unwrap();
@@ -82,7 +82,7 @@ fn drop_hands_over_before_joining() {
 
 #[test]
 fn reports_undelivered_messages() {
-    let [node, _peer] = pair(builder().handover_timeout(BRIEF));
+    let [node, _peer] = pair(builder().handover_timeout(SHORT_WAIT));
     node.send_confirmed("t", "safe", 1, TIMEOUT).unwrap();
     mute(&node);
     let ids = ["one", "two"].map(|payload| node.send("t", payload).unwrap());
@@ -95,7 +95,7 @@ fn reports_undelivered_messages() {
 fn data_directory_defers_delivery() {
     let directory = TempDir::new();
     let durable = builder().data_dir(directory.path());
-    let [node, peer] = pair(durable.clone().handover_timeout(BRIEF));
+    let [node, peer] = pair(durable.clone().handover_timeout(SHORT_WAIT));
     mute(&node);
     let id = node.send("t", "x").unwrap();
     node.shutdown().unwrap();

@@ -36,7 +36,7 @@ fn replays_causally_despite_clock_skew() {
     let ids = [&ahead, &behind, &ahead, &behind, &behind, &ahead].map(send);
 
     let new = joining.spawn().unwrap();
-    wait_until("it has the history", || new.status().unwrap().messages == 6);
+    wait_until("the new node has the history", || new.status().unwrap().messages == 6);
     let subscription = new.subscribe("t").unwrap();
     let messages = ids.map(|_| next_message(&subscription));
     assert!(messages.iter().all(|message| message.replayed));
@@ -81,7 +81,7 @@ fn stalled_subscriber_gets_retained_messages() {
     let [node, peer] = pair(builder());
     let (stalled, mut ids) = (peer.subscribe("t").unwrap(), Vec::new());
     node.send_all("t", &numbered(50_000), &mut ids).unwrap();
-    wait_until("the peer has all", || peer.status().unwrap().messages == 50_000);
+    wait_until("the peer has all messages", || peer.status().unwrap().messages == 50_000);
     assert_eq!(count_missed(&stalled, &ids), 0);
 }
 
@@ -112,7 +112,7 @@ fn stalled_subscriber_has_bounded_buffer() {
 fn late_joiner_reports_gap() {
     let (node, mut ids) = (builder().limits(retaining(1_000)).spawn().unwrap(), Vec::new());
     node.send_all("t", &numbered(3_000), &mut ids).unwrap();
-    let late = builder().gap_timeout(BRIEF).join([node.local_addr()]).spawn().unwrap();
+    let late = builder().gap_timeout(SHORT_WAIT).join([node.local_addr()]).spawn().unwrap();
     assert_eq!(count_missed(&late.subscribe("t").unwrap(), &ids), 2_000);
     assert_eq!(late.delivery_status().unwrap().gap_messages, 2_000);
 }
@@ -139,7 +139,7 @@ fn cursor_resumes_after_restart() {
     let durable = builder().limits(retaining(100)).data_dir(directory.path());
     let node = durable.clone().spawn().unwrap();
     let mut reader = node.reader(Some("t"), StartAt::Beginning).unwrap();
-    assert!(reader.read(BRIEF).unwrap().is_empty());
+    assert!(reader.read(SHORT_WAIT).unwrap().is_empty());
     let (handled, mut others) = (node.send("t", "handled").unwrap(), Vec::new());
     node.send_all("other", &numbered(90), &mut others).unwrap();
     let mut cursor = Cursor::default();

@@ -52,7 +52,7 @@ fn rejoins_through_former_peers() {
     // Restart on another port, so that node 2 cannot find the node by itself.
     let _node = start(&lab, 4, &format!("3 {join} --data-dir data"));
     lab.ok("send-message 3 apple");
-    wait_for("the message", || texts(&lab, "2 all").contains(&"apple".into()));
+    wait_for("node 2 to receive the message", || texts(&lab, "2 all").contains(&"apple".into()));
 }
 
 #[test]
@@ -89,7 +89,7 @@ fn evicts_expired_messages_at_start() {
 fn full_disk_still_relays() {
     let lab = lab();
     let peer = format!("--peer 2@{}", addr(&lab, 2));
-    let _ends = [1, 3].map(|host| start(&lab, host, &format!("{host} {peer}")));
+    let _outer_nodes = [1, 3].map(|host| start(&lab, host, &format!("{host} {peer}")));
     let middle = start(&lab, 2, "2 --data-dir data");
     // Writes beyond this limit fail as they do on a full disk.
     let limit_files = |current| {
@@ -106,7 +106,7 @@ fn full_disk_still_relays() {
 
     limit_files(None).unwrap();
     wait_for("the disk to be retried", || send("after").is_ok());
-    drop((middle, _ends));
+    drop((middle, _outer_nodes));
     let _middle = start(&lab, 2, "2 --data-dir data");
     let mut kept = texts(&lab, "2 all");
     kept.retain(|text| text != "unsaved");
@@ -114,7 +114,7 @@ fn full_disk_still_relays() {
 }
 
 #[test]
-fn errors_name_the_messages_that_were_relayed() {
+fn errors_list_ids_of_relayed_messages() {
     let lab = lab();
     let node = start(&lab, 1, "1 --data-dir data");
     let failure = |line: &str| {
@@ -141,7 +141,7 @@ fn errors_name_the_messages_that_were_relayed() {
 fn rejects_unusable_directory() {
     let lab = lab();
     let directory = lab.directory().join("my-data");
-    let refuses = |options: &str, code| {
+    let assert_refused = |options: &str, code| {
         let before = snapshot(&directory);
         let run = lab.run(&command_line(&lab, 2, &format!("{options} --data-dir my-data")));
         assert_eq!(run.code, Some(code), "{run:?}");
@@ -151,16 +151,16 @@ fn rejects_unusable_directory() {
     let node = start(&lab, 1, "1 --data-dir my-data");
     lab.ok("send-message 1 apple");
     // The directory is in use.
-    refuses("1", 1);
+    assert_refused("1", 1);
     assert_eq!(node.stop().0, Some(0));
     // The directory belongs to another node number.
-    refuses("2", 2);
+    assert_refused("2", 2);
 
     let [marker, newer, database] =
         ["gossip-format-1", "gossip-format-2", "gossip.redb"].map(|name| directory.join(name));
     // The format is from a newer release.
     fs::rename(&marker, &newer).unwrap();
-    refuses("1", 2);
+    assert_refused("1", 2);
     fs::rename(&newer, &marker).unwrap();
 
     // A stored message is corrupt.
@@ -171,11 +171,11 @@ fn rejects_unusable_directory() {
         }
     }
     fs::write(&database, bytes).unwrap();
-    refuses("1", 2);
+    assert_refused("1", 2);
 
     // The directory holds unrelated files.
     fs::remove_dir_all(&directory).unwrap();
     fs::create_dir(&directory).unwrap();
     fs::write(directory.join("notes.txt"), "mine").unwrap();
-    refuses("1", 2);
+    assert_refused("1", 2);
 }

@@ -22,7 +22,7 @@ fn hands_over_after_outage() {
     let lab = lab();
     let (mut first, _second, _) = start_partitioned(&lab, "--handover-timeout 1h");
     signal(first.pid(), Signal::TERM);
-    first.log.until("the suspicion", |line| line.contains("silent"));
+    first.log.until("node 1 to suspect its peer", |line| line.contains("silent"));
     lab.fails("send-message 1 late");
     // The node exits as soon as the handover succeeds, so it may not answer this command.
     lab.run("heal-network");
@@ -51,7 +51,7 @@ fn data_directory_defers_delivery() {
 }
 
 #[test]
-fn last_holder_names_messages_of_others() {
+fn last_holder_reports_unshared_messages_from_other_origins() {
     let lab = lab();
     let options = "--handover-timeout 200ms --timing suspect-after=10min";
     let _third = start(&lab, 3, "3 --timing suspect-after=10min");
@@ -67,7 +67,7 @@ fn last_holder_names_messages_of_others() {
 }
 
 #[test]
-fn refusing_neighbour_is_no_holder() {
+fn neighbour_that_refuses_a_message_is_not_a_replica() {
     let lab = lab();
     let _second = start(&lab, 2, "2 --limit text-bytes-max=5");
     let first = start(&lab, 1, &format!("1 --peer 2@{} --handover-timeout 200ms", addr(&lab, 2)));

@@ -39,11 +39,11 @@ fn one_way_break_blocks_no_sender() {
 fn break_a_link(both_ways: bool) {
     let mut lab = Lab::start("random 3", NODES);
     lab.until_linked();
-    let (end, other) = (1, lab.first_peers(1)[0]);
+    let (end, other) = (1, lab.initial_peers(1)[0]);
     let third = lab
         .nodes()
         .into_iter()
-        .find(|node| ![end, other].contains(node) && !lab.first_peers(end).contains(node));
+        .find(|node| ![end, other].contains(node) && !lab.initial_peers(end).contains(node));
     let (from, to) = (lab.addr(end).port(), lab.addr(other).port());
     drop_between(from, to);
     if both_ways {
@@ -53,7 +53,7 @@ fn break_a_link(both_ways: bool) {
     assert!(streams.iter().all(|(_, took)| *took <= STREAM_FOR), "{streams:?}");
     let sent = streams.iter().map(|(sent, _)| u64::from(*sent)).sum();
     lab.until_all_hold(sent, Duration::from_secs(10));
-    wait_until("both ends to give the link up", Duration::from_secs(15), || {
+    wait_until("both ends to mark the link as cut", Duration::from_secs(15), || {
         let state = |lab: &mut Lab, a, b| {
             lab.status(a).peers.iter().find(|peer| peer.node.0 == b).map(|peer| peer.state)
         };
@@ -69,18 +69,22 @@ fn break_a_link(both_ways: bool) {
 /// off.
 fn until_idle(lab: &mut Lab) {
     let mut samples = Vec::new();
-    wait_until("the idle rate", Duration::from_secs(IDLE_SECONDS as u64 + 20), || {
-        let (now, sent) = (clock::now().monotonic, lab.counters().datagrams_sent);
-        samples.push((now, sent));
-        let rate = samples.iter().rev().nth(IDLE_SECONDS).map(|&(then, before)| {
-            (sent - before) as f64 / LINKS as f64 / now.since(then).as_secs_f64()
-        });
-        if rate.is_some_and(|rate| rate <= 2.0) {
-            return Ok(());
-        }
-        pause(Duration::from_secs(1));
-        Err(format!("{rate:?} datagrams per link and second"))
-    });
+    wait_until(
+        "traffic to fall to the idle rate",
+        Duration::from_secs(IDLE_SECONDS as u64 + 20),
+        || {
+            let (now, sent) = (clock::now().monotonic, lab.counters().datagrams_sent);
+            samples.push((now, sent));
+            let rate = samples.iter().rev().nth(IDLE_SECONDS).map(|&(then, before)| {
+                (sent - before) as f64 / LINKS as f64 / now.since(then).as_secs_f64()
+            });
+            if rate.is_some_and(|rate| rate <= 2.0) {
+                return Ok(());
+            }
+            pause(Duration::from_secs(1));
+            Err(format!("{rate:?} datagrams per link and second"))
+        },
+    );
 }
 
 /// Sends at a steady rate for `STREAM_FOR`, and at least `MESSAGES_MIN` messages. Returns the

@@ -24,7 +24,7 @@ fn idle_network_is_quiet() {
         }
     }
     // The Trickle timers of repair take a while to back off, and longer on a busy machine.
-    wait_until("the network to slow down", Duration::from_secs(30), || {
+    wait_until("traffic to fall to the idle rate", Duration::from_secs(30), || {
         let (rate, _) = measure_traffic(&mut lab, |_| pause(Duration::from_secs(2)));
         let rate = rate / LINKS;
         if rate <= 2.0 { Ok(()) } else { Err(format!("{rate} datagrams per link and second")) }
@@ -119,5 +119,5 @@ fn copies_match_relay_limit() {
         });
     }
     pause(Duration::from_secs(1));
-    assert_eq!(lab.counters().rumors_sent, expected, "and no more");
+    assert_eq!(lab.counters().rumors_sent, expected, "no further copies may be sent");
 }

@@ -47,7 +47,7 @@ fn kill_and_recover(topology: &str, victims: &[u32]) {
     let mut ids: Vec<MessageId> = survivors.iter().map(|node| lab.send(*node, "now")).collect();
     let took = lab.until_all_hold(ids.len() as u64, RECOVERED_WITHIN);
     let within = DEAD_WITHIN.saturating_sub(took);
-    let detection_time = wait_until("the dead to be declared dead", within, || {
+    let detection_time = wait_until("the killed nodes to be declared dead", within, || {
         let unaware = survivors
             .iter()
             .copied()

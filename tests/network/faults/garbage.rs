@@ -50,7 +50,7 @@ fn delivers_during_garbage_flood() {
     let slowest = lab.assert_all_hold_once(&ids);
     let counters = lab.counters();
     eprintln!(
-        "{datagrams} datagrams and {connections} connections in {seconds} s; all there {took:?} \
+        "{datagrams} datagrams and {connections} connections in {seconds} s; delivered {took:?} \
          later, slowest {slowest:?}; grown by up to {} KiB",
         grown.iter().max().unwrap() / 1024
     );
@@ -58,7 +58,7 @@ fn delivers_during_garbage_flood() {
     assert_eq!(counters.peers_dead, 0, "a node was declared dead");
     assert!(grown.iter().all(|bytes| *bytes <= GROWTH_BYTES_MAX), "grown by {grown:?} bytes");
     for node in lab.nodes() {
-        assert!(lab.runs(node), "node {node} died");
+        assert!(lab.is_running(node), "node {node} died");
     }
 }
 

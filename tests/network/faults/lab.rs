@@ -86,7 +86,7 @@ impl Lab {
     }
 
     /// The neighbours that a node was started with.
-    pub(crate) fn first_peers(&self, node: u32) -> Vec<u32> {
+    pub(crate) fn initial_peers(&self, node: u32) -> Vec<u32> {
         self.record.nodes[node as usize - 1].peers.iter().map(|peer| peer.0).collect()
     }
 
@@ -100,12 +100,13 @@ impl Lab {
     #[track_caller]
     pub(crate) fn ask(&mut self, node: u32, request: &Request) -> Response {
         let now = clock::now().monotonic;
-        let (_, used) = self.clients[node as usize - 1].as_ref().expect("the node was killed");
-        if now.since(*used) > IDLE_TIMEOUT / 2 {
+        let (_, last_used) = self.clients[node as usize - 1].as_ref().expect("the node was killed");
+        if now.since(*last_used) > IDLE_TIMEOUT / 2 {
             self.connect(node);
         }
-        let (client, used) = self.clients[node as usize - 1].as_mut().expect("it is connected");
-        *used = now;
+        let (client, last_used) =
+            self.clients[node as usize - 1].as_mut().expect("the node is connected");
+        *last_used = now;
         client.ask(request).unwrap_or_else(|error| panic!("node {node}: {error}"))
     }
 
@@ -174,10 +175,10 @@ impl Lab {
     #[track_caller]
     pub(crate) fn until_linked(&mut self) -> Duration {
         let nodes = self.nodes();
-        wait_until("every node to have its first links", Duration::from_secs(20), || {
+        wait_until("every node to have its initial links", Duration::from_secs(20), || {
             let mut mismatched = Vec::new();
             for &node in &nodes {
-                let (current, initial) = (self.neighbours(node), self.first_peers(node));
+                let (current, initial) = (self.neighbours(node), self.initial_peers(node));
                 if current != initial {
                     mismatched.push((node, current, initial));
                 }
@@ -235,14 +236,15 @@ impl Lab {
             self.signal(*node, Signal::KILL);
             self.clients[*node as usize - 1] = None;
         }
-        wait_until("the killed to be gone", Duration::from_secs(10), || {
-            let left: Vec<&u32> = nodes.iter().filter(|node| self.runs(**node)).collect();
-            if left.is_empty() { Ok(()) } else { Err(format!("{left:?}")) }
+        wait_until("the killed nodes to exit", Duration::from_secs(10), || {
+            let still_running: Vec<&u32> =
+                nodes.iter().filter(|node| self.is_running(**node)).collect();
+            if still_running.is_empty() { Ok(()) } else { Err(format!("{still_running:?}")) }
         });
     }
 
     /// Whether a node's process is alive.
-    pub(crate) fn runs(&self, node: u32) -> bool {
+    pub(crate) fn is_running(&self, node: u32) -> bool {
         self.record.nodes[node as usize - 1].process.is_alive()
     }
 
@@ -268,7 +270,7 @@ impl Lab {
 impl Drop for Lab {
     fn drop(&mut self) {
         // A paused process would not handle a request to stop.
-        for node in self.nodes().into_iter().filter(|node| self.runs(*node)) {
+        for node in self.nodes().into_iter().filter(|node| self.is_running(*node)) {
             signal(self.pid(node), Signal::KILL);
         }
     }

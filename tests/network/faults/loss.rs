@@ -10,54 +10,54 @@ use crate::harness::namespace::with_loss;
 const MESSAGES: u32 = 50;
 
 #[test]
-fn ring_at_20_percent() {
+fn ring_delivers_at_20_percent_loss() {
     with_loss(20, || {
-        deliver("circular", Duration::from_secs(5));
+        assert_delivers("circular", Duration::from_secs(5));
     });
 }
 
 #[test]
-fn ring_at_40_percent() {
+fn ring_delivers_at_40_percent_loss() {
     with_loss(40, || {
-        deliver("circular", Duration::from_secs(10));
+        assert_delivers("circular", Duration::from_secs(10));
     });
 }
 
 #[test]
-fn random_graph_at_20_percent() {
+fn random_graph_delivers_at_20_percent_loss() {
     with_loss(20, || {
-        deliver("random 3", Duration::from_secs(5));
+        assert_delivers("random 3", Duration::from_secs(5));
     });
 }
 
 #[test]
-fn random_graph_at_40_percent() {
+fn random_graph_delivers_at_40_percent_loss() {
     with_loss(40, || {
-        deliver("random 3", Duration::from_secs(5));
+        assert_delivers("random 3", Duration::from_secs(5));
     });
 }
 
 /// Repair delivers the messages that a strategy misses. It starts later for round-based strategies,
 /// hence the longer deadline.
 #[test]
-fn all_strategies_at_20_percent() {
+fn all_strategies_deliver_at_20_percent_loss() {
     with_loss(20, || {
         for strategy in ["push", "mongering", "push-pull", "tree", "mesh"] {
-            deliver(&format!("random 3 --strategy {strategy}"), Duration::from_secs(15));
+            assert_delivers(&format!("random 3 --strategy {strategy}"), Duration::from_secs(15));
         }
     });
 }
 
 /// Sends from each node in turn, and checks that every node delivers each message once, in time.
-fn deliver(topology: &str, within: Duration) {
+fn assert_delivers(topology: &str, within: Duration) {
     let mut lab = Lab::start(topology, 32);
     let nodes = lab.nodes();
     let mut ids = Vec::new();
     for (node, n) in nodes.iter().cycle().zip(0..MESSAGES) {
-        let asked = clock::now().monotonic;
+        let send_started = clock::now().monotonic;
         ids.push(lab.send(*node, &format!("message {n}")));
         // A command wakes the node with a datagram, which may be lost too.
-        let took = clock::now().monotonic.since(asked);
+        let took = clock::now().monotonic.since(send_started);
         assert!(took < Duration::from_secs(1), "node {node} took {took:?} to accept a message");
     }
     ids.sort_unstable();

@@ -36,17 +36,17 @@ fn stream(host: &Host<'_>, during: impl FnOnce()) -> usize {
     during();
     drop(running);
     let count = feeder.join().unwrap();
-    finish(sender).ok("the stream");
+    finish(sender).ok("send-message from stdin");
     count
 }
 
 /// Waits until `list-members` shows all hosts and every member's `security` object satisfies
-/// `holds`. Returns the first member's object.
+/// `condition`. Returns the first member's object.
 #[track_caller]
-fn until_all(host: &Host<'_>, holds: impl Fn(&Value) -> bool) -> Value {
+fn until_all(host: &Host<'_>, condition: impl Fn(&Value) -> bool) -> Value {
     let mut reply = host.until("list-members", |reply| {
         let members = reply["members"].as_array().unwrap();
-        members.len() == usize::from(HOSTS) && members.iter().all(|it| holds(&it["security"]))
+        members.len() == usize::from(HOSTS) && members.iter().all(|it| condition(&it["security"]))
     });
     reply["members"][0]["security"].take()
 }
@@ -133,7 +133,7 @@ fn key_rotation_loses_nothing() {
 }
 
 #[test]
-fn rolling_enablement_loses_nothing() {
+fn enabling_encryption_host_by_host_loses_nothing() {
     with_hosts(|net| {
         let hosts = net.add_many(HOSTS);
         net.resolve("seeds", hosts[..3].iter().map(Host::ipv4));

@@ -101,7 +101,7 @@ fn narrow_interface_never_blocks_node() {
         // `wchan` names the kernel function in which the socket loop sleeps. Unlike a bound on
         // the control port's response time, it does not depend on the machine's load.
         let wchan = format!("/proc/{}/wchan", mesh.pid(1));
-        wait_for("half of the bytes", || {
+        wait_for("half of the payload to arrive", || {
             let function = fs::read_to_string(&wchan).unwrap();
             let waits_for_buffer = ["sock_alloc_send", "sock_wait_for_wmem"];
             assert!(!waits_for_buffer.iter().any(|it| function.contains(it)), "in {function}");
@@ -152,7 +152,7 @@ fn slow_host_delays_no_other() {
 }
 
 #[test]
-fn status_names_slow_peer() {
+fn status_reports_slow_peer() {
     with_hosts(|net| {
         let hosts = net.add_routed(3, MTU);
         shape_downlink(net, 3, "64kbit", 1_000_000);

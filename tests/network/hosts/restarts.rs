@@ -26,11 +26,11 @@ fn restart_seeds(count: u8, seeds: usize, arguments: Arguments) {
         let mut nodes: Vec<_> = hosts.iter().map(|it| it.start(&arguments(it, seeds))).collect();
         broadcast(&mut nodes, "before");
 
-        let gone: Vec<u32> = nodes[..seeds.len()].iter().map(|node| node.number).collect();
+        let stopped: Vec<u32> = nodes[..seeds.len()].iter().map(|node| node.number).collect();
         nodes.drain(..seeds.len()).for_each(HostNode::stop);
         for node in &nodes {
-            wait_for("the seeds to be missed", || {
-                node.neighbours().iter().all(|peer| !gone.contains(&peer.0))
+            wait_for("the stopped seeds to leave the neighbour lists", || {
+                node.neighbours().iter().all(|peer| !stopped.contains(&peer.0))
             });
         }
         nodes.splice(..0, seeds.iter().map(|it| it.start(&arguments(it, seeds))));
@@ -41,12 +41,12 @@ fn restart_seeds(count: u8, seeds: usize, arguments: Arguments) {
 }
 
 #[test]
-fn rejoins_only_seed() {
+fn sole_seed_rejoins_cluster() {
     restart_seeds(5, 1, by_join);
 }
 
 #[test]
-fn rejoins_only_fixed_peer() {
+fn sole_fixed_peer_rejoins_cluster() {
     restart_seeds(5, 1, by_peer);
 }
 

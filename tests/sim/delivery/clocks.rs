@@ -7,8 +7,8 @@ use gossip_sim::simulator::{Action, Simulation};
 use gossip_sim::topology::Kind;
 
 use super::set_application;
-use crate::cluster::formed;
-use crate::harness::{await_delivery, millis, secs, started};
+use crate::cluster::settled_cluster;
+use crate::harness::{SimulationExt, await_delivery, millis, secs, started};
 
 const YEAR_MS: i64 = 365 * 86_400_000;
 
@@ -24,8 +24,8 @@ fn send_from_fast_clock(simulation: &mut Simulation) {
     simulation.run_for(secs(100)).unwrap();
 }
 
-/// Checks that each write has a higher stamp than the one a second before, which its node has not
-/// seen.
+/// Isolates the writers, has them write one second apart, and asserts that the stamps increase
+/// although no writer sees the previous write.
 fn assert_later_write_wins(simulation: &mut Simulation, writers: &[u32]) {
     for node in writers {
         simulation.act(&Action::Partition(vec![(*node, *node)]));
@@ -41,7 +41,7 @@ fn assert_later_write_wins(simulation: &mut Simulation, writers: &[u32]) {
 
 #[test]
 fn later_write_wins_after_future_stamp() {
-    for mut simulation in [started(Kind::Full, 4, 1), formed(4, &[1], 1)] {
+    for mut simulation in [started(Kind::Full, 4, 1), settled_cluster(4, &[1], 1)] {
         send_from_fast_clock(&mut simulation);
         simulation.act(&Action::Add(vec![1]));
         simulation.run_for(millis(500)).unwrap();
@@ -51,12 +51,12 @@ fn later_write_wins_after_future_stamp() {
 
 #[test]
 fn stamp_clock_spreads_beyond_new_link() {
-    let mut simulation = formed(8, &[1], 1);
+    let mut simulation = settled_cluster(8, &[1], 1);
     simulation.act(&Action::Partition(vec![(1, 3)]));
     send_from_fast_clock(&mut simulation);
     simulation.act(&Action::Heal);
-    let is_whole = |it: &Simulation| it.apart().is_none();
-    simulation.run_until(secs(90), millis(100), is_whole).unwrap().unwrap();
+    let is_connected = |it: &Simulation| it.disconnected_node().is_none();
+    simulation.run_until(secs(90), millis(100), is_connected).unwrap().unwrap();
     simulation.run_for(secs(1)).unwrap();
     assert_later_write_wins(&mut simulation, &[1, 8, 7, 6, 5, 4]);
 }
@@ -74,13 +74,13 @@ fn stamp_clock_survives_restart_in_partition() {
 }
 
 #[test]
-fn only_wrong_clock_is_named_and_it_moves_no_stamp() {
+fn wrong_clock_is_reported_and_does_not_shift_stamps() {
     let gauges = |simulation: &Simulation, node| {
         let statistics = simulation.node(node).unwrap().statistics();
         let seconds = |name| (statistics.get(name).unwrap() + 500_000) / 1_000_000;
         ["clock_ahead_us", "clock_behind_us", "stamp_lead_us"].map(seconds)
     };
-    let mut simulation = formed(5, &[1], 1);
+    let mut simulation = settled_cluster(5, &[1], 1);
     for (by_ms, expected) in [(60_000, [60, 0, 0]), (-90_000, [0, 30, 0]), (30_000, [0; 3])] {
         simulation.act(&Action::StepWall { node: 3, by_ms });
         simulation.run_for(secs(65)).unwrap();
@@ -91,14 +91,14 @@ fn only_wrong_clock_is_named_and_it_moves_no_stamp() {
     let neighbour = simulation.neighbours(3)[0];
     for (node, expected) in [(3, true), (neighbour, false)] {
         let notice = simulation.ask(node, |node: &mut Node, _| node.next_notice()).flatten();
-        let is_named =
+        let is_reported =
             matches!(notice, Some(Notice::ClockOffset { is_ahead, .. }) if is_ahead == expected);
-        assert!(is_named, "{notice:?}");
+        assert!(is_reported, "{notice:?}");
     }
 }
 
 #[test]
-fn restored_backup_reuses_no_id_and_is_heard() {
+fn restored_backup_sends_messages_with_new_ids() {
     for seed in 1..=8 {
         let mut simulation = started(Kind::Full, 3, seed);
         set_application(&mut simulation, 3, |it| {

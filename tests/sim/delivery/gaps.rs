@@ -1,4 +1,4 @@
-//! A gap names exactly the messages that are lost.
+//! A gap covers exactly the messages that are lost.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use gossip_protocol::{DeliveryOptions, Gap, MessageId};
 use gossip_sim::simulator::{Action, Simulation};
 use gossip_sim::topology::Kind;
 
-use super::{set_application, take, texts};
+use super::{set_application, take_delivered, texts};
 use crate::harness::{RANDOM_3, loss, millis, secs, started, started_with};
 
 /// Four fully linked nodes that each retain 1,000 messages.
@@ -25,7 +25,7 @@ fn send_many(simulation: &mut Simulation, node: u32, count: usize) -> Vec<Messag
 }
 
 /// The first and last message of each gap.
-fn bounds(gaps: &[Gap]) -> Vec<(MessageId, MessageId)> {
+fn gap_ranges(gaps: &[Gap]) -> Vec<(MessageId, MessageId)> {
     gaps.iter().map(|gap| (gap.first, gap.last)).collect()
 }
 
@@ -37,7 +37,7 @@ fn gaps_match_evicted_messages() {
         set_application(&mut simulation, 4, |_| ());
         send_many(&mut simulation, 1, 10);
         simulation.run_for(secs(1)).unwrap();
-        assert_eq!(take(&mut simulation, 4).0.len(), 10);
+        assert_eq!(take_delivered(&mut simulation, 4).0.len(), 10);
         simulation.act(&disconnect);
         // All of node 2's messages are evicted, so no later message from node 2 can reveal the gap.
         let (from_node_2, from_node_1) =
@@ -46,10 +46,10 @@ fn gaps_match_evicted_messages() {
         simulation.act(&reconnect);
         simulation.run_for(secs(15)).unwrap();
 
-        let (messages, mut gaps) = take(&mut simulation, 4);
+        let (messages, mut gaps) = take_delivered(&mut simulation, 4);
         gaps.sort_by_key(|gap| gap.first);
         assert_eq!(
-            bounds(&gaps),
+            gap_ranges(&gaps),
             [(from_node_1[0], from_node_1[1_499]), (from_node_2[0], from_node_2[499])],
             "{disconnect:?}"
         );
@@ -67,8 +67,8 @@ fn stalled_subscriber_gets_a_gap() {
     set_application(&mut simulation, 4, |application| application.stalled = secs(0)..secs(10));
     let ids = send_many(&mut simulation, 1, 1_200);
     simulation.run_for(secs(10)).unwrap();
-    let (messages, gaps) = take(&mut simulation, 4);
-    assert_eq!((bounds(&gaps), messages.len()), (vec![(ids[0], ids[199])], 1_000));
+    let (messages, gaps) = take_delivered(&mut simulation, 4);
+    assert_eq!((gap_ranges(&gaps), messages.len()), (vec![(ids[0], ids[199])], 1_000));
     assert_eq!(simulation.node(4).unwrap().delivery_status().gaps, 0, "the node missed nothing");
 }
 
@@ -87,7 +87,7 @@ fn lossy_burst_arrives_in_order() {
         let is_done = |s: &Simulation| s.sent() == 1_500 && s.undelivered().is_none();
         assert!(simulation.run_until(secs(120), millis(100), is_done).unwrap().is_some());
         for node in 1..=8 {
-            let (messages, gaps) = take(&mut simulation, node);
+            let (messages, gaps) = take_delivered(&mut simulation, node);
             assert_eq!(gaps, [], "{strategy}");
             assert!(messages.iter().map(|it| it.id.sequence).eq(1..=1_500), "{strategy}");
         }
@@ -108,8 +108,8 @@ fn lost_message_blocks_until_gap_timeout() {
     simulation.run_for(timeout).unwrap();
     assert_eq!(simulation.take_items(2), []);
     simulation.run_for(millis(10)).unwrap();
-    let (messages, gaps) = take(&mut simulation, 2);
-    assert_eq!((bounds(&gaps), texts(&messages)), (vec![(lost, lost)], vec!["later"]));
+    let (messages, gaps) = take_delivered(&mut simulation, 2);
+    assert_eq!((gap_ranges(&gaps), texts(&messages)), (vec![(lost, lost)], vec!["later"]));
 }
 
 #[test]
@@ -132,8 +132,8 @@ fn expired_messages_become_gaps() {
     let restored = simulation.node(2).unwrap();
     assert!(restored.knows(old) && !restored.holds(old));
     simulation.run_for(secs(11)).unwrap();
-    let (messages, gaps) = take(&mut simulation, 3);
-    assert_eq!((bounds(&gaps), texts(&messages)), (vec![(old, old)], vec!["new"]));
-    let (messages, gaps) = take(&mut simulation, 2);
+    let (messages, gaps) = take_delivered(&mut simulation, 3);
+    assert_eq!((gap_ranges(&gaps), texts(&messages)), (vec![(old, old)], vec!["new"]));
+    let (messages, gaps) = take_delivered(&mut simulation, 2);
     assert_eq!((gaps, texts(&messages)), (vec![], vec!["old", "new"]));
 }

@@ -4,12 +4,14 @@ use gossip_protocol::MessageId;
 use gossip_sim::simulator::{Action, Life, Simulation};
 use gossip_sim::topology::Kind;
 
-use super::{set_application, take, texts};
-use crate::harness::{RANDOM_3, all_have, await_delivery, loss, millis, secs, started};
+use super::{set_application, take_delivered, texts};
+use crate::harness::{
+    RANDOM_3, SimulationExt, all_have, await_delivery, loss, millis, secs, started,
+};
 
 /// The messages of node 1 that no other node is known to have, even if node 1 has stopped.
 fn unshared(simulation: &Simulation) -> Vec<MessageId> {
-    simulation.node_at_last(1).unwrap().unshared().collect()
+    simulation.last_known_node(1).unwrap().unshared().collect()
 }
 
 /// Node 1 accepts a message at the end of an outage of 3 s, and is stopped at once.
@@ -74,7 +76,7 @@ fn saved_messages_survive_total_crash() {
     (1..=6).for_each(|node| simulation.start(node));
     await_delivery(&mut simulation, &[id], secs(5));
     for node in 1..=6 {
-        let (messages, gaps) = take(&mut simulation, node);
+        let (messages, gaps) = take_delivered(&mut simulation, node);
         assert_eq!((texts(&messages), gaps), (vec!["shared", "only on one disk"], vec![]));
     }
 }
@@ -95,8 +97,8 @@ fn healthy_network_stops_at_once() {
             let took = simulation.run_until(secs(2), millis(10), |s| s.living().is_empty());
             assert!(took.unwrap().is_some(), "{kind:?}, {interval:?}: {:?}", simulation.living());
             for node in 1..=8 {
-                let named = simulation.node_at_last(node).unwrap().unshared().count();
-                assert_eq!(named, 0, "{kind:?}, {interval:?}, node {node}");
+                let unshared_count = simulation.last_known_node(node).unwrap().unshared().count();
+                assert_eq!(unshared_count, 0, "{kind:?}, {interval:?}, node {node}");
             }
         }
     }

@@ -10,14 +10,14 @@ use gossip_sim::topology::Kind;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
-use super::{set_application, take, texts};
-use crate::cluster::formed;
-use crate::harness::{RANDOM_3, await_delivery, loss, millis, secs, started};
+use super::{set_application, take_delivered, texts};
+use crate::cluster::settled_cluster;
+use crate::harness::{RANDOM_3, SimulationExt, await_delivery, loss, millis, secs, started};
 
 const HOUR_MS: i64 = 3_600_000;
 
 /// Reads all that a node has stored, with a new subscription.
-fn replay(simulation: &mut Simulation, node: u32) -> Vec<Message> {
+fn read_history(simulation: &mut Simulation, node: u32) -> Vec<Message> {
     let items = simulation.ask(node, |node, now| {
         let mut subscription = node.subscribe(None, StartAt::Beginning);
         let batches = std::iter::repeat_with(|| node.read(now, &mut subscription));
@@ -41,23 +41,23 @@ fn restarted_node_replays_in_stamp_order() {
         simulation.crash(4);
         set_application(&mut simulation, 4, |application| application.forgets_cursor = true);
         simulation.set_faults(loss(loss_rate));
-        // This subscription begins before the node catches up; the one in `replay` begins
+        // This subscription begins before the node catches up; the one in `read_history` begins
         // afterwards.
         simulation.start(4);
         simulation.run_for(secs(10)).unwrap();
-        for messages in [take(&mut simulation, 4).0, replay(&mut simulation, 4)] {
+        for messages in [take_delivered(&mut simulation, 4).0, read_history(&mut simulation, 4)] {
             assert_eq!(texts(&messages), VERSIONS, "seed {seed}");
             assert!(messages.iter().all(|message| message.replayed), "seed {seed}");
         }
         let id = simulation.send(1, "v7", 1).unwrap();
         await_delivery(&mut simulation, &[id], secs(10));
-        assert!(matches!(&take(&mut simulation, 4).0[..], [live] if !live.replayed));
+        assert!(matches!(&take_delivered(&mut simulation, 4).0[..], [live] if !live.replayed));
     }
 }
 
 #[test]
 fn send_time_is_independent_of_stamp() {
-    let mut simulation = formed(4, &[1], 1);
+    let mut simulation = settled_cluster(4, &[1], 1);
     set_application(&mut simulation, 3, |_| ());
     simulation.act(&Action::StepWall { node: 1, by_ms: HOUR_MS });
     simulation.send(1, "ahead", 1).unwrap();
@@ -65,7 +65,7 @@ fn send_time_is_independent_of_stamp() {
     let sent_at = simulation.wall(simulation.elapsed());
     simulation.send(2, "accurate", 1).unwrap();
     simulation.run_for(secs(1)).unwrap();
-    let (messages, _) = take(&mut simulation, 3);
+    let (messages, _) = take_delivered(&mut simulation, 3);
     assert!(messages[1].stamp > messages[0].stamp);
     assert_eq!(messages[1].sent_at, sent_at);
 }
@@ -108,19 +108,20 @@ fn last_writer_wins_map_converges() {
         }
         simulation.act(&Action::Heal);
         (1..=10).for_each(|node| simulation.start(node));
-        let converged = simulation.run_until(secs(90), secs(1), |s| s.unrest().is_none()).unwrap();
-        assert!(converged.is_some(), "seed {seed}: {:?}", simulation.unrest());
+        let converged =
+            simulation.run_until(secs(90), secs(1), |s| s.convergence_problem().is_none()).unwrap();
+        assert!(converged.is_some(), "seed {seed}: {:?}", simulation.convergence_problem());
         check_delivered(&mut simulation, secs(0)).unwrap();
 
         let mut maps = vec![Map::new(); 10];
         for (node, map) in (1..).zip(&mut maps) {
             // Each map is rebuilt from the node's store, as an in-memory application would do after
             // a restart.
-            apply(map, replay(&mut simulation, node));
+            apply(map, read_history(&mut simulation, node));
         }
         assert!(maps[0].len() > 30 && maps.iter().all(|map| *map == maps[0]), "seed {seed}");
         for node in 1..=10 {
-            let ((messages, gaps), mut live) = (take(&mut simulation, node), Map::new());
+            let ((messages, gaps), mut live) = (take_delivered(&mut simulation, node), Map::new());
             apply(&mut live, messages);
             // A running subscription may miss a winning write only if it reported that write in a
             // gap. It may also have seen a later write that a crash then destroyed.

@@ -5,8 +5,8 @@ use std::time::Duration;
 use gossip_protocol::{Encryption, MessageId};
 use gossip_sim::simulator::{Life, Simulation};
 
-use super::{NODES, form, hosts};
-use crate::harness::{MODES, await_delivery, millis, secs, security};
+use super::{NODES, form_cluster, hosts};
+use crate::harness::{MODES, SimulationExt, await_delivery, millis, secs, security};
 use crate::random_encryption::rotation_steps;
 
 /// Sends 20 messages a second from the nodes in turn, and appends their ids to `ids`. Skips node
@@ -21,14 +21,15 @@ fn stream(simulation: &mut Simulation, time: Duration, except: u32, ids: &mut Ve
 }
 
 #[test]
-fn lossless_rotation_excludes_old_key() {
+fn rotation_loses_no_message_and_excludes_old_key() {
     // With a pause of 0, all hosts apply each rotation step at the same moment.
     let cases = [(0.0, millis(500)), (0.05, millis(500)), (0.05, millis(0))];
     for (mode, (seed, (loss, pause))) in
         MODES.into_iter().flat_map(|mode| (1..).zip(cases).map(move |case| (mode, case)))
     {
-        let (mut simulation, mut ids) = (form(hosts(seed, loss), &security(mode)), Vec::new());
-        simulation.listen();
+        let (mut simulation, mut ids) =
+            (form_cluster(hosts(seed, loss), &security(mode)), Vec::new());
+        simulation.start_eavesdropper();
         for keys in rotation_steps() {
             for node in 1..=NODES {
                 simulation.set_keys(node, &keys);
@@ -60,8 +61,8 @@ fn lossless_rotation_excludes_old_key() {
 #[test]
 fn rolling_restarts_enable_encryption() {
     for (seed, loss) in [(1, 0.0), (2, 0.05)] {
-        let mut simulation = form(hosts(seed, loss), &security(Encryption::Off));
-        simulation.listen();
+        let mut simulation = form_cluster(hosts(seed, loss), &security(Encryption::Off));
+        simulation.start_eavesdropper();
         let mut ids = Vec::new();
         for mode in [Encryption::Transitional, Encryption::Required] {
             for node in 1..=NODES {
@@ -82,7 +83,7 @@ fn rolling_restarts_enable_encryption() {
         }
         simulation.run_for(secs(10)).unwrap();
         assert_eq!(
-            (simulation.counters().peers_dead, simulation.apart()),
+            (simulation.counters().peers_dead, simulation.disconnected_node()),
             (0, None),
             "seed {seed}"
         );

@@ -6,7 +6,7 @@ use gossip_sim::simulator::{Shaper, Simulation};
 use gossip_sim::topology::Kind;
 
 use super::{LAN, Setup, assert_within, bytes_sent, delivered, send, time_to_all, time_until};
-use crate::harness::{millis, secs};
+use crate::harness::{SimulationExt, millis, secs};
 
 #[test]
 fn large_messages_survive_packet_loss() {
@@ -65,7 +65,7 @@ fn shaped_interface_never_fills_send_buffer() {
 }
 
 #[test]
-fn long_lossy_path_evicts_nothing_early() {
+fn long_lossy_path_evicts_nothing_in_flight() {
     for (kind, nodes) in [(Kind::Line, 2), (Kind::Line, 3), (Kind::Circular, 4)] {
         let mut setup = Setup::new(kind, nodes, millis(2_200)).loss(0.05);
         Arc::make_mut(&mut setup.options.limits).messages_max = 1_000;
@@ -94,16 +94,18 @@ fn cluster_forms_at_long_rtt() {
         let mut simulation = Simulation::on_hosts(options, hosts);
         simulation.set_seeds(&[1]);
         (1..=8).for_each(|node| simulation.start(node));
-        let took = simulation.run_until(secs(120), millis(100), |s| s.apart().is_none()).unwrap();
+        let took = simulation
+            .run_until(secs(120), millis(100), |s| s.disconnected_node().is_none())
+            .unwrap();
         simulation.run_for(secs(60)).unwrap();
         let id = send(&mut simulation, 8, 100);
-        let spread = time_to_all(&mut simulation, id, secs(60));
+        let latency = time_to_all(&mut simulation, id, secs(60));
         let dead = simulation.counters().peers_dead;
         println!(
-            "loss {loss_rate}: formed in {took:?}, a message in {spread:?}, {dead} declared dead"
+            "loss {loss_rate}: formed in {took:?}, a message in {latency:?}, {dead} declared dead"
         );
         assert_within(took, secs(45));
-        assert_within(spread, secs(20));
-        assert_eq!((dead, simulation.apart()), (0, None), "seed {seed}");
+        assert_within(latency, secs(20));
+        assert_eq!((dead, simulation.disconnected_node()), (0, None), "seed {seed}");
     }
 }

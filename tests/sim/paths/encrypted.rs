@@ -7,12 +7,12 @@ use gossip_sim::simulator::{Shaper, Simulation};
 use gossip_sim::topology::Kind;
 
 use super::{LAN, SLOW, Setup, assert_within, delivered, send, time_to_all, time_until};
-use crate::harness::{millis, secs, secure, security};
+use crate::harness::{SimulationExt, millis, secs, secure, security};
 use crate::random_encryption::rotation_steps;
 
 /// Starts nodes that join through node 1. They rekey often enough that every test includes a
 /// rekeying.
-fn joining(Setup { mut options, hosts }: Setup) -> Simulation {
+fn start_joining(Setup { mut options, hosts }: Setup) -> Simulation {
     options.neighbours.iter_mut().for_each(Vec::clear);
     let mut simulation = Simulation::on_hosts(options, hosts);
     let mut security = security(Encryption::Required);
@@ -24,7 +24,7 @@ fn joining(Setup { mut options, hosts }: Setup) -> Simulation {
 }
 
 fn time_to_form(simulation: &mut Simulation) -> Option<Duration> {
-    simulation.run_until(secs(120), millis(100), |s| s.apart().is_none()).unwrap()
+    simulation.run_until(secs(120), millis(100), |s| s.disconnected_node().is_none()).unwrap()
 }
 
 #[test]
@@ -32,11 +32,11 @@ fn cluster_works_at_long_rtt() {
     for seed in 1..=6 {
         let loss_rate = [0.0, 0.05][seed as usize % 2];
         let mut simulation =
-            joining(Setup::seeded(Kind::Line, 8, millis(2_200), seed).loss(loss_rate));
+            start_joining(Setup::seeded(Kind::Line, 8, millis(2_200), seed).loss(loss_rate));
         let formed = time_to_form(&mut simulation);
         simulation.run_for(secs(60)).unwrap();
         let id = send(&mut simulation, 8, 100);
-        let spread = time_to_all(&mut simulation, id, secs(60));
+        let latency = time_to_all(&mut simulation, id, secs(60));
         let dead = simulation.counters().peers_dead;
         for keys in rotation_steps() {
             (1..=8).for_each(|node| simulation.set_keys(node, &keys));
@@ -51,11 +51,11 @@ fn cluster_works_at_long_rtt() {
         simulation.start(1);
         let healed = time_to_form(&mut simulation);
         println!(
-            "loss {loss_rate}: formed in {formed:?}, a message in {spread:?}, and in {rotated:?} \
+            "loss {loss_rate}: formed in {formed:?}, a message in {latency:?}, and in {rotated:?} \
              after a rotation, {dead:?} declared dead, healed in {healed:?}"
         );
         [formed, healed].into_iter().for_each(|took| assert_within(took, secs(45)));
-        [spread, rotated].into_iter().for_each(|took| assert_within(took, secs(20)));
+        [latency, rotated].into_iter().for_each(|took| assert_within(took, secs(20)));
         assert_eq!(dead, (0, 0), "seed {seed}");
     }
 }
@@ -69,7 +69,7 @@ fn large_messages_cross_bad_links() {
         (pair().uplinks(Shaper::new(256_000, 10_000_000)), 20, 50_000, secs(45)),
         (pair().behind(2, SLOW), 20, 50_000, secs(45)),
     ] {
-        let mut simulation = joining(setup);
+        let mut simulation = start_joining(setup);
         simulation.run_for(secs(15)).unwrap();
         simulation.feed_bytes(1, messages, bytes);
         let took =

@@ -7,7 +7,7 @@ use gossip_sim::simulator::Simulation;
 use gossip_sim::topology::Kind;
 
 use super::{FAST, LAN, SLOW, Setup, assert_within, delivered, time_until, transport};
-use crate::harness::{millis, secs};
+use crate::harness::{SimulationExt, millis, secs};
 
 /// Whether the four healthy hosts have `messages`.
 fn healthy_hosts_have(simulation: &Simulation, messages: u64) -> bool {
@@ -15,7 +15,7 @@ fn healthy_hosts_have(simulation: &Simulation, messages: u64) -> bool {
 }
 
 /// Whether a healthy host is blocking its senders or waiting for a slow peer.
-fn is_held(simulation: &Simulation) -> bool {
+fn is_sender_blocked(simulation: &Simulation) -> bool {
     let mut all = (1..=4).map(|node| transport(simulation, node));
     all.any(|status| status.senders_held || !status.waiting_for.is_empty())
 }
@@ -51,35 +51,38 @@ fn slow_host_delays_no_others() {
 }
 
 #[test]
-fn wait_blocks_senders_near_retention() {
+fn wait_policy_blocks_senders_near_retention_limit() {
     let mut simulation = retaining_2000(SlowPeers::Wait);
     simulation.feed_bytes(1, 400, 200);
-    let mut was_held = false;
+    let mut was_blocked = false;
     let caught_up = time_until(&mut simulation, secs(60), |s| {
-        was_held |= is_held(s);
+        was_blocked |= is_sender_blocked(s);
         delivered(s, 5) == 400 && (1..=4).all(|node| s.node(node).unwrap().in_flight() == 0)
     });
-    assert!(caught_up.is_some() && !was_held, "a fifth of retention must not block senders");
+    assert!(caught_up.is_some() && !was_blocked, "a fifth of retention must not block senders");
 
     simulation.feed_bytes(1, 3_000, 200);
     let reports_slow_host = |s: &Simulation| {
-        let named = (1..=4).flat_map(|node| transport(s, node).waiting_for);
-        let named: Vec<_> = named.map(|peer| peer.node).collect();
-        assert!(named.iter().all(|node| *node == NodeId(5)), "{named:?}");
-        !named.is_empty() && transport(s, 1).senders_held
+        let awaited = (1..=4).flat_map(|node| transport(s, node).waiting_for);
+        let awaited: Vec<_> = awaited.map(|peer| peer.node).collect();
+        assert!(awaited.iter().all(|node| *node == NodeId(5)), "{awaited:?}");
+        !awaited.is_empty() && transport(s, 1).senders_held
     };
     assert_within(time_until(&mut simulation, secs(10), reports_slow_host), secs(2));
     let accepted = simulation.sent() - 400;
     let took = simulation.run_until(secs(300), millis(100), |s| delivered(s, 5) == 3_400).unwrap();
-    println!("held after {accepted} messages; the slow host had all {took:?} later");
-    assert!((500..2_000).contains(&accepted), "from a quarter of retention");
+    println!("blocked after {accepted} messages; the slow host had all {took:?} later");
+    assert!(
+        (500..2_000).contains(&accepted),
+        "senders must block between a quarter and all of the retention limit"
+    );
     assert_within(took, secs(150));
     assert_eq!(simulation.counters().limit_in_flight_evicted, 0);
-    assert_within(time_until(&mut simulation, secs(60), |s| !is_held(s)), secs(20));
+    assert_within(time_until(&mut simulation, secs(60), |s| !is_sender_blocked(s)), secs(20));
 }
 
 #[test]
-fn wait_ends_when_slow_peer_dies() {
+fn wait_policy_releases_senders_when_slow_peer_dies() {
     let mut simulation = retaining_2000(SlowPeers::Wait);
     simulation.feed_bytes(1, 3_000, 200);
     simulation.run_for(secs(2)).unwrap();
@@ -91,7 +94,7 @@ fn wait_ends_when_slow_peer_dies() {
 }
 
 #[test]
-fn skip_never_blocks_senders() {
+fn skip_policy_never_blocks_senders() {
     let mut simulation = retaining_2000(SlowPeers::Skip);
     simulation.feed_bytes(1, 5_000, 200);
     let took = time_until(&mut simulation, secs(200), |s| {
@@ -99,7 +102,7 @@ fn skip_never_blocks_senders() {
         healthy_hosts_have(s, 5_000)
     });
     let catch_up_time =
-        simulation.run_until(secs(200), secs(1), |s| s.lacking().is_none()).unwrap();
+        simulation.run_until(secs(200), secs(1), |s| s.missing_message().is_none()).unwrap();
     let slow = delivered(&simulation, 5);
     println!("healthy hosts {took:?}; the slow one has {slow} of 5,000 after {catch_up_time:?}");
     assert_within(took, secs(1));

@@ -62,8 +62,8 @@ fn edited_input_copies_are_detected() {
     lab.ok("run-experiment net.toml --out out");
     let resume = "run-experiment out/experiment.toml --out out";
     write(&lab, "out/inputs/1/net.txt", HEXAGON);
-    for line in [resume, "run-experiment net.toml --out out", "merge-results out --out all"] {
-        assert_mentions(&lab.fails(line), &["out/inputs/1/net.txt", "changed"]);
+    for args in [resume, "run-experiment net.toml --out out", "merge-results out --out all"] {
+        assert_mentions(&lab.fails(args), &["out/inputs/1/net.txt", "changed"]);
     }
     write(&lab, "out/inputs/1/net.txt", TRIANGLE);
     write(&lab, "out/experiment.toml", &format!("{NET}loss = \"50%\"\n"));
@@ -196,12 +196,12 @@ fn adjusted_strategy_parameters_are_reported() {
 }
 
 #[test]
-fn changed_node_count_needs_no_hash() {
+fn changed_node_count_is_detected_without_a_hash() {
     let lab = lab_with_released_shards();
     write(&lab, "ring.txt", TRIANGLE);
-    for line in ["run-experiment study.toml --out part-1", "merge-results part-1 part-2 --out all"]
+    for args in ["run-experiment study.toml --out part-1", "merge-results part-1 part-2 --out all"]
     {
-        assert_mentions(&lab.fails(line), &["6 nodes", "ring.txt"]);
+        assert_mentions(&lab.fails(args), &["6 nodes", "ring.txt"]);
     }
     assert!(!lab.directory().join("part-1/inputs.json").exists());
 }

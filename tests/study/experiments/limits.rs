@@ -6,10 +6,10 @@ use super::{assert_mentions, write};
 use crate::harness::{Lab, Run, finish};
 
 /// Runs a command with 2 GB of address space and 2 s of CPU time.
-fn run_limited(lab: &Lab, line: &str) -> Run {
+fn run_limited(lab: &Lab, args: &str) -> Run {
     let mut shell = lab.tool("sh");
     shell.args(["-c", "ulimit -v 2000000 && ulimit -t 2 && exec \"$@\"", "sh"]);
-    shell.arg(env!("CARGO_BIN_EXE_gossip")).args(line.split(' '));
+    shell.arg(env!("CARGO_BIN_EXE_gossip")).args(args.split(' '));
     finish(shell.spawn().unwrap())
 }
 
@@ -53,14 +53,14 @@ fn experiments_exceeding_memory_are_rejected() {
     write(&lab, "runs.toml", &(list("noise-seed", 100) + "num-nodes = 4\nseeds = 100000"));
     write(&lab, "messages.toml", "num-nodes = 4\nmessages = 10000\nseeds = 10000");
     write(&lab, "nodes.toml", "num-nodes = [4, 1000000]\nmessages = 5");
-    for line in [
+    for args in [
         "run-experiment runs.toml --out out",
         "run-experiment runs.toml --check",
         "run-experiment messages.toml --out out",
         "run-experiment nodes.toml --out out",
         "compare-strategies -n 4 --messages 1000 --runs 100000",
     ] {
-        assert_mentions(&run_limited(&lab, line).fails(line), &["memory"]);
+        assert_mentions(&run_limited(&lab, args).fails(args), &["memory"]);
     }
     assert!(!lab.directory().join("out").exists());
     // A shard holds only its own runs, but a merge holds all.

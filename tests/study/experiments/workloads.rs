@@ -11,8 +11,8 @@ use crate::harness::Lab;
 const REGIONS: &str = "region,near,far\nnear,2ms,30ms\nfar,50ms,4ms\n";
 const PAIR: &str = "simulate line -n 2 --seed 1";
 
-fn millis_to_all(lab: &Lab, line: &str) -> f64 {
-    lab.json(line)["everywhere_after_us"].as_f64().unwrap() / 1e3
+fn millis_to_all(lab: &Lab, args: &str) -> f64 {
+    lab.json(args)["everywhere_after_us"].as_f64().unwrap() / 1e3
 }
 
 fn means(json: &Value, metric: &str) -> Vec<f64> {
@@ -44,9 +44,9 @@ fn narrowest_link_sets_transfer_time() {
 #[test]
 fn run_waits_for_queued_copies() {
     let lab = Lab::new();
-    let line = "simulate line -n 6 --from 1 --repair off --size 1kB --seed 1";
+    let args = "simulate line -n 6 --from 1 --repair off --size 1kB --seed 1";
     for options in ["--uplink 100kbit", "--downlink 100kbit", "--batch 200ms"] {
-        let json = lab.json(&format!("{line} {options}"));
+        let json = lab.json(&format!("{args} {options}"));
         assert_eq!((&json["coverage"], &json["quiet"]), (&json!(1.0), &json!(true)), "{options}");
     }
 }
@@ -57,14 +57,14 @@ fn options_override_gml_host_bandwidths() {
     let gml = "graph [ node [ id 9 host_bandwidth_down \"10 Mbit\" host_bandwidth_up \"fast\" ]
                node [ id 4 host_bandwidth_up \"20 Mbit\" ] edge [ source 4 target 9 ] ]";
     write(&lab, "net.gml", gml);
-    let line = "simulate file:net.gml --size 500kB --seed 1 --from";
+    let args = "simulate file:net.gml --size 500kB --seed 1 --from";
     for (options, range) in
         [("1", 400.0..520.0), ("1 --downlink unlimited", 200.0..260.0), ("2", 0.0..100.0)]
     {
-        let time = millis_to_all(&lab, &format!("{line} {options}"));
+        let time = millis_to_all(&lab, &format!("{args} {options}"));
         assert!(range.contains(&time), "{options}: {time}");
     }
-    let run = lab.run(&format!("{line} 1"));
+    let run = lab.run(&format!("{args} 1"));
     assert_mentions(&run.stdout, &["uplink 20 Mbit/s from the file"]);
     assert_mentions(&run.stderr, &["warning", "ignored: 1"]);
     let error = lab.run("compare-strategies file:net.gml --world both").fails_usage("on processes");
@@ -75,9 +75,9 @@ fn options_override_gml_host_bandwidths() {
 fn regions_set_directional_latency() {
     let lab = Lab::new();
     write(&lab, "r.csv", REGIONS);
-    let line = "simulate line -n 4 --regions r.csv --placement near:1-2,far --seed 1 --from";
-    assert_eq!(millis_to_all(&lab, &format!("{line} 1")), 2.0 + 30.0 + 4.0);
-    assert_eq!(millis_to_all(&lab, &format!("{line} 4")), 4.0 + 50.0 + 2.0);
+    let args = "simulate line -n 4 --regions r.csv --placement near:1-2,far --seed 1 --from";
+    assert_eq!(millis_to_all(&lab, &format!("{args} 1")), 2.0 + 30.0 + 4.0);
+    assert_eq!(millis_to_all(&lab, &format!("{args} 4")), 4.0 + 50.0 + 2.0);
     write(&lab, "net.csv", "source,target,latency\n1,2,7ms\n2,3,\n");
     let own = "simulate file:net.csv --regions r.csv --placement far --from 1";
     assert_eq!(millis_to_all(&lab, own), 7.0 + 4.0);
@@ -111,24 +111,24 @@ fn churn_and_non_relaying_affect_coverage() {
     assert_eq!(json["coverage"], 1.0);
     assert!(json["latency_percentiles_us"]["max"].as_u64() > Some(3_000_000), "{json}");
 
-    let line =
+    let args =
         "simulate line -n 4 --overlay fixed --non-relaying 2 --time-limit 5s --seed 1 --from";
-    assert_eq!(lab.json(&format!("{line} 1"))["coverage"], 0.5);
-    assert_eq!(lab.json(&format!("{line} 2"))["coverage"], 1.0);
+    assert_eq!(lab.json(&format!("{args} 1"))["coverage"], 0.5);
+    assert_eq!(lab.json(&format!("{args} 2"))["coverage"], 1.0);
 }
 
 #[test]
 fn output_states_the_workload() {
     let lab = Lab::new();
     write(&lab, "r.csv", REGIONS);
-    let line = "simulate -n 10 --size 2kB --uplink 1Mbit:20%,5Mbit:1-2,1Gbit --downlink 50Mbit \
+    let args = "simulate -n 10 --size 2kB --uplink 1Mbit:20%,5Mbit:1-2,1Gbit --downlink 50Mbit \
                 --regions r.csv --churn 6%/min --downtime 1s --non-relaying 10% --batch 5ms \
                 --limit paths-max=2 --timing suspect-after=3s --seed 1";
-    let text = lab.ok(line);
+    let text = lab.ok(args);
     let parts = "2 kB|2 regions|1 Mbit/s to 1 Gbit/s|downlink 50 Mbit/s|0.1%/s|10%|batch 5ms|\
                  paths-max=2|suspect-after=3s";
     assert_mentions(text.lines().next().unwrap(), &parts.split('|').collect::<Vec<_>>());
-    let workload = &lab.json(line)["workload"];
+    let workload = &lab.json(args)["workload"];
     for (pointer, expected) in [
         ("/payload_bytes", json!(2_000)),
         ("/uplink/1/selection/ranges", json!([[1, 2]])),
@@ -268,8 +268,8 @@ fn processes_apply_size_regions_and_relaying() {
 #[test]
 fn processes_apply_protocol_options() {
     let lab = Lab::new();
-    let line = "line -n 2 --from 1 -m 10 --interval 1ms --size 500 --batch 300ms";
-    let batched = on_both_backends(&lab, &format!("{line} --timing summary-interval-max=200ms"));
+    let args = "line -n 2 --from 1 -m 10 --interval 1ms --size 500 --batch 300ms";
+    let batched = on_both_backends(&lab, &format!("{args} --timing summary-interval-max=200ms"));
     assert!(
         means(&batched, "payload_datagrams_per_message").iter().all(|it| *it < 1.0),
         "{batched}"
@@ -282,7 +282,7 @@ fn processes_apply_protocol_options() {
     let unpacked = on_both_backends(
         &lab,
         &format!(
-            "{line} --limit packed-datagram-bytes-max=600 --timing summary-interval-max=200ms"
+            "{args} --limit packed-datagram-bytes-max=600 --timing summary-interval-max=200ms"
         ),
     );
     assert!(
@@ -317,8 +317,8 @@ fn processes_reject_unsupported_options() {
         ("--regions r.csv --add 1", "regions with add"),
         ("--size 1MB -m 100 --interval 1s", "retained-bytes-max"),
     ] {
-        let line = format!("compare-strategies -n 4 --world processes {options}");
-        assert_mentions(&lab.run(&line).fails_usage(options), &["processes", name]);
+        let args = format!("compare-strategies -n 4 --world processes {options}");
+        assert_mentions(&lab.run(&args).fails_usage(options), &["processes", name]);
     }
     write(&lab, "a.toml", "num-nodes = 4\nworld = \"both\"\nuplink = [false, \"1Mbit\"]\n");
     assert_mentions(&lab.run("run-experiment a.toml").fails_usage("a file"), &["uplink"]);

@@ -3,7 +3,7 @@
 use gossip_protocol::{
     Holding, MessageId, MessageInfo, NodeId, PathInfo, PeerInfo, PeerState, Sent, Wall, What,
 };
-use gossip_sim::analysis::trace::{Faults, NodeState, Said, Trace};
+use gossip_sim::analysis::trace::{Faults, NodeState, Said as NodeReport, Trace};
 use gossip_sim::topology::{Graph, measure, neighbours};
 
 const SENT_AT_NS: u64 = 1_785_499_402_000_000_000;
@@ -23,21 +23,26 @@ pub(crate) fn trace(
 }
 
 /// Each node's answer to a trace query for such a message.
-pub(crate) fn answers(graph: &Graph, id: MessageId, text: &str, missed_by: &[u32]) -> Vec<Said> {
+pub(crate) fn answers(
+    graph: &Graph,
+    id: MessageId,
+    text: &str,
+    missed_by: &[u32],
+) -> Vec<NodeReport> {
     let origin = id.origin.node.0;
     let distances = measure::distances(graph, origin);
     let path = |node: u32| {
         let mut path = vec![node];
         while *path.last().unwrap() != origin {
-            let at = *path.last().unwrap();
-            let hops = distances[at as usize - 1].unwrap();
+            let current = *path.last().unwrap();
+            let hops = distances[current as usize - 1].unwrap();
             let closer = |next: &u32| distances[*next as usize - 1] == Some(hops - 1);
-            path.push(neighbours(graph, at).into_iter().find(closer).unwrap());
+            path.push(neighbours(graph, current).into_iter().find(closer).unwrap());
         }
         path.reverse();
         path
     };
-    let answers = graph.node_weights().map(|&node| Said {
+    let answers = graph.node_weights().map(|&node| NodeReport {
         node: NodeId(node),
         state: NodeState::Up,
         holding: Some(match missed_by.contains(&node) {

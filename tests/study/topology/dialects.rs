@@ -1,8 +1,8 @@
 //! Edge lists in the dialects written by libraries, data sets, spreadsheets and people.
 
-use gossip_sim::topology::file::{Ambiguity, Count, ImportError, Unread, Warning};
+use gossip_sim::topology::file::{Ambiguity, Count, ImportError, Unread as ReadError, Warning};
 
-use super::imported::{gzip, latencies, links, read, refused, utf16};
+use super::imported::{gzip, import_error, latencies, links, read, utf16};
 
 /// A triangle with a tail.
 const KITE: &str = "5-6 5-7 6-7 7-9";
@@ -124,7 +124,7 @@ fn encodings_and_gzip_change_nothing() {
         marked.into_bytes(),
     ];
     assert_read(&files, "Genève-Zürich Zürich-Берн");
-    assert!(matches!(refused(&gzip(text.as_bytes())[..20]), ImportError::Gzip(_)));
+    assert!(matches!(import_error(&gzip(text.as_bytes())[..20]), ImportError::Gzip(_)));
 }
 
 #[test]
@@ -194,7 +194,7 @@ fn direction_is_never_dropped_silently() {
         assert_eq!(read(file).warnings, [Warning::Direction(Count(2))], "{file}");
     }
     for file in ["5 -> 6\n7 <- 6\n7 -- 9\n", "# Directed graph: x\n5 6\n6 7\n"] {
-        assert_eq!(refused(file), Unread::Directed(Count(2)).into(), "{file}");
+        assert_eq!(import_error(file), ReadError::Directed(Count(2)).into(), "{file}");
     }
 }
 
@@ -227,7 +227,7 @@ fn lookalike_formats_are_rejected_by_name() {
         ("1 Bern\n2 Zug\n#\n1 2\n", "Trivial Graph Format"),
         ("4 4\n2 3\n1 3\n1 2 4\n3\n", "METIS"),
     ] {
-        let error = refused(file);
+        let error = import_error(file);
         let ImportError::Ambiguous { cause, .. } = &error else { panic!("{file}: {error}") };
         assert!(matches!(cause, Ambiguity::Resembles(it) if it.contains(name)), "{file}: {error}");
     }
@@ -241,7 +241,7 @@ fn unquoted_separators_are_rejected() {
         "from,to\nReno,Elko\nElko,Ely, NV\n",
         "from,to,latency_ms\n5,6,2,5\n6,7,3,5\n",
     ] {
-        let error = refused(file);
+        let error = import_error(file);
         let is_named =
             matches!(error, ImportError::Ambiguous { cause: Ambiguity::ExtraColumns(_), .. });
         assert!(is_named, "{file}: {error}");
@@ -259,7 +259,7 @@ fn broken_row_reports_its_line() {
         "5,6\n6,7\n7,\"5\n7,\"9\n",
         "5 -- 6\n6 -- 7\n7 -- 8 -- 9\n",
     ] {
-        assert!(matches!(refused(file), ImportError::Syntax { line: 3, .. }), "{file}");
+        assert!(matches!(import_error(file), ImportError::Syntax { line: 3, .. }), "{file}");
     }
 }
 
@@ -273,7 +273,7 @@ fn leading_node_columns_take_precedence() {
 #[test]
 fn index_column_is_ambiguous() {
     let tree: String = (1..15).map(|it| format!("{},{it},{}\n", it - 1, (it - 1) / 2)).collect();
-    let error = refused(tree);
+    let error = import_error(tree);
     assert!(
         matches!(error, ImportError::Ambiguous { cause: Ambiguity::RowNumbers, .. }),
         "{error}"
@@ -284,6 +284,6 @@ fn index_column_is_ambiguous() {
 
 #[test]
 fn numeric_header_is_ambiguous() {
-    let error = refused("0,1\nann,bob\nbob,cy\ncy,ann\n");
+    let error = import_error("0,1\nann,bob\nbob,cy\ncy,ann\n");
     assert!(matches!(error, ImportError::Ambiguous { cause: Ambiguity::Header(_), .. }), "{error}");
 }

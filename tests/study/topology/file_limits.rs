@@ -5,9 +5,11 @@ use std::io::Write;
 use std::process::Stdio;
 
 use gossip_sim::topology::LINKS_MAX;
-use gossip_sim::topology::file::{BYTES_MAX, ImportError, Limit, STREAM_BYTES_MAX, Unread};
+use gossip_sim::topology::file::{
+    BYTES_MAX, ImportError, Limit, STREAM_BYTES_MAX, Unread as ReadError,
+};
 
-use super::imported::{gzip, read, refused, try_read};
+use super::imported::{gzip, import_error, read, try_read};
 use crate::harness::{Lab, finish};
 
 #[test]
@@ -15,7 +17,7 @@ fn subgraph_product_is_rejected_before_allocation() {
     let side = |name: char| (0..6_000).map(|node| format!("{name}{node} ")).collect::<String>();
     let file = format!("graph {{ {{{}}} -- {{{}}} }}", side('x'), side('y'));
     let allocated = allocation_counter::measure(|| {
-        assert_eq!(try_read(&file).unwrap_err(), Unread::TooManyLinks.into());
+        assert_eq!(try_read(&file).unwrap_err(), ReadError::TooManyLinks.into());
     });
     assert!(allocated.bytes_total < 10 << 20, "{allocated:?}");
 }
@@ -25,7 +27,7 @@ fn excess_links_are_rejected_before_parsing() {
     let links = LINKS_MAX as usize + 100;
     for file in ["1 2\n".repeat(links), format!("graph {{ a{} }}", "--b".repeat(links))] {
         let allocated = allocation_counter::measure(|| {
-            assert_eq!(try_read(&file).unwrap_err(), Unread::TooManyLinks.into());
+            assert_eq!(try_read(&file).unwrap_err(), ReadError::TooManyLinks.into());
         });
         assert!(allocated.bytes_total < 1 << 20, "{allocated:?}");
     }
@@ -37,7 +39,7 @@ fn nesting_is_limited_in_every_format() {
         [("graph ", "{"), ("graph [", " a ["), ("<graphml><graph>", "<a>"), ("{\"a\":", "[")]
     {
         let file = start.to_owned() + &level.repeat(100_000);
-        assert_eq!(refused(file), Limit::Depth.into(), "{start}");
+        assert_eq!(import_error(file), Limit::Depth.into(), "{start}");
     }
 }
 

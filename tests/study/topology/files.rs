@@ -5,7 +5,9 @@ use std::path::Path;
 
 use crate::harness::{Lab, finish};
 use gossip::picture;
-use gossip_sim::topology::file::{Leave, Network, Told, Unread, read};
+use gossip_sim::topology::file::{
+    Leave as ReadOptions, Network, Told as ReadNotice, Unread as ReadError, read,
+};
 use gossip_sim::topology::{Kind, build, neighbours};
 
 /// The topology argument for a sample file.
@@ -37,11 +39,11 @@ const FILES: [(&str, &str, u64, u64, &[&str]); 4] = [
 #[test]
 fn files_run_in_the_simulator() {
     let lab = Lab::new();
-    for (name, options, nodes, links, notes) in FILES {
+    for (name, options, nodes, links, notices) in FILES {
         let line = format!("simulate {} {options} --seed 1 --json", file(name));
         let run = lab.run(&line);
-        for note in notes {
-            assert!(run.stderr.contains(note), "{note}: {run:?}");
+        for notice in notices {
+            assert!(run.stderr.contains(notice), "{notice}: {run:?}");
         }
         let json: serde_json::Value = serde_json::from_str(&run.ok(&line)).unwrap();
         assert_eq!(
@@ -56,12 +58,12 @@ fn files_run_in_the_simulator() {
 #[test]
 fn files_run_on_processes() {
     let lab = Lab::new();
-    for (name, options, nodes, links, notes) in FILES {
+    for (name, options, nodes, links, notices) in FILES {
         let (topology, origin) = (file(name), lab.ports_origin());
         let run =
             lab.run(&format!("start-network {topology} {options} --ports-origin {origin} --json"));
-        for note in notes {
-            assert!(run.stderr.contains(note), "{note}: {run:?}");
+        for notice in notices {
+            assert!(run.stderr.contains(notice), "{notice}: {run:?}");
         }
         let json: serde_json::Value = serde_json::from_str(&run.ok(name)).unwrap();
         assert_eq!((&json["node_count"], &json["link_count"]), (&nodes.into(), &links.into()));
@@ -167,15 +169,14 @@ fn reads_topology_from_stdin() {
     assert_eq!((&json["node_count"], &json["coverage"]), (&3.into(), &1.0.into()));
 }
 
-/// Tests of the parser itself. `Leave` holds the options that permit a directed or disconnected
-/// graph, and `Unread` is the error. In the result, `told` lists notices about what was changed or
+/// Tests of the parser itself. In its result, `told` lists notices about what was changed or
 /// ignored, and `particulars` holds the file's name, node labels and link properties.
 mod reading {
     use super::*;
 
     fn read_leniently(text: &str) -> Network {
-        let leave = Leave { undirected: true, largest_piece: true };
-        read(text, "x", leave).unwrap()
+        let options = ReadOptions { undirected: true, largest_piece: true };
+        read(text, "x", options).unwrap()
     }
 
     #[test]
@@ -205,14 +206,14 @@ mod reading {
         let network = read_leniently("1 2\n2 1\n1 2\n2 3\n");
         assert_eq!(network.graph.edge_count(), 2);
         assert!(network.told[0].to_string().contains("2 links"), "{:?}", network.told);
-        assert!(matches!(network.told[..], [Told::Parallel(_)]));
+        assert!(matches!(network.told[..], [ReadNotice::Parallel(_)]));
     }
 
     #[test]
     fn component_sizes_are_reported() {
-        let text: String = (0..20).map(|at| format!("{} {}\n", 2 * at, 2 * at + 1)).collect();
-        let refused = read(&(text + "0 2\n"), "x", Leave::default()).unwrap_err();
-        assert!(matches!(&refused, Unread::Pieces(sizes) if sizes.len() == 19));
+        let text: String = (0..20).map(|pair| format!("{} {}\n", 2 * pair, 2 * pair + 1)).collect();
+        let refused = read(&(text + "0 2\n"), "x", ReadOptions::default()).unwrap_err();
+        assert!(matches!(&refused, ReadError::Pieces(sizes) if sizes.len() == 19));
         let message = refused.to_string();
         assert!(
             message.contains("19 components") && message.contains("4, 2, 2, 2, 2 "),
@@ -221,7 +222,7 @@ mod reading {
     }
 
     #[test]
-    fn own_pictures_are_read_back() {
+    fn generated_dot_pictures_can_be_imported() {
         for name in ["circular", "grid", "powerlaw", "islands:3"] {
             let kind: Kind = name.parse().unwrap();
             let (graph, _) = build(kind, 30, 1).unwrap();
@@ -240,20 +241,27 @@ mod reading {
         for name in ["zoo.gml", "zoo.graphml", "snap.txt", "shadow.gml"] {
             let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/topologies").join(name);
             let text = std::fs::read_to_string(path).unwrap();
-            for at in (0..text.len()).filter(|at| text.is_char_boundary(*at)) {
-                let _ = read(&text[..at], "x", Leave::default());
-                let _ = read(&text[at..], "x", Leave::default());
+            for offset in (0..text.len()).filter(|offset| text.is_char_boundary(*offset)) {
+                let _ = read(&text[..offset], "x", ReadOptions::default());
+                let _ = read(&text[offset..], "x", ReadOptions::default());
                 for symbol in ["\"", "[", "}", "<", "\\", "&", "-"] {
-                    let _ =
-                        read(&[&text[..at], symbol, &text[at..]].concat(), "x", Leave::default());
+                    let _ = read(
+                        &[&text[..offset], symbol, &text[offset..]].concat(),
+                        "x",
+                        ReadOptions::default(),
+                    );
                 }
             }
         }
         let dot = "graph { a [label=\"x\"]; subgraph s { b c } -- a -> {d:e:f; /* x */ g} // y\n }";
-        for at in 0..dot.len() {
+        for offset in 0..dot.len() {
             for symbol in ["", "\"", "[", "}", "<", "\\", "=", "--"] {
-                let _ = read(&[&dot[..at], symbol, &dot[at..]].concat(), "x", Leave::default());
-                let _ = read(&[&dot[..at], symbol].concat(), "x", Leave::default());
+                let _ = read(
+                    &[&dot[..offset], symbol, &dot[offset..]].concat(),
+                    "x",
+                    ReadOptions::default(),
+                );
+                let _ = read(&[&dot[..offset], symbol].concat(), "x", ReadOptions::default());
             }
         }
     }

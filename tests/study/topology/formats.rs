@@ -1,8 +1,8 @@
 //! DOT, GML, XML and JSON topology files, and the formats that are refused.
 
-use gossip_sim::topology::file::{Count, FileFormat, ImportError, Unread, Warning};
+use gossip_sim::topology::file::{Count, FileFormat, ImportError, Unread as ReadError, Warning};
 
-use super::imported::{latencies, links, read, refused};
+use super::imported::{import_error, latencies, links, read};
 
 fn graphml(keys: &str, graph: &str) -> String {
     format!("<graphml>{keys}<graph edgedefault='undirected'>{graph}</graph></graphml>")
@@ -72,7 +72,7 @@ fn doctype_entities_are_not_expanded() {
     assert_eq!(links(&read(file("SYSTEM 'missing.dtd'", "x"))), "x-y");
     assert_eq!(links(&read(file("[<!ENTITY e 'x'>]", "x"))), "x-y");
     assert!(matches!(
-        refused(file("[<!ENTITY e 'x'>]", "&e;")),
+        import_error(file("[<!ENTITY e 'x'>]", "&e;")),
         ImportError::Syntax { line: 3, .. }
     ));
 }
@@ -131,7 +131,7 @@ fn direction_is_rejected_or_reported() {
         ),
         r#"{"links": [{"source": 1, "target": 2}], "directed": true}"#,
     ] {
-        assert_eq!(refused(file), Unread::Directed(Count(1)).into(), "{file}");
+        assert_eq!(import_error(file), ReadError::Directed(Count(1)).into(), "{file}");
     }
     for file in [
         "graph { x -- y [dir=forward] }",
@@ -144,7 +144,7 @@ fn direction_is_rejected_or_reported() {
 }
 
 #[test]
-fn doubtful_declarations_warn() {
+fn suspicious_declarations_warn() {
     let undeclared = Warning::Undeclared { ids: vec!["42".into()], count: 1 };
     for (file, warning) in [
         ("graph [ node [ id 4 ] edge [ source 4 target 42 ] ]", undeclared.clone()),
@@ -187,7 +187,7 @@ fn syntax_errors_report_format_and_line() {
         ("{\"links\": [\n{\"source\": 1}]}", FileFormat::NodeLinkJson),
         ("{\"links\": [\n}", FileFormat::NodeLinkJson),
     ] {
-        let error = refused(file);
+        let error = import_error(file);
         let is_located =
             matches!(error, ImportError::Syntax { format, line: 2, .. } if format == expected);
         assert!(is_located, "{file}: {error}");
@@ -219,7 +219,7 @@ fn other_formats_are_rejected_by_name() {
         (b"BZh91AY&SY", "bzip2"),
         (b"\x7fELF\x02\x01\x01\0\0\x03", "binary"),
     ] {
-        let error = refused(file);
+        let error = import_error(file);
         let is_named = matches!(&error, ImportError::Unsupported(format) if format.contains(name));
         assert!(is_named, "{name}: {error}");
     }

@@ -19,7 +19,7 @@ pub(super) fn read(file: impl AsRef<[u8]>) -> Imported {
 
 /// Imports a file that must be rejected, and returns the error.
 #[track_caller]
-pub(super) fn refused(file: impl AsRef<[u8]>) -> ImportError {
+pub(super) fn import_error(file: impl AsRef<[u8]>) -> ImportError {
     let text = String::from_utf8_lossy(file.as_ref());
     try_read(&file).map(|it| links(&it)).expect_err(&text)
 }

@@ -139,7 +139,7 @@ mod structure {
 
     #[test]
     fn odd_size_reports_extra_link() {
-        let mut named = BTreeSet::new();
+        let mut nodes_with_extra_link = BTreeSet::new();
         for nodes in [5, 7, 9, 33] {
             for seed in 0..50 {
                 let (graph, adapted) = build(DEFAULT, nodes, seed).unwrap();
@@ -148,10 +148,13 @@ mod structure {
                 let expected: Vec<usize> =
                     (1..=nodes).map(|other| if other == node { 4 } else { 3 }).collect();
                 assert_eq!(degrees(&graph), expected, "{nodes} nodes, seed {seed}");
-                named.insert((nodes, node));
+                nodes_with_extra_link.insert((nodes, node));
             }
         }
-        assert!((1..=5).all(|node| named.contains(&(5, node))), "any node may be the one");
+        assert!(
+            (1..=5).all(|node| nodes_with_extra_link.contains(&(5, node))),
+            "any node may get the extra link"
+        );
     }
 
     /// `built` asserts that each graph is simple and connected.
@@ -183,9 +186,9 @@ mod structure {
             matches!(adapted[..], [Adapted::DrawnAnew { .. }])
         };
         assert!((10..20).contains(&(0..20).filter(is_reported).count()));
-        let hopeless = Kind::ErdosRenyi { probability: Some(0.001) };
-        let refused = build(hopeless, 30, 1).map(|_| ()).unwrap_err();
-        assert_eq!(refused, Error::Apart { kind: hopeless, nodes: 30, draws: 1_000 });
+        let too_sparse = Kind::ErdosRenyi { probability: Some(0.001) };
+        let refused = build(too_sparse, 30, 1).map(|_| ()).unwrap_err();
+        assert_eq!(refused, Error::Apart { kind: too_sparse, nodes: 30, draws: 1_000 });
     }
 
     #[test]
@@ -247,16 +250,16 @@ mod seeds {
     /// the changelog.
     #[test]
     fn seeded_graphs_are_stable() {
-        let written = |kind, nodes| {
+        let link_list = |kind, nodes| {
             let links = links(&built(kind, nodes, 1));
             links.iter().map(|(a, b)| format!("{a}-{b}")).collect::<Vec<_>>().join(" ")
         };
-        assert_eq!(written(random(3), 8), "1-2 1-3 1-6 2-4 2-7 3-5 3-6 4-5 4-8 5-7 6-8 7-8");
+        assert_eq!(link_list(random(3), 8), "1-2 1-3 1-6 2-4 2-7 3-5 3-6 4-5 4-8 5-7 6-8 7-8");
         assert_eq!(
-            written(Kind::POWERLAW, 7),
+            link_list(Kind::POWERLAW, 7),
             "1-2 1-3 1-4 1-6 2-3 2-4 2-5 2-6 2-7 3-4 3-5 3-7 4-5 4-6 5-7"
         );
-        assert_eq!(written(DEFAULT, 5), "1-2 1-4 1-5 2-3 2-5 3-4 3-5 4-5");
+        assert_eq!(link_list(DEFAULT, 5), "1-2 1-4 1-5 2-3 2-5 3-4 3-5 4-5");
         for (name, nodes, links) in [
             ("erdos-renyi", 8, "1-6 2-3 2-4 2-5 2-7 3-4 3-5 4-7 4-8 5-7 5-8 6-7 6-8 7-8"),
             (
@@ -272,7 +275,7 @@ mod seeds {
                 "1-2 1-4 1-7 2-3 2-4 2-5 3-6 3-9 4-5 4-7 5-6 5-7 5-8 6-8 6-9 7-8 8-9",
             ),
         ] {
-            assert_eq!(written(name.parse().unwrap(), nodes), links, "{name}");
+            assert_eq!(link_list(name.parse().unwrap(), nodes), links, "{name}");
         }
         assert_eq!(sample(1000, 5, 4, 1), [434, 219, 886, 591]);
     }

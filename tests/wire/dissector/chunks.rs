@@ -8,7 +8,7 @@ pub(super) const HASH: &str = "000102030405060708090a0b0c0d0e0f10111213141516171
 /// A rumor of message 8.1 without its payload, relayed by node 9.
 pub(super) const RUMOR: &str = "08 01 01 fd15cd853dfe9c9717 03 00 02 02 08 09 00";
 
-/// An extension frame of this kind, in hexadecimal like its `body`.
+/// Builds an extension frame of this kind. Both `body` and the result are hexadecimal strings.
 pub(super) fn extension(kind: u8, body: &str) -> String {
     let length = body.replace(' ', "").len() / 2;
     let [low, high] = u16::try_from(length).unwrap().to_le_bytes();

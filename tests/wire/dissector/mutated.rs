@@ -123,7 +123,7 @@ fn with_huge_varint(index: usize, high_byte: u8) -> Vec<u8> {
 fn corpus() -> Vec<Vec<u8>> {
     let mut rng = Xoshiro256PlusPlus::seed_from_u64(7);
     let mut corpus: Vec<Vec<u8>> =
-        (0..20).map(|at| with_huge_varint(at, 0x0f * (at % 2) as u8)).collect();
+        (0..20).map(|offset| with_huge_varint(offset, 0x0f * (offset % 2) as u8)).collect();
     corpus.extend((0..DATAGRAMS / 10).map(|_| with_random_text(&mut rng)));
     corpus.extend((0..DATAGRAMS / 10).map(|_| with_random_path(&mut rng)));
     while corpus.len() < DATAGRAMS {

@@ -19,7 +19,7 @@ const NODES: u64 = 8;
 /// The number of links in a 3-regular graph of `NODES` nodes.
 const LINKS: u64 = NODES * 3 / 2;
 /// The test provokes the frame kinds below this number. `docs/wire-format.md` lists the kinds.
-const KINDS: u32 = 17;
+const FRAME_KIND_COUNT: u32 = 17;
 
 #[test]
 fn captured_fields_match_node_reports() {
@@ -33,13 +33,13 @@ fn captured_fields_match_node_reports() {
         capture.wait_for_datagrams();
         wait_for_neighbour_lists(&lab);
         let messages = send_messages(&lab);
-        let quiet = Reports::of(&lab);
+        let idle_reports = Reports::of(&lab);
         provoke_every_kind(&lab, &capture);
         let tshark = capture.end();
         assert!(tshark.fields("gossip.malformed", &["frame.number"]).is_empty());
-        quiet.assert_copies(&tshark, &messages);
-        quiet.assert_counted(&tshark);
-        quiet.assert_neighbours(&lab, &tshark);
+        idle_reports.assert_copies(&tshark, &messages);
+        idle_reports.assert_frame_counts(&tshark);
+        idle_reports.assert_neighbours(&lab, &tshark);
         assert_addresses(&lab, &tshark);
         tshark.read(&["-2", "-V", "-O", "gossip"]);
     });
@@ -175,8 +175,8 @@ fn numbers(values: &str) -> Vec<u32> {
 fn wait_for_neighbour_lists(lab: &Lab) {
     lab.until("show-network", |output| {
         let nodes = output["nodes"].as_array().unwrap();
-        let peers = |node: &Value, of: &str| -> BTreeSet<u64> {
-            let peers = node[of].as_array().unwrap().iter();
+        let peers = |node: &Value, field: &str| -> BTreeSet<u64> {
+            let peers = node[field].as_array().unwrap().iter();
             peers.map(|peer| peer["node"].as_u64().unwrap()).collect()
         };
         nodes.iter().all(|node| {
@@ -307,7 +307,7 @@ impl Reports {
 
     /// Checks frame counts against the nodes' counters, for the kinds that an idle network does not
     /// send.
-    fn assert_counted(&self, tshark: &Tshark) {
+    fn assert_frame_counts(&self, tshark: &Tshark) {
         let rumors = tshark.fields(&self.before("gossip.rumor"), &["frame.number"]);
         assert_eq!(rumors.len() as u64, total(&self.shown, "rumor_datagrams_sent"));
         let rows = tshark.fields(&self.before("gossip"), &["gossip.kind"]);
@@ -443,6 +443,6 @@ fn provoke_every_kind(lab: &Lab, capture: &Capture) {
         first.iter().for_each(|line| drop(lab.ok(line)));
         capture.wait_for_kinds(kinds, || repeated.iter().for_each(|line| drop(lab.ok(line))));
     }
-    let all: Vec<u32> = (0..KINDS).collect();
+    let all: Vec<u32> = (0..FRAME_KIND_COUNT).collect();
     capture.wait_for_kinds(&all, || ());
 }

@@ -105,8 +105,8 @@ impl Tshark {
         let ended = run.code == Some(0) || run.stderr.contains("cut short");
         assert!(ended, "tshark {arguments:?}: {:?} {}", run.code, run.stderr);
         assert!(!run.stderr.contains(".lua"), "{}", run.stderr);
-        if let Some(at) = stdout.find("Lua Error") {
-            panic!("{}", stdout[at..].lines().next().unwrap_or_default());
+        if let Some(offset) = stdout.find("Lua Error") {
+            panic!("{}", stdout[offset..].lines().next().unwrap_or_default());
         }
         stdout
     }

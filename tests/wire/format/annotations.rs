@@ -3,7 +3,7 @@
 
 use gossip_protocol::Topic;
 
-use super::examples_shown::has;
+use super::examples_shown::is_documented;
 use super::large_messages::{assert_sent, payload};
 use super::*;
 
@@ -26,7 +26,7 @@ fn cache() -> Topic {
 #[test]
 fn document_shows_examples() {
     let all = [ON_TOPIC, ON_TOPIC_RELAYED, WITH_LEAD, WITH_AGE, WITHOUT_LEAD, LARGE_ON_TOPIC];
-    assert!(all.into_iter().all(has));
+    assert!(all.into_iter().all(is_documented));
 }
 
 #[test]
@@ -43,7 +43,7 @@ fn relays_annotation_with_unknown_fields() {
 }
 
 #[test]
-fn lead_requires_extension_support() {
+fn clock_lead_requires_extension_support() {
     for (reply, expected) in [(CAPABILITIES, WITH_LEAD), (OLD_ANSWER, WITHOUT_LEAD)] {
         let mut fixture = Fixture::with_unknown_features();
         fixture.feed(8, RUMOR);
@@ -54,7 +54,7 @@ fn lead_requires_extension_support() {
 }
 
 #[test]
-fn repair_states_age() {
+fn repaired_copy_includes_message_age() {
     let mut fixture = Fixture::new().joined();
     fixture.feed(8, RUMOR);
     fixture.node.send(at(0), b"cherry", 3).unwrap();

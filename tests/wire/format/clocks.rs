@@ -1,27 +1,27 @@
 //! The exchange of clocks.
 
-use super::examples_shown::has;
+use super::examples_shown::is_documented;
 use super::large_messages::assert_sent;
 use super::*;
 
-const ASKED: &str = "17 0e 14 00 05 fd15cd853dfe9c9717 fd0000000000000020";
-const REPLIED: &str = "17 0e 14 01 05 fd15cd853dfe9c9717 fd0000000000000020";
-const PASSED_ON: &str = "17 0e 14 00 00 fd15cd853dfe9c9717 fd0000000000000020";
+const CLOCK_REQUEST: &str = "17 0e 14 00 05 fd15cd853dfe9c9717 fd0000000000000020";
+const CLOCK_REPLY: &str = "17 0e 14 01 05 fd15cd853dfe9c9717 fd0000000000000020";
+const CLOCK_FORWARDED: &str = "17 0e 14 00 00 fd15cd853dfe9c9717 fd0000000000000020";
 
 #[test]
-fn replies_and_passes_on_later_stamp_clock() {
-    assert!([ASKED, REPLIED].into_iter().all(has));
+fn replies_and_forwards_later_stamp_clock() {
+    assert!([CLOCK_REQUEST, CLOCK_REPLY].into_iter().all(is_documented));
     let mut fixture = Fixture::new().joined();
-    let sent = fixture.feed(8, ASKED);
-    assert_sent(&sent, 8, REPLIED);
-    assert_sent(&sent, 10, PASSED_ON);
+    let sent = fixture.feed(8, CLOCK_REQUEST);
+    assert_sent(&sent, 8, CLOCK_REPLY);
+    assert_sent(&sent, 10, CLOCK_FORWARDED);
 }
 
 #[test]
 fn clock_requires_peer_support() {
     for (reply, is_sent) in [(CAPABILITIES, true), ("17 00 01 07", false), (OLD_ANSWER, false)] {
         let mut fixture = Fixture::with_unknown_features();
-        assert_sent(&fixture.feed(8, ASKED), 10, CAPABILITY_PROBE);
+        assert_sent(&fixture.feed(8, CLOCK_REQUEST), 10, CAPABILITY_PROBE);
         let sent = [fixture.feed(10, reply), fixture.advance(1_500)].concat();
         let is_clock = |(to, frame): &Sent| *to == addr(10) && frame.starts_with(&[0x17, 0x0e]);
         assert_eq!(sent.iter().any(is_clock), is_sent);

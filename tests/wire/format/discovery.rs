@@ -52,7 +52,7 @@ fn advertises_address_in_greetings_and_shuffles() {
 }
 
 #[test]
-fn advertised_address_is_only_forwarded() {
+fn advertised_address_is_forwarded_but_not_used_for_replies() {
     let mut fixture = Fixture::new();
     fixture.feed(8, HEARTBEAT);
     fixture.feed(8, "0f 01 08 00 cb007108 fb581b 01");

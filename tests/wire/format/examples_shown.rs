@@ -3,7 +3,7 @@
 use super::*;
 
 /// Whether the document shows these bytes, ignoring spaces.
-pub(super) fn has(what: &str) -> bool {
+pub(super) fn is_documented(what: &str) -> bool {
     let digits = |text: &str| text.replace(' ', "");
     DOCUMENT.split('`').any(|part| digits(part) == digits(what))
 }
@@ -11,7 +11,7 @@ pub(super) fn has(what: &str) -> bool {
 #[test]
 fn document_shows_every_example() {
     for frame in ALL {
-        assert!(has(frame), "docs/wire-format.md does not show {frame}");
+        assert!(is_documented(frame), "docs/wire-format.md does not show {frame}");
     }
 }
 

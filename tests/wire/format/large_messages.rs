@@ -3,7 +3,7 @@
 //! A copy frame carries the message's manifest (its length and hash) instead of its payload, and
 //! the receiver fetches the chunks. In the frames below, `HASH` stands for the payload's hash.
 
-use super::examples_shown::has;
+use super::examples_shown::is_documented;
 use super::*;
 
 const COPY: &str = "17 03 35 08 01 01 fd15cd853dfe9c9717 03 00 01 01 08 00 fb0608 HASH";
@@ -54,7 +54,7 @@ pub(super) fn assert_sent(sent: &[Sent], to: u32, frame: &str) {
 
 #[test]
 fn document_shows_manifests() {
-    assert!([COPY, RELAYED_COPY, ANNOUNCE, &with_hash("HASH")].into_iter().all(has));
+    assert!([COPY, RELAYED_COPY, ANNOUNCE, &with_hash("HASH")].into_iter().all(is_documented));
 }
 
 #[test]

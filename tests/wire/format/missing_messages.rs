@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn missing_messages_get_lacks() {
+fn replies_to_want_for_missing_messages_with_lacks() {
     let mut fixture = Fixture::new();
     fixture.feed(8, RUMOR);
     // Node 10 requests 8.1 to 8.5, of which node 9 holds only the first.
@@ -12,7 +12,7 @@ fn missing_messages_get_lacks() {
 }
 
 #[test]
-fn lacks_redirects_request() {
+fn lacks_frame_redirects_request_to_another_peer() {
     let mut fixture = Fixture::new().joined();
     let have = "01 01 08 01 02 03";
     assert_eq!(fixture.feed(8, have), [(addr(8), hex(TIMESTAMP)), (addr(8), hex(WANT))]);
@@ -22,7 +22,7 @@ fn lacks_redirects_request() {
 }
 
 #[test]
-fn dated_gap_is_skipped_from_now() {
+fn subscription_from_now_skips_gap_dated_before_it() {
     use gossip_protocol::StartAt;
 
     let mut fixture = Fixture::new().joined();

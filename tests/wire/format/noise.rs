@@ -11,7 +11,7 @@ use super::examples_shown;
 
 /// A string that the document must show.
 pub(super) fn documented(text: &str) -> &str {
-    assert!(examples_shown::has(text), "docs/wire-format.md does not show {text}");
+    assert!(examples_shown::is_documented(text), "docs/wire-format.md does not show {text}");
     text
 }
 

@@ -4,14 +4,14 @@ use super::large_messages::assert_sent;
 use super::*;
 
 #[test]
-fn refusal_replaces_got() {
+fn refused_message_gets_receipt_instead_of_got() {
     let mut fixture = Fixture::with(|config| config.limits_mut().text_bytes_max = 1).joined();
     fixture.feed(8, RUMOR);
     assert_eq!(fixture.feed(8, HAVE), [(addr(8), hex(RECEIPT_REFUSED))]);
 }
 
 #[test]
-fn only_running_node_keeps() {
+fn only_running_node_confirms_keeping_a_message() {
     let mut fixture = Fixture::new().joined();
     fixture.feed(8, RUMOR);
     assert_eq!(fixture.feed(8, RECEIPT_STOPPING), [(addr(8), hex(RECEIPT_KEPT))]);

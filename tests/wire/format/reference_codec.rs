@@ -8,7 +8,7 @@ use super::noise::Transport;
 
 /// The document's key: the bytes 00 to 1f.
 pub(crate) fn key() -> Key {
-    Key(std::array::from_fn(|at| u8::try_from(at).unwrap()))
+    Key(std::array::from_fn(|offset| u8::try_from(offset).unwrap()))
 }
 
 /// The document's launch value.

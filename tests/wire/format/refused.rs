@@ -3,11 +3,11 @@
 use super::*;
 
 /// Delivers bytes that must be refused, and returns the name of the counter that increased.
-fn counter_for(fixture: &mut Fixture, bytes: &[u8]) -> &'static str {
+fn drop_counter_for(fixture: &mut Fixture, bytes: &[u8]) -> &'static str {
     let (before, counters) = (fixture.state(), fixture.node.status().counters);
     let deadline = fixture.node.deadline();
     let sent = fixture.feed_bytes(8, bytes);
-    assert_eq!(sent, [], "an answer to a refused datagram");
+    assert_eq!(sent, [], "a refused datagram must get no reply");
     assert_eq!(fixture.out.events, []);
     assert_eq!(fixture.state(), before);
     assert_eq!(fixture.node.deadline(), deadline);
@@ -25,10 +25,10 @@ fn counter_for(fixture: &mut Fixture, bytes: &[u8]) -> &'static str {
 
 #[track_caller]
 fn assert_refused(bytes: &[u8], counter: &str) {
-    assert_eq!(counter_for(&mut Fixture::new().joined(), bytes), counter);
+    assert_eq!(drop_counter_for(&mut Fixture::new().joined(), bytes), counter);
 }
 
-/// The datagram that node 8 sends next to a bench whose neighbours have joined.
+/// The datagram that node 8 sends next to a fixture whose neighbours have joined.
 fn next_datagram(frames: &[&str]) -> Vec<u8> {
     Fixture::new().joined().datagram(8, frames)
 }
@@ -75,11 +75,11 @@ fn rejects_bit_flips_when_encrypted() {
         let mut flipped = good.clone();
         flipped[index] ^= 1 << bit;
         // Changes in the 12-byte header may be dropped for other reasons.
-        assert!(counter_for(&mut fixture, &flipped) == "dropped_tag" || index < 12);
+        assert!(drop_counter_for(&mut fixture, &flipped) == "dropped_tag" || index < 12);
     }
     let tagged =
         reference_codec::tagged(&Session::launched(8, 9).key, good[..good.len() - 16].to_vec());
-    assert_eq!(counter_for(&mut fixture, &tagged), "dropped_tag");
+    assert_eq!(drop_counter_for(&mut fixture, &tagged), "dropped_tag");
     assert_eq!(fixture.feed_bytes(8, &good)[0], (addr(10), hex(RELAYED)));
 }
 
@@ -134,7 +134,7 @@ fn rejects_malformed_headers() {
         ("a truncated opening", "67c5 02 02 08 01 77777777777777777777777777777777 77"),
     ] {
         for key in [key().0, session.key] {
-            let counter = counter_for(
+            let counter = drop_counter_for(
                 &mut Fixture::new().joined(),
                 &reference_codec::tagged(&key, hex(header)),
             );
@@ -179,7 +179,7 @@ fn rejects_malformed_frames() {
         ("a bad range in an offer", "06 00 00 00 00 00 00 00 00 01 08 01 00 00"),
         ("node 0 as a neighbour", "08 01 00 01 00 00 7f000001 fb601b"),
         ("node 0 as a target", "0d 00 00 7f000001 fb601b"),
-        ("node 0 as an asker", "0b 01 00 00 7f000001 fb601b"),
+        ("node 0 as a requester", "0b 01 00 00 7f000001 fb601b"),
         ("node 0 in a shuffle", "0f 01 00 00 7f000001 fb601b 00"),
         ("a vouch for node 0", "0e 00"),
         ("a message number 0", "00 08 01 00 00 03 00 01 01 08 01 78"),
@@ -205,7 +205,7 @@ fn rejects_malformed_frames() {
             for frames in [&[frames][..], &[RUMOR, frames]] {
                 let bytes = fixture.datagram(8, frames);
                 assert_eq!(
-                    counter_for(&mut fixture, &bytes),
+                    drop_counter_for(&mut fixture, &bytes),
                     "dropped_malformed",
                     "{why}, {mode:?}"
                 );

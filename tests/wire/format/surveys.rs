@@ -5,17 +5,17 @@ use std::time::Duration;
 
 use gossip_protocol::{Answer, Holding, MessageId, PeerState, Query, QueryResult, SlowPeers, What};
 
-use super::examples_shown::{datagram, has};
+use super::examples_shown::{datagram, is_documented};
 use super::*;
 
 /// Where the answer starts in the document's response.
-const ANSWER_FROM: usize = 22;
+const ANSWER_OFFSET: usize = 22;
 /// The query for message 8.1, which asks node 9 for the payload. `HELD` is node 9's result.
 const MESSAGE: &str = "02 08 01 01 01 09";
 const HELD: &str = "02 00 08 01 01 06 62616e616e61 fd15cd853dfe9c9717 fd15cd853dfe9c9717 01 03 01 00 \
                     01 01 02 01 08 01 09 01 01 00 1a 01 01 0a 00 01 01";
 /// The query for the full ids that the short id 8.1 may stand for.
-const NUMBERED: &str = "03 08 01";
+const FULL_IDS: &str = "03 08 01";
 /// The query for the payload length of message 8.1.
 const PAYLOAD_BYTES: &str = "05 08 01 01";
 
@@ -48,7 +48,7 @@ fn feed(fixture: &mut Fixture, from: u32, frame: &[u8]) -> Vec<Sent> {
 /// The document's answer of node 9 without its result.
 fn member_info() -> Vec<u8> {
     let response = datagram("response");
-    response[ANSWER_FROM..response.len() - 1].to_vec()
+    response[ANSWER_OFFSET..response.len() - 1].to_vec()
 }
 
 /// Node 9 in the state that the document's example response describes.
@@ -120,7 +120,7 @@ fn an_unknown_query_is_unsupported() {
 #[test]
 fn answer_matches_document() {
     let (envelope, response) = (hex("02 08 09 07 05"), datagram("response"));
-    let shown = &response[ANSWER_FROM..];
+    let shown = &response[ANSWER_OFFSET..];
     assert_eq!(page(&envelope, shown, 0..shown.len()), response);
     // Only the version differs between releases.
     let mut fixture = responder();
@@ -146,12 +146,12 @@ fn decodes_answer_with_unknown_fields() {
 
 #[test]
 fn message_results_keep_their_encoding() {
-    assert!(has(MESSAGE) && has(NUMBERED) && has(PAYLOAD_BYTES));
+    assert!(is_documented(MESSAGE) && is_documented(FULL_IDS) && is_documented(PAYLOAD_BYTES));
     for (query, result) in [
         (MESSAGE, HELD),
         ("02 08 01 01 00", &HELD.replace("06 62616e616e61", "00")),
         ("02 08 01 02 00", "02 02"),
-        (NUMBERED, "03 01 08 01 01"),
+        (FULL_IDS, "03 01 08 01 01"),
         (PAYLOAD_BYTES, "05 01 06"),
         ("05 08 01 02", "05 00"),
     ] {
@@ -205,7 +205,7 @@ fn transport_status_keeps_field_order() {
 }
 
 #[test]
-fn peer_names() {
+fn decodes_peer_names() {
     let answer = [member_info(), hex("09 01 07 02 68 35")].concat();
     let result = decoded(Query::PeerNames, "09", &answer).result;
     assert_eq!(result, QueryResult::PeerNames(vec![(NodeId(7), "h5".into())]));

@@ -33,13 +33,13 @@ fn frames() -> impl Strategy<Value = Vec<&'static str>> {
 
 /// Applies one mutation: flips a bit, sets a byte, truncates, or inserts or removes bytes.
 fn mutate(mut bytes: Vec<u8>, (index, kind, value): (prop::sample::Index, u8, u8)) -> Vec<u8> {
-    let at = index.index(bytes.len());
+    let offset = index.index(bytes.len());
     match kind % 5 {
-        0 => bytes[at] ^= 1 << (value % 8),
-        1 => bytes[at] = value,
-        2 => bytes.truncate(at),
-        3 => bytes.insert(at, value),
-        _ => drop(bytes.drain(at..bytes.len().min(at + usize::from(value % 8)))),
+        0 => bytes[offset] ^= 1 << (value % 8),
+        1 => bytes[offset] = value,
+        2 => bytes.truncate(offset),
+        3 => bytes.insert(offset, value),
+        _ => drop(bytes.drain(offset..bytes.len().min(offset + usize::from(value % 8)))),
     }
     bytes
 }

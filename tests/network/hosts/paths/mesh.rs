@@ -68,12 +68,12 @@ impl<'a> Mesh<'a> {
         }
     }
 
-    /// Polls a node until `holds`.
+    /// Polls a node until `condition`.
     #[track_caller]
-    pub(super) fn until(&self, node: usize, what: &str, holds: impl Fn(&Status) -> bool) {
+    pub(super) fn until(&self, node: usize, what: &str, condition: impl Fn(&Status) -> bool) {
         wait_until(&format!("{what} at node {node}"), DEADLINE, || {
             let status = self.status(node);
-            if holds(&status) { Ok(()) } else { Err(format!("{status:?}")) }
+            if condition(&status) { Ok(()) } else { Err(format!("{status:?}")) }
         });
     }
 

@@ -5,8 +5,8 @@ use super::*;
 /// A node as Graphviz placed it: its centre and its diameter, in inches.
 struct PlacedNode {
     number: u32,
-    at: (f64, f64),
-    inches: f64,
+    position: (f64, f64),
+    diameter_inches: f64,
 }
 
 /// Lays out DOT text with `dot` and no further options. Returns the nodes and the links.
@@ -18,8 +18,8 @@ fn graphviz_layout(dot: &str) -> (Vec<PlacedNode>, Vec<(u32, u32)>) {
         match words[..] {
             ["node", name, x, y, width, ..] => nodes.push(PlacedNode {
                 number: name.parse().unwrap(),
-                at: (x.parse().unwrap(), y.parse().unwrap()),
-                inches: width.parse().unwrap(),
+                position: (x.parse().unwrap(), y.parse().unwrap()),
+                diameter_inches: width.parse().unwrap(),
             }),
             ["edge", a, b, ..] => links.push((a.parse().unwrap(), b.parse().unwrap())),
             _ => {}
@@ -66,7 +66,7 @@ fn assert_drawn_without_overlap(kind: Kind, nodes: u32) {
     for (index, a) in drawn.iter().enumerate() {
         for b in &drawn[index + 1..] {
             assert!(
-                distance(a.at, b.at) > (a.inches + b.inches) / 2.0,
+                distance(a.position, b.position) > (a.diameter_inches + b.diameter_inches) / 2.0,
                 "{kind}, {nodes} nodes: {} and {} overlap",
                 a.number,
                 b.number
@@ -104,18 +104,21 @@ fn ring_is_drawn_as_a_circle() {
         let (drawn, drawn_links) = graphviz_layout(&dot(&ring, Kind::Circular, "default"));
         assert_eq!(drawn_links, links(&ring));
         let count = f64::from(nodes);
-        let sum = drawn.iter().fold((0.0, 0.0), |s, n| (s.0 + n.at.0, s.1 + n.at.1));
+        let sum = drawn.iter().fold((0.0, 0.0), |s, n| (s.0 + n.position.0, s.1 + n.position.1));
         let centre = (sum.0 / count, sum.1 / count);
-        let radius = distance(drawn[0].at, centre);
-        let step = distance(drawn[0].at, drawn[1].at);
+        let radius = distance(drawn[0].position, centre);
+        let step = distance(drawn[0].position, drawn[1].position);
         // Graphviz prints five significant digits, so distances far from the origin are imprecise.
         for (node, next) in drawn.iter().zip(drawn.iter().cycle().skip(1)) {
-            assert!((distance(node.at, centre) / radius - 1.0).abs() < 0.01, "{nodes} nodes");
-            assert!((distance(node.at, next.at) / step - 1.0).abs() < 0.05, "{nodes} nodes");
+            assert!((distance(node.position, centre) / radius - 1.0).abs() < 0.01, "{nodes} nodes");
+            assert!(
+                (distance(node.position, next.position) / step - 1.0).abs() < 0.05,
+                "{nodes} nodes"
+            );
         }
-        assert!(step > drawn[0].inches, "{nodes} nodes: neighbours overlap");
-        assert!(drawn[0].at.1 - centre.1 > 0.99 * radius, "node 1 is at the top");
-        assert!(drawn[1].at.0 > drawn[0].at.0, "the numbers go clockwise");
+        assert!(step > drawn[0].diameter_inches, "{nodes} nodes: neighbours overlap");
+        assert!(drawn[0].position.1 - centre.1 > 0.99 * radius, "node 1 is at the top");
+        assert!(drawn[1].position.0 > drawn[0].position.0, "the numbers go clockwise");
     }
 }
 
