@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn whatever_parses_survives_a_round_trip() {
+    fn parsed_seeds_round_trip() {
         let parts = ["a", "1", "0", ".", ":", "::", "[", "]", "%", "-", "7000", "1.2.3.4", "é"];
         let mut parsed = 0;
         for seed in 0..20_000_u32 {

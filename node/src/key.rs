@@ -29,7 +29,7 @@ pub(crate) fn reread_keys(path: &Path) -> io::Result<Keys> {
         if is_special(path) {
             return Err(io::Error::new(ErrorKind::InvalidInput, "it is not a regular file"));
         }
-        // It may have been replaced since that check.
+        // Open without blocking, because a pipe may have replaced the file since that check.
         File::options().read(true).custom_flags(nix::libc::O_NONBLOCK).open(path)
     };
     read_opened(path, open())

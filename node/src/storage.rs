@@ -160,7 +160,7 @@ impl DataDir {
     /// # Errors
     ///
     /// After an error the batch is stored either completely or not at all, and the call can be
-    /// repeated. A batch that would leave a gap in the indexes is refused as invalid input.
+    /// repeated. A batch that would skip an index is refused as invalid input.
     pub(crate) fn commit(&mut self, batch: &Batch) -> Result<(), StorageError> {
         self.try_commit(batch).map_err(|fault| fault.at(self.directory.path()))
     }

@@ -87,7 +87,7 @@ pub(crate) struct Broadcast {
     /// The sequence number of the last message that this incarnation accepted.
     pub(crate) sequence: u64,
     pub(crate) stamps: StampClock,
-    /// Of the messages before this index, a peer has stored or refused all that originated here.
+    /// Before this index, some peer has stored or refused each of this node's own messages.
     own_settled_before: u64,
     pub(crate) history: History,
     pub(crate) delivery: Option<Box<Delivery>>,

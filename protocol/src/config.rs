@@ -676,7 +676,7 @@ mod tests {
     }
 
     #[test]
-    fn the_defaults_make_sense() {
+    fn defaults_are_valid() {
         assert_eq!(validated(|_| ()), Ok(()));
     }
 

@@ -227,7 +227,7 @@ impl Node {
     pub fn in_flight_since(&self, peer: NodeId) -> Option<Monotonic> {
         let link = self.broadcast.links.to(peer)?.link.id;
         let all = &self.broadcast.store.messages;
-        let held = (all.first..all.end).filter_map(|at| all.get(Slot(at)));
+        let held = (all.first..all.end).filter_map(|index| all.get(Slot(index)));
         held.filter(|message| message.acknowledges(link)).map(|message| message.copied).min()
     }
 
@@ -377,7 +377,7 @@ impl Node {
         for record in self.broadcast.links.iter() {
             let (mut messages, mut bytes) = (0, 0);
             let all = &self.broadcast.store.messages;
-            for message in (all.first..all.end).filter_map(|at| all.get(Slot(at))) {
+            for message in (all.first..all.end).filter_map(|index| all.get(Slot(index))) {
                 let copies = message.copies.get(record.link.id);
                 if copies.is_some_and(LinkCopies::is_in_flight) {
                     messages += 1;

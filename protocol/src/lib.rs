@@ -47,13 +47,13 @@
 //! while delivered.is_none() {
 //!     // A simulated network: pass each node's output to the other.
 //!     now.monotonic.0 += 1_000_000;
-//!     for at in 0..2 {
-//!         if nodes[at].deadline().is_some_and(|due| due <= now.monotonic) {
-//!             nodes[at].tick(now);
+//!     for index in 0..2 {
+//!         if nodes[index].deadline().is_some_and(|due| due <= now.monotonic) {
+//!             nodes[index].tick(now);
 //!         }
-//!         nodes[at].flush(&mut out);
+//!         nodes[index].flush(&mut out);
 //!         for (_, bytes) in out.datagrams() {
-//!             nodes[1 - at].receive(now, addr(at as u16 + 1), bytes);
+//!             nodes[1 - index].receive(now, addr(index as u16 + 1), bytes);
 //!         }
 //!         let payload = |event: &Event| match event {
 //!             Event::Delivered { payload, .. } => Some(payload.clone()),

@@ -72,7 +72,7 @@ impl Membership {
     /// Creates the state with the configured neighbours and sample.
     pub(crate) fn new(config: &Config, fx: &mut Effects) -> Self {
         let timing = &config.timing;
-        // Randomised, so that nodes that start together do not shuffle together.
+        // The delay is random, so that nodes that start together do not shuffle together.
         let shuffle_in =
             timers::between(&mut fx.rng, std::time::Duration::ZERO, timing.shuffle_interval);
         let mut membership = Self {

@@ -148,7 +148,7 @@ impl Node {
         bytes: &[u8],
         early_send: Option<EarlySend<'_>>,
     ) {
-        // Taken out, because the frames borrow it.
+        // Move the buffer out of `self`, because the frames borrow it.
         let mut plaintext = std::mem::take(&mut self.fx.plaintext);
         self.dispatch(now, from, bytes, &mut plaintext, early_send);
         self.fx.plaintext = plaintext;

@@ -195,7 +195,7 @@ impl Subscription {
                 && end - from <= store.known().ranges().max(STEPS_MAX) as u64
         };
         if let Some((from, _)) = self.seen.replace((end, gap_count)).filter(is_incremental) {
-            let arrived = (from..end).filter_map(|at| Some(store.at(Slot(at))?.id.origin));
+            let arrived = (from..end).filter_map(|index| Some(store.at(Slot(index))?.id.origin));
             let mut last = None;
             self.pending.extend(arrived.filter(|origin| last.replace(*origin) != Some(*origin)));
         } else {

@@ -245,7 +245,7 @@ mod tests {
     use crate::runtime::clock;
 
     #[test]
-    fn a_survey_may_exceed_a_frame_and_only_an_oversized_answer_is_left_out() {
+    fn large_survey_omits_only_oversized_answers() {
         let now = clock::now();
         let mut node = Node::new(&Config::new(NodeId(1), start(1), Key([1; 32]), 1), now);
         node.survey(now, Query::Members, Duration::from_secs(1)).unwrap();

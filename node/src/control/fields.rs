@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn other_values_round_trip() {
+    fn non_struct_values_round_trip() {
         assert_eq!(Fields::of(&vec![1u32, 2]).decode(), Some(vec![1u32, 2]));
     }
 

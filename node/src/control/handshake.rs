@@ -47,8 +47,8 @@ pub fn is_proven(port: u16) -> bool {
     PROVEN[usize::from(port / 64)].load(Ordering::Acquire) & (1 << (port % 64)) != 0
 }
 
-/// Notes that the node on this port has the handshake, so that this process never sends a token
-/// there.
+/// Notes that the node on this port supports the handshake, so that this process never sends a
+/// token there.
 pub fn set_proven(port: u16) {
     PROVEN[usize::from(port / 64)].fetch_or(1 << (port % 64), Ordering::AcqRel);
 }
@@ -132,7 +132,7 @@ impl Opening {
             return Ok(if is_valid { Self::Token(version) } else { Self::WrongToken });
         }
         let (client, node) = (stream.peer_addr()?, stream.local_addr()?);
-        let client_nonce = std::array::from_fn(|at| given[at]);
+        let client_nonce = std::array::from_fn(|index| given[index]);
         let mut all = tokens.iter().map(|&token| Transcript { token, client, node, client_nonce });
         Ok(all.find(|it| is_given(&it.opening())).map_or(Self::WrongTag, Self::Tag))
     }

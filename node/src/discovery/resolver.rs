@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn only_addresses_that_the_socket_can_use_are_kept() {
+    fn drops_addresses_unusable_by_socket() {
         let found = addrs(&["[::1]:1", "127.0.0.1:1", "[::ffff:127.0.0.1]:1", "0.0.0.0:1"]);
         let on = |local: &str| usable(found.clone(), local.parse().unwrap()).unwrap();
         assert_eq!(on("[::]:2"), addrs(&["127.0.0.1:1", "[::1]:1"]));
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_hangs_delays_no_other_and_a_failure_keeps_the_addresses() {
+    fn lookups_are_independent_and_failures_keep_addresses() {
         let (_release, hang) = bounded::<()>(0);
         let (answer, answers) = bounded::<io::Result<Vec<SocketAddr>>>(0);
         let lookup = move |name: &str, _| match name {

@@ -167,15 +167,15 @@ impl Admission {
     pub(super) fn open(&mut self, now: Now, node: &mut Node) {
         // Short messages may overtake large ones. Otherwise a request that has to wait blocks
         // (`is_blocked`) all later ones, except those that have timed out.
-        let (mut at, mut is_blocked) = (0, false);
-        while let Some(request) = self.waiting.get_mut(at) {
+        let (mut index, mut is_blocked) = (0, false);
+        while let Some(request) = self.waiting.get_mut(index) {
             let is_over = request.until <= now.monotonic;
             let refused = if self.is_leaving || node.is_leaving() {
                 Some(Refused::Leaving)
             } else if self.storage_error.is_some() {
                 None
             } else if is_blocked && !is_over {
-                at += 1;
+                index += 1;
                 continue;
             } else {
                 let window =
@@ -187,7 +187,7 @@ impl Admission {
                         node.count_held_up();
                     }
                     is_blocked = window > 0 || node.send_window_for(now, 1) == 0;
-                    at += 1;
+                    index += 1;
                     continue;
                 }
                 let is_first = request.ids.is_empty();
@@ -205,7 +205,7 @@ impl Admission {
                 }
                 refused
             };
-            if let Some(Waiting { reply, ids, .. }) = self.waiting.remove(at) {
+            if let Some(Waiting { reply, ids, .. }) = self.waiting.remove(index) {
                 let admitted = match &self.storage_error {
                     Some(reason) => Err(StorageFailure::new(reason.clone(), ids)),
                     None => Ok((ids, refused)),
@@ -347,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_beyond_the_send_window_wait_and_are_counted_once() {
+    fn excess_messages_wait_and_are_counted_once() {
         let (mut node, mut admission) = (node(), Admission::default());
         let first = submit(&mut admission, &node, 10, at(1));
         let second = submit(&mut admission, &node, 1, at(1));
@@ -372,18 +372,18 @@ mod tests {
     }
 
     #[test]
-    fn held_node_accepts_only_short_legacy_texts() {
+    fn back_pressure_admits_only_short_texts_of_old_clients() {
         let (mut node, mut admission) = (node(), Admission::default());
         for _ in 0..20 {
             node.send_anyway(at(1), b"apple", 1).unwrap();
         }
-        let holdable = put(&mut admission, &node, &["banana"], WaitPolicy::RefuseIfHeld, at(1));
+        let refusable = put(&mut admission, &node, &["banana"], WaitPolicy::RefuseIfHeld, at(1));
         let text = "x".repeat(SHORT_BYTES_MAX + 1);
         let large = put(&mut admission, &node, &[&text], WaitPolicy::OldClient, at(1));
         let short = submit(&mut admission, &node, 2, at(1));
         open(&mut admission, &mut node, at(2_001));
         let full = Ok((Vec::new(), Some(Refused::Full)));
-        assert_eq!(holdable.try_recv().unwrap(), full);
+        assert_eq!(refusable.try_recv().unwrap(), full);
         assert_eq!((accepted(&large), accepted(&short)), (Some(0), Some(1)));
     }
 

@@ -200,9 +200,9 @@ impl Runtime {
         while !self.surveys.is_empty()
             && let Some((id, survey)) = self.node.next_survey()
         {
-            if let Some(at) = self.surveys.iter().position(|(waiting, _)| *waiting == id) {
+            if let Some(index) = self.surveys.iter().position(|(waiting, _)| *waiting == id) {
                 // The client may have hung up.
-                let _ = self.surveys.swap_remove(at).1.try_send(Some(survey));
+                let _ = self.surveys.swap_remove(index).1.try_send(Some(survey));
             }
         }
     }
@@ -361,7 +361,7 @@ mod tests {
     }
 
     #[test]
-    fn any_member_surveys_the_cluster_and_still_serves_older_clients() {
+    fn member_serves_surveys_and_old_clients() {
         let seed = run(&config(1), None);
         let others = [2, 3].map(|number| run(&config(number), Some(seed.0)));
         let mut client = connect(&others[1]);
@@ -402,7 +402,7 @@ mod tests {
     }
 
     #[test]
-    fn more_slow_surveys_than_a_node_runs_at_once_all_finish() {
+    fn surveys_beyond_concurrency_limit_finish() {
         let silent = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
         let mut config = config(1);
         config.neighbours.push(PeerAddr { node: NodeId(2), addr: silent.local_addr().unwrap() });
@@ -420,7 +420,7 @@ mod tests {
     }
 
     #[test]
-    fn options_survive_a_new_number() {
+    fn options_survive_number_redraw() {
         let cluster = ClusterConfig { redraw_number: true, ..ClusterConfig::default() };
         let mut runtime = bind(&config(1), &cluster).unwrap();
         runtime.set_slow_peers(SlowPeers::Skip);
@@ -432,7 +432,7 @@ mod tests {
     }
 
     #[test]
-    fn key_error_survives_a_new_number() {
+    fn key_error_survives_number_redraw() {
         let cluster = ClusterConfig { redraw_number: true, ..ClusterConfig::default() };
         let mut runtime = bind(&config(1), &cluster).unwrap();
         runtime.set_keys(KEY.into());

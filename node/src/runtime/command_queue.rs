@@ -234,7 +234,7 @@ pub struct Stopper(pub(super) Arc<CommandQueue>);
 impl Stopper {
     /// Asks the node to leave the network gracefully and stop. Does not wait for it to finish.
     pub fn stop(&self) {
-        // It may have stopped already.
+        // The node may have stopped already.
         let _ = self.0.submit(Runtime::begin_shutdown);
     }
 }

@@ -15,7 +15,7 @@ use gossip_protocol::{
 use super::admission::{Texts, WaitPolicy};
 use super::command_queue::{ANSWER_TIMEOUT, CommandQueue};
 use super::readers::Reader;
-use super::subscribers::{Queued, Subscriber, Told};
+use super::subscribers::{Queued, Subscriber, Told as Notification};
 use super::{Error, Runtime, State, bind_error, replicas};
 use crate::control::cluster::{ClusterService, PENDING_INTERVAL};
 use crate::control::fields::Fields;
@@ -363,7 +363,7 @@ impl ClusterService for ControlPort {
 
 /// Converts a notification to its control protocol form.
 fn to_excerpt(
-    Queued { notification: Told { at, event, lost }, full_bytes, gap }: Queued,
+    Queued { notification: Notification { at, event, lost }, full_bytes, gap }: Queued,
 ) -> Excerpt {
     let response = match event {
         Some(event) => Response::Event { at: at.0, event, lost },

@@ -164,7 +164,8 @@ impl Journal {
         node.report_storage(self.error.clone().map_or(Ok(()), Err));
     }
 
-    /// Takes over the replies of `admission`, and starts the next transaction if it is due.
+    /// Queues the replies of `admission` until their messages are saved, and starts the next
+    /// transaction if it is due.
     pub(super) fn serve(&mut self, now: Monotonic, node: &mut Node, admission: &mut Admission) {
         let has_ids = |(_, admitted): &mut (_, Admitted)| {
             admitted.as_ref().is_ok_and(|(ids, _)| !ids.is_empty())

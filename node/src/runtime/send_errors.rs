@@ -19,7 +19,7 @@ const PAIRS_MAX: usize = 16;
 pub(super) struct SendErrors {
     /// The pairs logged recently, and when.
     recent: Vec<(SocketAddr, Errno, Monotonic)>,
-    /// The failures since the last line.
+    /// The failures since the last log entry.
     suppressed: u64,
 }
 

@@ -34,7 +34,7 @@ const SEND_BUFFER_BYTES: usize = 4 << 20;
 pub(super) struct Socket {
     udp: UdpSocket,
     local: SocketAddr,
-    /// Only on a wildcard address.
+    /// Present only if the socket is bound to a wildcard address.
     wildcard: Option<Box<Wildcard>>,
     errors: SendErrors,
 }
@@ -51,7 +51,7 @@ struct Wildcard {
 pub(super) struct Arrival {
     pub(super) bytes: usize,
     pub(super) from: Option<SocketAddr>,
-    /// Where it arrived, on a wildcard socket.
+    /// The local address at which it arrived, if the socket is bound to a wildcard address.
     pub(super) at: Option<Source>,
 }
 

@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn a_datagram_outside_a_session_chooses_only_the_immediate_reply() {
+    fn unproven_source_applies_only_to_immediate_reply() {
         let mut sources = Sources::new(FRESH);
         sources.on_datagram(START, peer(1), local(1), false);
         assert_eq!([1, 2].map(|port| sources.get(START, peer(port))), [Some(local(1)), None]);
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn a_session_is_not_diverted_while_it_is_fresh_and_expires_in_the_end() {
+    fn proven_source_is_preferred_while_fresh_then_expires() {
         let mut sources = Sources::new(FRESH);
         sources.on_datagram(START, peer(1), local(1), true);
         sources.on_datagram(START, peer(1), local(2), false);

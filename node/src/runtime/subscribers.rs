@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_subscriber_loses_events_and_is_told_how_many() {
+    fn slow_subscriber_gets_count_of_dropped_events() {
         let mut subscribers = Subscribers::default();
         let (subscriber, events) = Subscriber::new();
         subscribers.add(subscriber);
@@ -287,14 +287,14 @@ mod tests {
     }
 
     #[test]
-    fn what_was_lost_last_is_told_once_it_is_quiet() {
+    fn drop_count_is_reported_without_further_events() {
         let mut subscribers = Subscribers::default();
         let (subscriber, events) = Subscriber::new();
         subscribers.add(subscriber);
         subscribers.notify(Wall(1), &mut (0..EVENTS_MAX + 5).map(|_| dead()).collect());
         subscribers.notify(Wall(2), &mut Vec::new());
         while events.take().is_some_and(|notification| notification.event.is_some()) {}
-        assert!(events.take().is_none(), "the channel was too full to tell it");
+        assert!(events.take().is_none(), "the queue had no room for the count");
         subscribers.notify(Wall(3), &mut Vec::new());
         let notification = events.take().unwrap();
         assert_eq!((notification.event, notification.lost), (None, 5));
@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_lost_when_the_node_ends_is_told_behind_all_that_waits() {
+    fn final_drop_count_follows_queued_events() {
         let mut subscribers = Subscribers::default();
         let (subscriber, events) = Subscriber::new();
         subscribers.add(subscriber);
@@ -318,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn long_texts_are_limited_by_their_bytes() {
+    fn queue_limits_payload_bytes() {
         let mut subscribers = Subscribers::default();
         let (subscriber, events) = Subscriber::new();
         subscribers.add(subscriber);
@@ -351,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pause_ends_with_the_node_which_waits_until_all_is_written() {
+    fn shutdown_wakes_subscriber_and_waits_for_it() {
         let mut subscribers = Subscribers::default();
         let (subscriber, events) = Subscriber::new();
         subscribers.add(subscriber);
@@ -374,7 +374,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_hangs_does_not_keep_a_node_from_ending() {
+    fn hung_subscriber_does_not_block_shutdown() {
         let mut subscribers = Subscribers::default();
         let (subscriber, events) = Subscriber::new();
         subscribers.add(subscriber);

@@ -79,7 +79,7 @@ fn creates_a_private_directory_with_its_parents() {
 }
 
 #[test]
-fn lost_and_found_counts_as_empty() {
+fn directory_with_only_lost_and_found_counts_as_empty() {
     let dir = TempDir::new();
     fs::create_dir(dir.0.join("lost+found")).unwrap();
     assert_eq!(dir.open().unwrap().1, Contents::default());
@@ -131,7 +131,7 @@ fn stores_the_largest_message() {
 }
 
 #[test]
-fn refuses_a_gap_and_stores_nothing_of_the_batch() {
+fn rejects_whole_batch_if_it_skips_an_index() {
     let dir = TempDir::new();
     let (mut data, _) = dir.open().unwrap();
     let batch =
@@ -180,7 +180,7 @@ fn refuses_foreign_files() {
 }
 
 #[test]
-fn a_missing_or_empty_file_is_corrupt() {
+fn missing_or_empty_file_is_reported_as_corruption() {
     let mut unmarked = Sample::new().closed;
     unmarked.retain(|name, _| name != MARKER);
     for damaged in [files(&[(MARKER, b"")]), files(&[(MARKER, b""), (DATABASE, b"")]), unmarked] {
@@ -213,7 +213,7 @@ fn is_refused(
 }
 
 #[test]
-fn any_damage_to_the_header_is_corrupt() {
+fn header_damage_is_reported_as_corruption() {
     let Sample { contents, crashed, closed } = Sample::new();
     for files in [crashed, closed] {
         // Bit 0 of byte 9 selects the previous commit.
@@ -254,13 +254,13 @@ fn damage_randomly(files: &Files, contents: &Contents) {
 }
 
 #[test]
-fn damage_after_a_clean_close_is_harmless_or_corrupt() {
+fn damage_after_a_clean_close_is_harmless_or_detected() {
     let sample = Sample::new();
     damage_randomly(&sample.closed, &sample.contents);
 }
 
 #[test]
-fn damage_after_a_crash_is_harmless_or_corrupt() {
+fn damage_after_a_crash_is_harmless_or_detected() {
     let sample = Sample::new();
     damage_randomly(&sample.crashed, &sample.contents);
 }
@@ -299,7 +299,7 @@ fn recovery_and_closing_survive_a_kill_at_any_step() {
 }
 
 #[test]
-fn a_commit_that_fails_at_any_step_is_atomic_and_can_be_retried() {
+fn failed_commit_is_atomic_and_retryable() {
     let Sample { contents: before, closed, .. } = Sample::new();
     let mut batch = appending(&mut rng(2), &before, 400);
     batch.prune = Some((before.end() - 10, vec![1]));
@@ -316,9 +316,9 @@ fn a_commit_that_fails_at_any_step_is_atomic_and_can_be_retried() {
         if data.commit(&batch).is_ok() {
             break;
         }
-        let killed = open_copy(&dir.files()).unwrap();
-        assert!(killed == before || killed == after, "after {operations} operations");
-        stored_despite_failure |= killed == after;
+        let recovered = open_copy(&dir.files()).unwrap();
+        assert!(recovered == before || recovered == after, "after {operations} operations");
+        stored_despite_failure |= recovered == after;
 
         // The same failure again, then one that interrupts the reopening or the second attempt.
         for left in [0, operations / 2] {
@@ -357,7 +357,7 @@ fn a_retry_on_a_full_disk_does_not_scan_the_file() {
 }
 
 #[test]
-fn a_stream_keeps_the_file_size_flat_with_two_syncs_per_commit() {
+fn steady_load_keeps_file_size_bounded_and_syncs_twice_per_commit() {
     const RETAINED: u64 = 5000;
     const BATCH: u64 = 250;
     let (dir, disk) = (TempDir::new(), Disk::default());
@@ -409,8 +409,8 @@ fn periodic_reopening_survives_a_failure_at_any_step() {
 
         disk.fail_after(operations, Errno::IO);
         let result = data.commit(&second);
-        let killed = open_copy(&dir.files()).unwrap();
-        assert!(killed == contents || (result.is_err() && killed == before), "{operations}");
+        let recovered = open_copy(&dir.files()).unwrap();
+        assert!(recovered == contents || (result.is_err() && recovered == before), "{operations}");
         if result.is_ok() {
             assert_eq!(data.commits, 1);
             break;

@@ -33,7 +33,7 @@ use crate::time::Monotonic;
 /// The most ranges in one listing, offer, or list of recent ids: about 5 KB. A listing holds two
 /// such lists, and fits a datagram even if every number in it takes its full length (28 bytes).
 const RANGES_PER_FRAME_MAX: usize = 1_000;
-/// The most bytes of each such list sent to another host. Two lists, two checksums and a page fit
+/// The most bytes of a list of ranges sent to another host. Two lists, two checksums and a page fit
 /// one packet on any path, so anti-entropy works even if fragments are dropped.
 const FAR_LIST_BYTES_MAX: usize = (FRAME_BYTES_MAX - 80) / 2;
 /// The maximum number of known ids examined for the recent list of a summary.
@@ -185,7 +185,7 @@ impl AntiEntropy {
         // window is enough: an id that the peer already counts in its checksum reached it a whole
         // window ago, and is unlikely to have taken half of that to arrive here.
         let start = cx.fx.now - cx.recent_window() / 2;
-        // Newest first: the walk ends at the first id that is too old.
+        // Iterate from the newest id, and stop at the first that is too old.
         for (_, id) in self.recent.iter().rev().take_while(|(at, _)| *at >= start) {
             if !lists(&theirs.recent, *id) {
                 mine = mine.minus(Checksum::of(*id));

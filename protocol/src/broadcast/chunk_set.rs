@@ -32,14 +32,14 @@ impl ChunkSet {
     }
 
     pub(super) fn insert_range(&mut self, ChunkRange { first, count }: ChunkRange) {
-        let (mut at, end) = (first, first.saturating_add(count).min(self.total));
-        while at < end {
-            let bits = (end - at).min(64 - at % 64);
+        let (mut index, end) = (first, first.saturating_add(count).min(self.total));
+        while index < end {
+            let bits = (end - index).min(64 - index % 64);
             let (mask, word) =
-                ((u64::MAX >> (64 - bits)) << (at % 64), &mut self.words[at as usize / 64]);
+                ((u64::MAX >> (64 - bits)) << (index % 64), &mut self.words[index as usize / 64]);
             self.len += (mask & !*word).count_ones();
             *word |= mask;
-            at += bits;
+            index += bits;
         }
     }
 
@@ -60,10 +60,10 @@ impl ChunkSet {
 
     /// The first chunk that is not in `excluded`.
     pub(super) fn first_without(&self, excluded: Option<&Self>) -> Option<u32> {
-        (0..).zip(&self.words).find_map(|(at, word)| {
-            let excluded = excluded.and_then(|set| set.words.get(at as usize));
+        (0..).zip(&self.words).find_map(|(word_index, word)| {
+            let excluded = excluded.and_then(|set| set.words.get(word_index as usize));
             let left = word & !excluded.unwrap_or(&0);
-            (left != 0).then(|| at * 64 + left.trailing_zeros())
+            (left != 0).then(|| word_index * 64 + left.trailing_zeros())
         })
     }
 

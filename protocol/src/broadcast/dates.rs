@@ -1,12 +1,13 @@
-//! Tells peers the age of evicted messages.
+//! Sends peers the age of evicted messages.
 //!
 //! A *date* is the send time and age of a sender's message, and bounds the age of its earlier ones.
 //! A peer that learns of evicted messages reports a gap. With their date, it can leave that gap out
 //! of a subscription that began after they were sent. Dates are not retransmitted, because a lost
 //! one costs only an unnecessary gap.
 //!
-//! Dates wait until the peer's features are known. To keep idle shuffles cheap, a peer that is no
-//! neighbour is asked for them only after it has asked first, which it does if it found a new gap.
+//! Dates wait until the peer's features are known. To keep idle shuffles cheap, a non-neighbour is
+//! probed for its features only in reply to its own probe, which it sends if it has found a new
+//! gap.
 
 use std::time::Duration;
 
@@ -23,13 +24,13 @@ use crate::ids::{MessageId, NodeId, Origin};
 /// The most lists that wait for capability replies. Beyond that, the oldest is dropped.
 const WAITING_MAX: usize = 32;
 
-/// The dates that wait until a peer's features are known. They are looked up at once, because their
-/// senders may be forgotten meanwhile.
+/// The dates that wait until a peer's features are known. The dates are looked up when they are
+/// queued, because their senders may be forgotten meanwhile.
 #[derive(Debug, Default)]
 pub(super) struct Dates(Vec<(NodeId, Vec<(Origin, Date)>)>);
 
 impl Dates {
-    /// Sends the dates of the ranges that were just named to a peer as evicted.
+    /// Sends the dates of the ranges that were just reported to a peer as evicted.
     pub(super) fn send(
         &mut self,
         fx: &mut Effects,
@@ -76,13 +77,15 @@ fn send_dates(fx: &mut Effects, to: NodeId, dates: &[(Origin, Date)]) {
 }
 
 impl Broadcast {
-    /// Notes the ids that a peer names as evicted, and prompts it to date them if they are news.
+    /// Records the ids that a peer reports as evicted. If they reveal a new gap and the peer is not
+    /// a neighbour, sends it a capability probe, which prompts it to send their dates.
     pub(super) fn expect_evicted(&mut self, fx: &mut Effects, from: NodeId, ranges: &[IdRange]) {
         let highest =
             |it: &Self, origin| it.delivery.as_ref().map_or(0, |it| it.gaps.highest(origin));
         let mut is_news = false;
         for range in ranges {
-            // A date covers only earlier messages, so a higher id of an awaited sender is news too.
+            // A date covers only earlier messages, so a higher id of an awaited sender also counts
+            // as new.
             let before = highest(self, range.origin);
             self.expect_all(fx, &[*range]);
             is_news |= highest(self, range.origin) > before;
@@ -92,7 +95,7 @@ impl Broadcast {
         }
     }
 
-    /// Dates the requested messages that were evicted after they had been offered.
+    /// Sends the dates of the requested messages that were evicted after they had been offered.
     pub(super) fn date_evicted(&self, fx: &mut Effects, to: NodeId, wanted: &[IdRange]) {
         if fx.sessions.supports(to, DATES) == Some(true) {
             let gone = wanted.iter().flat_map(|range| self.store.held().missing_in(*range));
@@ -101,7 +104,7 @@ impl Broadcast {
         }
     }
 
-    /// Returns a peer's capability probe if dates wait for it.
+    /// Answers a peer's capability probe with one of our own, if dates are queued for that peer.
     pub(crate) fn on_capability_probe(&self, fx: &mut Effects, from: NodeId) {
         if self.anti_entropy.dates.0.iter().any(|(node, _)| *node == from) {
             fx.send(from, &fx.capability_probe());

@@ -73,7 +73,7 @@ impl Broadcast {
         }
     }
 
-    /// Like [`Broadcast::expect`], for the ids that a peer names.
+    /// Like [`Broadcast::expect`], for the ids that a peer reports.
     pub(super) fn expect_all(&mut self, fx: &Effects, ranges: &[IdRange]) {
         for range in ranges {
             if let Some(sequence) = range.last() {
@@ -82,8 +82,9 @@ impl Broadcast {
         }
     }
 
-    /// Like [`Broadcast::expect_all`], for ids that a peer offers. These usually arrive, so new
-    /// senders among them leave half of the table to those that a peer names as evicted.
+    /// Like [`Broadcast::expect_all`], for ids that a peer offers. Offered messages usually arrive,
+    /// so their senders may fill only half of the gap table. The rest is reserved for the senders
+    /// of messages that a peer reports as evicted.
     pub(super) fn expect_offered(&mut self, fx: &Effects, ranges: &[IdRange]) {
         for range in ranges {
             let awaited = self.delivery.as_ref().map_or(0, |it| it.gaps.awaited_senders());

@@ -31,7 +31,7 @@ mod download;
 /// may use half of each limit, and half of the memory.
 pub(crate) const DOWNLOADS_MAX: usize = 1_024;
 const ACTIVE_MAX: usize = UPLOADS_MAX;
-/// A source is measured over this period, or over two answer timeouts if that is longer.
+/// A source's rate is measured over this period, or over two answer timeouts if that is longer.
 const PERIOD_MIN: Duration = Duration::from_millis(125);
 /// The most sources that are asked for one message while chunks still arrive. Each change restarts
 /// congestion control, which takes several RTTs.
@@ -165,7 +165,7 @@ impl Downloads {
         let bytes_max = reassembly_bytes_max(&fx.config.limits);
         // Each peer's downloads start in order, or small ones would starve a large one.
         let mut full: Vec<NodeId> = Vec::new();
-        let at = self.waiting.iter().position(|id| {
+        let index = self.waiting.iter().position(|id| {
             let Download { owner, manifest, .. } = &self.all[id];
             if full.contains(owner) {
                 return false;
@@ -177,7 +177,7 @@ impl Downloads {
             full.extend((!fits).then_some(*owner));
             fits
         })?;
-        let id = self.waiting.remove(at)?;
+        let id = self.waiting.remove(index)?;
         self.may_start = !self.waiting.is_empty();
         let download = self.all.get_mut(&id)?;
         (download.body, download.progress_at) = (Some(Body::new(download.manifest)), fx.now);
@@ -197,8 +197,8 @@ impl Downloads {
     }
 
     /// Returns each sender's first download if it is due for a reminder: it is making progress, and
-    /// a later message has overtaken it. Like [`Downloads::start_next`], it names the peers that
-    /// know of it.
+    /// a later message has overtaken it. Like [`Downloads::start_next`], it also returns the peers
+    /// that already know of the message.
     pub(super) fn take_overtaken(
         &mut self,
         now: Monotonic,
@@ -443,7 +443,7 @@ impl Downloads {
             let supplier = self.peers.entry(node).or_default();
             let supplied = supplier.supplied.saturating_sub(request.supplied_before);
             let rate = (supplied as f64 / period.as_secs_f64()) as u64;
-            // At this rate, the download ends within two more periods.
+            // Whether, at this rate, the download ends within two more periods.
             let ends_soon = 2 * request.missing_before >= 3 * missing;
             let is_rising =
                 request.last_rate.replace(rate).is_none_or(|last| rate > last + last / 4);

@@ -158,7 +158,7 @@ impl FlowControl {
         let large = self.large.get_or_insert_with(BackPressureState::for_large_messages);
         large.activate(fx.now);
         large.forward(fx, links, wave, from);
-        // An earlier release can only be asked to hold all messages.
+        // A peer of an earlier release understands only the wave that holds all messages.
         let has_old =
             links.alive().any(|it| fx.sessions.supports(it.node, RECEIPTS) == Some(false));
         if has_old && self.back_pressure.may_renew(fx.now) {
@@ -323,7 +323,7 @@ mod tests {
     #[test]
     fn distant_slow_link_throttles_sender() {
         let mut network = ring_with_leaf(|config| config.limits_mut().messages_max = 400);
-        // Repairs go without an age, so that all copies have the same size.
+        // Disable the age annotation on repairs, so that all copies have the same size.
         network.node(8).fx.sessions.set_features(NodeId(9), 0);
         // Nine in ten of the messages get lost on the last link.
         let mut rumors = 0u32;

@@ -32,7 +32,7 @@ impl Broadcast {
         }
         let mut senders: Vec<SenderInfo> = self.store.origins.senders().collect();
         senders.sort_unstable_by_key(|sender| (sender.stamp, sender.origin));
-        // The message that has just arrived stays, whatever its stamp.
+        // Never forget the sender of the latest arrival, whatever its stamp.
         let latest = senders.iter().map(|sender| sender.heard).max();
         senders.retain(|sender| Some(sender.heard) != latest);
         self.unlist_oldest(&senders, limit);
@@ -91,8 +91,9 @@ impl Broadcast {
     /// Forgets some of the oldest of `senders`. Returns whether there were any.
     fn forget_oldest(&mut self, fx: &mut Effects, senders: &[SenderInfo]) -> bool {
         let count = self.step() + 2;
-        // The highest incarnations go last. One from a clock that was ahead would otherwise extend
-        // the horizon over all senders that start before the real time has caught up.
+        // The highest incarnations are forgotten last. An incarnation from a clock that was ahead
+        // would otherwise extend the horizon over all senders that start before the real time has
+        // caught up.
         let mut incarnations: Vec<_> = senders.iter().map(|it| it.origin.incarnation).collect();
         let Some(rank) = incarnations.len().checked_sub(1) else { return false };
         let cutoff = *incarnations.select_nth_unstable(rank.saturating_sub(self.step())).1;
@@ -100,7 +101,7 @@ impl Broadcast {
         let high = senders.iter().filter(|sender| sender.origin.incarnation > cutoff);
         let finished = low.chain(high).filter(|sender| self.is_finished(fx, sender.origin));
         // Eviction is in arrival order, so one old message that arrived late would take all others
-        // with it. Choose the earliest arrivals among twice as many.
+        // with it. So take twice as many candidates as needed, and choose those that arrived first.
         let mut oldest: Vec<SenderInfo> = finished.take(2 * count - 2).copied().collect();
         oldest.sort_unstable_by_key(|sender| sender.heard);
         oldest.truncate(count);

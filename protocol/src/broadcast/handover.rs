@@ -165,7 +165,7 @@ impl Handover {
             self.own_stored.extend(stored_among(store, ids));
         }
         if verdict == Verdict::Stopping {
-            // Include those that are still being fetched from it.
+            // Also cover the messages that are still being fetched from that peer.
             let room = fx.config.limits.id_ranges_max.saturating_sub(self.covered.ranges());
             let ids = ids.iter().copied().filter(|it| fx.may_forward(it.first_id()));
             self.covered.extend(ids.take(room));
@@ -179,7 +179,7 @@ impl Handover {
         }
     }
 
-    /// Stops probing, because the node has told its neighbours that it is gone.
+    /// Stops probing, because the node has sent `Leave` to its neighbours.
     pub(super) fn on_leave(&mut self) {
         self.probe_at = None;
     }

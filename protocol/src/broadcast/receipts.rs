@@ -57,7 +57,7 @@ impl Receipts {
     ) -> usize {
         if !self.watched.contains_key(&id) {
             if self.watched.len() >= IDS_MAX {
-                // Keep those that still lack holders.
+                // Make room by dropping the watches that already have enough holders.
                 self.watched.retain(|_, watch| watch.holders.len() < watch.wanted);
             }
             if self.watched.len() >= IDS_MAX {

@@ -203,7 +203,7 @@ impl Recovery {
         for (to, id, failure) in self.replies.flush(fx, store, transport) {
             match failure {
                 Failure::Unsupported => self.on_unsupported(store, links, to, id),
-                // Only the wait ends: the peer still requests the message after each summary.
+                // Stop waiting for an ack. The peer still requests the message after each summary.
                 Failure::Stuck => {
                     fx.counters.messages_stuck += 1;
                     fx.events.push(Event::MessageStuck { id, node: to });

@@ -114,7 +114,7 @@ impl Broadcast {
         if rumor.payload.is_empty() {
             return self.fetch_payload(fx, from.node, rumor.id);
         }
-        // It was lost upstream, so use the short probe timeout for the next copies.
+        // The message was lost upstream, so use the short probe timeout for the next copies.
         if rumor.repaired {
             self.links.watched = self.links.watched.max(WATCHED_AFTER_REPAIR);
         }
@@ -177,7 +177,7 @@ impl Broadcast {
             return false;
         }
         if is_old {
-            // It may have been delivered already.
+            // Its sender may have been forgotten, so the message may have been delivered already.
             fx.counters.messages_behind_horizon += 1;
             self.refuse(fx, rumor);
             return false;

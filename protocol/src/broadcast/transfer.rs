@@ -1,8 +1,8 @@
 //! Large messages: handles their frames, and passes complete ones to the relay path.
 //!
 //! Until its payload is complete, a message is not in the store and the strategy has not seen it.
-//! Its copies are then replayed, so that strategies, acknowledgements and repair treat it like any
-//! other message.
+//! Once it is complete, the copies received so far are passed to the relay path, so that
+//! strategies, acknowledgements and repair treat it like any other message.
 
 use super::Broadcast;
 use super::chunk_set::ChunkSet;
@@ -103,13 +103,14 @@ impl Broadcast {
             AllPayloads { store: &mut self.store, downloads: self.downloads.as_deref_mut() };
         let available = payloads.get(id).filter(|_| fx.may_forward(id));
         let total = available.map(|it| it.payload.len().div_ceil(CHUNK_BYTES) as u32);
-        let is_new = total.and_then(|total| {
-            let is_new = self.transport.on_fetch(fx, from.node, id, ChunkSet::of(total, ranges));
-            fx.transport_counters().transfers_refused += u64::from(is_new.is_none());
-            is_new
+        // `None` if the request is refused, and otherwise whether it is new.
+        let outcome = total.and_then(|total| {
+            let outcome = self.transport.on_fetch(fx, from.node, id, ChunkSet::of(total, ranges));
+            fx.transport_counters().transfers_refused += u64::from(outcome.is_none());
+            outcome
         });
-        fx.send_transfer(from.node, &TransferFrame::FetchReply { id, accepted: is_new.is_some() });
-        if is_new != Some(true) {
+        fx.send_transfer(from.node, &TransferFrame::FetchReply { id, accepted: outcome.is_some() });
+        if outcome != Some(true) {
             return;
         }
         fx.counters.rumor_payloads_sent += 1;
@@ -121,7 +122,7 @@ impl Broadcast {
         }
     }
 
-    /// Records, for traces, that the copy to a peer brought it the payload.
+    /// Records, for traces, that a peer has fetched the payload of the copy that was sent to it.
     fn count_payload(&mut self, id: MessageId, to: Sender) {
         let link = self.links.counting_link(to);
         self.store.update(id, |record| record.copies.count_payload(link));
@@ -153,7 +154,7 @@ impl Broadcast {
             let payload = if self.store.knows(id) { &[] } else { payload.as_slice() };
             self.on_rumor(fx, copy.from, &copy.rumor(payload), None);
         }
-        // Only now, so that the relay path can tell the replayed copies from new ones.
+        // Clear this flag after the loop: the relay path uses it to recognise the deferred copies.
         self.store.set_arriving(id, false);
         self.store.cache_manifest(id, download.manifest);
         self.store.update(id, |record| record.bytes_sent += download.bytes_served);
@@ -168,7 +169,7 @@ impl Broadcast {
         }
     }
 
-    /// Hands the messages that have lost their sources back to repair and anti-entropy.
+    /// Ends the downloads that have no source left, so that repair and anti-entropy find new ones.
     pub(super) fn release_orphans(&mut self) {
         let Some(downloads) = &mut self.downloads else { return };
         for id in std::mem::take(&mut downloads.orphaned) {
@@ -184,8 +185,8 @@ impl Broadcast {
         let Self { downloads: Some(downloads), store, links, .. } = self else { return };
         let is_overtaken = |MessageId { origin, sequence }| {
             let later = IdRange { origin, first: sequence, more: u64::MAX - sequence };
-            let is_announced = fx.config.spreading.repair && fx.is_relaying;
-            is_announced && store.known().common_with(later).next().is_some()
+            let may_announce = fx.config.spreading.repair && fx.is_relaying;
+            may_announce && store.known().common_with(later).next().is_some()
         };
         for (id, manifest, informed) in downloads.take_overtaken(fx.now, is_overtaken) {
             for to in links.alive().map(|link| link.node).filter(|to| !informed.contains(to)) {

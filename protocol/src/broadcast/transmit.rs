@@ -43,7 +43,7 @@ impl Broadcast {
         if self.transport.is_unused() {
             return;
         }
-        // Taken out, so that sending a copy can use all other components.
+        // Move the transport out of `self`, so that sending a copy can use all other components.
         let mut transport = std::mem::take(&mut self.transport);
         for channel in transport.channels_mut() {
             while let Some(&copy) = channel.queue.front()

@@ -39,7 +39,7 @@ const LIGHT_BYTES: usize = 2_400;
 const LIGHT_PERIOD: Duration = Duration::from_millis(500);
 /// An unused channel is dropped after this time, so that an outdated window is not used.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
-/// A channel to a peer that is no neighbour is dropped after this much silence.
+/// A channel to a non-neighbour is dropped after this much silence.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// Bounds how long messages wait for a capability probe after a long outage.
 const PROBE_BACKOFF_MAX: Duration = Duration::from_secs(30);
@@ -56,7 +56,8 @@ pub(crate) struct Transport {
     light_since: Monotonic,
     /// Sorted by node.
     channels: Vec<Channel>,
-    /// Above all packet numbers of dropped channels, which their peers may still remember.
+    /// The first packet number of a new channel. It is above all numbers of dropped channels, which
+    /// their peers may still remember.
     first_packet: u64,
     timer: Due,
 }
@@ -97,12 +98,12 @@ impl Transport {
     }
 
     fn get_mut(&mut self, node: NodeId) -> Option<&mut Channel> {
-        self.search(node).ok().map(|at| self.channels[at].changed())
+        self.search(node).ok().map(|index| self.channels[index].changed())
     }
 
     /// Returns the channel to a peer, creating it if necessary.
     pub(super) fn channel(&mut self, fx: &Effects, node: NodeId) -> &mut Channel {
-        let at = self.search(node).unwrap_or_else(|at| {
+        let index = self.search(node).unwrap_or_else(|index| {
             let channel = Channel {
                 node,
                 queue: VecDeque::new(),
@@ -115,11 +116,11 @@ impl Transport {
                 deadline: None,
                 skip_until: Monotonic(0),
             };
-            self.channels.insert(at, channel);
-            at
+            self.channels.insert(index, channel);
+            index
         });
-        self.channels[at].used_at = fx.now;
-        self.channels[at].changed()
+        self.channels[index].used_at = fx.now;
+        self.channels[index].changed()
     }
 
     /// Counts a short message that is about to be sent to one or more peers.
@@ -133,7 +134,7 @@ impl Transport {
     /// Charges a copy of `bytes` to a peer's window. Returns `false` if it has to be queued.
     pub(super) fn try_send(&mut self, fx: &Effects, to: NodeId, bytes: usize) -> bool {
         let channel = match self.search(to) {
-            Ok(at) => &mut self.channels[at],
+            Ok(index) => &mut self.channels[index],
             Err(_) if self.light_bytes <= LIGHT_BYTES => return true,
             Err(_) => self.channel(fx, to),
         };
@@ -154,7 +155,7 @@ impl Transport {
 
     /// Whether copies for a peer wait for its window.
     pub(super) fn has_backlog(&self, node: NodeId) -> bool {
-        self.search(node).is_ok_and(|at| !self.channels[at].queue.is_empty())
+        self.search(node).is_ok_and(|index| !self.channels[index].queue.is_empty())
     }
 
     /// Whether other peers are fetching a message, and `node` is not.
@@ -209,8 +210,9 @@ impl Transport {
     }
 
     pub(super) fn on_peer_gone(&mut self, node: NodeId) {
-        if let Ok(at) = self.search(node) {
-            self.first_packet = self.first_packet.max(self.channels.remove(at).flight.next_packet);
+        if let Ok(index) = self.search(node) {
+            self.first_packet =
+                self.first_packet.max(self.channels.remove(index).flight.next_packet);
         }
     }
 
@@ -232,7 +234,8 @@ impl Transport {
             if is_due {
                 let mut due = Due::default();
                 channel.flush(fx, links, payloads, &mut due);
-                // Neither a new session nor the peer's features pass through the channel.
+                // The channel is not notified of a new session or of the peer's features, so a
+                // channel that waits for either is never skipped.
                 let is_waiting = channel.probing.is_some() || !channel.has_session(fx);
                 let skip = if is_waiting { Duration::ZERO } else { SKIP_MAX };
                 channel.deadline = due.earliest();
@@ -324,7 +327,8 @@ impl Channel {
                 flight.end_batch(fx, *node, true);
             }
         }
-        // Membership repeats the handshake with a neighbour. Each probe would add an attempt.
+        // Do not probe: membership already retries the handshake with a neighbour, and each probe
+        // would trigger another attempt.
         if awaits_handshake {
             return;
         }

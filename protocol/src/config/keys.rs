@@ -158,7 +158,7 @@ mod tests {
         #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..<_>::default() })]
 
         #[test]
-        fn text_gives_its_keys_once_each_and_in_order(lines in lines(), mark in "\u{feff}?") {
+        fn parsing_keeps_order_and_drops_duplicates(lines in lines(), mark in "\u{feff}?") {
             let mut expected = Vec::new();
             for key in lines.iter().filter_map(|(key, _)| *key) {
                 if !expected.contains(&key) {
@@ -176,7 +176,7 @@ mod tests {
         }
 
         #[test]
-        fn a_line_that_is_no_key_is_reported_by_its_number_alone(
+        fn invalid_line_is_reported_by_number_only(
             lines in lines(),
             bad in "[0-9a-f]{1,63}|[0-9a-f]{65,130}|[0-9a-f]{31}[g-z+ ][0-9a-f]{32}|[0-9a-f]{62}ä",
         ) {

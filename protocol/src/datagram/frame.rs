@@ -137,7 +137,7 @@ pub(crate) enum Signal {
     Unwanted,
 }
 
-/// A message that a signal names.
+/// A message that a signal refers to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct About {
     /// The message.

@@ -471,13 +471,14 @@ mod tests {
 
         #[test]
         fn tampering_invalidates_tag(
-            header in headers(), at in any::<prop::sample::Index>(), bit in 0u8..8,
+            header in headers(), position in any::<prop::sample::Index>(), bit in 0u8..8,
         ) {
             let frames: &[u8] = if header.receiver().is_none() { &[9] } else { &[] };
             let mut bytes = sealed(&header, frames);
-            let at = at.index(bytes.len());
-            prop_assert!(read(&bytes[..at]).is_err() || !read(&bytes[..at]).unwrap().is_tagged(&KEY));
-            bytes[at] ^= 1 << bit;
+            let position = position.index(bytes.len());
+            let truncated = &bytes[..position];
+            prop_assert!(read(truncated).is_err() || !read(truncated).unwrap().is_tagged(&KEY));
+            bytes[position] ^= 1 << bit;
             prop_assert!(read(&bytes).is_err() || !read(&bytes).unwrap().is_tagged(&KEY));
         }
 

@@ -53,7 +53,7 @@ impl<T> ByOrigin<T> {
     /// The entries from this origin on, in order.
     pub(crate) fn iter_from(&self, from: Origin) -> impl Iterator<Item = (Origin, &T)> {
         let (list, tree) = match self {
-            Self::Few(list) => (&list[search(list, from).unwrap_or_else(|at| at)..], None),
+            Self::Few(list) => (&list[search(list, from).unwrap_or_else(|index| index)..], None),
             Self::Many(tree) => (&[][..], Some(tree.range(from..))),
         };
         let tree = tree.into_iter().flatten().map(|(origin, value)| (*origin, value));

@@ -39,9 +39,9 @@ pub(crate) fn search_by_link<T>(
     };
     // Ids are consecutive until a link is replaced, so the index can usually be computed.
     let (Some(first), Some(last)) = (list.first(), list.last()) else { return Err(0) };
-    let at = link.0.wrapping_sub(id_of(first).0) as usize;
-    match list.get(at) {
-        Some(entry) if id_of(entry) == link => Ok(at),
+    let index = link.0.wrapping_sub(id_of(first).0) as usize;
+    match list.get(index) {
+        Some(entry) if id_of(entry) == link => Ok(index),
         _ if id_of(last) < link => Err(list.len()),
         _ => list.binary_search_by_key(&link, id_of),
     }

@@ -25,8 +25,8 @@ impl Numbers {
         match self.0.last() {
             Some((first, last)) if *first <= number => number <= *last,
             _ => {
-                let at = self.0.partition_point(|range| range.1 < number);
-                self.0.get(at).is_some_and(|range| range.0 <= number)
+                let index = self.0.partition_point(|range| range.1 < number);
+                self.0.get(index).is_some_and(|range| range.0 <= number)
             }
         }
     }

@@ -1,4 +1,4 @@
-//! Sets of message ids stored as ranges, and their digests.
+//! Sets of message ids stored as ranges, and their checksums.
 //!
 //! Sequence numbers are consecutive, so a complete set has one range per origin. Nodes compare sets
 //! by [`Checksum`], a count and a fingerprint. Both are sums over the ids, so they are independent
@@ -25,7 +25,7 @@ impl IdRange {
         Self { origin: id.origin, first: id.sequence, more: 0 }
     }
 
-    /// Its first id.
+    /// The first id of the range.
     pub(crate) fn first_id(&self) -> MessageId {
         MessageId { origin: self.origin, sequence: self.first }
     }
@@ -39,7 +39,7 @@ impl IdRange {
         self.first.checked_add(self.more)
     }
 
-    /// Its encoded size in bytes.
+    /// The encoded size of the range in bytes.
     pub(crate) fn encoded_bytes(&self) -> usize {
         let Self { origin, first, more } = *self;
         let numbers = [origin.node.0.into(), origin.incarnation, first, more];
@@ -218,31 +218,31 @@ impl<'a, T> Ids<'a, T> {
     }
 
     /// The numbers of one origin.
-    fn of(self, origin: Origin) -> Option<&'a Numbers> {
+    fn numbers_of(self, origin: Origin) -> Option<&'a Numbers> {
         self.origins.get(origin).map(self.numbers)
     }
 
     /// Whether the set contains `id`.
     pub(crate) fn contains(self, id: MessageId) -> bool {
-        self.of(id.origin).is_some_and(|numbers| numbers.contains(id.sequence))
+        self.numbers_of(id.origin).is_some_and(|numbers| numbers.contains(id.sequence))
     }
 
-    /// Whether the set contains all ids of an origin from its first to `last`.
+    /// Whether the set contains every id of `last`'s origin, from sequence number 1 up to `last`.
     pub(crate) fn contains_all_up_to(self, last: MessageId) -> bool {
-        let first_range = self.of(last.origin).and_then(|numbers| numbers.ranges().first());
+        let first_range = self.numbers_of(last.origin).and_then(|numbers| numbers.ranges().first());
         last.sequence == 0 || first_range.is_some_and(|it| it.0 <= 1 && it.1 >= last.sequence)
     }
 
     /// Whether adding this id would take one more range.
     pub(crate) fn needs_range_for(self, id: MessageId) -> bool {
-        self.of(id.origin).is_none_or(|numbers| numbers.needs_range_for(id.sequence))
+        self.numbers_of(id.origin).is_none_or(|numbers| numbers.needs_range_for(id.sequence))
     }
 
     /// The parts of `range` that are in this set, in order.
     pub(crate) fn common_with(self, range: IdRange) -> impl Iterator<Item = IdRange> + use<'a, T> {
         let last = range.last().unwrap_or(0);
         let origin = range.origin;
-        let known = self.of(origin).map_or(&[][..], Numbers::ranges);
+        let known = self.numbers_of(origin).map_or(&[][..], Numbers::ranges);
         // Skip the ranges that end before `range`, and stop at the first that starts after it.
         known[known.partition_point(|known| known.1 < range.first)..]
             .iter()
@@ -259,7 +259,7 @@ impl<'a, T> Ids<'a, T> {
     ) -> impl Iterator<Item = IdRange> + use<'a, T> {
         // Clip the ranges of the first and last origin, and drop any that become empty.
         let last_origin = end.map(|end| end.origin);
-        self.of_origins(first.origin, last_origin).filter_map(move |mut range| {
+        self.ranges_of_origins(first.origin, last_origin).filter_map(move |mut range| {
             let mut last = range.last()?;
             if range.origin == first.origin && range.first < first.sequence {
                 range.first = first.sequence;
@@ -277,22 +277,22 @@ impl<'a, T> Ids<'a, T> {
 
     /// All ranges of the origins in `first..=last`, in order. Later origins are not visited,
     /// because the map may have very many that contribute no ids.
-    fn of_origins(
+    fn ranges_of_origins(
         self,
         first: Origin,
         last: Option<Origin>,
     ) -> impl Iterator<Item = IdRange> + use<'a, T> {
         let within = move |origin: Origin| last.is_none_or(|last| origin <= last);
         let origins = self.origins.iter_from(first).take_while(move |(origin, _)| within(*origin));
-        origins.flat_map(move |(origin, of)| {
-            let ranges = (self.numbers)(of).ranges().iter();
+        origins.flat_map(move |(origin, entry)| {
+            let ranges = (self.numbers)(entry).ranges().iter();
             ranges.map(move |(first, last)| IdRange { origin, first: *first, more: last - first })
         })
     }
 
     /// All ranges in order.
     pub(crate) fn iter(self) -> impl Iterator<Item = IdRange> + use<'a, T> {
-        self.of_origins(Origin { node: NodeId(0), incarnation: 0 }, None)
+        self.ranges_of_origins(Origin { node: NodeId(0), incarnation: 0 }, None)
     }
 
     /// The parts of `range` that are not in this set, in order.
@@ -308,7 +308,7 @@ impl<'a, T> Ids<'a, T> {
                     next = None;
                     return Some(IdRange { origin, first, more: last - first });
                 };
-                // Skip the known part, and yield the gap before it, if any.
+                // Skip the known part, and yield the missing range before it, if any.
                 next = part.first.saturating_add(part.more).checked_add(1).filter(|n| *n <= last);
                 if first < part.first {
                     return Some(IdRange { origin, first, more: part.first - 1 - first });
@@ -329,7 +329,7 @@ impl<'a, T> Ids<'a, T> {
 
 /// Merges consecutive ids into ranges. `ids` need not be sorted.
 pub(crate) fn to_ranges(mut ids: Vec<MessageId>) -> Vec<IdRange> {
-    // Sorted, so that each id extends the last range or begins the next.
+    // Sort first, so that each id extends the last range or begins the next.
     ids.sort_unstable();
     ids.dedup();
     let mut ranges: Vec<IdRange> = Vec::new();
@@ -348,6 +348,7 @@ pub(crate) fn to_ranges(mut ids: Vec<MessageId>) -> Vec<IdRange> {
 
 #[cfg(test)]
 mod tests {
+    use std::cell::Cell;
     use std::collections::BTreeSet;
 
     use proptest::prelude::*;
@@ -400,7 +401,9 @@ mod tests {
         }
 
         #[test]
-        fn accounts_are_order_independent(ids in prop::collection::btree_set((1u32..5, 1u64..50), 0..40)) {
+        fn checksums_are_order_independent(
+            ids in prop::collection::btree_set((1u32..5, 1u64..50), 0..40),
+        ) {
             let all: Vec<Checksum> =
                 ids.iter().map(|(node, sequence)| Checksum::of(MessageId::new(*node, 1, *sequence))).collect();
             let forward = all.iter().fold(Checksum::default(), |sum, one| sum.plus(*one));
@@ -413,18 +416,18 @@ mod tests {
 
     #[test]
     fn between_skips_later_origins() {
-        thread_local!(static COMPARISONS: std::cell::Cell<u32> = const { std::cell::Cell::new(0) });
+        thread_local!(static ORIGINS_VISITED: Cell<u32> = const { Cell::new(0) });
         let mut origins: ByOrigin<Numbers> = ByOrigin::new();
         for node in 1..=1_000 {
             origins.or_default(MessageId::new(node, 1, 1).origin);
         }
         origins.or_default(id(1).origin).insert_range(1, 9);
         let ids = Ids::new(&origins, 1, |numbers| {
-            COMPARISONS.set(COMPARISONS.get() + 1);
+            ORIGINS_VISITED.set(ORIGINS_VISITED.get() + 1);
             numbers
         });
         let page: Vec<IdRange> = ids.between(id(3), Some(MessageId::new(2, 1, 1))).collect();
-        assert_eq!((page, COMPARISONS.get()), (vec![range(3, 9)], 2));
+        assert_eq!((page, ORIGINS_VISITED.get()), (vec![range(3, 9)], 2));
     }
 
     #[test]

@@ -58,7 +58,7 @@ pub(crate) struct Cluster {
 }
 
 impl Membership {
-    /// Applies the cluster options. If they ask for it, `neighbours` become fixed peers.
+    /// Applies the cluster options. With `fixed_neighbours`, `neighbours` become fixed peers.
     pub(crate) fn enter_cluster(&mut self, options: &ClusterOptions, neighbours: &[PeerAddr]) {
         let fixed = if options.fixed_neighbours { neighbours.to_vec() } else { Vec::new() };
         self.cluster =
@@ -366,7 +366,8 @@ impl Membership {
             .linked()
             .filter(|peer| works(peer) && peer.spare && peer.history.is_random && !peer.configured);
         let busiest = spare.max_by_key(|peer| peer.neighbours.len()).map(|peer| peer.addr.node);
-        // Only half the time, or all neighbours of a node could shed their links to it at once.
+        // Shed the link only half the time, or all neighbours of a node could shed their links to
+        // it at once.
         if let Some(node) = busiest.filter(|_| fx.rng.random_bool(0.5)) {
             self.unlink(fx, node);
             self.reset_trickle(fx);

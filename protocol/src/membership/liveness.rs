@@ -456,8 +456,8 @@ mod tests {
         network.kill(3);
         network.run(SECOND * 5);
         let reports_by = |node| {
-            network.count_events(|at, event| {
-                at == node && *event == Event::PeerDead { node: NodeId(3) }
+            network.count_events(|reporter, event| {
+                reporter == node && *event == Event::PeerDead { node: NodeId(3) }
             })
         };
         assert_eq!((reports_by(2), reports_by(4), deaths(&network)), (1, 1, 2));
@@ -485,7 +485,8 @@ mod tests {
         network.nodes[0] = paused;
         network.run(SECOND * 10);
         assert_eq!(deaths(&network), 0);
-        let suspects = |at, event: &Event| at == 1 && matches!(event, Event::PeerSuspected { .. });
+        let suspects =
+            |reporter, event: &Event| reporter == 1 && matches!(event, Event::PeerSuspected { .. });
         assert_eq!(network.count_events(suspects), 0, "node 1 was paused, not its peers");
         assert_eq!(network.neighbours(1), vec![2, 4]);
         assert_eq!(network.neighbours(2), vec![1, 3], "the old link replaces the stand-in");

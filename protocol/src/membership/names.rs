@@ -1,4 +1,4 @@
-//! The names of neighbours, so that a member can still be named after it has died.
+//! The names of neighbours, so that a member's name can still be shown after it has died.
 //!
 //! A node that has a name asks each neighbour once per incarnation, with an ordinary survey
 //! request. A lost request or response is repeated with the next round of heartbeats.
@@ -11,7 +11,7 @@ use crate::effects::Effects;
 use crate::ids::{Incarnation, NodeId};
 use crate::report::survey::Query;
 
-/// The survey id of these requests. Those of surveys start at 1.
+/// The survey id that marks a name request. The ids of real surveys start at 1.
 pub(crate) const NAME_SURVEY: u64 = 0;
 
 impl Peer {

@@ -103,7 +103,8 @@ impl Membership {
         let chain = peer.neighbours.to_vec();
         let me = chain.iter().position(|it| it.node == fx.config.node);
         if let Some(me) = me {
-            // One node on each side. They apply the same rule, so both ends request the same link.
+            // Pick one node on each side. Those nodes apply the same rule, so both ends request the
+            // same link.
             let before = chain[..me].iter().rev().find(|it| self.may_answer(fx, it.node));
             let after = chain[me + 1..].iter().find(|it| self.may_answer(fx, it.node));
             for next in before.into_iter().chain(after) {
@@ -227,7 +228,7 @@ impl Membership {
         let lost = self.peers.iter().find(is_gone);
         let lost = lost.map_or(fx.config.node, |peer| peer.addr.node);
         for _ in 0..(wanted - linked) * 2 {
-            // Recomputed each time, because the previous pick is now linked.
+            // Recompute the candidates each time, because the previous pick is now linked.
             let candidates: Vec<PeerAddr> = self
                 .sample
                 .list
@@ -249,7 +250,7 @@ impl Membership {
     /// neighbourhood graph (Toussaint 1980) contains a spanning tree.
     fn drop_redundant_link(&mut self, fx: &mut Effects) {
         let me = fx.config.node;
-        // Only above the target degree, and while all neighbours are alive.
+        // Drop a link only above the target degree, and only while all neighbours are alive.
         let works = |peer: &&Peer| peer.link_state() == Some(LinkState::Alive);
         let alive = || self.peers.iter().filter(works);
         if !fx.config.spreading.healing
@@ -371,7 +372,7 @@ impl Membership {
 /// A link's position in an unbiased order that all nodes agree on.
 fn rank(a: NodeId, b: NodeId) -> (u64, NodeId, NodeId) {
     let (low, high) = (a.min(b), a.max(b));
-    // Hashed, or links between high node numbers would always be the ones dropped.
+    // The pair is hashed, or links between high node numbers would always be the ones dropped.
     (mix(u64::from(low.0) << 32 | u64::from(high.0)), low, high)
 }
 

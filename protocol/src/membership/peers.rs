@@ -42,7 +42,7 @@ pub(crate) struct Peer {
     /// The address that the peer wants passed on to other nodes instead of `addr`. Boxed, because
     /// few peers have one.
     pub(crate) advertised: Option<Box<SocketAddr>>,
-    /// Its answer to the request for its name.
+    /// The peer's name, once it has answered the request for it.
     pub(crate) name: Option<Box<PeerName>>,
     /// The peer's latest incarnation; 0 until heard from.
     pub(crate) incarnation: Incarnation,
@@ -218,29 +218,29 @@ impl Peers {
 
     /// The peer with this number.
     pub(crate) fn get(&self, node: NodeId) -> Option<&Peer> {
-        let at = self.numbers.binary_search(&node).ok()?;
-        self.list.get(at)
+        let index = self.numbers.binary_search(&node).ok()?;
+        self.list.get(index)
     }
 
     /// The peer with this number, mutably.
     pub(crate) fn get_mut(&mut self, node: NodeId) -> Option<&mut Peer> {
-        let at = self.numbers.binary_search(&node).ok()?;
-        self.list.get_mut(at)
+        let index = self.numbers.binary_search(&node).ok()?;
+        self.list.get_mut(index)
     }
 
     /// The peer with this number, inserted as a contact if it is unknown.
     pub(crate) fn ensure(&mut self, addr: PeerAddr, now: Monotonic) -> &mut Peer {
-        let at = match self.numbers.binary_search(&addr.node) {
-            Ok(at) => at,
-            Err(at) => {
+        let index = match self.numbers.binary_search(&addr.node) {
+            Ok(index) => index,
+            Err(index) => {
                 let link = self.new_link();
                 // Both lists have the same order.
-                self.numbers.insert(at, addr.node);
-                self.list.insert(at, Peer::new(addr, link, now));
-                at
+                self.numbers.insert(index, addr.node);
+                self.list.insert(index, Peer::new(addr, link, now));
+                index
             }
         };
-        &mut self.list[at]
+        &mut self.list[index]
     }
 
     /// Removes a peer.

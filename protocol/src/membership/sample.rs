@@ -92,7 +92,7 @@ impl Membership {
             return;
         }
         let interval = fx.config.timing.shuffle_interval;
-        // Random, so that nodes that started together do not shuffle together.
+        // The interval is random, so that nodes that started together do not shuffle together.
         self.sample.shuffle_at =
             fx.now + timers::between(&mut fx.rng, interval / 2, interval * 3 / 2);
         self.due.at(self.sample.shuffle_at);
@@ -188,8 +188,8 @@ impl Membership {
         // The partner does not need its own entry.
         entries.retain(|entry| entry.node != partner);
         while entries.len() > SHUFFLE_LENGTH {
-            let at = timers::below(&mut fx.rng, entries.len());
-            entries.swap_remove(at);
+            let index = timers::below(&mut fx.rng, entries.len());
+            entries.swap_remove(index);
         }
         self.sample.shuffled = entries.iter().map(|entry| entry.node).collect();
         // Put this node's advertised address first, if it has one. The partner would otherwise pass
@@ -243,9 +243,9 @@ impl Membership {
         // The partner keeps the entries that it was sent, so replacing them here cannot remove a
         // node from all samples.
         let sent = self.sample.shuffled.pop();
-        let at = sent.and_then(|sent| sample.iter().position(|known| known.node == sent));
-        let at = at.unwrap_or_else(|| timers::below(&mut fx.rng, sample.len()));
-        sample[at] = entry;
+        let index = sent.and_then(|sent| sample.iter().position(|known| known.node == sent));
+        let index = index.unwrap_or_else(|| timers::below(&mut fx.rng, sample.len()));
+        sample[index] = entry;
     }
 
     /// Removes idle contacts, and records those that did not answer as lost.

@@ -1,9 +1,9 @@
 //! Compares clocks with the neighbours.
 //!
 //! The exchange passes on the stamp clock, which a node that joins after the messages are gone could
-//! not learn otherwise. It also measures each neighbour's wall clock as NTP does, to name a wrong
-//! one. Nodes of a cluster always take part. Others usually share one host's clock, so they begin
-//! only when their stamps run ahead of it or a peer asks.
+//! not learn otherwise. It also measures each neighbour's wall clock as NTP does, to report a clock
+//! that is wrong. Nodes of a cluster always take part. Others usually share one host's clock, so
+//! they begin only when their stamps run ahead of it or a peer asks.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -57,8 +57,9 @@ struct Sample {
 }
 
 impl Sample {
-    /// Returns the least that this node's wall clock is ahead of the peer's, in nanoseconds; negative
-    /// if it is behind. Delay therefore never looks like a wrong clock.
+    /// Returns how far this node's wall clock is ahead of the peer's, in nanoseconds; negative if
+    /// it is behind. Of the offsets that the round trip allows, this is the one nearest to zero, so
+    /// that delay never looks like a wrong clock.
     fn offset(self, now: Now) -> i128 {
         let peer = |at| i128::from(self.wall.0) + now.monotonic.since(at).as_nanos() as i128;
         let own = i128::from(now.wall.0);
@@ -158,7 +159,7 @@ impl Node {
             clocks.jumped_at = fx.now;
             clocks.peers.values_mut().for_each(|peer| peer.due = fx.now);
         }
-        // The second requests are spread over the interval, so that later ones come in no burst.
+        // Stagger each peer's second request over the interval, so that later ones do not coincide.
         let (rank, count) = (clocks.peers.range(..=from.node).count(), clocks.peers.len());
         if !reading.is_reply {
             send_reading(fx, broadcast, from, Some(reading.asked_at));

@@ -35,9 +35,9 @@ fn count_accepted(
     accepted
 }
 
-/// The state of peer `of`, as `node` sees it.
-fn state(network: &mut TestNetwork, node: u32, of: u32) -> PeerState {
-    network.node(node).peers().iter().find(|peer| peer.node.0 == of).unwrap().state
+/// The state of a peer, as `node` sees it.
+fn state(network: &mut TestNetwork, node: u32, peer_number: u32) -> PeerState {
+    network.node(node).peers().iter().find(|peer| peer.node.0 == peer_number).unwrap().state
 }
 
 fn deaths(network: &TestNetwork) -> usize {

@@ -145,8 +145,9 @@ fn rotation_is_lossless_and_revokes_key() {
         network.run(SECOND * 5);
         assert_eq!(network.stored_count(3), sent);
         assert!(
-            network.count_events(|at, event| at == 3 && matches!(event, Event::OtherKey { .. }))
-                > 0
+            network.count_events(
+                |reporter, event| reporter == 3 && matches!(event, Event::OtherKey { .. })
+            ) > 0
         );
     }
 }

@@ -9,7 +9,7 @@ use crate::testing::network::TestNetwork;
 use crate::{Cursor, Item, MessageId, NodeId, StartAt, Subscription, Wall};
 
 const SECOND: Duration = Duration::from_secs(1);
-/// The peer that brings the messages. It is not a full node.
+/// The peer that sends the copies. It is not a full node.
 const SOURCE: u32 = 9;
 
 /// The only message of short-lived sender `number`.
@@ -137,7 +137,8 @@ fn horizon_refuses_and_reports_also_after_restore() {
     churn(&mut network, 1..=100);
     let node = network.node(1);
     let (evicted, first) = (node.save_evicted(), node.stored().start);
-    let saved: Vec<_> = node.stored().map(|at| (node.save_message(at).unwrap(), false)).collect();
+    let saved: Vec<_> =
+        node.stored().map(|index| (node.save_message(index).unwrap(), false)).collect();
     let mut restored = line(&[20]);
     let now = restored.now();
     restored.node(1).restore(now, Some(&evicted), first, saved).unwrap();
@@ -145,7 +146,7 @@ fn horizon_refuses_and_reports_also_after_restore() {
         arrive(&mut network, 1, id(5), 5);
         assert!(!network.node(1).holds(id(5)));
         assert!(network.node(1).next_gap().is_some_and(|gap| gap.contains(id(5))));
-        // A forgotten sender that speaks again, and a new one whose clock is behind.
+        // A forgotten sender that sends again, and a new one whose clock is behind.
         for (id, stamp) in [(MessageId { sequence: 2, ..id(6) }, 101), (id(101), 1)] {
             arrive(&mut network, 1, id, stamp);
             assert!(network.node(1).holds(id));
@@ -162,7 +163,7 @@ fn future_incarnation_blocks_no_new_sender() {
         arrive(&mut network, 1, id(number), AHEAD + u64::from(number));
         network.run(SECOND / 10);
     }
-    // Its clock is right, and it sends before it has learned that stamps are ahead.
+    // Sender 101 has a correct clock, and has not yet learned that the others' stamps are ahead.
     arrive(&mut network, 1, id(101), 101);
     assert!(network.node(1).holds(id(101)));
 }
@@ -180,7 +181,7 @@ fn full_store_of_dc9e2ea_makes_room() {
 }
 
 #[test]
-fn whoever_missed_forgotten_senders_gets_a_gap() {
+fn missing_forgotten_senders_causes_a_gap() {
     let mut network = line(&[100, 100]);
     let mut stalled = network.node(1).subscribe(None, StartAt::Beginning);
     network.kill(2);

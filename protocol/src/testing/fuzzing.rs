@@ -415,8 +415,8 @@ impl Harness {
 
     /// Replays a recorded datagram from any address.
     fn replay(&mut self, input: &mut Input<'_>) {
-        let at = usize::from(input.below(16));
-        if let Some(bytes) = self.recorded.get(at).cloned() {
+        let index = usize::from(input.below(16));
+        if let Some(bytes) = self.recorded.get(index).cloned() {
             self.receive(addr(input.below(NODES)), &bytes);
         }
     }

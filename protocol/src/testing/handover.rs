@@ -17,7 +17,7 @@ fn hand_over(network: &mut TestNetwork, node: u32) {
     network.node(node).hand_over(now);
 }
 
-/// Returns whether a node's handover is complete, and the messages that it would name.
+/// Returns whether a node's handover is complete, and the messages that it reports as at risk.
 fn outcome(network: &mut TestNetwork, node: u32) -> (bool, Vec<MessageId>) {
     let (now, node) = (network.now(), network.node(node));
     (node.is_handed_over(now), node.unshared().collect())
@@ -69,7 +69,7 @@ fn treat_as_dc9e2ea(network: &mut TestNetwork, node: u32, peer: u32) {
 fn answered_probes_do_not_back_off() {
     let mut network = TestNetwork::with_links(2, &[(1, 2)]);
     network.run(SECOND);
-    // These take eight probes, or about a second with backoff.
+    // This many ranges take eight probes, which would last about a second with backoff.
     for incarnation in 1..=8_192 {
         for node in [1, 2] {
             network.preload(node, IdRange::one(MessageId::new(9, incarnation, 1)));
@@ -102,7 +102,7 @@ fn refused_message_has_no_holder() {
 }
 
 #[test]
-fn evicted_message_is_no_replica() {
+fn evicted_message_does_not_count_as_replica() {
     let mut network = TestNetwork::with(2, &[(1, 2)], |config| {
         if config.node == NodeId(2) {
             config.limits_mut().messages_max = 1;
@@ -138,7 +138,7 @@ fn serves_messages_of_others() {
 }
 
 #[test]
-fn stopping_neighbour_is_no_keeper() {
+fn stopping_neighbour_does_not_take_over_messages() {
     let (mut network, id) = with_slow_node();
     hand_over(&mut network, 1);
     network.run(SECOND);
@@ -149,7 +149,7 @@ fn stopping_neighbour_is_no_keeper() {
 }
 
 #[test]
-fn last_holder_names_what_dead_peer_lacks() {
+fn last_holder_reports_messages_that_dead_peer_lacks() {
     let mut network = TestNetwork::ring(3);
     network.run(SECOND);
     network.send(1, "everywhere");
@@ -201,7 +201,7 @@ fn old_peer_gets_no_receipts() {
 }
 
 #[test]
-fn old_peer_is_a_keeper() {
+fn message_acked_by_old_peer_is_not_at_risk() {
     let (mut network, _) = with_slow_node();
     treat_as_dc9e2ea(&mut network, 1, 2);
     hand_over(&mut network, 1);
@@ -234,7 +234,7 @@ fn accepts(network: &mut TestNetwork, node: u32) -> [bool; 2] {
 }
 
 #[test]
-fn large_lag_holds_only_large_messages() {
+fn lag_of_large_messages_holds_only_large_messages() {
     let mut network = with_lag(6, 100_000, |_| ());
     assert_eq!([1, 3].map(|node| accepts(&mut network, node)), [[true, false]; 2]);
     network.filter = Box::new(|_, _, _| true);
@@ -243,7 +243,7 @@ fn large_lag_holds_only_large_messages() {
 }
 
 #[test]
-fn other_lag_holds_all_messages() {
+fn short_or_store_filling_lag_holds_all_messages() {
     // Messages that are not large, and large ones that nearly fill the store.
     for (messages, bytes) in [(12, 50_000), (16, 100_000)] {
         assert_eq!(accepts(&mut with_lag(messages, bytes, |_| ()), 1), [false, false]);

@@ -25,8 +25,8 @@ fn after_fast_clock() -> TestNetwork {
 
 /// The number of times that a node delivered a message.
 fn deliveries(network: &TestNetwork, node: u32, id: MessageId) -> usize {
-    network.count_events(|at, event| {
-        at == node && matches!(event, Event::Delivered { id: it, .. } if *it == id)
+    network.count_events(|reporter, event| {
+        reporter == node && matches!(event, Event::Delivered { id: it, .. } if *it == id)
     })
 }
 
@@ -142,9 +142,9 @@ fn later_duplicate_loses_even_if_linked() {
         network.node(3).link(now, &[addr(2)]);
         network.run(MS * 50);
         let reports_taken = |node| {
-            network
-                .count_events(|at, event| at == node && matches!(event, Event::NumberTaken { .. }))
-                > 0
+            network.count_events(|reporter, event| {
+                reporter == node && matches!(event, Event::NumberTaken { .. })
+            }) > 0
         };
         assert_eq!([3, 4].map(reports_taken), [false, true]);
         network.kill(4);
@@ -237,7 +237,7 @@ fn wrong_key_is_reported_once() {
     network.run(SECOND * 10);
     let reports = |node, other| {
         let event = Event::OtherKey { addr: addr(other).addr };
-        network.count_events(|at, it| at == node && *it == event)
+        network.count_events(|reporter, it| reporter == node && *it == event)
     };
     assert_eq!([reports(2, 3), reports(3, 2), reports(2, 1), reports(1, 2)], [1, 1, 0, 0]);
 }

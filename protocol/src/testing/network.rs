@@ -275,7 +275,7 @@ impl TestNetwork {
             self.events.extend(out.events.drain(..).map(|event| (number, event)));
             for (to_addr, bytes) in out.datagrams() {
                 let receiver = self.addresses.iter().position(|addr| *addr == to_addr);
-                let to = receiver.map_or(number_of(to_addr), |at| at as u32 + 1);
+                let to = receiver.map_or(number_of(to_addr), |index| index as u32 + 1);
                 self.sent.push((number, to, bytes.len()));
                 if let Some(recorded) = &mut self.recorded {
                     recorded.push((number, to, bytes.to_vec()));

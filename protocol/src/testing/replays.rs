@@ -37,7 +37,7 @@ fn addr_of(network: &mut TestNetwork, node: u32, peer: u32) -> std::net::SocketA
 
 /// Regression: the neighbour permanently sent its datagrams to the eavesdropper.
 #[test]
-fn replayed_first_datagram_diverts_nothing() {
+fn replayed_first_datagram_does_not_divert_traffic() {
     for mode in MODES {
         let mut network = recorded_ring(mode);
         network.kill(3);
@@ -63,7 +63,7 @@ fn replayed_first_datagram_diverts_nothing() {
 
 /// Regression: replays kept the node alive, which blocked senders.
 #[test]
-fn replays_keep_no_node_alive() {
+fn replays_do_not_keep_dead_node_alive() {
     for mode in MODES {
         for from in [3, EAVESDROPPER] {
             let mut network = recorded_ring(mode);

@@ -90,15 +90,15 @@ fn damaged_state_is_refused_or_harmless() {
             let bytes = saved.messages.get_mut(rng.random_range(0..6));
             let bytes = bytes.unwrap_or(&mut saved.evicted);
             // Damage the first 48 bytes, because the header fields precede the payload.
-            let at = rng.random_range(0..=bytes.len().min(48));
-            let end = (at + 1).min(bytes.len());
+            let offset = rng.random_range(0..=bytes.len().min(48));
+            let end = (offset + 1).min(bytes.len());
             match rng.random_range(0..8) {
-                0 => bytes.truncate(at),
-                1 => bytes.insert(at, rng.random()),
+                0 => bytes.truncate(offset),
+                1 => bytes.insert(offset, rng.random()),
                 // The variable-length encoding of `u64::MAX`.
-                2 | 3 => drop(bytes.splice(at..end, [0xfd].into_iter().chain([0xff; 8]))),
-                4 => bytes[at..end].fill(0),
-                _ => bytes[at..end].fill(rng.random()),
+                2 | 3 => drop(bytes.splice(offset..end, [0xfd].into_iter().chain([0xff; 8]))),
+                4 => bytes[offset..end].fill(0),
+                _ => bytes[offset..end].fill(rng.random()),
             }
         }
         let mut network = TestNetwork::with_links(2, &[(1, 2)]);

@@ -60,8 +60,8 @@ pub(crate) fn seal_in_session(
     to: NodeId,
     frames: &[u8],
 ) -> Option<Vec<u8>> {
-    let at = sessions.with(to)?;
+    let index = sessions.with(to)?;
     let mut out = Outputs::default();
-    sessions.seal(at, config, &mut out, |bytes| bytes.extend_from_slice(frames));
+    sessions.seal(index, config, &mut out, |bytes| bytes.extend_from_slice(frames));
     Some(out.bytes)
 }

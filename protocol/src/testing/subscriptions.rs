@@ -156,7 +156,7 @@ fn start_now_skips_late_history_whatever_its_clock() {
 }
 
 #[test]
-fn start_now_skips_gaps_from_before() {
+fn start_now_skips_earlier_gaps() {
     for is_restored in [false, true] {
         let mut network = pair(1);
         for incarnation in 2..40 {
@@ -181,7 +181,7 @@ fn start_now_skips_gaps_from_before() {
 }
 
 #[test]
-fn start_now_reports_gaps_from_after() {
+fn start_now_reports_later_gaps() {
     let mut network = pair(1);
     let mut subscription = network.node(2).subscribe(None, StartAt::Now);
     network.filter = Box::new(|_, _, _| false);

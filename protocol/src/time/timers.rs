@@ -26,8 +26,8 @@ const STEADY_ATTEMPTS: u8 = 5;
 /// about 17 times `first`.
 pub(crate) fn back_off(first: Duration, attempts: u8) -> Duration {
     // (3/2)⁷ is about 17, and 3⁷ cannot overflow.
-    let growing = u32::from(attempts.saturating_sub(STEADY_ATTEMPTS).min(7));
-    first * 3u32.pow(growing) / 2u32.pow(growing)
+    let exponent = u32::from(attempts.saturating_sub(STEADY_ATTEMPTS).min(7));
+    first * 3u32.pow(exponent) / 2u32.pow(exponent)
 }
 
 /// The earliest of several deadlines, initially none. It may be early but is never late: deadlines

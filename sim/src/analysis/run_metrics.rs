@@ -9,10 +9,10 @@ use gossip_protocol::{Spreading, TrafficCounters, Volume};
 use super::accounting::Accounting;
 use super::metrics::{Cost, Message};
 use super::statistics::{Estimate, Interval, Method, Proportion, quantile};
-use super::summary::{Account, FIGURES, Figure, Measured, Unit, figure, place};
+use super::summary::{Account as RunResults, FIGURES, Figure, Measured, Unit, figure, place};
 
 /// Computes a metric; `None` if it is unknown or undefined.
-type Formula = fn(&Account, &Accounting) -> Option<f64>;
+type Formula = fn(&RunResults, &Accounting) -> Option<f64>;
 
 /// The metrics that follow [`FIGURES`] in results files.
 const ADDED: [(Figure, Formula); 15] = [
@@ -80,12 +80,12 @@ pub const IDLE_RATES: &[&str] = &["idle_datagrams_per_node_second", "idle_bytes_
 type TrafficSelector = fn(&TrafficCounters) -> Volume;
 
 /// The datagrams per message in the selected part of the traffic.
-fn datagrams(run: &Account, accounting: &Accounting, select: TrafficSelector) -> Option<f64> {
+fn datagrams(run: &RunResults, accounting: &Accounting, select: TrafficSelector) -> Option<f64> {
     accounting.per_message(select(&accounting.traffic).datagrams, run.messages.len())
 }
 
 /// The bytes per message in the selected part of the traffic.
-fn bytes(run: &Account, accounting: &Accounting, select: TrafficSelector) -> Option<f64> {
+fn bytes(run: &RunResults, accounting: &Accounting, select: TrafficSelector) -> Option<f64> {
     accounting.per_message(select(&accounting.traffic).bytes, run.messages.len())
 }
 
@@ -112,9 +112,9 @@ pub struct RunMetrics {
 impl RunMetrics {
     /// Computes the metrics of a run.
     #[must_use]
-    pub fn of(account: Account, accounting: &Accounting, spreading: &Spreading) -> Self {
-        let added = ADDED.map(|(_, formula)| formula(&account, accounting));
-        Self { measured: Measured::of(account, spreading), added }
+    pub fn of(results: RunResults, accounting: &Accounting, spreading: &Spreading) -> Self {
+        let added = ADDED.map(|(_, formula)| formula(&results, accounting));
+        Self { measured: Measured::of(results, spreading), added }
     }
 
     /// Restores the stored metrics of a run by calling `value` with each metric's name. The result

@@ -25,9 +25,9 @@ pub fn quantile(values: &[f64], fraction: f64, method: Method) -> Option<f64> {
     Some(match method {
         Method::NearestRank => *nearest_rank(&sorted, fraction)?,
         Method::Linear => {
-            let at = fraction.clamp(0.0, 1.0) * last as f64;
-            let (low, high) = (sorted[at.floor() as usize], sorted[at.ceil() as usize]);
-            low + (high - low) * at.fract()
+            let position = fraction.clamp(0.0, 1.0) * last as f64;
+            let (low, high) = (sorted[position.floor() as usize], sorted[position.ceil() as usize]);
+            low + (high - low) * position.fract()
         }
     })
 }
@@ -242,7 +242,7 @@ mod tests {
         assert_eq!(Estimate::of(&[2.0; 40]).unwrap().margin, Some(0.0));
         // 60 zeros, a one and 60 twos: s² = 1, and t = 1.980.
         let many: Vec<f64> =
-            (0..121).map(|at| f64::from((at > 60) as u8 + (at >= 60) as u8)).collect();
+            (0..121).map(|index| f64::from((index > 60) as u8 + (index >= 60) as u8)).collect();
         assert!((Estimate::of(&many).unwrap().margin.unwrap() - 1.980 / 11.0).abs() < 1e-4);
     }
 }

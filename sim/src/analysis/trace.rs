@@ -321,14 +321,14 @@ fn as_text<S: Serializer>(value: &MessageId, to: S) -> Result<S::Ok, S::Error> {
 mod tests {
     use gossip_protocol::NodeRanges;
 
-    use super::testing::{held, keep, ring, said, state};
+    use super::testing::{held, keep, ring, said as reply, state};
     use super::*;
 
     const ID: &str = "1.1";
 
-    fn trace(said: Vec<Said>, partitions: &[Vec<NodeRanges>]) -> Trace {
+    fn trace(replies: Vec<Said>, partitions: &[Vec<NodeRanges>]) -> Trace {
         let faults = Faults { partitions: partitions.to_vec(), ..Faults::default() };
-        Trace::of("default", ID.parse().unwrap(), said, &faults).unwrap()
+        Trace::of("default", ID.parse().unwrap(), replies, &faults).unwrap()
     }
 
     #[test]
@@ -346,14 +346,15 @@ mod tests {
     #[test]
     fn omits_links_to_unobserved_nodes() {
         let mut nodes = ring(8, 1);
-        nodes[0].peers.extend(said(1, None, &[99]).peers);
+        nodes[0].peers.extend(reply(1, None, &[99]).peers);
         assert_eq!(trace(nodes, &[]).links.len(), 8);
     }
 
     #[test]
     fn no_trace_without_holder() {
-        let said = vec![said(1, Some(Holding::Unknown), &[]), said(2, Some(Holding::Gone), &[])];
-        assert_eq!(Trace::of("default", ID.parse().unwrap(), said, &Faults::default()), None);
+        let replies =
+            vec![reply(1, Some(Holding::Unknown), &[]), reply(2, Some(Holding::Gone), &[])];
+        assert_eq!(Trace::of("default", ID.parse().unwrap(), replies, &Faults::default()), None);
     }
 
     /// The failed node's neighbours sent it copies before detecting the failure, so the cost
@@ -363,7 +364,7 @@ mod tests {
         let theory = |nodes: Vec<Said>| trace(nodes, &[]).figures.copies.theory;
         let mut nodes = ring(8, 1);
         assert!(theory(nodes.clone()).is_some());
-        nodes[4] = state(said(5, None, &[]), NodeState::Down);
+        nodes[4] = state(reply(5, None, &[]), NodeState::Down);
         assert_eq!(theory(nodes), None);
     }
 
@@ -371,7 +372,7 @@ mod tests {
     fn two_nodes_down(past: Past) -> Trace {
         let mut nodes = ring(8, 1);
         for node in [3, 5] {
-            nodes[node - 1] = state(said(node as u32, None, &[]), NodeState::Down);
+            nodes[node - 1] = state(reply(node as u32, None, &[]), NodeState::Down);
         }
         let faults = Faults { past, ..Faults::default() };
         Trace::of("default", ID.parse().unwrap(), nodes, &faults).unwrap()
@@ -394,7 +395,7 @@ mod tests {
         // Node 5 delivered no first copy, but its duplicate reached node 4.
         let mut nodes = ring(8, 1);
         keep(&mut nodes[3], &[Some(1), Some(8), Some(7), Some(6), Some(5), Some(4)]);
-        nodes[4] = state(said(5, None, &[]), NodeState::Down);
+        nodes[4] = state(reply(5, None, &[]), NodeState::Down);
         let trace = trace(nodes, &[]);
         let five = trace.node(NodeId(5)).unwrap();
         let passed_on = PassedOn { by_us: None, from: Some(NodeId(6)), hops: 4 };
@@ -415,7 +416,7 @@ mod tests {
         let three = restarted.node(NodeId(3)).unwrap();
         assert_eq!((three.arrival(), three.from()), (Some((Some(300.5), 2)), Some(NodeId(2))));
         assert_eq!(three.receipt.as_ref().unwrap().hops, 4, "the later copy is also reported");
-        nodes[2] = said(3, Some(Holding::Unknown), &[2, 4]);
+        nodes[2] = reply(3, Some(Holding::Unknown), &[2, 4]);
         let without = trace(nodes, &[]);
         assert_eq!(without.lacking()[&(Has::Yes, Lacks::Restarted)], [NodeId(3)]);
         assert_eq!(without.figures.coverage.have, 8);
@@ -424,7 +425,7 @@ mod tests {
     #[test]
     fn message_is_missed_without_repair() {
         let mut nodes = ring(8, 1);
-        nodes[4] = said(5, Some(Holding::Unknown), &[4, 6]);
+        nodes[4] = reply(5, Some(Holding::Unknown), &[4, 6]);
         let trace = trace(nodes, &[]);
         let lacks = |spreading| {
             let trace = trace.clone().spread_by(spreading);
@@ -437,7 +438,7 @@ mod tests {
     #[test]
     fn nodes_behind_partition_are_cut_off() {
         let without =
-            |node: u32| said(node, Some(Holding::Unknown), &[(node + 6) % 8 + 1, node % 8 + 1]);
+            |node: u32| reply(node, Some(Holding::Unknown), &[(node + 6) % 8 + 1, node % 8 + 1]);
         let nodes: Vec<Said> =
             std::iter::once(held(1, &[1], 0, &[2, 8])).chain((2..=8).map(without)).collect();
         let lacking = trace(nodes, &[vec![vec![(1, 1)], vec![(2, 2), (8, 8)]]]).lacking();
@@ -484,14 +485,14 @@ mod tests {
     fn groups_missing_nodes_by_reason() {
         let mut nodes = vec![
             held(1, &[1], 0, &[2, 3, 7]),
-            said(2, Some(Holding::Unknown), &[1]),
-            said(3, Some(Holding::Gone), &[1]),
-            state(said(4, None, &[]), NodeState::Paused),
-            state(said(5, None, &[]), NodeState::Down),
-            state(said(6, None, &[]), NodeState::Removed),
-            said(7, Some(Holding::Unknown), &[1]),
-            said(8, Some(Holding::Unknown), &[]),
-            state(said(9, None, &[]), NodeState::Silent),
+            reply(2, Some(Holding::Unknown), &[1]),
+            reply(3, Some(Holding::Gone), &[1]),
+            state(reply(4, None, &[]), NodeState::Paused),
+            state(reply(5, None, &[]), NodeState::Down),
+            state(reply(6, None, &[]), NodeState::Removed),
+            reply(7, Some(Holding::Unknown), &[1]),
+            reply(8, Some(Holding::Unknown), &[]),
+            state(reply(9, None, &[]), NodeState::Silent),
         ];
         nodes.reverse();
         let lacking = trace(nodes, &[vec![vec![(1, 6)], vec![(7, 7)]]]).lacking();

@@ -62,7 +62,7 @@ pub struct Plan {
     pub late: Vec<u32>,
     /// All actions by time.
     pub actions: Vec<(Duration, Action)>,
-    /// When faults are over.
+    /// The time at which all faults end.
     pub faulty_for: Duration,
 }
 
@@ -152,8 +152,9 @@ impl Plan {
         Ok(outcome)
     }
 
-    /// Restarts a node that has a late subscriber, in a network at rest. All messages are then old
-    /// enough for their age to show it, so a subscription from now must yield only a new one.
+    /// Restarts a node that has a late subscriber, in a network at rest. By then, the age of every
+    /// message shows that it predates the restart, so a subscription from now must yield only a new
+    /// one.
     fn check_from_now(
         &self,
         simulation: &mut Simulation,

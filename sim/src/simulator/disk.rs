@@ -8,9 +8,9 @@ use gossip_protocol::{Incarnation, Node, Now, RestoreError};
 #[derive(Clone, Debug, Default)]
 pub(super) struct Disk {
     pub(super) saved_at: u64,
-    /// The node's saved record of the messages that it has evicted, if there are any.
     pub(super) incarnation: Incarnation,
     stamp_clock: Vec<u8>,
+    /// The node's saved record of the messages that it has evicted, if there are any.
     evicted: Option<Vec<u8>>,
     /// The index in the node's store of the first entry of `messages`.
     first: u64,

@@ -17,7 +17,7 @@ pub(super) struct Drain {
     held: Vec<MessageId>,
     /// The members that were down or stopping by then, each with its count of starts.
     unavailable: BTreeSet<(NodeId, u32)>,
-    /// The messages that its stop names, once it has decided to leave.
+    /// The messages that the node reports as possibly lost, once it has decided to leave.
     named: Option<BTreeSet<MessageId>>,
     /// Its peers at that time.
     peers: Vec<(NodeId, PeerState)>,

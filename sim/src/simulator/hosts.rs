@@ -220,7 +220,7 @@ impl Paths {
             ends: Vec::new(),
             intact: IntactDatagrams::default(),
             longest_delays: (0, 0),
-            // Inverted, so that this stream differs from the simulation's own.
+            // Invert the seed, so that this stream differs from the simulation's own.
             rng: Xoshiro256PlusPlus::seed_from_u64(!seed),
         }
     }

@@ -59,7 +59,7 @@ pub(super) struct Member {
     pub(super) is_silent: bool,
     /// Whether its node passes on the messages of others.
     pub(super) is_relaying: bool,
-    /// Its node refuses longer messages.
+    /// The longest message that its node accepts, in bytes.
     pub(super) message_bytes_max: usize,
     /// The neighbours that its node starts with.
     pub(super) neighbours: Box<[u32]>,

@@ -35,7 +35,7 @@ impl Simulation {
         let has_message = |sent: &Sent, id, member: &Member| {
             let knows = || member.node.as_ref().is_some_and(|node| node.knows(id));
             let is_refused = sent.bytes > member.message_bytes_max;
-            // These are the refusals that the manual states; `undelivered` checks for their gaps.
+            // A node may refuse a message in these two cases; `undelivered` checks for their gaps.
             let refuses = |node: &Node| {
                 node.is_behind_horizon(id, sent.stamp_time) || node.is_blocked_by_holes(id)
             };

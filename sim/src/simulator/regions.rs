@@ -17,24 +17,24 @@ use std::time::Duration;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Regions {
     latencies: Arc<[Vec<Duration>]>,
-    of_nodes: Vec<usize>,
+    node_regions: Vec<usize>,
 }
 
 impl Regions {
-    /// `latencies[a][b]` is the latency from region `a` to region `b`. `of_nodes` has the region of
-    /// each node, node 1 first. Nodes beyond the end of that list are in no region, and use the
-    /// network's default latency.
+    /// `latencies[a][b]` is the latency from region `a` to region `b`. `node_regions` has the
+    /// region of each node, node 1 first. Nodes beyond the end of that list are in no region, and
+    /// use the network's default latency.
     ///
     /// # Panics
     ///
     /// If the matrix is not square, or a node's region has no row in it.
     #[must_use]
-    pub fn new(latencies: impl Into<Arc<[Vec<Duration>]>>, of_nodes: Vec<usize>) -> Self {
+    pub fn new(latencies: impl Into<Arc<[Vec<Duration>]>>, node_regions: Vec<usize>) -> Self {
         let latencies = latencies.into();
         let count = latencies.len();
         assert!(latencies.iter().all(|row| row.len() == count), "the matrix must be square");
-        assert!(of_nodes.iter().all(|region| *region < count), "each region must have a row");
-        Self { latencies, of_nodes }
+        assert!(node_regions.iter().all(|region| *region < count), "each region must have a row");
+        Self { latencies, node_regions }
     }
 
     /// The matrix, by the sender's region and then the receiver's.
@@ -46,7 +46,7 @@ impl Regions {
     /// The region of a node, if it has one.
     #[must_use]
     pub fn region_of(&self, node: u32) -> Option<usize> {
-        self.of_nodes.get((node as usize).checked_sub(1)?).copied()
+        self.node_regions.get((node as usize).checked_sub(1)?).copied()
     }
 
     /// The one-way latency between two nodes, if both have a region.

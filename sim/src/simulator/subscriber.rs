@@ -51,7 +51,7 @@ pub(super) struct Subscriber {
 /// A subscription to what is sent from some moment on.
 #[derive(Clone, Copy, Debug)]
 struct Late {
-    /// That moment, and the current time.
+    /// When the subscription began, and the current time.
     since: u64,
     time: u64,
     /// The node's wall clock.
@@ -104,7 +104,7 @@ impl Subscriber {
         }
     }
 
-    /// Whether the subscriber has read or skipped this message, or read a gap that includes it.
+    /// Whether the subscription skips the messages that were sent before it began.
     pub(super) fn is_late(&self) -> bool {
         self.late.is_some()
     }
@@ -140,6 +140,7 @@ impl Subscriber {
         Ok(())
     }
 
+    /// Whether the subscriber has read or skipped this message, or read a gap that includes it.
     fn has_passed(&self, id: MessageId) -> bool {
         id.sequence <= self.position(id.origin)
     }

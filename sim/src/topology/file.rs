@@ -132,11 +132,11 @@ pub fn import(bytes: &[u8], name: &str, options: &ImportOptions) -> Result<Impor
 ///
 /// Fails when [`import`] does. Errors that [`Unread`] has no variant for become [`Unread::Syntax`].
 pub fn read(text: &str, file: &str, leave: Leave) -> Result<Network, Unread> {
-    let Imported { graph, particulars, dialect, changes: mut told, warnings, .. } =
+    let Imported { graph, particulars, dialect, mut changes, warnings, .. } =
         import(text.as_bytes(), file, &leave.into())?;
-    told.extend(warnings.iter().find_map(|warning| match warning {
+    changes.extend(warnings.iter().find_map(|warning| match warning {
         Warning::Direction(links) => Some(Told::Directed(*links)),
         _ => None,
     }));
-    Ok(Network { graph, particulars, format: dialect.format.closest(), told })
+    Ok(Network { graph, particulars, format: dialect.format.closest(), told: changes })
 }

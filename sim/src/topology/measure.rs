@@ -173,8 +173,8 @@ pub fn distances(graph: &Graph, node: u32) -> Vec<Option<u32>> {
 
 /// The adjacency lists of a graph, with zero-based indices.
 fn adjacency_lists(graph: &Graph) -> Vec<Vec<usize>> {
-    let of = |index| graph.neighbors(index).map(|next| next.index()).collect();
-    graph.node_indices().map(of).collect()
+    let neighbours_of = |index| graph.neighbors(index).map(|next| next.index()).collect();
+    graph.node_indices().map(neighbours_of).collect()
 }
 
 #[cfg(test)]
@@ -218,7 +218,7 @@ mod tests {
     fn multi_source_search_matches_single_searches() {
         for kind in [Kind::Circular, Kind::Star, Kind::Line, Kind::Random { degree: Some(3) }] {
             let neighbours = adjacency_lists(&built(kind, 150));
-            let sources: Vec<usize> = (0..64).map(|at| at * 37 % 150).collect();
+            let sources: Vec<usize> = (0..64).map(|index| index * 37 % 150).collect();
             let mut expected = Distances::default();
             for source in &sources {
                 for (node, hops) in hops(&neighbours, [*source]).into_iter().flatten().enumerate() {

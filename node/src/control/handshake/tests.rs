@@ -69,7 +69,7 @@ fn accepts_any_token_of_the_node() {
 }
 
 #[test]
-fn another_key_causes_no_fallback() {
+fn wrong_key_causes_no_fallback() {
     let listener = listener();
     let result = connect(&listener, TOKEN, || assert_eq!(node(&listener, &[OTHER]), None));
     assert!(matches!(result, Err(Error::NotAllowed(_))), "{result:?}");
@@ -117,7 +117,7 @@ fn sends_nothing_after_a_wrong_proof() {
 }
 
 #[test]
-fn an_opening_is_useless_on_another_connection() {
+fn opening_is_bound_to_its_connection() {
     let (first, second) = (listener(), listener());
     let opening = dial(&first).1.opening();
     for version in [VERSION, crate::control::VERSION] {
@@ -128,7 +128,7 @@ fn an_opening_is_useless_on_another_connection() {
 }
 
 #[test]
-fn an_opening_alone_admits_nobody() {
+fn opening_without_proof_is_rejected() {
     let listener = listener();
     let (mut stream, transcript) = dial(&listener);
     let opening = Hello { version: VERSION, token: transcript.opening() };

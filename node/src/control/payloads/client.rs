@@ -655,14 +655,14 @@ mod tests {
     }
 
     #[test]
-    fn what_577b404_lacks_is_unknown() {
+    fn omits_statistics_that_577b404_lacks() {
         let statistics = statistics_of(Release::Of577b404, 2).unwrap();
         let values = ["accepted", "retained_messages", "gaps"].map(|name| statistics.get(name));
         assert_eq!(values, [Some(1), Some(1), None]);
     }
 
     #[test]
-    fn a_node_that_stops_is_an_error() {
+    fn fails_if_node_stops_during_fallback() {
         assert!(statistics_of(Release::OfDc9e2ea, 1).is_err());
     }
 }

@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_permit_beyond_the_limit_is_available_once_another_is_dropped() {
+    fn dropping_a_permit_frees_its_slot() {
         let permits = Permits::default();
         let take = || permits.take(Duration::ZERO);
         let mut taken: Vec<Permit> = std::iter::from_fn(take).collect();

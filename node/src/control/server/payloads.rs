@@ -58,7 +58,7 @@ pub(crate) trait PayloadService: Service {
 
     fn replicas(&self, id: MessageId, wanted: u64, timeout: Duration) -> Result<u64, Unanswered>;
 
-    /// See [`FollowOptions::since`].
+    /// Begins a subscription. For `since`, see [`FollowOptions::since`].
     fn follow(
         &self,
         topic: Option<Topic>,

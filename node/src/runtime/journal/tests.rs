@@ -57,8 +57,8 @@ impl Fixture {
         self.serve();
     }
 
-    /// Sends a message just after a commit has begun, and lets that one take `time`. The message's
-    /// own commit has then begun, and hangs until the returned sender is dropped.
+    /// Sends a message just after a commit has begun, and lets that commit take `time`. The
+    /// message's own commit has then begun, and hangs until the returned sender is dropped.
     fn behind_a_commit(time: Duration) -> (Self, Receiver<Admitted>, Sender<()>) {
         let (mut fixture, hang) = Self::hanging();
         let (first, second) = (fixture.send(&["apple"]), fixture.send(&["pear"]));
@@ -90,7 +90,7 @@ impl Fixture {
 }
 
 #[test]
-fn stall_names_relayed_messages_and_refuses_new_ones() {
+fn stall_reports_relayed_ids_and_refuses_new_messages() {
     let (mut fixture, hang) = Fixture::hanging();
     let waiting = fixture.send(&["apple", "pear"]);
     assert!(waiting.is_empty() && !fixture.is_failing());
@@ -142,7 +142,7 @@ fn timeout_fails_only_its_sender() {
 }
 
 #[test]
-fn stall_shows_without_a_sender() {
+fn stall_is_reported_without_a_sender() {
     let (mut fixture, _hang) = Fixture::hanging();
     fixture.node.send(fixture.now, b"apple", 1).unwrap();
     fixture.serve();
@@ -154,7 +154,7 @@ fn stall_shows_without_a_sender() {
 }
 
 #[test]
-fn close_gives_up_a_stalled_write() {
+fn close_times_out_on_stalled_write() {
     let (mut fixture, _hang) = Fixture::hanging();
     let waiting = fixture.send(&["apple"]);
     assert!(fixture.journal.close(&fixture.node).is_err());
@@ -162,7 +162,7 @@ fn close_gives_up_a_stalled_write() {
 }
 
 #[test]
-fn close_outwaits_a_sender() {
+fn close_continues_after_sender_times_out() {
     let (mut fixture, hang) = Fixture::hanging();
     let waiting = fixture.send(&["apple"]);
     // By the real clock, the sender's deadline has passed and that of the write has not.
@@ -180,7 +180,7 @@ fn close_outwaits_a_sender() {
 }
 
 #[test]
-fn close_gives_up_a_database_that_does_not_close() {
+fn close_times_out_if_database_hangs() {
     let (mut fixture, hang) = Fixture::hanging();
     drop(hang);
     fixture.send(&["apple"]);

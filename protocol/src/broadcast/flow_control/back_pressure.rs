@@ -105,7 +105,7 @@ impl BackPressureState {
             None => fx.send(to, &Frame::BackPressure(BackPressure { wave: self.wave })),
             Some(Some(true)) => fx.send_signal(to, &Extension::LargeBackPressure(self.wave)),
             Some(Some(false)) => return,
-            // The next wave reaches it.
+            // The peer's features are unknown. Ask for them, so that it gets the next wave.
             Some(None) => return fx.send(to, &fx.capability_probe()),
         }
         fx.counters.back_pressure_sent += 1;

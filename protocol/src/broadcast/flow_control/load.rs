@@ -55,9 +55,9 @@ impl LoadMeter {
             (record.link.id, record.in_flight.settled, record.in_flight.messages);
         let next = Sample { link, began: now, settled, messages, was_slow: false };
         let sample = match self.0.binary_search_by_key(&link, |sample| sample.link) {
-            Ok(at) => &mut self.0[at],
-            Err(at) => {
-                self.0.insert(at, next);
+            Ok(index) => &mut self.0[index],
+            Err(index) => {
+                self.0.insert(index, next);
                 return false;
             }
         };

@@ -186,8 +186,8 @@ impl SendWindow {
         (backlog, is_short): (Mark, bool),
     ) {
         let (most, Accepted { messages, bytes }) = (self.capacity(limits), self.accepted);
-        // Start at half the window, so that the second half is in flight while the first is
-        // acknowledged.
+        // Start the wait once half the window is used, so that the second half is in flight while
+        // the first is acknowledged.
         if messages * 2 >= most.messages || bytes * 2 >= most.bytes {
             self.used.get_or_insert((backlog, now));
         }
@@ -199,7 +199,7 @@ impl SendWindow {
             || few_are_left
             || (is_held && only_large_are_left(limits, store, backlog.first..used.end, messages))
         {
-            // Half the threshold, since the other nodes may double their windows as well.
+            // Use half the lag threshold, since the other nodes may double their windows as well.
             let used =
                 if is_short { store.without_large(store.extend_to_newest(used)) } else { used };
             let has_headroom = !store.exceeds_fraction(limits, used, LAG_DIVISOR * 2);
@@ -216,7 +216,7 @@ fn only_large_are_left(limits: &Limits, store: &Store, backlog: Range<u64>, last
     let is_large = |record: &Record| record.payload().len() > limits.short_text_bytes_max;
     let is_acked = |record: &Record| !record.copies.iter().any(|copies| copies.is_in_flight());
     let oldest = store.at(Slot(backlog.start));
-    let mut latest = backlog.rev().take(last).filter_map(|at| store.at(Slot(at)));
+    let mut latest = backlog.rev().take(last).filter_map(|index| store.at(Slot(index)));
     oldest.is_some_and(is_large) && latest.all(|record| is_large(record) || is_acked(record))
 }
 

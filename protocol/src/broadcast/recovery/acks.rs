@@ -47,7 +47,7 @@ pub(super) fn send(fx: &mut Effects, store: &Store, to: NodeId, mut ids: Vec<IdR
             // An earlier release knows no other answer, and would probe for ever.
             Some(false) => return fx.send_ids(to, Frame::Got, ids),
             Some(true) => fx.send_receipt(to, Verdict::Refused, refused),
-            // Its next probe gets the answer.
+            // Ask for the peer's features, so that its next probe can be answered.
             None => fx.send(to, &fx.capability_probe()),
         }
         ids = ids.iter().flat_map(|it| held.common_with(*it)).take(IDS_PER_FRAME_MAX).collect();

@@ -164,7 +164,7 @@ impl Repair {
         let all_max = limits.wanted_per_peer_max.saturating_mul(limits.neighbours_max);
         while peer.asked < wanted_max && self.wanted.len() < all_max {
             let Some(id) = peer.offers.pop_first() else { break };
-            // The flood may have brought it since it was offered.
+            // The message may have arrived by the flood since it was offered.
             if store.knows(id) || store.is_arriving(id) {
                 continue;
             }

@@ -134,7 +134,7 @@ impl Replies {
         queues.retain_mut(|(to, ids)| {
             let channel = transport.channel(fx, *to);
             while let Some(&id) = ids.front() {
-                // It may have been evicted since it was requested.
+                // The message may have been evicted since it was requested.
                 if let Lookup::Held(slot) = store.find(id)
                     && let Some(record) = store.at(slot)
                 {

@@ -264,7 +264,7 @@ impl OriginIndex {
     fn search(&self, sequence: u64) -> Result<usize, usize> {
         let slots = &self.slots;
         let Some((last, _)) = slots.back() else { return Err(0) };
-        // If there is no gap up to the last sequence number, the index follows from the difference.
+        // With no hole up to the last sequence number, the index follows from the difference.
         // Otherwise, fall back to a binary search.
         let Some(back) = last.checked_sub(sequence) else { return Err(slots.len()) };
         let at = usize::try_from(back).ok().and_then(|back| (slots.len() - 1).checked_sub(back));

@@ -32,7 +32,7 @@ pub(crate) struct Record {
     /// otherwise a late duplicate would be relayed again over a link that was dropped and
     /// re-established.
     pub(crate) newest_link: LinkId,
-    /// The number of leading entries of `copies` that are no longer awaited; see [`Record::waits`].
+    /// How many leading entries of `copies` are no longer awaited; see [`Record::awaits_ack`].
     settled: u32,
     pub(crate) copies_received: u32,
     pub(crate) copies_sent: u32,

@@ -218,12 +218,12 @@ impl FromStr for StrategyChoice {
         let strategy = entry.factory.name;
         for text in parameters.split(',').filter(|text| !text.is_empty()) {
             let (key, value) = text.split_once('=').unwrap_or((text, ""));
-            let at = entry.parameters.iter().position(|parameter| parameter.name == key);
+            let index = entry.parameters.iter().position(|parameter| parameter.name == key);
             let unknown = || StrategyError::Parameter { strategy, text: key.into() };
-            let at = at.ok_or_else(unknown)?;
-            let Parameter { name, values, .. } = &entry.parameters[at];
+            let index = index.ok_or_else(unknown)?;
+            let Parameter { name, values, .. } = &entry.parameters[index];
             let refused = || StrategyError::Value { strategy, parameter: name, text: value.into() };
-            choice.values[at] = values.read(value).ok_or_else(refused)?;
+            choice.values[index] = values.read(value).ok_or_else(refused)?;
         }
         Ok(choice.reconciled())
     }
@@ -241,8 +241,8 @@ impl fmt::Display for StrategyChoice {
         let shows_auto = f.alternate();
         let all = self.settings().map(|(it, value)| (it.name, it.values.text(value)));
         let shown = all.filter(|(_, value)| shows_auto || value != "auto");
-        for (at, (name, value)) in shown.enumerate() {
-            write!(f, "{}{name}={value}", if at == 0 { ':' } else { ',' })?;
+        for (index, (name, value)) in shown.enumerate() {
+            write!(f, "{}{name}={value}", if index == 0 { ':' } else { ',' })?;
         }
         Ok(())
     }

@@ -215,10 +215,10 @@ impl IdealNetwork {
     }
 
     /// Handles a received copy, or a new message if `from` is `None`.
-    fn copy(&mut self, from: Option<LinkId>, at: u32, id: MessageId, hops: u32) {
+    fn copy(&mut self, from: Option<LinkId>, node: u32, id: MessageId, hops: u32) {
         let (now, relays) = (self.now(), self.relays);
         let Self { nodes, rng, .. } = self;
-        let IdealNode { strategy, links, held, .. } = &mut nodes[at as usize];
+        let IdealNode { strategy, links, held, .. } = &mut nodes[node as usize];
         let kind = if !held.is_known(id) { CopyKind::First } else { CopyKind::Duplicate };
         let new = || (now.monotonic.0, hops, Copies::default());
         let (_, _, copies) = held.0.entry(id).or_insert_with(new);
@@ -228,7 +228,7 @@ impl IdealNetwork {
         let message = Message::new((id, 1, relays), (hops, age), copies, (links, LinkId(u32::MAX)));
         let mut output = Output::default();
         let cx =
-            &mut Context::new((NodeId(at + 1), now), (links, held), rng, Some(id), &mut output);
+            &mut Context::new((NodeId(node + 1), now), (links, held), rng, Some(id), &mut output);
         match from {
             None => strategy.on_publish(cx, &message),
             Some(from) => {
@@ -241,9 +241,9 @@ impl IdealNetwork {
             }
         }
         for action in output.subject {
-            self.execute(at, id, action);
+            self.execute(node, id, action);
         }
-        self.arm(at);
+        self.arm(node);
     }
 
     fn execute(&mut self, from: u32, id: MessageId, action: Action) {
@@ -267,11 +267,11 @@ impl IdealNetwork {
     }
 
     fn run_strategy(&mut self, node: u32, call: impl FnOnce(&mut dyn Strategy, &mut Context<'_>)) {
-        let (at, mut output) = ((NodeId(node + 1), self.now()), Output::default());
+        let (node_and_time, mut output) = ((NodeId(node + 1), self.now()), Output::default());
         let IdealNode { strategy, links, held, .. } = &mut self.nodes[node as usize];
         call(
             &mut **strategy,
-            &mut Context::new(at, (links, held), &mut self.rng, None, &mut output),
+            &mut Context::new(node_and_time, (links, held), &mut self.rng, None, &mut output),
         );
         for (id, action) in output.stored {
             self.execute(node, id, action);
@@ -298,8 +298,8 @@ pub(super) fn regular(nodes: u32, degree: u32, seed: u64) -> Vec<Vec<u32>> {
         order.shuffle(&mut rng);
         // For an odd degree, the last cycle contributes only every second link: a matching.
         let every = if 2 * ring + 1 == degree { 2 } else { 1 };
-        for at in (0..order.len()).step_by(every) {
-            let (node, next) = (order[at], order[(at + 1) % order.len()]);
+        for index in (0..order.len()).step_by(every) {
+            let (node, next) = (order[index], order[(index + 1) % order.len()]);
             neighbours[node as usize].insert(next);
             neighbours[next as usize].insert(node);
         }

@@ -216,7 +216,7 @@ impl Values {
                 (is_exact && (0.0..=ONE).contains(&value)).then(|| value.round() as u32)
             }
             Self::Names(ref names) => {
-                names.iter().position(|name| *name == text).and_then(|at| at.try_into().ok())
+                names.iter().position(|name| *name == text).and_then(|index| index.try_into().ok())
             }
             Self::DurationsOrAuto(..) if text == "auto" => Some(AUTO),
             Self::Durations(min, max) | Self::DurationsOrAuto(min, max) => {

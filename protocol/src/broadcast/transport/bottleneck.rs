@@ -15,7 +15,7 @@ const STEP: Duration = Duration::from_micros(500);
 
 struct Packet {
     sent: Sent,
-    /// When the sender can learn its fate.
+    /// When the sender can learn whether the packet arrived.
     due: Monotonic,
     is_lost: bool,
     asks_for_ack: bool,

@@ -38,7 +38,8 @@ const CHECK_RTTS_MIN: u32 = 16;
 /// The initial baseline is the lowest of this many samples. They span about three RTTs, so a short
 /// pause of the peer does not raise it.
 const INITIAL_SAMPLES: u8 = 12;
-/// If the RTT falls this far below the initial baseline, plus jitter, that included a queue.
+/// If the RTT falls this far below the initial baseline, plus jitter, that baseline included a
+/// queue.
 const FALL_MIN: Duration = Duration::from_millis(8);
 /// The delay is the lowest of this many samples, so that one late acknowledgement changes nothing.
 const SAMPLES: usize = 4;

@@ -235,7 +235,7 @@ impl Flight {
         self.last_ack = Some(ack);
 
         let covered = self.packets.partition_point(|packet| packet.number <= ack.largest);
-        if let Some(newest) = covered.checked_sub(1).map(|at| &self.packets[at]) {
+        if let Some(newest) = covered.checked_sub(1).map(|index| &self.packets[index]) {
             if newest.number == ack.largest {
                 fx.sessions.on_rtt_sample(from, now.since(newest.sent.at));
                 self.controller.on_rtt(now, newest.sent.at, fx.sessions.rtt(from));

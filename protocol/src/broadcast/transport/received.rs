@@ -11,7 +11,7 @@ pub(super) struct Received {
 impl Received {
     pub(super) fn on_packet(&mut self, packet: u64, ack_now: bool) {
         let ack = self.ack.get_or_insert(PacketAck { largest: packet, missing: u128::MAX });
-        // A gap is reported at once, and so is a packet that fills one.
+        // Acknowledge at once if a packet number was skipped, or if a skipped packet arrives.
         self.is_ack_due |= ack_now || packet.checked_sub(ack.largest) != Some(1);
         if packet > ack.largest {
             let step = packet - ack.largest;

@@ -64,8 +64,8 @@ impl Uploads {
             return None;
         }
         let order = now + DELAY_PER_CHUNK * set.len();
-        let at = self.0.partition_point(|upload| upload.order <= order);
-        self.0.insert(at, Upload { id, order, unsent: set, packets: 0 });
+        let index = self.0.partition_point(|upload| upload.order <= order);
+        self.0.insert(index, Upload { id, order, unsent: set, packets: 0 });
         Some(true)
     }
 
@@ -75,14 +75,14 @@ impl Uploads {
 
     /// Records that a packet was acknowledged or lost. Lost chunks are sent again.
     pub(super) fn on_resolved(&mut self, (id, range): Chunks, is_lost: bool) {
-        let Some(at) = self.0.iter().position(|upload| upload.id == id) else { return };
-        let upload = &mut self.0[at];
+        let Some(index) = self.0.iter().position(|upload| upload.id == id) else { return };
+        let upload = &mut self.0[index];
         upload.packets = upload.packets.saturating_sub(1);
         if is_lost {
             upload.unsent.insert_range(range);
         }
         if upload.packets == 0 && upload.unsent.is_empty() {
-            self.0.remove(at);
+            self.0.remove(index);
         }
     }
 

@@ -83,7 +83,7 @@ impl Step {
 
 /// The keys of one handshake.
 struct Generation {
-    /// Counts up within the session.
+    /// The generation's number, which counts up within the session.
     number: u64,
     /// Boxed, because moving them within the list would leave copies behind.
     ciphers: Box<Ciphers>,

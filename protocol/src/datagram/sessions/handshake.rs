@@ -105,7 +105,7 @@ pub(super) fn launched(
 }
 
 fn secret(hasher: &blake3::Hasher) -> Secret {
-    // One read, because each read hashes again.
+    // Read the key and the id together, because each read hashes again.
     let mut output = zeroize::Zeroizing::new([0; 36]);
     hasher.finalize_xof().fill(&mut *output);
     let (mut key, mut id) = (Wiped(Key([0; 32])), [0; 4]);

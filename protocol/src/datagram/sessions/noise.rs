@@ -288,7 +288,7 @@ mod tests {
     }
 
     fn hex(digits: &str) -> Vec<u8> {
-        let byte = |at| u8::from_str_radix(&digits[at..at + 2], 16).unwrap();
+        let byte = |offset| u8::from_str_radix(&digits[offset..offset + 2], 16).unwrap();
         (0..digits.len()).step_by(2).map(byte).collect()
     }
 

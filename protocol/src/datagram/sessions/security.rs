@@ -144,7 +144,7 @@ impl Sessions {
                 return Err(Dropped::EncryptionRequired);
             }
             _ if encryption == Encryption::Off => return Ok(None),
-            // Drop it before it costs any public-key work.
+            // Drop the initiation before it costs any public-key work.
             Some(Step::Initiation { .. }) if self.steps.len() >= REPLIES_MAX => {
                 return Err(Dropped::Refused);
             }

@@ -32,7 +32,7 @@ impl Waiting {
         if !self.is_fresh(now) {
             *self = Self { since: now, summary: self.summary, ..Self::default() };
         }
-        // They leave as one datagram, which has to fit any path.
+        // The queued frames leave as one datagram, which has to fit any path.
         let fits = self.frames.len() + frame.len() <= FRAME_BYTES_MAX;
         if fits {
             self.frames.extend_from_slice(frame.bytes(buffer));

@@ -263,7 +263,8 @@ impl Membership {
             self.confirm_link(fx, from);
         }
         let Some(peer) = self.peers.get_mut(from) else { return };
-        // Recorded only here, so that a refused peer's acknowledgement is ignored.
+        // Record the version only after the link is accepted, so that a refused peer's
+        // acknowledgement is ignored.
         peer.seen_version = heartbeat.seen;
         if recent.is_none() && peer.unconfirmed_since.is_none() {
             peer.unconfirm_link(fx.now);

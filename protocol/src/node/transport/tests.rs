@@ -20,7 +20,7 @@ fn batching_pair() -> TestNetwork {
 }
 
 #[test]
-fn messages_within_the_batch_time_share_one_datagram_and_one_acknowledgement() {
+fn batched_messages_share_datagram_and_ack() {
     let mut network = batching_pair();
     for _ in 0..5 {
         network.send(1, "banana");
@@ -69,7 +69,7 @@ fn a_full_batch_and_a_large_message_do_not_wait() {
 }
 
 #[test]
-fn leaving_or_turning_it_off_sends_the_batch() {
+fn leaving_or_disabling_batching_flushes_batch() {
     for leaves in [false, true] {
         let mut network = batching_pair();
         network.send(1, "banana");
@@ -111,7 +111,7 @@ fn with_free_rider(nodes: u32, links: &[(u32, u32)], strategy: &str) -> TestNetw
 }
 
 #[test]
-fn a_node_that_does_not_relay_supplies_only_its_own_messages() {
+fn free_rider_supplies_only_its_own_messages() {
     for strategy in STRATEGIES {
         for text in ["banana".to_owned(), "x".repeat(20_000)] {
             let mut network = with_free_rider(4, &[(1, 2), (2, 3), (3, 4), (4, 1)], strategy);
@@ -130,7 +130,7 @@ fn a_node_that_does_not_relay_supplies_only_its_own_messages() {
 }
 
 #[test]
-fn a_node_that_only_a_free_rider_could_supply_stops_asking() {
+fn node_behind_free_rider_stops_requesting() {
     let mut network = with_free_rider(3, &[(1, 2), (2, 3)], "flood");
     network.send(1, "banana");
     network.run(1_000 * MS);
@@ -143,7 +143,7 @@ fn a_node_that_only_a_free_rider_could_supply_stops_asking() {
 }
 
 #[test]
-fn nodes_with_the_same_buffers_store_a_payload_once() {
+fn shared_buffers_deduplicate_payloads() {
     let (mut network, text) = (TestNetwork::with_links(2, &[(1, 2)]), "x".repeat(1_000));
     let mut alone = TestNetwork::with_links(2, &[(1, 2)]);
     let id = alone.send(1, &text);
@@ -161,7 +161,7 @@ fn nodes_with_the_same_buffers_store_a_payload_once() {
 }
 
 #[test]
-fn a_pushed_payload_is_repaired_in_chunks_if_the_path_drops_fragments() {
+fn pushed_payload_is_repaired_in_chunks_if_fragments_are_dropped() {
     for (drops_fragments, chunk_bytes) in [(false, 0), (true, 50_000)] {
         let mut network = TestNetwork::with(2, &[(1, 2)], |config| {
             Arc::make_mut(&mut config.spreading).strategy = "mesh:large=push".parse().unwrap();

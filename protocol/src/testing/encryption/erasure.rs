@@ -37,7 +37,7 @@ mod tests {
         let memory = File::open("/proc/self/mem").unwrap();
         let count = |range: Range<u64>| {
             let mut bytes = Zeroizing::new(vec![0; (range.end - range.start) as usize]);
-            // Another test's thread may have unmapped it.
+            // Another test's thread may have unmapped the range.
             let _ = memory.read_exact_at(&mut bytes, range.start);
             let windows = bytes.windows(16).map(|it| <[u8; 16]>::try_from(it).unwrap());
             let is_secret = |it: &[u8; 16]| inverted.binary_search(&it.map(|byte| !byte)).is_ok();
@@ -46,8 +46,8 @@ mod tests {
         scrubbed::<{ 16 << 10 }, _>(|| ranges.into_iter().map(count).sum())
     }
 
-    /// Runs `work` so deep in the stack that the search overwrites nothing of it, and checks that it
-    /// leaves no secret there.
+    /// Runs `work` so deep in the stack that the search does not overwrite its stack frames, and
+    /// checks that it leaves no secret there.
     #[track_caller]
     fn assert_no_secret_left(work: impl FnOnce()) {
         #[inline(never)]

@@ -103,8 +103,8 @@ impl Pair {
         match input.byte() {
             0..70 => self.deliver_all(),
             70..110 if !self.in_flight.is_empty() => {
-                let at = usize::from(input.byte()) % self.in_flight.len();
-                let (to, bytes) = self.in_flight.remove(at);
+                let position = usize::from(input.byte()) % self.in_flight.len();
+                let (to, bytes) = self.in_flight.remove(position);
                 if input.below(4) > 0 {
                     self.receive(to, peer(1 - to), &bytes);
                 }

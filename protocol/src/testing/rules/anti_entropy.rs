@@ -69,7 +69,7 @@ fn agreement_needs_complete_fruitless_listing() {
 }
 
 #[test]
-fn answer_without_wants_makes_agreement() {
+fn difference_is_agreed_if_peer_wants_nothing() {
     for wanting in [false, true] {
         let mut fixture = Fixture::new(&[2]);
         assert!(sends_listing(&mut fixture, knows(1)));

@@ -275,7 +275,7 @@ fn returned_copy_extends_link_timeout() {
 }
 
 #[test]
-fn large_message_outwaits_back_pressure_gaps() {
+fn large_message_stays_blocked_between_waves() {
     let mut fixture = Fixture::new(&[2]);
     fixture.receive(2, Frame::BackPressure(crate::datagram::frame::BackPressure { wave: 1 }));
     for (after, is_open) in [(0, [false, false]), (100, [true, false]), (900, [true, true])] {

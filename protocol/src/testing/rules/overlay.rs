@@ -56,7 +56,7 @@ fn healing_skips_gone_nodes() {
 }
 
 #[test]
-fn existing_neighbour_is_no_stand_in() {
+fn existing_neighbour_does_not_become_stand_in() {
     let mut fixture = Fixture::new(&[2, 3]);
     leave(&mut fixture, 2, &[1, 3]);
     assert_eq!(fixture.state(3), Some(Alive));
@@ -155,7 +155,7 @@ fn triangle_drops_at_most_one_link() {
 }
 
 #[test]
-fn stand_in_goes_when_neighbour_returns() {
+fn stand_in_is_dropped_when_neighbour_returns() {
     let mut fixture = Fixture::with(&[2, 3], |config| config.sample = vec![addr(4)]);
     fixture.beating = vec![2];
     fixture.wait(4_500);

@@ -66,7 +66,7 @@ fn reply_queue_is_windowed_and_bounded() {
 }
 
 #[test]
-fn unchunked_message_sticks_after_nine_replies() {
+fn unchunked_message_is_stuck_after_nine_replies() {
     let mut fixture = Fixture::new(&[2, 3]);
     fixture.node().fx.sessions.set_features(NodeId(3), 0);
     fixture.copy(2, 1, false, &"x".repeat(2_000));

@@ -196,7 +196,7 @@ pub(super) fn compute(
         origin_has_original && paths.iter().all(|path| overlay.is_last_step_in_use(path));
     let is_plain_flood =
         still_linked && all_told && repairs == 0 && !all().any(|receipt| receipt.repaired);
-    let flood = |at| flood_copies(&overlay.adjacent, at, relays) as f64;
+    let flood = |index| flood_copies(&overlay.adjacent, index, relays) as f64;
     let matches_theory = is_plain_flood && !has_wasted_link(overlay, &receipts);
     let flood_cost = overlay.place(origin).filter(|_| matches_theory).map(flood);
     let copies_min = all_told.then_some(delivery_count as f64);
@@ -350,7 +350,8 @@ fn times(spread: &Spread, distances: &[u32], hop_latencies: &[f64]) -> Times {
 /// The number of links in use in the origin's connected component.
 fn component_links(overlay: &Overlay, origin: NodeId) -> u64 {
     let distances = overlay.distances(&[origin]);
-    let reached = overlay.adjacent.iter().zip(&distances).filter(|(_, at)| at.is_some());
+    let reached =
+        overlay.adjacent.iter().zip(&distances).filter(|(_, distance)| distance.is_some());
     reached.map(|(links, _)| links.len() as u64).sum::<u64>() / 2
 }
 
@@ -379,16 +380,16 @@ fn serialise_optional_number<S: Serializer>(value: &Option<f64>, to: S) -> Resul
 mod tests {
     use gossip_protocol::{Holding, Wall};
 
-    use super::super::testing::{SENT, held, keep, ring, said, state};
-    use super::super::{Faults, Past, Period, Said, Trace};
+    use super::super::testing::{SENT, held, keep, ring, said as reply, state};
+    use super::super::{Faults, Past, Period, Said as NodeReply, Trace};
     use super::*;
 
-    fn metrics_of(said: Vec<Said>) -> Figures {
-        metrics_with(said, &Faults::default())
+    fn metrics_of(replies: Vec<NodeReply>) -> Figures {
+        metrics_with(replies, &Faults::default())
     }
 
-    fn metrics_with(said: Vec<Said>, faults: &Faults) -> Figures {
-        Trace::of("default", "1.1".parse().unwrap(), said, faults).unwrap().figures
+    fn metrics_with(replies: Vec<NodeReply>, faults: &Faults) -> Figures {
+        Trace::of("default", "1.1".parse().unwrap(), replies, faults).unwrap().figures
     }
 
     /// A history in which a node was in `state` for a period, given in microseconds after sending.
@@ -416,7 +417,7 @@ mod tests {
     #[test]
     fn unreached_node_keeps_counts_complete() {
         let mut nodes = ring(8, 1);
-        nodes[4] = state(said(5, None, &[]), NodeState::Paused);
+        nodes[4] = state(reply(5, None, &[]), NodeState::Paused);
         let metrics = metrics_with(nodes, &outage(5, NodeState::Paused, -9, None));
         assert_eq!((metrics.coverage.have, metrics.coverage.nodes), (7, 8));
         assert!(metrics.all_told && metrics.relative_message_redundancy.is_some());
@@ -474,7 +475,7 @@ mod tests {
     #[test]
     fn partial_counts_have_no_bounds() {
         let mut nodes = ring(8, 1);
-        nodes[1] = state(said(2, None, &[]), NodeState::Down);
+        nodes[1] = state(reply(2, None, &[]), NodeState::Down);
         let metrics = metrics_of(nodes);
         assert!(!metrics.all_told);
         assert_eq!(metrics.copies, Figure::of(14.0));
@@ -489,7 +490,7 @@ mod tests {
     #[test]
     fn failed_origin_counts_once() {
         let mut nodes = ring(8, 1);
-        nodes[0] = state(said(1, None, &[]), NodeState::Down);
+        nodes[0] = state(reply(1, None, &[]), NodeState::Down);
         let gone = metrics_of(nodes);
         assert_eq!((gone.coverage.have, gone.coverage.nodes), (8, 8));
         assert_eq!(gone.last_delivery_hop.floor, None);
@@ -509,9 +510,9 @@ mod tests {
     #[test]
     fn unresponsive_origin_counts_once() {
         let unreported = [
-            state(said(1, None, &[]), NodeState::Paused),
-            state(said(1, None, &[]), NodeState::Silent),
-            said(1, Some(Holding::Gone), &[2, 8]),
+            state(reply(1, None, &[]), NodeState::Paused),
+            state(reply(1, None, &[]), NodeState::Silent),
+            reply(1, Some(Holding::Gone), &[2, 8]),
         ];
         for origin in unreported {
             let mut nodes = ring(8, 1);
@@ -522,7 +523,7 @@ mod tests {
         }
         // The origin restarted and has not yet got its own message back.
         let mut nodes = ring(8, 1);
-        nodes[0] = said(1, Some(Holding::Unknown), &[2, 8]);
+        nodes[0] = reply(1, Some(Holding::Unknown), &[2, 8]);
         let after_restart = metrics_of(nodes);
         assert_eq!((after_restart.coverage.have, after_restart.coverage.nodes), (8, 8));
     }
@@ -531,9 +532,9 @@ mod tests {
     fn unreported_leaf_may_have_sent_copies() {
         // Node 5 got the message from node 4 and sent it to node 6, which had it already.
         let unreported = [
-            state(said(5, None, &[]), NodeState::Paused),
-            state(said(5, None, &[]), NodeState::Silent),
-            said(5, Some(Holding::Gone), &[4, 6]),
+            state(reply(5, None, &[]), NodeState::Paused),
+            state(reply(5, None, &[]), NodeState::Silent),
+            reply(5, Some(Holding::Gone), &[4, 6]),
         ];
         for leaf in unreported {
             let mut nodes = ring(8, 1);
@@ -543,12 +544,12 @@ mod tests {
         }
         for ended in [NodeState::Down, NodeState::Removed] {
             let mut nodes = ring(8, 1);
-            nodes[4] = state(said(5, None, &[]), ended);
+            nodes[4] = state(reply(5, None, &[]), ended);
             assert!(metrics_of(nodes.clone()).all_told, "node 5 is on no path");
             keep(&mut nodes[5], &[Some(1), Some(2), Some(3), Some(4), Some(5), Some(6)]);
             assert_eq!(metrics_of(nodes).copies, Figure::of(14.0));
             let mut nodes = ring(8, 1);
-            nodes[4] = state(said(5, None, &[]), ended);
+            nodes[4] = state(reply(5, None, &[]), ended);
             keep(&mut nodes[5], &[Some(1), None, None, None, None, Some(6)]);
             assert!(!metrics_of(nodes).all_told, "node 5 may be in the truncated part");
         }
@@ -560,7 +561,7 @@ mod tests {
     #[test]
     fn unqueried_nodes_are_unknown() {
         let mut nodes = ring(8, 1);
-        nodes[4] = state(said(5, None, &[]), NodeState::Paused);
+        nodes[4] = state(reply(5, None, &[]), NodeState::Paused);
         let Figures { coverage, time_to_us: times, .. } = metrics_of(nodes);
         let Coverage { have, nodes, unknown, all_known, value } = coverage;
         assert_eq!((have, nodes, unknown, all_known, value), (7, 7, 1, true, None));
@@ -568,7 +569,7 @@ mod tests {
         assert_eq!(times.p50.unwrap().value, 200.5);
         // A neighbour of node 1 that runs on another machine.
         let mut nodes = ring(8, 1);
-        nodes[0].peers.extend(said(1, None, &[99]).peers);
+        nodes[0].peers.extend(reply(1, None, &[99]).peers);
         let metrics = metrics_of(nodes);
         let Coverage { have, nodes, unknown, all_known, value } = metrics.coverage;
         assert_eq!((have, nodes, unknown, all_known, value), (8, 8, 0, false, None));
@@ -590,7 +591,7 @@ mod tests {
     #[test]
     fn unreached_coverage_has_no_time() {
         let mut nodes = ring(4, 1);
-        nodes[2] = said(3, Some(Holding::Unknown), &[2, 4]);
+        nodes[2] = reply(3, Some(Holding::Unknown), &[2, 4]);
         let metrics = metrics_of(nodes);
         assert_eq!(metrics.coverage.value, Some(0.75));
         assert_eq!(metrics.time_to_us.p50.unwrap().value, 100.5);

@@ -5,7 +5,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::faults::Away;
-use super::observation::{NodeState, Said};
+use super::observation::{NodeState, Said as NodeReply};
 use crate::analysis::metrics::micros;
 
 /// What is known about the message at one node.
@@ -203,10 +203,10 @@ impl Receipt {
 /// Classifies a missing message, given whether a holder is reachable now and whether one would be
 /// without faults.
 pub(super) fn lacks(
-    said: &Said,
+    reply: &NodeReply,
     (is_reachable, is_reachable_without_faults): (bool, bool),
 ) -> Lacks {
-    match (said.state, &said.holding) {
+    match (reply.state, &reply.holding) {
         (NodeState::Removed, _) => Lacks::Removed,
         (NodeState::Down, _) => Lacks::Down,
         (NodeState::Paused, _) => Lacks::Paused,

@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::faults::Faults;
-use super::observation::{NodeState, Said};
+use super::observation::{NodeState, Said as NodeReply};
 use crate::topology::measure::hops;
 
 /// The state of a link.
@@ -83,17 +83,17 @@ pub struct Overlay {
 }
 
 impl Overlay {
-    /// Combines the planned links with those the nodes report. `said` must be sorted by node
+    /// Combines the planned links with those the nodes report. `replies` must be sorted by node
     /// number. A link reported by only one end counts, since the other may not have replied.
     #[must_use]
-    pub fn of(said: &[Said], planned: &[(u32, u32)], faults: &Faults) -> Self {
-        let nodes: Vec<_> = said.iter().map(|said| (said.node, said.state)).collect();
+    pub fn of(replies: &[NodeReply], planned: &[(u32, u32)], faults: &Faults) -> Self {
+        let nodes: Vec<_> = replies.iter().map(|reply| (reply.node, reply.state)).collect();
         let ordered = |a: NodeId, b: NodeId| (a.min(b), a.max(b));
         let planned = planned.iter().map(|(a, b)| ordered(NodeId(*a), NodeId(*b)));
         let planned: BTreeSet<(NodeId, NodeId)> = planned.collect();
         let mut reported: BTreeMap<(NodeId, NodeId), Vec<PeerState>> =
             planned.iter().map(|ends| (*ends, Vec::new())).collect();
-        for reply in said {
+        for reply in replies {
             for peer in &reply.peers {
                 reported.entry(ordered(reply.node, peer.node)).or_default().push(peer.state);
             }
@@ -204,13 +204,13 @@ impl Overlay {
 mod tests {
     use gossip_protocol::{Effect, FaultRule, NodeRanges};
 
-    use super::super::testing::{ring, said, state};
+    use super::super::testing::{ring, said as reply, state};
     use super::*;
 
     #[test]
     fn lists_each_link_once() {
         let overlay =
-            Overlay::of(&[said(1, None, &[2]), said(2, None, &[1])], &[], &Faults::default());
+            Overlay::of(&[reply(1, None, &[2]), reply(2, None, &[1])], &[], &Faults::default());
         let links: Vec<_> = overlay.links.iter().map(|link| (link.u.0, link.v.0)).collect();
         assert_eq!(links, [(1, 2)]);
         assert_eq!(overlay.links[0].state, LinkState::Alive);
@@ -219,7 +219,7 @@ mod tests {
     #[test]
     fn classifies_lost_and_cut_links() {
         let mut nodes = ring(6, 1);
-        nodes[2] = state(said(3, None, &[]), NodeState::Down);
+        nodes[2] = state(reply(3, None, &[]), NodeState::Down);
         let cut: Vec<NodeRanges> = vec![vec![(1, 4)], vec![(5, 5)]];
         let overlay =
             Overlay::of(&nodes, &[], &Faults { partitions: vec![cut], ..Faults::default() });
@@ -248,9 +248,9 @@ mod tests {
             effect: Effect { loss, ..Effect::default() },
         };
         let state = |rules: &[FaultRule]| {
-            let said = [said(1, None, &[2]), said(2, None, &[1])];
+            let replies = [reply(1, None, &[2]), reply(2, None, &[1])];
             let faults = Faults { rules: rules.to_vec(), ..Faults::default() };
-            Overlay::of(&said, &[], &faults).links[0].state
+            Overlay::of(&replies, &[], &faults).links[0].state
         };
         assert_eq!(state(&[lose(1, 1.0), lose(2, 1.0)]), LinkState::Cut);
         assert_eq!(state(&[lose(1, 1.0)]), LinkState::Alive, "the reverse direction works");
@@ -260,7 +260,7 @@ mod tests {
     #[test]
     fn cut_if_both_ends_report_it() {
         let state = |states: [PeerState; 2]| {
-            let mut nodes = [said(1, None, &[2]), said(2, None, &[1])];
+            let mut nodes = [reply(1, None, &[2]), reply(2, None, &[1])];
             for (node, state) in nodes.iter_mut().zip(states) {
                 node.peers[0].state = state;
             }
@@ -274,7 +274,7 @@ mod tests {
 
     #[test]
     fn unconfirmed_link_is_in_use() {
-        let mut nodes = [said(1, None, &[2]), said(2, None, &[1])];
+        let mut nodes = [reply(1, None, &[2]), reply(2, None, &[1])];
         for node in &mut nodes {
             node.peers[0].state = PeerState::Joining;
         }

@@ -130,10 +130,10 @@ impl TreeBuilder {
 
     /// Adds a child to `parent` and returns its index.
     fn attach(&mut self, branch: Branch, parent: usize) -> usize {
-        let at = self.branches.len();
+        let index = self.branches.len();
         self.branches.push(branch);
-        self.branches[parent].children.push(at);
-        at
+        self.branches[parent].children.push(index);
+        index
     }
 
     /// Adds a node and any missing ancestors. Must be called in order of arrival.
@@ -147,8 +147,8 @@ impl TreeBuilder {
         let parent = self.parent(ancestors, receipt.hops);
         let (after_us, repaired) = (Some(receipt.after_us), receipt.repaired);
         let branch = Branch { after_us, repaired, ..Branch::inferred(node, receipt.hops) };
-        let at = self.attach(branch, parent);
-        self.reported.insert(node, at);
+        let index = self.attach(branch, parent);
+        self.reported.insert(node, index);
     }
 
     /// Returns the index of the parent of a node at depth `hops`, adding inferred ancestors as
@@ -157,28 +157,28 @@ impl TreeBuilder {
     fn parent(&mut self, ancestors: &[Option<NodeId>], hops: u32) -> usize {
         let Some((Some(node), rest)) = ancestors.split_last() else { return 0 };
         let parent_hops = hops.saturating_sub(1);
-        let reported = self.reported.get(node).filter(|at| self.branches[**at].hops < hops);
-        if let Some(at) = reported.or_else(|| self.inferred.get(&(*node, parent_hops))) {
-            return *at;
+        let reported = self.reported.get(node).filter(|index| self.branches[**index].hops < hops);
+        if let Some(index) = reported.or_else(|| self.inferred.get(&(*node, parent_hops))) {
+            return *index;
         }
         if parent_hops == 0 {
             return 0;
         }
         let parent = self.parent(rest, parent_hops);
-        let at = self.attach(Branch::inferred(*node, parent_hops), parent);
-        self.inferred.insert((*node, parent_hops), at);
-        at
+        let index = self.attach(Branch::inferred(*node, parent_hops), parent);
+        self.inferred.insert((*node, parent_hops), index);
+        index
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::testing::{held, ring, said, state};
-    use super::super::{Faults, NodeState, Said, Trace};
+    use super::super::testing::{held, ring, said as reply, state};
+    use super::super::{Faults, NodeState, Said as NodeReply, Trace};
     use super::*;
 
-    fn tree(said: Vec<Said>) -> Tree {
-        Trace::of("default", "1.1".parse().unwrap(), said, &Faults::default()).unwrap().tree()
+    fn tree(replies: Vec<NodeReply>) -> Tree {
+        Trace::of("default", "1.1".parse().unwrap(), replies, &Faults::default()).unwrap().tree()
     }
 
     /// Renders a subtree as `1(2 3(4))`, with `?` after inferred nodes.
@@ -201,9 +201,9 @@ mod tests {
     }
 
     #[test]
-    fn failed_relay_is_inferred() {
+    fn crashed_relay_node_is_inferred() {
         let mut nodes = ring(6, 1);
-        nodes[1] = state(said(2, None, &[]), NodeState::Down);
+        nodes[1] = state(reply(2, None, &[]), NodeState::Down);
         assert_eq!(render(&tree(nodes), 0), "1(6(5) 2?(3(4)))");
     }
 

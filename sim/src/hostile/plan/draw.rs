@@ -164,7 +164,7 @@ impl PlanBuilder {
 
     /// Schedules an action.
     fn at(&mut self, at: Duration, action: Action) {
-        // An action after the end of faults is done at their end.
+        // An action that would come after the faults end is moved to that time.
         self.actions.push((at.min(self.faulty_for), action));
     }
 

@@ -9,12 +9,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use petgraph::unionfind::UnionFind;
 
 use super::attribute::{Direction, LinkAttributes, Meaning, is_missing};
-use super::error::{ImportError, Unread};
+use super::error::{ImportError, Unread as GraphError};
 use super::ids::Ids;
 use super::label::{Labels, excerpt, label};
 use super::limits::{LINKS_WITH_PROPERTIES_MAX, Limit};
 use super::link_traits::{self, HostBandwidth, LinkTraits, Properties};
-use super::notice::{Count, Told, Warning};
+use super::notice::{Count, Told as Notice, Warning};
 use super::options::ImportOptions;
 use super::spelling;
 use crate::topology::{Graph, LINKS_MAX, Link, graph, ordered};
@@ -46,7 +46,7 @@ pub(super) struct Builder {
     marked_directed: usize,
     /// Descriptions of ignored attributes that resemble link properties, for a warning.
     unapplied: BTreeSet<String>,
-    changes: Vec<Told>,
+    changes: Vec<Notice>,
     warnings: Vec<Warning>,
 }
 
@@ -64,7 +64,7 @@ pub(super) struct Built {
     pub(super) labels: Labels,
     pub(super) links: Vec<((u32, u32), LinkTraits)>,
     pub(super) hosts: Vec<(u32, HostBandwidth)>,
-    pub(super) changes: Vec<Told>,
+    pub(super) changes: Vec<Notice>,
     pub(super) warnings: Vec<Warning>,
 }
 
@@ -140,8 +140,12 @@ impl Builder {
     }
 
     /// Checks that `more` links would be within the limit.
-    pub(super) fn check_room(&self, more: u64) -> Result<(), Unread> {
-        if self.links.len() as u64 + more > LINKS_MAX { Err(Unread::TooManyLinks) } else { Ok(()) }
+    pub(super) fn check_room(&self, more: u64) -> Result<(), GraphError> {
+        if self.links.len() as u64 + more > LINKS_MAX {
+            Err(GraphError::TooManyLinks)
+        } else {
+            Ok(())
+        }
     }
 
     pub(super) fn link(&mut self, ends: Link, link: &LinkAttributes) -> Result<(), ImportError> {
@@ -175,7 +179,7 @@ impl Builder {
     }
 
     /// Simplifies the graph, checks that it is a usable network, and numbers its nodes.
-    pub(super) fn finish(mut self, options: &ImportOptions) -> Result<Built, Unread> {
+    pub(super) fn finish(mut self, options: &ImportOptions) -> Result<Built, GraphError> {
         self.check_direction(options.undirected)?;
         self.warn_of_declarations();
         let components = self.components();
@@ -202,12 +206,12 @@ impl Builder {
     }
 
     /// Reports directed links as a change if they are allowed, and otherwise as a warning or error.
-    fn check_direction(&mut self, is_allowed: bool) -> Result<(), Unread> {
+    fn check_direction(&mut self, is_allowed: bool) -> Result<(), GraphError> {
         match Count(self.declared_directed + self.marked_directed) {
             Count(0) => {}
-            links if is_allowed => self.changes.push(Told::Directed(links)),
+            links if is_allowed => self.changes.push(Notice::Directed(links)),
             links if self.declared_directed == 0 => self.warn(Warning::Direction(links)),
-            links => return Err(Unread::Directed(links)),
+            links => return Err(GraphError::Directed(links)),
         }
         Ok(())
     }
@@ -241,7 +245,7 @@ impl Builder {
         let count = |number: usize| (number > 0).then_some(Count(number));
         let before = self.links.len();
         self.links.retain(|link| link.ends.0 != link.ends.1);
-        self.changes.extend(count(before - self.links.len()).map(Told::Loops));
+        self.changes.extend(count(before - self.links.len()).map(Notice::Loops));
         let (before, mut conflicts) = (self.links.len(), 0);
         // Property indices follow file order, and links without properties sort last.
         self.links.sort_unstable_by_key(|link| (ordered(link.ends), link.properties));
@@ -252,7 +256,7 @@ impl Builder {
             }
             is_duplicate
         });
-        self.changes.extend(count(before - self.links.len()).map(Told::Parallel));
+        self.changes.extend(count(before - self.links.len()).map(Notice::Parallel));
         self.warnings.extend(count(conflicts).map(Warning::ConflictingDuplicates));
     }
 
@@ -262,7 +266,7 @@ impl Builder {
         &mut self,
         components: &[u32],
         may_drop: bool,
-    ) -> Result<Vec<u32>, Unread> {
+    ) -> Result<Vec<u32>, GraphError> {
         let mut sizes = vec![0usize; components.len()];
         components.iter().for_each(|component| sizes[*component as usize] += 1);
         // Drop the groups that have no links, each of which is a component of size 1.
@@ -276,15 +280,15 @@ impl Builder {
         let nodes = components.len() - groups;
         let largest = (0u32..).zip(&sizes).min_by_key(|(_, size)| Reverse(**size));
         let Some((largest, &taken)) = largest.filter(|_| nodes > 0) else {
-            return Err(Unread::Empty);
+            return Err(GraphError::Empty);
         };
         if taken < nodes {
             sizes.retain(|size| *size > 0);
             sizes.sort_unstable_by_key(|size| Reverse(*size));
             if !may_drop {
-                return Err(Unread::Pieces(sizes));
+                return Err(GraphError::Pieces(sizes));
             }
-            self.changes.push(Told::Piece { pieces: sizes.len(), taken, nodes });
+            self.changes.push(Notice::Piece { pieces: sizes.len(), taken, nodes });
         }
         Ok((0..).zip(components).filter(|(_, it)| **it == largest).map(|it| it.0).collect())
     }
@@ -306,7 +310,7 @@ impl Builder {
         let mut links: Vec<_> =
             given.filter_map(|(ends, it)| Some((ends, it.applied()?))).collect();
         links.sort_unstable_by_key(|link| link.0);
-        self.changes.extend((!links.is_empty()).then_some(Told::Traits(Count(links.len()))));
+        self.changes.extend((!links.is_empty()).then_some(Notice::Traits(Count(links.len()))));
         links
     }
 

@@ -11,7 +11,7 @@ use std::borrow::Cow;
 
 use super::attribute::{Direction, LinkAttributes, Meaning, is_missing};
 use super::builder::Builder;
-use super::error::{Ambiguity, ReadError, Unread};
+use super::error::{Ambiguity, ReadError, Unread as GraphError};
 use super::format::Table;
 use super::label::excerpt;
 use super::link_traits::is_quantity;
@@ -69,7 +69,7 @@ pub(super) fn read(
 }
 
 /// Refuses too many rows before any is parsed.
-fn check_row_count(text: &str) -> Result<(), Unread> {
+fn check_row_count(text: &str) -> Result<(), GraphError> {
     const SHORTEST_ROW: &str = "1 2\n";
     let rows_max = LINKS_MAX as usize + PREAMBLE_ROWS_MAX + 1;
     let starts_row =
@@ -77,7 +77,7 @@ fn check_row_count(text: &str) -> Result<(), Unread> {
     if text.len() > rows_max * SHORTEST_ROW.len()
         && text.as_bytes().windows(2).filter(|pair| starts_row(pair)).nth(rows_max).is_some()
     {
-        return Err(Unread::TooManyLinks);
+        return Err(GraphError::TooManyLinks);
     }
     Ok(())
 }

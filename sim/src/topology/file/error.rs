@@ -68,8 +68,9 @@ pub enum Ambiguity {
     /// This row could be a header or a link. Set [`header`](super::ImportOptions::header).
     #[error("`{0}` could be a header or a link")]
     Header(String),
-    /// The header's names, listed here, do not identify the node columns. Set
-    /// [`columns`](super::ImportOptions::columns), which also resolves all the following variants.
+    /// The header does not identify the node columns. Holds the header's column names. Set
+    /// [`columns`](super::ImportOptions::columns), which also resolves `RowNumbers`, `Resembles`
+    /// and `ExtraColumns`.
     #[error("it is unclear which two columns hold the nodes: {}", .0.join(", "))]
     Columns(Vec<String>),
     /// The first column could be row numbers, and the next two also look like nodes.
@@ -103,22 +104,23 @@ pub enum Unread {
     #[error("the graph is directed ({0}), but network links are bidirectional")]
     Directed(Count),
     /// The graph is disconnected. Holds the size of each component.
-    #[error("the graph is disconnected: {} components of {} nodes", .0.len(), sizes(.0))]
+    #[error("the graph is disconnected: {}", describe_components(.0))]
     Pieces(Vec<usize>),
     /// More links than [`LINKS_MAX`].
-    #[error("the graph has more than the limit of {LINKS_MAX} links")]
+    #[error("the graph exceeds the limit of {LINKS_MAX} links")]
     TooManyLinks,
 }
 
-/// Formats component sizes as `34, 2, 1 and 1`. If there are many, only the largest are listed.
-fn sizes(components: &[usize]) -> String {
+/// Formats `3 components of 34, 2 and 1 nodes`. If there are many, only the largest are listed.
+fn describe_components(sizes: &[usize]) -> String {
     const SHOWN: usize = 5;
-    let mut shown: Vec<String> = components.iter().take(SHOWN).map(usize::to_string).collect();
-    if components.len() > SHOWN {
-        shown.push("fewer".into());
+    let count = sizes.len();
+    let mut shown: Vec<String> = sizes.iter().take(SHOWN).map(usize::to_string).collect();
+    if count > SHOWN {
+        return format!("{count} components, the largest with {} nodes", shown.join(", "));
     }
     let last = shown.pop().unwrap_or_default();
-    format!("{} and {last}", shown.join(", "))
+    format!("{count} components of {} and {last} nodes", shown.join(", "))
 }
 
 impl From<ImportError> for Unread {

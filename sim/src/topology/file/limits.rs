@@ -35,10 +35,10 @@ pub enum Limit {
     )]
     StreamBytes,
     /// The number of nodes.
-    #[error("the graph has more than the limit of {NODES_MAX} nodes")]
+    #[error("the graph exceeds the limit of {NODES_MAX} nodes")]
     Nodes,
     /// The number of links that have properties.
-    #[error("more than the limit of {LINKS_WITH_PROPERTIES_MAX} links have properties")]
+    #[error("the graph exceeds the limit of {LINKS_WITH_PROPERTIES_MAX} links with properties")]
     LinksWithProperties,
     /// The length of a row of an edge list.
     #[error("a row is longer than the limit of {} MiB", ROW_BYTES_MAX >> 20)]
@@ -52,6 +52,6 @@ pub enum Limit {
     )]
     Subgraphs,
     /// The number of attributes that an XML file declares.
-    #[error("the file declares more than the limit of {KEYS_MAX} attributes")]
+    #[error("the file exceeds the limit of {KEYS_MAX} declared attributes")]
     Keys,
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::notice::{Count, Told};
+use super::notice::{Count, Told as Notice};
 
 /// The maximum latency or jitter. On a slower link, every request would time out.
 const LINK_TIME_MAX: Duration = Duration::from_secs(60);
@@ -174,11 +174,11 @@ impl Properties {
 }
 
 /// One notice for each property that is invalid on any of the links.
-pub(super) fn not_applied<'a>(links: impl Iterator<Item = &'a Properties> + Clone) -> Vec<Told> {
+pub(super) fn not_applied<'a>(links: impl Iterator<Item = &'a Properties> + Clone) -> Vec<Notice> {
     let notice = |property: Property| {
         let links = Count(links.clone().filter(|link| link.is_invalid(property)).count());
         let (name, why) = (property.name(), property.expected());
-        (links.0 > 0).then_some(Told::NotApplied { name, links, why })
+        (links.0 > 0).then_some(Notice::NotApplied { name, links, why })
     };
     Property::ALL.into_iter().filter_map(notice).collect()
 }
@@ -287,8 +287,8 @@ mod tests {
         assert!(matches!(
             not_applied([&link, &link].into_iter())[..],
             [
-                Told::NotApplied { name: "latency", links: Count(2), .. },
-                Told::NotApplied { name: "bandwidth", links: Count(2), .. }
+                Notice::NotApplied { name: "latency", links: Count(2), .. },
+                Notice::NotApplied { name: "bandwidth", links: Count(2), .. }
             ]
         ));
     }

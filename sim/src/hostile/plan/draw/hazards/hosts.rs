@@ -38,7 +38,7 @@ pub(super) fn draw(builder: &mut PlanBuilder) {
     for _ in 0..=builder.below(6) {
         let bytes_max = if builder.rng.random_bool(0.03) { 1_000_000 } else { 80_000 };
         let bytes = builder.rng.random_range(1_000..bytes_max);
-        // Numbered, so that no two chunks are equal.
+        // Fill the text with numbers, so that no two chunks are equal.
         let first: u32 = builder.rng.random();
         let text = (0..bytes / 8).map(|word| format!("{:08x}", first ^ word)).collect();
         let (at, node, relays) = (builder.time(), builder.node(), builder.rng.random_range(1..=2));
