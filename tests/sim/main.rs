@@ -131,11 +131,12 @@ fn peer_without_session_is_not_probed() {
 /// a sender forgotten before its gap was read (131), repeated clock requests (252), no id range left
 /// for the node's own message (2937), a refusal forgotten before the next probe (3739), evicted
 /// messages without dates (10168), gaps crowded out by offers (10280), a new message behind many
-/// forgotten ones (30484), and no date requested for a higher id of an awaited sender (1798300728,
-/// 1798300841).
+/// forgotten ones (30484), senders dropped from a full gap table (1798300500), and no date requested
+/// for a higher id of an awaited sender (1798300728, 1798300841).
 #[test]
 fn delivery_hazards_combine() {
-    for seed in [81, 131, 252, 2_937, 3_739, 10_168, 10_280, 30_484, 1_798_300_728, 1_798_300_841] {
+    let seeds = [81, 131, 252, 2_937, 3_739, 10_168, 10_280, 30_484];
+    for seed in seeds.into_iter().chain([1_798_300_500, 1_798_300_728, 1_798_300_841]) {
         run(seed, &gossip_sim::hostile::plan::draw::hazards::ALL[..19]);
     }
 }

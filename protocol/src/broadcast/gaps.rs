@@ -17,6 +17,9 @@ use crate::time::Monotonic;
 const TIMEOUTS_MAX: u8 = 60;
 /// The maximum number of gap reports queued for the driver. Older ones are dropped but counted.
 const REPORTS_MAX: usize = 1_024;
+/// Room for awaited senders, however low the node's own limit is. A peer with the default limit can
+/// name this many at once, and names them no more once the two have agreed on their difference.
+const AWAITED_ROOM_MIN: usize = 100_000;
 /// The pause after a search of a full table that found few senders to drop.
 const SEARCH_PAUSE: Duration = Duration::from_millis(500);
 
@@ -29,6 +32,8 @@ pub(crate) struct Gaps {
     /// Limits how often [`Gaps::drop_oldest`] scans the table: it does nothing for a new sender
     /// whose deadline is before this time.
     search_from: Monotonic,
+    /// The last sender that there was no room to wait for; see [`Gaps::give_up_at_once`].
+    overflow: Option<Origin>,
     pub(crate) reports: VecDeque<Gap>,
     /// The totals of reported gaps, of the messages in them, and of such messages that arrived
     /// later.
@@ -69,7 +74,9 @@ impl Gaps {
     }
 
     /// Records that `id` exists, and schedules a check at `due` for missing ids up to `id`.
-    /// `senders_max` does not apply to the senders in `store`, which has its own limit.
+    ///
+    /// From `senders_max` on, a new sender displaces finished ones. The senders in `store` always
+    /// have room, because it has its own limit.
     pub(super) fn expect(
         &mut self,
         store: &Store,
@@ -81,8 +88,9 @@ impl Gaps {
             && !self.senders.contains_key(&id.origin)
             && !self.drop_oldest(store, due)
             && store.origins.listing(id.origin).is_none()
+            && self.senders.len() >= AWAITED_ROOM_MIN
         {
-            return;
+            return self.give_up_at_once(store, id);
         }
         let sender = self.senders.entry(id.origin).or_default();
         sender.highest = sender.highest.max(id.sequence);
@@ -92,6 +100,22 @@ impl Gaps {
         }
     }
 
+    /// Reports the ids up to `id`, of a sender that there is no room to wait for. The last such
+    /// sender stays in the table, so that subscriptions get a gap too.
+    fn give_up_at_once(&mut self, store: &Store, id: MessageId) {
+        let previous = self.overflow.replace(id.origin);
+        if let Some(origin) = previous.filter(|it| store.origins.listing(*it).is_none()) {
+            let (given_up, highest) = (self.given_up(origin), self.highest(origin));
+            if given_up < highest {
+                self.report(Gap::new(origin, given_up + 1, highest));
+            }
+            self.forget(origin);
+        }
+        let sender = Missing { highest: id.sequence, given_up: id.sequence, ..Missing::default() };
+        self.senders.insert(id.origin, sender);
+        self.report(Gap::new(id.origin, 1, id.sequence));
+    }
+
     /// Drops up to a tenth of the senders, oldest first. Only those qualify that are unknown to the
     /// store and whose gaps have all been reported. Returns whether any was dropped.
     fn drop_oldest(&mut self, store: &Store, due: Monotonic) -> bool {
@@ -99,7 +123,9 @@ impl Gaps {
             return false;
         }
         let finished = self.senders.iter().filter(|(origin, sender)| {
-            sender.timed == 0 && store.origins.listing(**origin).is_none()
+            sender.timed == 0
+                && store.origins.listing(**origin).is_none()
+                && self.overflow != Some(**origin)
         });
         let mut oldest: Vec<_> = finished.map(|(origin, sender)| (sender.due, *origin)).collect();
         oldest.sort_unstable();

@@ -271,9 +271,10 @@ impl Handover {
         self.unshared(store).chain(unkept)
     }
 
-    /// Returns the messages to hand over that are still stored.
+    /// Returns the messages to hand over that are still on offer. Those of unlisted senders count
+    /// as evicted: a peer may have forgotten them, and would report them as a gap.
     fn covered<'a>(&'a self, store: &'a Store) -> impl Iterator<Item = IdRange> {
-        self.covered.ids().iter().flat_map(|range| store.held().common_with(range))
+        self.covered.ids().iter().flat_map(|range| store.origins.offered().common_with(range))
     }
 
     /// Returns the stored messages that originated here and that no peer has stored.

@@ -205,3 +205,55 @@ fn senders_known_only_as_gaps_are_forgotten_too() {
     assert_eq!(gaps(&mut network, 1), 50);
     assert!(network.node(1).broadcast.delivery.as_ref().unwrap().gaps.origins().count() <= 20);
 }
+
+#[test]
+fn reports_more_evicted_senders_than_its_limit() {
+    let mut network = line(&[20, 100_000]);
+    let mut subscription = network.node(1).subscribe(None, StartAt::Beginning);
+    (1..=100).for_each(|number| network.node(2).broadcast.store.refuse(id(number)));
+    network.run(SECOND * 20);
+    let items = drain(&mut network, &mut subscription, &mut Cursor::default());
+    let is_in_gap = |id| items.iter().any(|it| matches!(it, Item::Gap(gap) if gap.contains(id)));
+    assert!((1..=100).map(id).all(is_in_gap), "{} gaps", items.len());
+    let listings = network.count(|c| c.ranges_sent);
+    network.run(SECOND * 60);
+    assert_eq!((gaps(&mut network, 1), network.count(|c| c.ranges_sent)), (100, listings));
+}
+
+#[test]
+fn full_gap_table_reports_at_once() {
+    let mut network = line(&[20, 20]);
+    let name = |network: &mut TestNetwork, ids: &[MessageId]| {
+        network.feed(1, 2, &[Frame::Lacks(ids.iter().copied().map(IdRange::one).collect())]);
+    };
+    let ids: Vec<MessageId> = (1..=100_003).map(id).collect();
+    ids[..100_000].chunks(1_000).for_each(|ids| name(&mut network, ids));
+    assert_eq!(gaps(&mut network, 1), 0);
+    // The second id is awaited until the next sender displaces it.
+    let beyond =
+        [ids[100_000], MessageId { sequence: 2, ..ids[100_000] }, ids[100_001], ids[100_002]];
+    beyond.iter().for_each(|id| name(&mut network, &[*id]));
+    let reported: Vec<_> = std::iter::from_fn(|| network.node(1).next_gap()).collect();
+    assert_eq!(reported.iter().map(|gap| gap.last).collect::<Vec<_>>(), beyond);
+    let items = network.read(1, StartAt::Beginning);
+    assert!(matches!(&items[..], [Item::Gap(gap)] if gap.contains(beyond[3])), "{items:?}");
+    let senders = network.node(1).broadcast.delivery.as_ref().unwrap().gaps.origins().count();
+    assert_eq!(senders, 100_001);
+}
+
+#[test]
+fn handover_offers_no_unlisted_sender() {
+    let mut network = line(&[100, 80]);
+    churn(&mut network, 1..=85);
+    assert!(network.node(1).holds(id(1)) && !network.node(2).knows(id(1)));
+    // Nothing is known about the peer on a new link, so it is probed for every message.
+    network.filter = Box::new(|_, _, _| false);
+    network.run(SECOND * 10);
+    let now = network.now();
+    network.node(1).hand_over(now);
+    network.filter = Box::new(|_, _, _| true);
+    network.run(SECOND * 10);
+    let now = network.now();
+    assert!(network.neighbours(1) == [2] && network.node(1).is_handed_over(now));
+    assert_eq!(gaps(&mut network, 2), 0);
+}

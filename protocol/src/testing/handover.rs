@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::broadcast::links::copies::Ack;
 use crate::datagram::extension::{RECEIPTS, SUPPORTED};
 use crate::datagram::frame::Frame;
 use crate::ids::set::IdRange;
@@ -166,6 +167,31 @@ fn last_holder_reports_messages_that_dead_peer_lacks() {
         network.run(SECOND);
         assert_eq!(outcome(&mut network, 2), (false, vec![id]));
     }
+}
+
+#[test]
+fn dropped_copy_is_handed_over() {
+    let mut network = TestNetwork::with_links(3, &[(1, 2), (2, 3)]);
+    network.filter = Box::new(|from, to, _| from != 3 && to != 3);
+    network.run(SECOND * 5);
+    let id = network.send(1, &"x".repeat(70_000));
+    network.run(SECOND);
+    let broadcast = &network.node(2).broadcast;
+    let link = broadcast.links.to(NodeId(3)).unwrap().link.id;
+    assert_eq!(broadcast.store.get(id).unwrap().copies.get(link).unwrap().ack, Ack::Dropped);
+    leave(&mut network, 1);
+    // The same link comes up, but node 3 cannot fetch the message yet.
+    network.filter = Box::new(|from, _, frames| {
+        from != 3 || !frames.iter().any(|frame| matches!(frame, Frame::Want(_)))
+    });
+    network.run(SECOND * 3);
+    assert_eq!(network.node(2).broadcast.links.alive().map(|it| it.id).collect::<Vec<_>>(), [link]);
+    hand_over(&mut network, 2);
+    network.run(SECOND);
+    assert_eq!(outcome(&mut network, 2), (false, vec![id]));
+    network.filter = Box::new(|_, _, _| true);
+    network.run(SECOND * 5);
+    assert_eq!((outcome(&mut network, 2), network.stored_count(3)), ((true, vec![]), 1));
 }
 
 #[test]

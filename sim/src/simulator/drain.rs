@@ -47,7 +47,7 @@ impl Drain {
 
     /// Checks that each message that a running peer lacks is named, or is stored by a node that was
     /// not stopping yet and so takes over this duty. `peers_seen` has the peers that were ever
-    /// alive.
+    /// alive. The messages of unlisted senders are exempt, as evicted ones are.
     pub(super) fn check(
         &self,
         holders: &Holders,
@@ -64,7 +64,7 @@ impl Drain {
                 && member(*peer).life == Life::Up
         };
         let is_available = |id: NodeId| !self.unavailable.contains(&(id, member(id).starts));
-        for id in self.held.iter().copied().filter(|id| node.holds(*id) && !named.contains(id)) {
+        for id in self.held.iter().copied().filter(|id| node.offers(*id) && !named.contains(id)) {
             if members[index].is_relaying
                 && !holders.storing(members, id).any(|(holder, _)| is_available(holder))
                 && let Some((peer, _)) = self
