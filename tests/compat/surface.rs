@@ -65,19 +65,19 @@ macro_rules! release {
 
             #[test]
             fn commands_and_flags_are_accepted() {
-                assert_breaks(load($commit).rejected_flags(), &[]);
+                assert_breaks_eq(load($commit).rejected_flags(), &[]);
             }
 
             #[test]
             fn limits_and_timings_are_accepted() {
-                assert_breaks(load($commit).rejected_settings(), &[]);
+                assert_breaks_eq(load($commit).rejected_settings(), &[]);
             }
 
             #[test]
             fn output_is_compatible() {
                 let surface = load($commit);
                 let now = script::run(&Lab::new(), &surface.script);
-                assert_breaks(surface.output.breaking_changes(&now), &$differences);
+                assert_breaks_eq(surface.output.breaking_changes(&now), &$differences);
             }
 
             #[test]
@@ -101,7 +101,7 @@ fn load(commit: &str) -> Surface {
 }
 
 #[track_caller]
-fn assert_breaks(mut found: Vec<String>, expected: &[&str]) {
+fn assert_breaks_eq(mut found: Vec<String>, expected: &[&str]) {
     found.sort();
     assert!(found == expected, "incompatible changes: {found:#?}\nexpected: {expected:#?}");
 }

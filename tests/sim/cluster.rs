@@ -291,6 +291,6 @@ fn idle_cluster_is_quiet() {
         assert!(rate <= bound);
         // In a tiny cluster, the shuffles of each node are spread over very few links.
         let per_link = rate / links(&simulation).len() as f64;
-        assert!(nodes < 5 || per_link <= 2.0, "{nodes} nodes: {per_link} per link and second");
+        assert!(nodes < 5 || per_link <= 2.0, "{nodes} nodes: {per_link} per link per second");
     }
 }

@@ -180,7 +180,7 @@ fn unsent_message_fails_the_run() {
 }
 
 #[test]
-fn everybody_as_partners_sends_a_copy_to_every_node() {
+fn partners_everybody_floods_to_every_node() {
     let lab = Lab::new();
     for (nodes, links) in [(8, 28), (400, 1_600)] {
         let json = lab.json(&format!("simulate full -n {nodes} --partners everybody --seed 1"));

@@ -17,7 +17,7 @@ pub fn monotonic() -> Monotonic {
     Monotonic(nanos(ClockId::Monotonic))
 }
 
-/// Returns the time since the host booted. Unlike [`monotonic`], it counts suspensions.
+/// Returns the time since the host booted. Unlike [`monotonic`], it includes time spent suspended.
 #[doc(hidden)]
 #[must_use]
 pub fn uptime() -> Duration {

@@ -2,9 +2,10 @@
 //!
 //! A link exists while both ends send each other [`Frame::Beat`]s. Each node sends its neighbours
 //! an ordered list of its links. When the node dies or leaves, those neighbours connect in a chain
-//! in that order, which needs no negotiation and closes a ring again. The nodes with the most links
-//! are placed at the ends of the list, where they lose one link and gain one; those in between gain
-//! one overall. If the list has no live node, new links come from the random sample.
+//! in that order, which needs no negotiation and closes a ring again. Every neighbour loses one
+//! link. The two ends of the list gain one and the others gain two, so the nodes with the most
+//! links go at the ends. If the list has no live node, new links come from the random sample. A
+//! *stand-in* is a neighbour that was linked to replace a lost one.
 //!
 //! A node has a link *to spare* if it is above its target degree. It announces this with the spare
 //! flag of its neighbour list.
@@ -87,10 +88,10 @@ impl Membership {
     fn drop_link(&mut self, fx: &mut Effects, node: NodeId) {
         // A configured link that is dropped as surplus stays configured, so that it is restored
         // when the extra links go. Otherwise a ring would not regain its original shape.
-        let is_spare = self.peers.linked().count() > self.overlay.configured_degree;
+        let is_surplus = self.peers.linked().count() > self.overlay.configured_degree;
         let Some(peer) = self.peers.get_mut(node) else { return };
         peer.history = LinkHistory { unlinked_at: Some(fx.now), ..LinkHistory::default() };
-        peer.configured &= is_spare;
+        peer.configured &= is_surplus;
         fx.counters.links_dropped += 1;
         fx.events.push(Event::LinkDropped { node });
         self.set_status(fx, node, PeerStatus::Contact);
@@ -141,8 +142,8 @@ impl Membership {
         let peer = self.peers.ensure(addr, fx.now);
         peer.history.stand_in_for = Some(lost);
         self.overlay.may_have_stand_ins = true;
-        // If `lost` is this node, the link replaces no peer. It joins two components and is never
-        // shed.
+        // Callers pass this node's own number as `lost` if the link replaces no peer. Such a link
+        // may join two components, so it is not marked as a random link, which could be dropped.
         peer.history.is_random = lost != fx.config.node;
         peer.configured = false;
         let was_silent = peer.history.unanswered || self.sample.lost.contains(addr.node);
@@ -212,11 +213,11 @@ impl Membership {
         if self.random_links().is_some() {
             return self.request_links(fx);
         }
-        // A neighbour that is late to join still counts as a link, since it may yet answer. If all
-        // neighbours are late, none counts, because they may all be dead.
-        let is_late =
+        // A link request is overdue once flow control stops waiting for it. It still counts as a
+        // link, since the peer may yet answer. If all are overdue, none counts: all may be dead.
+        let is_overdue =
             |peer: &Peer| matches!(peer.status, PeerStatus::Joining { .. }) && !peer.awaited;
-        let is_alone = self.peers.linked().all(is_late);
+        let is_alone = self.peers.linked().all(is_overdue);
         let linked = if is_alone { 0 } else { self.peers.linked().count() };
         let wanted = self.overlay.configured_degree.min(LINKS_MIN);
         if linked >= wanted || self.sample.list.is_empty() {
@@ -224,7 +225,7 @@ impl Membership {
         }
         // Half of the sample may be dead too, so ask twice as many nodes as are missing. The links
         // are stand-ins for a lost neighbour, if there is one, and are dropped when it returns.
-        let is_gone = |peer: &&Peer| peer.configured && (peer.is_lost() || is_late(peer));
+        let is_gone = |peer: &&Peer| peer.configured && (peer.is_lost() || is_overdue(peer));
         let lost = self.peers.iter().find(is_gone);
         let lost = lost.map_or(fx.config.node, |peer| peer.addr.node);
         for _ in 0..(wanted - linked) * 2 {
@@ -251,8 +252,8 @@ impl Membership {
     fn drop_redundant_link(&mut self, fx: &mut Effects) {
         let me = fx.config.node;
         // Drop a link only above the target degree, and only while all neighbours are alive.
-        let works = |peer: &&Peer| peer.link_state() == Some(LinkState::Alive);
-        let alive = || self.peers.iter().filter(works);
+        let is_alive = |peer: &&Peer| peer.link_state() == Some(LinkState::Alive);
+        let alive = || self.peers.iter().filter(is_alive);
         if !fx.config.spreading.healing
             || alive().count() <= self.target_degree()
             || self.peers.linked().count() != alive().count()
@@ -353,12 +354,12 @@ impl Membership {
         let until = fx.now + fx.config.timing.leave_timeout;
         self.leaving = Some(until);
         self.due.at(until);
-        // The neighbours link up along this list, so it must be current.
+        // The neighbours connect in a chain in the order of this list, so it must be current.
         self.update_list();
         self.send_leave(fx);
     }
 
-    /// Sends `Leave` to the neighbours, with the list along which they should link up.
+    /// Sends `Leave` to the neighbours, with the order in which they should connect in a chain.
     pub(super) fn send_leave(&self, fx: &mut Effects) {
         let neighbours = fx.outbox.encode(&Frame::Neighbours(self.overlay.neighbours()));
         let leave = fx.outbox.encode(&Frame::Leave);

@@ -129,7 +129,7 @@ fn label_derives_network_key() {
 }
 
 #[test]
-fn fingerprint_matches_document() {
+fn fingerprint_matches_specification() {
     let hash = blake3::derive_key(documented("gossip-network 2026 key fingerprint v1"), &key().0);
     assert_eq!(hex(&key().fingerprint()), hash[..8]);
 }

@@ -9,10 +9,14 @@ fn relays(fixture: &mut Fixture, from: u32, number: u64) -> bool {
 }
 
 #[test]
-fn requests_refill_after_a_quarter() {
+fn requests_more_once_a_quarter_is_answered() {
     let mut fixture = Fixture::with(&[2], |config| config.limits_mut().repair_replies_max = 16);
     let sent = fixture.receive(2, Frame::Have(ids(1..=100)));
-    assert_eq!(receivers!(sent, Frame::Got(_)), NO_PEERS, "the request is the answer");
+    assert_eq!(
+        receivers!(sent, Frame::Got(_)),
+        NO_PEERS,
+        "the request replaces the acknowledgement"
+    );
     assert_eq!(wanted(sent).len(), 16);
     let asked = [1, 2, 3, 4, 5].map(|number| wanted(fixture.copy(2, number, true, "banana")).len());
     assert_eq!((asked, fixture.counters().repairs_received), ([0, 0, 0, 4, 0], 5));
@@ -29,7 +33,7 @@ fn total_requests_are_bounded() {
 }
 
 #[test]
-fn busy_peer_takes_over_no_request() {
+fn retry_skips_peer_at_its_request_limit() {
     let mut fixture = Fixture::with(&[2, 3], |config| config.limits_mut().wanted_per_peer_max = 4);
     fixture.receive(2, offer(ids(1..=1)));
     fixture.wait(50);
@@ -38,7 +42,7 @@ fn busy_peer_takes_over_no_request() {
 }
 
 #[test]
-fn second_offer_repeats_request_unless_crossed() {
+fn repeated_offer_resends_request_only_after_an_rtt() {
     let mut fixture = Fixture::new(&[2, 3]);
     for (after, from, asked) in [(0, 2, 1), (50, 2, 0), (10, 3, 0), (0, 2, 1)] {
         fixture.wait(after);
@@ -114,7 +118,7 @@ fn refused_ranges_are_counted() {
 }
 
 #[test]
-fn retried_answer_implies_no_loss() {
+fn reply_to_retried_request_marks_no_other_as_lost() {
     let mut fixture = Fixture::new(&[2]);
     for number in 1..=2 {
         fixture.receive(2, offer(ids(number..=number)));
