@@ -28,6 +28,7 @@ mod testbed;
 mod parts {
     pub(super) mod cluster;
     pub(super) mod costs;
+    pub(super) mod datagrams;
     pub(super) mod durable;
     pub(super) mod encryption;
     pub(super) mod import;
@@ -50,8 +51,8 @@ use clap::Parser;
 use environment::Site;
 use options::Options;
 use parts::{
-    cluster, costs, durable, encryption, import, latency, lossy, paths, retention, serf, simulator,
-    stream, throughput,
+    cluster, costs, datagrams, durable, encryption, import, latency, lossy, paths, retention, serf,
+    simulator, stream, throughput,
 };
 use report::{Outcome, Report};
 
@@ -105,6 +106,7 @@ fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
     costs::memory(site, report)?;
     costs::start_up(site, report)?;
     costs::command(site, report)?;
+    datagrams::measure(site, report)?;
     costs::simulate(site, report)?;
     simulator::star(site, report)?;
     simulator::interrupt(site, report)?;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Parser;
 
 /// The first component of each benchmark's name.
-const PARTS: [&str; 15] = [
+const PARTS: [&str; 16] = [
     "latency",
     "throughput",
     "stream",
@@ -13,6 +13,7 @@ const PARTS: [&str; 15] = [
     "memory",
     "start-up",
     "command",
+    "datagrams",
     "simulate",
     "import",
     "cluster",
