@@ -43,7 +43,7 @@ pub(crate) use case::{Backend, Case, PlannedRun, Run, Shortfall, check_seeds};
 pub(crate) use comparison::Comparison;
 pub(crate) use error::Error;
 pub(crate) use file::{EXPERIMENT, ExperimentFile, SEEDS_MAX};
-pub(crate) use observer::Observer;
+pub(crate) use observer::{Observer, unless_cancelled};
 pub(crate) use runner::Runner;
 pub(crate) use scenario::Scenario;
 pub(crate) use shard::Shard;

@@ -2,9 +2,17 @@
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread;
 use std::time::Duration;
 
 use super::case::Backend;
+use super::error::Error;
+
+/// How often [`unless_cancelled`] checks for cancellation.
+const CHECK_INTERVAL: Duration = Duration::from_millis(50);
+/// The usual stack size of a main thread.
+const STACK_BYTES: usize = 8 << 20;
 
 /// Follows a running experiment, and may cancel it.
 pub(crate) trait Observer: Sync {
@@ -25,4 +33,25 @@ pub(crate) trait Observer: Sync {
     fn is_cancelled(&self) -> bool {
         self.cancellation().load(Ordering::SeqCst)
     }
+}
+
+/// Does `work` that cannot be stopped, such as building a graph, on another thread. Returns `None`
+/// as soon as the observer cancels, and leaves that thread to end with the process.
+pub(crate) fn unless_cancelled<T: Send + 'static>(
+    observer: &dyn Observer,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<Option<T>, Error> {
+    let (working, finished) = mpsc::channel::<()>();
+    let work = move || {
+        let _working = working;
+        work()
+    };
+    let builder = thread::Builder::new().name("setup".into()).stack_size(STACK_BYTES);
+    let worker = builder.spawn(work).map_err(Error::Thread)?;
+    while finished.recv_timeout(CHECK_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+        if observer.is_cancelled() {
+            return Ok(None);
+        }
+    }
+    Ok(Some(worker.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))))
 }

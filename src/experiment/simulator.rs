@@ -1,5 +1,6 @@
 //! The simulator backend.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use gossip_sim::analysis::accounting::IdleRate;
@@ -9,12 +10,14 @@ use gossip_sim::simulator::{Simulation, Violation};
 
 use super::case::{Case, PlannedRun, Run, Shortfall};
 use super::error::Error;
-use super::observer::Observer;
+use super::observer::{Observer, unless_cancelled};
 
 /// The progress of one complete run.
 pub(super) const PROGRESS_MAX: u64 = 1_000;
 /// The simulated time between checks for cancellation while the network idles.
 const IDLE_STEP: Duration = Duration::from_millis(1);
+/// A network with up to this many links is set up in milliseconds, which is not worth a thread.
+const QUICK_SETUP_LINKS: usize = 10_000;
 
 /// Simulates one run, reporting progress up to [`PROGRESS_MAX`]. Returns `None` if cancelled.
 pub(super) fn run(
@@ -24,9 +27,18 @@ pub(super) fn run(
     mut on_progress: impl FnMut(u64),
 ) -> Result<Option<Run>, Error> {
     let experiment = case.experiment(planned.seed)?;
-    let graph = case.topology.graph_for(experiment.seeds.graph)?;
     let workload = case.workload(&experiment);
-    let mut running = experiment.begin_with(&graph, &workload);
+    let begin = {
+        let (topology, experiment, workload) =
+            (Arc::clone(&case.topology), experiment.clone(), workload.clone());
+        move || {
+            let graph = topology.graph_for(experiment.seeds.graph);
+            graph.map(|graph| experiment.begin_with(&graph, &workload))
+        }
+    };
+    let is_quick = case.topology.graph.edge_count() <= QUICK_SETUP_LINKS;
+    let running = if is_quick { Some(begin()) } else { unless_cancelled(observer, begin)? };
+    let Some(mut running) = running.transpose()? else { return Ok(None) };
     let outcome = drive(&mut running, planned.seed, observer, |running| {
         let (done, total) = running.progress();
         on_progress(done * PROGRESS_MAX / total.max(1));

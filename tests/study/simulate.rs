@@ -1,6 +1,7 @@
 //! `simulate`: seeds, origins, stop conditions and exit codes.
 
 use std::fs;
+use std::process::Stdio;
 
 use crate::harness::{Lab, finish, signal, wait_for};
 use gossip_protocol::MAGIC;
@@ -65,8 +66,24 @@ fn partial_coverage_fails_only_with_repair() {
 #[test]
 fn ctrl_c_prints_partial_results() {
     let lab = Lab::new();
-    let child = lab.command("simulate -n 20000 --loss 100%").spawn().unwrap();
-    let pid = child.id();
+    let capture = lab.directory().join("run.pcapng");
+    let mut command = lab.command("simulate -n 20000 --loss 100% --capture");
+    let child = command.arg(&capture).spawn().unwrap();
+    wait_for("the simulation to begin", || capture.exists());
+    signal(i32::try_from(child.id()).unwrap(), Signal::INT);
+    let run = finish(child);
+    assert_eq!(run.code, Some(1), "{run:?}");
+    assert!(run.stdout.contains("interrupted"), "{run:?}");
+    assert!(run.stderr.contains("interrupted"), "{run:?}");
+}
+
+#[test]
+fn ctrl_c_does_not_wait_for_setup() {
+    let lab = Lab::new();
+    // The setup never ends, because nothing is written to the topology file.
+    let mut command = lab.command("simulate file:/dev/stdin");
+    let mut child = command.stdin(Stdio::piped()).spawn().unwrap();
+    let (pid, _open) = (child.id(), child.stdin.take());
     wait_for("the simulation to install its signal handler", || {
         let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
         let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:")).unwrap();
@@ -74,9 +91,8 @@ fn ctrl_c_prints_partial_results() {
     });
     signal(i32::try_from(pid).unwrap(), Signal::INT);
     let run = finish(child);
-    assert_eq!(run.code, Some(1), "{run:?}");
-    assert!(run.stdout.contains("interrupted"), "{run:?}");
-    assert!(run.stderr.contains("interrupted"), "{run:?}");
+    assert!(run.code == Some(1) && run.stderr.contains("interrupted"), "{run:?}");
+    assert!(run.stdout.is_empty(), "{run:?}");
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! `simulate`: runs one scenario in the simulator.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use capture_file::CaptureFile;
 use gossip_sim::simulator::experiment::Ending;
@@ -18,7 +19,7 @@ use crate::cli::{Error, Global, args, interrupt, output};
 use crate::compat;
 use crate::experiment::{
     self, Backend, Case, Observer, PlannedRun, Runner, SEEDS_MAX, check_seeds, simulator, trace,
-    value, workload,
+    unless_cancelled, value, workload,
 };
 
 mod capture_file;
@@ -151,13 +152,23 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     if let Some(path) = &args.replay {
         return run_replay(global, args, path, seed);
     }
-    let cases = [Case::new(Vec::new(), scenario, Backend::Simulator, seed)?];
+    let observer = &interrupt::watch()?;
+    let case = set_up(observer, move || Case::new(Vec::new(), scenario, Backend::Simulator, seed))?;
+    let cases = [case?];
     print_notes(&cases);
     check_picture(args, cases[0].topology.nodes())?;
     match args.seeds {
-        1 => run_once(global, args, &cases[0], seed),
-        runs => run_seeds(global, &cases, seed, runs, &interrupt::watch()?),
+        1 => run_once(global, args, &cases[0], seed, observer),
+        runs => run_seeds(global, &cases, seed, runs, observer),
     }
+}
+
+/// Does a step of the setup, and fails at once if a signal arrives.
+fn set_up<T: Send + 'static>(
+    observer: &dyn Observer,
+    step: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Error> {
+    unless_cancelled(observer, step)?.ok_or_else(|| interrupted("while the network was set up"))
 }
 
 fn run_replay(global: &Global, args: &Args, path: &Path, seed: u64) -> Result<(), Error> {
@@ -173,12 +184,22 @@ fn run_replay(global: &Global, args: &Args, path: &Path, seed: u64) -> Result<()
 }
 
 /// Simulates one run, and reports it in full.
-fn run_once(global: &Global, args: &Args, case: &Case, seed: u64) -> Result<(), Error> {
+fn run_once(
+    global: &Global,
+    args: &Args,
+    case: &Case,
+    seed: u64,
+    observer: &dyn Observer,
+) -> Result<(), Error> {
     let setup = Setup::single(case, seed)?;
     let Setup { topology, experiment, .. } = &setup;
-    let observer: &dyn Observer = &interrupt::watch()?;
-    let figures = Figures::of(&topology.graph);
-    let mut running = experiment.begin_with(&topology.graph, &case.workload(experiment));
+    let (figures, mut running) = {
+        let (topology, workload) = (Arc::clone(&case.topology), case.workload(experiment));
+        let experiment = experiment.clone();
+        set_up(observer, move || {
+            (Figures::of(&topology.graph), experiment.begin_with(&topology.graph, &workload))
+        })?
+    };
     let mut capture = args.capture.as_deref().map(CaptureFile::create).transpose()?;
     let mut progress = observer.on_start(Backend::Simulator);
     if capture.is_some() {
