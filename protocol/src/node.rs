@@ -22,7 +22,7 @@ use crate::datagram::outbox::Outputs;
 use crate::datagram::purpose::Purpose;
 use crate::datagram::transfer::{ANNOTATED, TransferFrame};
 use crate::effects::{Buffers, Effects};
-use crate::ids::link::{LinkChange, LinkState, Sender};
+use crate::ids::link::{Link, LinkChange, LinkState, Sender};
 use crate::ids::topic::Topic;
 use crate::ids::{Incarnation, MessageId, NodeId, PeerAddr, incarnation_after};
 use crate::membership::Membership;
@@ -323,13 +323,12 @@ impl Node {
 
     /// Reports link changes to broadcast, and signs of missing messages to membership.
     fn sync_layers(&mut self) {
-        let mut has_live_link = false;
-        for change in std::mem::take(&mut self.membership.changes) {
-            has_live_link |= matches!(change, LinkChange::Up(it) if it.state == LinkState::Alive);
-            self.broadcast.on_link_change(self.fx.now, change);
-        }
-        if has_live_link {
-            self.compare_clocks();
+        let changes = std::mem::take(&mut self.membership.changes);
+        changes.iter().for_each(|change| self.broadcast.on_link_change(self.fx.now, *change));
+        for change in changes {
+            if let LinkChange::Up(Link { node, state: LinkState::Alive, .. }) = change {
+                self.compare_clock_with(node);
+            }
         }
         if std::mem::take(&mut self.broadcast.anti_entropy.found_difference) {
             self.membership.reset_trickle(&mut self.fx);

@@ -328,7 +328,7 @@ impl Links {
 
     /// Returns the links in the `Alive` state.
     pub(crate) fn alive(&self) -> impl Iterator<Item = Link> {
-        let links = self.list.iter().map(|record| record.link);
+        let links = self.iter().map(|record| record.link);
         links.filter(|link| link.state == LinkState::Alive)
     }
 }

@@ -16,7 +16,7 @@ use crate::datagram::codec;
 use crate::datagram::extension::{CLOCKS, ClockReading, Extension};
 use crate::datagram::frame::Frame;
 use crate::effects::Effects;
-use crate::ids::link::LinkId;
+use crate::ids::link::{Link, LinkId, LinkState};
 use crate::ids::{NodeId, PeerAddr};
 use crate::report::delivery::Stamp;
 use crate::time::{Monotonic, Now, Wall};
@@ -98,38 +98,19 @@ impl Node {
 
     /// Asks the neighbours that are new or due, and updates the reports.
     pub(super) fn compare_clocks(&mut self) {
-        let Self { fx, membership, broadcast, clocks, report_once, .. } = self;
-        let lead = broadcast.stamps.lead(fx.now());
-        let is_in_cluster = membership.cluster.is_some() && fx.config.launch.is_none();
-        if clocks.is_none() && lead.is_none() && !is_in_cluster {
+        let lead = self.broadcast.stamps.lead(self.fx.now());
+        let is_in_cluster = self.membership.cluster.is_some() && self.fx.config.launch.is_none();
+        if self.clocks.is_none() && lead.is_none() && !is_in_cluster {
             return;
         }
+        let Self { broadcast, clocks, .. } = self;
         let clocks = clocks.get_or_insert_default();
-        let is_far_ahead = lead.filter(|lead| *lead > CLOCK_TOLERANCE);
         clocks.peers.retain(|_, peer| broadcast.links.get(peer.link).is_some());
-        for link in broadcast.links.alive() {
-            let new = || PeerClock { link: link.id, ..PeerClock::default() };
-            let peer = clocks.peers.entry(link.node).or_insert_with(new);
-            let Some(addr) = fx.sessions.addr_of(link.node) else { continue };
-            let offset = peer.sample.map_or(0, |sample| sample.offset(fx.now()));
-            if magnitude(offset) > CLOCK_TOLERANCE {
-                report_once.on_clock_offset(addr, offset > 0, magnitude(offset));
-            }
-            if peer.due > fx.now {
-                continue;
-            }
-            peer.due = fx.now + RETRY_INTERVAL;
-            match fx.sessions.supports(link.node, CLOCKS) {
-                None => fx.send(link.node, &fx.capability_probe()),
-                Some(true) => {
-                    let to = PeerAddr { node: link.node, addr };
-                    send_reading(fx, broadcast, to, None);
-                }
-                Some(false) if is_far_ahead.is_some() => report_once.on_clocks_unsupported(addr),
-                Some(false) => {}
-            }
+        for link in broadcast.links.alive().collect::<Vec<_>>() {
+            self.compare_clock_on(link);
         }
-        if let Some(lead) = is_far_ahead {
+        let Self { fx, clocks: Some(clocks), report_once, .. } = self else { return };
+        if let Some(lead) = lead.filter(|lead| *lead > CLOCK_TOLERANCE) {
             report_once.on_stamps_ahead(lead);
         }
         let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
@@ -139,12 +120,41 @@ impl Node {
         fx.counters.stamp_lead_us = micros(lead.unwrap_or_default());
     }
 
-    /// Asks a neighbour whose features have just become known.
+    /// Asks a neighbour whose link has just come up or whose features have just become known. Once
+    /// the exchange has begun, this scans no other link, so a hub's links come up in linear time.
     pub(super) fn compare_clock_with(&mut self, node: NodeId) {
-        let peer = self.clocks.as_mut().and_then(|clocks| clocks.peers.get_mut(&node));
-        if let Some(peer) = peer.filter(|peer| peer.sample.is_none()) {
+        let Some(clocks) = &mut self.clocks else { return self.compare_clocks() };
+        if let Some(peer) = clocks.peers.get_mut(&node).filter(|peer| peer.sample.is_none()) {
             peer.due = self.fx.now;
-            self.compare_clocks();
+        }
+        let link = self.broadcast.links.to(node).map(|record| record.link);
+        if let Some(link) = link.filter(|link| link.state == LinkState::Alive) {
+            self.compare_clock_on(link);
+        }
+    }
+
+    /// Reports a live neighbour's wrong clock, and asks the neighbour if it is new or due.
+    fn compare_clock_on(&mut self, link: Link) {
+        let Self { fx, broadcast, clocks: Some(clocks), report_once, .. } = self else { return };
+        let peer = clocks.peers.entry(link.node).or_default();
+        if peer.link != link.id {
+            *peer = PeerClock { link: link.id, ..PeerClock::default() };
+        }
+        let Some(addr) = fx.sessions.addr_of(link.node) else { return };
+        let offset = peer.sample.map_or(0, |sample| sample.offset(fx.now()));
+        if magnitude(offset) > CLOCK_TOLERANCE {
+            report_once.on_clock_offset(addr, offset > 0, magnitude(offset));
+        }
+        if peer.due > fx.now {
+            return;
+        }
+        peer.due = fx.now + RETRY_INTERVAL;
+        let is_far_ahead = broadcast.stamps.lead(fx.now()).is_some_and(|it| it > CLOCK_TOLERANCE);
+        match fx.sessions.supports(link.node, CLOCKS) {
+            None => fx.send(link.node, &fx.capability_probe()),
+            Some(true) => send_reading(fx, broadcast, PeerAddr { node: link.node, addr }, None),
+            Some(false) if is_far_ahead => report_once.on_clocks_unsupported(addr),
+            Some(false) => {}
         }
     }
 
@@ -159,8 +169,7 @@ impl Node {
             clocks.jumped_at = fx.now;
             clocks.peers.values_mut().for_each(|peer| peer.due = fx.now);
         }
-        // Stagger each peer's second request over the interval, so that later ones do not coincide.
-        let (rank, count) = (clocks.peers.range(..=from.node).count(), clocks.peers.len());
+        let count = clocks.peers.len();
         if !reading.is_reply {
             send_reading(fx, broadcast, from, Some(reading.asked_at));
         } else if let Some(peer) = clocks.peers.get_mut(&from.node)
@@ -169,6 +178,9 @@ impl Node {
             let ClockReading { wall, asked_at, .. } = reading;
             let previous = peer.sample.replace(Sample { wall, asked_at, replied_at: fx.now });
             if asked_at >= clocks.jumped_at {
+                // Stagger each peer's second request over the interval, so that later ones do not
+                // coincide. Link ids are mostly consecutive.
+                let rank = 1 + peer.link.0 as usize % count;
                 let share = if previous.is_none() { rank as f64 / count as f64 } else { 1.0 };
                 peer.due = fx.now + INTERVAL.mul_f64(share);
             }

@@ -7,14 +7,16 @@ use crate::datagram::frame::{Frame, Heartbeat};
 use crate::ids::link::SCANNED;
 
 /// Returns the table entries scanned per leaf while the leaves greet a hub that has sent a message.
-fn scanned_per_leaf(leaves: u32) -> usize {
+/// If its stamps have a `lead`, the hub also compares clocks with each.
+fn scanned_per_leaf(leaves: u32, lead: Duration) -> usize {
     let links: Vec<(u32, u32)> = (2..=leaves + 1).map(|leaf| (1, leaf)).collect();
     SCANNED.set(0);
     let mut network =
         TestNetwork::with(leaves + 1, &links, |config| config.limits_mut().neighbours_max = 2_000);
     network.send(1, "banana");
-    let (now, heartbeat) =
-        (network.now(), Heartbeat { asking: true, version: 1, seen: 0, heard: None });
+    let now = network.now();
+    network.node(1).broadcast.stamps.advance_to(now.monotonic, now.wall.0 + lead.as_nanos() as u64);
+    let heartbeat = Heartbeat { asking: true, version: 1, seen: 0, heard: None };
     for (_, leaf) in links {
         let bytes = network.sealed(1, leaf, &[Frame::Beat(heartbeat)]);
         // Like a driver, tick after each datagram.
@@ -30,6 +32,8 @@ fn scanned_per_leaf(leaves: u32) -> usize {
 
 #[test]
 fn star_starts_in_linear_time() {
-    let (few, many) = (scanned_per_leaf(200), scanned_per_leaf(800));
-    assert!(0 < many && many <= few, "{few} and {many} entries per leaf");
+    for lead in [Duration::ZERO, Duration::from_millis(500)] {
+        let (few, many) = (scanned_per_leaf(200, lead), scanned_per_leaf(800, lead));
+        assert!(0 < many && many <= few, "lead {lead:?}: {few} and {many} entries per leaf");
+    }
 }
