@@ -32,25 +32,34 @@ pub(crate) fn back_off(first: Duration, attempts: u8) -> Duration {
 
 /// The earliest of several deadlines, initially none. It may be early but is never late: deadlines
 /// cannot be cancelled, so a tick may find nothing to do.
-#[derive(Debug, Default)]
-pub(crate) struct Due(Option<Monotonic>);
+#[derive(Debug)]
+pub(crate) struct Due(Monotonic);
+
+impl Default for Due {
+    fn default() -> Self {
+        Self(Self::NEVER)
+    }
+}
 
 impl Due {
+    /// Stands for no deadline, in half the space of an `Option`.
+    const NEVER: Monotonic = Monotonic(u64::MAX);
+
     /// Adds a deadline.
     pub(crate) fn at(&mut self, deadline: Monotonic) {
-        self.0 = Some(self.0.map_or(deadline, |due| due.min(deadline)));
+        self.0 = self.0.min(deadline);
     }
 
     /// The earliest deadline.
     pub(crate) fn earliest(&self) -> Option<Monotonic> {
-        self.0
+        (self.0 != Self::NEVER).then_some(self.0)
     }
 
     /// Clears the deadline if it has been reached, and returns whether it was cleared.
     pub(crate) fn take_if_due(&mut self, now: Monotonic) -> bool {
-        let is_due = self.0.is_some_and(|due| due <= now);
+        let is_due = self.earliest().is_some_and(|due| due <= now);
         if is_due {
-            self.0 = None;
+            self.0 = Self::NEVER;
         }
         is_due
     }
