@@ -271,6 +271,9 @@ impl Broadcast {
 
     pub(crate) fn on_echo(&mut self, fx: &Effects, from: Sender, stamp: u32) {
         self.transport.on_echo(fx, from.node, stamp);
+        if fx.sessions.rtt(from.node).has_jumped() {
+            self.recovery.probes.on_rtt_sample(fx, &self.links, from.link);
+        }
         if self.links.on_echo(from.link, fx.now, stamp, &fx.config.timing) {
             self.store.rescan_in_flight();
         }

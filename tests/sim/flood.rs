@@ -30,8 +30,12 @@ fn ring_copies_match_theory() {
 /// Timers follow the RTT from the first message on, so a long path causes no probes or repairs.
 #[test]
 fn long_paths_cost_no_more() {
-    for (degree, nodes) in [(8, 50), (3, 100), (4, 200)] {
-        let graph = graph(Kind::Random { degree: Some(degree) }, nodes, 1);
+    let random = |degree| Kind::Random { degree: Some(degree) };
+    let others = [(RING, 8), (RING, 16), (Kind::Star, 50)];
+    for (kind, nodes) in
+        [(random(8), 50), (random(3), 100), (random(4), 200)].into_iter().chain(others)
+    {
+        let graph = graph(kind, nodes, 1);
         for (delay, messages) in [10, 100, 500].into_iter().flat_map(|it| [(it, 1), (it, 10)]) {
             let effect = Effect { delay: millis(delay), ..Effect::default() };
             let interval = millis(delay * 20);
@@ -42,9 +46,20 @@ fn long_paths_cost_no_more() {
             while running.go_on().unwrap().is_none() {}
             let flood = 2 * graph.edge_count() as u64 * u64::from(messages);
             let cost = running.accounting().traffic.for_messages().datagrams as f64 / flood as f64;
-            println!("degree {degree}, {delay} ms, {messages} messages: {cost:.3} × 2E");
+            println!("{kind} of {nodes}, {delay} ms, {messages} messages: {cost:.3} × 2E");
             assert!((1.0..=1.15).contains(&cost));
         }
+    }
+}
+
+/// The message overtakes the first heartbeats, so it travels over links that are still joining.
+#[test]
+fn hub_gets_one_ack_per_leaf() {
+    let graph = graph(Kind::Star, 50, 1);
+    for from in [1, 7].map(Some) {
+        let mut running = Experiment { from, ..Experiment::default() }.begin(&graph);
+        while running.go_on().unwrap().is_none() {}
+        assert_eq!(running.accounting().traffic.for_messages().datagrams, 2 * 49, "from {from:?}");
     }
 }
 

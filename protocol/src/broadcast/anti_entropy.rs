@@ -173,25 +173,28 @@ impl AntiEntropy {
     }
 
     /// Returns the checksum of the ids that only the peer knows, minus that of the ids that only
-    /// this node knows. It is zero if both agree.
-    fn difference(&self, cx: &Context<'_>, theirs: &Summary) -> Checksum {
+    /// this node knows. It is zero if both agree, except on the messages that arrived here at the
+    /// returned time or later.
+    fn difference(&self, cx: &Context<'_>, theirs: &Summary) -> (Checksum, Monotonic) {
         let known = cx.store.known();
         // First, exclude the ids that the peer listed as recent instead of counting them.
         let listed = theirs.recent.iter().flat_map(|range| known.known_in(*range));
         let mut mine = listed
             .take(RECENT_IDS_MAX)
             .fold(cx.store.checksum, |rest, id| rest.minus(Checksum::of(id)));
-        // Second, exclude our latest arrivals, which may still be in transit to the peer. Half the
-        // window is enough: an id that the peer already counts in its checksum reached it a whole
-        // window ago, and is unlikely to have taken half of that to arrive here.
-        let start = cx.fx.now - cx.recent_window() / 2;
-        // Iterate from the newest id, and stop at the first that is too old.
-        for (_, id) in self.recent.iter().rev().take_while(|(at, _)| *at >= start) {
+        // Second, exclude our latest arrivals, which may still be in transit to the peer, newest
+        // first. Stop once both agree: the peer's window may be shorter, so that it already counts
+        // the rest in its checksum.
+        let (start, mut excluded_from) = (cx.fx.now - cx.recent_window() / 2, cx.fx.now);
+        for (at, id) in self.recent.iter().rev().take_while(|(at, _)| *at >= start) {
+            if mine == theirs.checksum {
+                break;
+            }
             if !lists(&theirs.recent, *id) {
-                mine = mine.minus(Checksum::of(*id));
+                (mine, excluded_from) = (mine.minus(Checksum::of(*id)), *at);
             }
         }
-        theirs.checksum.minus(mine)
+        (theirs.checksum.minus(mine), excluded_from)
     }
 
     /// Compares a peer's summary with the local ids, and starts a listing if they differ.
@@ -202,7 +205,7 @@ impl AntiEntropy {
         from: NodeId,
         summary: &Summary,
     ) -> Option<Monotonic> {
-        let difference = self.difference(cx, summary);
+        let (difference, known_before) = self.difference(cx, summary);
         let agreed = self.comparisons.get(&from).map_or(Checksum::default(), |peer| peer.agreed);
         if let Some(peer) = self.comparisons.get_mut(&from)
             && peer.listing_until.is_none_or(|until| until <= cx.fx.now)
@@ -220,7 +223,7 @@ impl AntiEntropy {
             self.comparison(cx, from).agreed = difference;
         }
         if difference == Checksum::default() {
-            return Some(cx.fx.now - cx.recent_window());
+            return Some(known_before);
         }
         // An agreed difference proves nothing, because the peer may still be fetching a large
         // message.
@@ -363,7 +366,7 @@ impl AntiEntropy {
 
     /// Remembers a difference in which there is nothing to fetch.
     fn accept_difference(&mut self, cx: &mut Context<'_>, from: NodeId, summary: &Summary) {
-        let difference = self.difference(cx, summary);
+        let (difference, _) = self.difference(cx, summary);
         self.comparison(cx, from).agreed = difference;
     }
 

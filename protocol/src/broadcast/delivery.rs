@@ -180,7 +180,7 @@ impl Broadcast {
 
     /// Handles a summary which shows that a peer knows all messages that arrived here earlier than
     /// `before`. Knowing a message does not imply storing it, so the peer is probed for this node's
-    /// own messages that no peer has acknowledged or refused yet.
+    /// own messages that no peer has acknowledged or refused yet, unless they are still in flight.
     pub(super) fn on_equal_summary(&mut self, fx: &mut Effects, from: Sender, before: Monotonic) {
         let Self { store, links, own_settled_before, .. } = self;
         let Some(link) = links.get_mut(from.link) else { return };
@@ -192,6 +192,7 @@ impl Broadcast {
         }
         let rest = (*own_settled_before..store.messages.end).filter_map(|at| store.at(Slot(at)));
         let open = rest.take_while(|record| record.arrived < before).filter(is_open);
+        let open = open.filter(|record| !record.acknowledges(from.link));
         let ids: Vec<MessageId> = open.take(receipts::IDS_MAX).map(|record| record.id).collect();
         if !ids.is_empty() {
             fx.counters.haves_sent += 1;

@@ -15,8 +15,8 @@ use crate::time::round_trip::RoundTrip;
 /// probe causes no retransmission; see [`InFlight::may_be_in_transit`].
 const INITIAL_PROBE_DIVISOR: u32 = 32;
 
-/// A flood returns a copy by a detour, so its acknowledgement is given this many RTTs, or twice
-/// as many if only other links have been timed. Before any has, the timeout allows for 32 hops.
+/// A flood returns a copy by a detour, so its acknowledgement is given this many RTTs. Until the
+/// link has a sample, the timeout allows for 32 hops.
 const DETOUR_RTTS: u32 = 4;
 const UNKNOWN_DETOUR_RTTS: u32 = 16;
 
@@ -107,11 +107,8 @@ impl InFlight {
             // The first heartbeats are still measuring the RTT.
             return measured.map_or(timing.ack_timeout_max, |it| it.min(timing.ack_timeout_max));
         };
-        let detour = match (self.ack_time.smoothed(), measured) {
-            (Some(_), _) => rtt * DETOUR_RTTS,
-            (None, Some(_)) => rtt * DETOUR_RTTS * 2,
-            (None, None) => rtt * UNKNOWN_DETOUR_RTTS,
-        };
+        let is_timed = self.ack_time.smoothed().is_some();
+        let detour = rtt * if is_timed { DETOUR_RTTS } else { UNKNOWN_DETOUR_RTTS };
         let timeout = measured.unwrap_or(timing.ack_timeout_initial.max(least)).max(detour);
         timeout.min(timing.ack_timeout_max.max(rtt * UNKNOWN_DETOUR_RTTS))
     }

@@ -70,9 +70,10 @@ impl Acks {
         if !self.are_implicit {
             return;
         }
+        // A joining neighbour counts, because a first message can overtake the heartbeats.
         let alive = |link| {
             let link = links.get(link)?.link;
-            (link.state == LinkState::Alive).then_some(link.node)
+            (link.state != LinkState::Suspected).then_some(link.node)
         };
         let waits = store.update_at(slot, |record| record.awaits_ack(|link| alive(link).is_some()));
         let Some(record) = store.at(slot).filter(|_| waits == Some(false)) else { return };
@@ -202,7 +203,7 @@ mod tests {
     use crate::node::Node;
     use crate::report::Event;
     use crate::testing::network::TestNetwork;
-    use crate::time::Wall;
+    use crate::time::{Wall, round_trip};
 
     const SECOND: Duration = Duration::from_secs(1);
     /// Shorter than any probe timeout.
@@ -230,6 +231,21 @@ mod tests {
             let probes_sent = network.count(|c| c.haves_sent);
             assert_eq!((in_flight(&mut network), probes_sent), (0, 0), "{origin} of {links:?}");
         }
+    }
+
+    #[test]
+    fn first_rtt_sample_rearms_probe_timer() {
+        let mut network = TestNetwork::with_links(2, &LINE[..1]);
+        network.run(SECOND);
+        network.filter = Box::new(|_, _, _| false);
+        network.node(1).fx.sessions.forget_rtts();
+        network.send(1, "banana");
+        let timeout = network.node(1).fx.config.timing.ack_timeout_initial;
+        let sent_at = network.now().monotonic;
+        let due = |network: &mut TestNetwork| network.node(1).broadcast.recovery.probes.deadline();
+        assert!(due(&mut network).unwrap() > sent_at + timeout * 2);
+        network.feed(1, 2, &[Frame::Echo(round_trip::timestamp(sent_at))]);
+        assert!(due(&mut network).unwrap() < sent_at + timeout * 2);
     }
 
     #[test]

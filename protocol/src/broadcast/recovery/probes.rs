@@ -3,6 +3,9 @@
 //! A probe is a [`Frame::Have`] with a timestamp. It costs a few bytes whatever the size of the
 //! message, so a spurious timeout never retransmits a payload. It is unrelated to the
 //! [`Frame::Probe`] of membership's failure detector.
+//!
+//! No probe is sent if the neighbour's summary has already shown that it has the message. No
+//! multiple of the RTT covers the lap of a large ring, but the heartbeats of a long path come first.
 
 use std::time::Duration;
 
@@ -90,6 +93,17 @@ impl Probes {
         }
     }
 
+    /// Rearms the timer, because a copy that was sent before the RTT was known got the longest
+    /// timeout.
+    pub(in crate::broadcast) fn on_rtt_sample(&mut self, fx: &Effects, links: &Links, id: LinkId) {
+        if let Some(record) = links.get(id)
+            && let Some((sent_at, _)) = record.in_flight.pending.front()
+        {
+            let due = *sent_at + links.ack_timeout(fx, record);
+            self.timer.at(due.max(fx.now) + GRANULARITY);
+        }
+    }
+
     /// Shortens the probe timeout after `lost` datagrams were lost in either direction.
     pub(in crate::broadcast) fn on_losses(&mut self, links: &mut Links, now: Monotonic, lost: u64) {
         if lost == 0 {
@@ -126,7 +140,7 @@ impl Probes {
     pub(in crate::broadcast) fn send_overdue(
         &mut self,
         fx: &mut Effects,
-        store: &Store,
+        store: &mut Store,
         links: &mut Links,
         is_congested: impl Fn(NodeId) -> bool,
     ) {
@@ -141,6 +155,7 @@ impl Probes {
             links.iter().filter(|it| it.in_flight.messages > 0 || it.in_flight.health.is_some());
         let probed: Vec<Link> = used.map(|record| record.link).filter(is_probed).collect();
         for link in probed {
+            self.settle_known(fx, store, links, link.id);
             let first_sent = oldest_unprobed(store, links, link.id);
             let last = links.health_mut(link.id).map(|health| health.last_probe);
             let pause = last.map(|last| last + CONGESTED_INTERVAL).filter(|until| *until > fx.now);
@@ -151,6 +166,29 @@ impl Probes {
                 fx.send_timed(link.node, Frame::Have, ids.to_vec());
             }
             self.check_health(fx, links, link, first_sent);
+        }
+    }
+
+    /// Takes the overdue messages that the neighbour is known to have out of flight. Nothing is
+    /// acknowledged upstream, where the summaries have the same effect.
+    fn settle_known(&mut self, fx: &Effects, store: &mut Store, links: &mut Links, link: LinkId) {
+        let Some(record) = links.get(link) else { return };
+        let (timeout, known_before) = (links.ack_timeout(fx, record), record.known_before);
+        while let Some(pending) = links.get_mut(link).map(|record| &mut record.in_flight.pending)
+            && let Some(&(sent_at, slot)) = pending.front()
+            && sent_at < known_before
+            && sent_at + timeout <= fx.now
+        {
+            pending.pop_front();
+            let settled = store.update_at(slot, |record| {
+                record.acknowledges(link).then(|| {
+                    record.copies.on(link).ack = Ack::Settled;
+                    record.in_flight_bytes()
+                })
+            });
+            if let Some(Some(bytes)) = settled {
+                self.on_acked(links, link, bytes);
+            }
         }
     }
 
