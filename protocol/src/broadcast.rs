@@ -68,6 +68,7 @@ mod transmit;
 mod transport;
 
 pub(crate) use flow_control::send_window::window_max;
+pub(crate) use relay::run::{RUN_MAX, Run};
 
 /// The broadcast state machine of one node.
 #[derive(Debug, Default)]

@@ -12,7 +12,7 @@ use crate::config::Config;
 use crate::datagram::batches::Batches;
 use crate::datagram::discovery::Discovery;
 use crate::datagram::extension::{CHUNKS, Extension, Verdict};
-use crate::datagram::frame::{Frame, RUMOR_FIELDS_BYTES_MAX, Rumor};
+use crate::datagram::frame::{Frame, Rumor};
 use crate::datagram::outbox::{Encoded, FRAME_BYTES_MAX, Outbox, Outputs, is_loopback};
 use crate::datagram::purpose::{MessageTraffic, Purpose};
 use crate::datagram::sessions::Sessions;
@@ -159,11 +159,15 @@ impl Effects {
         self.send_for(Purpose::Signal, to, &Frame::Extension { kind, body: &body });
     }
 
-    /// Encodes a rumor for relaying.
-    pub(crate) fn encode_onward(&mut self, rumor: &Rumor<'_>) -> Encoded {
-        let (frame, was_cut) = self.outbox.encode_onward(rumor, &self.config);
-        self.counters.limit_paths_cut += u64::from(was_cut);
-        frame
+    /// Encodes a run of rumors for relaying; see [`Outbox::encode_onward`].
+    pub(crate) fn encode_onward<'a>(
+        &mut self,
+        run: impl IntoIterator<Item = Rumor<'a>>,
+        on_frame: impl FnMut(usize),
+    ) -> Encoded {
+        let (frames, cuts) = self.outbox.encode_onward(run, &self.config, on_frame);
+        self.counters.limit_paths_cut += cuts;
+        frames
     }
 
     /// Encodes a large message for relaying.
@@ -175,12 +179,8 @@ impl Effects {
 
     /// Returns whether a message is too large to be sent whole to a peer that supports chunks.
     pub(crate) fn needs_chunks(&self, to: NodeId, rumor: &Rumor<'_>) -> bool {
-        let bytes = rumor.payload.len()
-            + rumor.path.len()
-            + rumor.annotation_cost()
-            + RUMOR_FIELDS_BYTES_MAX;
         rumor.payload.len() > self.config.limits.short_text_bytes_max
-            || (bytes > FRAME_BYTES_MAX && !self.is_loopback(to))
+            || (rumor.frame_bytes_max() > FRAME_BYTES_MAX && !self.is_loopback(to))
     }
 
     /// Returns whether a peer takes copies with an annotation, or `None` until it has been asked.

@@ -12,7 +12,7 @@ use std::time::Duration;
 use report_once::ReportOnce;
 
 use crate::aggregation::Aggregation;
-use crate::broadcast::{self, Broadcast};
+use crate::broadcast::{self, Broadcast, RUN_MAX, Run};
 use crate::capabilities;
 use crate::config::{Config, NodeOptions, RELAYS_MAX, StrategyChoice, WHOLE_BYTES_MAX};
 use crate::datagram::discovery;
@@ -218,17 +218,12 @@ impl Node {
             self.broadcast.send_summaries(&mut self.fx, &summaries_owed, true);
         }
         // A single rumor is the usual datagram, and the only one whose copies may go out at once.
-        if let Some(rumor) = single_rumor(sender.node, &datagram.frames) {
+        if let [frame] = &datagram.frames[..]
+            && let Some(rumor) = rumor_in(sender.node, frame)
+        {
             self.on_rumor(sender.node, &rumor, early_send);
         } else {
-            // A reordered datagram may be a delayed replay, so it does not prove liveness.
-            let counts = |frame: &Frame<'_>| datagram.is_newest || !frame.proves_liveness();
-            let is_run =
-                |a: &Frame<'_>, b: &Frame<'_>| matches!((a, b), (Frame::Rumor(_), Frame::Rumor(_)));
-            for run in datagram.frames.chunk_by(is_run).filter(|run| counts(&run[0])) {
-                self.on_frames(sender.node, run, &datagram.frames);
-                self.sync_layers();
-            }
+            self.on_frames(sender.node, &datagram.frames, datagram.is_newest);
         }
         self.send_summaries(false);
     }
@@ -245,10 +240,22 @@ impl Node {
         self.broadcast.sequence = 0;
     }
 
-    /// Handles one of a datagram's `frames`, or a run of copies, which cannot change any link.
-    fn on_frames(&mut self, from: NodeId, run: &[Frame<'_>], frames: &[Frame<'_>]) {
-        let Some(sender) = self.membership.sender(from) else { return };
-        run.iter().for_each(|frame| self.on_frame(sender, frame, frames));
+    /// Handles the frames of a datagram. Adjacent copies go to broadcast together.
+    fn on_frames(&mut self, from: NodeId, frames: &[Frame<'_>], is_newest: bool) {
+        let (mut rest, mut rumors) = (frames, Run::new());
+        while let [frame, ..] = rest {
+            let Some(sender) = self.membership.sender(from) else { return };
+            rumors.clear();
+            rumors.extend(rest.iter().take(RUN_MAX).map_while(|frame| rumor_in(from, frame)));
+            if !rumors.is_empty() {
+                self.broadcast.on_rumors(&mut self.fx, sender, &rumors);
+            } else if is_newest || !frame.proves_liveness() {
+                // A reordered datagram may be a delayed replay, so it does not prove liveness.
+                self.on_frame(sender, frame, frames);
+            }
+            self.sync_layers();
+            rest = &rest[rumors.len().max(1)..];
+        }
     }
 
     /// Dispatches one of a datagram's `frames` to its handler.
@@ -614,11 +621,12 @@ impl Node {
     }
 }
 
-/// Returns the copy if it is the only frame.
-fn single_rumor<'a>(sender: NodeId, frames: &[Frame<'a>]) -> Option<Rumor<'a>> {
-    match *frames {
-        [Frame::Rumor(rumor)] => Some(rumor),
-        [Frame::Extension { kind: ANNOTATED, body }] => {
+/// Returns the copy of a short message that a frame carries.
+#[inline]
+fn rumor_in<'a>(sender: NodeId, frame: &Frame<'a>) -> Option<Rumor<'a>> {
+    match *frame {
+        Frame::Rumor(rumor) => Some(rumor),
+        Frame::Extension { kind: ANNOTATED, body } => {
             match TransferFrame::decode(sender, ANNOTATED, body)? {
                 TransferFrame::Annotated(rumor) => Some(rumor),
                 _ => None,

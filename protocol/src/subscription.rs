@@ -20,6 +20,7 @@ use crate::report::delivery::{Gap, Item, Message, Stamp};
 use crate::time::{Monotonic, Now};
 
 mod cursor;
+mod encoded;
 
 /// The maximum number of messages and gaps examined for one batch. The node cannot relay while it
 /// builds a batch.
@@ -86,6 +87,13 @@ pub struct Subscription {
     start: Option<Moment>,
 }
 
+/// An [`Item`] whose message is still in the store.
+#[derive(Clone, Copy)]
+enum Entry<'a> {
+    Gap(Gap),
+    Message(&'a Record, Slot),
+}
+
 /// What comes next from one sender. Gaps sort first.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Next {
@@ -149,18 +157,44 @@ impl Subscription {
     }
 
     pub(crate) fn read(&mut self, now: Now, broadcast: &Broadcast, senders_max: usize) -> Batch {
-        let mut batch = Batch::default();
+        let (entries, batch) = self.advance(now, broadcast, senders_max);
+        let items = entries.into_iter().map(|entry| match entry {
+            Entry::Gap(gap) => Item::Gap(gap),
+            Entry::Message(record, slot) => Item::Message(self.message(broadcast, record, slot)),
+        });
+        Batch { items: items.collect(), ..batch }
+    }
+
+    /// See [`Node::read_encoded`](crate::Node::read_encoded).
+    pub(crate) fn read_encoded(
+        &mut self,
+        now: Now,
+        broadcast: &Broadcast,
+        senders_max: usize,
+    ) -> (Vec<u8>, Batch) {
+        let (entries, batch) = self.advance(now, broadcast, senders_max);
+        (self.encode(broadcast, &entries), batch)
+    }
+
+    /// Moves past the next batch. Returns its items, and the batch without them.
+    fn advance<'a>(
+        &mut self,
+        now: Now,
+        broadcast: &'a Broadcast,
+        senders_max: usize,
+    ) -> (Vec<Entry<'a>>, Batch) {
+        let (mut entries, mut batch) = (Vec::new(), Batch::default());
         // The consumer applies skipped positions after a batch's items. So those left over from
         // earlier batches must be reported before any new item.
         if self.skipped.positions().len() == 0
             && !broadcast.history.holds_subscriptions(now.monotonic)
         {
             self.find_pending(broadcast);
-            self.merge(now, broadcast, &mut batch.items);
+            self.merge(now, broadcast, &mut entries);
             self.prune(broadcast, senders_max);
         }
         batch.skipped.extend(std::iter::from_fn(|| self.skipped.pop_first()).take(SKIPPED_MAX));
-        batch
+        (entries, batch)
     }
 
     /// Once the cursor is a tenth above `senders_max`, drops the oldest of the senders that the node
@@ -205,7 +239,7 @@ impl Subscription {
     }
 
     /// Merges the pending senders by stamp until the batch is full.
-    fn merge(&mut self, now: Now, broadcast: &Broadcast, items: &mut Vec<Item>) {
+    fn merge<'a>(&mut self, now: Now, broadcast: &'a Broadcast, entries: &mut Vec<Entry<'a>>) {
         let store = &broadcast.store;
         let pending = std::mem::take(&mut self.pending);
         let heads = pending.into_iter().filter_map(|origin| {
@@ -219,26 +253,38 @@ impl Subscription {
             && let Some(Reverse(next)) = heads.pop()
         {
             steps += 1;
-            let (position, item) = match next {
+            let (position, is_yielded) = match next {
                 Next::Gap { first, last } => {
-                    let item = Item::Gap(Gap::new(first.origin, first.sequence, last));
-                    (Position::after(&item), Some(item))
+                    let gap = Gap::new(first.origin, first.sequence, last);
+                    entries.push(Entry::Gap(gap));
+                    (Position::new(gap.last, None), true)
                 }
                 Next::Skip { last } => {
                     let stamp_time = store.get(last).map(|record| record.first_copy().stamp());
-                    (Position::new(last, stamp_time), None)
+                    (Position::new(last, stamp_time), false)
                 }
-                Next::Message { stamp, slot } => {
+                // Go on while the sender's next message is in the next slot and sorts first.
+                Next::Message { mut stamp, mut slot } => loop {
                     let record = store.at(Slot(slot)).filter(|record| self.wants(record));
-                    let message = record.map(|it| self.message(broadcast, it, Slot(slot), stamp));
-                    bytes += message.as_ref().map_or(0, |message| message.payload.len());
-                    (Position::new(stamp.id, Some(stamp.time)), message.map(Item::Message))
-                }
+                    if let Some(record) = record {
+                        bytes += record.payload().len();
+                        entries.push(Entry::Message(record, Slot(slot)));
+                    }
+                    let is_first = |next: &Stamp| {
+                        let next = Next::Message { stamp: *next, slot: slot + 1 };
+                        heads.peek().is_none_or(|Reverse(other)| next < *other)
+                    };
+                    match self.successor(now, store, stamp.id, Slot(slot + 1)).filter(is_first) {
+                        Some(next) if steps < STEPS_MAX && bytes < BATCH_BYTES => {
+                            (stamp, slot, steps) = (next, slot + 1, steps + 1);
+                        }
+                        _ => break (Position::new(stamp.id, Some(stamp.time)), record.is_some()),
+                    }
+                },
             };
             self.cursor.extend([position]);
-            if let Some(item) = item {
+            if is_yielded {
                 self.skipped.remove(position.id.origin);
-                items.push(item);
             } else {
                 self.skipped.extend([position]);
             }
@@ -249,6 +295,15 @@ impl Subscription {
             | Next::Skip { last: id }
             | Next::Message { stamp: Stamp { id, .. }, .. } => id.origin,
         }));
+    }
+
+    /// Returns the stamp of the message in `slot`, if [`Subscription::next_of`] would yield it after
+    /// `last`.
+    fn successor(&self, now: Now, store: &Store, last: MessageId, slot: Slot) -> Option<Stamp> {
+        let id = MessageId { sequence: last.sequence.checked_add(1)?, ..last };
+        let record = store.at(slot).filter(|record| record.id == id)?;
+        let is_old = |start| store.date_at(slot).is_some_and(|date| date.is_before(start, now));
+        (!self.start.is_some_and(is_old)).then(|| Stamp { time: record.first_copy().stamp(), id })
     }
 
     /// Forgets a resumed position if it belongs to an earlier network that used the same ids.
@@ -312,16 +367,19 @@ impl Subscription {
         self.topic.as_ref().is_none_or(|topic| topic.as_str() == record.first_copy().topic())
     }
 
-    fn message(&self, broadcast: &Broadcast, record: &Record, slot: Slot, stamp: Stamp) -> Message {
+    fn message(&self, broadcast: &Broadcast, record: &Record, slot: Slot) -> Message {
         Message {
             id: record.id,
-            stamp,
+            stamp: Stamp { time: record.first_copy().stamp(), id: record.id },
             topic: Topic::from_checked(record.first_copy().topic()),
             payload: record.payload().to_vec(),
             sent_at: record.sent_at,
             received_at: record.received_at,
-            replayed: slot.0 < self.live_from
-                || (record.repaired && broadcast.history.includes(slot)),
+            replayed: self.is_replayed(broadcast, record, slot),
         }
+    }
+
+    fn is_replayed(&self, broadcast: &Broadcast, record: &Record, slot: Slot) -> bool {
+        slot.0 < self.live_from || (record.repaired && broadcast.history.includes(slot))
     }
 }

@@ -70,7 +70,7 @@ pub(crate) fn result_unless(text: &[u8], gives_up: &dyn Fn() -> bool) -> Result<
                 return Ok(false);
             }
         }
-        bytes(chunk)?;
+        stopping::write_chunk(&mut io::stdout().lock(), chunk).map_err(|it| Error::output(&it))?;
     }
     Ok(true)
 }

@@ -60,12 +60,17 @@ pub(super) fn write_stderr(bytes: &[u8]) -> io::Result<()> {
 fn write(stream: &mut (impl Write + AsFd), bytes: &[u8]) -> io::Result<()> {
     // A file is always writable, and one write keeps lines whole if other processes append too.
     if fstat(&*stream).is_ok_and(|it| FileType::from_raw_mode(it.st_mode).is_file()) {
-        return stream.write_all(bytes).and_then(|()| stream.flush());
+        return write_chunk(stream, bytes);
     }
     bytes.chunks(CHUNK_BYTES).try_for_each(|chunk| {
         await_room(stream)?;
-        stream.write_all(chunk).and_then(|()| stream.flush())
+        write_chunk(stream, chunk)
     })
+}
+
+/// Writes and flushes bytes for which `stream` is known to have room.
+pub(super) fn write_chunk(stream: &mut impl Write, bytes: &[u8]) -> io::Result<()> {
+    stream.write_all(bytes).and_then(|()| stream.flush())
 }
 
 fn await_room(stream: &impl AsFd) -> io::Result<()> {

@@ -30,6 +30,11 @@ pub fn read<T: DeserializeOwned>(from: &mut impl Read) -> io::Result<T> {
 ///
 /// The same as [`read`].
 pub fn read_up_to<T: DeserializeOwned>(from: &mut impl Read, bytes_max: u32) -> io::Result<T> {
+    codec::decode(&read_bytes(from, bytes_max)?).map_err(|_| ErrorKind::InvalidData.into())
+}
+
+/// Like [`read_up_to`], without decoding.
+pub(super) fn read_bytes(from: &mut impl Read, bytes_max: u32) -> io::Result<Vec<u8>> {
     // `read_to_end` retries after a signal, so suspending the process (Ctrl-Z) loses nothing.
     let mut bytes = Vec::new();
     from.take(4).read_to_end(&mut bytes)?;
@@ -50,7 +55,7 @@ pub fn read_up_to<T: DeserializeOwned>(from: &mut impl Read, bytes_max: u32) -> 
             _ => error,
         })?;
     }
-    codec::decode(&bytes).map_err(|_| ErrorKind::InvalidData.into())
+    Ok(bytes)
 }
 
 /// Writes one frame from a single buffer.
@@ -89,6 +94,13 @@ pub(super) fn write_up_to<T: Serialize>(
         bytes[start..start + 4].copy_from_slice(&length.to_le_bytes());
     }
     to.write_all(&bytes)
+}
+
+/// Writes one frame whose encoding is given in parts, from a single buffer.
+pub(super) fn write_parts(to: &mut impl Write, parts: &[&[u8]]) -> io::Result<()> {
+    let length: usize = parts.iter().map(|part| part.len()).sum();
+    let prefix = u32::try_from(length).map_err(|_| ErrorKind::InvalidInput)?.to_le_bytes();
+    to.write_all(&[&[&prefix[..]], parts].concat().concat())
 }
 
 /// Wraps `stream` in a reader with an overall deadline, so that a peer that trickles bytes cannot

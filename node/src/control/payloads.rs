@@ -101,6 +101,11 @@ fn payloads_mut(response: &mut Response) -> Vec<&mut Vec<u8>> {
 // These types are a wire format shared between releases: change no variant, and add new requests
 // through `Named`.
 
+/// The variant numbers of [`PayloadRequest::SendTexts`] and [`PayloadResponse::Batch`], which are
+/// also encoded from their parts.
+const SEND_TEXTS: u32 = 6;
+pub(super) const BATCH: u8 = 15;
+
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) enum PayloadRequest {
     /// Answered with `Excerpt`, or with a stream of them after [`Request::Subscribe`].

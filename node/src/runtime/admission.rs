@@ -92,14 +92,23 @@ struct Waiting {
 impl Waiting {
     /// Submits as many messages as the send window allows, and at least one.
     fn accept(&mut self, now: Now, node: &mut Node) -> Option<Refused> {
-        let mut send: fn(&mut Node, Now, &Topic, &[u8], u8) -> _ = Node::send_anyway_on;
+        let mut is_first = true;
         while let Some(payload) = self.texts.first() {
-            match send(node, now, &self.texts.topic, payload, self.texts.relays) {
-                Ok(id) => self.ids.push(id),
+            let Texts { payloads, topic, relays, .. } = &self.texts;
+            let sent = if std::mem::take(&mut is_first) {
+                node.send_anyway_on(now, topic, payload, *relays).map(|id| (id, 1))
+            } else {
+                let more = payloads.as_slices().0.get(1..).unwrap_or_default();
+                node.send_run(now, topic, (payload, more), *relays)
+            };
+            let (first, count) = match sent {
+                Ok(run) => run,
                 Err(why) => return Some(why).filter(|why| *why != Refused::Full),
-            }
-            (_, self.texts.shared) = (self.texts.payloads.pop_front(), None);
-            send = Node::send_on;
+            };
+            let sequences = (0..count as u64).map(|n| first.sequence + n);
+            self.ids.extend(sequences.map(|sequence| MessageId { sequence, ..first }));
+            self.texts.payloads.drain(..count.min(self.texts.payloads.len()));
+            self.texts.shared = None;
         }
         None
     }

@@ -284,7 +284,8 @@ impl PayloadService for ControlPort {
         let mut reader = Reader::new(&self.queue, topic, start, since)?;
         // Return the first batch without waiting, because the client needs it to save its position.
         let read = move || {
-            reader.take_start().or_else(|| reader.read(READ_WAIT)).ok_or(Unanswered::Closed)
+            let start = reader.take_start().map(Into::into);
+            start.or_else(|| reader.read_portion(READ_WAIT, true)).ok_or(Unanswered::Closed)
         };
         Ok(Box::new(read))
     }

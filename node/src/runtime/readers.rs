@@ -26,24 +26,45 @@ pub struct Reader {
     subscription: Option<Subscription>,
     /// For [`StartAt::Now`], the initial batch, which carries the starting position.
     start: Option<Batch>,
-    return_to: Sender<(Subscription, Batch)>,
-    returned: Receiver<(Subscription, Batch)>,
+    return_to: Sender<(Subscription, Portion)>,
+    returned: Receiver<(Subscription, Portion)>,
     /// Shows the loop that the reader still exists.
     alive: Arc<()>,
+}
+
+/// A batch whose items may be encoded; see [`Node::read_encoded`].
+#[derive(Debug, Default)]
+pub(crate) struct Portion {
+    /// If this is not empty, the batch has no items of its own.
+    pub(crate) encoded_items: Vec<u8>,
+    pub(crate) batch: Batch,
+}
+
+impl Portion {
+    fn is_empty(&self) -> bool {
+        self.encoded_items.is_empty() && self.batch.is_empty()
+    }
+}
+
+impl From<Batch> for Portion {
+    fn from(batch: Batch) -> Self {
+        Self { encoded_items: Vec::new(), batch }
+    }
 }
 
 /// A subscription lent to the loop. Dropping this, for any reason, returns it to its reader.
 #[derive(Debug)]
 struct Loan {
     subscription: Subscription,
-    batch: Batch,
-    return_to: Sender<(Subscription, Batch)>,
+    encodes: bool,
+    portion: Portion,
+    return_to: Sender<(Subscription, Portion)>,
     reader: Weak<()>,
 }
 
 impl Drop for Loan {
     fn drop(&mut self) {
-        let returned = (std::mem::take(&mut self.subscription), std::mem::take(&mut self.batch));
+        let returned = (std::mem::take(&mut self.subscription), std::mem::take(&mut self.portion));
         // The reader may have been dropped.
         let _ = self.return_to.try_send(returned);
     }
@@ -90,26 +111,33 @@ impl Reader {
     /// Returns the next items, or an empty batch after `timeout`. Returns `None` once the node has
     /// stopped and everything that it stored has been read.
     pub fn read(&mut self, timeout: Duration) -> Option<Batch> {
+        self.read_portion(timeout, false).map(|portion| portion.batch)
+    }
+
+    /// Like [`Reader::read`]. If it `encodes`, which must not change between calls, the loop returns
+    /// the items in their encoding.
+    pub(crate) fn read_portion(&mut self, timeout: Duration, encodes: bool) -> Option<Portion> {
         if let Some(batch) = self.take_start().filter(|batch| !batch.is_empty()) {
-            return Some(batch);
+            return Some(batch.into());
         }
         if let Some(subscription) = self.subscription.take() {
             let (return_to, reader) = (self.return_to.clone(), Arc::downgrade(&self.alive));
-            let loan = Loan { subscription, batch: Batch::default(), return_to, reader };
+            let loan =
+                Loan { subscription, encodes, portion: Portion::default(), return_to, reader };
             // If this fails, the loan is dropped, which returns the subscription at once.
             let _ = self.queue.submit(|runtime| runtime.readers.0.push(loan));
         }
-        let (subscription, batch) = match self.queue.wait(&self.returned, timeout) {
+        let (subscription, portion) = match self.queue.wait(&self.returned, timeout) {
             Ok(returned) => returned,
-            Err(Unanswered::Busy) => return Some(Batch::default()),
+            Err(Unanswered::Busy) => return Some(Portion::default()),
             Err(Unanswered::Closed) => self.returned.recv_timeout(ANSWER_TIMEOUT).ok()?,
         };
         let subscription = self.subscription.insert(subscription);
-        if !batch.is_empty() || !self.queue.is_stopped() {
-            return Some(batch);
+        if !portion.is_empty() || !self.queue.is_stopped() {
+            return Some(portion);
         }
         let read = |node: &Node| node.read(END_OF_TIME, subscription);
-        self.queue.with_stopped_node(read).filter(|batch| !batch.is_empty())
+        self.queue.with_stopped_node(read).filter(|batch| !batch.is_empty()).map(Portion::from)
     }
 }
 
@@ -121,8 +149,13 @@ impl Readers {
     /// Answers the readers that have something to read.
     pub(super) fn serve(&mut self, now: Now, node: &Node) {
         self.0.retain_mut(|loan| {
-            loan.batch = node.read(now, &mut loan.subscription);
-            loan.batch.is_empty() && loan.reader.strong_count() > 0
+            loan.portion = if loan.encodes {
+                let (encoded_items, batch) = node.read_encoded(now, &mut loan.subscription);
+                Portion { encoded_items, batch }
+            } else {
+                node.read(now, &mut loan.subscription).into()
+            };
+            loan.portion.is_empty() && loan.reader.strong_count() > 0
         });
     }
 }

@@ -113,12 +113,12 @@ impl AntiEntropy {
         fx: &Effects,
         links: &Links,
         strategy: &Instance,
-        id: MessageId,
+        ids: IdRange,
     ) {
         self.expire_recent(fx.now - recent_window(fx, links, strategy));
         // Usually one message is in transit at a time, so start with room for one.
         self.recent.reserve_exact(usize::from(self.recent.capacity() == 0));
-        self.recent.push_back((fx.now, id));
+        self.recent.extend(ids.ids().map(|id| (fx.now, id)));
     }
 
     pub(super) fn on_peer_gone(&mut self, node: NodeId) {

@@ -97,11 +97,11 @@ impl Broadcast {
     }
 
     /// Updates gap detection for a message that was just stored.
-    pub(super) fn check_order(&mut self, fx: &Effects, id: MessageId) {
+    pub(super) fn check_order(&mut self, fx: &Effects, ids: IdRange) {
         if let Some(delivery) = &mut self.delivery {
-            delivery.gaps.on_stored(id);
+            delivery.gaps.on_stored(ids);
         }
-        self.expect(fx, id);
+        self.expect_all(fx, &[ids]);
     }
 
     /// Marks a message as known without storing it, and reports it as a gap.

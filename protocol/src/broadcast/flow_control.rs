@@ -188,20 +188,20 @@ impl FlowControl {
     /// Evicts the oldest messages until the store is within its limits, and pauses this node if one
     /// of them was still in flight.
     pub(super) fn evict(&mut self, fx: &mut Effects, store: &mut Store, links: &mut Links) {
-        while let Some(record) = store.evict(&fx.config.limits, &mut fx.counters) {
+        let mut early = 0;
+        store.evict(&fx.config.limits, &mut fx.counters, |record| {
             let mut too_early = false;
             for copies in record.copies.iter().filter(|copies| copies.is_in_flight()) {
                 // An evicted message cannot be probed for or retransmitted, so stop waiting for it.
-                let link = links.on_acked(copies.link, record.in_flight_bytes());
+                let link = links.on_acked(copies.link, 1, record.in_flight_bytes());
                 too_early |= link.is_some_and(|link| link.is_retained_for());
             }
-            // A neighbour could not keep up, and may now miss this message permanently.
-            if too_early {
-                fx.counters.limit_in_flight_evicted += 1;
-                if self.slow_peers == SlowPeers::Wait {
-                    self.pause(fx.now);
-                }
-            }
+            early += u64::from(too_early);
+        });
+        // A neighbour could not keep up, and may now miss these messages permanently.
+        fx.counters.limit_in_flight_evicted += early;
+        if early > 0 && self.slow_peers == SlowPeers::Wait {
+            self.pause(fx.now);
         }
     }
 

@@ -150,8 +150,9 @@ impl Gaps {
     }
 
     /// Counts a message as late if it had been given up.
-    pub(super) fn on_stored(&mut self, id: MessageId) {
-        self.late += u64::from(id.sequence <= self.given_up(id.origin));
+    pub(super) fn on_stored(&mut self, ids: IdRange) {
+        let more_late = self.given_up(ids.origin).checked_sub(ids.first);
+        self.late += more_late.map_or(0, |more| more.min(ids.more) + 1);
     }
 
     /// Returns the sequence number up to which unknown messages of `origin` are given up.

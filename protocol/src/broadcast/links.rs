@@ -1,5 +1,6 @@
 //! The links that messages are relayed over, and what is in flight on each.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -143,24 +144,30 @@ impl Links {
         self.list.get(self.by_node.find(&self.list, node)?)
     }
 
-    /// Counts a message of `bytes` as in flight, whether its first copy was sent or queued.
-    pub(crate) fn add_in_flight(&mut self, id: LinkId, bytes: u64) -> Option<Link> {
+    /// Counts messages of `bytes` in total as in flight, whether their copies were sent or queued.
+    pub(crate) fn add_in_flight(&mut self, id: LinkId, messages: u32, bytes: u64) -> Option<Link> {
         let at = self.search(id).ok()?;
         let record = &mut self.list[at];
-        record.in_flight.messages += 1;
+        record.in_flight.messages += messages;
         record.in_flight.bytes += bytes;
-        self.in_flight += 1;
+        self.in_flight += u64::from(messages);
         Some(record.link)
     }
 
-    /// Records that the first copy of a message was sent. Returns when to check on it.
-    pub(crate) fn on_sent(&mut self, fx: &Effects, id: LinkId, slot: Slot) -> Option<Monotonic> {
-        self.get_mut(id)?.in_flight.on_sent(fx.now, slot);
+    /// Records that the first copies of these messages were sent. Returns when to check on them.
+    pub(crate) fn on_sent(
+        &mut self,
+        fx: &Effects,
+        id: LinkId,
+        slots: Range<u64>,
+    ) -> Option<Monotonic> {
+        let count = u8::try_from(slots.end - slots.start).unwrap_or(u8::MAX);
+        self.get_mut(id)?.in_flight.on_sent(fx.now, slots);
         let record = self.get(id)?;
         let rtt = fx.sessions.likely_rtt(record.link.node);
         let ping_after = record.in_flight.ping_after(rtt, &fx.config.timing);
         let wait = self.ack_timeout_with(rtt, record, &fx.config.timing).min(ping_after);
-        self.watched = self.watched.saturating_sub(1);
+        self.watched = self.watched.saturating_sub(count);
         Some(fx.now + wait)
     }
 
@@ -281,13 +288,18 @@ impl Links {
         self.get_mut(id)?.in_flight.health.as_deref_mut()
     }
 
-    /// Takes an acknowledged or evicted message of `bytes` out of flight. Returns the link if it is
-    /// still up.
-    pub(crate) fn on_acked(&mut self, id: LinkId, bytes: u64) -> Option<&mut LinkRecord> {
+    /// Takes acknowledged or evicted messages of `bytes` in total out of flight. Returns the link
+    /// if it is still up.
+    pub(crate) fn on_acked(
+        &mut self,
+        id: LinkId,
+        messages: u32,
+        bytes: u64,
+    ) -> Option<&mut LinkRecord> {
         let at = self.search(id).ok()?;
-        self.in_flight = self.in_flight.saturating_sub(1);
+        self.in_flight = self.in_flight.saturating_sub(messages.into());
         let record = self.list.get_mut(at)?;
-        record.in_flight.on_acked(bytes);
+        record.in_flight.on_acked(messages, bytes);
         Some(record)
     }
 

@@ -10,6 +10,8 @@
 //!
 //! Flow control does not wait for a message that a peer cannot receive for lack of chunk support.
 
+use std::ops::Range;
+
 use acks::{Acks, Settled};
 use passed_over::PassedOver;
 use probes::Probes;
@@ -51,25 +53,26 @@ pub(crate) struct Recovery {
 }
 
 impl Recovery {
-    /// Starts tracking the copies of a message that was just stored.
+    /// Starts tracking the copies of a run that was just stored.
     pub(super) fn on_stored(
         &mut self,
         fx: &mut Effects,
         store: &mut Store,
         links: &mut Links,
         flow: &mut FlowControl,
-        slot: Slot,
+        slots: Range<u64>,
     ) {
         let Self { acks, probes, passed_over, .. } = self;
-        let awaits_ack = probes.on_copies_sent(fx, store, links, slot, LinkCopies::is_in_flight);
+        let awaits_ack =
+            probes.on_copies_sent(fx, store, links, slots.clone(), LinkCopies::is_in_flight);
         if !fx.config.spreading.repair {
             return;
         }
         if !awaits_ack {
-            acks.queue_upstream(store, links, slot);
+            slots.clone().for_each(|slot| acks.queue_upstream(store, links, Slot(slot)));
         }
         if acks.are_implicit && fx.config.directory.is_empty() {
-            passed_over.offer_all(fx, store, links, probes, flow);
+            passed_over.offer_all(fx, store, links, probes, flow, Slot(slots.start));
         } else {
             passed_over.offer_if_many(fx, store, links, probes, flow);
         }

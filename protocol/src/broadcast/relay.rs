@@ -1,20 +1,23 @@
 //! The relay path: from an incoming copy or a new payload to the outgoing copies.
 //!
 //! In a flood, no timer or round delays this path. Recovery's bookkeeping happens after the copies
-//! are in the outbox.
+//! are in the outbox. Each step handles a [`run`] of messages, which is often only one.
 
+use std::mem::take;
 use std::time::Duration;
 
-use copier::{Components, Copier};
+use copier::{Components, Copier, Tally};
+use run::{RUN_MAX, Run};
 use smallvec::SmallVec;
 
 use super::Broadcast;
 use super::links::copies::Copies;
-use super::store::{self, Arrival, Lookup, SentCopies, Slot};
+use super::store::{self, Arrival, Lookup, Record, SentCopies, Slot, Store};
 use super::strategy::{CopyKind, Message, Output};
 use super::strategy_driver::{Cause, context};
 use crate::datagram::annotation::Annotation;
 use crate::datagram::frame::Rumor;
+use crate::datagram::outbox::FRAME_BYTES_MAX;
 use crate::datagram::transfer::CHUNK_BYTES;
 use crate::effects::Effects;
 use crate::effects::payload_pool::SHARED_BYTES_MIN;
@@ -24,40 +27,78 @@ use crate::ids::{MessageId, NodeId};
 use crate::report::Event;
 
 pub(super) mod copier;
+pub(crate) mod run;
 
 /// After a message that was repaired upstream, this many copies use the short probe timeout.
 const WATCHED_AFTER_REPAIR: u8 = 16;
+
+/// Duplicates form a run only if their messages have used at most this many links. Comparing more
+/// would make a hub quadratic.
+const COMPARED_LINKS_MAX: usize = 32;
+/// The send window is checked once per run, so a run of this node's own messages takes at most this
+/// fraction of the retained bytes. That is the size of the smallest window.
+const OWN_RUN_DIVISOR: u64 = 1_024;
 
 /// Sends the copies in the outbox immediately.
 pub(crate) type SendNow<'a> = &'a mut dyn FnMut(&mut Effects);
 
 impl Broadcast {
-    /// Accepts a message for all nodes; see [`Node::send`](crate::Node::send).
+    /// Accepts a message for all nodes, and as many of `more` as form a run with it; see
+    /// [`Node::send`](crate::Node::send).
     pub(crate) fn send(
         &mut self,
         fx: &mut Effects,
         topic: &str,
-        payload: &[u8],
+        (payload, more): (&[u8], &[Vec<u8>]),
         relays: u8,
-    ) -> MessageId {
+    ) -> IdRange {
         let id = self.next_id(fx);
         let (sent_at, repaired, hops) = (fx.wall, false, 0);
         let lead_ns = self.stamps.next(fx.now()) - sent_at.0;
         let annotation = &Annotation { lead_ns, topic }.encode();
-        let rumor = Rumor { id, sent_at, relays, repaired, hops, path: &[], payload, annotation };
-        // Copies go into the outbox first; the record then notes the links that they took.
-        let passed = self.relay_first(fx, &rumor, None, false);
-        fx.counters.accepted += 1;
-        // Only this node's own messages use up the window; see `send_window`.
-        self.flow.window.on_accepted(store::in_flight_bytes(payload.len()));
-        if self.emits_messages {
-            fx.events.push(Event::Accepted { id, payload: payload.into() });
+        let first = Rumor { id, sent_at, relays, repaired, hops, path: &[], payload, annotation };
+        let limits = &fx.config.limits;
+        let most = limits.retained_bytes_max as u64
+            / (OWN_RUN_DIVISOR * store::in_flight_bytes(FRAME_BYTES_MAX));
+        let mut run = Run::new();
+        run.push(first);
+        for (n, payload) in (1..most.min(RUN_MAX as u64)).zip(more) {
+            let id = MessageId { sequence: id.sequence + n, ..id };
+            let next = Rumor { id, payload, ..first };
+            if !self.treats_alike(fx, &run[run.len() - 1], &next) {
+                break;
+            }
+            run.push(next);
         }
-        self.record(fx, &rumor, passed);
-        self.on_accepted(id);
-        self.anti_entropy.on_relayed(fx, &self.links, &self.strategy, id);
+        // Copies go into the outbox first; the records then note the links that they took.
+        let (copies, tally) = self.relay_first(fx, self.unknown_part(&run), None, false);
+        let run = &run[..tally.messages()];
+        self.sequence += run.len() as u64 - 1;
+        fx.counters.accepted += run.len() as u64;
+        for &Rumor { id, payload, .. } in run {
+            // Only this node's own messages use up the window; see `send_window`.
+            self.flow.window.on_accepted(store::in_flight_bytes(payload.len()));
+            self.on_accepted(id);
+            if self.emits_messages {
+                fx.events.push(Event::Accepted { id, payload: payload.into() });
+            }
+        }
+        self.record(fx, run, copies, &tally);
+        self.anti_entropy.on_relayed(fx, &self.links, &self.strategy, run::ids(run));
         self.evict(fx);
-        id
+        run::ids(run)
+    }
+
+    /// Returns whether `next` may follow `last` in a run.
+    fn treats_alike(&self, fx: &Effects, last: &Rumor<'_>, next: &Rumor<'_>) -> bool {
+        self.strategy.takes_runs && run::continues(last, next, &fx.config.limits)
+    }
+
+    /// Returns the part of a run before its first known id, which is not the first id.
+    fn unknown_part<'r, 'a>(&self, run: &'r [Rumor<'a>]) -> &'r [Rumor<'a>] {
+        let [first, _, ..] = run else { return run };
+        let known = self.store.known().common_with(run::ids(run)).next();
+        known.map_or(run, |known| &run[..(known.first - first.id.sequence) as usize])
     }
 
     /// Returns the id for a new message, skipping known ids: a node that was wrongly restarted as
@@ -69,6 +110,18 @@ impl Broadcast {
             if !self.store.knows(id) {
                 return id;
             }
+        }
+    }
+
+    /// Handles the copies that a peer has sent one after the other.
+    pub(crate) fn on_rumors(&mut self, fx: &mut Effects, from: Sender, mut rumors: &[Rumor<'_>]) {
+        while !rumors.is_empty() {
+            let alike = rumors.windows(2).take_while(|two| self.treats_alike(fx, &two[0], &two[1]));
+            let (mut run, later) = rumors.split_at(1 + alike.count());
+            while !run.is_empty() {
+                run = &run[self.on_run(fx, from, run, None)..];
+            }
+            rumors = later;
         }
     }
 
@@ -87,7 +140,19 @@ impl Broadcast {
         rumor: &Rumor<'_>,
         send_now: Option<SendNow<'_>>,
     ) {
-        fx.counters.rumors_received += 1;
+        self.on_run(fx, from, std::slice::from_ref(rumor), send_now);
+    }
+
+    /// Handles the first copy of a run, together with the next ones whose messages are in the same
+    /// state at this node. Returns how many it has handled.
+    fn on_run(
+        &mut self,
+        fx: &mut Effects,
+        from: Sender,
+        run: &[Rumor<'_>],
+        send_now: Option<SendNow<'_>>,
+    ) -> usize {
+        let rumor = &run[0];
         self.links.note_link_id(from.link);
         let link = self.links.counting_link(from);
         // Copies between non-neighbours are not acknowledged.
@@ -97,49 +162,77 @@ impl Broadcast {
             || !fx.is_relaying
             || self.transport.has_backlog(from.node);
         let has_payload = || !rumor.payload.is_empty() || self.store.knows(rumor.id);
-        if is_awaited && is_explicit && has_payload() {
-            self.recovery.acks.queue(from.node, rumor.id);
-        }
-        match self.store.find(rumor.id) {
-            Lookup::Held(slot) => return self.on_duplicate(fx, link, rumor, slot),
+        let needs_ack = is_awaited && is_explicit && has_payload();
+        let count = match self.store.find(rumor.id) {
+            Lookup::Held(slot) => {
+                let count = self.on_duplicates(fx, run, slot, link);
+                fx.counters.rumors_duplicate += count as u64;
+                self.evict(fx);
+                count
+            }
             // An evicted or refused message is neither stored again nor relayed.
             Lookup::Gone => {
                 fx.counters.rumors_duplicate += 1;
-                return self.run_strategy(fx, Cause::Response, |strategy, cx| {
+                self.run_strategy(fx, Cause::Response, |strategy, cx| {
                     strategy.on_stale_copy(cx, rumor.id, link);
                 });
+                1
             }
-            Lookup::Unknown => {}
+            Lookup::Unknown if rumor.payload.is_empty() => {
+                self.fetch_payload(fx, from.node, rumor.id);
+                1
+            }
+            Lookup::Unknown => self.on_new(fx, (from, link), run, send_now),
+        };
+        fx.counters.rumors_received += count as u64;
+        if needs_ack {
+            run[..count].iter().for_each(|rumor| self.recovery.acks.queue(from.node, rumor.id));
         }
-        if rumor.payload.is_empty() {
-            return self.fetch_payload(fx, from.node, rumor.id);
-        }
+        count
+    }
+
+    /// Relays and delivers the new messages at the start of a run. Returns how many it has handled.
+    fn on_new(
+        &mut self,
+        fx: &mut Effects,
+        (from, link): (Sender, LinkId),
+        run: &[Rumor<'_>],
+        send_now: Option<SendNow<'_>>,
+    ) -> usize {
+        let (rumor, mut count) = (&run[0], 1);
         // The message was lost upstream, so use the short probe timeout for the next copies.
         if rumor.repaired {
             self.links.watched = self.links.watched.max(WATCHED_AFTER_REPAIR);
         }
-        // The message is new. Complete the request for it, if there was one.
+        // Complete the request for it, if there was one.
         let (catching_up, asked) = self.recovery.repair.on_message(fx, &self.links, from, rumor);
         self.cancel_download(rumor.id);
         if self.may_keep(fx, from, rumor, rumor.payload.len()) && !self.refuse_if_expired(fx, rumor)
         {
-            let passed = self.relay_first(fx, rumor, Some(link), catching_up);
+            // The next messages pass the other checks too: they extend the same range of ids, are
+            // small, and state the same age.
+            let is_plain = |next: &&Rumor<'_>| {
+                asked.is_none()
+                    && !next.repaired
+                    && !self.recovery.repair.wanted.contains_key(&next.id)
+                    && !self.store.is_behind_horizon(next.id.origin, next.stamp())
+            };
+            let run = self.unknown_part(run);
+            let run = &run[..=run[1..].iter().take_while(is_plain).count()];
+            let (copies, tally) = self.relay_first(fx, run, Some(link), catching_up);
             if let Some(send_now) = send_now {
                 send_now(fx);
             }
-            self.deliver(fx, from.node, rumor, passed, catching_up);
+            count = tally.messages();
+            run[1..count].iter().for_each(|next| self.cancel_download(next.id));
+            self.record(fx, &run[..count], copies, &tally);
+            self.deliver(fx, from.node, &run[..count], catching_up);
         }
         // Request more only once the message is stored, or it might be requested again.
         if let Some(asked) = asked {
             self.recovery.repair.request(fx, &self.store, &self.links, asked);
         }
-    }
-
-    /// Handles a duplicate of a stored message.
-    fn on_duplicate(&mut self, fx: &mut Effects, link: LinkId, rumor: &Rumor<'_>, slot: Slot) {
-        fx.counters.rumors_duplicate += 1;
-        self.relay_duplicate(fx, rumor, slot, link);
-        self.evict(fx);
+        count
     }
 
     /// Requests a message whose copy came without the payload. That happens if this node is
@@ -185,59 +278,56 @@ impl Broadcast {
         true
     }
 
-    /// Records the first copy of a message, delivers it, and enforces the retention limits.
-    fn deliver(
-        &mut self,
-        fx: &mut Effects,
-        from: NodeId,
-        rumor: &Rumor<'_>,
-        passed: SentCopies,
-        catching_up: bool,
-    ) {
-        self.record(fx, rumor, passed);
-        self.stamps.observe(fx.now, rumor.stamp());
-        self.check_order(fx, rumor.id);
+    /// Delivers messages that have just been recorded, and enforces the retention limits.
+    fn deliver(&mut self, fx: &mut Effects, from: NodeId, run: &[Rumor<'_>], catching_up: bool) {
+        self.stamps.observe(fx.now, run.iter().map(Rumor::stamp).max().unwrap_or(0));
+        self.check_order(fx, run::ids(run));
         if self.emits_messages {
-            let latency = fx.wall.since(rumor.sent_at).as_micros();
-            fx.events.push(Event::Delivered {
+            fx.events.extend(run.iter().map(|rumor| Event::Delivered {
                 id: rumor.id,
                 payload: rumor.payload.into(),
                 from,
                 hops: rumor.hops,
-                latency_us: u64::try_from(latency).unwrap_or(u64::MAX),
-            });
+                latency_us: fx.wall.since(rumor.sent_at).as_micros().try_into().unwrap_or(u64::MAX),
+            }));
         }
         // A message that is not relayed is not in transit to the neighbours.
         if !catching_up {
-            self.anti_entropy.on_relayed(fx, &self.links, &self.strategy, rumor.id);
+            self.anti_entropy.on_relayed(fx, &self.links, &self.strategy, run::ids(run));
         }
         self.evict(fx);
     }
 
-    /// Stores a message with the state of the copies already sent.
-    fn record(&mut self, fx: &mut Effects, rumor: &Rumor<'_>, passed: SentCopies) {
+    /// Stores a run with the state of the copies already sent.
+    fn record(&mut self, fx: &mut Effects, run: &[Rumor<'_>], mut copies: Copies, tally: &Tally) {
         let (received_at, arrived, newest_link) = (fx.wall, fx.now, self.links.newest);
-        let arrival = Arrival { rumor: *rumor, received_at, arrived, newest_link };
-        let slot = self.store.insert(&arrival, passed);
-        if let Some(pool) = fx.payloads.as_mut().filter(|_| rumor.payload.len() >= SHARED_BYTES_MIN)
-        {
-            let shared = pool.share(rumor.id, rumor.payload);
-            self.store.update_at(slot, |record| record.share_payload(shared));
+        let slots = self.store.insert_run(run.iter().enumerate().map(|(at, rumor)| {
+            let copies = if at + 1 < run.len() { copies.clone() } else { take(&mut copies) };
+            let sent = SentCopies { copies, sent: tally.sent, bytes: tally.bytes[at] };
+            (Arrival { rumor: *rumor, received_at, arrived, newest_link }, sent)
+        }));
+        if let Some(pool) = &mut fx.payloads {
+            for (slot, rumor) in slots.clone().zip(run) {
+                if rumor.payload.len() >= SHARED_BYTES_MIN {
+                    let shared = pool.share(rumor.id, rumor.payload);
+                    self.store.update_at(Slot(slot), |record| record.share_payload(shared));
+                }
+            }
         }
-        fx.counters.delivered += 1;
-        self.recovery.on_stored(fx, &mut self.store, &mut self.links, &mut self.flow, slot);
+        fx.counters.delivered += run.len() as u64;
+        self.recovery.on_stored(fx, &mut self.store, &mut self.links, &mut self.flow, slots);
     }
 
-    /// Relays a new message, before it is stored.
+    /// Relays the start of a run of new messages, before they are stored.
     fn relay_first(
         &mut self,
         fx: &mut Effects,
-        rumor: &Rumor<'_>,
+        run: &[Rumor<'_>],
         from: Option<LinkId>,
         catching_up: bool,
-    ) -> SentCopies {
+    ) -> (Copies, Tally) {
         let Self { store, links, strategy, signals, transport, recovery, .. } = self;
-        let (mut copies, mut output) = (Copies::default(), Output::default());
+        let (rumor, mut copies, mut output) = (&run[0], Copies::default(), Output::default());
         // One allocation at most, however many links there are.
         copies.reserve(links.len());
         if let Some(from) = from {
@@ -245,7 +335,7 @@ impl Broadcast {
         }
         // A node that is catching up relays nothing. Its neighbours rely on summaries instead.
         if catching_up || !fx.may_forward(rumor.id) {
-            return SentCopies { copies, ..SentCopies::default() };
+            return (copies, Tally::none(run.len()));
         }
         let content = (rumor.id, rumor.payload.len(), rumor.relays);
         let message =
@@ -257,19 +347,25 @@ impl Broadcast {
         }
         output.remove_repeats();
         let components = Components { links, transport, signals, acks: &mut recovery.acks };
-        let mut copier = Copier::new(rumor, components);
-        copier.execute(fx, output.subject.iter().copied(), &mut copies, |_| ());
-        let passed = SentCopies { copies, sent: copier.sent, bytes: copier.bytes };
+        let acts = output.subject.iter().copied();
+        let tally = Copier::execute(fx, run, components, acts, &mut copies, |_| ());
         if !output.is_only_about_subject() {
             self.execute(fx, Cause::Initiative, &mut output);
         }
-        passed
+        (copies, tally)
     }
 
-    /// Records a duplicate, and relays it if the strategy decides to.
-    fn relay_duplicate(&mut self, fx: &mut Effects, rumor: &Rumor<'_>, slot: Slot, from: LinkId) {
+    /// Records the duplicates at the start of a run, and relays them if the strategy decides to.
+    /// The first is of the message in `slot`. Returns how many it has handled.
+    fn on_duplicates(
+        &mut self,
+        fx: &mut Effects,
+        run: &[Rumor<'_>],
+        slot: Slot,
+        from: LinkId,
+    ) -> usize {
         let Self { store, links, strategy, signals, transport, recovery, .. } = self;
-        let Some(record) = store.at(slot) else { return };
+        let (rumor, Some(record)) = (&run[0], store.at(slot)) else { return 1 };
         // Use the relay limit of the first copy, because a duplicate may claim another.
         let (sent_on_link, received) =
             record.copies.get(from).map_or((0, 0), |copies| (copies.sent, copies.received));
@@ -287,53 +383,67 @@ impl Broadcast {
         strategy.handlers.on_copy(cx, &message, from, kind);
         output.remove_repeats();
 
-        let mut first: SmallVec<[LinkId; 4]> = SmallVec::new();
-        let is_replayed = store.is_arriving(rumor.id);
-        let outcome = store.update_at(slot, |record| {
-            let acknowledged = record.acknowledges(from);
-            // A transfer's time, even for one chunk, does not predict the RTT of short messages.
-            let is_short = record.payload().len() <= CHUNK_BYTES && !is_replayed;
-            let is_timed = is_short && record.is_timing_sample(from, rumor.repaired);
-            let since = is_timed.then_some(record.arrived);
+        let is_acknowledged = record.acknowledges(from);
+        // A transfer's time, even for one chunk, does not predict the RTT of short messages.
+        let is_short = record.payload().len() <= CHUNK_BYTES && !store.is_arriving(rumor.id);
+        let is_timed = is_short && record.is_timing_sample(from, rumor.repaired);
+        let since = is_timed.then_some(record.arrived);
+        let run = &run[..=alike_after(store, slot, run)];
+
+        // The state that all their records have afterwards.
+        let copies = store.update_at(slot, |record| {
             record.copies.on(from).on_received(record.relays);
-            let (mut sent, mut bytes) = (0, 0);
-            if !output.subject.is_empty() {
-                // Take the payload from the first copy too, because this one may have none.
-                let (Rumor { payload, sent_at, annotation, .. }, copies) = record.first_copy_mut();
-                let whole = Rumor { payload, sent_at, annotation, ..*rumor };
-                let components = Components { links, transport, signals, acks: &mut recovery.acks };
-                let mut copier = Copier::new(&whole, components);
-                // A first copy on a link is rare here, but happens if a catch-up suppressed the
-                // relay.
-                copier.execute(fx, output.subject.iter().copied(), copies, |link| first.push(link));
-                (sent, bytes) = (copier.sent, copier.bytes);
-            }
-            // In a flood, every link has now reached the relay limit, so later duplicates can skip
-            // the scan of links. That matters for a hub, which gets one from each neighbour.
-            if within_limit && sent == 0 && is_full {
-                record.newest_link = LinkId::NONE;
-            }
-            if !first.is_empty() {
-                record.copied = fx.now;
-            }
-            record.copies_sent = record.copies_sent.saturating_add(sent);
-            record.bytes_sent += bytes;
-            let kept = record.on_duplicate(
-                within_limit,
-                rumor.hops,
-                rumor.path,
-                fx.config.limits.paths_max,
-            );
-            (kept, acknowledged.then(|| record.in_flight_bytes()), since, is_short)
+            take(&mut record.copies)
         });
-        let Some((kept, acknowledged, since, is_short)) = outcome else { return };
-        fx.counters.limit_paths_dropped += u64::from(!kept);
+        let (mut copies, mut first) = (copies.unwrap_or_default(), SmallVec::<[LinkId; 4]>::new());
+        let tally = if output.subject.is_empty() {
+            Tally::none(run.len())
+        } else {
+            let mut whole = Run::new();
+            for (rumor, record) in run.iter().zip(store.messages.iter_from(slot)) {
+                // Take the payload from the first copy too, because this one may have none.
+                let Rumor { payload, sent_at, annotation, .. } = record.first_copy();
+                let next = Rumor { payload, sent_at, annotation, ..*rumor };
+                if whole.last().is_some_and(|last| !run::continues(last, &next, &fx.config.limits))
+                {
+                    break;
+                }
+                whole.push(next);
+            }
+            let components = Components { links, transport, signals, acks: &mut recovery.acks };
+            let acts = output.subject.iter().copied();
+            // A first copy on a link is rare here, but happens if a catch-up suppressed the relay.
+            Copier::execute(fx, &whole, components, acts, &mut copies, |link| first.push(link))
+        };
+        // In a flood, every link has now reached the relay limit, so later duplicates can skip the
+        // scan of links. That matters for a hub, which gets one from each neighbour.
+        let is_exhausted = within_limit && tally.sent == 0 && is_full;
+        let (count, paths_max, mut bytes) = (tally.messages(), fx.config.limits.paths_max, 0);
+        for at in (0..count).rev() {
+            store.update_at(Slot(slot.0 + at as u64), |record| {
+                match at {
+                    0 => record.copies = take(&mut copies),
+                    _ => record.copies.clone_from(&copies),
+                }
+                if is_exhausted {
+                    record.newest_link = LinkId::NONE;
+                }
+                if !first.is_empty() {
+                    record.copied = fx.now;
+                }
+                record.copies_sent = record.copies_sent.saturating_add(tally.sent);
+                record.bytes_sent += tally.bytes[at];
+                let is_kept = record.on_duplicate(within_limit, rumor.hops, rumor.path, paths_max);
+                fx.counters.limit_paths_dropped += u64::from(!is_kept);
+                bytes += record.in_flight_bytes();
+            });
+        }
         // Only a flood returns copies without a delay of its own, so only it gives RTT samples.
         if let Some(since) = since.filter(|_| self.recovery.acks.are_implicit) {
             self.links.on_ack_rtt(from, fx.now, fx.now.since(since));
         }
-        if let Some(bytes) = acknowledged {
-            self.recovery.probes.on_acked(&mut self.links, from, bytes);
+        if is_acknowledged {
+            self.recovery.probes.on_acked(&mut self.links, from, count as u32, bytes);
             // The copy of a large message may have arrived long before its payload was complete.
             if is_short {
                 self.links.on_progress(from, fx.now);
@@ -341,13 +451,19 @@ impl Broadcast {
         }
         if !first.is_empty() {
             first.sort_unstable();
-            self.recovery.probes.on_copies_sent(fx, &self.store, &mut self.links, slot, |copies| {
-                first.binary_search(&copies.link).is_ok()
-            });
+            let slots = slot.0..slot.0 + count as u64;
+            self.recovery.probes.on_copies_sent(
+                fx,
+                &self.store,
+                &mut self.links,
+                slots,
+                |copies| first.binary_search(&copies.link).is_ok(),
+            );
         }
         if !output.is_only_about_subject() {
             self.execute(fx, Cause::Initiative, &mut output);
         }
+        count
     }
 
     /// Evicts the oldest messages until all limits hold.
@@ -355,6 +471,19 @@ impl Broadcast {
         self.flow.evict(fx, &mut self.store, &mut self.links);
         self.make_room(fx);
     }
+}
+
+/// Returns how many messages of a run follow its first one in the store, in the same state.
+fn alike_after(store: &Store, slot: Slot, run: &[Rumor<'_>]) -> usize {
+    let [_, later @ ..] = run else { return 0 };
+    let first = store.at(slot).filter(|it| it.copies.iter().len() <= COMPARED_LINKS_MAX);
+    let Some(first) = first.filter(|_| !later.is_empty()) else { return 0 };
+    let is_alike = |(rumor, record): &(&Rumor<'_>, &Record)| {
+        record.id == rumor.id
+            && (record.relays, record.newest_link) == (first.relays, first.newest_link)
+            && record.copies == first.copies
+    };
+    later.iter().zip(store.messages.iter_from(Slot(slot.0 + 1))).take_while(is_alike).count()
 }
 
 #[cfg(test)]

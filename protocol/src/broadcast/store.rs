@@ -14,6 +14,8 @@ mod origins;
 mod record;
 mod saved;
 
+use std::ops::Range;
+
 pub(crate) use date::{Date, Moment};
 use horizon::Horizon;
 use large::Large;
@@ -24,7 +26,7 @@ pub(crate) use record::{AckLevel, Arrival, Record, SentCopies, in_flight_bytes};
 pub use saved::RestoreError;
 
 use crate::config::Limits;
-use crate::ids::set::{Checksum, Ids};
+use crate::ids::set::{Checksum, IdRange, Ids};
 use crate::ids::{MessageId, NodeId, Origin};
 use crate::report::statistics::Recorded;
 use crate::report::{MessageInfo, MessagePage, MessageQuery, Which};
@@ -266,22 +268,37 @@ impl Store {
 
     /// Records a first copy, and the copies of it that were sent. The id must be unknown.
     pub(crate) fn insert(&mut self, arrival: &Arrival<'_>, flooded: SentCopies) -> Slot {
-        let id = arrival.rumor.id;
-        debug_assert!(!self.knows(id), "a message is delivered once");
-        let record = Record::new(arrival, flooded, self.spare_bytes);
-        self.bytes += record.bytes();
-        self.inserted_bytes += record.in_flight_bytes();
-        self.unread += 1;
-        self.checksum = self.checksum.plus(Checksum::of(id));
-        // Start a new period, so that one message with long paths does not inflate all later
-        // records.
-        if self.messages.end.is_multiple_of(SPARE_PERIOD_MESSAGES) {
-            self.spare_bytes = std::mem::take(&mut self.spare_bytes_seen);
+        Slot(self.insert_run([(*arrival, flooded)]).start)
+    }
+
+    /// Like [`Store::insert`], for consecutive messages of one origin. Returns their slots.
+    pub(crate) fn insert_run<'a>(
+        &mut self,
+        run: impl IntoIterator<Item = (Arrival<'a>, SentCopies)>,
+    ) -> Range<u64> {
+        let (start, mut first, mut stamp) = (self.messages.end, None, 0);
+        for (arrival, flooded) in run {
+            let id = arrival.rumor.id;
+            debug_assert!(!self.knows(id), "a message is delivered once");
+            let record = Record::new(&arrival, flooded, self.spare_bytes);
+            self.bytes += record.bytes();
+            self.inserted_bytes += record.in_flight_bytes();
+            self.unread += 1;
+            self.checksum = self.checksum.plus(Checksum::of(id));
+            // Start a new period, so that one message with long paths does not inflate all later
+            // records.
+            if self.messages.end.is_multiple_of(SPARE_PERIOD_MESSAGES) {
+                self.spare_bytes = std::mem::take(&mut self.spare_bytes_seen);
+            }
+            let slot = self.messages.push(record);
+            self.track_extended(slot, &arrival.rumor);
+            (first, stamp) = (first.or(Some(id)), stamp.max(arrival.rumor.stamp()));
         }
-        let slot = self.messages.push(record);
-        self.origins.insert_stored(id, slot, arrival.rumor.stamp());
-        self.track_extended(slot, &arrival.rumor);
-        slot
+        if let Some(first) = first {
+            let ids = IdRange { more: self.messages.end - start - 1, ..IdRange::one(first) };
+            self.origins.insert_stored(ids, Slot(start), stamp);
+        }
+        start..self.messages.end
     }
 
     /// Marks an id as known without storing its message, so that later copies are ignored.
@@ -294,32 +311,56 @@ impl Store {
         }
     }
 
-    /// Evicts the oldest message if it has expired or a limit is exceeded. Only evictions due to a
-    /// limit are counted.
-    pub(crate) fn evict(&mut self, limits: &Limits, counters: &mut Recorded) -> Option<Record> {
-        if self.len() > limits.messages_max.max(1) {
-            counters.limit_messages_evicted += 1;
-        } else if self.bytes > limits.retained_bytes_max && self.len() > 1 {
-            // A single message may exceed the byte limit, or nothing could be sent.
-            counters.limit_bytes_evicted += 1;
-        } else if self.messages.first >= self.expired_before {
-            return None;
+    /// Evicts the oldest messages while they have expired or a limit is exceeded, and shows each to
+    /// `on_evicted`. Only evictions due to a limit are counted.
+    pub(crate) fn evict(
+        &mut self,
+        limits: &Limits,
+        counters: &mut Recorded,
+        mut on_evicted: impl FnMut(&Record),
+    ) {
+        // The index is updated once for consecutive messages of one origin.
+        let mut run: Option<(IdRange, Date)> = None;
+        loop {
+            if self.len() > limits.messages_max.max(1) {
+                counters.limit_messages_evicted += 1;
+            } else if self.bytes > limits.retained_bytes_max && self.len() > 1 {
+                // A single message may exceed the byte limit, or nothing could be sent.
+                counters.limit_bytes_evicted += 1;
+            } else if self.messages.first >= self.expired_before {
+                break;
+            }
+            let slot = Slot(self.messages.first);
+            let (Some(date), Some(record)) = (self.date_at(slot), self.messages.pop_first()) else {
+                break;
+            };
+            match &mut run {
+                Some((ids, last))
+                    if ids.origin == record.id.origin
+                        && last.sequence.checked_add(1) == Some(date.sequence) =>
+                {
+                    (ids.more, *last) = (ids.more + 1, date);
+                }
+                _ => {
+                    if let Some((ids, last)) = run.replace((IdRange::one(record.id), date)) {
+                        self.origins.mark_evicted(ids, last);
+                    }
+                }
+            }
+            self.forget_large(record.id);
+            self.evicted_checksum = self.evicted_checksum.plus(Checksum::of(record.id));
+            self.bytes -= record.bytes();
+            self.evicted_bytes += record.in_flight_bytes();
+            self.unread -= u64::from(!record.read);
+            on_evicted(&record);
         }
-        let date = self.date_at(Slot(self.messages.first))?;
-        let record = self.messages.pop_first()?;
-        self.origins.set_date(record.id.origin, date);
-        self.origins.mark_evicted(record.id);
-        self.forget_large(record.id);
-        self.evicted_checksum = self.evicted_checksum.plus(Checksum::of(record.id));
-        self.bytes -= record.bytes();
-        self.evicted_bytes += record.in_flight_bytes();
+        let Some((ids, last)) = run else { return };
+        self.origins.mark_evicted(ids, last);
         // Evicted messages count as acknowledged, because nothing waits for them.
         if self.acknowledged_before < self.messages.first {
             self.acknowledged_before = self.messages.first;
             self.acknowledged_bytes = self.evicted_bytes;
         }
-        self.unread -= u64::from(!record.read);
-        Some(record)
     }
 
     /// Marks messages as read.
@@ -402,7 +443,7 @@ mod tests {
     /// limit.
     fn evict(store: &mut Store, limits: &Limits) -> (u64, u64) {
         let mut counters = Recorded::default();
-        while store.evict(limits, &mut counters).is_some() {}
+        store.evict(limits, &mut counters, |_| ());
         (counters.limit_messages_evicted, counters.limit_bytes_evicted)
     }
 

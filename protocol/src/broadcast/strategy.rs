@@ -211,6 +211,13 @@ pub trait Strategy: Debug + Send {
         false
     }
 
+    /// Returns whether the strategy keeps no state, and decides only by the links, the relay limit
+    /// and the copies on each link. The node then calls it once for a run of similar messages.
+    #[doc(hidden)]
+    fn takes_runs(&self) -> bool {
+        false
+    }
+
     /// Returns whether the strategy sends signals periodically, even with no message to spread.
     ///
     /// Its custom signals then count as idle traffic unless they name a message, and measurements

@@ -168,20 +168,24 @@ impl Broadcast {
             let (mut rumor, on_links) = record.first_copy_mut();
             rumor.annotation = aged.as_deref().unwrap_or(rumor.annotation);
             let components = Components { links, transport, signals, acks: &mut recovery.acks };
-            let mut copier = Copier::new(&rumor, components);
-            copier.execute(fx, copies, on_links, |link| first.push(link));
-            let Copier { sent, bytes, .. } = copier;
-            record.copies_sent = record.copies_sent.saturating_add(sent);
-            record.bytes_sent += bytes;
+            let on_first = |link| first.push(link);
+            let tally = Copier::execute(fx, &[rumor], components, copies, on_links, on_first);
+            record.copies_sent = record.copies_sent.saturating_add(tally.sent);
+            record.bytes_sent += tally.bytes[0];
             if !first.is_empty() {
                 record.copied = fx.now;
             }
         });
         if !first.is_empty() {
             first.sort_unstable();
-            self.recovery.probes.on_copies_sent(fx, &self.store, &mut self.links, slot, |copies| {
-                first.binary_search(&copies.link).is_ok()
-            });
+            let slots = slot.alone();
+            self.recovery.probes.on_copies_sent(
+                fx,
+                &self.store,
+                &mut self.links,
+                slots,
+                |copies| first.binary_search(&copies.link).is_ok(),
+            );
         }
         // The per-link state may have grown the store.
         self.evict(fx);

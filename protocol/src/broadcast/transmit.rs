@@ -1,10 +1,14 @@
 //! Sends stored messages as the congestion window allows: queued copies and repairs.
 
+use std::borrow::Cow;
 use std::time::Duration;
+
+use smallvec::SmallVec;
 
 use super::Broadcast;
 use super::form::Form;
-use super::links::copies::Ack;
+use super::links::copies::{Ack, LinkCopies};
+use super::relay::run::{self, RUN_MAX, Run};
 use super::store::{Lookup, Slot, Store};
 use super::transfer::AllPayloads;
 use super::transport::{Channel, Queued};
@@ -31,7 +35,7 @@ pub(super) fn encode(
     let rumor = Rumor { repaired: first.repaired || is_repair, annotation, ..first };
     let frame = match manifest {
         Some(manifest) => fx.encode_manifest(&rumor, manifest),
-        None => fx.encode_onward(&form.of(&rumor)),
+        None => fx.encode_onward([form.of(&rumor)], |_| ()),
     };
     store.update_at(slot, |record| record.bytes_sent += frame.len() as u64);
     Some(frame)
@@ -47,9 +51,9 @@ impl Broadcast {
         let mut transport = std::mem::take(&mut self.transport);
         for channel in transport.channels_mut() {
             while let Some(&copy) = channel.queue.front()
-                && self.send_queued(fx, channel, copy)
+                && let Some(count) = self.send_queued(fx, channel, copy)
             {
-                channel.queue.pop_front();
+                channel.queue.drain(..count);
             }
         }
         let downloads = self.downloads.as_deref_mut();
@@ -57,22 +61,28 @@ impl Broadcast {
         self.transport = transport;
     }
 
-    /// Sends a queued copy, or drops it if it is obsolete. Returns `false` if it has to wait.
-    fn send_queued(&mut self, fx: &mut Effects, channel: &mut Channel, copy: Queued) -> bool {
+    /// Sends the first queued copy with those that form a run with it, or drops it if it is
+    /// obsolete. Returns how many copies are done, or `None` if it has to wait.
+    fn send_queued(
+        &mut self,
+        fx: &mut Effects,
+        channel: &mut Channel,
+        copy: Queued,
+    ) -> Option<usize> {
         let (Lookup::Held(slot), Some(to)) = (self.store.find(copy.id), self.links.node(copy.link))
         else {
-            return true;
+            return Some(1);
         };
-        let Some(record) = self.store.at(slot) else { return true };
-        let Some(&on_link) = record.copies.get(copy.link) else { return true };
+        let Some(record) = self.store.at(slot) else { return Some(1) };
+        let Some(&on_link) = record.copies.get(copy.link) else { return Some(1) };
         let repair = fx.config.spreading.repair;
         let is_awaited = repair && copy.link.virtual_peer().is_none();
         let is_late = is_awaited && fx.now.since(copy.since) > LATE_AFTER;
         if is_late && on_link.ack != Ack::Queued {
-            return true;
+            return Some(1);
         }
         if !channel.may_send(fx.now) {
-            return false;
+            return None;
         }
         let annotation = &self.store.annotation_at(slot, fx.now);
         let rumor = Rumor { annotation, ..record.first_copy() };
@@ -81,10 +91,10 @@ impl Broadcast {
             () => Form::for_channel(fx, channel, &rumor, false),
         };
         let form = match form {
-            None => return false,
+            None => return None,
             Some(Form::Unsupported) => {
                 self.recovery.on_unsupported(&mut self.store, &mut self.links, to, copy.id);
-                return true;
+                return Some(1);
             }
             Some(Form::Whole | Form::Plain)
                 if is_late && rumor.payload.len() > ANNOUNCED_ABOVE_BYTES =>
@@ -93,24 +103,64 @@ impl Broadcast {
             }
             Some(form) => form,
         };
-        let Some(frame) = encode(fx, &mut self.store, slot, form, false) else { return true };
-        fx.outbox.put_first(to, frame);
-        channel.on_sent(fx.now, frame.len());
-        fx.counters.rumors_sent += 1;
-        fx.counters.rumor_bytes_sent += frame.len() as u64;
-        fx.counters.rumor_payloads_sent += u64::from(form.has_payload());
-
-        let is_first = on_link.ack == Ack::Queued;
-        self.store.update_at(slot, |record| {
-            let on_link = record.copies.on(copy.link);
-            on_link.sent_bare = on_link.sent_bare.saturating_sub(form.has_payload().into());
-            if is_first {
-                (on_link.ack, record.copied) = (Ack::Open, fx.now);
-            }
-        });
-        if is_first {
-            self.recovery.probes.on_dequeued(fx, &mut self.links, copy.link, slot);
+        let is_plain = !is_late && form != Form::Manifest && matches!(annotation, Cow::Borrowed(_));
+        let mut run = Run::new();
+        if is_plain && self.strategy.takes_runs {
+            self.gather_queued(fx, channel, (slot, &on_link), &mut run);
         }
-        true
+        let (count, mut lengths) = (run.len().max(1), SmallVec::<[usize; RUN_MAX]>::new());
+        let frames = (count > 1).then(|| {
+            fx.encode_onward(run.iter().map(|rumor| form.of(rumor)), |length| lengths.push(length))
+        });
+        drop(run);
+        let frames = frames.or_else(|| encode(fx, &mut self.store, slot, form, false));
+        let Some(frames) = frames else { return Some(1) };
+        fx.outbox.put_first(to, frames);
+        channel.on_sent(fx.now, frames.len());
+        fx.counters.rumors_sent += count as u64;
+        fx.counters.rumor_bytes_sent += frames.len() as u64;
+        fx.counters.rumor_payloads_sent += if form.has_payload() { count as u64 } else { 0 };
+
+        let (is_first, slots) = (on_link.ack == Ack::Queued, slot.0..slot.0 + count as u64);
+        for (at, slot) in slots.clone().enumerate() {
+            self.store.update_at(Slot(slot), |record| {
+                // `encode` has counted a single frame.
+                record.bytes_sent += lengths.get(at).map_or(0, |length| *length as u64);
+                let on_link = record.copies.on(copy.link);
+                on_link.sent_bare = on_link.sent_bare.saturating_sub(form.has_payload().into());
+                if is_first {
+                    (on_link.ack, record.copied) = (Ack::Open, fx.now);
+                }
+            });
+        }
+        if is_first {
+            self.recovery.probes.on_dequeued(fx, &mut self.links, copy.link, slots);
+        }
+        Some(count)
+    }
+
+    /// Fills `run` with the messages at the front of the queue that the window admits together. The
+    /// first is in `slot`, and all have this state on their link.
+    fn gather_queued<'a>(
+        &'a self,
+        fx: &Effects,
+        channel: &Channel,
+        (slot, on_link): (Slot, &LinkCopies),
+        run: &mut Run<'a>,
+    ) {
+        let (first, mut room) = (channel.queue[0], channel.run_bytes_max(fx));
+        let queued = channel.queue.iter().zip(self.store.messages.iter_from(slot));
+        for (copy, record) in queued.take(RUN_MAX) {
+            let next = record.first_copy();
+            let is_alike = (copy.id, copy.link, copy.is_bare)
+                == (next.id, first.link, first.is_bare)
+                && record.copies.get(copy.link) == Some(on_link)
+                && run.last().is_none_or(|last| run::continues(last, &next, &fx.config.limits));
+            if room == 0 || !is_alike {
+                break;
+            }
+            room = room.saturating_sub(next.frame_bytes_max());
+            run.push(next);
+        }
     }
 }

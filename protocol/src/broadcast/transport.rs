@@ -145,6 +145,16 @@ impl Transport {
         is_next
     }
 
+    /// Returns a bound on the bytes of a run, below which [`Transport::try_send`] would give the same
+    /// answer for each of its copies.
+    pub(super) fn run_bytes_max(&self, fx: &Effects, to: NodeId) -> usize {
+        match self.search(to).map(|at| &self.channels[at]) {
+            Ok(channel) if !channel.queue.is_empty() => usize::MAX,
+            Ok(channel) => channel.run_bytes_max(fx),
+            Err(_) => 0,
+        }
+    }
+
     /// Queues a copy. One that is not `is_first` on its link is dropped if the queue is very long.
     pub(super) fn queue(&mut self, fx: &Effects, to: NodeId, copy: Queued, is_first: bool) {
         let queue = &mut self.channel(fx, to).queue;
@@ -284,6 +294,12 @@ impl Channel {
         let may_send = self.changed().flight.may_send_short(now);
         self.is_blocked |= !may_send;
         may_send
+    }
+
+    /// Returns the bytes below which a run may be sent now. Without a session only a few frames
+    /// can wait, so they go one by one.
+    pub(super) fn run_bytes_max(&self, fx: &Effects) -> usize {
+        if self.has_session(fx) { self.flight.room(fx.now) } else { 0 }
     }
 
     /// Charges a short message to the window.

@@ -41,8 +41,9 @@ impl<'a> Annotation<'a> {
     }
 
     /// Decodes bytes that have passed [`Annotation::parse`].
+    #[inline]
     pub(crate) fn of(bytes: &'a [u8]) -> Self {
-        Self::decode(bytes).unwrap_or_default()
+        if bytes.is_empty() { Self::default() } else { Self::decode(bytes).unwrap_or_default() }
     }
 
     /// Like [`Annotation::of`], for only the lead, which every node reads several times.
@@ -55,7 +56,11 @@ impl<'a> Annotation<'a> {
     }
 
     /// Returns the age that the message had when this copy was sent; zero if it states none.
+    #[inline]
     pub(crate) fn age(bytes: &[u8]) -> Duration {
+        if bytes.is_empty() {
+            return Duration::ZERO;
+        }
         Duration::from_millis(Annotation::split(bytes).map_or(0, |(_, rest)| split_age(rest).0))
     }
 

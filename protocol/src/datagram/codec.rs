@@ -72,7 +72,7 @@ pub fn decode_number(bytes: &[u8]) -> Result<(u32, usize), DecodeError> {
 /// Removes a `u64` from the start of `rest`. This and the next functions read and write what serde
 /// does, for the fields that every copy of a message has.
 #[inline]
-pub(super) fn take_u64(rest: &mut &[u8]) -> Option<u64> {
+pub(crate) fn take_u64(rest: &mut &[u8]) -> Option<u64> {
     let (number, later) = match **rest {
         [byte @ 0..=250, ref later @ ..] => (byte.into(), later),
         [251, a, b, ref later @ ..] => (u16::from_le_bytes([a, b]).into(), later),
@@ -87,18 +87,18 @@ pub(super) fn take_u64(rest: &mut &[u8]) -> Option<u64> {
 }
 
 #[inline]
-pub(super) fn take_u32(rest: &mut &[u8]) -> Option<u32> {
+pub(crate) fn take_u32(rest: &mut &[u8]) -> Option<u32> {
     if rest.first() == Some(&253) { None } else { take_u64(rest)?.try_into().ok() }
 }
 
-#[inline]
-pub(super) fn take_bytes<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
+#[inline(always)]
+pub(crate) fn take_bytes<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
     let length = usize::try_from(take_u64(rest)?).ok()?;
     rest.split_off(..length)
 }
 
-#[inline]
-pub(super) fn put_u64(number: u64, to: &mut Vec<u8>) {
+#[inline(always)]
+pub(crate) fn put_u64(number: u64, to: &mut Vec<u8>) {
     let [a, b, c, d, e, f, g, h] = number.to_le_bytes();
     match number {
         0..=250 => to.push(a),
@@ -108,8 +108,8 @@ pub(super) fn put_u64(number: u64, to: &mut Vec<u8>) {
     }
 }
 
-#[inline]
-pub(super) fn put_bytes(bytes: &[u8], to: &mut Vec<u8>) {
+#[inline(always)]
+pub(crate) fn put_bytes(bytes: &[u8], to: &mut Vec<u8>) {
     put_u64(bytes.len() as u64, to);
     to.extend_from_slice(bytes);
 }

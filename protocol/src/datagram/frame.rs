@@ -292,6 +292,18 @@ pub(crate) fn parse(sender: NodeId, bytes: &[u8]) -> Option<Frames<'_>> {
     (!frames.is_empty()).then_some(frames)
 }
 
+/// Returns the length of the leading frames in `bytes` that fit in `room`. With `needs_one`, the
+/// first frame always does.
+pub(super) fn whole_frames(bytes: &[u8], room: usize, needs_one: bool) -> usize {
+    let mut end = 0;
+    while let Some((_, used)) = decode_frame(&bytes[end..])
+        && (end + used <= room || (needs_one && end == 0))
+    {
+        end += used;
+    }
+    end
+}
+
 /// Decodes the frame at the start of `bytes`, and returns it with its length.
 #[inline]
 fn decode_frame(bytes: &[u8]) -> Option<(Frame<'_>, usize)> {
@@ -307,10 +319,7 @@ impl Frame<'_> {
     /// Appends the frame to `to`.
     pub(super) fn encode_into(&self, to: &mut Vec<u8>) {
         match self {
-            Self::Rumor(rumor) => {
-                to.push(RUMOR);
-                rumor.put(to);
-            }
+            Self::Rumor(rumor) => rumor.put_frame(to),
             _ => codec::encode_into(self, to),
         }
     }
@@ -385,9 +394,10 @@ impl<'a> Rumor<'a> {
         Some(Self { id, sent_at, relays, repaired, hops, path, payload, annotation: &[] })
     }
 
-    /// The inverse of [`Rumor::take`].
+    /// Appends its frame: the kind, and what [`Rumor::take`] reads.
     #[inline]
-    fn put(&self, to: &mut Vec<u8>) {
+    pub(super) fn put_frame(&self, to: &mut Vec<u8>) {
+        to.push(RUMOR);
         let Self { id, sent_at, relays, repaired, hops, path, payload, annotation: _ } = *self;
         for number in [id.origin.node.0.into(), id.origin.incarnation, id.sequence, sent_at.0] {
             codec::put_u64(number, to);
@@ -426,6 +436,11 @@ impl<'a> Rumor<'a> {
     pub(crate) fn annotated(self, annotation: &'a [u8]) -> Option<Self> {
         let sent_at = Wall(self.sent_at.0.checked_sub(Annotation::parse(annotation)?.lead_ns)?);
         Some(Self { sent_at, annotation, ..self })
+    }
+
+    /// The maximum size of the frame in which this node relays it.
+    pub(crate) fn frame_bytes_max(&self) -> usize {
+        self.payload.len() + self.path.len() + self.annotation_cost() + RUMOR_FIELDS_BYTES_MAX
     }
 
     /// The maximum bytes that the annotation adds to a frame, including the extension's overhead.

@@ -89,6 +89,8 @@ pub(crate) struct Encoded {
     pub(super) summary: bool,
     pub(super) purpose: Purpose,
     batching: Batching,
+    /// Whether it is several copies, which may go in different datagrams.
+    is_run: bool,
 }
 
 impl Encoded {
@@ -114,6 +116,25 @@ impl Encoded {
     /// Returns the frame's bytes within the outbox's `buffer`.
     pub(super) fn bytes<'a>(&self, buffer: &'a [u8]) -> &'a [u8] {
         &buffer[self.start..self.end]
+    }
+
+    /// Removes and returns the leading frames that fit in `room`. If none does and the datagram
+    /// `is_empty`, that is the first frame.
+    pub(super) fn take_front<'a>(
+        &mut self,
+        buffer: &'a [u8],
+        room: usize,
+        is_empty: bool,
+    ) -> &'a [u8] {
+        let bytes = self.bytes(buffer);
+        let length = match () {
+            () if bytes.len() <= room => bytes.len(),
+            () if self.is_run => frame::whole_frames(bytes, room, is_empty),
+            () if is_empty => bytes.len(),
+            () => 0,
+        };
+        self.start += length;
+        &bytes[..length]
     }
 }
 
@@ -184,29 +205,47 @@ impl Outbox {
             _ => Batching::Flush,
         };
         let (end, purpose) = (self.bytes.len(), Purpose::of(frame));
-        Encoded { start, end, rumor, summary, purpose, batching }
+        Encoded { start, end, rumor, summary, purpose, batching, is_run: false }
     }
 
-    /// Encodes a rumor for relaying: increments its hop count and appends this node to its path.
-    /// Also returns whether the path had to be truncated.
-    pub(crate) fn encode_onward(&mut self, rumor: &Rumor<'_>, config: &Config) -> (Encoded, bool) {
+    /// Encodes a run of rumors for relaying: increments their hop count and appends this node to
+    /// their path, which is that of the first. Passes the length of each frame to `on_frame`. Also
+    /// returns how many have a truncated path.
+    pub(crate) fn encode_onward<'a>(
+        &mut self,
+        run: impl IntoIterator<Item = Rumor<'a>>,
+        config: &Config,
+        mut on_frame: impl FnMut(usize),
+    ) -> (Encoded, u64) {
+        let mut run = run.into_iter();
+        let first = run.next().expect("a run has a message");
         // Take the buffer, because `encode` borrows the outbox.
         let mut path = std::mem::take(&mut self.scratch);
         path.clear();
-        path.extend_from_slice(rumor.path);
+        path.extend_from_slice(first.path);
         path::push(&mut path, config.node);
         // The path may use the space that the payload leaves in the largest datagram.
-        let taken = frame::RUMOR_OVERHEAD_BYTES_MAX + rumor.payload.len() + rumor.annotation_cost();
+        let taken = frame::RUMOR_OVERHEAD_BYTES_MAX + first.payload.len() + first.annotation_cost();
         let left = UDP_PAYLOAD_BYTES_MAX.saturating_sub(taken);
         let was_cut = path::cut(&mut path, config.limits.path_nodes_max, left);
-        let hops = rumor.hops.saturating_add(1);
-        let rumor = Rumor { hops, path: &path, ..*rumor };
-        let frame = match rumor.annotation {
-            [] => self.encode(&Frame::Rumor(rumor)),
-            _ => self.encode_transfer(&TransferFrame::Annotated(rumor)),
+        let hops = first.hops.saturating_add(1);
+        let first = Rumor { hops, path: &path, ..first };
+        let mut frames = match first.annotation {
+            [] => self.encode(&Frame::Rumor(first)),
+            _ => self.encode_transfer(&TransferFrame::Annotated(first)),
         };
+        on_frame(frames.len());
+        let mut count = 1;
+        for rumor in run.map(|rumor| Rumor { hops, path: &path, ..rumor }) {
+            match rumor.annotation {
+                [] => rumor.put_frame(&mut self.bytes),
+                _ => _ = self.encode_transfer(&TransferFrame::Annotated(rumor)),
+            }
+            on_frame(self.bytes.len() - frames.end);
+            (frames.end, frames.is_run, count) = (self.bytes.len(), true, count + 1);
+        }
         self.scratch = path;
-        (frame, was_cut)
+        (frames, if was_cut { count } else { 0 })
     }
 
     /// Like [`Outbox::encode_onward`], with a manifest in place of the payload.
@@ -237,7 +276,8 @@ impl Outbox {
         let purpose = if has_payload { Purpose::Payload } else { Purpose::Signal };
         let is_short = matches!(frame, TransferFrame::Annotated(_));
         let batching = if is_short { Batching::Wait } else { Batching::Flush };
-        Encoded { start, end: self.bytes.len(), rumor: true, summary: false, purpose, batching }
+        let end = self.bytes.len();
+        Encoded { start, end, rumor: true, summary: false, purpose, batching, is_run: false }
     }
 
     /// Queues an encoded frame for one receiver.
@@ -255,8 +295,8 @@ impl Outbox {
         let start = self.bytes.len();
         self.bytes.extend_from_slice(frames);
         let end = self.bytes.len();
-        let frame =
-            Encoded { start, end, rumor, summary: false, purpose, batching: Batching::Flush };
+        let (summary, batching) = (false, Batching::Flush);
+        let frame = Encoded { start, end, rumor, summary, purpose, batching, is_run: false };
         self.items.insert(0, Item { to, named: None, frame, is_first: rumor });
     }
 

@@ -41,15 +41,16 @@ impl Numbers {
 
     /// Adds one number.
     pub(crate) fn insert(&mut self, number: u64) {
-        match self.0.last_mut() {
-            // Fast path: the number usually extends the last range.
-            Some((_, last)) if last.checked_add(1) == Some(number) => *last = number,
-            _ => self.insert_range(number, number),
-        }
+        self.insert_range(number, number);
     }
 
     /// Adds all numbers from `first` to `last`.
     pub(crate) fn insert_range(&mut self, first: u64, last: u64) {
+        // Fast path: they usually extend the last range.
+        if let Some((_, end)) = self.0.last_mut().filter(|it| it.1.checked_add(1) == Some(first)) {
+            *end = last;
+            return;
+        }
         // Merge the ranges in `start..end`, which overlap or touch the new one.
         let start = self.0.partition_point(|range| range.1.saturating_add(1) < first);
         let end = self.0.partition_point(|range| range.0 <= last.saturating_add(1));
@@ -64,18 +65,23 @@ impl Numbers {
 
     /// Removes one number.
     pub(crate) fn remove(&mut self, number: u64) {
-        let index = self.0.partition_point(|range| range.1 < number);
-        let Some(range) = self.0.get(index).copied().filter(|range| range.0 <= number) else {
+        self.remove_range(number, number);
+    }
+
+    /// Removes the numbers from `first` to `last`, if the set has all of them.
+    pub(crate) fn remove_range(&mut self, first: u64, last: u64) {
+        let at = self.0.partition_point(|range| range.1 < last);
+        let Some(range) = self.0.get(at).copied().filter(|range| range.0 <= first) else {
             return;
         };
-        // Keep what remains of its range on either side.
-        match (range.0 < number, number < range.1) {
-            (false, false) => drop(self.0.remove(index)),
-            (false, true) => self.0[index].0 = number + 1,
-            (true, false) => self.0[index].1 = number - 1,
+        // Keep what remains of their range on either side.
+        match (range.0 < first, last < range.1) {
+            (false, false) => drop(self.0.remove(at)),
+            (false, true) => self.0[at].0 = last + 1,
+            (true, false) => self.0[at].1 = first - 1,
             (true, true) => {
-                self.0[index].1 = number - 1;
-                self.0.insert(index + 1, (number + 1, range.1));
+                self.0[at].1 = first - 1;
+                self.0.insert(at + 1, (last + 1, range.1));
             }
         }
     }

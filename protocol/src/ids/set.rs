@@ -30,6 +30,12 @@ impl IdRange {
         MessageId { origin: self.origin, sequence: self.first }
     }
 
+    /// Iterates over its ids. It must be valid, and not come from a peer.
+    pub(crate) fn ids(self) -> impl Iterator<Item = MessageId> {
+        let Self { origin, first, more } = self;
+        (0..more + 1).map(move |n| MessageId { origin, sequence: first + n })
+    }
+
     /// The last sequence number. `None` if the range is invalid: it overflows, or its first
     /// sequence number or its node number is 0.
     pub(crate) fn last(&self) -> Option<u64> {

@@ -24,16 +24,31 @@ impl Node {
         payload: &[u8],
         relays: u8,
     ) -> Result<MessageId, Refused> {
+        self.send_run(now, topic, (payload, &[]), relays).map(|(id, _)| id)
+    }
+
+    /// Like [`Node::send_on`], and also accepts the start of `more` if that costs less than a call
+    /// for each. Returns the first of the consecutive ids, and their number.
+    #[doc(hidden)]
+    pub fn send_run(
+        &mut self,
+        now: Now,
+        topic: &Topic,
+        (payload, more): (&[u8], &[Vec<u8>]),
+        relays: u8,
+    ) -> Result<(MessageId, usize), Refused> {
         self.fx.set_time(now);
         // Validate first, so that an invalid message gets its own error and not `Refused::Full`.
         self.check(payload, relays)?;
-        if self.broadcast.send_window(&self.fx, payload.len()) == 0 {
+        let Some(room) = self.broadcast.send_window(&self.fx, payload.len()).checked_sub(1) else {
             if self.broadcast.flow.window.on_refused() {
                 self.count_held_up();
             }
             return Err(Refused::Full);
-        }
-        Ok(self.broadcast.send(&mut self.fx, topic.as_str(), payload, relays))
+        };
+        let more = &more[..room.min(more.len())];
+        let ids = self.broadcast.send(&mut self.fx, topic.as_str(), (payload, more), relays);
+        Ok((ids.first_id(), ids.more as usize + 1))
     }
 
     /// Like [`Node::send_anyway`], with a topic.
@@ -50,7 +65,7 @@ impl Node {
     ) -> Result<MessageId, Refused> {
         self.fx.set_time(now);
         self.check(payload, relays)?;
-        Ok(self.broadcast.send(&mut self.fx, topic.as_str(), payload, relays))
+        Ok(self.broadcast.send(&mut self.fx, topic.as_str(), (payload, &[]), relays).first_id())
     }
 
     /// Returns the topic of a stored message.
@@ -74,6 +89,14 @@ impl Node {
     /// earlier messages to fetch, it yields nothing until they arrive, for at most five seconds.
     pub fn read(&self, now: Now, subscription: &mut Subscription) -> Batch {
         subscription.read(now, &self.broadcast, self.fx.config.limits.id_ranges_max)
+    }
+
+    /// Like [`Node::read`], but returns the items apart from the batch, as
+    /// [`codec::encode`](crate::codec::encode) would write them. There are no bytes if there are no
+    /// items.
+    #[doc(hidden)]
+    pub fn read_encoded(&self, now: Now, subscription: &mut Subscription) -> (Vec<u8>, Batch) {
+        subscription.read_encoded(now, &self.broadcast, self.fx.config.limits.id_ranges_max)
     }
 
     /// Removes and returns the oldest gap that the node has found.

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use gossip_node::runtime::clock;
-use gossip_protocol::{Batch, Cursor, Item, StartAt, Topic};
+use gossip_protocol::{Batch, Cursor, Item, Origin, StartAt, Topic};
 
 use crate::cli::args::node_choice::{self, NodeChoice};
 use crate::cli::args::{self, timeout};
@@ -241,8 +241,11 @@ impl Consumer<'_> {
             return Ok(false);
         }
         let cursor = self.cursor.get_or_insert_default();
-        for item in items {
-            cursor.advance(item);
+        for (at, item) in items.iter().enumerate() {
+            // Only the last of a sender's consecutive items sets its position.
+            if items.get(at + 1).is_none_or(|next| sender(next) != sender(item)) {
+                cursor.advance(item);
+            }
             self.delivered += u64::from(is_message(item));
         }
         Ok(true)
@@ -258,6 +261,13 @@ impl Consumer<'_> {
 
     fn is_done(&self) -> bool {
         self.args.count == Some(self.delivered) || self.stop.is_requested()
+    }
+}
+
+fn sender(item: &Item) -> Origin {
+    match item {
+        Item::Message(message) => message.id.origin,
+        Item::Gap(gap) => gap.last.origin,
     }
 }
 

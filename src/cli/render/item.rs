@@ -4,7 +4,7 @@ use std::io::Write;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use gossip_node::runtime::clock;
-use gossip_protocol::{Gap, Item, Message, Wall};
+use gossip_protocol::{Gap, Item, Message, MessageId, Wall};
 
 use super::escape;
 use super::payload::Payload;
@@ -40,7 +40,9 @@ impl Lines {
     fn push_message(&mut self, to: &mut Vec<u8>, message: &Message) {
         let Message { id, topic, payload, sent_at, .. } = message;
         to.extend_from_slice(self.time(*sent_at).as_bytes());
-        let _ = write!(to, "  {id}  ");
+        to.extend_from_slice(b"  ");
+        push_id(to, id);
+        to.extend_from_slice(b"  ");
         if !topic.is_empty() {
             let _ = write!(to, "[{}]  ", escape::text(topic.as_str()));
         }
@@ -59,6 +61,29 @@ impl Lines {
         self.time.take_if(|(shown, _)| *shown != second);
         &self.time.get_or_insert_with(|| (second, time::local(at, &self.zone, Detail::Time))).1
     }
+}
+
+/// Appends an id as it is displayed, in a fraction of the time.
+pub(crate) fn push_id(to: &mut Vec<u8>, id: &MessageId) {
+    // Three numbers of up to 20 digits with their separators, written from the end.
+    let (mut text, mut start) = ([0; 63], 63);
+    let mut prepend = |separator: u8, mut number: u64| {
+        loop {
+            start -= 1;
+            text[start] = b'0' + (number % 10) as u8;
+            number /= 10;
+            if number == 0 {
+                start -= 1;
+                return text[start] = separator;
+            }
+        }
+    };
+    if id.origin.incarnation != 1 {
+        prepend(b'@', id.origin.incarnation);
+    }
+    prepend(b'.', id.sequence);
+    prepend(b' ', id.origin.node.0.into());
+    to.extend_from_slice(&text[start + 1..]);
 }
 
 /// Appends the [`document`]. That of a text is written directly, which takes a tenth of the time.
@@ -113,6 +138,15 @@ mod tests {
     use gossip_protocol::{Config, Key, Monotonic, Node, NodeId, Now, StartAt};
 
     use super::*;
+
+    #[test]
+    fn pushed_id_matches_display() {
+        for (node, number) in [(1, 0), (8, 1), (10, 100), (u32::MAX, u64::MAX)] {
+            let (id, mut text) = (MessageId::new(node, number, number), Vec::new());
+            push_id(&mut text, &id);
+            assert_eq!(text, id.to_string().as_bytes());
+        }
+    }
 
     /// Three messages, 0.6 s apart.
     fn items() -> Vec<Item> {

@@ -130,21 +130,28 @@ impl PayloadClient {
         texts: Vec<String>,
         relays: u8,
     ) -> Result<(Vec<MessageId>, Option<Refused>), SendError> {
+        self.send_borrowed_texts(&texts.iter().map(String::as_str).collect::<Vec<_>>(), relays)
+    }
+
+    /// Like [`PayloadClient::send_texts`], for a caller that keeps the texts to offer them again.
+    #[doc(hidden)]
+    pub fn send_borrowed_texts(
+        &mut self,
+        texts: &[&str],
+        relays: u8,
+    ) -> Result<(Vec<MessageId>, Option<Refused>), SendError> {
         self.client.raise_timeout(SEND_TIMEOUT_MIN)?;
         if self.is_old && !self.topic.is_empty() {
             return Err(SendError::Unsupported);
         }
         if self.is_old {
+            let texts = texts.iter().map(|text| (*text).to_owned()).collect();
             return match self.client.ask(&Request::Send { texts, relays })? {
                 Response::Sent { ids, refused } => Ok((ids, refused)),
                 _ => Err(self.unexpected_response().into()),
             };
         }
-        match self.exchange(&PayloadRequest::SendTexts {
-            texts,
-            relays,
-            topic: self.topic.clone(),
-        })? {
+        match self.exchange(&(super::SEND_TEXTS, texts, relays, self.topic.clone()))? {
             PayloadResponse::SentTexts { ids, refused } => Ok((ids, refused)),
             PayloadResponse::StorageFailed(failure) => Err(self.with_ids(failure)),
             _ => Err(self.unexpected_response().into()),

@@ -1,8 +1,8 @@
 //! A subscription over the control port.
 
-use gossip_protocol::Batch;
+use gossip_protocol::{Batch, codec};
 
-use super::{PayloadRequest, PayloadResponse};
+use super::{BATCH, PayloadRequest, PayloadResponse};
 use crate::control::client::{Client, Error, failed};
 use crate::control::{RESPONSE_BYTES_MAX, frame};
 
@@ -22,11 +22,12 @@ impl Follower {
     pub fn read(&mut self) -> Result<Batch, Error> {
         self.0.write(&PayloadRequest::Read)?;
         let Client { stream, addr, timeout } = &mut self.0;
-        let response = frame::read_up_to(&mut frame::timed(stream, *timeout), RESPONSE_BYTES_MAX);
-        match response.map_err(failed(*addr, *timeout))? {
-            PayloadResponse::Batch(batch) => Ok(batch),
-            PayloadResponse::Busy => Err(Error::Busy(*addr)),
-            _ => Err(Error::Rubbish(*addr)),
+        let bytes = frame::read_bytes(&mut frame::timed(stream, *timeout), RESPONSE_BYTES_MAX);
+        let bytes = bytes.map_err(failed(*addr, *timeout))?;
+        match bytes.strip_prefix(&[BATCH]).and_then(Batch::decode) {
+            Some(batch) => Ok(batch),
+            None if codec::decode(&bytes) == Ok(PayloadResponse::Busy) => Err(Error::Busy(*addr)),
+            None => Err(Error::Rubbish(*addr)),
         }
     }
 }

@@ -5,15 +5,16 @@ use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::Duration;
 
-use gossip_protocol::{Batch, Cursor, Holding, MessageId, Node, Refused, StartAt, Topic};
+use gossip_protocol::{Cursor, Holding, MessageId, Node, Refused, StartAt, Topic, codec};
 
 use super::{IDLE_TIMEOUT, SUBSCRIBER_TIMEOUT, Service};
 use crate::control::fields::Fields;
 use crate::control::payloads::{
-    CURSOR_SENDERS_MAX, EXCERPT_BYTES_MAX, Excerpt, FOLLOW_OPTIONS, FollowOptions, PayloadRequest,
-    PayloadResponse, Permit, Permits, REPLICAS_WAIT_MAX, UNSAVED,
+    BATCH, CURSOR_SENDERS_MAX, EXCERPT_BYTES_MAX, Excerpt, FOLLOW_OPTIONS, FollowOptions,
+    PayloadRequest, PayloadResponse, Permit, Permits, REPLICAS_WAIT_MAX, UNSAVED,
 };
 use crate::control::{RESPONSE_BYTES_MAX, Request, Response, StorageFailure, Unanswered, frame};
+use crate::runtime::readers::Portion;
 
 /// How long a request waits for a permit before the client is asked to retry.
 const PERMIT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -25,7 +26,7 @@ const FOLLOWER_TIMEOUT: Duration = Duration::from_secs(3_600);
 /// The accepted ids and why the next message was refused, unless the disk failed.
 pub(crate) type Sent = Result<(Vec<MessageId>, Option<Refused>), StorageFailure>;
 /// Returns a subscription's next batch, which is empty after a short wait.
-pub(crate) type ReadBatch<'a> = Box<dyn FnMut() -> Result<Batch, Unanswered> + 'a>;
+pub(crate) type ReadBatch<'a> = Box<dyn FnMut() -> Result<Portion, Unanswered> + 'a>;
 
 /// A payload on its way from a client to the node.
 #[derive(Debug)]
@@ -181,9 +182,14 @@ fn follow(
     stream.set_read_timeout(Some(FOLLOWER_TIMEOUT))?;
     frame::write(stream, &PayloadResponse::Proceed)?;
     while frame::read::<PayloadRequest>(stream)? == PayloadRequest::Read {
-        let Ok(mut batch) = read() else { break };
+        let Ok(Portion { encoded_items, mut batch }) = read() else { break };
         batch.skipped.retain(|position| options.prunes_cursor || position.id.sequence > 0);
-        frame::write_up_to(stream, &[PayloadResponse::Batch(batch)], RESPONSE_BYTES_MAX)?;
+        if encoded_items.is_empty() {
+            frame::write_up_to(stream, &[PayloadResponse::Batch(batch)], RESPONSE_BYTES_MAX)?;
+        } else {
+            let parts = [&[BATCH], &encoded_items[..], &codec::encode(&batch.skipped)];
+            frame::write_parts(stream, &parts)?;
+        }
     }
     Ok(())
 }

@@ -5,7 +5,7 @@ use smallvec::SmallVec;
 use crate::ids::link::{LinkId, search_by_link};
 
 /// The copies of one message that went over one link.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LinkCopies {
     pub(crate) link: LinkId,
     /// Copies sent by the strategy, and those of them that went without the payload.
@@ -64,10 +64,25 @@ impl LinkCopies {
 }
 
 /// The copies of one message on all links that it has used.
-#[derive(Clone, Debug, Default)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Copies {
     /// In the order of link ids.
     links: SmallVec<[LinkCopies; 4]>,
+}
+
+/// `SmallVec` would clone the entries one by one.
+impl Clone for Copies {
+    fn clone(&self) -> Self {
+        Self { links: SmallVec::from_slice(&self.links) }
+    }
+
+    fn clone_from(&mut self, other: &Self) {
+        if self.links.len() == other.links.len() {
+            self.links.copy_from_slice(&other.links);
+        } else {
+            *self = other.clone();
+        }
+    }
 }
 
 impl Copies {

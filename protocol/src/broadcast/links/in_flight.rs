@@ -1,6 +1,7 @@
 //! The unacknowledged messages on one link, its acknowledgement time and its probe timeout.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::time::Duration;
 
 use super::health::{LinkHealth, default_ping_after};
@@ -71,21 +72,22 @@ pub(crate) struct InFlight {
 }
 
 impl InFlight {
-    /// Starts waiting for the acknowledgement of a first copy.
-    pub(super) fn on_sent(&mut self, now: Monotonic, slot: Slot) {
+    /// Starts waiting for the acknowledgement of the first copies of these messages.
+    pub(super) fn on_sent(&mut self, now: Monotonic, slots: Range<u64>) {
+        let slot = Slot(slots.start);
         // Usually one message is in flight at a time, so start with room for one.
         self.pending.reserve_exact(usize::from(self.pending.capacity() == 0));
-        self.pending.push_back((now, slot));
+        self.pending.extend(slots.map(|slot| (now, Slot(slot))));
         // Replace the timed message after a while, because it may never be acknowledged.
         if self.timed.is_none_or(|timed| now.since(timed.since) > TIMED_FOR) {
             self.timed = Some(TimedMessage { slot, since: now, was_probed: false });
         }
     }
 
-    /// Takes an acknowledged or evicted message of `bytes` out of flight.
-    pub(super) fn on_acked(&mut self, bytes: u64) {
-        self.messages = self.messages.saturating_sub(1);
-        self.settled = self.settled.wrapping_add(1);
+    /// Takes acknowledged or evicted messages of `bytes` in total out of flight.
+    pub(super) fn on_acked(&mut self, messages: u32, bytes: u64) {
+        self.messages = self.messages.saturating_sub(messages);
+        self.settled = self.settled.wrapping_add(messages);
         self.bytes = self.bytes.saturating_sub(bytes);
         if self.messages == 0 {
             self.pending.clear();

@@ -181,7 +181,7 @@ impl Acks {
             was_in_flight.then(|| record.in_flight_bytes())
         });
         if let Some(Some(bytes)) = acknowledged {
-            probes.on_acked(links, link, bytes);
+            probes.on_acked(links, link, 1, bytes);
             self.queue_upstream(store, links, slot);
         }
     }

@@ -32,7 +32,7 @@ impl PassedOver {
         self.not_offered = store.next();
     }
 
-    /// Offers all messages but the newest. A flood skips no link, but an earlier strategy may have.
+    /// Offers all messages before `new`. A flood skips no link, but an earlier strategy may have.
     pub(super) fn offer_all(
         &mut self,
         fx: &mut Effects,
@@ -40,9 +40,11 @@ impl PassedOver {
         links: &mut Links,
         probes: &mut Probes,
         flow: &mut FlowControl,
+        new: Slot,
     ) {
         let mut backlog = store.extend_to_newest(self.not_offered);
-        while backlog.first + 1 < backlog.end {
+        while backlog.first < new.0 {
+            backlog.end = new.0 + 1;
             self.offer_oldest(fx, store, links, probes, flow, backlog);
             backlog = self.not_offered;
         }

@@ -7,6 +7,7 @@
 //! No probe is sent if the neighbour's summary has already shown that it has the message. No
 //! multiple of the RTT covers the lap of a large ring, but the heartbeats of a long path come first.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use super::IDS_PER_FRAME_MAX;
@@ -38,37 +39,40 @@ pub(in crate::broadcast) struct Probes {
 }
 
 impl Probes {
-    /// Puts a stored message in flight on the links that `was_sent` selects. Returns whether a
+    /// Puts a stored run in flight on the links that `was_sent` selects. Returns whether a
     /// copy has gone to a live neighbour.
     pub(in crate::broadcast) fn on_copies_sent(
         &mut self,
         fx: &Effects,
         store: &Store,
         links: &mut Links,
-        slot: Slot,
+        slots: Range<u64>,
         was_sent: impl Fn(&LinkCopies) -> bool,
     ) -> bool {
-        let Some(record) = store.at(slot) else { return false };
+        let Some(record) = store.at(Slot(slots.start)) else { return false };
+        let records = slots.clone().filter_map(|slot| store.at(Slot(slot)));
+        let (count, bytes) =
+            records.fold((0, 0), |(n, sum), it| (n + 1, sum + it.in_flight_bytes()));
         let mut any_alive = false;
         for copies in record.copies.iter().filter(|copies| was_sent(copies)) {
-            let link = links.add_in_flight(copies.link, record.in_flight_bytes());
+            let link = links.add_in_flight(copies.link, count, bytes);
             if let Some(link) = link.filter(|_| copies.ack != Ack::Queued) {
-                self.on_dequeued(fx, links, link.id, slot);
+                self.on_dequeued(fx, links, link.id, slots.clone());
                 any_alive |= link.state == LinkState::Alive;
             }
         }
         any_alive
     }
 
-    /// Starts the timeout of a first copy that is now in the outbox.
+    /// Starts the timeout of first copies that are now in the outbox.
     pub(in crate::broadcast) fn on_dequeued(
         &mut self,
         fx: &Effects,
         links: &mut Links,
         link: LinkId,
-        slot: Slot,
+        slots: Range<u64>,
     ) {
-        if let Some(at) = links.on_sent(fx, link, slot) {
+        if let Some(at) = links.on_sent(fx, link, slots) {
             self.timer.at(at + GRANULARITY);
         }
     }
@@ -86,9 +90,15 @@ impl Probes {
         }
     }
 
-    /// Takes an acknowledged message of `bytes` out of flight on `link`.
-    pub(in crate::broadcast) fn on_acked(&mut self, links: &mut Links, link: LinkId, bytes: u64) {
-        if links.on_acked(link, bytes).is_some() && links.in_flight == 0 {
+    /// Takes acknowledged messages of `bytes` in total out of flight on `link`.
+    pub(in crate::broadcast) fn on_acked(
+        &mut self,
+        links: &mut Links,
+        link: LinkId,
+        messages: u32,
+        bytes: u64,
+    ) {
+        if links.on_acked(link, messages, bytes).is_some() && links.in_flight == 0 {
             (self.timer, links.is_window_nearly_full) = (Due::default(), false);
         }
     }

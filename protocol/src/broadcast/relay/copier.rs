@@ -1,5 +1,8 @@
-//! Sends the copies of one message: encodes it once, queues it for each link, and counts it.
+//! Sends the copies of a run of messages: encodes it once, queues it for each link, and counts it.
 
+use smallvec::{SmallVec, smallvec};
+
+use super::run;
 use crate::broadcast::form::Form;
 use crate::broadcast::links::copies::{Ack, Copies};
 use crate::broadcast::links::{LinkRecord, Links};
@@ -21,53 +24,92 @@ pub(in crate::broadcast) struct Components<'a> {
     pub(in crate::broadcast) acks: &'a mut Acks,
 }
 
-/// Executes a strategy's actions for one message.
+/// Executes a strategy's actions for each message of a [run](super::run).
 ///
 /// A neighbour that sent the message gets its copies without the payload. They serve as an
 /// acknowledgement and tell it a path. Copies that the congestion window does not allow, and those
 /// of large messages, are queued for `transmit`.
 pub(in crate::broadcast) struct Copier<'a> {
-    rumor: &'a Rumor<'a>,
+    run: &'a [Rumor<'a>],
     components: Components<'a>,
     /// The frames in each form, encoded lazily: a duplicate is rarely relayed.
-    whole: Option<Encoded>,
-    plain: Option<Encoded>,
-    bare: Option<Encoded>,
-    /// Copies sent or queued, and the bytes of those sent.
+    whole: Option<Frames>,
+    plain: Option<Frames>,
+    bare: Option<Frames>,
+    tally: Tally,
+}
+
+/// The frames of a run, and the length of each.
+type Frames = (Encoded, SmallVec<[u32; 4]>);
+
+/// What was sent of a run.
+pub(in crate::broadcast) struct Tally {
+    /// The copies of each message that were sent or queued.
     pub(in crate::broadcast) sent: u32,
-    pub(in crate::broadcast) bytes: u64,
+    /// For each message, the bytes of the copies that were sent.
+    pub(in crate::broadcast) bytes: SmallVec<[u64; 2]>,
+}
+
+impl Tally {
+    pub(super) fn none(messages: usize) -> Self {
+        Self { sent: 0, bytes: smallvec![0; messages] }
+    }
+
+    pub(super) fn messages(&self) -> usize {
+        self.bytes.len()
+    }
 }
 
 impl<'a> Copier<'a> {
-    /// Takes the message as it was received. This node is appended to the path when it is encoded.
-    pub(in crate::broadcast) fn new(rumor: &'a Rumor<'a>, components: Components<'a>) -> Self {
-        Self { rumor, components, whole: None, plain: None, bare: None, sent: 0, bytes: 0 }
+    /// Sends the copies and queues the signals, for the first message of `run` and as many more as
+    /// the congestion windows treat alike. Calls `on_first` for each link on which they are now in
+    /// flight.
+    ///
+    /// It takes the messages as they were received, and appends this node to their paths.
+    pub(in crate::broadcast) fn execute(
+        fx: &mut Effects,
+        mut run: &'a [Rumor<'a>],
+        components: Components<'a>,
+        acts: impl Iterator<Item = Action> + Clone,
+        copies: &mut Copies,
+        on_first: impl FnMut(LinkId),
+    ) -> Tally {
+        if run.len() > 1 && fx.config.spreading.repair {
+            let nodes = acts.clone().filter_map(|act| components.links.node(act.copied_on()?));
+            let room = nodes.map(|to| components.transport.run_bytes_max(fx, to)).min();
+            run = &run[..run::fitting(run, room.unwrap_or(usize::MAX))];
+        }
+        let tally = Tally::none(run.len());
+        let mut copier = Self { run, components, whole: None, plain: None, bare: None, tally };
+        copier.act(fx, acts, copies, on_first);
+        copier.tally
     }
 
-    /// Sends the copies and queues the signals. Calls `on_first` for each link on which the message
-    /// is now in flight.
-    pub(in crate::broadcast) fn execute(
+    fn act(
         &mut self,
         fx: &mut Effects,
-        acts: impl IntoIterator<Item = Action>,
+        acts: impl Iterator<Item = Action>,
         copies: &mut Copies,
         mut on_first: impl FnMut(LinkId),
     ) {
-        let (id, repair) = (self.rumor.id, fx.config.spreading.repair);
+        let (run, repair) = (self.run, fx.config.spreading.repair);
+        let ids = || run.iter().map(|rumor| rumor.id);
         for act in acts {
             let (Action::Copy(link) | Action::Signal(link, ..)) = act;
             let Some(to) = self.components.links.node(link) else { continue };
             if let Action::Signal(_, kind, value) = act {
-                self.components.signals.queue(fx, to, kind, About { id, value });
+                ids().for_each(|id| {
+                    self.components.signals.queue(fx, to, kind, About { id, value })
+                });
                 continue;
             }
-            if !fx.may_forward(id) {
+            if !fx.may_forward(run[0].id) {
                 continue;
             }
             let on_link = copies.on(link);
             // A strategy that relays every duplicate would otherwise never stop.
             let Some(sent) = on_link.sent.checked_add(1) else {
-                fx.counters.limit_repair_replies_cut += 1;
+                fx.counters.limit_repair_replies_cut += run.len() as u64;
                 continue;
             };
             on_link.sent = sent;
@@ -87,14 +129,17 @@ impl<'a> Copier<'a> {
                 }
                 continue;
             }
-            self.sent += 1;
+            self.tally.sent += 1;
             // A queued copy counts as bare until its payload is sent.
             on_link.sent_bare = on_link.sent_bare.saturating_add(u8::from(is_bare || !is_sent));
             if !is_sent {
-                let waits_for_window = is_bare || Form::unchunked(fx, to, self.rumor).is_some();
-                fx.transport_counters().copies_queued += u64::from(waits_for_window);
-                let copy = Queued { id, link, is_bare, since: fx.now };
-                self.components.transport.queue(fx, to, copy, is_first);
+                let waits_for_window = is_bare || Form::unchunked(fx, to, &run[0]).is_some();
+                if waits_for_window {
+                    fx.transport_counters().copies_queued += run.len() as u64;
+                }
+                for copy in ids().map(|id| Queued { id, link, is_bare, since: fx.now }) {
+                    self.components.transport.queue(fx, to, copy, is_first);
+                }
             }
             if !is_awaited {
                 on_link.ack = Ack::Settled;
@@ -102,46 +147,45 @@ impl<'a> Copier<'a> {
                 on_link.ack = if is_sent { Ack::Open } else { Ack::Queued };
                 on_first(link);
             } else if is_bare && !is_sent {
-                self.components.acks.queue(to, id);
+                ids().for_each(|id| self.components.acks.queue(to, id));
             }
         }
     }
 
-    /// Sends one copy, unless it has to be queued.
+    /// Sends one copy of each message, unless they have to be queued.
     fn try_send(
         &mut self,
         fx: &mut Effects,
         to: NodeId,
         (is_first, is_bare, is_awaited): (bool, bool, bool),
     ) -> bool {
-        let form = if is_bare { Some(Form::Bare) } else { Form::unchunked(fx, to, self.rumor) };
+        let Self { run, components: Components { transport, .. }, tally, .. } = self;
+        let form = if is_bare { Some(Form::Bare) } else { Form::unchunked(fx, to, &run[0]) };
         let Some(form) = form else { return false };
-        let frame = self.frame(fx, form);
-        if is_awaited && !self.components.transport.try_send(fx, to, frame.len()) {
-            return false;
-        }
-        self.bytes += frame.len() as u64;
-        fx.counters.rumors_sent += 1;
-        fx.counters.rumor_bytes_sent += frame.len() as u64;
-        fx.counters.rumor_payloads_sent += u64::from(!is_bare);
-        if is_first {
-            fx.outbox.put_first(to, frame);
-        } else {
-            fx.outbox.put(to, frame);
-        }
-        true
-    }
-
-    fn frame(&mut self, fx: &mut Effects, form: Form) -> Encoded {
-        let frame = match form {
+        let frames = match form {
             Form::Bare => &mut self.bare,
             Form::Plain => &mut self.plain,
             _ => &mut self.whole,
         };
-        *frame.get_or_insert_with(|| {
-            let frame = fx.encode_onward(&form.of(self.rumor));
-            self.components.transport.on_short_message(fx.now, frame.len());
-            frame
-        })
+        let (frames, lengths) = frames.get_or_insert_with(|| {
+            let mut lengths = SmallVec::with_capacity(run.len());
+            let rumors = run.iter().map(|rumor| form.of(rumor));
+            let frames = fx.encode_onward(rumors, |length| lengths.push(length as u32));
+            transport.on_short_message(fx.now, frames.len());
+            (frames, lengths)
+        });
+        if is_awaited && !transport.try_send(fx, to, frames.len()) {
+            return false;
+        }
+        tally.bytes.iter_mut().zip(lengths).for_each(|(sum, length)| *sum += u64::from(*length));
+        fx.counters.rumors_sent += run.len() as u64;
+        fx.counters.rumor_bytes_sent += frames.len() as u64;
+        fx.counters.rumor_payloads_sent += if is_bare { 0 } else { run.len() as u64 };
+        if is_first {
+            fx.outbox.put_first(to, *frames);
+        } else {
+            fx.outbox.put(to, *frames);
+        }
+        true
     }
 }

@@ -44,6 +44,11 @@ impl Log {
         self.chunks.get(chunk)?.get(at)
     }
 
+    /// Iterates over the messages from `slot` on. There are none if it has been evicted.
+    pub(crate) fn iter_from(&self, slot: Slot) -> impl Iterator<Item = &Record> {
+        (slot.0..).map_while(|slot| self.get(Slot(slot)))
+    }
+
     /// Returns the message that arrived last.
     pub(crate) fn newest(&self) -> Option<&Record> {
         self.chunks.back()?.back()

@@ -6,12 +6,13 @@
 //! cause cache misses.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::LazyLock;
 
 use super::Date;
 use crate::ids::by_origin::ByOrigin;
 use crate::ids::numbers::Numbers;
-use crate::ids::set::Ids;
+use crate::ids::set::{IdRange, Ids};
 use crate::ids::{MessageId, NodeId, Origin};
 
 /// A non-empty list with at most this capacity is never shrunk.
@@ -22,6 +23,13 @@ static NO_NUMBERS: LazyLock<Numbers> = LazyLock::new(Numbers::default);
 /// The index of a message in arrival order, starting at 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Slot(pub(crate) u64);
+
+impl Slot {
+    /// Returns the slots of a run of this message alone.
+    pub(crate) fn alone(self) -> Range<u64> {
+        self.0..self.0 + 1
+    }
+}
 
 /// The index of one origin's messages.
 #[derive(Debug, Default)]
@@ -183,24 +191,24 @@ impl Origins {
         entry.search(id.sequence).map_or(Lookup::Gone, |at| Lookup::Held(Slot(entry.slots[at].1)))
     }
 
-    /// Records the slot of a message, whose id must be new. Insertion, like eviction, moves at most
+    /// Records new messages that are stored from `slot` on. Insertion, like eviction, moves at most
     /// half of the list, so the retention limit bounds the cost of out-of-order sequence numbers.
-    pub(crate) fn insert_stored(&mut self, id: MessageId, slot: Slot, stamp: u64) {
+    pub(crate) fn insert_stored(&mut self, ids: IdRange, slot: Slot, stamp: u64) {
         self.heard += 1;
-        let heard = self.heard;
-        self.change(id.origin, |entry| {
+        let (heard, IdRange { origin, first, more }) = (self.heard, ids);
+        self.change(origin, |entry| {
             entry.on_heard(stamp, heard, Listing::Full);
             // Allocate only one entry at first, since many origins send only one message.
             entry.slots.reserve_exact(usize::from(entry.slots.capacity() == 0));
-            // Fast path: the highest sequence number is appended without a search.
-            let last = entry.held.ranges().last().map_or(0, |(_, last)| *last);
-            if last < id.sequence {
-                entry.slots.push_back((id.sequence, slot.0));
-            } else if let Err(at) = entry.search(id.sequence) {
-                entry.slots.insert(at, (id.sequence, slot.0));
+            let new = (0..more + 1).map(|n| (first + n, slot.0 + n));
+            // Fast path: the highest sequence numbers are appended without a search.
+            if entry.held.ranges().last().is_none_or(|(_, last)| *last < first) {
+                entry.slots.extend(new);
+            } else if let Err(at) = entry.search(first) {
+                (at..).zip(new).for_each(|(at, new)| entry.slots.insert(at, new));
             }
-            entry.known.insert(id.sequence);
-            entry.held.insert(id.sequence);
+            entry.known.insert_range(first, first + more);
+            entry.held.insert_range(first, first + more);
         });
     }
 
@@ -214,12 +222,13 @@ impl Origins {
         self.change(first.origin, |entry| entry.known.insert_range(first.sequence, last));
     }
 
-    /// Removes the slot of an evicted message. Its id stays known.
-    pub(crate) fn mark_evicted(&mut self, id: MessageId) {
-        self.change(id.origin, |entry| {
-            let Ok(at) = entry.search(id.sequence) else { return };
-            entry.slots.remove(at);
-            entry.held.remove(id.sequence);
+    /// Removes the slots of evicted messages, the last of which has this date. Their ids stay known.
+    pub(crate) fn mark_evicted(&mut self, ids: IdRange, date: Date) {
+        self.change(ids.origin, |entry| {
+            entry.date.update(date);
+            let Ok(at) = entry.search(ids.first) else { return };
+            entry.slots.drain(at..=at + ids.more as usize);
+            entry.held.remove_range(ids.first, ids.first + ids.more);
             entry.shrink();
         });
     }
@@ -282,23 +291,22 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::ids::set::IdRange;
 
     #[test]
     fn eviction_frees_index_memory() {
         let mut origins = Origins::default();
         let id = |sequence| MessageId::new(1, 1, sequence);
         for sequence in 1..=10_000 {
-            origins.insert_stored(id(sequence), Slot(sequence), 0);
+            origins.insert_stored(IdRange::one(id(sequence)), Slot(sequence), 0);
         }
         for sequence in 1..10_000 {
-            origins.mark_evicted(id(sequence));
+            origins.mark_evicted(IdRange::one(id(sequence)), Date::default());
         }
         let capacity =
             |origins: &Origins| origins.origins.get(id(1).origin).unwrap().slots.capacity();
         assert!(capacity(&origins) <= 2 * CAPACITY_KEPT, "{}", capacity(&origins));
         assert_eq!(origins.find(id(10_000)), Lookup::Held(Slot(10_000)));
-        origins.mark_evicted(id(10_000));
+        origins.mark_evicted(IdRange::one(id(10_000)), Date::default());
         assert_eq!((capacity(&origins), origins.find(id(10_000))), (0, Lookup::Gone));
     }
 
@@ -318,7 +326,7 @@ mod tests {
                 let id = MessageId::new(node % 20, 1, sequence.wrapping_sub(3));
                 match (operation, model.get(&id)) {
                     (0 | 1, None) => {
-                        origins.insert_stored(id, Slot(number), 0);
+                        origins.insert_stored(IdRange::one(id), Slot(number), 0);
                         model.insert(id, Lookup::Held(Slot(number)));
                     }
                     (2, None) => {
@@ -326,7 +334,7 @@ mod tests {
                         model.insert(id, Lookup::Gone);
                     }
                     (3, Some(_)) => {
-                        origins.mark_evicted(id);
+                        origins.mark_evicted(IdRange::one(id), Date::default());
                         model.insert(id, Lookup::Gone);
                     }
                     _ => {}

@@ -85,7 +85,7 @@ struct StoredPath<'a> {
 }
 
 /// What is needed to record a first copy.
-#[derive(Debug)]
+#[derive(Clone, Copy, Debug)]
 pub(crate) struct Arrival<'a> {
     /// The copy. Its path ends at the sender, or is empty if the message originates here.
     pub(crate) rumor: Rumor<'a>,

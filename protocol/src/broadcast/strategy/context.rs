@@ -266,7 +266,7 @@ pub(crate) enum Action {
 }
 
 impl Action {
-    fn copied_on(&self) -> Option<LinkId> {
+    pub(crate) fn copied_on(&self) -> Option<LinkId> {
         if let Self::Copy(link) = self { Some(*link) } else { None }
     }
 }

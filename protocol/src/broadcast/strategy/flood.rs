@@ -45,6 +45,10 @@ impl Strategy for Flood {
     fn acknowledges_with_copies(&self) -> bool {
         true
     }
+
+    fn takes_runs(&self) -> bool {
+        true
+    }
 }
 
 #[cfg(test)]

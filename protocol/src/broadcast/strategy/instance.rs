@@ -17,13 +17,15 @@ const DELAY_MAX: Duration = Duration::from_secs(3_600);
 #[derive(Debug)]
 pub(crate) struct Instance {
     pub(crate) handlers: Box<dyn Strategy>,
+    /// See [`Strategy::takes_runs`].
+    pub(crate) takes_runs: bool,
     /// The earliest time at which the timer may run again.
     timer_allowed: Monotonic,
 }
 
 impl Instance {
     pub(crate) fn new(handlers: Box<dyn Strategy>) -> Self {
-        Self { handlers, timer_allowed: Monotonic(0) }
+        Self { takes_runs: handlers.takes_runs(), handlers, timer_allowed: Monotonic(0) }
     }
 
     pub(crate) fn deadline(&self) -> Option<Monotonic> {

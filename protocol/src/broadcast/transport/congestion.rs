@@ -258,6 +258,11 @@ impl Controller {
         self.budget -= bytes as f64;
     }
 
+    /// Returns the bytes that the pacer allows now.
+    pub(super) fn unpaced(&self, now: Monotonic) -> usize {
+        self.budget(now) as usize
+    }
+
     /// Returns when the pacer allows the next packet, or `None` if it does now.
     pub(super) fn paced_until(&self, now: Monotonic) -> Option<Monotonic> {
         if self.budget > 0.0 {

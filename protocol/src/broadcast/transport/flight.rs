@@ -95,6 +95,11 @@ impl Flight {
         self.unmarked + self.batch_bytes + self.packet_bytes
     }
 
+    /// Returns the bytes that the window and the pacer allow now.
+    pub(super) fn room(&self, now: Monotonic) -> usize {
+        self.controller.window().saturating_sub(self.bytes()).min(self.controller.unpaced(now))
+    }
+
     fn has_room(&self, now: Monotonic) -> bool {
         self.bytes() < self.controller.window() && self.controller.paced_until(now).is_none()
     }

@@ -8,7 +8,7 @@ use super::Sessions;
 use crate::config::{Config, UDP_PAYLOAD_BYTES_MAX};
 use crate::datagram::header::{HEADER_BYTES_MAX, TAG_BYTES};
 use crate::datagram::outbox::{Item, Outbox, Outputs, REMOTE_BYTES_MAX, count, is_loopback};
-use crate::datagram::purpose::MessageTraffic;
+use crate::datagram::purpose::{MessageTraffic, Purpose};
 use crate::ids::{NodeId, PeerAddr};
 use crate::report::statistics::Recorded;
 use crate::time::Monotonic;
@@ -35,9 +35,8 @@ impl Packing<'_> {
     }
 
     /// Packs the frames for one receiver.
-    fn pack_for(&mut self, to: PeerAddr, mut items: &[Item], buffer: &[u8]) {
+    fn pack_for(&mut self, to: PeerAddr, items: &[Item], buffer: &[u8]) {
         let Self { config, now, sessions, out, counters, traffic } = self;
-        let bytes = |item: &Item| item.frame.bytes(buffer);
         let Some(session) = sessions.ready(config, *now, to, counters) else {
             for item in items {
                 if item.frame.summary {
@@ -50,15 +49,27 @@ impl Packing<'_> {
         };
         // The datagrams go to the session's address, which need not be the one that was named.
         let addr = sessions.addr_of(to.node).unwrap_or(to.addr);
-        while !items.is_empty() {
-            let (packed, later) = items.split_at(count_fitting(items, addr, config));
-            items = later;
+        let room = room(is_loopback(addr), config);
+        let mut frames = items.iter().map(|item| item.frame).peekable();
+        while frames.peek().is_some() {
+            let (mut has_rumors, mut purpose) = (false, Purpose::default());
             let length = sessions.seal(session, config, out, |datagram| {
-                packed.iter().for_each(|item| datagram.extend_from_slice(bytes(item)));
+                let mut used = 0;
+                while let Some(frame) = frames.peek_mut() {
+                    let bytes = frame.take_front(buffer, room.saturating_sub(used), used == 0);
+                    if !bytes.is_empty() {
+                        datagram.extend_from_slice(bytes);
+                        used += bytes.len();
+                        (has_rumors, purpose) =
+                            (has_rumors | frame.rumor, purpose.min(frame.purpose));
+                    }
+                    if frames.next_if(|frame| frame.len() == 0).is_none() {
+                        break;
+                    }
+                }
             });
-            count(packed.iter().any(|item| item.frame.rumor), length, counters);
-            let purpose = packed.iter().map(|item| item.frame.purpose).min();
-            traffic.count(purpose.unwrap_or_default(), length);
+            count(has_rumors, length, counters);
+            traffic.count(purpose, length);
         }
     }
 }
@@ -68,16 +79,6 @@ pub(crate) fn room(is_loopback: bool, config: &Config) -> usize {
     let path_max = if is_loopback { UDP_PAYLOAD_BYTES_MAX } else { REMOTE_BYTES_MAX };
     let bytes_max = config.limits.packed_datagram_bytes_max.min(path_max);
     bytes_max.saturating_sub(HEADER_BYTES_MAX + TAG_BYTES)
-}
-
-/// Returns how many of `items` fit into one datagram; at least one.
-fn count_fitting(items: &[Item], to: SocketAddr, config: &Config) -> usize {
-    let (bytes_max, mut bytes) = (room(is_loopback(to), config), 0);
-    let fits = items.iter().take_while(|item| {
-        bytes += item.frame.len();
-        bytes <= bytes_max
-    });
-    fits.count().max(1)
 }
 
 #[cfg(test)]

@@ -47,14 +47,14 @@ impl Backlog {
     }
 
     /// The leading short lines that go into one request. Empty if the first line is large.
-    pub(super) fn offer(&self) -> Vec<String> {
+    pub(super) fn offer(&self) -> Vec<&str> {
         let mut bytes = 0;
         let texts = self.lines.iter().map(|(_, text)| text).take(self.offer_lines);
         let fitting = texts.take_while(|text| {
             bytes += cost(text);
             text.len() <= EXCERPT_BYTES_MAX && bytes <= self.offer_bytes
         });
-        fitting.cloned().collect()
+        fitting.map(String::as_str).collect()
     }
 
     /// Removes the accepted lines, and sizes the next offer by them.

@@ -3,7 +3,6 @@
 //! The available lines are sent in one request; a single line is sent immediately. The node responds
 //! once it has accepted some, which applies backpressure to a fast sender.
 
-use std::fmt::Write;
 use std::io::{self, BufRead, BufReader, Read};
 use std::thread;
 use std::time::Duration;
@@ -209,7 +208,7 @@ impl Sending<'_> {
             });
             sent.map(|id| (vec![id], None))
         } else {
-            client.send_texts(texts, self.options.relays)
+            client.send_borrowed_texts(&texts, self.options.relays)
         };
         let (ids, refused) = match sent {
             Ok(accepted) => accepted,
@@ -258,12 +257,13 @@ impl Sending<'_> {
         if self.global.json {
             return Ok(());
         }
-        let mut text = String::new();
+        let mut text = Vec::new();
         for id in ids {
-            // Writing to memory cannot fail.
-            let _ = writeln!(text, "{id}");
+            render::item::push_id(&mut text, id);
+            text.push(b'\n');
         }
-        output::result_until(&text, self.interrupt).map_err(|error| error.after_sending(ids))
+        let printed = output::result_unless(&text, &|| self.interrupt.seen());
+        printed.map(drop).map_err(|error| error.after_sending(ids))
     }
 
     /// Explains a lost connection by the state of the node's process, if possible.

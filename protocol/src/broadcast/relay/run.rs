@@ -1,0 +1,157 @@
+//! Runs: consecutive messages that take the relay path together.
+//!
+//! Under load, a datagram holds dozens of copies that differ only in their sequence numbers, send
+//! times and payloads. They take the same links, so the strategy is asked once for all of them, and
+//! links, windows and timers are updated once. Each keeps its own frame, record and paths. A lone
+//! message is a run of one.
+
+use smallvec::SmallVec;
+
+use crate::config::Limits;
+use crate::datagram::frame::Rumor;
+use crate::datagram::outbox::FRAME_BYTES_MAX;
+use crate::ids::set::IdRange;
+
+/// The most messages in a run.
+pub(crate) const RUN_MAX: usize = 64;
+
+/// Room for a run on the stack.
+pub(crate) type Run<'a> = SmallVec<[Rumor<'a>; RUN_MAX]>;
+
+/// Returns whether `next` may follow `last` in a run. Both must fit one packet on any path, so that
+/// they take the same form on every link.
+#[inline]
+pub(in crate::broadcast) fn continues(last: &Rumor<'_>, next: &Rumor<'_>, limits: &Limits) -> bool {
+    let is_small = |rumor: &Rumor<'_>| {
+        rumor.payload.len() <= limits.short_text_bytes_max.min(limits.text_bytes_max)
+            && rumor.frame_bytes_max() <= FRAME_BYTES_MAX
+    };
+    // These are a few bytes, which take less time than a call of `memcmp`.
+    let same = |a: &[u8], b: &[u8]| a.len() == b.len() && a.iter().zip(b).all(|(a, b)| a == b);
+    last.id.sequence.checked_add(1) == Some(next.id.sequence)
+        && last.id.origin == next.id.origin
+        && (last.relays, last.repaired, last.hops) == (next.relays, next.repaired, next.hops)
+        && last.payload.is_empty() == next.payload.is_empty()
+        && same(last.path, next.path)
+        && same(last.annotation, next.annotation)
+        && is_small(last)
+        && is_small(next)
+}
+
+/// Returns the ids of a run, which must not be empty.
+pub(in crate::broadcast) fn ids(run: &[Rumor<'_>]) -> IdRange {
+    IdRange { more: run.len() as u64 - 1, ..IdRange::one(run[0].id) }
+}
+
+/// Returns how many messages of a run a window with `room` bytes admits: at least one. As for a
+/// single message, the last may exceed the window.
+pub(in crate::broadcast) fn fitting(run: &[Rumor<'_>], room: usize) -> usize {
+    let mut bytes = 0;
+    let leaves_room = |rumor: &&Rumor<'_>| {
+        bytes += rumor.frame_bytes_max();
+        bytes < room
+    };
+    run.len().min(1 + run.iter().take_while(leaves_room).count())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
+
+    use crate::testing::network::TestNetwork;
+    use crate::{MessageQuery, Which};
+
+    /// Two triangles with a common link, and a leaf.
+    const LINKS: [(u32, u32); 6] = [(1, 2), (1, 3), (2, 3), (2, 4), (3, 4), (4, 5)];
+
+    /// Sends at one instant, ignoring the send window. Returns the number of runs.
+    fn send(
+        network: &mut TestNetwork,
+        node: u32,
+        topic: &str,
+        payloads: &[Vec<u8>],
+        relays: u8,
+    ) -> usize {
+        let (now, node) = (network.now(), network.node(node));
+        node.fx.set_time(now);
+        let (mut rest, mut runs) = (payloads, 0);
+        while let [first, more @ ..] = rest {
+            let ids = node.broadcast.send(&mut node.fx, topic, (first, more), relays);
+            (rest, runs) = (&more[ids.more as usize..], runs + 1);
+        }
+        runs
+    }
+
+    #[test]
+    fn burst_forms_runs() {
+        let mut network = TestNetwork::with_links(5, &LINKS);
+        network.run(Duration::from_secs(1));
+        let payloads = vec![vec![7; 100]; 150];
+        send(&mut network, 1, "", &payloads, 1);
+        network.run(Duration::from_millis(100));
+        let runs = send(&mut network, 1, "", &payloads, 1);
+        assert!(runs <= 5, "{runs}");
+    }
+
+    fn burst() -> impl Strategy<Value = (u32, bool, Vec<usize>, u8, u64)> {
+        let length = prop_oneof![30 => 1..20usize, 30 => 240..260usize, 1 => 1_050..1_300usize];
+        (1..=5u32, any::<bool>(), prop::collection::vec(length, 1..150), 1..=2u8, 0..3_000u64)
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig {
+            cases: 24,
+            rng_seed: RngSeed::Fixed(1),
+            ..ProptestConfig::default()
+        })]
+
+        #[test]
+        fn runs_match_single_messages(
+            bursts in prop::collection::vec(burst(), 1..6),
+            messages_max in prop::sample::select(vec![200, 100_000]),
+            datagram_bytes in prop::sample::select(vec![100, 1_200, 8_192]),
+            lost in prop::option::of(prop::collection::btree_set(0..100, 1..4))
+                .prop_map(Option::unwrap_or_default),
+        ) {
+            let [mut one, mut other] = [true, false].map(|takes_runs| {
+                let mut network = TestNetwork::with(5, &LINKS, |config| {
+                    config.limits_mut().messages_max = messages_max;
+                    config.limits_mut().packed_datagram_bytes_max = datagram_bytes;
+                });
+                (1..=5).for_each(|node| network.node(node).broadcast.strategy.takes_runs = takes_runs);
+                network.run(Duration::from_secs(1));
+                let (lost, mut numbers) = (lost.clone(), 0..);
+                network.filter = Box::new(move |_, _, _| !lost.contains(&numbers.next().unwrap()));
+                network.recorded = Some(Vec::new());
+                for (node, has_topic, lengths, relays, pause_us) in &bursts {
+                    let payloads: Vec<_> = lengths.iter().map(|n| vec![*n as u8; *n]).collect();
+                    send(&mut network, *node, if *has_topic { "t" } else { "" }, &payloads, *relays);
+                    network.run(Duration::from_micros(*pause_us));
+                }
+                network.run(Duration::from_secs(1));
+                network
+            });
+            if !lost.is_empty() {
+                // A run sets timers once, so probes may leave at other times.
+                let sent: usize = bursts.iter().map(|burst| burst.2.len()).sum();
+                for node in (1..=5).filter(|_| sent <= messages_max) {
+                    let node = one.node(node);
+                    prop_assert_eq!((node.status().messages, node.in_flight()), (sent as u64, 0));
+                }
+                return Ok(());
+            }
+            prop_assert!(one.recorded == other.recorded, "the datagrams differ");
+            prop_assert!(one.events == other.events, "the events differ");
+            let query = MessageQuery { which: Which::All, last: None, after: None };
+            for node in 1..=5 {
+                let (one, other) = (one.node(node), other.node(node));
+                prop_assert!(one.messages(&query) == other.messages(&query), "the records differ");
+                prop_assert_eq!(one.status().counters, other.status().counters);
+                prop_assert_eq!(one.in_flight(), other.in_flight());
+            }
+        }
+    }
+}

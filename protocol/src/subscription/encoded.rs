@@ -1,0 +1,135 @@
+//! The encoding of a batch's items for the control port.
+//!
+//! The bytes are those of `Serialize`. Writing them straight from the store saves the node an
+//! allocation per message, and reading them by hand takes a fraction of the time.
+
+use super::{Batch, Entry, Subscription};
+use crate::broadcast::Broadcast;
+use crate::datagram::codec::{self, put_bytes, put_u64, take_bytes, take_u32, take_u64};
+use crate::ids::MessageId;
+use crate::report::delivery::{Item, Message, Stamp};
+use crate::time::Wall;
+
+/// The variant number of [`Item::Message`].
+const MESSAGE: u8 = 0;
+/// The usual size of an item without its payload.
+const FIELDS_BYTES: usize = 64;
+
+impl Subscription {
+    /// Returns the encoding of [`Batch::items`], or nothing if there are none.
+    pub(super) fn encode(&self, broadcast: &Broadcast, entries: &[Entry<'_>]) -> Vec<u8> {
+        if entries.is_empty() {
+            return Vec::new();
+        }
+        let size = |entry: &Entry<'_>| match entry {
+            Entry::Gap(_) => FIELDS_BYTES,
+            Entry::Message(record, _) => FIELDS_BYTES + record.payload().len(),
+        };
+        let mut bytes = Vec::with_capacity(entries.iter().map(size).sum());
+        put_u64(entries.len() as u64, &mut bytes);
+        for entry in entries {
+            match *entry {
+                Entry::Gap(gap) => codec::encode_into(&Item::Gap(gap), &mut bytes),
+                Entry::Message(record, slot) => {
+                    let (copy, to) = (record.first_copy(), &mut bytes);
+                    to.push(MESSAGE);
+                    put_id(copy.id, to);
+                    put_u64(copy.stamp(), to);
+                    put_id(copy.id, to);
+                    put_bytes(copy.topic().as_bytes(), to);
+                    put_bytes(copy.payload, to);
+                    put_u64(record.sent_at.0, to);
+                    put_u64(record.received_at.0, to);
+                    to.push(self.is_replayed(broadcast, record, slot).into());
+                }
+            }
+        }
+        bytes
+    }
+}
+
+impl Batch {
+    /// Like [`codec::decode`], but faster. Returns `None` if the bytes are invalid.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn decode(mut bytes: &[u8]) -> Option<Self> {
+        let count = usize::try_from(take_u64(&mut bytes)?).ok()?;
+        let mut items = Vec::with_capacity(count.min(super::STEPS_MAX));
+        for _ in 0..count {
+            if let Some(rest) = bytes.strip_prefix(&[MESSAGE]) {
+                bytes = rest;
+                items.push(Item::Message(take_message(&mut bytes)?));
+            } else {
+                let (item, used) = codec::decode_prefix(bytes).ok()?;
+                bytes = &bytes[used..];
+                items.push(item);
+            }
+        }
+        Some(Self { items, skipped: codec::decode(bytes).ok()? })
+    }
+}
+
+#[inline]
+fn put_id(id: MessageId, to: &mut Vec<u8>) {
+    put_u64(id.origin.node.0.into(), to);
+    put_u64(id.origin.incarnation, to);
+    put_u64(id.sequence, to);
+}
+
+#[inline]
+fn take_id(rest: &mut &[u8]) -> Option<MessageId> {
+    Some(MessageId::new(take_u32(rest)?, take_u64(rest)?, take_u64(rest)?))
+}
+
+#[inline]
+fn take_message(rest: &mut &[u8]) -> Option<Message> {
+    let id = take_id(rest)?;
+    let stamp = Stamp { time: take_u64(rest)?, id: take_id(rest)? };
+    let topic = match take_bytes(rest)? {
+        [] => Default::default(),
+        topic => std::str::from_utf8(topic).ok()?.parse().ok()?,
+    };
+    let payload = take_bytes(rest)?.to_vec();
+    let (sent_at, received_at) = (Wall(take_u64(rest)?), Wall(take_u64(rest)?));
+    let replayed = *rest.split_off_first().filter(|byte| **byte <= 1)? == 1;
+    Some(Message { id, stamp, topic, payload, sent_at, received_at, replayed })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::StartAt;
+    use crate::testing::network::TestNetwork;
+
+    proptest! {
+        #[test]
+        fn encoding_matches_serde(
+            messages in prop::collection::vec((1..=2u32, "[tü]{0,2}", 1..300usize), 1..40),
+            (at, byte) in (any::<usize>(), prop_oneof![0u8..3, 250u8..]),
+        ) {
+            let mut network =
+                TestNetwork::with(2, &[(1, 2)], |config| config.limits_mut().messages_max = 32);
+            for (node, topic, length) in messages {
+                network.send_on(node, &topic, &"x".repeat(length));
+                network.run(Duration::from_millis(5));
+            }
+            let (now, node) = (network.now(), network.node(1));
+            let batch = node.read(now, &mut node.subscribe(None, StartAt::Beginning));
+            let (items, rest) = node.read_encoded(now, &mut node.subscribe(None, StartAt::Beginning));
+            prop_assert_eq!(items, codec::encode(&batch.items));
+            prop_assert_eq!(&rest.skipped, &batch.skipped);
+
+            let mut bytes = codec::encode(&batch);
+            prop_assert_eq!(Batch::decode(&bytes), Some(batch));
+            let at = at % bytes.len();
+            bytes[at] = byte;
+            for bytes in [&bytes[..], &bytes[..at]] {
+                prop_assert_eq!(Batch::decode(bytes), codec::decode(bytes).ok());
+            }
+        }
+    }
+}
