@@ -197,7 +197,7 @@ impl Probes {
                 })
             });
             if let Some(Some(bytes)) = settled {
-                self.on_acked(links, link, bytes);
+                self.on_acked(links, link, 1, bytes);
             }
         }
     }
