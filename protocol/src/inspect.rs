@@ -267,7 +267,7 @@ impl Node {
     /// of them by holes. Forgetting does not make room then.
     pub fn is_blocked_by_holes(&self, id: MessageId) -> bool {
         let store = &self.broadcast.store;
-        store.is_beyond_ranges(id, self.fx.me(), &self.fx.config.limits)
+        store.would_exceed_range_limit(id, self.fx.me(), &self.fx.config.limits)
             && store.known().ranges() > 2 * store.origins.len()
     }
 

@@ -52,7 +52,7 @@ impl Broadcast {
     }
 
     fn is_full(&self, fx: &Effects, limit: usize) -> bool {
-        self.store.is_out_of_ranges(fx.me(), limit) && self.has_many_senders(limit)
+        self.store.is_at_range_limit(fx.me(), limit) && self.has_many_senders(limit)
     }
 
     fn lists_too_many(&self, limit: usize) -> bool {

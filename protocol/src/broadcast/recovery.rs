@@ -105,7 +105,8 @@ impl Recovery {
         flow.evict(fx, store, links);
         let (known, limits) = (store.known(), &fx.config.limits);
         // Evicted and refused messages are answered too: they would not be accepted again.
-        let refused = |part: &IdRange| store.is_beyond_ranges(part.first_id(), fx.me(), limits);
+        let refused =
+            |part: &IdRange| store.would_exceed_range_limit(part.first_id(), fx.me(), limits);
         let got = ranges.iter().flat_map(|range| {
             let missing = known.missing_in(*range).take(IDS_PER_FRAME_MAX);
             known.common_with(*range).chain(missing.filter(refused))

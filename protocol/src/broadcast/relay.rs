@@ -259,7 +259,7 @@ impl Broadcast {
             // Answer now: by the peer's next probe, the id may be forgotten and requested again.
             self.recovery.acks.queue(from.node, rumor.id);
         }
-        if self.store.is_beyond_ranges(rumor.id, fx.me(), limits) {
+        if self.store.would_exceed_range_limit(rumor.id, fx.me(), limits) {
             fx.counters.limit_ranges_refused += 1;
             return false;
         }

@@ -93,13 +93,18 @@ impl Store {
 
     /// Returns whether adding this unknown id would exceed the limit on id ranges. That happens
     /// only if no sender can be forgotten, as when a member skips numbers.
-    pub(crate) fn is_beyond_ranges(&self, id: MessageId, me: Origin, limits: &Limits) -> bool {
-        self.is_out_of_ranges(me, limits.id_ranges_max) && self.known().needs_range_for(id)
+    pub(crate) fn would_exceed_range_limit(
+        &self,
+        id: MessageId,
+        me: Origin,
+        limits: &Limits,
+    ) -> bool {
+        self.is_at_range_limit(me, limits.id_ranges_max) && self.known().needs_range_for(id)
     }
 
-    /// Returns whether no range is left for other senders. Unless it is the only one, the last is
+    /// Returns whether no range is left for other senders. If the limit is above 1, one range is
     /// reserved for this node's first message, which cannot be refused.
-    pub(crate) fn is_out_of_ranges(&self, me: Origin, limit: usize) -> bool {
+    pub(crate) fn is_at_range_limit(&self, me: Origin, limit: usize) -> bool {
         match limit.saturating_sub(self.known().ranges()) {
             0 => true,
             1 => limit > 1 && self.origins.listing(me).is_none(),
@@ -291,7 +296,7 @@ impl Store {
                 self.spare_bytes = std::mem::take(&mut self.spare_bytes_seen);
             }
             let slot = self.messages.push(record);
-            self.track_extended(slot, &arrival.rumor);
+            self.track_large_or_incompatible(slot, &arrival.rumor);
             (first, stamp) = (first.or(Some(id)), stamp.max(arrival.rumor.stamp()));
         }
         if let Some(first) = first {

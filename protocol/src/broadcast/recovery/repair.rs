@@ -123,7 +123,7 @@ impl Repair {
         for part in missing.take(ranges_max) {
             // Do not request a message that would be refused on arrival, or every summary would
             // trigger another request.
-            if store.is_beyond_ranges(part.first_id(), fx.me(), &fx.config.limits) {
+            if store.would_exceed_range_limit(part.first_id(), fx.me(), &fx.config.limits) {
                 fx.counters.limit_ranges_refused += 1;
                 continue;
             }

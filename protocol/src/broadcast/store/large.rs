@@ -71,7 +71,7 @@ impl Store {
     }
 
     /// Adds a newly stored message to `offsets` and `extended`, where it belongs in them.
-    pub(super) fn track_extended(&mut self, slot: Slot, rumor: &Rumor<'_>) {
+    pub(super) fn track_large_or_incompatible(&mut self, slot: Slot, rumor: &Rumor<'_>) {
         if rumor.payload.len() > WHOLE_BYTES_MAX {
             let large = self.large.get_or_insert_default();
             large.offsets.push_back((slot.0, large.bytes));
