@@ -136,6 +136,13 @@ impl Encoded {
         self.start += length;
         &bytes[..length]
     }
+
+    /// Removes and returns the first frame, if any is left.
+    pub(super) fn take_first(&mut self, buffer: &[u8]) -> Option<Self> {
+        let start = self.start;
+        let is_empty = self.take_front(buffer, 0, true).is_empty();
+        (!is_empty).then_some(Self { start, end: self.start, is_run: false, ..*self })
+    }
 }
 
 /// One frame to one receiver.

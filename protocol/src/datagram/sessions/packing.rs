@@ -42,7 +42,11 @@ impl Packing<'_> {
                 if item.frame.summary {
                     sessions.schedule_summary(to.node);
                 } else {
-                    sessions.wait(*now, to.node, item.frame, buffer, counters);
+                    // Copies of a run wait one by one, because only some of them may fit.
+                    let mut rest = item.frame;
+                    while let Some(frame) = rest.take_first(buffer) {
+                        sessions.wait(*now, to.node, frame, buffer, counters);
+                    }
                 }
             }
             return;

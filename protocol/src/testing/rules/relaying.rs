@@ -97,3 +97,18 @@ fn first_message_uses_shared_tree() {
         assert_eq!(sent.iter().filter(|(_, what, _)| *what == crate::What::Eager).count(), links);
     }
 }
+
+#[test]
+fn start_of_a_run_waits_for_the_handshake() {
+    let mut network = crate::testing::network::TestNetwork::with(2, &[(1, 2)], |config| {
+        std::sync::Arc::make_mut(&mut config.spreading).repair = false;
+    });
+    let (now, topic, texts) = (network.now(), "run".parse().unwrap(), vec![vec![b'x'; 200]; 8]);
+    let mut sent = 0;
+    while let [first, more @ ..] = &texts[sent..] {
+        sent += network.node(1).send_run(now, &topic, (first, more), 1).unwrap().1;
+    }
+    network.run(std::time::Duration::from_secs(1));
+    // One datagram's worth of frames waits.
+    assert!(network.stored_count(2) >= 4, "{}", network.stored_count(2));
+}
