@@ -131,12 +131,14 @@ fn peer_without_session_is_not_probed() {
 /// a sender forgotten before its gap was read (131), repeated clock requests (252), no id range left
 /// for the node's own message (2937), a refusal forgotten before the next probe (3739), evicted
 /// messages without dates (10168), gaps crowded out by offers (10280), a new message behind many
-/// forgotten ones (30484), senders dropped from a full gap table (1798300500), and no date requested
-/// for a higher id of an awaited sender (1798300728, 1798300841).
+/// forgotten ones (30484), senders dropped from a full gap table (1798300500), no date requested
+/// for a higher id of an awaited sender (1798300728, 1798300841), and link requests on a long path
+/// that timed out during the key exchange (1798400041).
 #[test]
 fn delivery_hazards_combine() {
     let seeds = [81, 131, 252, 2_937, 3_739, 10_168, 10_280, 30_484];
-    for seed in seeds.into_iter().chain([1_798_300_500, 1_798_300_728, 1_798_300_841]) {
+    let dated = [1_798_300_500, 1_798_300_728, 1_798_300_841, 1_798_400_041];
+    for seed in seeds.into_iter().chain(dated) {
         run(seed, &gossip_sim::hostile::plan::draw::hazards::ALL[..19]);
     }
 }

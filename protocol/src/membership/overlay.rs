@@ -156,10 +156,11 @@ impl Membership {
     }
 
     /// When a link request times out. The peer's RTT is usually unknown, so the longest known RTT
-    /// is added twice: once for the handshake, and once for the request.
+    /// is added for each round trip: the handshake, the key exchange if any, and the request.
     pub(super) fn link_request_deadline(&self, fx: &Effects) -> Monotonic {
         let rtt = self.peers.iter().map(|peer| rtt_allowance(fx, peer.addr.node)).max();
-        fx.now + fx.config.timing.stand_in_timeout + rtt.unwrap_or_default() * 2
+        let round_trips = if fx.sessions.encryption() == crate::Encryption::Off { 2 } else { 3 };
+        fx.now + fx.config.timing.stand_in_timeout + rtt.unwrap_or_default() * round_trips
     }
 
     /// Requests a link to a peer, with a timeout at `until`.
