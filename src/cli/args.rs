@@ -15,6 +15,7 @@ use rand::rngs::SysRng;
 use crate::cli::Error;
 pub(crate) use crate::experiment::value::{delay, fraction, merge_ranges, node};
 
+mod latency_table;
 pub(crate) mod network_choice;
 pub(crate) mod node_choice;
 pub(crate) mod node_options;

@@ -382,8 +382,14 @@ fn scalar(key: &str, value: &Spanned<DeValue>) -> Result<String, Mistake> {
 /// Fails if a key refines one that no case has. A sweep may leave that unset in some cases.
 fn check_unused(cases: &[Case]) -> Result<(), FileError> {
     let workloads = || cases.iter().map(|case| &case.scenario.workload);
-    if workloads().any(|it| it.placement.is_some()) && workloads().all(|it| it.regions.is_none()) {
-        return Err(FileError::Unused { key: "placement", needed: "regions" });
+    for (key, is_set) in [
+        ("placement", workloads().any(|it| it.placement.is_some())),
+        ("round-trip", workloads().any(|it| it.table_options.round_trip.is_some())),
+        ("latency-unit", workloads().any(|it| it.table_options.unit.is_some())),
+    ] {
+        if is_set && workloads().all(|it| it.regions.is_none()) {
+            return Err(FileError::Unused { key, needed: "regions" });
+        }
     }
     if workloads().any(|it| it.downtime.is_some()) && workloads().all(|it| it.churn().is_none()) {
         return Err(FileError::Unused { key: "downtime", needed: "churn" });

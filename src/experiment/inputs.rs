@@ -72,6 +72,9 @@ pub(super) struct Manifest {
     /// Whether some runs come from a folder without a manifest, so that their inputs are assumed.
     #[serde(default)]
     pub(super) has_unverified_runs: bool,
+    /// False in release 0.1.1, which ignored bare latencies of links and notes below a matrix.
+    #[serde(default)]
+    pub(super) reads_all_latencies: bool,
     files: Vec<Record>,
 }
 
@@ -185,6 +188,7 @@ impl Inputs {
             version: MANIFEST_VERSION,
             settings_blake3: settings_blake3.into(),
             has_unverified_runs,
+            reads_all_latencies: true,
             files: self.files.iter().map(|file| file.record.clone()).collect(),
         };
         let json = serde_json::to_string_pretty(&manifest).expect("it holds strings and numbers");

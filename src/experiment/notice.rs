@@ -16,6 +16,8 @@ pub(crate) enum Notice {
     FixedGraftTimeouts { folder: PathBuf },
     /// The folder's runs predate the host bandwidths of topology files.
     IgnoredHostBandwidths { folder: PathBuf },
+    /// The folder's runs predate the way in which its files' latencies are read now.
+    ChangedLatencies { folder: PathBuf },
     /// A table lacks these columns, so their values are unknown.
     MissingColumns { path: PathBuf, columns: Vec<String> },
     /// Some runs in the folder have a truncated row or lack messages, and count as not done.

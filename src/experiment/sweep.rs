@@ -14,7 +14,7 @@ use super::inputs::{self, Input, Inputs};
 use super::memory;
 use super::scenario::{NODES_DEFAULT, Scenario};
 use super::topology::BuiltTopology;
-use super::workload::RegionSource;
+use super::workload::{RegionSource, TableOptions};
 
 /// The keys that [`Scenario::build_topology`] depends on.
 const TOPOLOGY_KEYS: [&str; 12] = [
@@ -61,8 +61,8 @@ impl Parameter {
         let mut entries = match (self.key.as_str(), value) {
             ("topology", _) => flags::entries(value),
             // `false` leaves any key unset, so that a list can compare with and without it.
-            // An unset `header` would be detected instead.
-            (key, "false") if key != "header" => return Vec::new(),
+            // An unset `header` or `round-trip` would be detected instead.
+            (key, "false") if !matches!(key, "header" | "round-trip") => return Vec::new(),
             (key, _) => match key.split_once('.') {
                 Some((key, name)) => vec![(key.into(), format!("{name}={value}"))],
                 None => vec![(key.into(), value.into())],
@@ -155,7 +155,7 @@ impl Sweep {
         let mut cases = Vec::new();
         // Thousands of cases may share one topology.
         let mut topologies: BTreeMap<Vec<&str>, Arc<BuiltTopology>> = BTreeMap::new();
-        let mut matrices: BTreeMap<String, RegionSource> = BTreeMap::new();
+        let mut matrices: BTreeMap<(String, TableOptions), RegionSource> = BTreeMap::new();
         for Combination { mut scenario, values, topology_key } in combinations {
             let topology = match topologies.get(&topology_key) {
                 Some(topology) => Arc::clone(topology),
@@ -167,12 +167,14 @@ impl Sweep {
             };
             topologies.insert(topology_key, Arc::clone(&topology));
             if let Some(name) = scenario.workload.regions_file() {
-                if !matrices.contains_key(name) {
+                let key = (name.to_owned(), scenario.workload.table_options);
+                if !matrices.contains_key(&key) {
                     let Input { path, bytes, .. } = inputs.load(InputKind::Regions, name)?;
-                    matrices.insert(name.into(), RegionSource::parse(path, bytes)?);
+                    matrices.insert(key.clone(), RegionSource::parse(path, bytes, key.1)?);
                 }
-                scenario.workload.regions = Some(matrices[name].clone());
+                scenario.workload.regions = Some(matrices[&key].clone());
             }
+            scenario.workload.read_regions()?;
             for backend in &self.backends {
                 let mut values = values.clone();
                 values.extend((self.backends.len() > 1).then(|| backend.to_string()));

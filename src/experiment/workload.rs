@@ -13,7 +13,7 @@ use gossip_sim::simulator::{Host, Hosts, Regions, Shaper};
 use serde::de::{self, Deserialize, Deserializer, MapAccess, Visitor};
 
 use super::error::{Error, InputKind, WorkloadError};
-use super::topology::BuiltTopology;
+use super::topology::{BuiltTopology, yes_or_no};
 use super::value::{self, Scalar, ValueError};
 use super::{node_options, overrides};
 
@@ -22,18 +22,20 @@ pub(crate) mod latency_matrix;
 pub(crate) mod syntax;
 
 pub(crate) use classes::{Class, Classes};
-pub(crate) use latency_matrix::LatencyMatrix;
+pub(crate) use latency_matrix::{LatencyMatrix, TableOptions};
 
 /// The keys of a workload, which are also the names of its flags.
 pub(crate) static KEYS: LazyLock<Vec<&str>> = LazyLock::new(|| {
     OWN_KEYS.into_iter().chain(node_options::KEYS.iter().map(|key| key.name)).collect()
 });
 /// The [`KEYS`] that are not node options.
-pub(crate) const OWN_KEYS: [&str; 10] = [
+pub(crate) const OWN_KEYS: [&str; 12] = [
     "size",
     "uplink",
     "downlink",
     "regions",
+    "round-trip",
+    "latency-unit",
     "placement",
     "churn",
     "downtime",
@@ -47,6 +49,8 @@ pub(crate) const OVERRIDE_KEYS: [&str; 2] = ["limit", "timing"];
 /// How long a node stays down unless the scenario says otherwise. Its neighbours declare it dead
 /// after about 4 s.
 const DOWNTIME_DEFAULT: Duration = Duration::from_secs(5);
+/// What messages call a latency table that is the value of `regions`.
+const INLINE_TABLE: &str = "the inline table";
 /// The most crashes that churn may be expected to cause in a run.
 pub(crate) const CRASHES_MAX: u64 = 20_000;
 
@@ -67,6 +71,8 @@ pub(crate) struct WorkloadSpec {
     pub(crate) uplink: Option<Bandwidths>,
     pub(crate) downlink: Option<Bandwidths>,
     pub(crate) regions: Option<RegionSource>,
+    /// How to read the table of `regions`.
+    pub(crate) table_options: TableOptions,
     /// The nodes of each region; `None` makes all regions the same size.
     pub(crate) placement: Option<Classes<String>>,
     /// The crashes per running node and second.
@@ -83,7 +89,10 @@ pub(crate) struct WorkloadSpec {
 pub(crate) enum RegionSource {
     /// A file that has yet to be read.
     File(String),
-    Matrix(Arc<LatencyMatrix>),
+    /// A table that has yet to be read with the workload's options.
+    Text(String),
+    /// `name` identifies the table in messages.
+    Matrix { name: String, matrix: Arc<LatencyMatrix> },
 }
 
 impl WorkloadSpec {
@@ -94,6 +103,8 @@ impl WorkloadSpec {
             "uplink" => self.uplink = Some(syntax::bandwidths(text)?),
             "downlink" => self.downlink = Some(syntax::bandwidths(text)?),
             "regions" => self.regions = Some(syntax::regions(text)?),
+            "round-trip" => self.table_options.round_trip = Some(yes_or_no(text)?),
+            "latency-unit" => self.table_options.unit = Some(syntax::latency_unit(text)?),
             "placement" => self.placement = Some(syntax::placement(text)?),
             "churn" => self.churn_per_second = syntax::churn(text)?,
             "downtime" => self.downtime = Some(value::simulated_time(text)?),
@@ -117,17 +128,24 @@ impl WorkloadSpec {
         if let Some(RegionSource::File(path)) = &self.regions { Some(path) } else { None }
     }
 
-    /// Reads the latency matrix if it is in a file.
+    /// Reads the latency matrix, unless that has been done.
     pub(crate) fn read_regions(&mut self) -> Result<(), Error> {
-        if let Some(path) = self.regions_file().map(Path::new) {
-            self.regions = Some(RegionSource::parse(path, &InputKind::Regions.read(path)?)?);
-        }
+        let (path, bytes) = match &self.regions {
+            Some(RegionSource::File(path)) => (&**path, InputKind::Regions.read(Path::new(path))?),
+            Some(RegionSource::Text(text)) => (INLINE_TABLE, text.clone().into_bytes()),
+            _ => return Ok(()),
+        };
+        self.regions = Some(RegionSource::parse(Path::new(path), &bytes, self.table_options)?);
         Ok(())
     }
 
     /// The latency matrix, once it has been read.
     pub(crate) fn matrix(&self) -> Option<&LatencyMatrix> {
-        if let Some(RegionSource::Matrix(matrix)) = &self.regions { Some(matrix) } else { None }
+        if let Some(RegionSource::Matrix { matrix, .. }) = &self.regions {
+            Some(matrix)
+        } else {
+            None
+        }
     }
 
     /// The nodes of each region, if there are regions.
@@ -278,9 +296,11 @@ impl WorkloadSpec {
 
 impl RegionSource {
     /// Parses the contents of the file at `path`.
-    pub(super) fn parse(path: &Path, bytes: &[u8]) -> Result<Self, Error> {
-        match LatencyMatrix::decode(bytes) {
-            Ok(matrix) => Ok(Self::Matrix(Arc::new(matrix))),
+    pub(super) fn parse(path: &Path, bytes: &[u8], options: TableOptions) -> Result<Self, Error> {
+        match LatencyMatrix::decode(bytes, options) {
+            Ok(matrix) => {
+                Ok(Self::Matrix { name: path.display().to_string(), matrix: matrix.into() })
+            }
             Err(error) => Err(Error::Regions { path: path.into(), error }),
         }
     }

@@ -1,6 +1,7 @@
 //! `compare-strategies`, `run-experiment` and `merge-results`.
 
 mod inputs;
+mod latency_tables;
 mod limits;
 mod reports;
 mod tables;

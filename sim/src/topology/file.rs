@@ -98,15 +98,19 @@ pub struct Particulars {
 pub fn import(bytes: &[u8], name: &str, options: &ImportOptions) -> Result<Imported, ImportError> {
     let decoded = decode::decode(bytes, options.encoding)?;
     let text = decoded.text();
-    // If the options select columns, the file is read as an edge list without format detection.
-    let format =
-        if options.columns.is_some() { FileFormat::EdgeList } else { detect::format(text, name)? };
+    let keys = options.columns.as_ref().and_then(Columns::names);
+    let format = match detect::format(text, name) {
+        Ok(FileFormat::NodeLinkJson) if keys.is_some() => FileFormat::NodeLinkJson,
+        // Otherwise, columns select an edge list, whatever the file resembles.
+        _ if options.columns.is_some() => FileFormat::EdgeList,
+        detected => detected?,
+    };
     let mut builder = Builder::default();
     let table = match format {
         FileFormat::EdgeList => edge_list::read(text, options, &mut builder),
         FileFormat::Dot => dot::read(text, &mut builder).map(|()| None),
         FileFormat::Gml => gml::read(text, &mut builder).map(|()| None),
-        FileFormat::NodeLinkJson => json::read(text, &mut builder).map(|()| None),
+        FileFormat::NodeLinkJson => json::read(text, keys, &mut builder).map(|()| None),
         FileFormat::GraphMl | FileFormat::Gexf | FileFormat::Xgmml => {
             xml::read(text, format, &mut builder).map(|()| None)
         }

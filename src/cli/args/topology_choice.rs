@@ -7,6 +7,7 @@ use gossip_sim::topology::Kind;
 use gossip_sim::topology::file::{Columns, Encoding, Separator, Told, Warning};
 use gossip_sim::topology::kind::{ALL, Entry, Parameter};
 
+use super::latency_table;
 use super::strategy_options::Switches;
 use crate::api;
 use crate::cli::render::{count, topology_json, topology_text};
@@ -34,7 +35,7 @@ pub(crate) struct TopologyWords {
     #[arg(long, value_name = "NAME")]
     separator: Option<Separator>,
     /// Read the topology file as an edge list with the nodes in these two columns, given by name
-    /// or by number from 1 [default: detected]
+    /// or by number from 1; in JSON, the two keys of a link [default: detected]
     #[arg(long, value_name = "A,B")]
     columns: Option<Columns>,
     /// Whether an edge list has a header row [default: detected]
@@ -91,10 +92,12 @@ impl TopologyWords {
     }
 }
 
-/// Prints each distinct note on the topologies of these cases once.
+/// Prints each distinct note on the topologies and latency tables of these cases once.
 pub(crate) fn print_notes(cases: &[Case]) {
     let mut printed = BTreeSet::new();
-    let all = cases.iter().flat_map(|case| notes(&case.topology));
+    let all = cases.iter().flat_map(|case| {
+        notes(&case.topology).chain(latency_table::notes(&case.scenario.workload))
+    });
     all.filter(|note| printed.insert(note.clone())).for_each(|note| output::note(&note));
 }
 
@@ -117,7 +120,7 @@ fn notes(topology: &BuiltTopology) -> impl Iterator<Item = String> {
         Note::Changed { file, change } => format!("{file}: {change}"),
         Note::Warning {
             file,
-            warning: note @ (Warning::Groups(_) | Warning::HostBandwidths(_)),
+            warning: note @ (Warning::Groups(_) | Warning::HostBandwidths(_) | Warning::BareTimes),
         } => format!("{file}: {note}"),
         Note::Warning { file, warning } => {
             let advice = match warning {

@@ -83,6 +83,11 @@ fn file_advice(error: &ImportError) -> String {
         ImportError::Syntax { format: FileFormat::EdgeList, .. } => {
             "fix that line, or set the dialect with --separator, --columns or --header".into()
         }
+        ImportError::Syntax { format: FileFormat::NodeLinkJson, .. } => format!(
+            "fix that line; if links have other keys than source and target, name them, such as {}; \
+             if the file is an edge list, add --columns 1,2",
+            option("columns", "node1_pub,node2_pub")
+        ),
         ImportError::Syntax { .. } => {
             format!("fix that line; if the file is an edge list, add {}", option("columns", "1,2"))
         }
@@ -107,6 +112,10 @@ fn ambiguity_advice(cause: &Ambiguity) -> String {
         Ambiguity::RowNumbers => {
             format!("add --columns 1,2 for nodes, or {} for row numbers", option("columns", "2,3"))
         }
+        Ambiguity::Resembles(format) if format.ends_with("matrix") => format!(
+            "pass a matrix of latencies to --regions, or else {CONVERT}; if each row is one link, \
+             name its columns, such as {first_two}"
+        ),
         Ambiguity::Resembles(_) => {
             format!("{CONVERT}; if each row is one link, name its columns, such as {first_two}")
         }

@@ -19,12 +19,7 @@ impl From<experiment::Error> for Error {
             E::Scenario(error) => error.into(),
             E::Workload(error) => error.into(),
             E::Unsupported(error) => error.into(),
-            E::Regions { path, error } => Self::usage(
-                format!("cannot read regions from {}", path.display()),
-                error.to_string(),
-                "write one-way latencies as a table with the lines `,eu,us`, `eu,10ms,45ms` and \
-                 `us,45ms,20ms`",
-            ),
+            E::Regions { path, error } => Self::invalid_latency_table(&path, &error),
             E::File { path, line, error } => {
                 let line = line.map_or(String::new(), |line| format!(", line {line}"));
                 let (why, next) = file_error(*error);

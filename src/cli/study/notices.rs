@@ -41,6 +41,11 @@ fn text(notice: &Notice) -> String {
              new runs apply them, so use a new folder to compare them",
             folder.display()
         ),
+        Notice::ChangedLatencies { folder } => format!(
+            "{} is from an earlier release, which ignored link latencies without a unit and notes \
+             below a latency table; new runs apply them, so use a new folder to compare them",
+            folder.display()
+        ),
         Notice::MissingColumns { path, columns } => format!(
             "{} has no column for {}; the values are unknown for its runs",
             path.display(),

@@ -133,6 +133,7 @@ mod tests {
                      --noise-seed 8 --size 50kB --uplink 1Mbit:1-4,2Mbit --downlink 3Mbit \
                      --regions a.csv --placement a,b --churn 1%/s --downtime 2s --batch 5ms \
                      --non-relaying 10% --limit paths-max=2 --timing probes=3 --slow-peers skip \
+                     --round-trip --latency-unit s \
                      --loss 0.1 --kill 10% --heal --at 2s";
         let toml = r#"
             topology = "random 4"
@@ -157,6 +158,8 @@ mod tests {
             uplink = "1Mbit:1-4,2Mbit"
             downlink = "3Mbit"
             regions = "a.csv"
+            round-trip = true
+            latency-unit = "s"
             placement = "a,b"
             churn = "1%/s"
             downtime = "2s"

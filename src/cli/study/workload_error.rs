@@ -1,5 +1,7 @@
 //! Words the errors of a workload.
 
+use std::path::Path;
+
 use gossip_protocol::Limits;
 
 use crate::cli::render::time::exact;
@@ -7,9 +9,37 @@ use crate::cli::render::{count, listing};
 use crate::cli::{Error, limit_options};
 use crate::experiment::error::{Unsupported, WorkloadError};
 use crate::experiment::workload::CRASHES_MAX;
+use crate::experiment::workload::latency_matrix::MatrixError;
 
 /// A large message must fit this many times into `retained_bytes_max`.
 const RETAINED_PER_BYTE: usize = 16;
+
+impl Error {
+    /// The file at `path` is not a usable latency table.
+    pub(super) fn invalid_latency_table(path: &Path, error: &MatrixError) -> Self {
+        let next = match error {
+            MatrixError::Unit { .. } => {
+                "add --latency-unit s or --latency-unit ms, and --round-trip if they are \
+                 round-trip times (in an experiment: latency-unit = \"s\", round-trip = true)"
+            }
+            MatrixError::TooManyRegions { .. } => "remove or merge regions",
+            MatrixError::MissingLatency { .. } => {
+                "give each pair a latency in at least one direction"
+            }
+            MatrixError::RepeatedPair { .. } => {
+                "keep one line for each direction, such as the median"
+            }
+            MatrixError::Latency { .. } => {
+                "correct that cell; if the numbers are microseconds, add --latency-unit us"
+            }
+            _ => {
+                "write a table with the lines `,eu,us`, `eu,10ms,45ms` and `us,45ms,20ms`, or \
+                 `from,to,latency` and `eu,us,45ms`"
+            }
+        };
+        Self::usage(format!("cannot read regions from {}", path.display()), error.to_string(), next)
+    }
+}
 
 impl From<WorkloadError> for Error {
     fn from(error: WorkloadError) -> Self {

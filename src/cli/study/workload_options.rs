@@ -24,9 +24,17 @@ fn help(key: &str) -> (&'static str, &'static str) {
              10Mbit:20%,1Gbit:1-8,50Mbit [default: unlimited]",
         ),
         "downlink" => ("RATE", "Download bandwidth of each node, written like --uplink"),
-        "regions" => {
-            ("FILE.csv", "Matrix of one-way latencies between regions, instead of --delay")
-        }
+        "regions" => ("FILE.csv", "Table of latencies between regions, instead of --delay"),
+        "round-trip" => (
+            "yes|no",
+            "The table of --regions has round-trip times, so halve them [default: as its caption \
+             says, or else one-way]",
+        ),
+        "latency-unit" => (
+            "UNIT",
+            "Unit of the bare numbers in the table of --regions: s, ms or us [default: as its \
+             caption says, or else ms]",
+        ),
         "placement" => {
             ("REGIONS", "Nodes of each region, such as eu:50%,us:1-8,asia [default: equal shares]")
         }
@@ -54,7 +62,12 @@ impl clap::Args for WorkloadOptions {
                 if OVERRIDE_KEYS.contains(&key) { ArgAction::Append } else { ArgAction::Set };
             let arg = Arg::new(key).long(key).value_name(value_name).help(help);
             let arg = match key {
-                "placement" => arg.requires("regions"),
+                "placement" | "latency-unit" => arg.requires("regions"),
+                "round-trip" => arg
+                    .requires("regions")
+                    .num_args(0..=1)
+                    .require_equals(true)
+                    .default_missing_value("yes"),
                 "downtime" => arg.requires("churn"),
                 _ => arg,
             };

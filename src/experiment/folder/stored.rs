@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use gossip_sim::analysis::run_metrics::RunMetrics;
+use gossip_sim::topology::file::Warning;
 
 use super::{Stored, messages, runs};
 use crate::experiment::case::{Backend, Case, Run};
@@ -10,6 +11,7 @@ use crate::experiment::error::{Error, FolderError};
 use crate::experiment::file::ExperimentFile;
 use crate::experiment::inputs::Manifest;
 use crate::experiment::notice::Notice;
+use crate::experiment::topology::Note;
 
 impl Stored {
     /// Reads the folder without changing it.
@@ -25,6 +27,11 @@ impl Stored {
         runs::read(folder, file, &mut stored)?;
         messages::read(folder, file, &mut stored)?;
         stored.drop_incomplete(folder);
+        if !manifest.as_ref().is_some_and(|manifest| manifest.reads_all_latencies)
+            && stored.runs.iter().any(|run| has_changed_latencies(&file.cases[run.planned.case]))
+        {
+            stored.notices.push(Notice::ChangedLatencies { folder: folder.into() });
+        }
         stored.has_unverified_runs =
             !stored.runs.is_empty() && manifest.is_none_or(|manifest| manifest.has_unverified_runs);
         if stored.has_unverified_runs {
@@ -110,4 +117,11 @@ fn check_node_counts(folder: &Path, file: &ExperimentFile, runs: &[Run]) -> Resu
         }
     }
     Ok(())
+}
+
+/// Whether release 0.1.1 read other latencies from the files of this case.
+fn has_changed_latencies(case: &Case) -> bool {
+    let is_bare = |note: &Note| matches!(note, Note::Warning { warning: Warning::BareTimes, .. });
+    case.topology.notes.iter().any(is_bare)
+        || case.scenario.workload.matrix().is_some_and(|matrix| matrix.reading.follows_note)
 }

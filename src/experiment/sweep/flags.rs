@@ -6,7 +6,7 @@ use crate::experiment::scenario;
 use crate::experiment::topology::FILE_PREFIX;
 
 /// The flags that take no value.
-const SWITCHES: [&str; 3] = ["undirected", "largest-piece", "heal"];
+const SWITCHES: [&str; 4] = ["undirected", "largest-piece", "heal", "round-trip"];
 const SHORT_FLAGS: [(&str, &str); 3] = [("-n", "num-nodes"), ("-m", "messages"), ("-r", "relays")];
 
 /// Splits the value into entries of a scenario's map.

@@ -1,13 +1,12 @@
 //! The syntax of the workload's values.
 
 use std::num::NonZeroU64;
-use std::sync::Arc;
 
 use gossip_protocol::MESSAGE_BYTES_MAX;
 use gossip_sim::simulator::experiment::Chosen;
 use gossip_sim::topology::file::link_traits::parse_bandwidth;
 
-use super::{Bandwidths, Classes, LatencyMatrix, RegionSource};
+use super::{Bandwidths, Classes, LatencyMatrix, RegionSource, TableOptions};
 use crate::experiment::topology::FILE_PREFIX;
 use crate::experiment::value::{self, ValueError};
 
@@ -51,12 +50,19 @@ fn bandwidth(text: &str) -> Result<Option<NonZeroU64>, ValueError> {
 /// Parses the path of a latency matrix or, if the text has several lines, the matrix itself.
 pub(crate) fn regions(text: &str) -> Result<RegionSource, ValueError> {
     if text.contains('\n') {
-        return Ok(RegionSource::Matrix(Arc::new(LatencyMatrix::parse(text)?)));
+        // The unit is another key. This one accepts the largest numbers.
+        LatencyMatrix::parse(text, TableOptions { unit: Some("ns"), round_trip: None })?;
+        return Ok(RegionSource::Text(text.into()));
     }
     match text.strip_prefix(FILE_PREFIX).unwrap_or(text) {
         "" | "-" => Err(ValueError::Path),
         path => Ok(RegionSource::File(path.into())),
     }
+}
+
+/// Parses the unit of the bare numbers in a latency table.
+pub(crate) fn latency_unit(text: &str) -> Result<&'static str, ValueError> {
+    value::keyword(text, &["s", "ms", "us"].map(|unit| (unit, unit)))
 }
 
 /// Parses [`Classes`] of region names.

@@ -150,7 +150,7 @@ fn invalid_workloads_are_rejected() {
     let lab = Lab::new();
     write(&lab, "r.csv", REGIONS);
     write(&lab, "bad.csv", &REGIONS.replace("50ms", "soon"));
-    write(&lab, "unnamed.csv", "5,50,80\n50,6,90\n80,90,7\n");
+    write(&lab, "unnamed.csv", "5,50,80\n50,6,90\n");
     for (options, part) in [
         ("--size 17MiB", "16MiB"),
         ("--size 5MB", "--limit text-bytes-max=5000000 --limit retained-bytes-max=80000000"),

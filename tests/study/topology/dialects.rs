@@ -155,6 +155,21 @@ fn reads_properties_from_columns_and_attributes() {
 }
 
 #[test]
+fn bare_times_are_milliseconds() {
+    for file in ["a b latency=2.5", "from,to,latency\na,b,2.5", "graph { a -- b [latency=2.5] }"] {
+        let imported = read(file);
+        assert_eq!(latencies(&imported), [2_500], "{file}");
+        assert_eq!(imported.warnings, [Warning::BareTimes], "{file}");
+    }
+}
+
+#[test]
+fn short_weighted_lists_are_not_matrices() {
+    assert_read(&["1 2 7\n2 3 1\n3 1 2\n", "1 2 9 50\n2 3 9 51\n3 1 9 52\n"], "1-2 1-3 2-3");
+    assert_read(&["1,2,0.5\n2,1,0.5\n2,3,7\n", "Links:\n  1 2\n  2 3\n"], "1-2 2-3");
+}
+
+#[test]
 fn unapplied_properties_warn() {
     for file in [
         "source,target,delay\na,b,3\n",
@@ -217,6 +232,12 @@ fn lookalike_formats_are_rejected_by_name() {
         (",a,b,c\na,0,1,1\nb,1,0,0\nc,1,0,0\n", "matrix"),
         (",0,1,2\n0,0.0,1.0,1.0\n1,1.0,0.0,0.0\n2,1.0,0.0,0.0\n", "matrix"),
         ("V1 V2 V3\n0 1 1\n1 0 0\n1 0 0\n", "matrix"),
+        ("0\t0.7\t0.3\t0.9\n0.6\t0\t0.2\t0.5\n0.3\t0.1\t0.02\t0.8\n0.9\t0.4\t0.7\t0\n", "matrix"),
+        ("4,30,70\n31,6,30\n72,33,5\n", "matrix"),
+        ("9 30 30\n30 9 30\n30 30 9\nall in milliseconds\n", "matrix"),
+        ("2ms,30ms,70ms\n31ms,NA,30ms\n72ms,33ms,5ms\n", "matrix"),
+        ("eu,4,30,70\nus,31,6,30\nau,72,33,5\n", "matrix"),
+        ("region,eu,us\neu,4ms,30ms\nus,31ms,-\n", "matrix"),
         ("5\tpd\t6\n5\tpp\t7\n", "SIF"),
         ("a binds b\nb blocks c\n", "SIF"),
         ("1 2 3 4\n2 3\n3\n4\n", "adjacency list"),

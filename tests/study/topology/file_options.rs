@@ -5,9 +5,15 @@ use std::fs;
 use super::imported::gzip;
 use crate::harness::Lab;
 
+const LIGHTNING: &[u8] = br#"{
+  "nodes": [{"pub_key": "02a", "alias": "A"}, {"pub_key": "03b"}, {"pub_key": "02c", "alias": ""}],
+  "edges": [{"channel_id": "7", "node1_pub": "02a", "node2_pub": "03b", "node1_policy": null},
+            {"channel_id": "8", "node1_pub": "02c", "node2_pub": "03b", "node1_policy": {}}]
+}"#;
+
 /// Each entry has an ambiguous file, the option and value that resolve it, and the resulting number
 /// of nodes.
-const AMBIGUOUS: [(&[u8], &str, &str, u64); 7] = [
+const AMBIGUOUS: [(&[u8], &str, &str, u64); 8] = [
     (b"a,b;c,d\ne,f;g,h\n", "separator", "semicolon", 2),
     (b"Person,Friend\nAda,Bo\nBo,Cy\n", "header", "yes", 3),
     (b"0,5,6\n1,6,7\n2,7,5\n3,7,9\n", "columns", "2,3", 4),
@@ -15,6 +21,7 @@ const AMBIGUOUS: [(&[u8], &str, &str, u64); 7] = [
     (b"5 pp 6\n6 pp 7\n", "columns", "1,3", 3),
     (b"\xd3\xf4\xe0;\xca\xe5\xec\xfc\n", "encoding", "windows-1251", 2),
     (b"0 1 1\n1 0 1\n1 1 0\n", "columns", "1,2", 2),
+    (LIGHTNING, "columns", "node1_pub,node2_pub", 3),
 ];
 
 #[test]

@@ -113,6 +113,9 @@ impl Builder {
     pub(super) fn attribute(&mut self, link: &mut LinkAttributes, meaning: &Meaning, value: &str) {
         let value = value.trim();
         link.set(meaning, value);
+        if matches!(meaning, Meaning::Property(it, unit) if it.is_bare_time(value, unit)) {
+            self.warn(Warning::BareTimes);
+        }
         if let (Meaning::Related(name), false) = (meaning, is_missing(value)) {
             self.unapplied(|| format!("`{}`", excerpt(name)));
         }

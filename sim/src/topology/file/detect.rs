@@ -11,6 +11,9 @@ use super::{dot, gml, xml};
 /// How much of a text, after its leading comments, is searched for signatures.
 const HEAD_BYTES: usize = 4096;
 
+/// How many lines must look like YAML.
+const YAML_LINES: usize = 20;
+
 /// The start of the first line, in lower case, and the name of each unsupported format.
 const SIGNATURES: [(&str, &str); 20] = [
     ("*vertices", "Pajek"),
@@ -91,6 +94,7 @@ fn unsupported(text: &str, head: &str, name: &str) -> Option<&'static str> {
             "a Markdown table"
         }
         ["---"] => "YAML",
+        _ if !is_json(head) && is_yaml(head, matches!(extension, Some("yaml" | "yml"))) => "YAML",
         [key] if key.ends_with(':') && second.starts_with("- ") => "YAML",
         [key, "true" | "false"] if key.ends_with(':') => "YAML",
         _ => match extension? {
@@ -104,6 +108,24 @@ fn unsupported(text: &str, head: &str, name: &str) -> Option<&'static str> {
             _ => return None,
         },
     })
+}
+
+/// Whether `head` starts with a key or an item, and has the name or the nesting of YAML. One key is
+/// not enough: it may be the title of an edge list.
+fn is_yaml(head: &str, is_named: bool) -> bool {
+    let is_key = |line: &str| {
+        line.split_whitespace().next().is_some_and(|it| it.ends_with(':') && !it.ends_with("::"))
+    };
+    let is_item = |line: &str| line.trim_start().starts_with("- ");
+    let is_nested = |line: &str| {
+        line.starts_with(' ') && is_key(line)
+            || is_item(line) && line.contains([':', '['])
+            || is_key(line) && line.contains(": [")
+    };
+    let lines = head.lines().filter(|it| !it.trim().is_empty() && !it.starts_with('#'));
+    let fits = |line: &str| is_key(line) || is_item(line) || line.starts_with(' ');
+    let has_structure = lines.clone().any(is_nested) && lines.take(YAML_LINES).all(fits);
+    head.starts_with("--- !") || (is_key(head) || is_item(head)) && (is_named || has_structure)
 }
 
 fn is_dense_matrix_market(text: &str) -> bool {

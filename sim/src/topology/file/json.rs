@@ -5,6 +5,7 @@
 //! ```
 //!
 //! `links` may be called `edges`. If nodes have no `id`, links refer to them by name or position.
+//! The options may name other keys than `source` and `target`, as Lightning's graph dumps need.
 //! Keys may come in any order, so the document is scanned twice and never held as a tree.
 
 use std::borrow::Cow;
@@ -20,12 +21,19 @@ mod events;
 
 use events::{Event, Events};
 
-/// Reads the graph in `text`.
-pub(super) fn read(text: &str, builder: &mut Builder) -> Result<(), ReadError> {
+/// The keys of a link's nodes, unless the options name others.
+const ENDS: [&str; 2] = ["source", "target"];
+
+/// Reads the graph in `text`. `keys` replace `source` and `target`, and are in lower case.
+pub(super) fn read(
+    text: &str,
+    keys: Option<[&str; 2]>,
+    builder: &mut Builder,
+) -> Result<(), ReadError> {
     if text.trim_start().starts_with('[') {
         return Err(not_node_link("a JSON array"));
     }
-    let mut reader = Reader { builder, document: Document::default(), item: Item::default() };
+    let mut reader = Reader { builder, keys, document: Document::default(), item: Item::default() };
     scan(text, |path, event| reader.on_first_pass(path, event))?;
     if !reader.document.has_links {
         return Err(not_node_link(reader.document.other_format.unwrap_or("JSON")));
@@ -95,6 +103,7 @@ impl<'a> Item<'a> {
 
 struct Reader<'a, 'b> {
     builder: &'b mut Builder,
+    keys: Option<[&'b str; 2]>,
     document: Document,
     item: Item<'a>,
 }
@@ -120,7 +129,13 @@ impl<'a> Reader<'a, '_> {
             ("nodes", [list, name, rest @ ..], Event::Value { text, is_number })
                 if list == "[]" =>
             {
-                match ["id", "label", "name"].iter().position(|field| name == field) {
+                let field = match name.as_ref() {
+                    // The nodes of a Lightning graph.
+                    "pub_key" if self.keys.is_some() => Some(0),
+                    "alias" if self.keys.is_some() => Some(1),
+                    name => ["id", "label", "name"].iter().position(|field| name == *field),
+                };
+                match field {
                     Some(field) => self.item.set(field, rest, text, is_number),
                     None => self.builder.foreign_attribute("node", rest.last().unwrap_or(name)),
                 }
@@ -159,7 +174,11 @@ impl<'a> Reader<'a, '_> {
             ([], Event::EndOfObject) => self.end_link()?,
             ([], _) => return Err(ReadError::syntax(0, "expected a link with source and target")),
             ([name, rest @ ..], Event::Value { text, is_number }) => {
-                match ["source", "target"].iter().position(|field| name == field) {
+                let field = match self.keys {
+                    Some(keys) => keys.iter().position(|key| name.to_lowercase() == *key),
+                    None => ENDS.iter().position(|key| name == key),
+                };
+                match field {
                     Some(field) => self.item.set(field, rest, text, is_number),
                     // Some libraries nest attributes under a key such as `data`.
                     None => match (Meaning::of(name), rest.last()) {
@@ -179,7 +198,7 @@ impl<'a> Reader<'a, '_> {
     }
 
     fn end_link(&mut self) -> Result<(), ReadError> {
-        let ends = (self.endpoint(0, "source")?, self.endpoint(1, "target")?);
+        let ends = (self.endpoint(0)?, self.endpoint(1)?);
         let mut link = std::mem::take(&mut self.item).link;
         if self.document.direction == Direction::Declared {
             link.direction = Direction::Declared;
@@ -188,7 +207,8 @@ impl<'a> Reader<'a, '_> {
     }
 
     /// Resolves the link's source or target to a node.
-    fn endpoint(&mut self, field: usize, name: &str) -> Result<u32, ReadError> {
+    fn endpoint(&mut self, field: usize) -> Result<u32, ReadError> {
+        let name = self.keys.unwrap_or(ENDS)[field];
         let error = |what| ReadError::syntax(0, format!("the link has {what} {name}"));
         let id = self.item.fields[field].as_deref().ok_or_else(|| error("no"))?;
         let positions = &self.document.positions;

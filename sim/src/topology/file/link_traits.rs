@@ -84,6 +84,13 @@ impl Property {
         }
     }
 
+    /// Whether `text` is a time that has no unit, and so is in milliseconds.
+    pub(super) fn is_bare_time(self, text: &str, default_unit: &str) -> bool {
+        matches!(self, Self::Latency | Self::Jitter)
+            && default_unit.is_empty()
+            && quantity(text).is_some_and(|(_, unit)| unit.is_empty())
+    }
+
     fn expected(self) -> &'static str {
         match self {
             Self::Latency | Self::Jitter => {
@@ -134,6 +141,8 @@ pub(super) struct Properties {
 impl Properties {
     /// Sets a property. `default_unit` applies if `text` is a bare number.
     pub(super) fn set(&mut self, property: Property, text: &str, default_unit: &str) {
+        let default_unit =
+            if property.is_bare_time(text, default_unit) { "ms" } else { default_unit };
         let quantity = quantity(text)
             .map(|(number, unit)| (number, if unit.is_empty() { default_unit } else { unit }));
         match property {
@@ -280,7 +289,7 @@ mod tests {
     fn reports_and_skips_invalid_properties() {
         let mut link = Properties::default();
         assert_eq!(link.applied(), None);
-        link.set(Property::Latency, "10", "");
+        link.set(Property::Latency, "10 km", "");
         link.set(Property::Loss, "25", "%");
         link.set(Property::Bandwidth, "1 GB", "");
         assert_eq!(link.applied(), Some(LinkTraits { loss: 0.25, ..LinkTraits::default() }));

@@ -110,6 +110,9 @@ pub enum Warning {
     /// A separator or header was specified for a file that is not an edge list.
     #[error("the separator and header options apply only to edge lists")]
     TableOptionsUnused,
+    /// A latency or jitter has no unit, neither in its value nor in its name.
+    #[error("times without a unit were read as one-way milliseconds")]
+    BareTimes,
 }
 
 /// Formats the `first` few of `count` items as `a, b, c and 7 more`.

@@ -13,8 +13,8 @@ pub struct ImportOptions {
     pub largest_piece: bool,
     /// What separates the columns of an edge list.
     pub separator: Option<Separator>,
-    /// The columns that hold the ends of each link. The file is then read as an edge list, whatever
-    /// it resembles.
+    /// The columns that hold the ends of each link. In JSON, two names are the keys of a link. Any
+    /// other file is then read as an edge list, whatever it resembles.
     pub columns: Option<Columns>,
     /// Whether an edge list has a header row.
     pub header: Option<bool>,
@@ -160,6 +160,12 @@ impl Columns {
     #[must_use]
     pub fn ends(&self) -> &[Column; 2] {
         &self.0
+    }
+
+    /// The source and the target in lower case, if both are names.
+    pub(super) fn names(&self) -> Option<[&str; 2]> {
+        let [Column::Name(source), Column::Name(target)] = &self.0 else { return None };
+        Some([source, target])
     }
 }
 

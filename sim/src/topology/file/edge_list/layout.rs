@@ -63,6 +63,7 @@ impl Layout {
         let is_matrix = |source: &str| {
             lookalike::is_labelled_matrix(&names, body)
                 || names::could_be_nodes(source)
+                    && !names::are_all_known(names.iter().map(String::as_str))
                     && lookalike::is_matrix(body, 0, sample.is_complete)
         };
         let ends = match (&options.columns, named) {

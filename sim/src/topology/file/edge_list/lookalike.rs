@@ -5,9 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::float_as_integer;
 use super::line::{has_attributes, is_number};
 use super::rows::Row;
 use super::sample::{Sample, counts_rows, share_values, values};
+use crate::topology::file::attribute::is_missing;
+use crate::topology::file::link_traits::parse_latency;
 
 /// Rows with at least this many numbers are too wide to be links with attributes, so they can be
 /// recognised as a matrix even if the sample does not include all rows.
@@ -20,6 +23,7 @@ const SIF_RELATIONS: [&str; 9] = ["pp", "pd", "pr", "rc", "cr", "gl", "pm", "mp"
 pub(super) fn format(sample: &Sample<'_>, skipped: usize) -> Option<&'static str> {
     let (all, body) = (&sample.rows[..], &sample.rows[skipped..]);
     let has_matrix = |rows: &[Row<'_>]| {
+        let rows = without_notes(rows);
         (0..2).any(|label_columns| is_matrix(rows, label_columns, sample.is_complete))
     };
     let first_row: Vec<String> = all[0].cells().map(String::from).collect();
@@ -28,7 +32,7 @@ pub(super) fn format(sample: &Sample<'_>, skipped: usize) -> Option<&'static str
         () if is_tgf(all) => "Trivial Graph Format",
         () if sample.is_complete && is_metis(all) => "METIS",
         () if is_adjacency_list(body) => "an adjacency list",
-        () if has_matrix(body) || is_labelled_matrix(&first_row, &all[1..]) => {
+        () if has_matrix(body) || is_labelled_matrix(&first_row, without_notes(&all[1..])) => {
             "an adjacency matrix"
         }
         () if skipped == 0 && is_sif(body) => "Cytoscape SIF",
@@ -45,11 +49,6 @@ fn plain_cells<'r>(row: &'r Row<'_>) -> impl Iterator<Item = &'r str> {
 pub(super) fn is_matrix(rows: &[Row<'_>], labels: usize, is_complete: bool) -> bool {
     let width = rows.iter().map(Row::width).max().unwrap_or(0).saturating_sub(labels);
     let entries = || rows.iter().flat_map(|row| row.cells().skip(labels));
-    let value = |cell: &str| match cell {
-        "" | "-" | "." | "False" | "FALSE" => Some(0.0),
-        "True" | "TRUE" => Some(1.0),
-        _ => cell.replace(',', ".").parse::<f64>().ok(),
-    };
     if width < 3 || rows.len() < 3 || !entries().all(|cell| value(cell).is_some()) {
         return false;
     }
@@ -59,12 +58,51 @@ pub(super) fn is_matrix(rows: &[Row<'_>], labels: usize, is_complete: bool) -> b
     let has_zero_diagonal = (0..size).all(|index| entry(index, index) == Some(0.0));
     let is_symmetric = || (0..size).all(|a| (0..a).all(|b| entry(a, b) == entry(b, a)));
     let is_square = if is_complete { rows.len() == width } else { width >= MATRIX_WIDTH };
-    is_binary && labels == 0 || is_square && (has_zero_diagonal || width > 3 && is_symmetric())
+    if is_binary && labels == 0 || is_square && (has_zero_diagonal || width > 3 && is_symmetric()) {
+        return true;
+    }
+    if !is_square || rows.len() > width {
+        return false;
+    }
+    // Any other square is a matrix too, unless its first two columns are plausible as links.
+    let id = |cell: &str| cell.parse().ok().or_else(|| float_as_integer(cell).map(u64::from));
+    let link =
+        |row: &Row<'_>| id(row.cell(0)).zip(id(row.cell(1))).map(|(a, b)| [a.min(b), a.max(b)]);
+    let Some(links) = rows.iter().map(link).collect::<Option<BTreeSet<_>>>() else { return true };
+    let nodes: BTreeSet<u64> = links.iter().flatten().copied().collect();
+    let could_be_connected = nodes.len() <= rows.len() + 1;
+    let is_simple = links.len() == rows.len() && links.iter().all(|[a, b]| a != b);
+    // A few weighted links are square by chance, even with duplicates or several components.
+    let has_lowest_diagonal = (0..size).all(|a| (0..size).all(|b| entry(a, a) <= entry(a, b)));
+    let is_small_list = width <= 4
+        && (could_be_connected || nodes.last() <= Some(&(3 * rows.len() as u64)))
+        && !has_lowest_diagonal
+        && !is_symmetric();
+    !(is_simple && could_be_connected || is_small_list)
+}
+
+/// The value of a matrix's entry, which may be missing or a latency.
+fn value(cell: &str) -> Option<f64> {
+    match cell {
+        "-" | "." | "False" | "FALSE" => Some(0.0),
+        "True" | "TRUE" => Some(1.0),
+        _ if is_missing(cell) => Some(0.0),
+        _ => {
+            let millis = || Some(parse_latency(cell, "")?.as_secs_f64() * 1e3);
+            cell.replace(',', ".").parse().ok().or_else(millis)
+        }
+    }
+}
+
+/// Drops the last rows if they are only text.
+fn without_notes<'r, 'a>(rows: &'r [Row<'a>]) -> &'r [Row<'a>] {
+    let last = rows.iter().rposition(|row| row.filled().any(|cell| value(cell).is_some()));
+    &rows[..last.map_or(rows.len(), |last| last + 1)]
 }
 
 /// Whether the rows are a matrix whose row labels repeat the column `names` in the same order.
 pub(super) fn is_labelled_matrix(names: &[String], rows: &[Row<'_>]) -> bool {
-    let is_entry = |cell: &str| cell.is_empty() || is_number(cell);
+    let is_entry = |cell: &str| is_number(cell) || value(cell).is_some();
     let matches = |names: &[String]| {
         let is_square = rows.len() == names.len() || names.len() >= MATRIX_WIDTH;
         is_square

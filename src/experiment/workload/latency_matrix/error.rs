@@ -1,0 +1,50 @@
+//! Why a text is not a latency table.
+
+use super::REGIONS_MAX;
+
+/// The most characters of a cell that an error quotes.
+const QUOTED_CHARS_MAX: usize = 40;
+
+/// A mistake in a latency table. Lines are counted from 1.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum MatrixError {
+    #[error(
+        "expected a matrix with region names above and to the left, a square of numbers, or rows \
+         of from,to,latency"
+    )]
+    NoTable,
+    #[error("line {line}: the table has more than {REGIONS_MAX} regions")]
+    TooManyRegions { line: usize },
+    #[error("line {line}: column {column} has no region name")]
+    Unnamed { line: usize, column: usize },
+    #[error("line {line}: the region '{name}' appears twice")]
+    Repeated { line: usize, name: String },
+    #[error("line {line}: an earlier line gives another latency from '{from}' to '{to}'")]
+    RepeatedPair { line: usize, from: String, to: String },
+    #[error("line {line}: '{name}' is not a region of the header")]
+    UnknownRegion { line: usize, name: String },
+    #[error("line {line}: the region '{name}' has no row")]
+    MissingRow { line: usize, name: String },
+    #[error("line {line} has more cells than the header; quote numbers with a decimal comma")]
+    LongRow { line: usize },
+    #[error("line {line} has {cells} cells, but the matrix has {rows} rows and no region names")]
+    NotSquare { line: usize, cells: usize, rows: usize },
+    #[error(
+        "line {line}: the first numbers could be latencies or region names; add a header such as \
+         from,to,latency, or names above and to the left"
+    )]
+    NumbersOrNames { line: usize },
+    #[error("line {line}: expected exactly one column of latencies, such as 'latency' or 'rtt'")]
+    LatencyColumn { line: usize },
+    #[error("line {line}: '{text}' is not a latency of at most 1 minute, such as 40ms or 1.5ms")]
+    Latency { line: usize, text: String },
+    #[error("line {line}: the latency from '{from}' to '{to}' is missing")]
+    MissingLatency { line: usize, from: String, to: String },
+    #[error("line {line}: the numbers have no unit and most are below 1, so they may be seconds")]
+    Unit { line: usize },
+}
+
+/// The start of a cell, safe to print.
+pub(super) fn quoted(cell: &str) -> String {
+    cell.chars().take(QUOTED_CHARS_MAX).flat_map(char::escape_debug).collect()
+}

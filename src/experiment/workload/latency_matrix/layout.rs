@@ -1,0 +1,324 @@
+//! Finds the regions, the latencies and the captions among the rows of a table.
+//!
+//! A *caption* is any text that may say what the numbers mean: a title above the table, a note
+//! below it, the corner cell of a matrix, or the name of the column of latencies.
+
+use std::time::Duration;
+
+use gossip_sim::topology::file::link_traits::parse_latency;
+
+use super::REGIONS_MAX;
+use super::error::{MatrixError, quoted};
+use super::rows::{Row, is_blank, is_numeric};
+
+/// The most rows above the header.
+const TITLE_ROWS_MAX: usize = 20;
+/// Words in the names of the columns of senders, receivers and latencies.
+const FROM_WORDS: [&str; 5] = ["from", "source", "src", "origin", "sender"];
+const TO_WORDS: [&str; 6] = ["to", "target", "destination", "dest", "dst", "receiver"];
+pub(super) const LATENCY_WORDS: [&str; 6] =
+    ["latency", "delay", "rtt", "ping", "trip", "roundtrip"];
+
+/// How a table arranges its latencies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Form {
+    /// A row for each sender and a column for each receiver, both with names.
+    Matrix,
+    /// A matrix whose rows have no names.
+    Square,
+    /// A row for each pair of regions.
+    Pairs,
+}
+
+/// The parts of a table, with its latencies still as text.
+pub(super) struct Layout<'r> {
+    pub(super) form: Form,
+    pub(super) names: Vec<String>,
+    /// The first line of each region's latencies.
+    pub(super) lines: Vec<usize>,
+    pub(super) entries: Vec<Entry<'r>>,
+    /// Each with its line: the header first, then the titles upwards, then the notes.
+    pub(super) captions: Vec<(usize, String)>,
+}
+
+/// The cell for the latency between two regions.
+pub(super) struct Entry<'r> {
+    pub(super) from: usize,
+    pub(super) to: usize,
+    pub(super) line: usize,
+    pub(super) text: &'r str,
+}
+
+impl Entry<'_> {
+    pub(super) fn is_given(&self) -> bool {
+        !is_blank(self.text)
+    }
+}
+
+type Found<'r> = Result<Layout<'r>, MatrixError>;
+
+/// The layout, or the mistake, in each form that the rows resemble. The most distinctive is first.
+pub(super) fn candidates(rows: &[Row]) -> impl Iterator<Item = Found<'_>> {
+    [find_pairs, find_matrix, find_square].into_iter().filter_map(move |find| find(rows))
+}
+
+impl<'r> Layout<'r> {
+    fn new(form: Form, names: Vec<String>) -> Self {
+        Self { form, lines: vec![0; names.len()], names, entries: Vec::new(), captions: Vec::new() }
+    }
+
+    fn region(&self, name: &str) -> Option<usize> {
+        self.names.iter().position(|it| it.eq_ignore_ascii_case(name))
+    }
+
+    /// Adds the cells of each row, and the whole row in case a sentence was split into cells.
+    fn add_captions<'c>(&mut self, rows: impl IntoIterator<Item = &'c Row>) {
+        for row in rows {
+            let texts = row.cells.iter().cloned().chain([row.cells.join(" ")]);
+            self.captions.extend(texts.map(|text| (row.line, text)));
+        }
+    }
+
+    /// Adds a cell of the header as a caption. It may be just a unit.
+    fn add_heading(&mut self, header: &Row, column: usize) {
+        self.captions.push((header.line, format!("in {}", header.cell(column))));
+    }
+
+    /// Adds the row of a matrix.
+    fn add_row(&mut self, from: usize, row: &'r Row, columns: &[usize]) {
+        let line = row.line;
+        let entry = |(to, column): (_, &usize)| Entry { from, to, line, text: row.cell(*column) };
+        self.lines[from] = line;
+        self.entries.extend(columns.iter().enumerate().map(entry));
+    }
+}
+
+fn find_matrix(rows: &[Row]) -> Option<Found<'_>> {
+    // The header is the row that names the region of the next one.
+    let is_header = |pair: &[Row]| {
+        let (column, name) = pair[1].label();
+        pair[0].cells.iter().skip(column + 1).any(|cell| cell.eq_ignore_ascii_case(name))
+    };
+    let at = rows.windows(2).take(TITLE_ROWS_MAX + 1).position(is_header)?;
+    let (header, (column, name)) = (&rows[at], rows[at + 1].label());
+    // Among rows of latencies, a number may match by chance, or because they are symmetric.
+    let is_number = |cell| number(cell).is_some();
+    let follows_row = at > 0 && rows[at - 1].cells.len() == header.cells.len();
+    let is_latencies = is_blank(header.cell(column))
+        && header.cell(column + 1) == name
+        && is_blank(rows[at + 1].cell(column + 1))
+        && !counts_up(&header.cells[column + 1..]);
+    let is_chance =
+        is_number(name) && (follows_row || is_number(header.cell(column)) || is_latencies);
+    (!is_chance).then(|| matrix(&rows[..at], header, &rows[at + 1..]))
+}
+
+fn matrix<'r>(titles: &[Row], header: &Row, body: &'r [Row]) -> Found<'r> {
+    let first = body[0].label().0 + 1;
+    if header.cells.len() - first > REGIONS_MAX {
+        return Err(MatrixError::TooManyRegions { line: header.line });
+    }
+    let holds_notes = |column: usize| {
+        let mut cells = body.iter().map(|row| row.cell(column)).filter(|it| !it.is_empty());
+        let is_text = |cell: &str| !cell.starts_with(|c: char| c.is_ascii_digit());
+        let is_named = |row: &Row| row.cell(first - 1).eq_ignore_ascii_case(header.cell(column));
+        cells.next().is_some_and(is_text) && cells.all(is_text) && !body.iter().any(is_named)
+    };
+    let columns: Vec<usize> = (first..header.cells.len()).filter(|it| !holds_notes(*it)).collect();
+    let mut layout = Layout::new(Form::Matrix, names(header, &columns)?);
+    (0..first).rev().for_each(|column| layout.add_heading(header, column));
+    layout.add_captions(titles.iter().rev());
+    for row in body {
+        let (line, name) = (row.line, row.cell(first - 1));
+        match layout.region(name) {
+            None if row.cells[row.label().0 + 1..].iter().any(|cell| is_numeric(cell)) => {
+                return Err(MatrixError::UnknownRegion { line, name: quoted(name) });
+            }
+            None => layout.add_captions([row]),
+            Some(_) if row.cells.len() > header.cells.len() => {
+                return Err(MatrixError::LongRow { line });
+            }
+            Some(region) if layout.lines[region] > 0 => {
+                return Err(MatrixError::Repeated { line, name: quoted(name) });
+            }
+            Some(region) => layout.add_row(region, row, &columns),
+        }
+    }
+    match layout.lines.iter().position(|line| *line == 0) {
+        Some(region) => {
+            Err(MatrixError::MissingRow { line: header.line, name: quoted(&layout.names[region]) })
+        }
+        None => Ok(layout),
+    }
+}
+
+/// The region names in these columns of a header.
+fn names(header: &Row, columns: &[usize]) -> Result<Vec<String>, MatrixError> {
+    let (mut names, line) = (Vec::<String>::new(), header.line);
+    for column in columns {
+        let name = header.cell(*column);
+        if name.is_empty() {
+            return Err(MatrixError::Unnamed { line, column: column + 1 });
+        }
+        if names.iter().any(|other| other.eq_ignore_ascii_case(name)) {
+            return Err(MatrixError::Repeated { line, name: quoted(name) });
+        }
+        names.push(name.into());
+    }
+    Ok(names)
+}
+
+/// The value of a cell, for comparison with others. The table's unit is not known yet.
+fn number(cell: &str) -> Option<Duration> {
+    parse_latency(cell, "us")
+}
+
+/// Whether the cells number things from 0 or 1.
+fn counts_up(cells: &[String]) -> bool {
+    (0..2).any(|first: usize| (first..).zip(cells).all(|(number, it)| it.parse() == Ok(number)))
+}
+
+fn find_square(rows: &[Row]) -> Option<Found<'_>> {
+    let is_latencies = |row: &Row| {
+        let is_value = |cell: &str| is_numeric(cell) || is_blank(cell);
+        let values = row.cells.iter().filter(|cell| is_value(cell)).count();
+        is_value(row.label().1)
+            && 2 * values > row.cells.len()
+            && row.cells.iter().any(|cell| is_numeric(cell))
+    };
+    let is_first = |row: &Row| row.cells.len() > 1 && is_latencies(row);
+    let start = rows.iter().take(TITLE_ROWS_MAX + 2).position(is_first)?;
+    let end = rows.iter().rposition(is_latencies).filter(|end| *end > start)? + 1;
+    let heads_pairs =
+        |row: &Row| row.cells.len() == rows[start].cells.len() && pair_columns(row).is_some();
+    (!rows[..start].last().is_some_and(heads_pairs))
+        .then(|| square(&rows[..start], &rows[start..end], &rows[end..]))
+}
+
+/// The regions are numbered from 1, unless the row above names the columns.
+fn square<'r>(mut titles: &[Row], body: &'r [Row], notes: &[Row]) -> Found<'r> {
+    let (size, line) = (body.len(), body[0].line);
+    let first = body.iter().map(|row| row.label().0).min().unwrap_or(0);
+    for (index, row) in body.iter().enumerate() {
+        let cells = row.cells.len() - first;
+        // An empty diagonal shortens the last row.
+        if cells != size && (cells, index) != (size - 1, size - 1) {
+            return Err(MatrixError::NotSquare { line: row.line, cells, rows: size });
+        }
+    }
+    if size > REGIONS_MAX {
+        return Err(MatrixError::TooManyRegions { line });
+    }
+    // Three rows of `from,to,latency` are square too, but the diagonal is not their minimum.
+    let has_lowest_diagonal = body.iter().enumerate().all(|(index, row)| {
+        let diagonal = number(row.cell(first + index));
+        row.cells.iter().filter_map(|cell| number(cell)).all(|it| Some(it) >= diagonal)
+    });
+    let has_ids = |row: &Row| (first..first + 2).all(|it| row.cell(it).parse::<u32>().is_ok());
+    let may_have_names =
+        size == 3 && body.iter().all(has_ids) || counts_up(&body[0].cells[first + 1..]);
+    if may_have_names && !has_lowest_diagonal {
+        return Err(MatrixError::NumbersOrNames { line });
+    }
+    let columns: Vec<usize> = (first..first + size).collect();
+    let mut layout = Layout::new(Form::Square, (1..=size).map(|it| it.to_string()).collect());
+    let is_header = |row: &Row| row.cells.len() == first + size && !row.cell(0).starts_with('#');
+    if let Some(header) = titles.last().filter(|row| is_header(row)) {
+        layout.names = names(header, &columns)?;
+        // Words between spaces may just as well be a title, so they remain a caption.
+        layout.captions.push((header.line, header.cells.join(" ")));
+        titles = &titles[..titles.len() - 1];
+    }
+    layout.add_captions(titles.iter().rev().chain(notes));
+    body.iter().enumerate().for_each(|(from, row)| layout.add_row(from, row, &columns));
+    Ok(layout)
+}
+
+fn find_pairs(rows: &[Row]) -> Option<Found<'_>> {
+    let starts = || (0..rows.len().min(TITLE_ROWS_MAX + 2)).map(|at| rows.split_at(at));
+    // Either a header names the columns, or a row has two names and a number.
+    let by_header = starts().find_map(|(above, body)| {
+        let (header, row) = (above.last()?, &body[0]);
+        let (from, to) = pair_columns(header)?;
+        let others = || (0..header.cells.len()).filter(|it| ![from, to].contains(it));
+        let named: Vec<usize> =
+            others().filter(|it| has_word(header.cell(*it), &LATENCY_WORDS)).collect();
+        let numeric: Vec<usize> = others().filter(|it| is_numeric(row.cell(*it))).collect();
+        let is_first_pair = row.cells.len() <= header.cells.len() + 1
+            && (!numeric.is_empty() || named.iter().any(|it| is_blank(row.cell(*it))))
+            && [from, to].iter().all(|it| !row.cell(*it).is_empty());
+        is_first_pair.then(|| match (&named[..], &numeric[..]) {
+            (&[latency], _) | ([], &[latency]) => pairs(above, true, body, [from, to, latency]),
+            _ => Err(MatrixError::LatencyColumn { line: header.line }),
+        })
+    });
+    by_header.or_else(|| {
+        let is_pair = |row: &Row| {
+            let is_name = |cell: &str| !is_numeric(cell) && !is_blank(cell);
+            matches!(&row.cells[row.label().0..], [from, to, latency]
+                if is_name(from) && is_name(to) && number(latency).is_some())
+        };
+        // One row is not enough: a title such as `Cloud regions 2024` looks like a pair.
+        let is_start = |body: &[Row]| body.iter().take(2).all(is_pair);
+        let (above, body) = starts().find(|(_, body)| is_start(body))?;
+        let (first, name) = body[0].label();
+        let header = above.last().filter(|row| row.cells.len() == first + 3);
+        // Signs of a damaged matrix.
+        let has_name = |row: &Row| row.cells.iter().any(|it| it.eq_ignore_ascii_case(name));
+        let has_numbers = |row: &Row| is_numeric(row.cell(first + 1));
+        (!above.iter().any(has_name) && !body.iter().any(has_numbers))
+            .then(|| pairs(above, header.is_some(), body, [first, first + 1, first + 2]))
+    })
+}
+
+/// The columns that a header names as senders and receivers.
+fn pair_columns(header: &Row) -> Option<(usize, usize)> {
+    let column = |words: &[&str]| header.cells.iter().position(|it| has_word(it, words));
+    column(&FROM_WORDS).zip(column(&TO_WORDS)).filter(|(from, to)| from != to)
+}
+
+/// Reads rows with the sender, the receiver and the latency in these columns.
+fn pairs<'r>(
+    above: &[Row],
+    has_header: bool,
+    body: &'r [Row],
+    [from, to, latency]: [usize; 3],
+) -> Found<'r> {
+    let mut layout = Layout::new(Form::Pairs, Vec::new());
+    let (titles, header) = above.split_at(above.len() - usize::from(has_header));
+    header.iter().for_each(|header| layout.add_heading(header, latency));
+    layout.add_captions(titles.iter().rev());
+    let width = header.first().map_or(latency + 1, |row| row.cells.len());
+    for row in body {
+        let (line, text) = (row.line, row.cell(latency));
+        let is_known = |column: usize| layout.region(row.cell(column)).is_some();
+        if !is_numeric(text) && !is_known(from) && !is_known(to) {
+            layout.add_captions([row]);
+            continue;
+        }
+        if row.cells.len() > width {
+            return Err(MatrixError::LongRow { line });
+        }
+        let mut region = |column: usize| match layout.region(row.cell(column)) {
+            Some(region) => Ok(region),
+            None if row.cell(column).is_empty() => {
+                Err(MatrixError::Unnamed { line, column: column + 1 })
+            }
+            None if layout.names.len() == REGIONS_MAX => Err(MatrixError::TooManyRegions { line }),
+            None => {
+                layout.names.push(row.cell(column).into());
+                layout.lines.push(line);
+                Ok(layout.names.len() - 1)
+            }
+        };
+        let entry = Entry { from: region(from)?, to: region(to)?, line, text };
+        layout.entries.push(entry);
+    }
+    if layout.names.is_empty() { Err(MatrixError::NoTable) } else { Ok(layout) }
+}
+
+/// Whether `text` contains one of `words`, which are in lower case.
+pub(super) fn has_word(text: &str, words: &[&str]) -> bool {
+    let mut all = text.split(|c: char| !c.is_alphabetic());
+    all.any(|word| words.iter().any(|it| word.eq_ignore_ascii_case(it)))
+}

@@ -1,0 +1,199 @@
+//! Latency tables in every form, intact and damaged.
+
+use proptest::prelude::*;
+use proptest::test_runner::{Config, RngSeed};
+
+use super::*;
+
+fn parse(text: &str) -> Result<LatencyMatrix, MatrixError> {
+    LatencyMatrix::decode(text.as_bytes(), TableOptions::default())
+}
+
+#[track_caller]
+fn read(text: &str) -> LatencyMatrix {
+    parse(text).unwrap_or_else(|error| panic!("{text}: {error}"))
+}
+
+fn micros(matrix: &LatencyMatrix) -> Vec<Vec<u128>> {
+    matrix.latencies.iter().map(|row| row.iter().map(Duration::as_micros).collect()).collect()
+}
+
+#[test]
+fn reads_common_dialects() {
+    for text in [
+        "region,eu,us\neu,1.5ms,45ms\nus,45ms,20ms\n",
+        "\u{feff},eu,us\r\neu,1.5,45\r\nus,45,20",
+        "sep=;\nLatencies, measured;;\n;;\n;eu;us;\nus;45;20;\neu;1,5;45;\n;;\nSource: us;;\n",
+        "\t\teu\tus\n\teu\t1,5 ms\t45 ms\n\tus\t\t20 ms\n",
+        "  , \"eu\", \"us\"\n  eu,\"1,5\"\n  us, 45, 20\n",
+        "latency (µs),eu,us\neu,1500,45000\nus,-,0.02 s\n",
+        "Latency in seconds\n,eu,us\neu,0.0015,0.045\nus,0.045,0.02\n",
+        "Region,eu,Checked,us,Notes\nEU,1.5,yes,45\nUs,45,no,20,estimated\n",
+        "Europe and the US\n,eu,us\neu,1.5,45\nus,45,20\n",
+        "From,To,\n,eu,us\neu,1.5,45\nus,45,20\nMeasured in us-east-1, by us\n",
+        "Region(s),eu,us\neu,1.5,45\nus,45,20\nSecond run, sample size (n)\n",
+        "RTT (ms),eu,us\neu,3,90\nus,90,40\n",
+        ",eu,us\neu,.003,.09\nus,N/A,.04\nIn seconds, there and back (round trip).\n",
+        ",eu,us\neu,1.5,45\nus,45,20\nOne-way times: half of the ping\n",
+        "# Regions\n\n| | eu | us |\n|:--|--:|--:|\n| **eu** | 1.5 | 45 |\n| `us` | 45 | 20 |\n",
+        "from | to | ping\n-|-|-\neu | eu | 3\neu | us | 90\nus | us | 40\n",
+        "from,to,latency\neu,eu,1.5\neu,us,45\nus,eu,45\nus,us,20\nSource: a, b, c\n",
+        "id;rtt_us;dst;src\n1;3000;eu;eu\n2;90000;us;eu\n3;40000;us;us\n",
+        "a,b,ms\neu,eu,1.5\neu,us,45\nus,us,20\n",
+        "eu eu 1.5\nus eu 45\nus us 20\n",
+        "eu,us\n1.5,45\n45,20\n",
+    ] {
+        let matrix = read(text);
+        assert_eq!(matrix.names, ["eu", "us"], "{text}");
+        assert_eq!(micros(&matrix), [[1_500, 45_000], [45_000, 20_000]], "{text}");
+    }
+    assert_eq!(micros(&read(",eu,us\neu,0,1\nus,2,3")), [[0, 1_000], [2_000, 3_000]]);
+}
+
+#[test]
+fn fills_an_empty_diagonal() {
+    for text in [
+        ",a,b,c\na,,50,80\nb,50,-,90\nc,80,90,\n",
+        ",0,1,2\n0,,50,80\n1,50,,90\n2,80,90,\n",
+        ",50,80\n50,,90\n80,90,\n",
+        "nan 50 80\n50 nan 90\n80 90 nan\n",
+        "from,to,latency\n1,2,50\n1,3,80\n2,3,90\n",
+    ] {
+        let matrix = read(text);
+        let expected = [[1_000, 50_000, 80_000], [50_000, 1_000, 90_000], [80_000, 90_000, 1_000]];
+        assert_eq!(micros(&matrix), expected, "{text}");
+        assert_eq!(matrix.reading.diagonal, Some(DIAGONAL_DEFAULT), "{text}");
+    }
+    assert_eq!(micros(&read("a,b,200us")), [[200; 2]; 2]);
+}
+
+#[test]
+fn options_override_captions() {
+    let options = TableOptions { round_trip: Some(false), unit: Some("us") };
+    let matrix = LatencyMatrix::parse("RTT (s),a\na,8", options).unwrap();
+    assert_eq!(micros(&matrix), [[8]]);
+}
+
+#[test]
+fn doubts_have_a_line() {
+    let reading = read(",a,b\na,0,0.2\nb,0.2,0\nRTT; halve it for one-way times").reading;
+    assert_eq!((reading.seconds_line, reading.round_trip_line), (Some(2), Some(4)));
+    assert!(reading.assumes_one_way() && !reading.follows_note);
+}
+
+#[test]
+fn errors_name_their_line() {
+    let names: Vec<String> = (0..=REGIONS_MAX).map(|region| format!("r{region}")).collect();
+    let pairs: Vec<String> = names.iter().map(|name| format!("r0,{name},1")).collect();
+    for (text, expected) in [
+        ("", "region names"),
+        ("eu,us,region\n1,2,eu\n2,1,us", "line 2 has 3 cells"),
+        (",eu,eu\neu,1,1", "line 1: the region 'eu' appears twice"),
+        (",eu\neu,1\n\n\neu,2", "line 5: the region 'eu' appears twice"),
+        (",eu,,us\neu,1,1,1", "column 3"),
+        (",eu,us\neu,1,2\nuk,2,1", "line 3: 'uk'"),
+        (",eu,us\neu,1,2", "line 1: the region 'us' has no row"),
+        (",eu,us\neu,1,5,2\nus,2,1", "line 2 has more cells"),
+        (";eu\neu;1,500", "line 2: '1,500'"),
+        (",eu\neu,61s", "line 2: '61s'"),
+        (",eu\neu,-1", "line 2: '-1'"),
+        (",eu,us\neu,1\nus,,1", "line 2: the latency from 'eu' to 'us'"),
+        ("| | a |\n|-|-|\n| a | soon |", "line 3: 'soon'"),
+        ("from,to,latency\na,b,1\nb,c,soon", "line 3: 'soon'"),
+        ("from,to,latency\na,b,1\na,b,2", "line 3: an earlier line"),
+        ("from,to,latency\na,b,1\nb,c,2", "line 2: the latency from 'a' to 'c'"),
+        ("from,to,latency\na,b,1,5", "line 2 has more cells"),
+        ("from,to,min,max\na,b,1,5", "line 1: expected exactly one column"),
+        ("0 5 6\n5 0\n6 7 0", "line 2 has 2 cells"),
+        ("0 5 6\n5 0 x\n6 7 0", "line 2: 'x'"),
+        ("1,2,40\n1,3,50\n2,3,60", "line 1: the first numbers"),
+        ("# pairs\n0\t0.2\n0.3\t0", "line 2: the numbers have no unit"),
+        (&format!(",{}\nr0,1", names.join(",")), "line 1: the table has more than 256"),
+        (&pairs.join("\n"), "line 257: the table has more than 256"),
+    ] {
+        let error = parse(text).unwrap_err().to_string();
+        assert!(error.contains(expected), "{text}: {error}");
+    }
+}
+
+/// The cells of a table of microseconds.
+fn cells(form: Form, names: &[String], micros: &[Vec<u64>], unit: &str) -> Vec<Vec<String>> {
+    let numbers = |row: &[u64]| row.iter().map(|it| format!("{it}{unit}")).collect::<Vec<_>>();
+    let rows = names.iter().zip(micros).map(|(name, row)| (name.clone(), numbers(row)));
+    match form {
+        Form::Square => rows.map(|(_, numbers)| numbers).collect(),
+        Form::Matrix => {
+            let all = [(String::new(), names.to_vec())].into_iter().chain(rows);
+            all.map(|(name, cells)| [vec![name], cells].concat()).collect()
+        }
+        Form::Pairs => {
+            let pairs = rows.flat_map(|(from, numbers)| {
+                names.iter().zip(numbers).map(move |(to, it)| vec![from.clone(), to.clone(), it])
+            });
+            [["from", "to", "latency"].map(String::from).to_vec()]
+                .into_iter()
+                .chain(pairs)
+                .collect()
+        }
+    }
+}
+
+/// Writes CSV, or Markdown if there is no separator.
+fn write(rows: &[Vec<String>], separator: Option<u8>) -> String {
+    let Some(separator) = separator else {
+        let mut lines: Vec<_> =
+            rows.iter().map(|row| format!("| {} |\n", row.join(" | "))).collect();
+        lines.insert(1, "|---".repeat(rows[0].len()) + "|\n");
+        return lines.concat();
+    };
+    let mut writer = csv::WriterBuilder::new().delimiter(separator).from_writer(Vec::new());
+    rows.iter().for_each(|row| writer.write_record(row).unwrap());
+    String::from_utf8(writer.into_inner().unwrap()).unwrap()
+}
+
+proptest! {
+    #![proptest_config(Config {
+        rng_seed: RngSeed::Fixed(39),
+        failure_persistence: None,
+        ..Config::default()
+    })]
+
+    #[test]
+    fn any_written_table_is_read_back(
+        (names, mut times) in prop::collection::btree_set("r[a-z ,;é-]{0,6}[a-z]", 2..6)
+            .prop_flat_map(|names| {
+                let row = prop::collection::vec(10..60_000_000_u64, names.len());
+                (Just(Vec::from_iter(names.clone())), prop::collection::vec(row, names.len()))
+            }),
+        form in prop::sample::select(&[Form::Matrix, Form::Square, Form::Pairs][..]),
+        separator in prop::option::of(prop::sample::select(&b"\t;,|"[..])),
+        (is_round_trip, is_bare, is_below) in any::<(bool, bool, bool)>(),
+    ) {
+        (0..names.len()).for_each(|region| times[region][region] %= 10);
+        let table = write(&cells(form, &names, &times, if is_bare { "" } else { "us" }), separator);
+        let caption = if is_round_trip { "Round-trip times (µs)\n" } else { "Times (µs)\n" };
+        let text = if is_below { table + caption } else { format!("{caption}{table}") };
+        let matrix = read(&text);
+        let nanos_per = if is_round_trip { 500 } else { 1_000 };
+        let row = |row: &Vec<u64>| row.iter().map(|it| Duration::from_nanos(it * nanos_per)).collect();
+        let expected: Vec<Vec<Duration>> = times.iter().map(row).collect();
+        prop_assert_eq!(&matrix.latencies[..], &expected[..], "{}", text);
+        prop_assert!(form == Form::Square || matrix.names == names, "{}", text);
+    }
+
+    #[test]
+    fn any_text_gives_a_square_matrix_or_an_error(
+        parts in prop::collection::vec(
+            prop::sample::select(&[
+                ",a,b\n", "from,to,rtt\n", "a,b,1\n", "0,2\n", "|-|\n", "a", "b", ",", ",1", "1",
+                "\n", "\"", ";", "|", " ", "é (s)", "-",
+            ][..]),
+            0..16,
+        ),
+    ) {
+        if let Ok(LatencyMatrix { names, latencies, .. }) = parse(&parts.concat()) {
+            prop_assert!(!names.is_empty() && latencies.len() == names.len());
+            prop_assert!(latencies.iter().all(|row| row.len() == names.len()));
+        }
+    }
+}
