@@ -289,10 +289,13 @@ fn pairs<'r>(
     header.iter().for_each(|header| layout.add_heading(header, latency));
     layout.add_captions(titles.iter().rev());
     let width = header.first().map_or(latency + 1, |row| row.cells.len());
-    for row in body {
+    let last = body.iter().rposition(|row| is_numeric(row.cell(latency))).unwrap_or(0);
+    for (index, row) in body.iter().enumerate() {
         let (line, text) = (row.line, row.cell(latency));
         let is_known = |column: usize| layout.region(row.cell(column)).is_some();
-        if !is_numeric(text) && !is_known(from) && !is_known(to) {
+        // A full row among the latencies is a mistake, not a note.
+        let may_be_note = index > last || text.is_empty();
+        if may_be_note && !is_numeric(text) && !is_known(from) && !is_known(to) {
             layout.add_captions([row]);
             continue;
         }

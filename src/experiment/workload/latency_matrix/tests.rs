@@ -100,6 +100,7 @@ fn errors_name_their_line() {
         (",eu,us\neu,1\nus,,1", "line 2: the latency from 'eu' to 'us'"),
         ("| | a |\n|-|-|\n| a | soon |", "line 3: 'soon'"),
         ("from,to,latency\na,b,1\nb,c,soon", "line 3: 'soon'"),
+        ("from,to,latency\na,b,1\nc,d,soon\nb,a,1", "line 3: 'soon'"),
         ("from,to,latency\na,b,1\na,b,2", "line 3: an earlier line"),
         ("from,to,latency\na,b,1\nb,c,2", "line 2: the latency from 'a' to 'c'"),
         ("from,to,latency\na,b,1,5", "line 2 has more cells"),
