@@ -75,6 +75,8 @@ pub(crate) struct Annotations {
     pub(crate) names: BTreeMap<NodeId, String>,
     /// Lines of text below the title.
     pub(crate) remarks: Vec<String>,
+    /// The description of a simulation. A page shows it in place of the topology and size.
+    pub(crate) conditions: Vec<String>,
 }
 
 impl Annotations {

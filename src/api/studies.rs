@@ -29,7 +29,7 @@ pub(crate) struct Conditions {
     pub(crate) relays: u8,
     /// The strategy and its switches.
     pub(crate) spreading: Spreading,
-    /// The initial one-way delay of a link.
+    /// The initial one-way delay of a link that has no latency from a file or from regions.
     pub(crate) delay_us: u64,
     /// The initial maximum random delay added to a datagram.
     pub(crate) jitter_us: u64,
@@ -43,6 +43,8 @@ pub(crate) struct Conditions {
     pub(crate) time_limit_us: u64,
     /// Message size, bandwidths, regions, churn and node settings.
     pub(crate) workload: Workload,
+    /// All conditions in words, one entry per line of text.
+    pub(crate) description: Vec<String>,
 }
 
 /// What a run sends and what it runs on.
@@ -402,6 +404,10 @@ pub(crate) struct Case {
     pub(crate) run_count: usize,
     /// Each metric's mean; null if no run has the metric.
     pub(crate) figures: BTreeMap<&'static str, Option<Mean>>,
+    /// The scheduled faults and events, in order of time.
+    pub(crate) incidents: Vec<Incident>,
+    /// All conditions of this case in words, one entry per line of text.
+    pub(crate) description: Vec<String>,
 }
 
 /// The results of an experiment, as also written to `results.json`.
@@ -421,6 +427,8 @@ pub(crate) struct Results {
     pub(crate) cases: Vec<Case>,
     /// One entry per expectation and case; empty while runs are missing.
     pub(crate) expectations: Vec<Expectation>,
+    /// The conditions in words, one entry per line of text.
+    pub(crate) description: Vec<String>,
 }
 
 /// The result of checking an expectation in one case.

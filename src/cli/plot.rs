@@ -53,6 +53,7 @@ pub(crate) fn annotations(cluster: &Cluster) -> Annotations {
     Annotations {
         names: cluster.names().into_iter().map(|(node, name)| (node, short(&name))).collect(),
         remarks: partial_text(cluster).into_iter().collect(),
+        ..Annotations::default()
     }
 }
 

@@ -1,15 +1,20 @@
 //! Options, errors and output shared by the commands that run experiments.
 
+mod clauses;
 pub(crate) mod comparison_columns;
 pub(crate) mod comparison_page;
 pub(crate) mod comparison_table;
 mod cost_plot;
 pub(crate) mod coverage_plot;
+mod description;
 pub(crate) mod error;
 pub(crate) mod fault_options;
 pub(crate) mod folder_error;
+mod grouping;
+pub(crate) mod incidents;
 mod markdown;
 pub(crate) mod metric_format;
+pub(crate) mod no_effect;
 pub(crate) mod notices;
 pub(crate) mod report;
 pub(crate) mod results;

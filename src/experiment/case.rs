@@ -1,12 +1,13 @@
 //! Cases and their runs. A case is a validated scenario; a run is a case with a seed.
 
 use std::fmt;
+use std::mem::discriminant;
 use std::sync::Arc;
 use std::time::Duration;
 
 use gossip_protocol::{MessageId, Timing};
 use gossip_sim::analysis::run_metrics::RunMetrics;
-use gossip_sim::simulator::experiment::{Experiment, IdleWindow, Workload};
+use gossip_sim::simulator::experiment::{Experiment, IdleWindow, Incident, Plan, Workload};
 
 use super::error::{Error, WorkloadError};
 use super::memory;
@@ -34,7 +35,19 @@ pub(crate) struct Case {
     pub(crate) hop_times: Arc<[Vec<Duration>]>,
     /// Whether links have the scenario's delay. On processes they have none by default.
     pub(crate) is_delayed: bool,
-    first_seed: u64,
+    /// Whether its runs sample measured hop times. A resumed or merged experiment may not have
+    /// loaded `hop_times`.
+    pub(crate) samples_hop_times: bool,
+    pub(crate) first_seed: u64,
+}
+
+/// What happens to the nodes in one run.
+#[derive(Debug, Default)]
+pub(crate) struct Faults {
+    /// The scheduled events, each with the nodes that it really affects.
+    pub(crate) events: Vec<(Duration, Incident)>,
+    /// The number of crashes through churn.
+    pub(crate) crashes: usize,
 }
 
 /// What executes a run. Flags and files call it the `world`.
@@ -120,8 +133,16 @@ impl Case {
             return Err(WorkloadError::RegionsWithDelay.into());
         }
         let is_delayed = backend == Backend::Simulator || scenario.timeline.has_delay();
-        let (hop_times, first_seed) = (Arc::default(), seed);
-        Ok(Self { values, scenario, topology, backend, hop_times, is_delayed, first_seed })
+        Ok(Self {
+            values,
+            scenario,
+            topology,
+            backend,
+            hop_times: Arc::default(),
+            is_delayed,
+            samples_hop_times: false,
+            first_seed: seed,
+        })
     }
 
     /// Gives processes the simulator's default delay, so that the two backends can be compared.
@@ -151,6 +172,27 @@ impl Case {
     /// The workload of the run that has these parameters.
     pub(crate) fn workload(&self, experiment: &Experiment) -> Workload {
         self.scenario.workload.resolve(experiment, &self.topology)
+    }
+
+    /// Plans the run with this seed, without running it.
+    pub(crate) fn faults(&self, seed: u64) -> Result<Faults, Error> {
+        let (experiment, mut workload) = (self.experiment(seed)?, Workload::default());
+        workload.churn = self.scenario.workload.churn();
+        let mut faults = Faults::default();
+        if experiment.incidents.is_empty() && workload.churn.is_none() {
+            return Ok(faults);
+        }
+        let plan = Plan::with_workload(&experiment, &workload, self.topology.nodes());
+        // The plan has the scheduled events in their order, with those of churn between them.
+        let key = |(at, incident): &(Duration, Incident)| (*at, discriminant(incident));
+        for event in plan.incidents {
+            if experiment.incidents.get(faults.events.len()).map(key) == Some(key(&event)) {
+                faults.events.push(event);
+            } else {
+                faults.crashes += usize::from(matches!(event.1, Incident::Kill(_)));
+            }
+        }
+        Ok(faults)
     }
 
     /// The parameters of the run with this seed.

@@ -114,6 +114,11 @@ impl ExperimentFile {
         if let Some(offset) = text.find(['\0', '\u{fffd}']).filter(|_| is_lossy) {
             return Err(invalid(Some(line_at(&text, offset)), FileError::Encoding));
         }
+        // Earlier releases ran an empty file, and their results folders stay usable.
+        let is_stored = is_copy && directory.join(inputs::MANIFEST).exists();
+        if !is_stored && DeTable::parse(&text).is_ok_and(|keys| keys.get_ref().is_empty()) {
+            return Err(invalid(None, FileError::Empty));
+        }
         let name = path.file_stem().unwrap_or_default().to_string_lossy();
         let Some(seeds) = seeds else { return Self::parse(text, path, &name, inputs) };
         let changed = with_seeds(&text, seeds);
@@ -158,6 +163,9 @@ impl ExperimentFile {
         let (axes, mut cases) = (sweep.axes(), sweep.cases(seed, &mut inputs, in_file)?);
         if sweep.backends.len() > 1 && measured.is_none() {
             cases.iter_mut().for_each(Case::match_simulated_delay);
+        }
+        for case in &mut cases {
+            case.samples_hop_times = measured.is_some() && case.backend == Backend::Simulator;
         }
         check_unused(&cases).map_err(in_file)?;
         let waits = |Case { scenario, .. }: &Case| {
@@ -324,7 +332,7 @@ fn events(events: &Spanned<DeValue>) -> Result<Vec<Parameter>, Mistake> {
             let parameter = parameter(key, value, at.clone());
             // An invalid time fails each fault of its table. Blame the time, on its own line.
             if let (Err(_), Some(at)) = (&parameter, &at)
-                && let Err(error) = value::simulated_time(at)
+                && let Err(error) = value::event_time(at)
             {
                 let (key, value, reason) = ("at".into(), at.clone(), error.to_string());
                 return Err(mistake(time[0].1, FileError::InvalidValue { key, value, reason }));

@@ -58,7 +58,7 @@ pub(crate) const KEYS: [(&str, Parser); 17] = [
     ("heal", |text| {
         value::keyword(text, &[("true", ())]).map(|()| Entry::Incident(Incident::Heal))
     }),
-    ("at", |text| value::simulated_time(text).map(Entry::At)),
+    ("at", |text| value::event_time(text).map(Entry::At)),
 ];
 
 /// The keys that name a fault: all but `at`.
@@ -169,7 +169,7 @@ impl Timeline {
                 _ => timed.push((None, entry)),
             }
         }
-        timed.sort_by_key(|(at, _)| *at);
+        timed.sort_by_key(|(at, _)| at.unwrap_or_default());
         Ok(timed.into_iter().map(|(at, entry)| (at.unwrap_or_default(), entry)).collect())
     }
 }
@@ -219,6 +219,12 @@ mod tests {
             (seconds(9), Incident::Heal),
         ];
         assert_eq!(incidents, expected);
+    }
+
+    #[test]
+    fn time_zero_is_the_start() {
+        let untimed = schedule("--loss 10% --kill 3 --start 3").unwrap();
+        assert_eq!(schedule("--loss 10% --at 0 --kill 3 --at 0ms --start 3").unwrap(), untimed);
     }
 
     #[test]

@@ -205,6 +205,12 @@ impl BuiltTopology {
         u32::try_from(self.graph.node_count()).unwrap_or(u32::MAX)
     }
 
+    /// Whether there are links, and a file gives each its latency.
+    pub(crate) fn has_all_latencies(&self) -> bool {
+        let given = self.particulars.links.iter().filter(|(_, link)| link.latency.is_some());
+        given.count() >= self.graph.edge_count().max(1)
+    }
+
     /// The graph that another seed generates. A file's graph is the same for every seed.
     pub(super) fn graph_for(&self, seed: u64) -> Result<Graph, TopologyError> {
         if self.kind == Kind::FromFile {

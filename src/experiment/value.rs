@@ -125,6 +125,12 @@ pub(crate) fn simulated_time(text: &str) -> Result<Duration, ValueError> {
     duration(text, SIMULATED_MAX, "24 hours")
 }
 
+/// Parses the time of an event: a simulated time, or zero for the start.
+pub(crate) fn event_time(text: &str) -> Result<Duration, ValueError> {
+    let is_start = text == "0" || parse_duration(text).is_ok_and(|time| time.is_zero());
+    if is_start { Ok(Duration::ZERO) } else { simulated_time(text) }
+}
+
 fn duration(text: &str, max: Duration, max_text: &'static str) -> Result<Duration, ValueError> {
     match parse_duration(text).ok().filter(|duration| !duration.is_zero()) {
         Some(duration) if duration <= max => Ok(duration),

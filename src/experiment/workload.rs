@@ -192,6 +192,15 @@ impl WorkloadSpec {
             && (&self.limits, &self.timing) == (&Limits::default(), &Timing::default())
     }
 
+    /// Whether links start established, without handshakes.
+    pub(crate) fn skips_greetings(
+        &self,
+        experiment: &Experiment,
+        topology: &BuiltTopology,
+    ) -> bool {
+        experiment.skips_greetings() && self.is_default(topology)
+    }
+
     /// Validates the workload for an experiment that starts with `nodes` nodes.
     pub(super) fn check(&self, experiment: &Experiment, nodes: u32) -> Result<(), WorkloadError> {
         let nodes = with_added(experiment, nodes);
@@ -266,7 +275,7 @@ impl WorkloadSpec {
         workload
     }
 
-    fn non_relaying_class(&self) -> Option<Classes<()>> {
+    pub(crate) fn non_relaying_class(&self) -> Option<Classes<()>> {
         self.non_relaying.clone().map(|nodes| Classes::only((), nodes))
     }
 
@@ -307,7 +316,7 @@ impl RegionSource {
 }
 
 /// The number of nodes after all events. Classes include the nodes that are added.
-fn with_added(experiment: &Experiment, nodes: u32) -> u32 {
+pub(crate) fn with_added(experiment: &Experiment, nodes: u32) -> u32 {
     let added = |(_, incident): &(_, Incident)| {
         if let Incident::Add(count) = incident { *count } else { 0 }
     };

@@ -97,6 +97,7 @@ fn data(first: &Trace, traces: &[Trace], scene: &Scene, annotations: &Annotation
         "network": first.network,
         "topology": scene.kind,
         "remarks": annotations.remarks,
+        "conditions": annotations.conditions,
         "shades": (0..SHADES).map(shade).collect::<Vec<_>>(),
         "nodes": (0..numbers.len()).map(node).collect::<Vec<_>>(),
         "bends": arrangement.bent(&numbers, &drawn).into_iter().map(bend).collect::<Vec<_>>(),

@@ -284,7 +284,7 @@ fn aggregation_transcripts() {
 
 #[test]
 fn exercises_transcripts() {
-    check_transcripts("docs/exercises.md", 18);
+    check_transcripts("docs/exercises.md", 22);
 }
 
 #[test]

@@ -11,6 +11,7 @@ mod harness;
 mod aggregate;
 mod bench;
 mod comparison;
+mod conditions;
 mod custom_strategy;
 mod experiments;
 mod page;

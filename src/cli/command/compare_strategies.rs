@@ -9,6 +9,7 @@ use crate::cli::args::strategy_options;
 use crate::cli::args::topology_choice::print_notes;
 use crate::cli::plot::{PlotFile, wrong_extension};
 use crate::cli::study::error::{interrupted, undelivered};
+use crate::cli::study::no_effect;
 use crate::cli::study::scenario_options::ScenarioOptions;
 use crate::cli::study::setup::Setup;
 use crate::cli::{Error, Global, args, interrupt, output};
@@ -138,6 +139,9 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     check_seeds(first, args.runs)?;
     let cases = cases(args, first)?;
     print_notes(&cases);
+    let mut axes = vec!["strategy".to_owned()];
+    axes.extend((args.world == Worlds::Both).then(|| "world".to_owned()));
+    no_effect::warn_before(&axes, &cases, args.runs)?;
     let round = |run| (0..cases.len()).map(move |case| (case, first + run));
     let plan = PlannedRun::numbered((0..u64::from(args.runs)).flat_map(round));
     let runner = Runner { observer: &interrupt::watch()?, ports_origin: args.ports_origin };
@@ -145,7 +149,8 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     if runs.is_empty() {
         return Err(interrupted("before any run was complete"));
     }
-    show(global, args, &cases, &runs, first, files)?;
+    no_effect::warn_after(&axes, &cases, &runs)?;
+    show(global, args, &axes, &cases, &runs, files)?;
     verdict(&cases, &runs, plan.len())
 }
 
@@ -196,30 +201,27 @@ fn open(
 fn show(
     global: &Global,
     args: &Args,
+    axes: &[String],
     cases: &[Case],
     runs: &[Run],
-    first: u64,
     files: Files,
 ) -> Result<(), Error> {
-    let mut axes = vec!["strategy".to_owned()];
-    axes.extend((args.world == Worlds::Both).then(|| "world".to_owned()));
-    let comparison = Comparison::new(&axes, cases, runs)?;
-    let setup = Setup::repeated(&cases[0], first, args.runs)?;
-    let headline = setup.common_headline(cases);
+    let comparison = Comparison::new(axes, cases, runs)?;
+    let setup = Setup::of(axes, cases, args.runs)?;
     if let Some(file) = files.page {
-        let mut blocks = vec![Block::Text(headline.clone())];
+        let mut blocks: Vec<Block> = setup.description.iter().cloned().map(Block::Text).collect();
         blocks.extend(comparison.page());
         let report = Page { title: "Strategies compared".into(), blocks };
         file.write(report.html().as_bytes())?;
     }
     if let Some(file) = files.csv {
-        file.write(&runs_csv(&axes, cases, runs))?;
+        file.write(&runs_csv(axes, cases, runs))?;
     }
     if [&args.html, &args.csv].into_iter().flatten().any(|path| output::is_stdout(path)) {
         return Ok(());
     }
-    let document = api::Comparison { conditions: setup.json(), cases: comparison.json() };
-    output::answer(global, &document, &format!("{headline}\n\n{}", comparison.text()))
+    let document = api::Comparison { conditions: setup.json(), cases: comparison.json(args.runs)? };
+    output::answer(global, &document, &format!("{}\n\n{}", setup.text(), comparison.text()))
 }
 
 /// Fails if runs are missing, or if a node lacks a message although repair is on.

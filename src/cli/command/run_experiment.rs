@@ -7,7 +7,7 @@ use crate::api;
 use crate::cli::args::strategy_options;
 use crate::cli::args::topology_choice::print_notes;
 use crate::cli::render::{count, escape, time};
-use crate::cli::study::{notices, results};
+use crate::cli::study::{no_effect, notices, results};
 use crate::cli::{Error, Global, interrupt, output};
 use crate::experiment::batch::Batch;
 use crate::experiment::{ExperimentFile, PlannedRun, Runner, SEEDS_MAX, Shard, value};
@@ -90,6 +90,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     }
     let shard = args.shard.map_or_else(Shard::from_env, Ok)?;
     let runs = file.plan_shard(shard)?;
+    no_effect::warn_before(&file.axes, &file.cases, file.seeds)?;
     let interrupt = interrupt::watch()?;
     let runner = Runner { observer: &interrupt, ports_origin: args.ports_origin };
     if args.check {

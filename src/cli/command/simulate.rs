@@ -13,6 +13,7 @@ use crate::cli::args::topology_choice::print_notes;
 use crate::cli::plot::{Pictures, PlotFile, wrong_extension};
 use crate::cli::render::{count, graph, time};
 use crate::cli::study::error::{interrupted, undelivered};
+use crate::cli::study::no_effect;
 use crate::cli::study::scenario_options::ScenarioOptions;
 use crate::cli::study::setup::Setup;
 use crate::cli::{Error, Global, args, interrupt, output};
@@ -21,9 +22,9 @@ use crate::experiment::{
     self, Backend, Case, Observer, PlannedRun, Runner, SEEDS_MAX, check_seeds, simulator, trace,
     unless_cancelled, value, workload,
 };
+use crate::picture::Annotations;
 
 mod capture_file;
-mod incidents;
 mod outcome;
 mod replay;
 mod summary;
@@ -157,6 +158,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let cases = [case?];
     print_notes(&cases);
     check_picture(args, cases[0].topology.nodes())?;
+    no_effect::warn_before(&[], &cases, args.seeds)?;
     match args.seeds {
         1 => run_once(global, args, &cases[0], seed, observer),
         runs => run_seeds(global, &cases, seed, runs, observer),
@@ -191,7 +193,7 @@ fn run_once(
     seed: u64,
     observer: &dyn Observer,
 ) -> Result<(), Error> {
-    let setup = Setup::single(case, seed)?;
+    let setup = Setup::of(&[], std::slice::from_ref(case), 1)?;
     let Setup { topology, experiment, .. } = &setup;
     let (figures, mut running) = {
         let (topology, workload) = (Arc::clone(&case.topology), case.workload(experiment));
@@ -211,9 +213,12 @@ fn run_once(
         capture.as_mut().map_or(Ok(()), |capture| capture.write(&running.take_captured()))
     })?;
     drop(progress);
+    no_effect::warn_after_run(case, &outcome)?;
     if args.pictures.are_wanted() {
         let traces = trace::traces(running.simulation(), experiment.spreading, &outcome);
-        args.pictures.write(&topology.scene(), &Default::default(), &traces)?;
+        let conditions = setup.description.clone();
+        let annotations = Annotations { conditions, ..Annotations::default() };
+        args.pictures.write(&topology.scene(), &annotations, &traces)?;
     }
     let sent = outcome::Sent::of(&running);
     // The process exits soon, which is faster than freeing each node.
@@ -248,7 +253,8 @@ fn run_seeds(
 ) -> Result<(), Error> {
     let plan = PlannedRun::numbered((0..u64::from(count)).map(|run| (0, first + run)));
     let runs = Runner { observer, ports_origin: None }.collect(cases, &plan)?;
-    let setup = Setup::repeated(&cases[0], first, count)?;
+    no_effect::warn_after(&[], cases, &runs)?;
+    let setup = Setup::of(&[], cases, count)?;
     output::answer(global, &summary::json(&setup, &runs), &summary::text(&setup, &runs))?;
     if runs.len() < plan.len() {
         return Err(interrupted(&format!("after {} of {count} runs", runs.len())));

@@ -84,6 +84,17 @@ pub(crate) fn exact(span: Duration) -> String {
     }
 }
 
+/// Like [`span`], or like [`exact`] if that would round.
+pub(crate) fn unrounded(time: Duration) -> String {
+    let step_us = match micros(time) {
+        ..1_000 => 1,
+        1_000..1_000_000 => 100,
+        1_000_000..60_000_000 => 100_000,
+        _ => return exact(time),
+    };
+    if micros(time).is_multiple_of(step_us) { span(time) } else { exact(time) }
+}
+
 /// Like [`span`], for a number of microseconds.
 pub(crate) fn span_of_us(us: f64) -> String {
     span(Duration::from_nanos((us * 1e3).round() as u64))

@@ -4,23 +4,30 @@ use std::time::Duration;
 
 use gossip_sim::analysis::theory;
 
-use super::comparison_columns::{SECTIONS, Section};
-use super::cost_plot;
+use super::comparison_columns::{Column, SECTIONS, Section};
 use super::coverage_plot::{self, Group};
+use super::{cost_plot, metric_format, sweep_plots};
+use crate::experiment::comparison::Prediction;
 use crate::experiment::{Backend, Case, Comparison};
 use crate::picture::results_page::{Block, Cell, Plot, Table};
 
 /// The most curves that can be distinguished in one plot.
 const CURVES_MAX: usize = 8;
+/// The definition of the label that [`metric_format::labelled`] gives an interval.
+const INTERVAL: (&str, &str) =
+    ("CI", "The 95 % confidence interval of the value above it; omitted if all runs agree.");
 
 impl Comparison<'_> {
     /// The blocks of the page, in reading order.
     pub(crate) fn page(&self) -> Vec<Block> {
-        let curves = (self.cases.len() <= CURVES_MAX).then(|| self.curves());
-        let plots = curves.into_iter().chain(cost_plot::plots(self));
+        let colours = sweep_plots::colours(self);
+        let curves = (self.cases.len() <= CURVES_MAX).then(|| self.curves(&colours));
+        let plots = curves.into_iter().chain(cost_plot::plots(self, &colours));
         let mut blocks: Vec<Block> = plots.map(Block::Plot).collect();
         for section in &SECTIONS {
-            let meanings = section.columns.iter().map(|it| (it.heading.into(), it.meaning.into()));
+            let meanings = section.columns.iter().map(|it| (it.heading, it.meaning));
+            let meanings =
+                meanings.chain([INTERVAL]).map(|(term, text)| (term.into(), text.into()));
             blocks.push(Block::Heading(section.title.into()));
             blocks.push(Block::Table(self.table(section)));
             blocks.push(Block::Definitions(meanings.collect()));
@@ -36,12 +43,11 @@ impl Comparison<'_> {
 
     /// One row per prediction.
     pub(super) fn theory_table(&self) -> Table {
-        let row = |prediction| {
-            let [case, metric, text, aside, theory, ratio, source] =
-                self.prediction_row(prediction);
+        let row = |prediction: &Prediction| {
+            let [case, metric, _, _, theory, ratio, source] = self.prediction_row(prediction);
             let [case, metric, theory, ratio, source] =
                 [case, metric, theory, ratio, source].map(Cell::from);
-            vec![case, metric, Cell { text, aside }, theory, ratio, source]
+            vec![case, metric, metric_format::labelled(&prediction.summary), theory, ratio, source]
         };
         let headings = ["case", "metric", "measured", "theory", "measured / theory", "source"];
         Table {
@@ -52,22 +58,30 @@ impl Comparison<'_> {
 
     /// One row per case.
     pub(super) fn table(&self, section: &Section) -> Table {
-        let cell = |[text, aside]: [String; 2]| Cell { text, aside };
-        let row = |(case, cells): (&Case, Vec<[String; 2]>)| {
+        let row = |(index, case): (usize, &Case)| {
+            let cell = |column: &Column| match self.summary(index, column.metric) {
+                Some(summary) => metric_format::labelled(&summary),
+                None => "-".to_owned().into(),
+            };
             let values = case.values.iter().cloned().map(Cell::from);
-            values.chain(cells.into_iter().map(cell)).collect()
+            values.chain(section.columns.iter().map(cell)).collect()
         };
-        let rows = self.rows(section).into_iter().map(row).collect();
+        let rows = self.cases.iter().enumerate().map(row).collect();
         Table { headings: self.headings(section), rows }
     }
 
-    fn curves(&self) -> Plot {
+    fn curves(&self, colours: &[usize]) -> Plot {
         let group = |(index, case): (usize, &Case)| {
             let mut predictions = self.predictions.iter();
             let coverage = predictions.find(|it| it.case == index && it.law.figure == "coverage");
             let name =
                 if case.values.is_empty() { "measured".into() } else { case.values.join(", ") };
-            Group { name, runs: self.measured(index), theory: coverage.map(|it| it.law.value) }
+            Group {
+                name,
+                colour: colours[index],
+                runs: self.measured(index),
+                theory: coverage.map(|it| it.law.value),
+            }
         };
         let groups = self.cases.iter().enumerate().map(group).collect();
         coverage_plot::plot(groups, &self.common_bound().unwrap_or_default())

@@ -5,16 +5,16 @@ use gossip_sim::analysis::run_metrics::{Summary, metrics};
 use gossip_sim::analysis::summary::Figure;
 
 use super::comparison_columns::{self, Column, SECTIONS, Section};
-use super::metric_format;
+use super::{description, incidents, metric_format};
 use crate::api::{self, Mean};
+use crate::cli::Error;
 use crate::cli::args::strategy_options;
 use crate::cli::render::columns;
 use crate::experiment::comparison::Prediction;
 use crate::experiment::{Case, Comparison};
 
 /// How to read the cells of the tables.
-const LEGEND: &str =
-    "Means with 95 % confidence intervals (omitted if all runs agree); a dash is an unknown value.";
+const LEGEND: &str = "Means with 95 % confidence intervals (CI; omitted if all runs agree); a dash is an unknown value.";
 
 /// A metric measured on both backends.
 #[derive(Debug)]
@@ -71,7 +71,7 @@ impl Comparison<'_> {
     }
 
     /// For each case, the mean and the confidence interval of each column of a table.
-    pub(crate) fn rows(&self, section: &Section) -> Vec<(&Case, Vec<[String; 2]>)> {
+    fn rows(&self, section: &Section) -> Vec<(&Case, Vec<[String; 2]>)> {
         let row = |(index, case)| {
             let cell = |column: &Column| match self.summary(index, column.metric) {
                 Some(summary) => metric_format::cell(&summary),
@@ -93,7 +93,7 @@ impl Comparison<'_> {
         let mut parts: Vec<String> = SECTIONS.iter().map(|it| self.section_text(it)).collect();
         if !self.predictions.is_empty() {
             let rows = self.predictions.iter().map(|it| self.prediction_row(it)).collect();
-            let headings = ["", "", ">measured", "", ">theory", ">ratio", "source"];
+            let headings = ["", "", ">measured", ">95 % interval", ">theory", ">ratio", "source"];
             parts.push(columns::table(headings, rows));
         }
         let note = |note: String| columns::wrap(&note, columns::max_width(), 2) + "\n";
@@ -149,9 +149,9 @@ impl Comparison<'_> {
         ]
     }
 
-    /// Every metric of every case.
-    pub(crate) fn json(&self) -> Vec<api::Case> {
-        let case = |(index, case): (usize, &Case)| {
+    /// The conditions and every metric of every case, of which `runs` runs were planned.
+    pub(crate) fn json(&self, runs: u32) -> Result<Vec<api::Case>, Error> {
+        let case = |(index, case): (usize, &Case)| -> Result<_, Error> {
             let figure = |figure: Figure| {
                 let mut predictions = self.predictions.iter();
                 let predicted =
@@ -162,7 +162,7 @@ impl Comparison<'_> {
             };
             let Case { scenario, topology, .. } = case;
             let spreading = scenario.spreading.resolve(scenario.strategy, topology.partners);
-            api::Case {
+            Ok(api::Case {
                 values: self.axes.iter().cloned().zip(case.values.iter().cloned()).collect(),
                 spreading: strategy_options::json(&spreading),
                 workload: super::workload::json(
@@ -172,7 +172,9 @@ impl Comparison<'_> {
                 ),
                 run_count: self.measured(index).len(),
                 figures: metrics().map(figure).collect(),
-            }
+                incidents: incidents::json(&case.experiment(case.first_seed)?.incidents),
+                description: description::lines(&[], std::slice::from_ref(case), runs)?,
+            })
         };
         self.cases.iter().enumerate().map(case).collect()
     }

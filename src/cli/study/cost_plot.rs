@@ -16,7 +16,7 @@ const CASES_MAX: usize = 16;
 const LINEAR_RATIO_MAX: f64 = 20.0;
 
 /// One plot per measure of cost, if at least two cases can be compared.
-pub(super) fn plots(comparison: &Comparison) -> Vec<Plot> {
+pub(super) fn plots(comparison: &Comparison, colours: &[usize]) -> Vec<Plot> {
     let cases = 0..comparison.cases.len();
     if cases.len() > CASES_MAX {
         return Vec::new();
@@ -25,10 +25,10 @@ pub(super) fn plots(comparison: &Comparison) -> Vec<Plot> {
         cases.clone().filter(|case| comparison.summary_of_all(*case, name).is_none()).count()
     };
     let latency = LATENCIES.into_iter().min_by_key(lacking).unwrap_or(LATENCIES[0]);
-    COSTS.into_iter().filter_map(|cost| plot(comparison, cost, latency)).collect()
+    COSTS.into_iter().filter_map(|cost| plot(comparison, colours, cost, latency)).collect()
 }
 
-fn plot(comparison: &Comparison, cost: &str, latency: &str) -> Option<Plot> {
+fn plot(comparison: &Comparison, colours: &[usize], cost: &str, latency: &str) -> Option<Plot> {
     let (cost, latency) = (metric(cost)?, metric(latency)?);
     let (mut series, mut omitted) = (Vec::new(), Vec::new());
     for (index, case) in comparison.cases.iter().enumerate() {
@@ -36,7 +36,12 @@ fn plot(comparison: &Comparison, cost: &str, latency: &str) -> Option<Plot> {
         match [latency, cost].map(|figure| comparison.summary_of_all(index, figure.name)) {
             [Some(x), Some(y)] => {
                 let points = vec![Point::new(value(&x), value(&y))];
-                series.push(Series { name, style: Style::Labelled, colour: index, points });
+                series.push(Series {
+                    name,
+                    style: Style::Labelled,
+                    colour: colours[index],
+                    points,
+                });
             }
             _ => omitted.push(format!("'{name}'")),
         }

@@ -19,6 +19,7 @@ const THEORY_NOTE: &str = "Squares mark the final coverage that theory predicts.
 #[derive(Debug)]
 pub(crate) struct Group<'a> {
     pub(crate) name: String,
+    pub(crate) colour: usize,
     pub(crate) runs: Vec<&'a Measured>,
     /// The final coverage that a model predicts.
     pub(crate) theory: Option<f64>,
@@ -35,7 +36,7 @@ pub(crate) fn plot(mut groups: Vec<Group>, bound: &[(Duration, f64)]) -> Plot {
     let first = scale.moments.first().copied().unwrap_or_default();
     let last = scale.moments.last().copied().unwrap_or_default();
     let (mut series, mut notes) = (Vec::new(), vec![NOTE]);
-    for (colour, Group { name, runs, .. }) in groups.iter().enumerate() {
+    for Group { name, colour, runs, .. } in &groups {
         let points = curve(runs, &scale.moments).into_iter().map(|(time, estimate)| {
             let (mean, interval) = (estimate.mean, estimate.interval(0.0..=1.0));
             let value =
@@ -45,16 +46,16 @@ pub(crate) fn plot(mut groups: Vec<Group>, bound: &[(Duration, f64)]) -> Plot {
         series.push(Series {
             name: name.clone(),
             style: Style::Steps,
-            colour,
+            colour: *colour,
             points: points.collect(),
         });
     }
-    for (colour, group) in groups.iter().enumerate() {
+    for group in &groups {
         let points = group.theory.map(|coverage| vec![Point::new(micros(last), coverage)]);
         series.extend(points.map(|points| Series {
             name: "theory".into(),
             style: Style::Theory,
-            colour,
+            colour: group.colour,
             points,
         }));
     }

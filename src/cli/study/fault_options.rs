@@ -33,7 +33,7 @@ fn help(key: &str) -> (Option<&'static str>, &'static str) {
         "set-strategy" => ("NAME", "Switch all nodes to another strategy"),
         "partition" => ("NODES", "Cut nodes, or a percentage of all, off from the rest"),
         "heal" => return (None, "End all partitions and link faults"),
-        "at" => ("TIME", "When the preceding fault takes effect [default: at the start]"),
+        "at" => ("TIME", "When the preceding fault takes effect [default: 0, the start]"),
         _ => unreachable!("timeline key {key} has no help"),
     };
     (Some(value), help)

@@ -17,7 +17,10 @@ pub(super) fn paragraphs(text: &str) -> String {
 /// A table in GitHub's dialect.
 pub(super) fn table(table: &Table) -> String {
     let line = |cells: Vec<String>| format!("| {} |\n", cells.join(" | "));
-    let cell = |Cell { text, aside }: &Cell| inline(format!("{text} {aside}").trim_end());
+    let cell = |Cell { text, aside }: &Cell| match aside.as_str() {
+        "" => inline(text),
+        aside => inline(&format!("{text}, {aside}")),
+    };
     let headings = table.headings.iter().map(|heading| inline(heading)).collect();
     let rule = vec!["---".to_owned(); table.headings.len()];
     let rows = table.rows.iter().map(|row| row.iter().map(cell).collect());

@@ -5,6 +5,7 @@ use gossip_sim::analysis::statistics::Interval;
 use gossip_sim::analysis::summary::Unit;
 
 use crate::cli::render::time::span_of_us;
+use crate::picture::results_page::Cell;
 
 /// The most decimals of a percentage in an interval.
 const DECIMALS_MAX: usize = 12;
@@ -40,6 +41,13 @@ pub(crate) fn cell(summary: &Summary) -> [String; 2] {
         _ => format!("{} of {} runs", estimate.runs, estimate.runs + missing),
     };
     [mean(summary), aside]
+}
+
+/// Like [`cell`], for a report, where an interval is marked as one.
+pub(crate) fn labelled(summary: &Summary) -> Cell {
+    let [text, aside] = cell(summary);
+    let is_interval = summary.missing == 0 && !aside.is_empty();
+    Cell { text, aside: if is_interval { format!("CI {aside}") } else { aside } }
 }
 
 /// A mean with its unit, or a proportion with its counts: `6.9 ms`, `80.00 % (4/5)`.

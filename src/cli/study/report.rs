@@ -2,13 +2,9 @@
 
 use std::path::Path;
 
-use gossip_sim::analysis::run_metrics::Summary;
-
 use super::comparison_columns::SECTIONS;
 use super::comparison_table::BackendPair;
-use super::setup::Setup;
 use super::{markdown, metric_format, sweep_plots};
-use crate::cli::Error;
 use crate::cli::render::columns::table;
 use crate::cli::render::{count, escape, listing};
 use crate::experiment::expectation::Verdict;
@@ -18,19 +14,15 @@ use crate::picture::results_page::{Block, Cell, Page, Table};
 /// With more cases than this, the table is left to the report files.
 const SHOWN_MAX: usize = 40;
 
-/// A one-line summary of the runs.
-fn headline(file: &ExperimentFile, comparison: &Comparison) -> Result<String, Error> {
-    let setup = Setup::repeated(&file.cases[0], file.seed, file.seeds)?;
+/// The number of runs and what varies between cases, followed by the lines of the description.
+pub(super) fn introduction(comparison: &Comparison, description: &[String]) -> Vec<String> {
     let runs = count(comparison.run_count() as u64, "run");
-    Ok(match file.axes.as_slice() {
-        [] => format!("{}; {runs}", setup.headline()),
-        axes => format!(
-            "{runs} of {}, varying {}. First case: {}",
-            count(file.cases.len() as u64, "case"),
-            listing(axes),
-            setup.headline()
-        ),
-    })
+    let cases = count(comparison.cases.len() as u64, "case");
+    let extent = match comparison.axes {
+        [] => runs,
+        axes => format!("{runs} of {cases}, varying {}", listing(axes)),
+    };
+    [&[extent], description].concat()
 }
 
 /// The report for a terminal. `out` is the results folder.
@@ -38,25 +30,27 @@ pub(crate) fn text(
     file: &ExperimentFile,
     comparison: &Comparison,
     verdicts: &[Verdict],
+    introduction: &[String],
     out: &Path,
-) -> Result<String, Error> {
-    let mut text = format!("{}\n{}\n\n", file.title, headline(file, comparison)?);
+) -> String {
+    let mut text = format!("{}\n{}\n\n", file.title, introduction.join("\n"));
     if file.cases.len() <= SHOWN_MAX {
         text += &comparison.text();
     }
     if !verdicts.is_empty() {
         let row = |verdict: &Verdict| {
-            let [case, figure, measured, wanted, _, _, _, result] = verdict_row(file, verdict);
-            [case, figure, measured, wanted, result]
+            let [case, figure, measured, interval, wanted, .., result] = verdict_row(file, verdict);
+            [case, figure, measured, interval, wanted, result]
         };
         let rows = verdicts.iter().map(row).collect();
-        text += &format!("\n{}", table(["", "", ">measured", "expected", ""], rows));
+        text +=
+            &format!("\n{}", table(["", "", ">measured", ">95 % interval", "expected", ""], rows));
     }
     // File names and titles are the user's text.
-    Ok(escape::lines(&format!(
+    escape::lines(&format!(
         "{text}\nsee {} for the charts, and runs.csv next to it for every run\n",
         out.join("report.html").display()
-    )))
+    ))
 }
 
 /// The report as an HTML page.
@@ -64,9 +58,10 @@ pub(crate) fn page(
     file: &ExperimentFile,
     comparison: &Comparison,
     verdicts: &[Verdict],
-) -> Result<Page, Error> {
-    let introduction = [file.about.clone(), headline(file, comparison)?];
-    let mut blocks = Vec::from(introduction.map(Block::Text));
+    introduction: &[String],
+) -> Page {
+    let mut blocks = vec![Block::Text(file.about.clone())];
+    blocks.extend(introduction.iter().cloned().map(Block::Text));
     blocks.extend(sweep_plots::blocks(comparison));
     blocks.extend(comparison.page());
     let pairs = comparison.backend_pairs();
@@ -79,7 +74,7 @@ pub(crate) fn page(
         blocks.push(Block::Table(verdict_table(file, verdicts)));
         blocks.extend(sources(file).into_iter().map(|it| Block::Text(it.into())));
     }
-    Ok(Page { title: file.title.clone(), blocks })
+    Page { title: file.title.clone(), blocks }
 }
 
 /// The report as Markdown: the expectations, or all cases and theory if there are none.
@@ -87,9 +82,10 @@ pub(crate) fn markdown(
     file: &ExperimentFile,
     comparison: &Comparison,
     verdicts: &[Verdict],
-) -> Result<String, Error> {
+    introduction: &[String],
+) -> String {
     let mut blocks = vec![markdown::heading(2, &file.title), markdown::paragraphs(&file.about)];
-    blocks.push(markdown::paragraphs(&format!("{}.", headline(file, comparison)?)));
+    blocks.push(markdown::paragraphs(&format!("{}.", introduction.join(";\n"))));
     if verdicts.is_empty() {
         for section in &SECTIONS {
             blocks.push(markdown::heading(3, section.title));
@@ -106,7 +102,7 @@ pub(crate) fn markdown(
     }
     blocks.extend(sources(file).into_iter().map(markdown::paragraphs));
     blocks.retain(|block| !block.is_empty());
-    Ok(blocks.join("\n"))
+    blocks.join("\n")
 }
 
 /// The citations of the expectations.
@@ -118,23 +114,33 @@ fn sources(file: &ExperimentFile) -> Vec<&str> {
 }
 
 fn verdict_table(file: &ExperimentFile, verdicts: &[Verdict]) -> Table {
-    let headings =
-        ["Case", "Figure", "Measured", "Expected", "Published", "Difference", "Runs", ""];
+    let headings = [
+        "Case",
+        "Figure",
+        "Measured",
+        "95 % interval",
+        "Expected (± tolerance)",
+        "Published",
+        "Difference",
+        "Runs",
+        "",
+    ];
     let rows = verdicts.iter().map(|verdict| verdict_row(file, verdict).map(Cell::from).into());
     Table { headings: headings.map(String::from).into(), rows: rows.collect() }
 }
 
-/// The cells of a verdict: case, metric, measured, expected, published, difference to the published
-/// or else the expected value, runs and result.
-fn verdict_row(file: &ExperimentFile, verdict: &Verdict) -> [String; 8] {
+/// The cells of a verdict: case, metric, measured, its interval, expected, published, difference to
+/// the published or else the expected value, runs and result.
+fn verdict_row(file: &ExperimentFile, verdict: &Verdict) -> [String; 9] {
     let value = |value: f64| metric_format::value(verdict.figure.unit, value);
     let of = if verdict.of == "mean" { String::new() } else { format!(", {}", verdict.of) };
     let mean = verdict.margin.filter(|_| verdict.measured.is_some());
-    let mean = mean.map(|mean| metric_format::cell(&mean).join(" ").trim_end().to_owned());
+    let (mean, interval) = mean.map(|mean| metric_format::cell(&mean).into()).unzip();
     [
         file.cases[verdict.case].values.join(", "),
         format!("{}{of}", verdict.figure.title.trim()),
         mean.or(verdict.measured.map(value)).unwrap_or("none".into()),
+        interval.unwrap_or_default(),
         expected_text(verdict),
         verdict.printed.map_or(String::new(), value),
         verdict.measured.zip(verdict.printed.or(verdict.is)).map_or(String::new(), difference),
@@ -167,15 +173,11 @@ fn difference((measured, of): (f64, f64)) -> String {
 
 fn backend_table(pairs: &[BackendPair]) -> Table {
     let row = |pair: &BackendPair| {
-        let cell = |summary: &Summary| Cell {
-            text: metric_format::mean(summary),
-            aside: metric_format::interval(summary),
-        };
         vec![
             pair.case.clone().into(),
             pair.simulated.figure.title.trim().to_owned().into(),
-            cell(&pair.simulated),
-            cell(&pair.processes),
+            metric_format::labelled(&pair.simulated),
+            metric_format::labelled(&pair.processes),
             pair.difference().into(),
         ]
     };

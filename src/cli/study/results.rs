@@ -1,6 +1,7 @@
 //! Publishes an experiment's results: the report files, the output and the exit code.
 
 use super::report::{self, expected_text};
+use super::{description, no_effect};
 use crate::api::{self, Document};
 use crate::cli::render::escape;
 use crate::cli::{Error, Global, output};
@@ -16,13 +17,22 @@ pub(crate) fn publish(global: &Global, batch: &Batch) -> Result<(), Error> {
     let comparison = Comparison::new(&file.axes, &file.cases, runs)?;
     let expectations = file.expectations.iter().filter(|_| batch.missing() == 0);
     let verdicts: Vec<Verdict> = expectations.flat_map(|it| it.check(&comparison)).collect();
-    let document = document(file, &comparison, &verdicts);
+    let document = document(file, &comparison, &verdicts)?;
+    let introduction = &report::introduction(&comparison, &document.description);
+    no_effect::warn_after(&file.axes, &file.cases, runs)?;
     folder.write("results.json", format!("{:#}\n", document.written()).as_bytes())?;
     // The page escapes markup, but not invisible characters such as direction overrides.
-    let page = escape::lines(&report::page(file, &comparison, &verdicts)?.html());
+    let page = escape::lines(&report::page(file, &comparison, &verdicts, introduction).html());
     folder.write("report.html", page.as_bytes())?;
-    folder.write("report.md", report::markdown(file, &comparison, &verdicts)?.as_bytes())?;
-    output::answer(global, &document, &report::text(file, &comparison, &verdicts, folder.path())?)?;
+    folder.write(
+        "report.md",
+        report::markdown(file, &comparison, &verdicts, introduction).as_bytes(),
+    )?;
+    output::answer(
+        global,
+        &document,
+        &report::text(file, &comparison, &verdicts, introduction, folder.path()),
+    )?;
     match verdicts.iter().filter(|verdict| !verdict.holds).count() {
         0 => Ok(()),
         failed => Err(Error::failed(
@@ -33,7 +43,11 @@ pub(crate) fn publish(global: &Global, batch: &Batch) -> Result<(), Error> {
     }
 }
 
-fn document(file: &ExperimentFile, comparison: &Comparison, verdicts: &[Verdict]) -> api::Results {
+fn document(
+    file: &ExperimentFile,
+    comparison: &Comparison,
+    verdicts: &[Verdict],
+) -> Result<api::Results, Error> {
     let expectation = |verdict: &Verdict| api::Expectation {
         case: verdict.case,
         figure: verdict.figure.name,
@@ -43,13 +57,14 @@ fn document(file: &ExperimentFile, comparison: &Comparison, verdicts: &[Verdict]
         printed: verdict.printed,
         holds: verdict.holds,
     };
-    api::Results {
+    Ok(api::Results {
         title: escape::lines(&file.title),
         program: env!("CARGO_PKG_VERSION"),
         seed_count: file.seeds,
         seed: file.seed,
         run_count: comparison.run_count(),
-        cases: comparison.json(),
+        cases: comparison.json(file.seeds)?,
         expectations: verdicts.iter().map(expectation).collect(),
-    }
+        description: description::lines(&file.axes, &file.cases, file.seeds)?,
+    })
 }

@@ -5,9 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use gossip_sim::analysis::run_metrics::metric;
 use gossip_sim::analysis::summary::Figure;
 
+use super::grouping::grouped;
 use super::{cost_plot, metric_format};
 use crate::experiment::Comparison;
-use crate::picture::results_page::{Axis, Block, Plot, Point, Series, Style};
+use crate::picture::results_page::{Axis, Block, Plot, Point, Series, Style, Value};
 
 /// The metrics that are plotted, besides those that a model predicts.
 const PLOTTED: [&str; 3] = ["coverage", "time_to_100_us", "payloads_per_node"];
@@ -19,6 +20,21 @@ const PLOTS_MAX: usize = 60;
 /// The predicted values, by case index and metric.
 type Theory = BTreeMap<(usize, &'static str), f64>;
 
+/// The colour of each case, in every chart. Cases share one if they form a line in the first plot
+/// over an axis, and otherwise each has its own.
+pub(super) fn colours(comparison: &Comparison) -> Vec<usize> {
+    let cases = comparison.cases;
+    let first = (0..comparison.axes.len()).find_map(|axis| Layout::of(comparison, axis));
+    let mut colours: Vec<usize> = (0..cases.len()).collect();
+    if let Some(axis) = first.and_then(|layout| layout.line_axis) {
+        let lines = grouped(0..cases.len(), |case| &cases[*case].values[axis]);
+        for (colour, (_, line)) in lines.into_iter().enumerate() {
+            line.into_iter().for_each(|case| colours[case] = colour);
+        }
+    }
+    colours
+}
+
 /// The plots for all axes.
 pub(super) fn blocks(comparison: &Comparison) -> Vec<Block> {
     let predictions = || comparison.predictions.iter();
@@ -28,10 +44,13 @@ pub(super) fn blocks(comparison: &Comparison) -> Vec<Block> {
         grouped(names, |name| *name).into_iter().filter_map(|(name, _)| metric(name)).collect();
     let layouts: Vec<Layout> =
         (0..comparison.axes.len()).filter_map(|axis| Layout::of(comparison, axis)).collect();
-    let (theory, figures) = (&theory, &figures);
+    let (theory, figures, colours) = (&theory, &figures, &colours(comparison));
     let mut plots = layouts.iter().flat_map(|layout| {
         figures.iter().flat_map(move |figure| {
-            layout.panels.iter().filter_map(move |panel| layout.plot(panel, *figure, theory))
+            layout
+                .panels
+                .iter()
+                .filter_map(move |panel| layout.plot(panel, *figure, theory, colours))
         })
     });
     let mut blocks: Vec<Block> = plots.by_ref().take(PLOTS_MAX).map(Block::Plot).collect();
@@ -74,17 +93,27 @@ impl<'a> Layout<'a> {
     }
 
     /// Returns `None` if the metric is constant, or is here for a model that gives no line.
-    fn plot(&self, (with, members): &Panel, figure: Figure, theory: &Theory) -> Option<Plot> {
+    fn plot(
+        &self,
+        (with, members): &Panel,
+        figure: Figure,
+        theory: &Theory,
+        colours: &[usize],
+    ) -> Option<Plot> {
         let Comparison { axes, cases, .. } = self.comparison;
         let name = |case: &usize| self.line_axis.map_or("measured", |at| &cases[*case].values[at]);
         let (mut measured, mut predicted) = (Vec::new(), Vec::new());
-        for (colour, (name, mut line)) in
-            grouped(members.iter().copied(), name).into_iter().enumerate()
-        {
+        for (name, mut line) in grouped(members.iter().copied(), name) {
+            let colour = colours[line[0]];
+            let is_mixed = line.iter().any(|case| colours[*case] != colour);
+            let point = |case: usize, y: Value| Point {
+                colour: is_mixed.then_some(colours[case]),
+                ..Point::new(self.numbers[case], y)
+            };
             line.sort_by(|a, b| self.numbers[*a].total_cmp(&self.numbers[*b]));
             let points = line.iter().filter_map(|case| {
                 let summary = self.comparison.summary_of_all(*case, figure.name)?;
-                Some(Point::new(self.numbers[*case], cost_plot::value(&summary)))
+                Some(point(*case, cost_plot::value(&summary)))
             });
             measured.push(Series {
                 name: name.into(),
@@ -92,10 +121,9 @@ impl<'a> Layout<'a> {
                 colour,
                 points: points.collect(),
             });
-            let point = |case: &usize| {
-                Some(Point::new(self.numbers[*case], *theory.get(&(*case, figure.name))?))
-            };
-            let points: Vec<Point> = line.iter().filter_map(point).collect();
+            let prediction =
+                |case: &usize| Some(point(*case, (*theory.get(&(*case, figure.name))?).into()));
+            let points: Vec<Point> = line.iter().filter_map(prediction).collect();
             if !points.is_empty() {
                 predicted.push(Series {
                     name: "theory".into(),
@@ -150,22 +178,6 @@ fn scale<'a>(values: impl Iterator<Item = &'a str>) -> Option<(String, Vec<f64>)
     let distinct: BTreeSet<u64> = numbers.iter().map(|number| number.to_bits()).collect();
     let pattern = patterns.pop_first().filter(|_| patterns.is_empty() && distinct.len() >= 3)?;
     Some((pattern, numbers))
-}
-
-/// Groups items by key, in order of first appearance.
-fn grouped<T, K: Ord + Clone>(
-    items: impl Iterator<Item = T>,
-    key: impl Fn(&T) -> K,
-) -> Vec<(K, Vec<T>)> {
-    let (mut groups, mut indices) = (Vec::<(K, Vec<T>)>::new(), BTreeMap::new());
-    for item in items {
-        let index = *indices.entry(key(&item)).or_insert_with_key(|key| {
-            groups.push((key.clone(), Vec::new()));
-            groups.len() - 1
-        });
-        groups[index].1.push(item);
-    }
-    groups
 }
 
 #[cfg(test)]

@@ -1,5 +1,7 @@
 //! What a reader must know to compare measurements with theory.
 
+use std::collections::BTreeSet;
+
 use gossip_sim::analysis::summary::Unit;
 use gossip_sim::analysis::theory;
 
@@ -11,9 +13,32 @@ use crate::experiment::comparison::Prediction;
 const PROBABILITY_MIN: f64 = 5e-5;
 const DIE_OUTS: &str = "The theory for coverage is a mean that includes early die-outs: messages \
     lost near their origin. If these are rare, a few runs often have none, and measure more.";
+/// The symbols in the formulas of [`theory::laws`].
+const SYMBOLS: [(&str, &str); 11] = [
+    ("n", "the number of nodes"),
+    ("E", "the number of links"),
+    ("d", "the number of links per node"),
+    ("R", "the relays limit"),
+    ("f", "the fanout"),
+    ("k", "the number of needless contacts after which a node stops"),
+    ("p", "the fraction of datagrams lost"),
+    ("z", "the coverage of a message that does not die out early"),
+    ("h", "the probability that a neighbour's other links all fail, so z = 1 − (p+(1−p)h)^d"),
+    ("s", "the fraction of nodes never reached"),
+    ("e", "Euler's number"),
+];
+
+/// Defines the symbols that occur in these formulas, if any do.
+fn symbols<'a>(formulas: impl Iterator<Item = &'a str>) -> Option<String> {
+    let words: BTreeSet<&str> =
+        formulas.flat_map(|formula| formula.split(|c: char| !c.is_alphabetic())).collect();
+    let used = SYMBOLS.iter().filter(|(symbol, _)| words.contains(symbol));
+    let definitions: Vec<String> = used.map(|(symbol, it)| format!("{symbol} is {it}")).collect();
+    (!definitions.is_empty()).then(|| format!("{}.", definitions.join("; ")))
+}
 
 impl Comparison<'_> {
-    /// The remarks that follow the table of predictions. There are none for most models.
+    /// The remarks that follow the table of predictions.
     pub(crate) fn theory_notes(&self) -> Vec<String> {
         let percent = |fraction| metric_format::value(Unit::Share, fraction);
         let note = |prediction: &Prediction| {
@@ -40,6 +65,7 @@ impl Comparison<'_> {
         if !notes.is_empty() {
             notes.insert(0, DIE_OUTS.into());
         }
-        notes
+        let symbols = symbols(self.predictions.iter().map(|it| it.law.source));
+        symbols.into_iter().chain(notes).collect()
     }
 }

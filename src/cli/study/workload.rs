@@ -1,5 +1,6 @@
-//! Describes a workload: in a headline, and as JSON.
+//! Describes a workload: in words, and as JSON.
 
+use std::collections::BTreeSet;
 use std::num::NonZeroU64;
 use std::time::Duration;
 
@@ -8,13 +9,12 @@ use serde_json::{Map, Value};
 
 use crate::api;
 use crate::cli::args::node_options;
-use crate::cli::limit_options::{hyphened, shown};
 use crate::cli::render::count;
 use crate::cli::render::faults::{percent, ranges};
-use crate::cli::render::time::{self, exact, micros};
+use crate::cli::render::time::{micros, unrounded};
 use crate::experiment::overrides::changed;
 use crate::experiment::topology::BuiltTopology;
-use crate::experiment::workload::{Bandwidths, Class, WorkloadSpec};
+use crate::experiment::workload::{Bandwidths, Class, Classes, WorkloadSpec};
 
 /// With more ranges than this, nodes are counted instead of listed.
 const RANGES_MAX: usize = 4;
@@ -27,39 +27,38 @@ pub(super) fn size(bytes: usize) -> String {
     format!("{} {unit}", bytes / per)
 }
 
-/// `5 regions, 40ms to 130ms per hop`, if there are regions.
-pub(super) fn regions(workload: &WorkloadSpec) -> Option<String> {
-    let matrix = workload.matrix()?;
-    let latency = match matrix.range() {
-        (low, high) if low == high => time::span(low),
-        (low, high) => format!("{} to {}", time::span(low), time::span(high)),
-    };
-    Some(format!("{}, {latency}", count(matrix.names.len() as u64, "region")))
+/// `5 regions, 40.0 ms to 130.0 ms`: the regions that have some of `nodes` nodes, and the latencies
+/// between them.
+pub(super) fn regions(workload: &WorkloadSpec, nodes: u32) -> Option<String> {
+    let (matrix, classes) = (workload.matrix()?, workload.region_classes()?);
+    let placed = classes.iter().zip(classes.sizes(nodes)).filter(|(_, size)| *size > 0);
+    let placed: BTreeSet<&String> = placed.map(|(class, _)| &class.value).collect();
+    let used: Vec<usize> =
+        (0..matrix.names.len()).filter(|index| placed.contains(&matrix.names[*index])).collect();
+    let latencies = used.iter().flat_map(|from| used.iter().map(|to| matrix.latencies[*from][*to]));
+    Some(format!("{}, {}", count(used.len() as u64, "region"), range(latencies, unrounded)?))
 }
 
-/// The bandwidths, the churn during `period`, and the nodes' settings, each after a comma.
-pub(super) fn conditions(
-    workload: &WorkloadSpec,
-    topology: &BuiltTopology,
-    period: Duration,
-) -> String {
-    let hosts = || topology.hosts.iter().map(|(_, host)| host);
-    let mut parts = Vec::new();
-    parts.extend(bandwidths("uplink", &workload.uplink, hosts().map(|host| host.up)));
-    parts.extend(bandwidths("downlink", &workload.downlink, hosts().map(|host| host.down)));
-    parts.extend(workload.churn().map(|churn| {
-        let (rate, downtime) = (percent(churn.rate_per_second), exact(churn.downtime));
-        format!("churn {rate}/s for {} with {downtime} downtime", exact(period))
-    }));
-    parts.extend(workload.non_relaying.iter().map(|it| format!("{} non-relaying", nodes(it))));
-    parts.extend(node_options::text(&workload.node_options));
-    let overrides = changed(&workload.limits).into_iter().chain(changed(&workload.timing));
-    parts.extend(overrides.map(|(name, value)| format!("{}={}", hyphened(&name), shown(&value))));
-    parts.iter().map(|part| format!(", {part}")).collect()
+/// `uplink: 1 Mbit/s at 20% of nodes, 5 Mbit/s at 80% of nodes`.
+pub(super) fn classes<T>(option: &str, all: &Classes<T>, write: impl Fn(&T) -> String) -> String {
+    let class = |class: &Class<T>| format!("{} at {}", write(&class.value), nodes(&class.nodes));
+    format!("{option}: {}", all.iter().map(class).collect::<Vec<_>>().join(", "))
+}
+
+/// The lowest and the highest value, or the only one: `1ms to 5ms`.
+pub(super) fn range<T: Copy + PartialOrd>(
+    values: impl Iterator<Item = T>,
+    write: impl Fn(T) -> String,
+) -> Option<String> {
+    let widen = |(low, high): (T, T), (value, _): (T, T)| {
+        (if value < low { value } else { low }, if value > high { value } else { high })
+    };
+    let (low, high) = values.map(|value| (value, value)).reduce(widen)?;
+    Some(if low == high { write(low) } else { format!("{} to {}", write(low), write(high)) })
 }
 
 /// The bandwidths in one direction: those of the option, or else those `in_file`.
-fn bandwidths(
+pub(super) fn bandwidths(
     direction: &str,
     classes: &Option<Bandwidths>,
     in_file: impl Iterator<Item = Option<NonZeroU64>>,
@@ -78,7 +77,7 @@ fn bandwidths(
     Some(format!("{direction} {range}{source}"))
 }
 
-fn rate(bits_per_second: Option<NonZeroU64>) -> String {
+pub(super) fn rate(bits_per_second: Option<NonZeroU64>) -> String {
     let Some(bits) = bits_per_second.map(|bits| bits.get() as f64) else {
         return "unlimited".into();
     };
@@ -87,7 +86,7 @@ fn rate(bits_per_second: Option<NonZeroU64>) -> String {
     format!("{} {prefix}bit/s", (bits / per * 1e3).round() / 1e3)
 }
 
-fn nodes(nodes: &Chosen) -> String {
+pub(super) fn nodes(nodes: &Chosen) -> String {
     match nodes {
         Chosen::Share(share) => format!("{} of nodes", percent(*share)),
         Chosen::Nodes(nodes) if nodes.len() == 1 && nodes[0].0 == nodes[0].1 => {

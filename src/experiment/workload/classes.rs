@@ -133,6 +133,16 @@ impl<T> Classes<T> {
         values
     }
 
+    /// How many of `nodes` nodes each class has, which is the same for every seed.
+    pub(crate) fn sizes(&self, nodes: u32) -> Vec<usize> {
+        let numbered =
+            |(value, class): (usize, &Class<T>)| Class { value, nodes: class.nodes.clone() };
+        let numbered = Classes(self.0.iter().enumerate().map(numbered).collect());
+        let mut sizes = vec![0; self.0.len()];
+        numbered.assign(nodes, 0).into_iter().flatten().for_each(|class| sizes[*class] += 1);
+        sizes
+    }
+
     /// The ranges of all classes, sorted.
     fn named(&self) -> NodeRanges {
         let mut named = NodeRanges::new();

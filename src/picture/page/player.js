@@ -261,6 +261,7 @@ function shortened(text) {
 }
 
 function about(message) {
+  if (data.conditions.length > 0) return [data.network, ...data.conditions].join(" · ");
   const when = new Date(message.sent_at_ms).toLocaleString("sv");
   return [data.network, data.topology, `${data.nodes.length} nodes`, when, ...data.remarks].join(" · ");
 }

@@ -1,7 +1,8 @@
 //! Plots of measurements and their confidence intervals beside theory, drawn by `plotters`.
 //!
 //! The SVG has the colours of the light theme. The page's CSS overrides them for the dark theme,
-//! and gives each measured line a dash pattern, so that no reader depends on colour alone.
+//! and gives each measured line a dash pattern, so that no reader depends on colour alone. `plotters`
+//! cannot set a class, so the CSS tells the lines apart by an imperceptible step in opacity.
 
 use std::error::Error;
 use std::ops::Range;
@@ -68,6 +69,8 @@ pub(crate) enum Style {
 pub(crate) struct Point {
     pub(crate) x: Value,
     pub(crate) y: Value,
+    /// The colour of its marker, if the points of its series differ. Their line is then neutral.
+    pub(crate) colour: Option<usize>,
 }
 
 /// A mean with the ends of its confidence interval.
@@ -86,12 +89,12 @@ impl From<f64> for Value {
 
 impl Point {
     pub(crate) fn new(x: impl Into<Value>, y: impl Into<Value>) -> Self {
-        Self { x: x.into(), y: y.into() }
+        Self { x: x.into(), y: y.into(), colour: None }
     }
 }
 
-/// Each line's light colour, dark colour and dash pattern. The palette follows Okabe and Ito, which
-/// most people with a colour vision deficiency can distinguish.
+/// Light colours, dark colours, and the dash patterns of a plot's lines in their order. The palette
+/// follows Okabe and Ito, which most people with a colour vision deficiency can distinguish.
 const PALETTE: [(RGBColor, &str, &str); 8] = [
     (RGBColor(0, 114, 178), "#56b4e9", "none"),
     (RGBColor(213, 94, 0), "#ff8a3d", "14 5"),
@@ -121,6 +124,15 @@ fn hex(RGBColor(r, g, b): RGBColor) -> String {
     format!("#{r:02X}{g:02X}{b:02X}")
 }
 
+fn palette(colour: usize) -> RGBColor {
+    PALETTE[colour % PALETTE.len()].0
+}
+
+/// The opacity that selects the dash pattern of the series at this index.
+fn opacity(index: usize) -> f64 {
+    (1_000 - index % PALETTE.len()) as f64 / 1e3
+}
+
 /// The CSS for dash patterns and dark theme colours.
 pub(super) fn style() -> String {
     let recolour = |light: RGBColor, dark: &str| {
@@ -129,10 +141,9 @@ pub(super) fn style() -> String {
     };
     let mut dark = recolour(INK, "var(--ink)") + &recolour(GRID, "var(--line)");
     let mut dashes = String::new();
-    for (light, other, dash) in PALETTE {
+    for (index, (light, other, dash)) in PALETTE.into_iter().enumerate() {
         dark += &recolour(light, other);
-        let line = format!("polyline[stroke=\"{}\"]:not([stroke-width=\"{THIN}\"])", hex(light));
-        dashes += &format!("{line}{{stroke-dasharray:{dash}}}\n");
+        dashes += &format!("polyline[opacity=\"{}\"]{{stroke-dasharray:{dash}}}\n", opacity(index));
     }
     format!("{dashes}@media screen and (prefers-color-scheme: dark){{{dark}}}\n")
 }
@@ -160,12 +171,14 @@ impl Plot {
     }
 
     fn legend(&self) -> String {
-        let entry = |series: &Series| {
-            let (colour, width) = match series.style {
-                Style::Theory | Style::Bound => (hex(INK), THIN),
-                _ => (hex(series.colour()), 5),
+        let entry = |(index, series): (usize, &Series)| {
+            let (colour, width, opacity) = match series.style {
+                Style::Theory | Style::Bound => (hex(INK), THIN, 1.0),
+                _ => (hex(series.colour()), 5, opacity(index)),
             };
-            let stroke = format!("fill=\"none\" stroke=\"{colour}\" stroke-width=\"{width}\"");
+            let stroke = format!(
+                "fill=\"none\" opacity=\"{opacity}\" stroke=\"{colour}\" stroke-width=\"{width}\""
+            );
             let square = match series.style {
                 Style::Theory => {
                     format!("<rect {stroke} x=\"23\" y=\"1\" width=\"10\" height=\"10\"/>")
@@ -178,9 +191,9 @@ impl Plot {
                 html_escaped(&series.name)
             )
         };
-        let listed =
-            self.series.iter().filter(|it| !matches!(it.style, Style::Theory | Style::Labelled));
-        let theory = self.series.iter().find(|series| series.style == Style::Theory);
+        let all = || self.series.iter().enumerate();
+        let listed = all().filter(|(_, it)| !matches!(it.style, Style::Theory | Style::Labelled));
+        let theory = all().find(|(_, series)| series.style == Style::Theory);
         listed.chain(theory).map(entry).collect()
     }
 
@@ -233,8 +246,8 @@ impl Plot {
         let (x, y) = (|x: &f64| (self.x.write)(*x), |y: &f64| (self.y.write)(*y));
         mesh.x_label_formatter(&x).y_label_formatter(&y);
         mesh.draw()?;
-        for series in &self.series {
-            series.draw(&mut context, first)?;
+        for (index, series) in self.series.iter().enumerate() {
+            series.draw(&mut context, index, first)?;
         }
         let labelled = self.series.iter().filter(|series| series.style == Style::Labelled);
         let anchors = labelled.flat_map(|series| {
@@ -258,29 +271,38 @@ impl Plot {
 
 impl Series {
     fn colour(&self) -> RGBColor {
-        if self.style == Style::Bound { INK } else { PALETTE[self.colour % PALETTE.len()].0 }
+        let is_mixed = self.points.iter().any(|point| point.colour.is_some());
+        if self.style == Style::Bound || is_mixed { INK } else { palette(self.colour) }
     }
 
-    fn draw<X: Ranged<ValueType = f64>>(&self, context: &mut Context<X>, first: f64) -> Drawn {
+    fn draw<X: Ranged<ValueType = f64>>(
+        &self,
+        context: &mut Context<X>,
+        index: usize,
+        first: f64,
+    ) -> Drawn {
         let points: Vec<&Point> = self.points.iter().filter(|it| it.x.mean >= first).collect();
         let (colour, means) = (self.colour(), self.path(&points, |y| y.mean));
         let thin = colour.stroke_width(THIN);
+        let markers =
+            points.iter().map(|it| ((it.x.mean, it.y.mean), it.colour.map_or(colour, palette)));
         match self.style {
             Style::Line | Style::Steps => {
                 let mut band = self.path(&points, |y| y.high);
                 band.extend(self.path(&points, |y| y.low).into_iter().rev());
                 context.draw_series([Polygon::new(band, colour.mix(0.16).filled())])?;
                 // Later lines are thinner, so that a covered line stays visible.
-                let width = 8_u32.saturating_sub(self.colour as u32).max(THIN + 1);
-                context
-                    .draw_series([PathElement::new(means.clone(), colour.stroke_width(width))])?;
+                let width = 8_u32.saturating_sub(index as u32).max(THIN + 1);
+                // A neutral line is thinner than its markers, which carry the colours.
+                let width = if colour == INK { THIN + 1 } else { width };
+                let stroke = colour.mix(opacity(index)).stroke_width(width);
+                context.draw_series([PathElement::new(means, stroke)])?;
                 if self.style == Style::Line && points.len() <= DOTS_MAX {
-                    context
-                        .draw_series(means.iter().map(|at| Circle::new(*at, 6, colour.filled())))?;
+                    context.draw_series(markers.map(|(at, it)| Circle::new(at, 7, it.filled())))?;
                 }
             }
             Style::Labelled => {
-                for Point { x, y } in points {
+                for Point { x, y, .. } in points {
                     let across = vec![(x.low.max(first), y.mean), (x.high, y.mean)];
                     let up = vec![(x.mean, y.low), (x.mean, y.high)];
                     context.draw_series([across, up].map(|bar| PathElement::new(bar, thin)))?;
@@ -288,10 +310,11 @@ impl Series {
                 }
             }
             Style::Theory => {
-                let square = |at: &(f64, f64)| {
-                    EmptyElement::at(*at) + Rectangle::new([(-9, -9), (9, 9)], thin)
+                let square = |(at, colour): ((f64, f64), RGBColor)| {
+                    EmptyElement::at(at)
+                        + Rectangle::new([(-9, -9), (9, 9)], colour.stroke_width(THIN))
                 };
-                context.draw_series(means.iter().map(square))?;
+                context.draw_series(markers.map(square))?;
                 context.draw_series([PathElement::new(means, thin)])?;
             }
             Style::Bound => drop(context.draw_series([PathElement::new(means, thin)])?),
@@ -303,7 +326,7 @@ impl Series {
     fn path(&self, points: &[&Point], end: fn(&Value) -> f64) -> Vec<(f64, f64)> {
         let has_steps = matches!(self.style, Style::Steps | Style::Bound);
         let mut path: Vec<(f64, f64)> = Vec::new();
-        for Point { x, y } in points {
+        for Point { x, y, .. } in points {
             if let Some((_, before)) = path.last().copied().filter(|_| has_steps) {
                 path.push((x.mean, before));
             }

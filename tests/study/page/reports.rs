@@ -39,6 +39,7 @@ fn reports_render_correctly() {
     comparison_fits_and_plots_cost(&browser);
     curves_are_steps_with_bounded_bands(&browser);
     long_names_and_many_axes_fit(&browser);
+    cases_keep_their_colours(&browser);
 }
 
 fn comparison_fits_and_plots_cost(browser: &Browser) {
@@ -99,6 +100,31 @@ fn curves_are_steps_with_bounded_bands(browser: &Browser) {
         for (drawn, predicted) in drawn.into_iter().zip([100.0, 96.9, 49.5]) {
             assert!((drawn - predicted).abs() < 0.5, "{chart}: {drawn}, not {predicted}");
         }
+    }
+}
+
+fn cases_keep_their_colours(browser: &Browser) {
+    let lab = Lab::new();
+    let dots = "return all('circle').map((it) => it.getAttribute('fill'))";
+    for (out, strategies, colours) in [("one", "\"flood\"", 3), ("two", "[\"flood\", \"tree\"]", 2)]
+    {
+        let text = format!(
+            "num-nodes = 20\nseeds = 2\nstrategy = {strategies}\ndelay = [\"1ms\", \"2ms\", \"3ms\"]\n"
+        );
+        fs::write(lab.directory().join("a.toml"), text).unwrap();
+        lab.ok(&format!("run-experiment a.toml --out {out}"));
+        browser.open(&lab.directory().join(out).join("report.html"));
+        let curves =
+            in_chart(browser, "over time", "return curves.map((it) => it.getAttribute('stroke'))");
+        for chart in ["100 % by delay", "latency: datagrams", "latency: bytes"] {
+            assert_eq!(in_chart(browser, chart, dots), curves, "{chart}");
+        }
+        let distinct = |style| {
+            format!("return new Set(curves.map((it) => getComputedStyle(it).{style})).size")
+        };
+        assert_eq!(in_chart(browser, "over time", &distinct("stroke")), colours);
+        let cases = curves.as_array().unwrap().len();
+        assert_eq!(in_chart(browser, "over time", &distinct("strokeDasharray")), cases);
     }
 }
 

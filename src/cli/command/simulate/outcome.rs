@@ -8,13 +8,12 @@ use gossip_sim::analysis::metrics::Cost;
 use gossip_sim::analysis::summary::Unit;
 use gossip_sim::simulator::experiment::{Course, Ending, Outcome, REACHED, Running};
 
-use super::incidents;
 use crate::api;
 use crate::cli::render::columns::{self, table};
 use crate::cli::render::time::{self, micros};
 use crate::cli::render::{count, percent};
-use crate::cli::study::metric_format;
 use crate::cli::study::setup::Setup;
+use crate::cli::study::{incidents, metric_format};
 
 /// The most curve points, or messages, that the text shows.
 const LINES_MAX: u32 = 20;
@@ -92,12 +91,8 @@ pub(super) fn text(setup: &Setup, outcome: &Outcome, sent: &Sent) -> String {
         ),
     };
     let (curves, ending) = (curves(outcome), ending(outcome));
-    let events = match setup.workload.churn() {
-        Some(_) => incidents::text_with_churn(&setup.experiment.incidents, &outcome.incidents),
-        None => incidents::text(&outcome.incidents),
-    };
     let traffic = sent.text(setup, outcome);
-    format!("{}\n{events}\n{curves}{unsent}\n{rows}\n{traffic}\n{ending}\n", setup.headline())
+    format!("{}\n\n{curves}{unsent}\n{rows}\n{traffic}\n{ending}\n", setup.text())
 }
 
 /// The run as JSON: the totals, and the coverage curve of each message.
@@ -248,7 +243,6 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::experiment::Backend;
     use crate::experiment::topology::BuiltTopology;
 
     fn run(experiment: &Experiment, nodes: u32) -> (String, Value) {
@@ -268,11 +262,9 @@ mod tests {
         };
         let setup = Setup {
             topology,
-            seeds: "seed 1".into(),
             experiment: experiment.clone(),
             workload: &Default::default(),
-            backend: Backend::Simulator,
-            states_repair: false,
+            description: vec!["conditions".into()],
         };
         (text(&setup, &outcome, &sent), json(&setup, 1, &outcome, &sent))
     }
@@ -286,10 +278,6 @@ mod tests {
     #[test]
     fn a_curve_has_a_line_for_each_change() {
         let (text, json) = run(&Experiment::default(), 64);
-        assert!(
-            text.starts_with("random 3: 1 message on 64 nodes (1.0 ms per hop) by flood, "),
-            "{text}"
-        );
         let hops = json["last_delivery_hop"].as_u64().unwrap();
         let lines: Vec<&str> = text.lines().skip(3).take_while(|line| !line.is_empty()).collect();
         assert_eq!(lines.len() as u64, hops + 1, "{text}");
@@ -313,7 +301,6 @@ mod tests {
         let effect = Effect { loss: 0.1, jitter: Duration::from_millis(2), ..Effect::default() };
         let experiment = Experiment { messages: 25, effect, ..Experiment::default() };
         let (text, json) = run(&experiment, 16);
-        assert!(text.contains("(1.0 ms per hop, 10% lost, up to 2ms jitter)"), "{text}");
         assert!(text.contains("\n… 5 more; --json has all\n"), "{text}");
         assert_eq!((&json["loss"], &json["jitter_us"]), (&json!(0.1), &json!(2_000)));
         assert_eq!((&json["delay_us"], &json["interval_us"]), (&json!(1_000), &json!(10_000)));
@@ -332,7 +319,6 @@ mod tests {
         let experiment =
             Experiment { messages: 3, from: Some(5), interval: late, ..Experiment::default() };
         let (text, json) = run(&experiment, 64);
-        assert!(text.starts_with("random 3: 3 messages from node 5 on 64 nodes "), "{text}");
         assert!(text.lines().skip(3).take(3).all(|line| line.contains("     100 %  ")), "{text}");
         // The same origin and links give the same times.
         let times = |at: usize| &json["spreads"][at]["time_to_us"];

@@ -44,7 +44,11 @@ pub(super) fn text(replay: &Replay, seed: u64) -> String {
         ])
     };
     let rows = COMPARED.iter().filter_map(row).collect();
-    format!("{}\n\n{}", headline(replay, seed), table(["", ">measured", ">simulated", ""], rows))
+    format!(
+        "{}\n\n{}",
+        headline(replay, seed),
+        table(["", ">measured", ">simulated", ">95 % interval"], rows)
+    )
 }
 
 pub(super) fn json(replay: &Replay, seed: u64) -> api::Replay {
@@ -64,8 +68,9 @@ pub(super) fn json(replay: &Replay, seed: u64) -> api::Replay {
 /// A page with both coverage curves.
 pub(super) fn page(replay: &Replay, seed: u64) -> Page {
     let simulated = replay.simulated.iter().map(|run| &run.measured).collect();
-    let groups = [("measured", vec![&replay.real]), ("simulated", simulated)];
-    let groups = groups.map(|(name, runs)| Group { name: name.into(), runs, theory: None });
+    let groups = [("measured", 0, vec![&replay.real]), ("simulated", 1, simulated)];
+    let groups =
+        groups.map(|(name, colour, runs)| Group { name: name.into(), colour, runs, theory: None });
     let plot = coverage_plot::plot(groups.into(), &[]);
     Page {
         title: "Measured and simulated".into(),

@@ -4,12 +4,11 @@ use gossip_sim::analysis::run_metrics::{Summary, metrics};
 use gossip_sim::analysis::summary::Figure;
 use serde_json::Number;
 
-use super::incidents;
 use crate::api::{self, Mean};
 use crate::cli::render::columns::table;
 use crate::cli::render::count;
-use crate::cli::study::metric_format;
 use crate::cli::study::setup::Setup;
+use crate::cli::study::{incidents, metric_format};
 use crate::experiment::Run;
 
 /// The metrics in the text, each with whether it is part of a preceding total. JSON has all.
@@ -53,9 +52,8 @@ pub(super) fn text(setup: &Setup, runs: &[Run]) -> String {
     };
     let everywhere = runs.iter().filter(|run| run.shortfall.is_none()).count();
     format!(
-        "{}\n{}\n{}\nevery node had every message in {everywhere} of {}\n",
-        setup.headline(),
-        incidents::text(&setup.experiment.incidents),
+        "{}\n\n{}\nevery node had every message in {everywhere} of {}\n",
+        setup.text(),
         table(
             ["", ">mean", ">95 % interval", ">runs"],
             SHOWN.into_iter().filter_map(row).collect()

@@ -1,4 +1,4 @@
-//! The events of a simulated run, as text and as JSON.
+//! The events of a run, as text and as JSON.
 
 use std::time::Duration;
 
@@ -6,34 +6,20 @@ use gossip_sim::simulator::experiment::{Chosen, Incident};
 
 use crate::api::{self, Detail};
 use crate::cli::render::count;
-use crate::cli::render::faults::{effect_text, ranges};
-use crate::cli::render::time::{self, micros};
+use crate::cli::render::faults::{effect_text, percent, ranges};
+use crate::cli::render::time::{micros, unrounded};
 
 /// With more ranges than this, nodes are counted instead of listed.
 const RANGES_MAX: usize = 8;
 
-/// One line per event: `after 2.0 s: 100 nodes crash`.
-pub(crate) fn text(incidents: &[(Duration, Incident)]) -> String {
-    let line = |(after, incident): &(Duration, Incident)| {
-        format!("after {}: {}\n", time::span(*after), describe(incident))
-    };
-    incidents.iter().map(line).collect()
-}
-
-/// Like [`text`] for the `scheduled` events, with one line for the churn among `all` events.
-pub(crate) fn text_with_churn(
-    scheduled: &[(Duration, Incident)],
-    all: &[(Duration, Incident)],
+/// `after 2.0 s: 100 nodes crash`. `delay` is that of links before the event, and is updated. It
+/// does not apply to links with their own latency.
+pub(super) fn text(
+    (after, incident): &(Duration, Incident),
+    delay: &mut Duration,
+    has_own_latencies: bool,
 ) -> String {
-    let kills = |incidents: &[(Duration, Incident)]| {
-        incidents.iter().filter(|(_, incident)| matches!(incident, Incident::Kill(_))).count()
-    };
-    let crashes = kills(all) - kills(scheduled);
-    format!("{}crashes through churn: {crashes}; --json lists them\n", text(scheduled))
-}
-
-fn describe(incident: &Incident) -> String {
-    match incident {
+    let what = match incident {
         Incident::Kill(nodes) => sentence(nodes, "crashes", "crash"),
         Incident::Start(nodes) => sentence(nodes, "restarts", "restart"),
         Incident::Add(added) => format!("the network grows by {}", count(*added, "node")),
@@ -50,11 +36,39 @@ fn describe(incident: &Incident) -> String {
         Incident::Partition(nodes) => sentence(nodes, "is", "are") + " cut off from all others",
         Incident::Heal => "all partitions and link faults end".into(),
         Incident::Links { latency, effect } => {
-            let effect = effect_text(effect);
-            let rest = if effect.is_empty() { effect } else { format!(", {effect}") };
-            format!("{} per hop{rest}", time::span(*latency))
+            let scope = if has_own_latencies { " unless the file has a latency" } else { "" };
+            let hop = format!("{} per hop{scope}", unrounded(*latency));
+            match (std::mem::replace(delay, *latency) == *latency, effect_text(effect)) {
+                (true, effect) if effect.is_empty() => "no link faults".into(),
+                (true, effect) => effect,
+                (false, effect) if effect.is_empty() => hop,
+                (false, effect) => format!("{hop}, {effect}"),
+            }
         }
-    }
+    };
+    format!("{}: {what}", when(*after))
+}
+
+/// `at the start` or `after 2.0 s`.
+pub(super) fn when(after: Duration) -> String {
+    if after.is_zero() { "at the start".into() } else { format!("after {}", unrounded(after)) }
+}
+
+/// The option that schedules an event. Several options can make up one change of links.
+pub(super) fn option(incident: &Incident) -> Option<&'static str> {
+    Some(match incident {
+        Incident::Kill(_) => "kill",
+        Incident::Start(_) => "start",
+        Incident::Add(_) => "add",
+        Incident::Pause(_) => "pause",
+        Incident::Resume(_) => "resume",
+        Incident::Remove(_) => "remove",
+        Incident::Rewire(_) => "rewire",
+        Incident::SetStrategy(_) => "set-strategy",
+        Incident::Partition(_) => "partition",
+        Incident::Heal => "heal",
+        Incident::Links { .. } => return None,
+    })
 }
 
 /// `node 3 crashes` or `nodes 3-5 crash`.
@@ -69,7 +83,7 @@ fn sentence(nodes: &Chosen, singular: &str, plural: &str) -> String {
 
 fn nodes_text(nodes: &Chosen) -> String {
     match nodes {
-        Chosen::Share(share) => format!("{}% of the nodes", (share * 1e4).round() / 1e2),
+        Chosen::Share(share) => format!("{} of the nodes", percent(*share)),
         Chosen::Nodes(nodes) if (1..=RANGES_MAX).contains(&nodes.len()) => {
             format!("nodes {}", ranges(nodes))
         }

@@ -1,0 +1,389 @@
+//! Words each condition of a case, as it was run.
+//!
+//! The scenario and its parts are destructured without `..`, so that a new field does not compile
+//! until it is described here.
+
+use std::num::NonZeroU64;
+
+use gossip_protocol::{Effect, PartnerChoice, Spreading, StrategyChoice};
+use gossip_sim::simulator::experiment::{Churn, Experiment, Seeds, Until};
+use gossip_sim::topology::file::link_traits::LinkTraits;
+
+use super::incidents;
+use super::workload::{self, range};
+use crate::cli::Error;
+use crate::cli::args::{node_options, strategy_options};
+use crate::cli::limit_options::{hyphened, shown};
+use crate::cli::render::count;
+use crate::cli::render::faults::{effect_text, percent};
+use crate::cli::render::time::{exact, unrounded};
+use crate::experiment::overrides::changed;
+use crate::experiment::spreading::SpreadingSpec;
+use crate::experiment::topology::TopologySpec;
+use crate::experiment::workload::{WorkloadSpec, with_added};
+use crate::experiment::{Backend, Case, Scenario};
+
+/// The size of a message without `--size`.
+const TEXT_BYTES: usize = "message 1".len();
+/// Between hosts, a longer payload may not fit one packet together with its headers and path.
+const PACKET_PAYLOAD_BYTES: usize = 1_000;
+/// The longest payload that a strategy can push whole.
+const PUSHED_BYTES_MAX: usize = 60_000;
+
+/// One condition.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Clause {
+    pub(super) place: Place,
+    /// The option that it merely restates. Empty if it says more than that option's value.
+    pub(super) option: String,
+    pub(super) text: String,
+}
+
+/// Where a clause goes: `Topology: Count Messages (Network) Strategy, Settings`, or on a `Line` of
+/// its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Place {
+    Topology,
+    Count,
+    Messages,
+    Network,
+    Strategy,
+    Settings,
+    Line,
+}
+
+/// The clauses of each case, for `runs` runs of it.
+pub(super) fn of(cases: &[Case], runs: u32) -> Result<Vec<Vec<Clause>>, Error> {
+    let strategies = || cases.iter().map(|case| case.scenario.strategy);
+    let rounds = range(strategies().filter_map(|it| it.round()), exact);
+    let study = Study {
+        runs,
+        is_single: runs == 1 && cases.len() == 1,
+        floods: strategies().any(|it| it == StrategyChoice::default()),
+        rounds: rounds.filter(|_| strategies().any(|it| it != cases[0].scenario.strategy)),
+    };
+    let of_case = |case: &Case| -> Result<_, Error> {
+        let experiment = case.experiment(case.first_seed)?;
+        let mut writer =
+            Writer { case, experiment: &experiment, study: &study, clauses: Vec::new() };
+        writer.scenario()?;
+        Ok(writer.clauses)
+    };
+    cases.iter().map(of_case).collect()
+}
+
+/// What the wording of a case needs to know about all cases.
+struct Study {
+    runs: u32,
+    /// Whether there is one run in all, whose random choices can then be stated.
+    is_single: bool,
+    floods: bool,
+    /// The lengths of rounds, if the strategies have some and differ.
+    rounds: Option<String>,
+}
+
+struct Writer<'a> {
+    case: &'a Case,
+    /// The first run of the case.
+    experiment: &'a Experiment,
+    study: &'a Study,
+    clauses: Vec<Clause>,
+}
+
+impl Writer<'_> {
+    /// Adds a clause, unless its text is absent or empty.
+    fn add(&mut self, place: Place, option: &str, text: impl Into<Option<String>>) {
+        let text = text.into().filter(|text| !text.is_empty());
+        self.clauses.extend(text.map(|text| Clause { place, option: option.into(), text }));
+    }
+
+    fn scenario(&mut self) -> Result<(), Error> {
+        let (case, study) = (self.case, self.study);
+        let Scenario {
+            strategy,
+            topology,
+            // The topology has the number of nodes, and the experiment has the sorted timeline.
+            num_nodes: _,
+            timeline: _,
+            messages,
+            warm_up,
+            from,
+            interval,
+            relays,
+            spreading,
+            until,
+            time_limit,
+            graph_seed,
+            noise_seed,
+            workload,
+        } = &case.scenario;
+        self.topology(topology);
+        self.add(Place::Count, "messages", count(*messages, "message"));
+        let size = workload.size.map(|bytes| format!("of {}", workload::size(bytes)));
+        self.add(Place::Messages, "size", size);
+        self.add(Place::Messages, "from", from.map(|node| format!("from node {node}")));
+        let interval = (*messages > 1).then(|| format!("at {} intervals", exact(*interval)));
+        self.add(Place::Messages, "interval", interval);
+        self.warm_up(*warm_up);
+        let nodes = count(case.topology.nodes(), "node");
+        self.add(Place::Messages, "num-nodes", format!("on {nodes}"));
+        self.links();
+        self.workload(workload);
+        self.add(Place::Strategy, "strategy", format!("by {strategy}"));
+        self.switches(spreading);
+        self.add(Place::Settings, "", study.rounds.as_ref().map(|it| format!("rounds of {it}")));
+        let relays = (study.floods || *relays > 1).then(|| format!("relays limit {relays}"));
+        self.add(Place::Settings, "relays", relays);
+        let until = (*until == Until::Covered).then(|| "until covered".into());
+        self.add(Place::Settings, "until", until);
+        let limit = Some(*time_limit).filter(|it| *it != Scenario::default().time_limit);
+        self.add(
+            Place::Settings,
+            "time-limit",
+            limit.map(|it| format!("time limit {}", exact(it))),
+        );
+        let seeds = match (case.first_seed, u64::from(study.runs) - 1) {
+            (first, 0) => format!("seed {first}"),
+            (first, more) => format!("seeds {first} to {}", first + more),
+        };
+        self.add(Place::Settings, "", seeds);
+        let derived = Seeds::drawn_from(case.first_seed);
+        for (name, fixed, derived) in
+            [("graph", graph_seed, derived.graph), ("noise", noise_seed, derived.noise)]
+        {
+            // Fixing the seed that a single run has anyway changes nothing.
+            let fixed = fixed.filter(|seed| study.runs > 1 || *seed != derived);
+            let text = fixed.map(|seed| format!("{name} seed {seed}"));
+            self.add(Place::Settings, &format!("{name}-seed"), text);
+        }
+        self.events()
+    }
+
+    fn topology(&mut self, spec: &TopologySpec) {
+        self.add(Place::Topology, "topology", self.case.topology.text());
+        // An encoding changes only the labels of nodes.
+        let applies = |(option, _): &(&str, String)| spec.is_file() && *option != "encoding";
+        for (option, value) in file_options(spec).into_iter().filter(applies) {
+            self.add(Place::Topology, option, format!("--{option} {value}").trim_end().to_owned());
+        }
+    }
+
+    fn warm_up(&mut self, messages: u32) {
+        let Case { scenario, topology, .. } = self.case;
+        let skips_greetings = scenario.workload.skips_greetings(self.experiment, topology);
+        let text = match messages {
+            0 => skips_greetings.then_some("without initial handshakes"),
+            _ => Some("after a warm-up"),
+        };
+        self.add(Place::Messages, "warm-up", text.map(String::from));
+        let text = match scenario.sends_warm_up() {
+            true => format!("the warm-up sends {messages} messages"),
+            false => format!("the warm-up skips its {messages} messages"),
+        };
+        self.add(Place::Line, "warm-up", Some(text).filter(|_| messages > 1));
+    }
+
+    fn switches(&mut self, spec: &SpreadingSpec) {
+        // The topology has resolved the partners.
+        let SpreadingSpec { repair, healing, partners: _, round_phase: rounds } = *spec;
+        let (partners, default) = (self.case.topology.partners, Spreading::default());
+        // The reader of a table of means may not expect repair.
+        let is_stated = repair && !self.study.is_single;
+        self.add(Place::Settings, "repair", is_stated.then(|| "repair on".into()));
+        for (option, one) in [
+            ("repair", Spreading { repair, ..default }),
+            ("overlay", Spreading { healing, ..default }),
+            ("partners", Spreading { partners, ..default }),
+            ("round-phase", Spreading { rounds, ..default }),
+        ] {
+            let text = strategy_options::switches_text(&one);
+            self.add(Place::Settings, option, text.trim_start_matches(", ").to_owned());
+        }
+    }
+
+    /// The latency and the faults of links at the start.
+    fn links(&mut self) {
+        let (case, experiment) = (self.case, self.experiment);
+        let Scenario { timeline, workload, .. } = &case.scenario;
+        let latency = |link: &LinkTraits| link.latency;
+        let in_file = self.file_property(latency, unrounded, "per hop");
+        // Links that nodes make later have no latency in the file.
+        let has_other_links = !case.topology.has_all_latencies()
+            || timeline.has_delay()
+            || workload.regions.is_some()
+            || workload.churn().is_some()
+            || !experiment.incidents.is_empty()
+            || case.topology.partners == PartnerChoice::Everybody;
+        let (option, hop) =
+            match workload::regions(workload, with_added(experiment, case.topology.nodes())) {
+                Some(regions) => ("", Some(format!("{regions} per hop"))),
+                None if case.samples_hop_times => {
+                    ("", Some("hop times measured on processes".into()))
+                }
+                None if experiment.latency.is_zero() => ("", None),
+                None => ("delay", Some(format!("{} per hop", unrounded(experiment.latency)))),
+            };
+        let otherwise = if in_file.is_some() { "otherwise " } else { "" };
+        let hop = hop.filter(|_| has_other_links).map(|hop| format!("{otherwise}{hop}"));
+        let processes = match in_file.is_some() || hop.is_some() {
+            true => "plus the real hop time of processes",
+            false => "processes",
+        };
+        self.add(Place::Network, "", in_file);
+        self.add(Place::Network, option, hop);
+        self.add(
+            Place::Network,
+            "",
+            (case.backend == Backend::Processes).then(|| processes.into()),
+        );
+
+        let jitter = |link: &LinkTraits| Some(link.jitter).filter(|it| !it.is_zero());
+        let loss = |link: &LinkTraits| Some(link.loss).filter(|it| *it > 0.0);
+        let rate = |bits: NonZeroU64| workload::rate(Some(bits));
+        self.add(Place::Network, "", self.file_property(jitter, exact, "jitter"));
+        self.add(Place::Network, "", self.file_property(loss, percent, "lost"));
+        self.add(Place::Network, "", self.file_property(|it| it.bandwidth, rate, "per link"));
+
+        // A timeline sets neither the delay nor the bandwidth of an effect.
+        let Effect { loss, jitter, duplicate, reorder, corrupt, delay: _, bandwidth: _ } =
+            experiment.effect;
+        let none = Effect::default();
+        for (option, one) in [
+            ("loss", Effect { loss, ..none }),
+            ("jitter", Effect { jitter, ..none }),
+            ("duplicate", Effect { duplicate, ..none }),
+            ("reorder", Effect { reorder, ..none }),
+            ("corrupt", Effect { corrupt, ..none }),
+        ] {
+            self.add(Place::Network, option, effect_text(&one));
+        }
+    }
+
+    /// A property that the topology file gives to some links: `40.0 ms per hop from the file`.
+    fn file_property<T: Copy + PartialOrd>(
+        &self,
+        property: impl Fn(&LinkTraits) -> Option<T>,
+        write: impl Fn(T) -> String,
+        meaning: &str,
+    ) -> Option<String> {
+        let values = || self.experiment.links.iter().filter_map(|(_, link)| property(link));
+        let range = range(values(), write)?;
+        let (having, links) = (values().count(), self.case.topology.graph.edge_count());
+        let part =
+            if having < links { format!(" on {having} of {links} links") } else { "".into() };
+        Some(format!("{range} {meaning}{part} from the file"))
+    }
+
+    fn workload(&mut self, spec: &WorkloadSpec) {
+        let WorkloadSpec {
+            size,
+            uplink,
+            downlink,
+            // Stated with the links.
+            regions: _,
+            // The matrix has the reading that resulted from these.
+            table_options: _,
+            placement,
+            // Both are in `spec.churn()`.
+            churn_per_second: _,
+            downtime: _,
+            non_relaying,
+            node_options,
+            limits,
+            timing,
+        } = spec;
+        let hosts = || self.case.topology.hosts.iter().map(|(_, host)| host);
+        let up = workload::bandwidths("uplink", uplink, hosts().map(|host| host.up));
+        let down = workload::bandwidths("downlink", downlink, hosts().map(|host| host.down));
+        for (option, classes, summary) in [("uplink", uplink, up), ("downlink", downlink, down)] {
+            self.add(Place::Network, if classes.is_some() { option } else { "" }, summary);
+            let several = classes.as_ref().filter(|classes| classes.iter().len() > 1);
+            let each = several.map(|it| workload::classes(option, it, |it| workload::rate(*it)));
+            self.add(Place::Line, option, each);
+        }
+        let reading = spec.matrix().map(|matrix| format!("latency table: {}", matrix.reading));
+        self.add(Place::Line, "", reading);
+        let placement = placement.as_ref().filter(|_| spec.regions.is_some());
+        let placement = placement.map(|it| workload::classes("placement", it, String::clone));
+        self.add(Place::Line, "placement", placement);
+        let churn = spec.churn().map(|Churn { rate_per_second, downtime, .. }| {
+            let (rate, period) = (percent(rate_per_second), Churn::period(self.experiment));
+            format!("churn {rate}/s for {} with {} downtime", exact(period), exact(downtime))
+        });
+        self.add(Place::Network, "", churn);
+        let idle = non_relaying.as_ref().map(|it| format!("{} non-relaying", workload::nodes(it)));
+        self.add(Place::Network, "non-relaying", idle);
+        for text in node_options::text(node_options) {
+            self.add(Place::Network, text.split(' ').next().unwrap_or_default(), text.clone());
+        }
+        for (option, fields) in [("limit", changed(limits)), ("timing", changed(timing))] {
+            for (name, value) in fields {
+                self.add(Place::Network, option, format!("{}={}", hyphened(&name), shown(&value)));
+            }
+        }
+        self.transfer(size.unwrap_or(TEXT_BYTES), limits.short_text_bytes_max);
+    }
+
+    /// How payloads of this size travel, unless each copy simply carries one.
+    fn transfer(&mut self, bytes: usize, short_bytes_max: usize) {
+        let Case { scenario: Scenario { strategy, workload, .. }, topology, .. } = self.case;
+        let is_on_hosts = workload.bandwidth_source(topology).is_some();
+        let subject = match bytes {
+            _ if bytes > short_bytes_max => format!("payloads above {short_bytes_max} B"),
+            _ if bytes > PACKET_PAYLOAD_BYTES && is_on_hosts => {
+                "payloads that do not fit one packet".into()
+            }
+            _ => return,
+        };
+        // The strategy's text omits `large=auto`.
+        let can_push = bytes <= PUSHED_BYTES_MAX;
+        let pushes = can_push && strategy.is_built_in() && strategy.to_string().contains("large=");
+        let how = match pushes {
+            true => "are pushed whole, except by repair",
+            false => "are announced, and each node fetches them once",
+        };
+        let is_open = can_push && !strategy.is_built_in();
+        let unless = if is_open { ", unless the strategy pushes them" } else { "" };
+        self.add(Place::Line, "", format!("{subject} {how}{unless}"));
+    }
+
+    /// The events: as they happened in a single run, and otherwise as scheduled.
+    fn events(&mut self) -> Result<(), Error> {
+        let (case, experiment) = (self.case, self.experiment);
+        let faults = self.study.is_single.then(|| case.faults(case.first_seed)).transpose()?;
+        let events = faults.as_ref().map_or(&experiment.incidents, |faults| &faults.events);
+        let has_own_latencies = experiment.links.iter().any(|(_, link)| link.latency.is_some());
+        let mut latency = experiment.latency;
+        for event in events {
+            let text = incidents::text(event, &mut latency, has_own_latencies);
+            self.add(Place::Line, incidents::option(&event.1).unwrap_or_default(), text);
+        }
+        let crashes = faults.filter(|_| case.scenario.workload.churn().is_some());
+        self.add(
+            Place::Line,
+            "",
+            crashes.map(|it| format!("crashes through churn: {}", it.crashes)),
+        );
+        Ok(())
+    }
+}
+
+/// The options for reading a topology file that are set, each with its value.
+pub(super) fn file_options(spec: &TopologySpec) -> Vec<(&'static str, String)> {
+    let TopologySpec { words: _, undirected, largest_piece, separator, columns, header, encoding } =
+        spec;
+    let options = [
+        ("undirected", undirected.then(String::new)),
+        ("largest-piece", largest_piece.then(String::new)),
+        ("separator", separator.map(|it| it.to_string())),
+        (
+            "columns",
+            columns
+                .as_ref()
+                .map(|it| format!("{},{}", it.ends()[0], it.ends()[1]).replace('`', "")),
+        ),
+        ("header", header.map(|it| if it { "yes" } else { "no" }.into())),
+        ("encoding", encoding.map(|_| String::new())),
+    ];
+    options.into_iter().filter_map(|(option, value)| Some((option, value?))).collect()
+}

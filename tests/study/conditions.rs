@@ -1,0 +1,238 @@
+//! Every output of a study states its conditions, and an option without effect gets a warning.
+
+use std::fs;
+
+use serde_json::Value;
+
+use crate::harness::Lab;
+
+const EVENTS: &str = "topology = \"random 6\"\nnum-nodes = 50\nstrategy = [\"flood\", \"tree\"]\n\
+                      seeds = 2\n[[events]]\nat = \"1ms\"\nkill = \"20%\"\n";
+const REGIONS: &str = ",a,b,c\na,1,20,30\nb,,2,40\nc,,,3\n";
+
+fn write(lab: &Lab, name: &str, text: &str) {
+    fs::write(lab.directory().join(name), text).unwrap();
+}
+
+fn read(lab: &Lab, name: &str) -> String {
+    fs::read_to_string(lab.directory().join(name)).unwrap()
+}
+
+fn description(json: &Value) -> Vec<String> {
+    serde_json::from_value(json["description"].clone()).unwrap()
+}
+
+/// Asserts that a line of the description has all `parts`, and that all `outputs` have every line.
+#[track_caller]
+fn assert_stated(json: &Value, parts: &[&str], outputs: &[String]) {
+    let lines = description(json);
+    assert!(lines.iter().any(|line| parts.iter().all(|it| line.contains(it))), "{lines:?}");
+    for (output, line) in outputs.iter().flat_map(|it| lines.iter().map(move |line| (it, line))) {
+        assert!(output.contains(line), "no {line:?} in {output}");
+    }
+}
+
+fn warnings(lab: &Lab, line: &str) -> Vec<String> {
+    let run = lab.run(line);
+    assert_eq!(run.code, Some(0), "{line}: {run:?}");
+    run.stderr.lines().filter(|it| it.starts_with("warning")).map(String::from).collect()
+}
+
+#[test]
+fn simulations_and_comparisons_state_faults() {
+    let lab = Lab::new();
+    let faults = "random 6 -n 100 --seed 1 --kill 40% --partition 1-5 --at 1ms --heal --at 2ms";
+    for (command, crashed) in [
+        ("compare-strategies --runs 2 --strategies flood --html a.html", "40%"),
+        ("simulate --html a.html", "40 nodes"),
+    ] {
+        let line = format!("{command} {faults}");
+        let (json, outputs) = (lab.json(&line), [lab.ok(&line), read(&lab, "a.html")]);
+        assert_stated(&json, &[crashed, "crash"], &outputs);
+        assert_stated(&json, &["1-5", "1.0 ms"], &[]);
+    }
+    let line = format!("simulate --seeds 2 {faults}");
+    assert_stated(&lab.json(&line), &["40%", "crash"], &[lab.ok(&line)]);
+    let case =
+        &lab.json(&format!("compare-strategies --runs 1 --strategies flood {faults}"))["cases"][0];
+    assert_eq!(case["incidents"][0]["share"], 0.4);
+}
+
+#[test]
+fn reports_state_events_also_after_merging() {
+    let lab = Lab::new();
+    write(&lab, "events.toml", EVENTS);
+    for part in 1..=2 {
+        lab.ok(&format!("run-experiment events.toml --shard {part}/2 --out part-{part}"));
+    }
+    for (command, out) in
+        [("run-experiment events.toml", "a"), ("merge-results part-1 part-2", "b")]
+    {
+        let text = lab.ok(&format!("{command} --out {out}"));
+        let [json, markdown, page] = ["results.json", "report.md", "report.html"]
+            .map(|it| read(&lab, &format!("{out}/{it}")));
+        let json: Value = serde_json::from_str(&json).unwrap();
+        assert_stated(&json, &["1.0 ms", "20%", "crash"], &[text, markdown, page]);
+        assert_stated(&json["cases"][1], &["tree"], &[]);
+    }
+}
+
+#[test]
+fn measured_hop_times_are_stated_after_merging() {
+    let lab = Lab::new();
+    write(&lab, "a.toml", "num-nodes = 4\nseeds = 1\nworld = \"both\"\nhop-times = \"measured\"\n");
+    let json =
+        lab.json(&format!("run-experiment a.toml --out a --ports-origin {}", lab.ports_origin()));
+    assert_stated(&json, &["simulated", "measured"], &[lab.ok("merge-results a --out b")]);
+    lab.until_empty();
+}
+
+#[test]
+fn link_properties_of_a_file_are_stated() {
+    let lab = Lab::new();
+    write(&lab, "all.csv", "source,target,latency_ms\n1,2,40\n2,3,40\n");
+    let text = lab.ok("simulate file:all.csv --seed 1 --loss 1% --at 1ms");
+    assert!(text.contains("40.0 ms per hop"), "{text}");
+    let lines = description(&lab.json("simulate file:all.csv --seed 1")).concat();
+    assert!(lines.contains("40.0 ms per hop") && !lines.contains("1.0 ms"), "{lines}");
+    write(&lab, "some.csv", "source,target,latency_ms,packet_loss\n1,2,40,0.05\n2,3,60,\n3,4,,\n");
+    let json = lab.json("simulate file:some.csv --largest-piece --seed 1");
+    let parts = ["40.0 ms to 60.0 ms", "2 of 3 links", "1.0 ms", "5% lost", "largest-piece"];
+    assert_stated(&json, &parts, &[]);
+}
+
+#[test]
+fn fetching_is_stated_if_it_replaces_redundant_payloads() {
+    let lab = Lab::new();
+    for options in [
+        "--size 1200",
+        "--size 1201",
+        "--size 1000 --uplink 1Gbit",
+        "--size 1100 --uplink 1Gbit",
+        "--size 2kB --limit short-text-bytes-max=3000",
+        "--size 2kB --strategy mesh",
+        "--size 60000 --strategy mesh:large=push --warm-up 3",
+        "--size 60001 --strategy mesh:large=push --warm-up 3",
+    ] {
+        let json = lab.json(&format!("simulate random 6 -n 20 --seed 1 {options}"));
+        let is_fetched = json["relative_message_redundancy"].as_f64().unwrap() < 0.5;
+        assert_eq!(description(&json).concat().contains("fetches"), is_fetched, "{options}");
+    }
+}
+
+#[test]
+fn a_sweep_names_the_cases_of_a_condition() {
+    let lab = Lab::new();
+    let text = "num-nodes = 10\nseeds = 1\nloss = [\"1%\", \"2%\"]\njitter = \"3ms\"\n\
+                size = [\"1kB\", \"2kB\"]\nstrategy = [\"flood\", \"mesh:large=push\"]\n";
+    write(&lab, "a.toml", text);
+    let json = lab.json("run-experiment a.toml");
+    assert_stated(&json, &["2kB", "flood", "fetches"], &[]);
+    assert_stated(&json, &["2kB", "mesh", "pushed"], &[]);
+    assert_stated(&json, &["10 nodes", "3ms"], &[]);
+    // No value of the first case passes for one of all cases.
+    assert!(["1%", "1 kB", "flood"].iter().all(|it| !description(&json)[0].contains(it)), "{json}");
+}
+
+#[test]
+fn options_without_effect_get_a_warning() {
+    let lab = Lab::new();
+    write(&lab, "r.csv", REGIONS);
+    write(&lab, "all.csv", "source,target,latency_ms\n1,2,40\n2,3,40\n");
+    // The options, a word of each warning, and an addition that gives them an effect.
+    for (idle, words, cure) in [
+        ("random 8 -n 200 --churn 5%/s", &["10ms"][..], "--interval 200ms --downtime 10ms"),
+        (
+            "random 4 -n 20 --uplink 1Mbit:2%,100Mbit --non-relaying 2%",
+            &["uplink", "non-relaying"],
+            "--add 10",
+        ),
+        ("line -n 2 --regions r.csv", &["1 of 3 regions"], "--add 1"),
+        ("-n 20 --kill 2%", &["kill"], ""),
+        ("-n 20 --kill 3 --at 2s", &["kill"], "-m 2 --interval 3s"),
+        ("-n 20 --loss 5% --at 2s --seeds 2", &["links"], "--add 1 --at 3s"),
+        ("-n 20 --start 3 --at 1ms", &["start"], "--kill 3"),
+        ("-n 20 --resume 3 --at 1ms", &["resume"], "--pause 3"),
+        ("-n 20 --heal --at 1ms", &["heal"], "--partition 3"),
+        ("-n 20 --relays 2 --strategy tree", &["relays"], "--set-strategy flood"),
+        ("-n 20 --round-phase aligned", &["round-phase"], "--strategy push-pull"),
+        ("-n 20 --warm-up 5", &["warm-up"], "--strategy tree"),
+        ("-n 20 --interval 1s", &["interval"], "-m 2"),
+        ("-n 20 --churn 0%/s --downtime 1s", &["downtime"], ""),
+        ("-n 20 --undirected", &["undirected"], ""),
+        ("file:all.csv --delay 5ms", &["delay"], ""),
+    ] {
+        let found = warnings(&lab, &format!("simulate {idle} --seed 1"));
+        assert_eq!(found.len(), words.len(), "{idle}: {found:?}");
+        assert!(found.iter().zip(words).all(|(it, word)| it.contains(word)), "{found:?}");
+        if !cure.is_empty() {
+            assert_eq!(warnings(&lab, &format!("simulate {idle} {cure} --seed 1")), [""; 0]);
+        }
+    }
+    // This crash follows the last delivery only because it prevents the next.
+    assert_eq!(
+        warnings(&lab, "simulate line -n 3 --from 1 --kill 3 --at 1500us --seed 1"),
+        [""; 0]
+    );
+}
+
+#[test]
+fn a_sweep_warns_only_about_the_cases_concerned() {
+    let lab = Lab::new();
+    let text = "num-nodes = [10, 50]\nstrategy = [\"flood\", \"tree\"]\nrelays = 2\nseeds = 2\n\
+                kill = [\"0%\", \"2%\"]\n";
+    write(&lab, "a.toml", text);
+    for line in ["run-experiment a.toml --out a", "merge-results a --out b"] {
+        let [warning] = &warnings(&lab, line)[..] else { panic!("{line}") };
+        assert!(warning.contains("num-nodes 10") && warning.contains("kill 2%"), "{warning}");
+    }
+    let line = "compare-strategies -n 10 --runs 2 --seed 1 --strategies flood,tree --kill 2%";
+    assert_eq!(warnings(&lab, line).len(), 1);
+}
+
+#[test]
+fn an_empty_experiment_is_refused() {
+    let lab = Lab::new();
+    for (text, options) in [("", ""), ("# nothing yet\n", "--seeds 1")] {
+        write(&lab, "a.toml", text);
+        let error = lab.run(&format!("run-experiment a.toml {options}")).fails_usage(text);
+        assert!(error.contains("empty"), "{error}");
+    }
+    assert!(!lab.directory().join("a-results").exists());
+}
+
+#[test]
+fn an_event_at_zero_is_at_the_start() {
+    let lab = Lab::new();
+    write(&lab, "zero.toml", &EVENTS.replace("1ms", "0ms"));
+    write(&lab, "untimed.toml", &EVENTS.replace("at = \"1ms\"\n", ""));
+    let [zero, untimed] =
+        ["zero", "untimed"].map(|it| lab.json(&format!("run-experiment {it}.toml")));
+    assert_eq!(zero["cases"], untimed["cases"]);
+    assert_eq!(zero["cases"][0]["incidents"][0]["after_us"], 0);
+}
+
+#[test]
+fn every_symbol_of_a_formula_is_defined() {
+    let lab = Lab::new();
+    for options in [
+        "random 3 --strategies flood",
+        "random 3 --strategies tree --from 1",
+        "full --strategies push",
+        "full --strategies mongering:round=10ms",
+        "full --strategies push-pull:round=10ms --round-phase aligned",
+    ] {
+        let line = format!("compare-strategies {options} -n 102 --repair off --runs 1 --seed 1");
+        let page = lab.ok(&format!("{line} --html -"));
+        let (_, theory) = page.split_once("Comparison with theory").unwrap();
+        let (table, notes) = theory.split_once("</table>").unwrap();
+        let sources = table.split("</td></tr>").filter_map(|row| row.rsplit('>').next());
+        let words = sources.flat_map(|it| it.split(|c: char| !c.is_alphabetic()));
+        let symbols: Vec<&str> = words.filter(|it| it.len() == 1 && *it != "a").collect();
+        assert!(!symbols.is_empty(), "{table}");
+        for symbol in symbols {
+            let defines = |before| notes.contains(&format!("{before}{symbol} is "));
+            assert!(defines("<p>") || defines("; "), "{symbol} in {theory}");
+        }
+    }
+}
