@@ -1,10 +1,11 @@
-# An image that contains only the program. `scripts/image` builds it from a context with a
-# statically linked `gossip` and an empty directory `empty`. See docs/deployment.md.
+# An image that contains only the program. `scripts/image` builds it from a context with two
+# directories: `empty`, and `root` with `gossip` and any shared libraries that it needs. See
+# docs/deployment.md.
 FROM scratch
 # A new volume that is mounted at one of these inherits its owner.
 COPY --chown=65532:65532 empty /keys
 COPY --chown=65532:65532 empty /data
-COPY gossip /gossip
+COPY root /
 ENV PATH=/
 USER 65532:65532
 EXPOSE 7000/udp

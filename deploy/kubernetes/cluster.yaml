@@ -54,7 +54,8 @@ spec:
             - { name: GOSSIP_KEY_FILE, value: /keys/cluster.key }
             - { name: GOSSIP_ENCRYPT, value: "true" }
             - { name: GOSSIP_DATA_DIR, value: /data }
-            - { name: GOSSIP_METRICS, value: "0.0.0.0:9100" }
+            # IPv4 and IPv6. On a kernel without IPv6 (ipv6.disable=1), use 0.0.0.0:9100.
+            - { name: GOSSIP_METRICS, value: "[::]:9100" }
           ports:
             - { name: gossip, containerPort: 7000, protocol: UDP }
             - { name: metrics, containerPort: 9100 }

@@ -1,4 +1,4 @@
-"""What the tests of all engines share: commands, polling, the binary and the image."""
+"""What the tests of all engines share: commands, polling, the binaries and the images."""
 
 import json
 import os
@@ -117,14 +117,25 @@ def show_logs(containers: Iterable[str]) -> None:
         print(f"-- {container}", *log[-12:], sep="\n", file=sys.stderr)
 
 
-def link_static(program: Path) -> None:
-    """Links src/main.rs statically against the libraries that `cargo test --workspace` built."""
+def build() -> list[Any]:
+    """Builds the program as `cargo test --workspace` does, and returns Cargo's messages."""
     # A test target selects the same features as the tests. `cargo rustc` accepts only one target,
     # so it would rebuild the dependencies, and it would replace target/debug/gossip.
-    build = "cargo build --locked --workspace --bin gossip --test compat --message-format json"
+    command = "cargo build --locked --workspace --bin gossip --test compat --message-format json"
+    output = run(*command.split(), timeout_s=BUILD_PATIENCE_S)
+    return [json.loads(line) for line in output.splitlines()]
+
+
+def copy_dynamic(program: Path) -> None:
+    programs = (message for message in build() if message.get("executable"))
+    built = next(message for message in programs if message["target"]["name"] == "gossip")
+    run("install", "--strip", built["executable"], program)
+
+
+def link_static(program: Path) -> None:
+    """Links src/main.rs statically against the libraries that `cargo test --workspace` built."""
     options = ["--edition=2024", "--crate-name=gossip", "-Ctarget-feature=+crt-static"]
-    for line in run(*build.split(), timeout_s=BUILD_PATIENCE_S).splitlines():
-        message = json.loads(line)
+    for message in build():
         for file in map(Path, message.get("filenames", [])):
             if file.suffix == ".rlib" and message["target"]["name"] in ("gossip", "clap"):
                 options += [f"--extern={message['target']['name']}={file}", f"-L{file.parent}"]
@@ -133,17 +144,34 @@ def link_static(program: Path) -> None:
 
 @dataclass(frozen=True)
 class Lab:
-    """One run's directory, binary and image. All its Docker objects have `name` as a prefix."""
+    """One run's directory, binaries and images. All its Docker objects have `name` as a prefix."""
 
     name: str
     directory: Path
-    program: Path
-    image: str
+
+    @property
+    def program(self) -> Path:
+        """Dynamically linked, as in the packages."""
+        return self.directory / "gossip"
+
+    @property
+    def static_program(self) -> Path:
+        return self.directory / "gossip-static"
+
+    @property
+    def image(self) -> str:
+        """Holds `static_program`, like the default image."""
+        return f"{self.name}:local"
+
+    @property
+    def dynamic_image(self) -> str:
+        """Holds `program` and its libraries."""
+        return f"{self.name}:dynamic"
 
     @staticmethod
     @contextmanager
     def open() -> Iterator["Lab"]:
-        prebuilt = os.environ.get("GOSSIP_STATIC_BIN")
+        static, dynamic = os.environ.get("GOSSIP_STATIC_BIN"), os.environ.get("GOSSIP_DYNAMIC_BIN")
         for variable in list(os.environ):
             if variable.startswith(("GOSSIP_", "COMPOSE_")):
                 del os.environ[variable]
@@ -151,14 +179,18 @@ class Lab:
         name = f"gossip-test-{secrets.token_hex(4)}"
         with ExitStack() as stack:
             directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix=name)))
-            lab = Lab(name, directory, directory / "gossip", f"{name}:local")
-            print("== the static binary and the image", flush=True)
-            if prebuilt:
-                run("install", Path(prebuilt).resolve(), lab.program)
-            else:
-                link_static(lab.program)
-            stack.callback(attempt, "docker", "rmi", lab.image)
-            run(CHECKOUT / "scripts/image", lab.image, lab.program)
+            lab = Lab(name, directory)
+            print("== the binaries and the images", flush=True)
+            for prebuilt, make, program, image in (
+                (static, link_static, lab.static_program, lab.image),
+                (dynamic, copy_dynamic, lab.program, lab.dynamic_image),
+            ):
+                if prebuilt:
+                    run("install", Path(prebuilt).resolve(), program)
+                else:
+                    make(program)
+                stack.callback(attempt, "docker", "rmi", image)
+                run(CHECKOUT / "scripts/image", image, program)
             yield lab
 
     def network(self, stack: ExitStack, suffix: str) -> str:

@@ -13,7 +13,6 @@ import shutil
 import socket
 import subprocess
 import sys
-import urllib.request
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
@@ -35,6 +34,12 @@ from .harness import (
 
 VERSION = "1.34"
 EXPERIMENT = 'topology = "random 3"\nnum-nodes = 20\nseeds = 16\n'
+HTTP_GET = """
+import http.client, sys
+connection = http.client.HTTPConnection(sys.argv[1], int(sys.argv[2]), timeout=5)
+connection.request("GET", sys.argv[3])
+print(connection.getresponse().status)
+"""
 
 
 def install() -> Path:
@@ -209,17 +214,15 @@ def check_admission(plane: ControlPlane, pod: Any) -> None:
     check(is_refused, f"a violating Pod was not refused: {refusal}")
 
 
-def check_probes(pod: Any, address: str) -> None:
+def check_probes(pod: Any, address: str, *prefix: str) -> None:
+    """Sends a Pod's probes to `address`, from a process that the command `prefix` starts."""
     [container] = pod["spec"]["containers"]
     ports = {port["name"]: port["containerPort"] for port in container["ports"]}
-    direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     for probe in ("livenessProbe", "readinessProbe"):
         request = container[probe]["httpGet"]
-        url = f"http://{address}:{ports[request['port']]}{request['path']}"
-        try:
-            direct.open(url, timeout=5).close()
-        except OSError as error:
-            raise CheckError(f"{url}: {error}") from error
+        target = [address, str(ports[request["port"]]), request["path"]]
+        status = run(*prefix, sys.executable, "-c", HTTP_GET, *target)
+        check(status == "200", f"{target}: status {status}")
 
 
 def check_published(plane: ControlPlane, service: str, addresses: list[str]) -> None:
@@ -238,19 +241,24 @@ def test_cluster(lab: Lab, plane: ControlPlane, stack: ExitStack) -> None:
     pods = plane.await_pods("app.kubernetes.io/name=gossip", 5)
     check_admission(plane, pods[0])
 
-    step("their containers form a cluster and answer the probes")
+    step("their containers form a cluster and answer the probes over IPv4 and IPv6")
     service = pods[0]["spec"]["subdomain"]
     check(plane.get("service", service)["spec"]["clusterIP"] == "None", "no headless Service")
     network = [f"--network={lab.network(stack, 'pods')}", f"--network-alias={service}"]
     names = [pod["metadata"]["name"] for pod in pods]
-    containers = [
-        lab.container(stack, name, *network, *plane.docker_arguments(pod, lab.image))
-        for name, pod in zip(names, pods, strict=True)
-    ]
+    containers = []
+    for index, (name, pod) in enumerate(zip(names, pods, strict=True)):
+        # Only the last Pod has IPv6. The Compose test covers the static image.
+        ipv6 = f"--sysctl=net.ipv6.conf.all.disable_ipv6={int(index < len(pods) - 1)}"
+        arguments = plane.docker_arguments(pod, lab.dynamic_image)
+        containers.append(lab.container(stack, name, *network, ipv6, *arguments))
     eventually(lambda: check_members(gossip(containers[0], "list-members"), names))
     template = "--format={{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}"
     addresses = run("docker", "inspect", template, *containers).split()
     eventually(lambda: check_probes(pods[0], addresses[0]))
+    # From inside the Pod, because an IPv6 network would make Docker change this host's forwarding.
+    pid = run("docker", "inspect", "--format={{.State.Pid}}", containers[-1])
+    eventually(lambda: check_probes(pods[-1], "::1", "nsenter", f"--target={pid}", "--net"))
 
     step("the Service publishes Pods that are not ready")
     for pod, address in zip(pods, addresses, strict=True):

@@ -76,13 +76,14 @@ BOOT = (
 )
 
 
-def build_root(root: Path) -> None:
+def build_root(program: Path, root: Path) -> None:
+    """Makes a root file system that has the libraries of `program`, but not the program."""
     for directory in ("usr/bin", "usr/lib", "usr/lib64", "usr/local", "var/tmp"):
         (root / directory).mkdir(parents=True)
     for directory in ("bin", "lib", "lib64"):
         (root / directory).symlink_to(f"usr/{directory}")
     files = {file for pattern in FILES for file in Path("/usr").glob(pattern)}
-    libraries = re.findall(r"(/\S+) \(0x", attempt("ldd", *files).stdout)
+    libraries = re.findall(r"(/\S+) \(0x", attempt("ldd", program, *files).stdout)
     for file in files.union(map(Path, libraries)):
         copy = root / file.relative_to("/")
         copy.parent.mkdir(parents=True, exist_ok=True)
@@ -198,11 +199,13 @@ def exercise(deb: Host, tarball: Host, key: str) -> None:
 def test(lab: Lab) -> None:
     apt_install({"systemctl": "systemd", "sudo": "sudo", "objdump": "binutils"})
     directory = lab.directory / "systemd"
+    refusal = attempt(CHECKOUT / "scripts/package", directory, lab.static_program)
+    check(refusal.returncode == 1 and not directory.exists(), "a static program was packaged")
     uncompressed = {"DPKG_DEB_COMPRESSOR_TYPE": "none"}
     run(CHECKOUT / "scripts/package", directory, lab.program, env=uncompressed)
     [package], [archive] = directory.glob("*.deb"), directory.glob("*.tar.gz")
     roots = [directory / "deb", directory / "tarball"]
-    for_each(roots, build_root)
+    for_each(roots, partial(build_root, lab.program))
     run("dpkg-deb", "--extract", package, roots[0])
     run("tar", "-C", roots[1] / "usr/local", "-xzf", archive)
     with ExitStack() as stack:
