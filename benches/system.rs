@@ -1,7 +1,8 @@
 //! Readings from the system, of processes and of the machine.
 
-use std::fs;
+use std::os::fd::AsFd;
 use std::process::{Child, Command};
+use std::{fs, io};
 
 /// The unit of the times in `/proc/PID/stat`, which is the same on all Linux machines.
 const TICKS_PER_SECOND: f64 = 100.0;
@@ -65,4 +66,26 @@ pub(crate) fn commit() -> String {
     let words = ["describe", "--always", "--exclude=*", "--abbrev=12", "--dirty=+"];
     let output = Command::new("git").args(words).output().map(|output| output.stdout);
     String::from_utf8_lossy(&output.unwrap_or_default()).trim().to_owned()
+}
+
+/// Moves the calling thread into a network namespace.
+#[cfg(target_os = "linux")]
+pub(crate) fn enter_network_namespace(namespace: impl AsFd) -> io::Result<()> {
+    use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
+    Ok(move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network))?)
+}
+
+#[cfg(not(target_os = "linux"))]
+pub(crate) fn enter_network_namespace(_: impl AsFd) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
+#[cfg(target_os = "linux")]
+pub(crate) fn set_tcp_congestion(socket: impl AsFd, algorithm: &str) -> io::Result<()> {
+    Ok(rustix::net::sockopt::set_tcp_congestion(socket, algorithm)?)
+}
+
+#[cfg(not(target_os = "linux"))]
+pub(crate) fn set_tcp_congestion(_: impl AsFd, _: &str) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
 }

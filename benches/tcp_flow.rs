@@ -1,6 +1,6 @@
 //! A TCP flow from host 1 to host 2 of a testbed, for comparison and as competing traffic.
 
-use std::io::{self, Read, Write};
+use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,9 +8,9 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use gossip_node::runtime::clock;
-use rustix::net::sockopt::set_tcp_congestion;
 
 use crate::report::Outcome;
+use crate::system::set_tcp_congestion;
 use crate::testbed::{Testbed, address};
 
 /// A flow that makes no progress for this long has failed.
@@ -83,7 +83,7 @@ pub(crate) fn is_available(algorithm: &str) -> bool {
 fn connect(testbed: &Testbed, algorithm: &str) -> Outcome<(TcpStream, TcpStream)> {
     let listener = testbed.host(1).enter(|| TcpListener::bind((address(1), 0)))?;
     // The accepted socket inherits it. A later switch would keep the pacing of a default of BBR.
-    set_tcp_congestion(&listener, algorithm).map_err(io::Error::from)?;
+    set_tcp_congestion(&listener, algorithm)?;
     let addr = listener.local_addr()?;
     let receiver = testbed.host(2).enter(|| TcpStream::connect_timeout(&addr, STALL_MAX))?;
     let (sender, _) = listener.accept()?;

@@ -7,14 +7,12 @@ use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io::Read;
 use std::net::Ipv4Addr;
-use std::os::fd::AsFd;
 use std::process::{Child, Command, Stdio};
 use std::thread;
 
-use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
-
 use crate::gossip_cluster::succeed;
 use crate::report::Outcome;
+use crate::system;
 
 /// A script that succeeds if the tools and kernel features of a testbed are present.
 pub(crate) const PROBE: &str = "nsenter --version
@@ -186,7 +184,7 @@ impl Namespace {
     ) -> Outcome<T> {
         let file = File::open(format!("/proc/{}/ns/net", self.pid()))?;
         let run = || {
-            move_into_link_name_space(file.as_fd(), Some(LinkNameSpaceType::Network))
+            system::enter_network_namespace(&file)
                 .map_err(|error| format!("cannot enter a namespace: {error}"))?;
             open().map_err(|error| error.to_string())
         };

@@ -16,6 +16,7 @@ mod compat;
 mod experiment;
 pub mod network;
 pub mod picture;
+mod platform;
 
 pub use cli::program::main_with;
 pub use compat::paths::*;

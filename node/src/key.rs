@@ -6,7 +6,6 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use gossip_protocol::Keys;
-use rustix::rand::{GetRandomFlags, getrandom};
 use zeroize::Zeroizing;
 
 /// The maximum size of a key file, which leaves room for comments.
@@ -65,6 +64,11 @@ pub fn read_keys_from(file: impl Read) -> io::Result<Keys> {
 /// Returns random bytes from the operating system, which fills up to 256 in one call.
 pub(crate) fn random<const N: usize>() -> io::Result<[u8; N]> {
     let mut bytes = [0; N];
-    rustix::io::retry_on_intr(|| getrandom(&mut bytes[..], GetRandomFlags::empty()))?;
+    #[cfg(target_os = "linux")]
+    rustix::io::retry_on_intr(|| {
+        rustix::rand::getrandom(&mut bytes[..], rustix::rand::GetRandomFlags::empty())
+    })?;
+    #[cfg(not(target_os = "linux"))]
+    getrandom::fill(&mut bytes).map_err(io::Error::other)?;
     Ok(bytes)
 }

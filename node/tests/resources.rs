@@ -2,6 +2,7 @@
 //!
 //! This is the only test of its process, because it counts that process's threads and descriptors.
 
+#![cfg(target_os = "linux")]
 #![expect(clippy::unwrap_used, reason = "a test may panic")]
 
 #[expect(dead_code, reason = "the other tests use the rest")]

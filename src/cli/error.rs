@@ -14,6 +14,7 @@ use gossip_protocol::{MessageId, NodeId, Refused};
 use super::args::network_choice;
 use super::{output, render};
 use crate::api;
+use crate::platform::tool;
 
 mod network;
 mod topology;
@@ -196,13 +197,17 @@ impl Error {
             }
             E::Io(addr, error) if is_loopback_down(addr, error) => (
                 format!("node {node} did not answer"),
-                "run `ip link set lo up` as root, then try again",
+                concat!("run `", tool!(enable_loopback), "` as root, then try again"),
             ),
             E::TimedOut(..) | E::Io(..) => (format!("node {node} did not answer"), &*again),
             E::Rubbish(_) => (
                 format!("node {node} sent an invalid response"),
-                "check which program uses that port (`ss -ltnp`); if it took a dead node's port, \
-                 run `gossip stop-network` and start again with another --ports-origin",
+                concat!(
+                    "check which program uses that port (`",
+                    tool!(list_tcp_ports),
+                    "`); if it took a dead node's port, run `gossip stop-network` and start again \
+                     with another --ports-origin"
+                ),
             ),
             E::NotAllowed(_) => (
                 format!("node {node} rejected the control token"),
@@ -246,10 +251,15 @@ impl Error {
         Self::failed(what, why, "raise `ulimit -u`")
     }
 
-    /// Information about this process could not be read from `/proc`.
+    /// Information about this process could not be read.
     pub(super) fn no_proc(what: &str, error: &io::Error) -> Self {
         let why = format!("cannot read information about this process: {error}");
-        Self::failed(what, why, "check that /proc is mounted")
+        let next = if cfg!(target_os = "linux") {
+            "check that /proc is mounted"
+        } else {
+            "run it outside any sandbox"
+        };
+        Self::failed(what, why, next)
     }
 
     /// A node's response does not match the request.
@@ -272,16 +282,31 @@ impl From<runtime::Error> for Error {
         let (what, next) = match error {
             E::PortTaken(_) => (
                 "cannot start the node",
-                "choose another port; `ss -lunpt` shows which program uses it",
+                concat!(
+                    "choose another port; `",
+                    tool!(list_ports),
+                    "` shows which program uses it"
+                ),
+            ),
+            E::ControlPortTaken(addr) if cfg!(target_os = "macos") && addr.port() == 7000 => (
+                "cannot start the node",
+                "choose another port with --listen, or turn off AirPlay Receiver, which uses this one",
             ),
             E::ControlPortTaken(_) => (
                 "cannot start the node",
-                "choose another port with --listen: the control port has the same number; `ss -ltnp` \
-                 shows which program uses it",
+                concat!(
+                    "choose another port with --listen: the control port has the same number; `",
+                    tool!(list_tcp_ports),
+                    "` shows which program uses it"
+                ),
             ),
             E::NoAddress(_) => (
                 "cannot start the node",
-                "`ip address` lists this host's addresses; --listen 0.0.0.0:PORT listens on all of them",
+                concat!(
+                    "`",
+                    tool!(list_addresses),
+                    "` lists this host's addresses; --listen 0.0.0.0:PORT listens on all of them"
+                ),
             ),
             E::NotConfirmed => ("the node stopped", "start the network again"),
             E::NumberTaken(_) => {

@@ -6,11 +6,11 @@ use std::thread;
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, bounded, never};
-use nix::sys::signal::{SigSet, Signal};
-use procfs::process::Process;
+use nix::sys::signal::Signal;
 use rustix::process::{WaitOptions, wait};
 
 use crate::cli::{Error, stopping};
+use crate::platform;
 
 /// How long a command may take to stop after a signal, unless it chooses otherwise.
 pub(crate) const STOP_TIMEOUT: Duration = Duration::from_secs(30);
@@ -41,9 +41,7 @@ impl Interrupt {
 /// otherwise handle them. Must run before any thread is spawned, so that all threads and nodes
 /// inherit the signal mask.
 pub(super) fn keep_ignored() {
-    let ignored = Process::myself().and_then(|me| me.status()).map_or(0, |status| status.sigign);
-    let signals = [Signal::SIGHUP, Signal::SIGINT].into_iter();
-    let kept: SigSet = signals.filter(|signal| ignored >> (*signal as u32 - 1) & 1 == 1).collect();
+    let kept = platform::ignored_signals(&[Signal::SIGHUP, Signal::SIGINT]);
     // Blocking cannot fail for a valid signal set.
     let _ = kept.thread_block();
 }

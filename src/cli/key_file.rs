@@ -12,11 +12,12 @@ use std::path::Path;
 use blake3::Hash; // 32 bytes, and their digits
 use gossip_node::read_keys_from;
 use gossip_protocol::{Key, Keys};
-use rustix::fs::{StatVfsMountFlags, fstatvfs, fsync, syncfs};
+use rustix::fs::{StatVfsMountFlags, fstatvfs};
 use rustix::io::Errno;
 
 use super::error::reason;
 use super::{Error, output};
+use crate::platform;
 
 /// Creates a key file that survives a power failure.
 pub(crate) fn write(path: &Path, key: &Key) -> io::Result<()> {
@@ -34,7 +35,9 @@ fn write_with(
         sync(&file)?;
         match File::open(Path::new(".").join(path).with_file_name("")) {
             // A directory can be writable without being readable.
-            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(syncfs(&file)?),
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+                platform::sync_file_system(&file)
+            }
             directory => sync(&directory?),
         }
     };
@@ -44,7 +47,7 @@ fn write_with(
 
 /// Syncs a file or directory. Succeeds for one that has nothing to sync, such as a pipe.
 pub(crate) fn sync(file: impl AsFd) -> io::Result<()> {
-    match fsync(file) {
+    match platform::sync(file) {
         Err(Errno::INVAL | Errno::NOTSUP) => Ok(()),
         result => Ok(result?),
     }

@@ -6,7 +6,7 @@
 
 use std::env;
 use std::ffi::OsString;
-use std::fs::{self, OpenOptions};
+use std::fs::OpenOptions;
 use std::io::{self, Read, Write};
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -25,6 +25,7 @@ use crate::cli::render::events;
 use crate::cli::render::time::TimeZone;
 use crate::cli::{Error, key_changes, output};
 use crate::network::{CappedLog, LaunchOptions, OPTIONS_FLAG, Started, StateDir, failed_exit};
+use crate::platform;
 
 /// An upper bound on the configuration, far above any valid size.
 const SPEC_BYTES_MAX: u64 = 1 << 20;
@@ -67,10 +68,7 @@ pub fn run() -> ExitCode {
 /// Closes inherited file descriptors and leaves the working directory, which would otherwise keep
 /// locks held and file systems busy while the node runs. Call it before opening anything.
 fn detach() {
-    let files = fs::read_dir("/proc/self/fd").into_iter().flatten().flatten();
-    let numbers = files.filter_map(|file| file.file_name().to_str()?.parse::<i32>().ok());
-    // The directory itself is among them, and closed by now.
-    for number in numbers.filter(|number| *number > 2).collect::<Vec<_>>() {
+    for number in platform::descriptors().into_iter().flatten().filter(|number| *number > 2) {
         let _ = close(number);
     }
     let _ = env::set_current_dir("/");

@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 
 use crossbeam_channel::Receiver;
 use rustix::event::{PollFd, PollFlags, poll};
-use rustix::fs::{self, OFlags};
+use rustix::fs::{self, FileType, OFlags};
 use rustix::io::Errno;
 
 use crate::api::Document;
@@ -250,11 +250,15 @@ pub(crate) fn reader_left() -> Receiver<()> {
     interrupt::notices("reader", move || {
         while !has_left {
             let stdout = io::stdout();
-            // `poll` reports a pipe without a reader even if no events are requested.
-            let mut waiting = [PollFd::new(&stdout, PollFlags::empty())];
+            // Linux reports a hangup unasked. macOS must be asked, and would then mistake a socket
+            // that is only half closed for one. It returns NVAL for devices such as `/dev/tty`.
+            let is_pipe =
+                fs::fstat(&stdout).is_ok_and(|it| FileType::from_raw_mode(it.st_mode).is_fifo());
+            let events = if is_pipe { PollFlags::HUP } else { PollFlags::empty() };
+            let mut waiting = [PollFd::new(&stdout, events)];
             match poll(&mut waiting, None) {
                 Err(Errno::INTR) => {}
-                Ok(_) if !waiting[0].revents().is_empty() => {
+                Ok(_) if waiting[0].revents().intersects(PollFlags::HUP | PollFlags::ERR) => {
                     has_left = true;
                     return true;
                 }

@@ -22,8 +22,8 @@ use super::render::time;
 const OUTPUT_TIMEOUT: Duration = Duration::from_secs(3);
 /// How often a blocked writer checks whether the process is stopping.
 const POLL_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 100_000_000 };
-/// A writable pipe accepts this many bytes without blocking (`PIPE_BUF` on Linux).
-pub(super) const CHUNK_BYTES: usize = 4096;
+/// A writable pipe accepts this many bytes without blocking.
+pub(super) const CHUNK_BYTES: usize = nix::libc::PIPE_BUF;
 
 static IS_STOPPING: AtomicBool = AtomicBool::new(false);
 /// The part of [`OUTPUT_TIMEOUT`] that is used up, in microseconds.

@@ -52,8 +52,8 @@ impl OldNetwork {
 /// Reads an old record. One from another boot or host is ignored: its pids mean nothing here.
 fn read(directory: &NetworkDir) -> Option<Record> {
     let mut record: Value = serde_json::from_slice(&directory.read_bytes().ok()??).ok()?;
-    let boot_id = procfs::sys::kernel::random::boot_id().ok()?;
-    if record["version"] != RECORD_VERSION || record["boot_id"] != boot_id.trim() {
+    let boot_id = crate::platform::boot_id()?;
+    if record["version"] != RECORD_VERSION || record["boot_id"] != boot_id {
         return None;
     }
     record["kind"] = match record["kind"].take() {

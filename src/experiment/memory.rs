@@ -3,7 +3,6 @@
 use gossip_protocol::{PartnerChoice, StrategyChoice};
 use gossip_sim::analysis::metrics::Message;
 use gossip_sim::analysis::run_metrics::RunMetrics;
-use procfs::{Current, Meminfo};
 
 use super::error::Error;
 use super::scenario::{NODES_DEFAULT, Scenario};
@@ -109,8 +108,7 @@ pub(super) fn needed_bytes(scenario: &Scenario, topology: &BuiltTopology) -> u64
 
 /// Available memory plus free swap, or `u64::MAX` if the kernel does not report them.
 pub(super) fn available_bytes() -> u64 {
-    let free = |info: Meminfo| Some(info.mem_available? + info.swap_free);
-    Meminfo::current().ok().and_then(free).unwrap_or(u64::MAX)
+    crate::platform::available_memory_bytes().unwrap_or(u64::MAX)
 }
 
 fn messages(scenario: &Scenario) -> u64 {

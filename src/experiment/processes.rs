@@ -23,7 +23,6 @@ use gossip_sim::simulator::experiment::{Experiment, IdleWindow, Plan, Workload};
 use gossip_sim::topology::Graph;
 use gossip_sim::topology::file::Particulars;
 use gossip_sim::topology::file::link_traits::LinkTraits;
-use procfs::process::Process;
 use rustix::process::{WaitOptions, wait};
 use snapshot::Snapshot;
 pub(super) use workload::check;
@@ -80,7 +79,7 @@ fn stop_leftovers() -> Result<(), Error> {
     let state = StateDir::from_env()?;
     for (name, _) in state.list()? {
         let starter = name.strip_prefix(NAME_PREFIX).and_then(|pid| pid.parse().ok());
-        if starter.is_some_and(|pid: i32| Process::new(pid).is_err()) {
+        if starter.is_some_and(crate::platform::is_gone) {
             state.stop(&name, &mut |_| {})?;
         }
     }

@@ -1,19 +1,13 @@
 //! Notifications of changes to a network's record, such as new nodes or faults.
 
-use std::mem::MaybeUninit;
-
-use rustix::fd::OwnedFd;
-use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
 use rustix::io::Errno;
 
 use super::{Error, StateDir};
+use crate::platform::Watch;
 
-/// Holds a few dozen inotify events.
-const BUFFER_BYTES: usize = 4_096;
-
-/// Watches a network's record with inotify.
+/// Watches a network's record.
 #[derive(Debug)]
-pub struct Changes(OwnedFd);
+pub struct Changes(Watch);
 
 impl StateDir {
     /// Starts watching a network's record for changes.
@@ -29,30 +23,14 @@ impl StateDir {
             Errno::NOSPC => Error::TooManyWatches("fs.inotify.max_user_watches"),
             error => Error::System("watch the network's state", error.into()),
         };
-        let inotify = inotify::init(CreateFlags::CLOEXEC).map_err(failed)?;
-        // A record is written to another file, which is then renamed.
-        let flags = WatchFlags::MOVED_TO | WatchFlags::ONLYDIR;
-        inotify::add_watch(&inotify, &dir.path, flags).map_err(failed)?;
-        Ok(Changes(inotify))
+        Watch::new(&dir.record_file()).map(Changes).map_err(failed)
     }
 }
 
 impl Changes {
     /// Blocks until one or more changes occur. Returns `false` if the network's state was removed.
     pub fn wait(&mut self) -> bool {
-        let mut buffer = [MaybeUninit::uninit(); BUFFER_BYTES];
-        let mut reader = inotify::Reader::new(&self.0, &mut buffer);
-        loop {
-            match reader.next() {
-                Ok(event) if event.events().contains(ReadFlags::IGNORED) => return false,
-                Ok(_) => {}
-                Err(Errno::INTR) => continue,
-                Err(_) => return false,
-            }
-            if reader.is_buffer_empty() {
-                return true;
-            }
-        }
+        self.0.wait()
     }
 }
 

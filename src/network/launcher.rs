@@ -5,8 +5,7 @@
 //! node is then confirmed over its control port. An unconfirmed node exits on its own, so a
 //! launcher that is killed midway leaves nothing running.
 
-use std::fs::File;
-use std::io::{self, Read, Seek, Write};
+use std::io::{self, Read};
 use std::net::SocketAddr;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::Path;
@@ -20,7 +19,6 @@ use gossip_node::runtime::{Options, clock};
 use gossip_protocol::codec;
 use gossip_protocol::{Config, FaultRule, Key, Monotonic, NodeId};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::io::Errno;
 use rustix::process::Signal;
 
@@ -29,6 +27,7 @@ use super::{
     Error, Join, LaunchOptions, NodeRecord, ProcessId, Progress, Started, fan_out, faults, limits,
     metrics_addr, node_log, ports,
 };
+use crate::platform;
 
 /// How long a process may take from its start to its answer, while up to 64 others start too.
 const READY_WITHIN: Duration = Duration::from_secs(20);
@@ -160,7 +159,7 @@ impl Launcher<'_> {
         }
     }
 
-    /// Spawns one process. Its stdin is a memfd, which unlike a pipe cannot block the launcher if
+    /// Spawns one process. Its stdin is a file, which unlike a pipe cannot block the launcher if
     /// the child does not read.
     fn spawn(
         &self,
@@ -181,7 +180,7 @@ impl Launcher<'_> {
         if let Some(join) = self.join {
             codec::encode_into(&join.cluster_config(config.node), &mut spec);
         }
-        let spec = in_memory(&spec).map_err(|error| self.not_spawned(error, total))?;
+        let spec = platform::unnamed_file(&spec).map_err(|error| self.not_spawned(error, total))?;
         let options = Some(self.options).filter(|options| **options != LaunchOptions::default());
         let options = options.map(|options| {
             OPTIONS_FLAG.to_owned() + &serde_json::to_string(options).expect("they are plain data")
@@ -227,8 +226,8 @@ impl Launcher<'_> {
             Err(_) => return Err(self.died(node, child)),
         }
         // It is our child and was not waited for, so the number is still its own.
-        let process =
-            ProcessId::of(child.id()).map_err(|source| Error::System("read /proc", source))?;
+        let process = ProcessId::of(child.id())
+            .map_err(|source| Error::System("read the process table", source))?;
         Ok(NodeRecord {
             node,
             addr: *addr,
@@ -268,14 +267,6 @@ impl Launcher<'_> {
 fn confirm_within(nodes: usize) -> Duration {
     let nodes = u32::try_from(nodes).unwrap_or(u32::MAX);
     CONFIRM_WITHIN_MIN.max(CONFIRM_WITHIN_PER_NODE.saturating_mul(nodes))
-}
-
-/// An in-memory file, positioned at its start.
-fn in_memory(bytes: &[u8]) -> io::Result<File> {
-    let mut file = File::from(memfd_create("node", MemfdFlags::CLOEXEC)?);
-    file.write_all(bytes)?;
-    file.rewind()?;
-    Ok(file)
 }
 
 /// Polls the pending processes briefly, and returns those that responded or closed stdout.

@@ -280,7 +280,8 @@ impl Record {
 
 /// The record, if it lists the node as this process and no command is removing it.
 fn registered(dir: &NetworkDir, node: NodeId) -> Result<Option<Record>, Error> {
-    let me = ProcessId::current().map_err(|source| Error::System("read /proc", source))?;
+    let me =
+        ProcessId::current().map_err(|source| Error::System("read the process table", source))?;
     let is_me = |there: &NodeRecord| there.process == me && !there.removed;
     Ok(dir.read()?.filter(|record| record.find(node).is_ok_and(is_me)))
 }

@@ -73,8 +73,7 @@ impl Helper {
     pub(super) fn command(command: &mut Command) -> Self {
         let helper = Self(command.stdin(Stdio::piped()).spawn().unwrap());
         // The kernel shows a process's words a moment after it shows the process.
-        let words = format!("/proc/{}/cmdline", helper.0.id());
-        while fs::read(&words).unwrap().is_empty() {
+        while crate::platform::process_arguments(helper.0.id()).is_empty() {
             std::thread::yield_now();
         }
         helper

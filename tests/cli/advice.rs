@@ -25,7 +25,14 @@ fn listen_errors_name_the_address() {
     let tcp_port = format!("TCP port {port}");
     assert_mentions(
         &run("0.0.0.0"),
-        &["control port", &tcp_port, "127.0.0.1", "in use", "--listen", "`ss -ltnp`"],
+        &[
+            "control port",
+            &tcp_port,
+            "127.0.0.1",
+            "in use",
+            "--listen",
+            if cfg!(target_os = "linux") { "`ss -ltnp`" } else { "`lsof " },
+        ],
     );
 }
 
@@ -39,6 +46,7 @@ fn no_chmod_advice_for_devices() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn reports_loopback_interface_down() {
     let lab = Lab::new();
     let start = format!("start-network -n 2 --ports-origin {}", lab.ports_origin());
@@ -49,6 +57,7 @@ fn reports_loopback_interface_down() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn reports_inotify_limit() {
     let lab = Lab::new();
     lab.start("circular -n 2");

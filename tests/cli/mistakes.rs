@@ -100,6 +100,7 @@ fn usage_errors_name_the_argument() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn hints_appear_only_on_a_terminal() {
     let lab = Lab::new();
     lab.start("circular -n 2");

@@ -98,6 +98,7 @@ fn closed_plot_pipe_leaves_network_running() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn full_disk_leaves_no_partial_file() {
     let lab = Lab::new();
     lab.start("circular -n 6");
@@ -119,6 +120,7 @@ fn full_disk_leaves_no_partial_file() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn stops_network_with_read_only_state() {
     let lab = Lab::new();
     lab.start("circular -n 3");
@@ -153,8 +155,7 @@ fn non_regular_lock_fails_immediately() {
     lab.start("circular -n 2");
     let path = lab.network_dir("default").join("lock");
     fs::remove_file(&path).unwrap();
-    let (fifo, mode) = (rustix::fs::FileType::Fifo, rustix::fs::Mode::from(0o600));
-    rustix::fs::mknodat(rustix::fs::CWD, &path, fifo, mode, 0).unwrap();
+    crate::harness::make_fifo(&path);
     for line in ["stop-network", "remove-node 1", "add-node", "heal-network", "start-network -n 1"]
     {
         let error = lab.fails(line);
@@ -166,7 +167,7 @@ fn non_regular_lock_fails_immediately() {
 
     // The same applies to the other files that a command writes.
     let new = path.with_file_name("network.json.new");
-    rustix::fs::mknodat(rustix::fs::CWD, &new, fifo, mode, 0).unwrap();
+    crate::harness::make_fifo(&new);
     let error = lab.fails("remove-node 1");
     assert!(
         error.contains("network.json.new\n") && error.contains("not a regular file"),
@@ -186,6 +187,7 @@ fn stray_state_file_is_listed() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn corrupt_state_advice_finds_the_nodes() {
     let lab = Lab::new();
     lab.start("circular -n 2");
@@ -245,6 +247,7 @@ fn broken_pipe_is_not_an_error() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn unwritable_stdout_is_an_error() {
     let lab = Lab::new();
     for line in ["new-key my.key", "--help", "--version"] {

@@ -13,6 +13,7 @@ fn overlong_lines(lab: &Lab, width: usize, script: &str) -> Vec<String> {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn help_fits_40_and_80_columns() {
     let lab = Lab::new();
     let topics = commands(&lab).join(" ") + " topologies strategies limits experiments ''";
@@ -29,6 +30,7 @@ fn help_fits_40_and_80_columns() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn results_fit_40_columns() {
     let lab = Lab::new();
     lab.start("-n 8");

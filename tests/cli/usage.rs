@@ -304,8 +304,7 @@ fn non_regular_state_fails_immediately() {
         fs::remove_file(&path).unwrap();
     };
     fs::remove_file(&path).unwrap();
-    let (fifo, mode) = (rustix::fs::FileType::Fifo, rustix::fs::Mode::RUSR);
-    rustix::fs::mknodat(rustix::fs::CWD, &path, fifo, mode, 0).unwrap();
+    crate::harness::make_fifo(&path);
     refused("not a regular file");
     fs::create_dir(&path).unwrap();
     assert!(lab.fails("show-network").contains("not a regular file"));

@@ -84,6 +84,7 @@ fn start_old_network(lab: &Lab) -> (PathBuf, Value) {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn lists_and_stops_old_network() {
     let lab = Lab::new();
     let (file, mut record) = start_old_network(&lab);
@@ -112,6 +113,7 @@ fn lists_and_stops_old_network() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn never_kills_unrelated_processes() {
     let lab = Lab::new();
     let (file, mut record) = start_old_network(&lab);

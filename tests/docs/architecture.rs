@@ -36,13 +36,14 @@ const PROTOCOL_DEPENDENCIES: [&str; 12] = [
 ];
 
 /// The program's modules, and the others that each may use.
-const PROGRAM_LAYERS: [(&str, &[&str]); 6] = [
+const PROGRAM_LAYERS: [(&str, &[&str]); 7] = [
     ("picture", &[]),
-    ("network", &[]),
-    ("experiment", &["compat", "network"]),
+    ("platform", &[]),
+    ("network", &["platform"]),
+    ("experiment", &["compat", "network", "platform"]),
     ("api", &["compat", "experiment", "network"]),
-    ("compat", &["api", "cli", "network"]),
-    ("cli", &["api", "compat", "experiment", "network", "picture"]),
+    ("compat", &["api", "cli", "network", "platform"]),
+    ("cli", &["api", "compat", "experiment", "network", "picture", "platform"]),
 ];
 
 /// The protocol's modules, and the others that each may use. Only `node` connects membership,
@@ -312,6 +313,18 @@ fn bincode_and_clocks_are_wrapped() {
         }
     }
     assert_none("used outside the module that wraps it", &found);
+}
+
+/// A path in `/proc` compiles everywhere, and finds nothing except on Linux.
+#[test]
+fn only_platform_reads_proc() {
+    let found: Vec<String> = code_sources()
+        .iter()
+        .filter(|source| !source.path.to_string_lossy().contains("src/platform"))
+        .filter(|source| ["\"/proc/", "\"/sys/"].iter().any(|path| source.code().contains(path)))
+        .map(|source| source.path.display().to_string())
+        .collect();
+    assert_none("Linux paths outside src/platform", &found);
 }
 
 #[test]

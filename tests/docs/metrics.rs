@@ -27,6 +27,7 @@ fn start(lab: &Lab, nodes: u32) -> u16 {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn serves_metrics_that_pass_promtool() {
     let lab = Lab::new();
     let port = start(&lab, 3);
@@ -121,6 +122,7 @@ fn only_a_sole_seed_is_ready_without_neighbours() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn survives_invalid_and_idle_clients() {
     let lab = Lab::new();
     let port = start(&lab, 1);

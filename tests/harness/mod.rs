@@ -7,6 +7,7 @@
 
 #![allow(dead_code, unused_imports, reason = "each test file uses a part of it")]
 
+#[cfg(target_os = "linux")]
 pub(crate) mod hosts;
 pub(crate) mod namespace;
 mod wait;
@@ -131,7 +132,8 @@ impl Lab {
     /// nor its ignored signals.
     pub(crate) fn tool(&self, program: impl AsRef<OsStr>) -> Command {
         let mut command = Command::new("/usr/bin/env");
-        command.arg("--default-signal=HUP,INT").arg(program);
+        // Only GNU `env` has this option.
+        command.args(cfg!(target_os = "linux").then_some("--default-signal=HUP,INT")).arg(program);
         command.env_clear().current_dir(&self.directory);
         if let Some(path) = std::env::var_os("PATH") {
             command.env("PATH", path);
@@ -210,6 +212,7 @@ impl Lab {
     }
 
     /// The processes that run in this lab, commands and nodes alike.
+    #[cfg(target_os = "linux")]
     pub(crate) fn processes(&self) -> Vec<i32> {
         let variable = format!("XDG_STATE_HOME={}\0", self.state_home().display());
         let is_ours = |pid: &i32| {
@@ -219,6 +222,18 @@ impl Lab {
         let entries = fs::read_dir("/proc").unwrap();
         let numbers = entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
         numbers.filter(is_ours).collect()
+    }
+
+    #[cfg(not(target_os = "linux"))]
+    pub(crate) fn processes(&self) -> Vec<i32> {
+        use sysinfo::{ProcessRefreshKind, RefreshKind, System, UpdateKind};
+
+        let variable = format!("XDG_STATE_HOME={}", self.state_home().display());
+        let details = ProcessRefreshKind::nothing().with_environ(UpdateKind::Always);
+        let system = System::new_with_specifics(RefreshKind::nothing().with_processes(details));
+        let ours =
+            system.processes().values().filter(|it| it.environ().contains(&(&variable).into()));
+        ours.map(|process| process.pid().as_u32().try_into().unwrap()).collect()
     }
 
     /// Waits until all of the lab's processes have exited.
@@ -317,6 +332,10 @@ pub(crate) fn finish(child: Child) -> Run {
 pub(crate) fn signal(pid: i32, signal: Signal) {
     // It may have exited already.
     let _ = kill_process(Pid::from_raw(pid).unwrap(), signal);
+}
+
+pub(crate) fn make_fifo(path: &Path) {
+    assert!(Command::new("mkfifo").args(["-m", "600"]).arg(path).status().unwrap().success());
 }
 
 /// Creates a unique temporary directory. The pid alone is not unique across pid namespaces.

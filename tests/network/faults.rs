@@ -8,4 +8,5 @@ mod garbage;
 mod lab;
 mod loss;
 mod partition;
+#[cfg(target_os = "linux")]
 mod replay;

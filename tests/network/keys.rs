@@ -33,6 +33,7 @@ fn later_nodes_inherit_encryption() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn reloads_key_file() {
     // Nodes started with `--join` listen on all addresses, so the test needs its own namespace.
     crate::harness::namespace::inside(|| {

@@ -76,7 +76,12 @@ fn busy_port_aborts_start() {
     let assert_aborted = |run: Run| {
         let error = run.fails("start-network on a port in use");
         assert!(error.contains(&format!("port {port}")), "{error}");
-        assert!(error.contains(&format!("process {}", std::process::id())), "{error}");
+        let names_holder = cfg!(all(target_os = "linux", not(feature = "portable")));
+        assert_eq!(
+            error.contains(&format!("process {}", std::process::id())),
+            names_holder,
+            "{error}"
+        );
         assert!(lab.processes().is_empty());
         assert_eq!(lab.ok("list-networks"), "");
         assert!(!lab.directory().join("x.dot").exists(), "a failed start must not leave a plot");
@@ -91,6 +96,7 @@ fn busy_port_aborts_start() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn failed_plot_aborts_start() {
     let lab = Lab::new();
     let origin = lab.ports_origin();
@@ -119,6 +125,7 @@ fn interrupted_start_leaves_nothing() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn nodes_outlive_their_terminal() {
     let lab = Lab::new();
     let words = ["start-network", "circular", "-n", "3", "--ports-origin"];

@@ -61,6 +61,7 @@ fn assert_named(members: &[MemberInfo], first: u32, ordinal: u32) {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn two_rings_form_one_cluster() {
     namespace::inside(|| {
         let (first_lab, second_lab) = (Lab::new(), Lab::new());
@@ -87,6 +88,7 @@ fn two_rings_form_one_cluster() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn later_nodes_join_too() {
     namespace::inside(|| {
         let (first_lab, second_lab) = (Lab::new(), Lab::new());
@@ -112,6 +114,7 @@ fn later_nodes_join_too() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn validates_stored_join_settings() {
     namespace::inside(|| {
         let lab = Lab::new();

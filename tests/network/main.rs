@@ -17,6 +17,7 @@ mod faults;
 mod files;
 mod follow;
 mod handlers;
+#[cfg(target_os = "linux")]
 mod hosts;
 mod keys;
 mod launch;

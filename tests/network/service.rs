@@ -67,6 +67,7 @@ fn foreground_network_stops_with_blocked_output() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn nodes_inherit_no_descriptors() {
     let lab = Lab::new();
     let prelude = "exec 9> lock; flock 9";
@@ -125,6 +126,7 @@ fn survives_unwritable_log() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn survives_unwritable_stdout() {
     let lab = Lab::new();
     let line = run_node_args(&lab);
@@ -207,6 +209,7 @@ fn bad_configuration_exits_with_2() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn pid_1_reaps_nodes() {
     let lab = Lab::new();
     let mut unshare = lab.tool("unshare");

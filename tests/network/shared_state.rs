@@ -31,6 +31,7 @@ fn in_container(lab: &Lab, script: &str) -> Run {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn container_leaves_host_networks_alone() {
     let lab = Lab::new();
     lab.start("circular -n 3");

@@ -320,6 +320,7 @@ fn added_nodes_get_all_messages() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn ctrl_c_stops_the_processes() {
     let lab = Lab::new();
     let ports = lab.ports_origin();

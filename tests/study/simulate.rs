@@ -78,6 +78,7 @@ fn ctrl_c_prints_partial_results() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn ctrl_c_does_not_wait_for_setup() {
     let lab = Lab::new();
     // The setup never ends, because nothing is written to the topology file.

@@ -27,8 +27,11 @@ use super::sources::{Source, Sources};
 use crate::addresses::{canonical, mapped};
 
 /// The requested send buffer. Datagrams for a host that has vanished occupy it until address
-/// resolution fails, and one such host can fill the usual default.
+/// resolution fails, and one such host can fill the usual default. On macOS it also limits the size
+/// of a datagram, by default to 9,216 bytes.
 const SEND_BUFFER_BYTES: usize = 4 << 20;
+/// The smallest buffer worth requesting: it holds any datagram.
+const BUFFER_BYTES_MIN: usize = 64 << 10;
 
 #[derive(Debug)]
 pub(super) struct Socket {
@@ -69,9 +72,8 @@ impl Socket {
             setsockopt(&socket, sockopt::Ipv4PacketInfo, &true)?;
         }
         socket.bind(&addr.into())?;
-        // The system grants what its limits allow.
-        let _ = socket.set_recv_buffer_size(RECEIVE_BUFFER_BYTES);
-        let _ = socket.set_send_buffer_size(SEND_BUFFER_BYTES);
+        request_buffer(RECEIVE_BUFFER_BYTES, |bytes| socket.set_recv_buffer_size(bytes));
+        request_buffer(SEND_BUFFER_BYTES, |bytes| socket.set_send_buffer_size(bytes));
         let udp = UdpSocket::from(socket);
         let local = udp.local_addr()?;
         let wildcard = is_wildcard.then(|| {
@@ -144,7 +146,13 @@ impl Socket {
         {
             match send_from(&self.udp, source, target, bytes) {
                 // The host may have lost that address, so let the system choose.
-                Err(Errno::INVAL | Errno::NETUNREACH | Errno::ADDRNOTAVAIL | Errno::NODEV) => {
+                Err(
+                    Errno::INVAL
+                    | Errno::NETUNREACH
+                    | Errno::ADDRNOTAVAIL
+                    | Errno::NODEV
+                    | Errno::NXIO,
+                ) => {
                     wildcard.sources.forget(to);
                 }
                 sent => return sent,
@@ -160,10 +168,21 @@ impl AsFd for Socket {
     }
 }
 
+/// Requests a buffer size, and halves it while it is refused. Linux reduces a size above its limit,
+/// but macOS may refuse it and keep the default.
+fn request_buffer(mut bytes: usize, mut set: impl FnMut(usize) -> io::Result<()>) {
+    while bytes >= BUFFER_BYTES_MIN && set(bytes).is_err() {
+        bytes /= 2;
+    }
+}
+
 fn source_of(message: ControlMessageOwned) -> Option<Source> {
     match message {
         ControlMessageOwned::Ipv4PacketInfo(info) => {
-            let ip = Ipv4Addr::from(info.ipi_spec_dst.s_addr.to_ne_bytes());
+            // macOS fills in only the destination from the header.
+            let local =
+                if info.ipi_spec_dst.s_addr == 0 { info.ipi_addr } else { info.ipi_spec_dst };
+            let ip = Ipv4Addr::from(local.s_addr.to_ne_bytes());
             Some(Source { ip: ip.into(), interface: 0 })
         }
         ControlMessageOwned::Ipv6PacketInfo(info) => {
@@ -180,7 +199,8 @@ fn send_from(udp: &UdpSocket, source: Source, to: SocketAddr, bytes: &[u8]) -> R
     let send = |control: ControlMessage<'_>| {
         sendmsg(udp.as_raw_fd(), &buffers, &[control], MsgFlags::MSG_DONTWAIT, Some(&to))
     };
-    let sent = match source.ip {
+    // For an IPv4 peer of a dual-stack socket, macOS ignores IPv6 packet info. Linux takes either.
+    let sent = match source.ip.to_canonical() {
         IpAddr::V4(ip) => send(ControlMessage::Ipv4PacketInfo(&in_pktinfo {
             ipi_ifindex: 0,
             ipi_spec_dst: in_addr { s_addr: u32::from_ne_bytes(ip.octets()) },
@@ -196,4 +216,32 @@ fn send_from(udp: &UdpSocket, source: Source, to: SocketAddr, bytes: &[u8]) -> R
 
 fn errno(error: nix::Error) -> Errno {
     Errno::from_raw_os_error(error as i32)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refused_buffer_size_is_halved() {
+        for (limit, expected) in [(usize::MAX, Some(4 << 20)), (3 << 19, Some(1 << 20)), (0, None)]
+        {
+            let mut granted = None;
+            request_buffer(4 << 20, |bytes| {
+                granted = Some(bytes).filter(|bytes| *bytes <= limit);
+                granted.map(drop).ok_or(Errno::NOBUFS.into())
+            });
+            assert_eq!(granted, expected);
+        }
+    }
+
+    #[test]
+    fn source_falls_back_to_header_destination() {
+        let address = |last| in_addr { s_addr: u32::from_ne_bytes([192, 0, 2, last]) };
+        for (ipi_spec_dst, last) in [(address(1), 1), (in_addr { s_addr: 0 }, 2)] {
+            let info = in_pktinfo { ipi_ifindex: 1, ipi_spec_dst, ipi_addr: address(2) };
+            let source = source_of(ControlMessageOwned::Ipv4PacketInfo(info)).unwrap();
+            assert_eq!(source.ip, IpAddr::from([192, 0, 2, last]));
+        }
+    }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::network::{KEY, MODES, TestNetwork, addr};
 use crate::{Encryption, Event, Key, Keys, NodeId, Notice, Security};
 
-#[cfg(target_os = "linux")]
+#[cfg(unix)]
 mod erasure;
 mod rekeying;
 mod rotation;

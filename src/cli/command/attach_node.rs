@@ -17,6 +17,7 @@ use crate::api;
 use crate::cli::interrupt::{self, Interrupt};
 use crate::cli::{Error, Global, args, key_file, output};
 use crate::network::{CONTROL_TIMEOUT, Client, NodeRecord, ProcessId, StateDir};
+use crate::platform::tool;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -159,7 +160,11 @@ fn unreachable(port: u16, error: &client::Error) -> Error {
             "give --key-file the key that the program uses; instead of forwarding the port, run \
              gossip on the node's host, with `ssh` or `kubectl exec`"
         }
-        _ => "check the port with `ss -ltnp`, and that the program calls `Builder::control_port`",
+        _ => concat!(
+            "check the port with `",
+            tool!(list_tcp_ports),
+            "`, and that the program calls `Builder::control_port`"
+        ),
     };
     Error::failed(format!("cannot attach the node at port {port}"), error.to_string(), next)
 }

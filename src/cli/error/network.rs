@@ -12,6 +12,7 @@ use crate::network::Error as E;
 use crate::network::query::QueryError;
 use crate::network::trace::TraceError;
 use crate::network::{FAULTS_MAX, NAME_CHARS_MAX, is_attachment};
+use crate::platform::tool;
 
 impl From<E> for Error {
     fn from(error: E) -> Self {
@@ -222,7 +223,9 @@ fn next(error: &E) -> String {
         E::NotSignalled(_, pid) | E::NotEnded(_, pid) => {
             format!("check who owns the process with `ps -fp {pid}`")
         }
-        E::Impostor(..) => format!("check which program uses that port (`ss -ltnp`); {nodes}"),
+        E::Impostor(..) => {
+            format!("check which program uses that port (`{}`); {nodes}", tool!(list_tcp_ports))
+        }
         E::StateBroken(path, _) => remove_state(path),
         E::StateOpen(path, _) => close_state(path),
         E::StateVersion(path, _) => {
@@ -254,7 +257,9 @@ fn next(error: &E) -> String {
         E::TooFewFiles(files) => format!("`ulimit -n {}` raises that limit", files.needed),
         E::Spawn(..) => "check that the file still exists and is executable".into(),
         E::NodeDied(..) | E::NodeFailed(..) | E::Interrupted => NOTHING_LEFT.into(),
-        E::NoMetrics(..) => "choose another --metrics; `ss -ltn` shows ports in use".into(),
+        E::NoMetrics(..) => {
+            format!("choose another --metrics; `{}` shows ports in use", tool!(list_tcp_ports))
+        }
         E::NotReady(..) => format!("{NOTHING_LEFT}, with fewer nodes if this machine is too busy"),
         E::TooManyWatches(limit) => {
             format!("close a program that watches files, or raise the limit (`sysctl {limit}`)")

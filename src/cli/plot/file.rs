@@ -4,10 +4,10 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::Errno;
 
 use crate::cli::{Error, output};
+use crate::platform;
 
 /// An output file, opened early so that an unwritable path fails before any work is done. Existing
 /// contents are kept until [`PlotFile::write`]; a new file is deleted if dropped unwritten.
@@ -56,7 +56,7 @@ fn replace(file: &mut File, picture: &[u8]) -> io::Result<()> {
     let is_regular = file.metadata()?.is_file();
     let bytes = picture.len() as u64;
     if is_regular && bytes > 0 {
-        let reserved = fallocate(&*file, FallocateFlags::KEEP_SIZE, 0, bytes);
+        let reserved = platform::reserve_space(file, bytes);
         // Other errors mean that the file system does not support reserving space.
         if let Err(full @ (Errno::NOSPC | Errno::DQUOT | Errno::FBIG)) = reserved {
             return Err(full.into());
@@ -103,6 +103,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
     fn a_full_disk_is_reported() {
         let error = PlotFile::open(Path::new("/dev/full"), "it").unwrap().write(b"new");
         let error = error.unwrap_err().to_string();

@@ -1,12 +1,13 @@
 //! Renders DOT by running Graphviz.
 
-use std::io::{self, Write};
+use std::io::{self, Read, Write};
 use std::process::{Command, Output, Stdio};
 use std::thread;
 use std::time::Duration;
 
 use crossbeam_channel::bounded;
-use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
+use rustix::io::retry_on_intr;
+use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 
 use crate::cli::Error;
 use crate::cli::error::reason;
@@ -65,20 +66,35 @@ fn exchange(
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn()?;
-    // A pidfd stays valid even if the pid is reused after the process exits.
-    let process = pidfd_open(Pid::from_child(&child), PidfdFlags::empty())?;
     let stdin = child.stdin.take();
     let text = text.to_owned();
     // A write error is ignored: the exit status reports any failure.
     let write = move || stdin.map(|mut stdin| stdin.write_all(text.as_bytes()));
     thread::Builder::new().name("dot-in".into()).spawn(write)?;
+    let (pid, stdout, stderr) = (Pid::from_child(&child), child.stdout.take(), child.stderr.take());
+    let errors = thread::Builder::new().name("dot-err".into()).spawn(move || read_all(stderr))?;
     let (sender, receiver) = bounded(1);
     // Pipe reads have no timeout, so wait on a separate thread.
-    let read = move || sender.send(child.wait_with_output());
+    let read = move || {
+        let printed = (read_all(stdout), errors.join().expect("reading does not panic"));
+        // Without reaping, so that the pid cannot be reused before it is killed.
+        let options = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+        let _ = retry_on_intr(|| waitid(WaitId::Pid(pid), options));
+        let _ = sender.send(printed);
+    };
     thread::Builder::new().name("dot-out".into()).spawn(read)?;
-    let answered = receiver.recv_timeout(timeout);
-    let _ = pidfd_send_signal(&process, Signal::KILL); // it has ended, or has had its time
-    answered.ok().transpose()
+    let Ok((stdout, stderr)) = receiver.recv_timeout(timeout) else {
+        let _ = child.kill();
+        let _ = child.wait();
+        return Ok(None);
+    };
+    Ok(Some(Output { status: child.wait()?, stdout: stdout?, stderr: stderr? }))
+}
+
+fn read_all(pipe: Option<impl Read>) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    pipe.expect("it is piped").read_to_end(&mut bytes)?;
+    Ok(bytes)
 }
 
 #[cfg(test)]

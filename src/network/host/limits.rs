@@ -3,15 +3,12 @@
 //! Limits that cannot be read are skipped; the kernel still enforces them when a process is
 //! spawned.
 
-use std::fs;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
 
-use procfs::process::all_processes;
-use procfs::{Current, LoadAverage};
-use rustix::process::{Resource, Rlimit, getrlimit, getuid, setrlimit};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::network::{Error, ProcessLimit, TooFewFiles};
+use crate::platform::{self, TaskLimit};
 
 /// The threads of one node: its socket loop, the control port with a worker, signals. The
 /// system counts each of them as it counts processes.
@@ -69,14 +66,13 @@ pub fn allow_files(more: u64) -> Result<(), TooFewFiles> {
 }
 
 fn open_files() -> u64 {
-    fs::read_dir("/proc/self/fd").map_or(3, |files| files.count() as u64)
+    platform::descriptors().map_or(3, |open| open.len() as u64)
 }
 
 /// Whether the system allows the processes of this number of nodes.
 pub(in crate::network) fn check_processes(nodes: u32) -> Result<(), Error> {
     let needed = u64::from(nodes) * TASKS_PER_NODE;
-    let limits = user_limit().into_iter().chain(kernel_limits()).chain(cgroup_limits());
-    for (name, max, used) in limits {
+    for TaskLimit { name, max, used } in platform::task_limits() {
         if used.saturating_add(needed) > max {
             let limit = Some(ProcessLimit { name, max, used, needed });
             return Err(Error::TooManyProcesses(nodes, limit));
@@ -85,68 +81,8 @@ pub(in crate::network) fn check_processes(nodes: u32) -> Result<(), Error> {
     Ok(())
 }
 
-/// `ulimit -u`, which does not apply to root.
-fn user_limit() -> Option<(String, u64, u64)> {
-    let uid = getuid();
-    if uid.is_root() {
-        return None;
-    }
-    let max = getrlimit(Resource::Nproc).current?;
-    let statuses = all_processes().ok()?.flatten().filter_map(|process| process.status().ok());
-    let ours = statuses.filter(|status| status.ruid == uid.as_raw());
-    Some(("ulimit -u".to_owned(), max, ours.map(|status| status.threads).sum()))
-}
-
-/// The limits on the whole machine.
-fn kernel_limits() -> Vec<(String, u64, u64)> {
-    // The crate calls it `max`: the number of processes and threads there are.
-    let used = LoadAverage::current().map_or(0, |load| load.max.into());
-    let limit = |name| {
-        let max = number_in(Path::new(&format!("/proc/sys/kernel/{name}")))?;
-        Some((format!("kernel.{name}"), max, used))
-    };
-    ["pid_max", "threads-max"].into_iter().filter_map(limit).collect()
-}
-
-/// The limits of the control group that this process is in, and of all above it.
-fn cgroup_limits() -> Vec<(String, u64, u64)> {
-    let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-    let directories = groups.lines().filter_map(cgroup_directory);
-    directories.flat_map(|(root, directory)| limits_up_to(&root, &directory)).collect()
-}
-
-/// Where a line of `/proc/self/cgroup` (`0::/user.slice`, or `8:pids:/` in version 1) points to.
-fn cgroup_directory(line: &str) -> Option<(PathBuf, PathBuf)> {
-    let mut fields = line.splitn(3, ':');
-    let (_, controllers, path) = (fields.next()?, fields.next()?, fields.next()?);
-    let root = match controllers {
-        "" => PathBuf::from("/sys/fs/cgroup"),
-        "pids" => PathBuf::from("/sys/fs/cgroup/pids"),
-        _ => return None,
-    };
-    let directory = root.join(path.trim_start_matches('/'));
-    Some((root, directory))
-}
-
-fn limits_up_to(root: &Path, directory: &Path) -> Vec<(String, u64, u64)> {
-    let within = directory.ancestors().take_while(|path| path.starts_with(root));
-    let limits = within.filter_map(|path| {
-        let file = path.join("pids.max");
-        // Where nothing is limited, the file says `max`, or is not there.
-        let max = number_in(&file)?;
-        let used = number_in(&path.join("pids.current")).unwrap_or(0);
-        Some((file.display().to_string(), max, used))
-    });
-    limits.collect()
-}
-
-fn number_in(path: &Path) -> Option<u64> {
-    fs::read_to_string(path).ok()?.trim().parse().ok()
-}
-
 #[cfg(test)]
 mod tests {
-    use super::super::super::test_support::TempDir;
     use super::*;
 
     #[test]
@@ -173,6 +109,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(any(not(target_os = "linux"), feature = "portable"), ignore = "needs /proc")]
     fn more_nodes_than_the_system_has_numbers_for_are_refused() {
         match check_processes(u32::MAX) {
             Err(Error::TooManyProcesses(u32::MAX, Some(limit))) => {
@@ -181,31 +118,5 @@ mod tests {
             other => panic!("{other:?}"),
         }
         check_processes(1).unwrap();
-    }
-
-    #[test]
-    fn the_limits_of_the_whole_machine_are_known() {
-        let limits = kernel_limits();
-        assert_eq!(limits.len(), 2);
-        for (name, max, used) in limits {
-            assert!(used >= 1 && used <= max, "{name}: {used} of {max}");
-        }
-    }
-
-    #[test]
-    fn control_groups_are_asked_up_to_their_root() {
-        assert_eq!(cgroup_directory("4:memory:/a"), None);
-        let (root, directory) = cgroup_directory("0::/user.slice/me").unwrap();
-        assert_eq!(directory, root.join("user.slice/me"));
-
-        let temp = TempDir::new();
-        let inner = temp.path().join("outer/inner");
-        fs::create_dir_all(&inner).unwrap();
-        fs::write(inner.join("pids.max"), "max\n").unwrap();
-        fs::write(temp.path().join("outer/pids.max"), "100\n").unwrap();
-        fs::write(temp.path().join("outer/pids.current"), "7\n").unwrap();
-        let limits = limits_up_to(temp.path(), &inner);
-        assert_eq!(limits.len(), 1);
-        assert_eq!((limits[0].1, limits[0].2), (100, 7));
     }
 }

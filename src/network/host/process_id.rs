@@ -3,18 +3,17 @@
 //! Pids are reused, so a stale pid could get an unrelated process killed. The pid and the start
 //! time together identify one process within a boot.
 
+use std::ffi::OsString;
 use std::fmt;
-use std::fs;
 use std::io;
 
 use gossip_protocol::Monotonic;
-use procfs::FromRead;
-use procfs::process::Stat;
 use rustix::io::Errno;
-use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open, pidfd_send_signal};
+use rustix::process::{Pid, Signal};
 
 use super::wait_until;
 use crate::network::ProcessId;
+use crate::platform::{self, Process, State};
 
 /// A process that holds a port or lock.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,13 +25,11 @@ pub struct Holder {
 }
 
 impl Holder {
-    /// The process of this number, if there is one. The name has up to 15 characters, and is
-    /// made safe to print.
+    /// The process of this number, if there is one. The name is made safe to print.
     pub(in crate::network) fn of(pid: u32) -> Option<Self> {
-        let name = fs::read(format!("/proc/{pid}/comm")).ok()?;
-        let name = String::from_utf8_lossy(&name);
+        let name = platform::process_name(pid)?;
         let safe = |c: char| if c.is_control() { '?' } else { c };
-        Some(Self { pid, command: name.trim_end().chars().map(safe).collect() })
+        Some(Self { pid, command: name.chars().map(safe).collect() })
     }
 }
 
@@ -47,7 +44,7 @@ impl ProcessId {
     ///
     /// # Errors
     ///
-    /// Fails if `/proc` cannot be read.
+    /// Fails if the process table cannot be read.
     pub fn current() -> io::Result<Self> {
         Self::of(std::process::id())
     }
@@ -56,10 +53,9 @@ impl ProcessId {
     ///
     /// # Errors
     ///
-    /// Fails if the process does not exist or `/proc` cannot be read.
+    /// Fails if the process does not exist or the process table cannot be read.
     pub fn of(pid: u32) -> io::Result<Self> {
-        let (_, started) = stat(pid)?;
-        Ok(Self { pid, started })
+        Ok(Self { pid, started: platform::process(pid)?.started })
     }
 
     /// Whether the process exists. A zombie counts as exited. A process whose state cannot be read
@@ -72,7 +68,8 @@ impl ProcessId {
     /// Whether the process is suspended by a signal.
     #[must_use]
     pub fn is_stopped(&self) -> bool {
-        matches!(stat(self.pid), Ok(('T' | 't', started)) if started == self.started)
+        platform::process(self.pid).ok()
+            == Some(Process { state: State::Stopped, started: self.started })
     }
 
     /// Waits until the process has stopped; false if it has not, or is gone, at the deadline.
@@ -82,25 +79,16 @@ impl ProcessId {
 
     /// Sends a signal after verifying the process's identity. On error nothing was sent: the
     /// process has exited (ESRCH), permission was denied, or its identity could not be read.
-    ///
-    /// The order matters: a pidfd opened first pins the process, so that what is proven of the
-    /// number afterwards holds for the process that gets the signal.
     pub(in crate::network) fn signal(&self, signal: Signal) -> Result<(), Errno> {
         let number = i32::try_from(self.pid).ok();
         let pid = number.and_then(Pid::from_raw).ok_or(Errno::SRCH)?;
-        let pidfd = pidfd_open(pid, PidfdFlags::empty());
-        match self.look() {
-            // A record can be edited, or come from a backup: only a process that runs as a node
-            // is signalled.
-            Ok(true) if runs_a_node(self.pid) => {}
-            Ok(false) => return Err(Errno::SRCH),
-            _ => return Err(Errno::PERM),
-        }
-        match pidfd {
-            Ok(pidfd) => pidfd_send_signal(pidfd, signal),
-            Err(Errno::SRCH) => Err(Errno::SRCH),
-            Err(_) => kill_process(pid, signal),
-        }
+        // A record can be edited, or come from a backup: only a process that runs as a node is
+        // signalled. Its start time is read last, so that a pid reused meanwhile is noticed.
+        platform::signal_verified(pid, signal, || match (runs_a_node(self.pid), self.look()) {
+            (true, Ok(true)) => Ok(()),
+            (_, Ok(false)) => Err(Errno::SRCH),
+            _ => Err(Errno::PERM),
+        })
     }
 
     /// Waits until the process is gone; false if it is still there at the deadline.
@@ -108,13 +96,11 @@ impl ProcessId {
         wait_until(deadline, || !self.is_alive())
     }
 
-    /// Whether the process is there. An error says only that `/proc` cannot be read, for want of
-    /// file descriptors say.
+    /// Whether the process is there. An error says only that the process table cannot be read, for
+    /// want of file descriptors say.
     fn look(&self) -> io::Result<bool> {
-        match stat(self.pid) {
-            Ok((state, started)) => Ok(started == self.started && !matches!(state, 'Z' | 'X')),
-            // A process that ends while its file is being read answers ESRCH.
-            Err(error) if error.raw_os_error() == Some(Errno::SRCH.raw_os_error()) => Ok(false),
+        match platform::process(self.pid) {
+            Ok(Process { state, started }) => Ok(started == self.started && state != State::Exited),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
             Err(error) => Err(error),
         }
@@ -134,24 +120,8 @@ pub(crate) fn is_attachment(pid: u32) -> bool {
 
 /// Which of those two commands comes first among a process's arguments.
 fn role(pid: u32) -> Option<&'static str> {
-    let line = fs::read(format!("/proc/{pid}/cmdline")).ok()?;
-    let role = |word| ["run-node", "attach-node"].into_iter().find(|role| role.as_bytes() == word);
-    line.split(|byte| *byte == 0).find_map(role)
-}
-
-/// State and start time of a process, from `/proc/<pid>/stat`.
-fn stat(pid: u32) -> io::Result<(char, u64)> {
-    let line = fs::read(format!("/proc/{pid}/stat"))?;
-    parse_stat(&line).ok_or_else(|| io::Error::from(io::ErrorKind::InvalidData))
-}
-
-/// The same from such a line.
-fn parse_stat(line: &[u8]) -> Option<(char, u64)> {
-    let stat = Stat::from_read(line).ok()?;
-    // The main thread looks like a zombie as soon as it has ended, while another one may still
-    // hold the process's sockets.
-    let state = if stat.state == 'Z' && stat.num_threads > 1 { 'D' } else { stat.state };
-    Some((state, stat.starttime))
+    let role = |word: OsString| ["run-node", "attach-node"].into_iter().find(|role| word == *role);
+    platform::process_arguments(pid).into_iter().find_map(role)
 }
 
 #[cfg(test)]
@@ -166,22 +136,6 @@ mod tests {
         let bystander = Helper::command(&mut std::process::Command::new("cat"));
         assert_eq!(bystander.process().signal(Signal::KILL), Err(Errno::PERM));
         assert!(bystander.process_is_alive());
-    }
-
-    #[test]
-    fn a_name_full_of_parentheses_does_not_shift_the_fields() {
-        let parse = |name_and_state: &[u8], threads: u32| {
-            let numbers = format!(" 1 42 42 0 -1 4194304 1 2 3 4 5 6 7 8 20 0 {threads} 0 777");
-            let rest = " 9".repeat(30);
-            let line = [b"42 ", name_and_state, numbers.as_bytes(), rest.as_bytes()].concat();
-            parse_stat(&line)
-        };
-        assert_eq!(parse(b"(a) b) R 9 (\xff) S", 1), Some(('S', 777)));
-        // The main thread has ended, and one of the others has not.
-        assert_eq!(parse(b"(a) Z", 2), Some(('D', 777)));
-        assert_eq!(parse(b"(a) Z", 1), Some(('Z', 777)));
-        assert_eq!(parse_stat(b"42 (cat) S 1 42"), None);
-        assert_eq!(parse_stat(b""), None);
     }
 
     #[test]

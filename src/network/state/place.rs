@@ -11,6 +11,7 @@ use serde::Deserialize;
 
 use super::super::StateDir;
 use super::trusted_files::read_file;
+use crate::platform;
 
 /// A network that was started on another machine, in another container or in an earlier boot.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,16 +34,15 @@ struct Owned {
 pub(in crate::network) fn here() -> &'static str {
     static HERE: OnceLock<String> = OnceLock::new();
     HERE.get_or_init(|| {
-        let boot = procfs::sys::kernel::random::boot_id().unwrap_or_default();
-        let namespace = fs::read_link("/proc/self/ns/pid").unwrap_or_default();
-        let hash = blake3::hash(format!("{boot} {}", namespace.display()).as_bytes());
+        let boot = platform::boot_id().unwrap_or_default();
+        let hash = blake3::hash(format!("{boot} {}", platform::pid_namespace()).as_bytes());
         hash.to_hex()[..16].to_owned()
     })
 }
 
 /// The name of this machine or container.
 pub(crate) fn host() -> String {
-    fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim().to_owned()
+    platform::host_name().unwrap_or_default()
 }
 
 /// The network that a directory belongs to, and its place.

@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 
 use gossip_node::control::payloads::SendError;
 use gossip_protocol::{Item, StartAt};
-use rustix::process::{Pid, Resource, Rlimit, prlimit};
 
 use super::{addr, command_line, connector, lab, start, texts};
 use crate::harness::wait_for;
@@ -85,26 +84,35 @@ fn evicts_expired_messages_at_start() {
     assert!(texts(&lab, "1 all").is_empty());
 }
 
+/// Limits the size of a process's files. Writes beyond it fail as they do on a full disk.
+fn limit_files(pid: i32, bytes: Option<u64>) {
+    #[cfg(target_os = "linux")]
+    {
+        use rustix::process::{Pid, Resource, Rlimit, prlimit};
+        prlimit(Pid::from_raw(pid), Resource::Fsize, Rlimit { current: bytes, maximum: None })
+            .unwrap();
+    }
+    #[cfg(not(target_os = "linux"))]
+    panic!("limiting process {pid} to {bytes:?} bytes needs prlimit");
+}
+
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn full_disk_still_relays() {
     let lab = lab();
     let peer = format!("--peer 2@{}", addr(&lab, 2));
     let _outer_nodes = [1, 3].map(|host| start(&lab, host, &format!("{host} {peer}")));
     let middle = start(&lab, 2, "2 --data-dir data");
-    // Writes beyond this limit fail as they do on a full disk.
-    let limit_files = |current| {
-        prlimit(Pid::from_raw(middle.pid()), Resource::Fsize, Rlimit { current, maximum: None })
-    };
     let send = |text: &str| connector(&lab)(2).unwrap().send(text.as_bytes(), 1, &mut || true);
     send("before").unwrap();
-    limit_files(Some(1)).unwrap();
+    limit_files(middle.pid(), Some(1));
     assert!(matches!(send("unsaved"), Err(SendError::Storage(_))));
     assert!(matches!(send("refused"), Err(SendError::Storage(failure)) if !failure.was_relayed));
     lab.fails("send-message 2 refused");
     lab.ok("send-message 1 relayed");
     wait_for("the relayed message", || texts(&lab, "3 all").contains(&"relayed".into()));
 
-    limit_files(None).unwrap();
+    limit_files(middle.pid(), None);
     wait_for("the disk to be retried", || send("after").is_ok());
     drop((middle, _outer_nodes));
     let _middle = start(&lab, 2, "2 --data-dir data");
@@ -114,6 +122,7 @@ fn full_disk_still_relays() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn errors_list_ids_of_relayed_messages() {
     let lab = lab();
     let node = start(&lab, 1, "1 --data-dir data");
@@ -123,8 +132,7 @@ fn errors_list_ids_of_relayed_messages() {
         serde_json::from_str::<serde_json::Value>(&run.stderr).unwrap()
     };
     let unconfirmed = failure("apple --replicas 1 --timeout 10ms");
-    let limit = Rlimit { current: Some(1), maximum: None };
-    prlimit(Pid::from_raw(node.pid()), Resource::Fsize, limit).unwrap();
+    limit_files(node.pid(), Some(1));
     let unsaved = failure("pear");
     assert_eq!(failure("plum").get("message_ids"), None);
 

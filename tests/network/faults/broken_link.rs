@@ -21,6 +21,7 @@ const MESSAGES_MIN: u32 = 501;
 const MESSAGES_PER_SECOND: u32 = 400;
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn two_way_break_blocks_no_sender() {
     inside(|| {
         break_a_link(true);
@@ -28,6 +29,7 @@ fn two_way_break_blocks_no_sender() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn one_way_break_blocks_no_sender() {
     inside(|| {
         break_a_link(false);

@@ -9,6 +9,7 @@ use super::lab::Lab;
 use crate::harness::{pause, pause_until, wait_for, wait_until};
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn idle_network_is_quiet() {
     const NODES: u16 = 64;
     const LINKS: f64 = NODES as f64 * 3.0 / 2.0;

@@ -10,6 +10,7 @@ use crate::harness::namespace::with_loss;
 const MESSAGES: u32 = 50;
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn ring_delivers_at_20_percent_loss() {
     with_loss(20, || {
         assert_delivers("circular", Duration::from_secs(5));
@@ -17,6 +18,7 @@ fn ring_delivers_at_20_percent_loss() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn ring_delivers_at_40_percent_loss() {
     with_loss(40, || {
         assert_delivers("circular", Duration::from_secs(10));
@@ -24,6 +26,7 @@ fn ring_delivers_at_40_percent_loss() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn random_graph_delivers_at_20_percent_loss() {
     with_loss(20, || {
         assert_delivers("random 3", Duration::from_secs(5));
@@ -31,6 +34,7 @@ fn random_graph_delivers_at_20_percent_loss() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn random_graph_delivers_at_40_percent_loss() {
     with_loss(40, || {
         assert_delivers("random 3", Duration::from_secs(5));
@@ -40,6 +44,7 @@ fn random_graph_delivers_at_40_percent_loss() {
 /// Repair delivers the messages that a strategy misses. It starts later for round-based strategies,
 /// hence the longer deadline.
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn all_strategies_deliver_at_20_percent_loss() {
     with_loss(20, || {
         for strategy in ["push", "mongering", "push-pull", "tree", "mesh"] {

@@ -61,6 +61,7 @@ impl BinDir {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn captures_network_ports() {
     namespace::inside(|| {
         let lab = Lab::new();

@@ -22,6 +22,7 @@ const LINKS: u64 = NODES * 3 / 2;
 const FRAME_KIND_COUNT: u32 = 17;
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn captured_fields_match_node_reports() {
     namespace::inside(|| {
         let lab = Lab::new();
@@ -46,6 +47,7 @@ fn captured_fields_match_node_reports() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn captured_chunks_match_manifest() {
     namespace::inside(|| {
         let lab = Lab::new();

@@ -73,6 +73,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
     fn no_secret_outlives_a_dead_peer() {
         let mut network = TestNetwork::with_links(2, &[(1, 2)]);
         // The label and the entropy keep the secrets apart from those of other tests.

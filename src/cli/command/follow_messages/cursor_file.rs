@@ -12,6 +12,7 @@ use rustix::io::Errno;
 
 use super::cursor_format::{self, BYTES_MAX, FormatError, Since};
 use crate::cli::Error;
+use crate::platform::{self, boot_id};
 
 /// How often positions that only skip other topics are saved.
 const SKIPPED_INTERVAL: Duration = Duration::from_secs(1);
@@ -80,7 +81,7 @@ impl CursorFile {
 
     /// Returns once the cursor is on disk. A crash leaves either the old file or the new one.
     pub(super) fn save(&mut self, cursor: &Cursor) -> Result<(), Error> {
-        self.save_after(cursor, || rustix::fs::fdatasync(io::stdout()))
+        self.save_after(cursor, || platform::sync(io::stdout()))
     }
 
     fn save_after(
@@ -115,11 +116,6 @@ impl CursorFile {
         self.saved = Some(cursor.clone());
         Ok(())
     }
-}
-
-/// Identifies the current boot of this host.
-fn boot_id() -> Option<String> {
-    procfs::sys::kernel::random::boot_id().ok().map(|id| id.trim().to_owned())
 }
 
 fn read(path: &Path, topic: Option<&Topic>) -> Result<Option<(Cursor, Option<Since>)>, Error> {

@@ -1,7 +1,6 @@
 //! `follow-messages --exec`: runs a shell command for a message or a gap.
 
-use std::fs::File;
-use std::io::{self, Seek, Write};
+use std::io;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
 use std::thread;
@@ -9,13 +8,13 @@ use std::time::Duration;
 
 use gossip_node::runtime::clock;
 use gossip_protocol::{Item, Monotonic};
-use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
 
 use super::stop::Stop;
 use crate::cli::error::reason;
 use crate::cli::output;
 use crate::cli::render::time;
+use crate::platform;
 
 /// The bounds of the time between two runs for the same item, which doubles.
 const RETRY_MIN: Duration = Duration::from_millis(100);
@@ -120,7 +119,8 @@ impl Handler<'_> {
                     message.payload.len().to_string(),
                 ];
                 shell.env(EVENT, "delivered").envs(MESSAGE_VARIABLES.into_iter().zip(values));
-                shell.stdin(in_memory(&message.payload)?).spawn()
+                // Unlike a pipe, a file need not be read, and stays whole if this process is killed.
+                shell.stdin(platform::unnamed_file(&message.payload)?).spawn()
             }
             Item::Gap(gap) => {
                 let values = [gap.first.to_string(), gap.last.to_string(), gap.count().to_string()];
@@ -129,14 +129,6 @@ impl Handler<'_> {
             }
         }
     }
-}
-
-/// Unlike a pipe, a file need not be read, and is not cut short if this process is killed.
-fn in_memory(payload: &[u8]) -> io::Result<File> {
-    let mut file = File::from(memfd_create("payload", MemfdFlags::CLOEXEC)?);
-    file.write_all(payload)?;
-    file.rewind()?;
-    Ok(file)
 }
 
 /// Returns whether a child exits before the deadline, without reaping it.

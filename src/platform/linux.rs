@@ -1,0 +1,174 @@
+//! The implementation for Linux: `/proc`, pidfd, memfd and inotify.
+
+use std::ffi::OsString;
+use std::fs::{self, File};
+use std::io;
+use std::mem::MaybeUninit;
+use std::os::fd::OwnedFd;
+use std::os::unix::ffi::OsStringExt;
+use std::path::Path;
+
+use nix::sys::signal::SigSet;
+use procfs::process::Stat;
+use procfs::{Current, FromRead, Meminfo};
+use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
+use rustix::fs::{FallocateFlags, MemfdFlags, fallocate, memfd_create, syncfs};
+use rustix::io::Errno;
+use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open, pidfd_send_signal};
+
+use super::{Process, State};
+
+mod ports;
+mod task_limits;
+
+pub(crate) use ports::{tcp_port_holder, udp_port_holder};
+pub(crate) use task_limits::task_limits;
+
+pub(super) const DESCRIPTORS_DIRECTORY: &str = "/proc/self/fd";
+
+/// Holds a few dozen inotify events.
+const EVENTS_BYTES: usize = 4_096;
+
+/// Fails with `NotFound` if there is no such process. Any other error leaves that open.
+pub(crate) fn process(pid: u32) -> io::Result<Process> {
+    match fs::read(format!("/proc/{pid}/stat")) {
+        Ok(line) => parse_stat(&line).ok_or(io::ErrorKind::InvalidData.into()),
+        // The process ended while its file was being read.
+        Err(error) if Errno::from_io_error(&error) == Some(Errno::SRCH) => Err(Errno::NOENT.into()),
+        Err(error) => Err(error),
+    }
+}
+
+/// The start time is in clock ticks since the boot.
+fn parse_stat(line: &[u8]) -> Option<Process> {
+    let stat = Stat::from_read(line).ok()?;
+    let state = match stat.state {
+        // The main thread looks like a zombie as soon as it has ended, while another one may still
+        // hold the process's sockets.
+        'Z' if stat.num_threads > 1 => State::Running,
+        'Z' | 'X' => State::Exited,
+        'T' | 't' => State::Stopped,
+        _ => State::Running,
+    };
+    Some(Process { state, started: stat.starttime })
+}
+
+/// The kernel's name for a process, of up to 15 bytes.
+pub(crate) fn process_name(pid: u32) -> Option<String> {
+    let name = fs::read(format!("/proc/{pid}/comm")).ok()?;
+    Some(String::from_utf8_lossy(&name).trim_end().to_owned())
+}
+
+/// A process's arguments, including the program. Empty if they cannot be read.
+pub(crate) fn process_arguments(pid: u32) -> Vec<OsString> {
+    let line = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+    let words = line.split(|byte| *byte == 0).filter(|word| !word.is_empty());
+    words.map(|word| OsString::from_vec(word.to_vec())).collect()
+}
+
+/// Sends a signal if `verify` succeeds.
+///
+/// The order matters: a pidfd opened first pins the process, so that what is proven of the pid
+/// afterwards holds for the process that gets the signal.
+pub(crate) fn signal_verified(
+    pid: Pid,
+    signal: Signal,
+    verify: impl FnOnce() -> Result<(), Errno>,
+) -> Result<(), Errno> {
+    let pidfd = pidfd_open(pid, PidfdFlags::empty());
+    verify()?;
+    match pidfd {
+        Ok(pidfd) => pidfd_send_signal(pidfd, signal),
+        Err(Errno::SRCH) => Err(Errno::SRCH),
+        Err(_) => kill_process(pid, signal),
+    }
+}
+
+/// Those of `signals` that this process ignores.
+pub(crate) fn ignored_signals(signals: &[nix::sys::signal::Signal]) -> SigSet {
+    let status = procfs::process::Process::myself().and_then(|me| me.status());
+    let ignored = status.map_or(0, |status| status.sigign);
+    signals.iter().copied().filter(|signal| ignored >> (*signal as u32 - 1) & 1 == 1).collect()
+}
+
+/// Identifies the pid namespace within this boot.
+pub(crate) fn pid_namespace() -> String {
+    fs::read_link("/proc/self/ns/pid").unwrap_or_default().display().to_string()
+}
+
+pub(crate) fn host_name() -> Option<String> {
+    Some(fs::read_to_string("/proc/sys/kernel/hostname").ok()?.trim().to_owned())
+}
+
+/// Available memory plus free swap.
+pub(crate) fn available_memory_bytes() -> Option<u64> {
+    let info = Meminfo::current().ok()?;
+    Some(info.mem_available? + info.swap_free)
+}
+
+pub(super) fn empty_unnamed_file() -> io::Result<File> {
+    Ok(memfd_create("gossip", MemfdFlags::CLOEXEC)?.into())
+}
+
+/// Reserves disk space for a file's first `bytes`, without changing its length.
+pub(crate) fn reserve_space(file: &File, bytes: u64) -> Result<(), Errno> {
+    fallocate(file, FallocateFlags::KEEP_SIZE, 0, bytes)
+}
+
+/// Syncs the whole file system that `file` is on.
+pub(crate) fn sync_file_system(file: &File) -> io::Result<()> {
+    Ok(syncfs(file)?)
+}
+
+/// Watches a directory whose files are replaced by renaming.
+#[derive(Debug)]
+pub(crate) struct Watch(OwnedFd);
+
+impl Watch {
+    /// Watches the directory of `file`. `MFILE` and `NOSPC` mean the limits of inotify on instances
+    /// and on watches.
+    pub(crate) fn new(file: &Path) -> Result<Self, Errno> {
+        let inotify = inotify::init(CreateFlags::CLOEXEC)?;
+        let flags = WatchFlags::MOVED_TO | WatchFlags::ONLYDIR;
+        inotify::add_watch(&inotify, file.parent().ok_or(Errno::NOENT)?, flags)?;
+        Ok(Self(inotify))
+    }
+
+    /// Blocks until one or more changes occur. Returns `false` if the directory was removed.
+    pub(crate) fn wait(&mut self) -> bool {
+        let mut buffer = [MaybeUninit::uninit(); EVENTS_BYTES];
+        let mut reader = inotify::Reader::new(&self.0, &mut buffer);
+        loop {
+            match reader.next() {
+                Ok(event) if event.events().contains(ReadFlags::IGNORED) => return false,
+                Ok(_) => {}
+                Err(Errno::INTR) => continue,
+                Err(_) => return false,
+            }
+            if reader.is_buffer_empty() {
+                return true;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_full_of_parentheses_does_not_shift_the_fields() {
+        let parse = |name_and_state: &[u8], threads: u32| {
+            let numbers = format!(" 1 42 42 0 -1 4194304 1 2 3 4 5 6 7 8 20 0 {threads} 0 777");
+            let rest = " 9".repeat(30);
+            let line = [b"42 ", name_and_state, numbers.as_bytes(), rest.as_bytes()].concat();
+            parse_stat(&line).map(|it| (it.state, it.started))
+        };
+        assert_eq!(parse(b"(a) b) R 9 (\xff) S", 1), Some((State::Running, 777)));
+        // The main thread has ended, and one of the others has not.
+        assert_eq!(parse(b"(a) Z", 2), Some((State::Running, 777)));
+        assert_eq!(parse(b"(a) Z", 1), Some((State::Exited, 777)));
+        assert_eq!(parse_stat(b"42 (cat) S 1 42"), None);
+        assert_eq!(parse_stat(b""), None);
+    }
+}

@@ -1,0 +1,62 @@
+//! Finds the process that has a port.
+
+use std::net::SocketAddr;
+
+use procfs::net;
+use procfs::process::{FDTarget, Process, all_processes};
+
+pub(crate) fn udp_port_holder(addr: SocketAddr) -> Option<u32> {
+    let entries = [net::udp(), net::udp6()].into_iter().flatten().flatten();
+    holder(addr, &entries.map(|entry| (entry.local_address, entry.inode)).collect::<Vec<_>>())
+}
+
+pub(crate) fn tcp_port_holder(addr: SocketAddr) -> Option<u32> {
+    let entries = [net::tcp(), net::tcp6()].into_iter().flatten().flatten();
+    holder(addr, &entries.map(|entry| (entry.local_address, entry.inode)).collect::<Vec<_>>())
+}
+
+/// `sockets` has addresses and inodes. The holder has a link to the inode among its files, which
+/// only its owner and root can see.
+fn holder(addr: SocketAddr, sockets: &[(SocketAddr, u64)]) -> Option<u32> {
+    // Connections that are only remembered (TIME_WAIT) have inode 0, and nobody owns them.
+    let is_it = |inode: u64| {
+        inode != 0 && sockets.iter().any(|(local, its)| *its == inode && in_the_way(*local, addr))
+    };
+    let is_holder = |process: &Process| {
+        let mut files = process.fd().into_iter().flatten().flatten();
+        files.any(|file| matches!(file.target, FDTarget::Socket(inode) if is_it(inode)))
+    };
+    let holders = all_processes().ok()?.flatten().filter(is_holder);
+    u32::try_from(holders.map(|process| process.pid).min()?).ok()
+}
+
+fn in_the_way(local: SocketAddr, wanted: SocketAddr) -> bool {
+    let (ours, theirs) = (wanted.ip().to_canonical(), local.ip().to_canonical());
+    local.port() == wanted.port()
+        && (ours == theirs || ours.is_unspecified() || theirs.is_unspecified())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::{Ipv6Addr, UdpSocket};
+
+    use super::*;
+
+    #[test]
+    fn a_socket_is_in_the_way_of_its_port_in_both_address_families() {
+        let wanted = "127.0.0.1:7001".parse().unwrap();
+        for (local, expected) in [
+            ("127.0.0.1:7001", true),
+            ("0.0.0.0:7001", true),
+            ("[::]:7001", true),
+            ("[::ffff:127.0.0.1]:7001", true),
+            ("127.0.0.2:7001", false),
+            ("[::1]:7001", false),
+            ("127.0.0.1:7002", false),
+        ] {
+            assert_eq!(in_the_way(local.parse().unwrap(), wanted), expected, "{local}");
+        }
+        let udp = UdpSocket::bind((Ipv6Addr::LOCALHOST, 0)).unwrap();
+        assert_eq!(udp_port_holder(udp.local_addr().unwrap()), Some(std::process::id()));
+    }
+}
