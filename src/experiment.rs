@@ -21,6 +21,7 @@ mod inputs;
 mod limits;
 mod memory;
 pub(crate) mod node_options;
+pub(crate) mod node_results;
 pub(crate) mod notice;
 mod observer;
 pub(crate) mod overrides;

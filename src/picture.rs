@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use gossip_protocol::NodeId;
 use gossip_sim::topology::file::Labels;
 use gossip_sim::topology::{Graph, Kind};
+use serde::Serialize;
 
 mod bend;
 pub mod dot;
@@ -68,7 +69,7 @@ pub struct Scene {
     pub labels: Labels,
 }
 
-/// What a picture of a cluster shows in addition to its [`Scene`].
+/// What a picture of a cluster or a simulation shows in addition to its [`Scene`].
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Annotations {
     /// Node names. Unlike [`Labels`], these allow for sparse node numbers.
@@ -77,6 +78,19 @@ pub(crate) struct Annotations {
     pub(crate) remarks: Vec<String>,
     /// The description of a simulation. A page shows it in place of the topology and size.
     pub(crate) conditions: Vec<String>,
+    /// The ways in which nodes differ. Only the page shows them.
+    pub(crate) groupings: Vec<Grouping>,
+}
+
+/// A division of the nodes into classes, such as regions.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct Grouping {
+    /// What the classes differ in.
+    pub(crate) name: &'static str,
+    /// The name of each class.
+    pub(crate) classes: Vec<String>,
+    /// Each node's index in `classes`, in the order of the nodes.
+    pub(crate) of_nodes: Vec<usize>,
 }
 
 impl Annotations {

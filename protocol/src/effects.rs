@@ -205,7 +205,7 @@ impl Effects {
                 outbox.reset();
             }
         }
-        sessions.release(*now, outbox);
+        sessions.release(config, *now, outbox);
         // Most flushes find nothing to send.
         if !outbox.is_empty() {
             let in_directory = |node| {

@@ -12,7 +12,7 @@ use crate::broadcast::downloads::{DOWNLOADS_MAX, reassembly_bytes_max};
 use crate::broadcast::links::copies::LinkCopies;
 use crate::broadcast::store::Slot;
 use crate::datagram::discovery::Discovery;
-use crate::datagram::frame::{self, Frame, Frames};
+use crate::datagram::frame::{self, Frame, Frames, Signal};
 use crate::datagram::header::{self, Header};
 use crate::datagram::sessions::exchange::Step;
 use crate::datagram::transfer::TransferFrame;
@@ -88,6 +88,29 @@ pub fn rumors(bytes: &[u8], mut see: impl FnMut(RumorSeen)) {
             (frame, &transfer_in(&header, frame))
         {
             see(RumorSeen { id: rumor.id, repaired: rumor.repaired });
+        }
+    }
+}
+
+/// Calls `see` for each message that a datagram carries, offers or requests, with whether it is a
+/// request. Repair's listings and requests are left out.
+pub fn messages(bytes: &[u8], mut see: impl FnMut(MessageId, bool)) {
+    let Some((header, frames)) = parse(bytes) else { return };
+    for frame in &frames {
+        match (frame, &transfer_in(&header, frame)) {
+            (Frame::Rumor(rumor), _)
+            | (_, Some(TransferFrame::Copy { rumor, .. } | TransferFrame::Annotated(rumor))) => {
+                see(rumor.id, false);
+            }
+            (_, Some(TransferFrame::Chunk(chunk))) => see(chunk.id, false),
+            (_, Some(TransferFrame::Fetch { id, .. })) => see(*id, true),
+            (Frame::Signal { signal: Signal::Announce, about }, _) => {
+                about.iter().for_each(|about| see(about.id, false));
+            }
+            (Frame::Signal { signal: Signal::Ask | Signal::Graft, about }, _) => {
+                about.iter().for_each(|about| see(about.id, true));
+            }
+            _ => {}
         }
     }
 }
@@ -182,6 +205,13 @@ impl Node {
     /// Returns the peers that the node has sessions with.
     pub fn session_peers(&self) -> impl Iterator<Item = NodeId> {
         self.fx.sessions.nodes()
+    }
+
+    /// Returns whether frames about messages wait for a handshake, or a large message whose copy has
+    /// arrived is incomplete. Either can lead to a delivery without repair.
+    pub fn has_unfinished_copies(&self) -> bool {
+        self.broadcast.store.arriving().is_some()
+            || self.fx.sessions.has_waiting_messages(self.fx.now)
     }
 
     /// Returns whether the message is stored.

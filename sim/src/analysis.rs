@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`metrics`] | The definitions of coverage, latency, hop count, redundancy and cost |
 //! | [`accounting`] | Traffic by purpose, and the rate of idle traffic |
+//! | [`misses`] | Why messages did not reach nodes |
 //! | [`summary`] | The basic named metrics of a whole run |
 //! | [`run_metrics`] | All named metrics, as they appear in tables and files, and their intervals |
 //! | [`trace`] | One message in detail, reconstructed from what each node reports |
@@ -19,6 +20,7 @@ pub mod accounting;
 pub mod convergence;
 pub mod curve;
 pub mod metrics;
+pub mod misses;
 pub mod run_metrics;
 pub mod statistics;
 pub mod summary;

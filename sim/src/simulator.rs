@@ -35,6 +35,7 @@ mod cluster;
 mod departure;
 mod disk;
 mod drain;
+mod drops;
 mod eavesdropper;
 mod event_queue;
 pub mod experiment;
@@ -190,6 +191,8 @@ pub struct Simulation {
     last_difference_at: Option<u64>,
     /// When a node last received a copy of a message.
     last_arrival_at: Option<u64>,
+    /// The number of datagrams that full queues have dropped.
+    queue_drops: u64,
     /// The fault rules that nodes apply to outgoing datagrams.
     node_faults: Vec<FaultRule>,
     /// The summed counters of nodes that have exited.
@@ -264,6 +267,7 @@ impl Simulation {
             last_activity_at: 0,
             last_difference_at: None,
             last_arrival_at: None,
+            queue_drops: 0,
             node_faults: Vec::new(),
             exited_counters: Counters::default(),
             exited_traffic: TrafficCounters::default(),

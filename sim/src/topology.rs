@@ -316,6 +316,15 @@ pub fn sample(nodes: u32, node: u32, count: usize, seed: u64) -> Vec<u32> {
         .collect()
 }
 
+/// Estimates how many links [`build`] generates, without generating them.
+///
+/// # Errors
+///
+/// Returns an [`Error`] if the parameters are impossible.
+pub fn estimate_links(kind: Kind, nodes: u32) -> Result<u64, Error> {
+    check(kind, nodes).map(|()| expected_links(kind, nodes))
+}
+
 /// Checks that the topology exists for this number of nodes and is within [`LINKS_MAX`].
 fn check(kind: Kind, nodes: u32) -> Result<(), Error> {
     if nodes == 0 {

@@ -133,9 +133,37 @@ pub(crate) struct Simulation {
     pub(crate) run: Simulated,
     /// Metrics of the initial graph.
     pub(crate) graph: Graph,
+    /// One entry per node; null above 10,000 nodes or 100,000 nodes × messages. `--csv` has no
+    /// such limit.
+    pub(crate) node_results: Option<Vec<NodeResult>>,
     #[serde(flatten)]
     #[schemars(skip)]
     pub(crate) deprecated: compat::json::SimulationFields,
+}
+
+/// One node of a simulated run.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct NodeResult {
+    /// The node's number.
+    pub(crate) node: NodeId,
+    /// Its name in the topology file; null if it has none.
+    pub(crate) label: Option<String>,
+    /// Its region; null without regions.
+    pub(crate) region: Option<String>,
+    /// The bandwidth of its uplink; null if unlimited.
+    pub(crate) uplink_bits_per_second: Option<u64>,
+    /// The bandwidth of its downlink; null if unlimited.
+    pub(crate) downlink_bits_per_second: Option<u64>,
+    /// Whether it passes on the messages of others.
+    pub(crate) relaying: bool,
+    /// Whether it was running or paused at the end. If not, coverage ignores what it missed.
+    pub(crate) alive: bool,
+    /// For each message of `spreads`, the time from sending to its first delivery; 0 at its origin,
+    /// and null if it never arrived.
+    pub(crate) delivery_us: Vec<Option<u64>>,
+    /// For each message of `spreads`, why it never arrived: `down`, `cut_off`, `lost`, `queue`,
+    /// `never_sent` or `pending`; null if it did.
+    pub(crate) missed: Vec<Option<&'static str>>,
 }
 
 /// The measurements of one run.
@@ -161,7 +189,8 @@ pub(crate) struct Simulated {
     pub(crate) unsent: u32,
     /// The simulated duration of the run.
     pub(crate) elapsed_us: u64,
-    /// The fraction of nodes reached, over all messages; null if none was sent.
+    /// The fraction of nodes reached, over all messages; null if none was sent, or if all nodes
+    /// went down first.
     pub(crate) coverage: Option<f64>,
     /// Delivery latency over all messages: `p50`, `p90`, `p99` and `max`.
     pub(crate) latency_percentiles_us: BTreeMap<String, Option<u64>>,
@@ -188,6 +217,11 @@ pub(crate) struct Simulated {
     pub(crate) bytes_per_message: Option<f64>,
     /// All datagrams of the run.
     pub(crate) traffic: RunTraffic,
+    /// The datagrams that full queues dropped after the warm-up, idle ones included.
+    pub(crate) queue_drops: u64,
+    /// The nodes that coverage lacks, summed over messages, by cause: `down`, `cut_off`, `lost`,
+    /// `queue`, `never_sent` and `pending`.
+    pub(crate) missed: BTreeMap<&'static str, u64>,
     /// One entry per measured message.
     pub(crate) spreads: Vec<Spread>,
 }

@@ -23,6 +23,6 @@ pub(crate) mod setup;
 mod sweep_plots;
 mod terminal;
 mod theory_notes;
-mod workload;
+pub(crate) mod workload;
 mod workload_error;
 mod workload_options;

@@ -115,6 +115,7 @@ impl Case {
         seed: u64,
     ) -> Result<Self, Error> {
         scenario.workload.read_regions()?;
+        memory::check_early(&scenario)?;
         let topology = Arc::new(scenario.build_topology(seed)?);
         Self::with_topology(topology, values, scenario, backend, seed)
     }

@@ -307,6 +307,8 @@ pub(crate) enum CellError {
 pub(crate) enum ReplayError {
     /// It is not the JSON of a trace.
     Json(serde_json::Error),
+    /// It is larger than this many bytes.
+    TooLarge(u64),
     /// It holds no message.
     Empty,
     /// The message's origin is not among its nodes.

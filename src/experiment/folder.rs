@@ -3,6 +3,7 @@
 //! Rows are appended as runs complete, so a killed experiment loses only the runs in progress and
 //! can resume. The reports and `results.json` are derived from these rows alone.
 
+mod deliveries;
 mod hops;
 mod messages;
 mod number;
@@ -15,6 +16,8 @@ use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+
+pub(crate) use deliveries::deliveries_csv;
 
 use super::case::{Case, Run};
 use super::error::{Error, FolderError};

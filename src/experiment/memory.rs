@@ -18,6 +18,9 @@ const SHARED_BYTES_MIN: u64 = 512;
 /// Approximate sizes of a session with a peer, and of one message's copy count in it.
 const SESSION_BYTES: u64 = 400;
 const COPIES_BYTES: u64 = 8;
+/// The address space that a thread takes without using it: its stack, and the allocator's arena of
+/// 64 MiB, which is cut from a mapping of twice that size.
+const THREAD_ADDRESS_BYTES: u64 = 130 << 20;
 /// The approximate memory of a CSV row and of the bookkeeping for it.
 const ROW_BYTES: u64 = 300;
 /// Smaller amounts are assumed to fit, which saves reading `/proc` for each of many cases.
@@ -28,13 +31,24 @@ pub(super) fn check(scenario: &Scenario, topology: &BuiltTopology) -> Result<(),
     check_run(scenario, topology.nodes(), needed_bytes(scenario, topology))
 }
 
-/// Like [`check`], but before the topology is built, and therefore without its links.
-pub(super) fn check_nodes(scenario: &Scenario) -> Result<(), Error> {
-    if scenario.topology.is_file() {
-        return Ok(());
-    }
+/// Like [`check`], but before a topology is generated, which can take many seconds.
+pub(super) fn check_early(scenario: &Scenario) -> Result<(), Error> {
     let nodes = scenario.num_nodes.unwrap_or(NODES_DEFAULT);
-    check_run(scenario, nodes, nodes_bytes(scenario, nodes))
+    match scenario.topology.estimate_links(nodes, &scenario.spreading) {
+        Some(links) => {
+            check_run(scenario, nodes, nodes_bytes(scenario, nodes) + links_bytes(links))
+        }
+        None => Ok(()),
+    }
+}
+
+/// How many runs of `bytes` each fit in memory at once, from 1 to `wanted`.
+pub(super) fn fitting_runs(bytes: u64, wanted: usize) -> usize {
+    let fit = |runs: &usize| {
+        let runs = *runs as u64;
+        can_reserve(runs * (bytes + THREAD_ADDRESS_BYTES)) && fits(runs * bytes)
+    };
+    (2..=wanted).rev().find(fit).unwrap_or(1)
 }
 
 fn check_run(scenario: &Scenario, nodes: u32, needed_bytes: u64) -> Result<(), Error> {
@@ -56,13 +70,19 @@ pub(super) fn check_results(runs: u64, messages: u64) -> Result<(), Error> {
 }
 
 fn fits(bytes: u64) -> bool {
-    // A trial allocation also hits limits such as `ulimit -v`. `black_box` keeps the compiler
-    // from removing it.
-    let reserve = || {
-        std::hint::black_box(Vec::<u8>::new())
-            .try_reserve_exact(usize::try_from(bytes).unwrap_or(usize::MAX))
-    };
-    reserve().is_ok() && (bytes <= NEGLIGIBLE_BYTES || bytes <= available_bytes())
+    can_reserve(bytes) && (bytes <= NEGLIGIBLE_BYTES || bytes <= available_bytes())
+}
+
+/// Makes a trial allocation, which hits limits such as `ulimit -v`.
+fn can_reserve(bytes: u64) -> bool {
+    // `black_box` keeps the compiler from removing it.
+    std::hint::black_box(Vec::<u8>::new())
+        .try_reserve_exact(usize::try_from(bytes).unwrap_or(usize::MAX))
+        .is_ok()
+}
+
+fn links_bytes(links: u64) -> u64 {
+    2 * links * LINK_END_BYTES
 }
 
 /// The memory of `nodes` nodes, without their links.
@@ -103,11 +123,11 @@ pub(super) fn needed_bytes(scenario: &Scenario, topology: &BuiltTopology) -> u64
     };
     sessions
         + nodes_bytes(scenario, topology.nodes())
-        + 2 * topology.graph.edge_count() as u64 * LINK_END_BYTES
+        + links_bytes(topology.graph.edge_count() as u64)
 }
 
 /// Available memory plus free swap, or `u64::MAX` if the kernel does not report them.
-pub(super) fn available_bytes() -> u64 {
+fn available_bytes() -> u64 {
     crate::platform::available_memory_bytes().unwrap_or(u64::MAX)
 }
 

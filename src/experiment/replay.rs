@@ -5,8 +5,9 @@
 //! loss rate is the observed one, but other copies are lost, because traces do not record which.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::io::Read;
+use std::fs::File;
+use std::io;
+use std::os::fd::AsFd;
 use std::path::Path;
 use std::time::Duration;
 
@@ -21,12 +22,15 @@ use gossip_sim::topology::file::link_traits::LinkTraits;
 use serde::Deserialize;
 
 use super::error::{Error, ReplayError};
-use super::observer::Observer;
+use super::observer::{Observer, unless_cancelled};
 use super::simulator;
+use super::text::{Text, read_file};
 use crate::compat;
 
 /// The number of simulated runs.
 const RUNS: u64 = 20;
+/// The largest trace that is read.
+const BYTES_MAX: u64 = 128 << 20;
 
 #[derive(Debug, Deserialize)]
 struct Document {
@@ -86,7 +90,9 @@ pub(crate) struct Replay {
 
 /// Replays the first message of the trace at `path`; `-` is stdin.
 pub(crate) fn run(path: &Path, seed: u64, observer: &dyn Observer) -> Result<Replay, Error> {
-    let trace = read(path)?;
+    let path = path.to_owned();
+    let trace = unless_cancelled(observer, move || read(&path))?;
+    let trace = trace.ok_or(Error::ReplayCancelled { done: 0, total: RUNS })??;
     let (graph, experiment) = trace.experiment();
     let mut simulated = Vec::new();
     for run in 0..RUNS {
@@ -115,14 +121,18 @@ pub(crate) fn run(path: &Path, seed: u64, observer: &dyn Observer) -> Result<Rep
 }
 
 fn read(path: &Path) -> Result<Trace, Error> {
-    let mut text = String::new();
-    let read = match path == Path::new("-") {
-        true => std::io::stdin().lock().read_to_string(&mut text).map(|_| text),
-        false => fs::read_to_string(path),
+    let file = match path == Path::new("-") {
+        true => io::stdin().as_fd().try_clone_to_owned().map(File::from),
+        false => File::open(path),
     };
-    let text = read.map_err(|error| Error::io("read the trace", path, error))?;
-    // Some editors save UTF-8 with a byte order mark.
-    let text = text.trim_start_matches('\u{feff}');
+    let bytes = file.and_then(|file| read_file(file, BYTES_MAX));
+    let bytes = bytes.map_err(|error| match error.kind() {
+        io::ErrorKind::FileTooLarge => {
+            Error::Replay { path: path.into(), error: ReplayError::TooLarge(BYTES_MAX) }
+        }
+        _ => Error::io("read the trace", path, error),
+    })?;
+    let text = &Text::decode(bytes).content;
     let document: Result<Document, _> = serde_json::from_str(text)
         .or_else(|error| compat::trace::upgrade(text)?.map_or(Err(error), serde_json::from_value));
     let error = match document {

@@ -90,9 +90,7 @@ impl Runner<'_> {
         mut on_run: impl FnMut(Run) -> Result<(), Error>,
     ) -> Result<(), Error> {
         let needed = cases.iter().map(|case| memory::needed_bytes(&case.scenario, &case.topology));
-        let fitting = memory::available_bytes() / needed.max().unwrap_or(0).max(1);
-        let fitting = usize::try_from(fitting).unwrap_or(usize::MAX);
-        let workers = cores().min(fitting).min(runs.len()).max(1);
+        let workers = memory::fitting_runs(needed.max().unwrap_or(0), cores().min(runs.len()));
         let (next, done) = (AtomicUsize::new(0), AtomicU64::new(0));
         let (sender, results) = unbounded();
         let work = |sender: Sender<Result<Run, Error>>| {

@@ -150,7 +150,7 @@ impl Sweep {
             }
         }
         Limit::Nodes.check(generated.values().sum()).map_err(&locate)?;
-        combinations.iter().try_for_each(|it| memory::check_nodes(&it.scenario))?;
+        combinations.iter().try_for_each(|it| memory::check_early(&it.scenario))?;
 
         let mut cases = Vec::new();
         // Thousands of cases may share one topology.

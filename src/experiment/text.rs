@@ -43,11 +43,15 @@ impl Text {
 
 /// Like [`Text::read`], without decoding.
 pub(super) fn read_bytes(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
+    read_file(File::open(path)?, bytes_max)
+}
+
+/// Like [`read_bytes`], from an open file or pipe.
+pub(super) fn read_file(file: File, bytes_max: u64) -> io::Result<Vec<u8>> {
     let too_large = || {
         let why = format!("the file is larger than the limit of {} MiB", bytes_max >> 20);
         io::Error::new(io::ErrorKind::FileTooLarge, why)
     };
-    let file = File::open(path)?;
     let size = file.metadata()?.len();
     if size > bytes_max {
         return Err(too_large());

@@ -133,6 +133,13 @@ impl TopologySpec {
         text.parse().map_err(|error| TopologyError::Kind { words: self.words.join(" "), error })
     }
 
+    /// Roughly how many links [`Self::build`] generates; `None` for a file or an invalid topology.
+    pub(super) fn estimate_links(&self, nodes: u32, spreading: &SpreadingSpec) -> Option<u64> {
+        let kind = self.kind().ok()?;
+        let watched = watched(kind, nodes, spreading.partners(kind, nodes), spreading.healing);
+        topology::estimate_links(watched, nodes).ok()
+    }
+
     /// Builds the topology with `nodes` nodes, or else `default_nodes`. A file has its own size,
     /// which `nodes` must match if given.
     pub(crate) fn build(

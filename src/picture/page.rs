@@ -15,10 +15,11 @@ use super::{Annotations, Arrangement, Link, Scene, tree};
 
 const DOCUMENT: &str = include_str!("page/page.html");
 const STYLE: &str = include_str!("page/page.css");
-const SCRIPT: [&str; 5] = [
+const SCRIPT: [&str; 6] = [
     include_str!("page/model.js"),
     include_str!("page/graph.js"),
     include_str!("page/marks.js"),
+    include_str!("page/classes.js"),
     include_str!("page/curve.js"),
     include_str!("page/player.js"),
 ];
@@ -33,7 +34,7 @@ pub fn page(traces: &[Trace], scene: &Scene) -> Option<String> {
     annotated_page(traces, scene, &Annotations::default())
 }
 
-/// Like [`page`], with a cluster's names and remarks.
+/// Like [`page`], with names, remarks and classes of nodes.
 pub(crate) fn annotated_page(
     traces: &[Trace],
     scene: &Scene,
@@ -98,6 +99,7 @@ fn data(first: &Trace, traces: &[Trace], scene: &Scene, annotations: &Annotation
         "topology": scene.kind,
         "remarks": annotations.remarks,
         "conditions": annotations.conditions,
+        "groupings": annotations.groupings,
         "shades": (0..SHADES).map(shade).collect::<Vec<_>>(),
         "nodes": (0..numbers.len()).map(node).collect::<Vec<_>>(),
         "bends": arrangement.bent(&numbers, &drawn).into_iter().map(bend).collect::<Vec<_>>(),

@@ -171,7 +171,9 @@ fn confidence_intervals_stay_in_range() {
     for (name, figure) in cases(&json).iter().flat_map(|it| it["figures"].as_object().unwrap()) {
         let numbers = ["low_95", "mean", "high_95", "margin_95"].map(|key| figure[key].as_f64());
         let [Some(low), Some(mean), Some(high), Some(margin)] = numbers else { continue };
-        let is_fraction = name.ends_with("_share") || ["coverage", "residue"].contains(&&**name);
+        let is_fraction = name.ends_with("_share")
+            || name.starts_with("missed_")
+            || ["coverage", "residue"].contains(&&**name);
         let max = if is_fraction { 1.0 } else { f64::INFINITY };
         assert!([0.0, low, mean, high, max].is_sorted(), "{name}: {figure}");
         if name != "atomic_share" {

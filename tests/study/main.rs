@@ -15,5 +15,6 @@ mod conditions;
 mod custom_strategy;
 mod experiments;
 mod page;
+mod results;
 mod simulate;
 mod topology;

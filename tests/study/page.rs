@@ -282,6 +282,27 @@ fn controls_respond() {
     works_by_keyboard(&browser);
     legend_toggles_other_transmissions(&browser);
     terminal_colours_are_opt_in(&browser);
+    marks_classes_of_nodes(&browser);
+}
+
+fn marks_classes_of_nodes(browser: &Browser) {
+    let lab = Lab::new();
+    fs::write(lab.directory().join("regions.csv"), ",eu,us\neu,5,40\nus,40,5\n").unwrap();
+    lab.ok("simulate line -n 5 --from 1 --repair off --regions regions.csv --placement eu:1-2,us \
+            --non-relaying 4 --html classes.html");
+    let file = lab.directory().join("classes.html");
+    browser.open(&file);
+    let texts = |selector: &str| {
+        let all = format!("[...document.querySelectorAll('{selector}')]");
+        browser.eval(&format!("return {all}.map((it) => it.textContent).join('|')"))
+    };
+    assert_eq!(texts("#graph .badge"), "A|A|B|B|B");
+    assert_eq!(texts("#classes tbody tr > *"), "Aeu|2 of 2|5.0 ms|Bus|2 of 3|45.0 ms");
+    browser.eval("const list = document.getElementById('grouping'); list.selectedIndex = 1; list.dispatchEvent(new Event('change'))");
+    assert_eq!(texts("#graph .badge"), "A|A|A|B|A");
+    browser.eval("document.querySelector('[data-node=\"4\"]').focus()");
+    assert!(browser.text("details").contains("Region: us · Role: does not relay"));
+    assert_eq!(browser.console_messages(), [] as [String; 0]);
 }
 
 fn works_by_keyboard(browser: &Browser) {

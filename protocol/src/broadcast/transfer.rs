@@ -113,7 +113,12 @@ impl Broadcast {
         if outcome != Some(true) {
             return;
         }
-        fx.counters.rumor_payloads_sent += 1;
+        // A repair counts as a payload already. It caused this fetch unless a bare copy could have.
+        let link = self.links.counting_link(from);
+        let follows_repair = self.store.get(id).is_some_and(|record| {
+            record.repairs_sent > 0 && record.copies.get(link).is_none_or(|it| it.sent_bare == 0)
+        });
+        fx.counters.rumor_payloads_sent += u64::from(!follows_repair);
         match self.downloads.as_mut().and_then(|downloads| downloads.get_mut(id)) {
             Some(download) if download.served.len() < fx.config.limits.neighbours_max => {
                 download.served.push(from);

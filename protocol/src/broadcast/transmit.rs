@@ -81,6 +81,10 @@ impl Broadcast {
         if is_late && on_link.ack != Ack::Queued {
             return Some(1);
         }
+        // Keeping the copy until the peer returns would be a repair.
+        if !repair && fx.sessions.is_wait_futile(&fx.config, fx.now, to, copy.since) {
+            return Some(1);
+        }
         if !channel.may_send(fx.now) {
             return None;
         }

@@ -467,9 +467,10 @@ impl Sessions {
     }
 
     /// Puts frames that no longer need to wait into the outbox.
-    pub(crate) fn release(&mut self, now: Monotonic, outbox: &mut Outbox) {
+    pub(crate) fn release(&mut self, config: &Config, now: Monotonic, outbox: &mut Outbox) {
         for node in std::mem::take(&mut self.released) {
             let Ok(index) = self.index_of(node) else { continue };
+            self.drop_late_frames(config, now, index);
             let waited = std::mem::take(&mut self.peers[index].handshake_state().waiting);
             if waited.is_fresh(now) {
                 outbox.put_ahead(node, &waited.frames, waited.rumors, waited.purpose);
@@ -584,15 +585,17 @@ impl Sessions {
     /// Queues a frame until there is a session with this peer.
     pub(crate) fn wait(
         &mut self,
+        config: &Config,
         now: Monotonic,
         to: NodeId,
         frame: outbox::Encoded,
         buffer: &[u8],
         counters: &mut Recorded,
     ) {
-        let kept = self
-            .index_of(to)
-            .is_ok_and(|index| self.peers[index].handshake_state().waiting.put(frame, buffer, now));
+        let kept = self.index_of(to).is_ok_and(|index| {
+            self.drop_late_frames(config, now, index);
+            self.peers[index].handshake_state().waiting.put(frame, buffer, now)
+        });
         counters.limit_waiting_dropped += u64::from(!kept);
     }
 

@@ -42,7 +42,7 @@ impl SessionPeer {
         let (mut counters, mut out) = (Recorded::default(), Outputs::default());
         // Dropped datagrams are ignored.
         let _ = self.sessions.open(&self.config, now, from, bytes, &mut Vec::new(), &mut counters);
-        self.sessions.release(now, &mut Outbox::default());
+        self.sessions.release(&self.config, now, &mut Outbox::default());
         self.sessions.flush(&self.config, &mut out, &mut counters);
         out.datagrams().map(|(_, bytes)| bytes.to_vec()).collect()
     }

@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use gossip_protocol::{Timing, TrafficCounters, Volume};
 
+use super::misses::Misses;
+
 /// The traffic and repair measurements of a run, which supplement its raw results in
 /// [`Account`](super::summary::Account). The default value means that nothing was measured.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -24,6 +26,13 @@ pub struct Accounting {
     pub repaired_share: Option<f64>,
     /// The rate of idle traffic, if it was measured.
     pub idle: Option<IdleRate>,
+    /// The datagrams that full queues dropped, idle ones included; `None` unless simulated.
+    pub queue_drops: Option<u64>,
+    /// Why messages missed nodes; `None` unless simulated.
+    pub misses: Option<Misses>,
+    /// Whether all nodes went down before the messages had reached them all. Coverage is then
+    /// unknown, because it is defined by the nodes that are left.
+    pub is_extinct: bool,
 }
 
 impl Accounting {

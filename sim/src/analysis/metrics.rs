@@ -33,7 +33,7 @@ pub struct Spread {
     /// The number of origins that have their message: 1 per message, unless the origin restarted.
     pub origins: u64,
     /// The number of nodes that received the message or are still alive, including the origin.
-    /// Summed over messages.
+    /// Summed over messages. If a simulation ends with no node alive, all nodes count.
     pub nodes: u64,
     /// Sorted by time.
     deliveries: Vec<Delivery>,
@@ -194,6 +194,8 @@ impl Cost {
     /// Combines the copies that the strategy sent (`rumors`, of which `rumor_payloads` carried the
     /// payload) with the repairs, which always carry the payload.
     pub(super) fn new(rumors: u64, rumor_payloads: u64, repairs: u64, bytes: u64) -> Self {
+        // A payload that was fetched after a mere announcement is a copy too.
+        let rumors = rumors.max(rumor_payloads);
         Self { copies: rumors + repairs, repairs, payloads: rumor_payloads + repairs, bytes }
     }
 }

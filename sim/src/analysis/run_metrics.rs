@@ -8,6 +8,7 @@ use gossip_protocol::{Spreading, TrafficCounters, Volume};
 
 use super::accounting::Accounting;
 use super::metrics::{Cost, Message};
+use super::misses::Cause;
 use super::statistics::{Estimate, Interval, Method, Proportion, quantile};
 use super::summary::{Account as RunResults, FIGURES, Figure, Measured, Unit, figure, place};
 
@@ -15,7 +16,7 @@ use super::summary::{Account as RunResults, FIGURES, Figure, Measured, Unit, fig
 type Formula = fn(&RunResults, &Accounting) -> Option<f64>;
 
 /// The metrics that follow [`FIGURES`] in results files.
-const ADDED: [(Figure, Formula); 15] = [
+const ADDED: [(Figure, Formula); 22] = [
     (figure("repaired_share", "delivered by repair", Unit::Share), |_, accounting| {
         accounting.repaired_share
     }),
@@ -71,6 +72,27 @@ const ADDED: [(Figure, Formula); 15] = [
     (figure("total_datagrams", "total datagrams", Unit::Number(0)), |_, accounting| {
         accounting.is_complete.then_some(accounting.traffic.total().datagrams as f64)
     }),
+    (figure("queue_drops", "queue drops", Unit::Number(1)), |_, accounting| {
+        Some(accounting.queue_drops? as f64)
+    }),
+    (figure("missed_down", "missed: down", Unit::Share), |run, accounting| {
+        missed(run, accounting, Cause::Down)
+    }),
+    (figure("missed_cut_off", "missed: cut off", Unit::Share), |run, accounting| {
+        missed(run, accounting, Cause::CutOff)
+    }),
+    (figure("missed_lost", "missed: lost", Unit::Share), |run, accounting| {
+        missed(run, accounting, Cause::Lost)
+    }),
+    (figure("missed_queue", "missed: dropped in a queue", Unit::Share), |run, accounting| {
+        missed(run, accounting, Cause::Queue)
+    }),
+    (figure("missed_never_sent", "missed: never sent to", Unit::Share), |run, accounting| {
+        missed(run, accounting, Cause::NeverSent)
+    }),
+    (figure("missed_pending", "missed: run ended first", Unit::Share), |run, accounting| {
+        missed(run, accounting, Cause::Pending)
+    }),
 ];
 
 /// The names of the metrics that come from [`Accounting::idle`].
@@ -87,6 +109,12 @@ fn datagrams(run: &RunResults, accounting: &Accounting, select: TrafficSelector)
 /// The bytes per message in the selected part of the traffic.
 fn bytes(run: &RunResults, accounting: &Accounting, select: TrafficSelector) -> Option<f64> {
     accounting.per_message(select(&accounting.traffic).bytes, run.messages.len())
+}
+
+/// The fraction of nodes that messages missed for this cause. These fractions sum to the residue.
+fn missed(run: &RunResults, accounting: &Accounting, cause: Cause) -> Option<f64> {
+    let count = accounting.misses?.count(cause);
+    (!run.messages.is_empty()).then(|| count as f64 / run.spread.nodes as f64)
 }
 
 /// Returns all metrics, in the column order of results files.
@@ -114,7 +142,13 @@ impl RunMetrics {
     #[must_use]
     pub fn of(results: RunResults, accounting: &Accounting, spreading: &Spreading) -> Self {
         let added = ADDED.map(|(_, formula)| formula(&results, accounting));
-        Self { measured: Measured::of(results, spreading), added }
+        let mut measured = Measured::of(results, spreading);
+        if accounting.is_extinct {
+            for index in ["coverage", "residue"].into_iter().filter_map(place) {
+                measured.values[index] = None;
+            }
+        }
+        Self { measured, added }
     }
 
     /// Restores the stored metrics of a run by calling `value` with each metric's name. The result

@@ -3,6 +3,7 @@
 use gossip_protocol::{Node, NodeId, inspect};
 
 use super::{Event, Life, Simulation, eavesdropper, log_event, secrecy};
+use crate::analysis::misses::Cause;
 
 /// The maximum number of datagrams read between flushes, as in the socket loop.
 const DRAIN_MAX: usize = 64;
@@ -15,6 +16,7 @@ impl Simulation {
             let (shown, hash) = (inspect::describe(bytes), blake3::hash(bytes).to_hex());
             format!("{} ➜ {} {shown} {}", from + 1, to + 1, &hash[..16])
         });
+        let ends = (NodeId(from + 1), NodeId(to + 1));
         let member = &mut self.members[to as usize];
         match member.life {
             Life::Up if self.drain_after == 0 => {
@@ -42,6 +44,12 @@ impl Simulation {
                 if accepted {
                     self.report_accepted(to as usize, bytes);
                 }
+                // A restarted node rejects what peers still send in the sessions that it had.
+                let member = &self.members[to as usize];
+                let rejected = |node: &Node| !node.last_datagram_was_in_session();
+                if member.starts > 1 && member.node.as_deref().is_some_and(rejected) {
+                    self.on_drop(ends, bytes, Cause::Down);
+                }
             }
             Life::Up => {
                 member.buffer(from, bytes);
@@ -49,8 +57,12 @@ impl Simulation {
                     self.queue.schedule(at + self.drain_after, Some(to), Event::Drain);
                 }
             }
-            Life::Paused => member.buffer(from, bytes),
-            Life::Waiting | Life::Crashed | Life::Left => {}
+            Life::Paused => {
+                member.buffer(from, bytes);
+                // It is missed unless the node resumes.
+                self.on_drop(ends, bytes, Cause::Down);
+            }
+            Life::Waiting | Life::Crashed | Life::Left => self.on_drop(ends, bytes, Cause::Down),
         }
     }
 

@@ -3,12 +3,14 @@
 use super::pcapng::Capture;
 use super::virtual_network::node_at;
 use super::{Simulation, member, nanos};
+use crate::analysis::misses::Cause;
 
 impl Simulation {
     /// Hands the datagrams that a node has just flushed to the network.
     pub(super) fn send_datagrams(&mut self, index: usize) {
         let Self { members, out, checker, network, queue, eavesdropper, at: time, .. } = self;
         let (from, nodes) = (members[index].id, members.len() as u32);
+        let mut failed = Vec::new();
         for (to, bytes) in out.datagrams() {
             let Some(to) = node_at(to) else { continue };
             // Addresses beyond the last node belong to the eavesdropper.
@@ -23,16 +25,20 @@ impl Simulation {
             }
             checker.on_send(*time, members, (index, to), bytes);
             let decision = network.carry(*time, from, to, bytes);
-            let passes = match &mut self.paths {
-                Some(paths) => paths.send(*time, (from, to), bytes, decision.as_ref(), queue),
-                None => decision.is_some(),
+            let failure = match &mut self.paths {
+                Some(paths) => paths.send(*time, (from, to), bytes, &decision, queue),
+                None => decision.as_ref().err().copied(),
             };
+            let is_corrupt = decision.as_ref().is_ok_and(|it| it.changed.is_some());
+            if let Some(cause) = failure.or(is_corrupt.then_some(Cause::Lost)) {
+                failed.push((to, bytes.to_vec(), cause));
+            }
             if let Some(capture) = &mut self.capture {
                 let ends = (self.addresses.of(from), self.addresses.of(to));
-                capture.add(member::wall(*time), ends, bytes, !passes);
+                capture.add(member::wall(*time), ends, bytes, failure.is_some());
             }
             // On hosts, `paths.send` has already scheduled the packets.
-            let (Some(decision), None) = (decision, &self.paths) else { continue };
+            let (Ok(decision), None) = (decision, &self.paths) else { continue };
             let bytes = decision.changed.as_deref().unwrap_or(bytes);
             for _ in 0..decision.copies {
                 let at = *time + nanos(decision.delay);
@@ -40,6 +46,9 @@ impl Simulation {
             }
         }
         out.clear();
+        for (to, bytes, cause) in failed {
+            self.on_drop((from, to), &bytes, cause);
+        }
     }
 
     /// Starts capturing every datagram that nodes send.

@@ -16,6 +16,7 @@ use crate::topology::Graph;
 use crate::topology::file::link_traits::LinkTraits;
 
 mod churn;
+mod fates;
 mod idle_window;
 mod incidents;
 mod outcome;

@@ -13,6 +13,7 @@ use rand::{RngExt, SeedableRng};
 
 use super::event_queue::EventQueue;
 use super::{Event, Options, Simulation, nanos};
+use crate::analysis::misses::Cause;
 
 mod intact;
 mod shaper;
@@ -207,8 +208,14 @@ impl Simulation {
     /// Handles a packet that reaches the downlink of the member at index `to`.
     pub(super) fn on_packet(&mut self, to: u32, packet: &Packet) {
         let Some(paths) = &mut self.paths else { return };
-        if let Some((at, from, bytes)) = paths.receive(self.at, NodeId(to + 1), packet) {
-            self.queue.schedule(at, Some(to), Event::Datagram { from: from.0 - 1, bytes });
+        let Some((at, from, bytes)) = paths.receive(self.at, NodeId(to + 1), packet) else {
+            return;
+        };
+        match at {
+            Some(at) => {
+                self.queue.schedule(at, Some(to), Event::Datagram { from: from.0 - 1, bytes });
+            }
+            None => self.on_drop((from, NodeId(to + 1)), &bytes, Cause::Queue),
         }
     }
 }
@@ -236,29 +243,34 @@ impl Paths {
         &mut self.ends[node.0 as usize]
     }
 
-    /// Sends a datagram, and schedules its packets at the receiver's downlink. `decision` is `None`
-    /// if the network loses the datagram, which then still occupies the uplink. Returns
-    /// whether all packets reach the downlink.
+    /// Sends a datagram, and schedules its packets at the receiver's downlink. `decision` is an
+    /// error if the network loses the datagram, which then still occupies the uplink. Returns why
+    /// the datagram fails, unless all packets reach the downlink.
     pub(super) fn send(
         &mut self,
         now: u64,
         (from, to): (NodeId, NodeId),
         bytes: &[u8],
-        decision: Option<&Decision>,
+        decision: &Result<Decision, Cause>,
         events: &mut EventQueue,
-    ) -> bool {
+    ) -> Option<Cause> {
         let (sender, receiver) = (self.end(from).host, self.end(to).host);
         let sizes = packet_sizes(bytes.len(), self.hosts.mtu);
         let count = sizes.len();
         let is_filtered = count > 1 && self.hosts.drop_fragments;
         let uplink = &mut self.ends[from.0 as usize].uplink;
+        let dropped = uplink.traffic.dropped_packets;
         let survives = |size| {
             let departure = uplink.add(now, size, sender.uplink)?;
             let is_lost = is_filtered || self.rng.random_bool(self.hosts.packet_loss);
             (!is_lost).then_some((departure, size))
         };
         let survivors: Vec<_> = sizes.filter_map(survives).collect();
-        let Some(decision) = decision else { return false };
+        let overflow = (uplink.traffic.dropped_packets > dropped).then_some(Cause::Queue);
+        let decision = match decision {
+            Ok(decision) => decision,
+            Err(cause) => return overflow.or(Some(*cause)),
+        };
         let delay = nanos(decision.delay + sender.delay + receiver.delay);
         let queued = survivors.last().map_or(0, |(departure, _)| departure - now);
         self.longest_delays.0 = self.longest_delays.0.max(queued + delay - nanos(decision.delay));
@@ -271,12 +283,17 @@ impl Paths {
                 events.schedule(departure + delay, Some(to.0 - 1), Event::Packet(packet));
             }
         }
-        is_intact
+        overflow.or((!is_intact).then_some(Cause::Lost))
     }
 
-    /// Queues a packet at a downlink. If it completes a datagram, returns its time of arrival, its
-    /// sender and its bytes.
-    fn receive(&mut self, now: u64, to: NodeId, packet: &Packet) -> Option<(u64, NodeId, Vec<u8>)> {
+    /// Queues a packet at a downlink. If that decides the fate of a datagram, returns its time of
+    /// arrival or `None` if it is dropped, its sender and its bytes.
+    fn receive(
+        &mut self,
+        now: u64,
+        to: NodeId,
+        packet: &Packet,
+    ) -> Option<(Option<u64>, NodeId, Vec<u8>)> {
         let End { host, downlink, .. } = self.end(to);
         let arrival = downlink.add(now, packet.bytes as usize, host.downlink);
         self.longest_delays.1 = self.longest_delays.1.max(arrival.map_or(0, |at| at - now));
@@ -284,7 +301,7 @@ impl Paths {
             return None;
         }
         let (from, bytes) = self.intact.remove(packet.datagram?)?;
-        Some((arrival?, from, bytes))
+        Some((arrival, from, bytes))
     }
 }
 
@@ -314,19 +331,15 @@ mod tests {
     fn arrivals(hosts: Hosts, senders: &[u32], bytes: usize) -> (Vec<u64>, Paths) {
         let (mut paths, mut events) = (Paths { hosts, ..Paths::new(1) }, EventQueue::default());
         let delay = Duration::from_millis(1);
-        let decision = Decision { copies: 1, delay, changed: None, bandwidth: None };
+        let decision = Ok(Decision { copies: 1, delay, changed: None, bandwidth: None });
         for from in senders {
-            paths.send(
-                0,
-                (NodeId(*from), NodeId(1)),
-                &vec![0; bytes],
-                Some(&decision),
-                &mut events,
-            );
+            paths.send(0, (NodeId(*from), NodeId(1)), &vec![0; bytes], &decision, &mut events);
         }
         let mut arrivals = Vec::new();
         while let Some((at, _, Event::Packet(packet))) = events.next(u64::MAX) {
-            arrivals.extend(paths.receive(at, NodeId(1), &packet).map(|(at, ..)| at / 1_000));
+            arrivals.extend(
+                paths.receive(at, NodeId(1), &packet).and_then(|(at, ..)| Some(at? / 1_000)),
+            );
         }
         assert!(paths.intact.is_empty());
         (arrivals, paths)

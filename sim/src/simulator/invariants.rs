@@ -14,6 +14,7 @@ use gossip_protocol::{
 use super::member::Member;
 use super::secrecy::Secrecy;
 use super::virtual_network::{Addresses, node_at};
+use crate::analysis::misses::Cause;
 
 /// A node whose timer fires more often than this is busy-looping.
 const TICKS_PER_SECOND_MAX: u32 = 1_000;
@@ -64,6 +65,8 @@ pub(super) struct Sent {
     pub(super) receipts: Vec<Receipt>,
     /// The number of those first deliveries that had a repair on their path.
     pub(super) repaired: u64,
+    /// Why the last datagram about it failed to reach each member. Empty until one fails.
+    failures: Vec<Option<Cause>>,
     /// The number of flood copies sent, keyed by sender, the sender's start count, and receiver.
     copies: HashMap<(NodeId, u32, u32), u8>,
 }
@@ -114,6 +117,19 @@ impl Sent {
     pub(super) fn is_received_by(&self, member: &Member) -> bool {
         let receipt = &self.receipts[member.id.0 as usize - 1];
         receipt.start > 0 && receipt.start == member.starts
+    }
+
+    /// Records that a datagram failed that would have helped the member at `index` get the message.
+    pub(super) fn on_failure(&mut self, index: usize, cause: Cause) {
+        if self.receipts.get(index).is_some_and(|receipt| !receipt.has_arrived()) {
+            self.failures.resize(self.receipts.len(), None);
+            self.failures[index] = Some(cause);
+        }
+    }
+
+    /// The cause of the last such failure for the member at `index`.
+    pub(super) fn failure(&self, index: usize) -> Option<Cause> {
+        *self.failures.get(index)?
     }
 
     /// Records a delivery to a member.
@@ -216,6 +232,7 @@ impl Checker {
             last_at: at,
             receipts,
             repaired: 0,
+            failures: Vec::new(),
             copies,
         };
         sent.on_arrival(at, member, 0);

@@ -12,6 +12,7 @@ use rand::RngExt;
 use rand::rngs::Xoshiro256PlusPlus;
 
 use super::{Regions, nanos};
+use crate::analysis::misses::Cause;
 use crate::topology::file::link_traits::LinkTraits;
 
 /// The port of node 1, the same as in the launcher.
@@ -65,6 +66,16 @@ pub(super) fn node_at(addr: SocketAddr) -> Option<NodeId> {
     let port = u32::from(addr.port()).checked_sub(FIRST_PORT)?;
     let earlier_nodes = ip.checked_mul(NODES_PER_ADDRESS)?;
     (port < NODES_PER_ADDRESS).then(|| earlier_nodes.checked_add(port + 1).map(NodeId))?
+}
+
+/// Whether exactly one of two nodes is among `nodes`, which are sorted.
+pub(super) fn separates(nodes: &NodeRanges, a: NodeId, b: NodeId) -> bool {
+    // There may be thousands of ranges.
+    let is_in = |node: NodeId| {
+        let after = nodes.partition_point(|(first, _)| *first <= node.0);
+        after > 0 && node.0 <= nodes[after - 1].1
+    };
+    is_in(a) != is_in(b)
 }
 
 /// Carries datagrams between nodes.
@@ -140,13 +151,10 @@ impl Network {
         (self.partitions, self.rules) = (Vec::new(), Vec::new());
     }
 
-    fn is_partitioned(&self, from: NodeId, to: NodeId) -> bool {
-        // There may be thousands of ranges.
-        let is_in = |nodes: &NodeRanges, node: NodeId| {
-            let after = nodes.partition_point(|(first, _)| *first <= node.0);
-            after > 0 && node.0 <= nodes[after - 1].1
-        };
-        self.partitions.iter().any(|nodes| is_in(nodes, from) != is_in(nodes, to))
+    /// Whether a partition or a broken link stops all datagrams in this direction.
+    pub(super) fn is_cut(&self, from: NodeId, to: NodeId) -> bool {
+        self.broken.contains(&(from, to))
+            || self.partitions.iter().any(|nodes| separates(nodes, from, to))
     }
 
     /// Switches to the hop times of a random real message. Lists are kept separate because a
@@ -173,18 +181,18 @@ impl Network {
         Duration::from_nanos(*last - now)
     }
 
-    /// Decides how often a datagram is duplicated, and its delay and corruption; `None` if lost.
+    /// Decides how often a datagram is duplicated, and its delay and corruption, or why it fails.
     pub(super) fn carry(
         &mut self,
         now: u64,
         from: NodeId,
         to: NodeId,
         bytes: &[u8],
-    ) -> Option<Decision> {
+    ) -> Result<Decision, Cause> {
         self.traffic.datagrams += 1;
         self.traffic.bytes += bytes.len() as u64;
-        if self.broken.contains(&(from, to)) || self.is_partitioned(from, to) {
-            return None;
+        if self.is_cut(from, to) {
+            return Err(Cause::CutOff);
         }
         let applies = |rule: &&FaultRule| rule.concerns_sender(from) && rule.concerns_receiver(to);
         let properties = self.links.get(&(from.0.min(to.0), from.0.max(to.0)));
@@ -195,7 +203,7 @@ impl Network {
             ..Effect::default()
         });
         let effects = self.rules.iter().filter(applies).map(|rule| rule.effect).chain(link_effect);
-        let decision = decide(effects, bytes, &mut self.rng)?;
+        let decision = decide(effects, bytes, &mut self.rng).ok_or(Cause::Lost)?;
         let link_latency = properties.and_then(|properties| properties.latency);
         let region_latency = || self.regions.as_ref()?.latency(from.0, to.0);
         let latency =
@@ -203,10 +211,10 @@ impl Network {
         let mut delay = decision.delay + latency;
         if let Some(bandwidth) = decision.bandwidth {
             let queue = self.queues.entry((from, to)).or_default();
-            delay += queue.add(Monotonic(now), bytes.len(), bandwidth)?;
+            delay += queue.add(Monotonic(now), bytes.len(), bandwidth).ok_or(Cause::Queue)?;
         }
         self.slowest = self.slowest.max(delay);
-        Some(Decision { delay, ..decision })
+        Ok(Decision { delay, ..decision })
     }
 }
 
@@ -240,7 +248,7 @@ mod tests {
         let mut network = Network::new(Duration::from_millis(1), &links, rng);
         let mut delay = |from, to| {
             let decision = network.carry(0, NodeId(from), NodeId(to), b"x");
-            decision.map(|decision| decision.delay.as_millis())
+            decision.ok().map(|decision| decision.delay.as_millis())
         };
         assert_eq!([delay(1, 2), delay(2, 1), delay(1, 3)], [Some(20), Some(20), Some(1)]);
         assert_eq!([delay(2, 3), delay(3, 2)], [None, None]);
@@ -254,11 +262,11 @@ mod tests {
         };
         let mut network = Network::new(Duration::ZERO, &[], Xoshiro256PlusPlus::seed_from_u64(1));
         network.rules = vec![cut((1, 2), (3, 4)), cut((3, 4), (1, 2))];
-        let mut passes = |from, to| network.carry(0, NodeId(from), NodeId(to), b"x").is_some();
+        let mut passes = |from, to| network.carry(0, NodeId(from), NodeId(to), b"x").is_ok();
         assert!(passes(1, 2) && passes(4, 3) && passes(5, 1));
         assert!(!passes(1, 3) && !passes(4, 2));
         network.rules = vec![cut((1, 1), (2, 2))];
-        let mut passes = |from, to| network.carry(0, NodeId(from), NodeId(to), b"x").is_some();
+        let mut passes = |from, to| network.carry(0, NodeId(from), NodeId(to), b"x").is_ok();
         assert!(!passes(1, 2) && passes(2, 1));
         assert_eq!(network.traffic, Traffic { datagrams: 7, bytes: 7 });
     }
@@ -267,7 +275,7 @@ mod tests {
     fn partition_blocks_until_healed() {
         let mut network = Network::new(Duration::ZERO, &[], Xoshiro256PlusPlus::seed_from_u64(1));
         let passes = |network: &mut Network, from, to| {
-            network.carry(0, NodeId(from), NodeId(to), b"x").is_some()
+            network.carry(0, NodeId(from), NodeId(to), b"x").is_ok()
         };
         network.partition(&vec![(2, 3), (7, 9)]);
         assert!(passes(&mut network, 3, 8) && passes(&mut network, 1, 5));

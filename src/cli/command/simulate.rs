@@ -18,13 +18,15 @@ use crate::cli::study::scenario_options::ScenarioOptions;
 use crate::cli::study::setup::Setup;
 use crate::cli::{Error, Global, args, interrupt, output};
 use crate::compat;
+use crate::experiment::folder::deliveries_csv;
 use crate::experiment::{
-    self, Backend, Case, Observer, PlannedRun, Runner, SEEDS_MAX, check_seeds, simulator, trace,
-    unless_cancelled, value, workload,
+    self, Backend, Case, Observer, PlannedRun, Runner, SEEDS_MAX, check_seeds, node_results,
+    simulator, trace, unless_cancelled, value, workload,
 };
 use crate::picture::Annotations;
 
 mod capture_file;
+mod nodes;
 mod outcome;
 mod replay;
 mod summary;
@@ -42,6 +44,7 @@ Examples:
   gossip simulate random 8 --strategy push --repair off --seeds 100
   gossip simulate --messages 40 --interval 100ms --churn 1%/s --regions latencies.csv
   gossip simulate circular -n 16 --loss 10% --capture lossy.pcapng --html spread.html
+  gossip simulate -n 200 --uplink 1Mbit:20%,50Mbit --size 50kB --csv nodes.csv
   gossip simulate -n 1000000 --until covered
   gossip trace-message last --json | gossip simulate --replay - --html both.html
   gossip simulate random 5 -n 2000 --json | jq .relative_message_redundancy
@@ -77,7 +80,7 @@ the run is interrupted.";
 const DRAWN_MAX: u32 = 10_000;
 
 /// The options that conflict with `--replay`, because the trace determines them.
-const REPLAYED: [&str; 38] = [
+const REPLAYED: [&str; 39] = [
     "topology",
     "undirected",
     "largest_piece",
@@ -103,6 +106,7 @@ const REPLAYED: [&str; 38] = [
     "seeds",
     "dot",
     "capture",
+    "csv",
     "loss",
     "delay",
     "jitter",
@@ -130,7 +134,7 @@ pub(crate) struct Args {
     /// Run this many consecutive seeds in parallel, starting at --seed, and show the means
     #[arg(long, value_name = "K", default_value_t = 1)]
     #[arg(value_parser = |text: &str| value::integer(text, 1..=SEEDS_MAX))]
-    #[arg(conflicts_with_all = ["dot", "html", "capture"])]
+    #[arg(conflicts_with_all = ["dot", "html", "capture", "csv"])]
     seeds: u32,
     /// Replay the output of `trace-message --json` over the same links; - reads stdin. With --html,
     /// chart the real and the simulated coverage
@@ -142,12 +146,16 @@ pub(crate) struct Args {
     /// Write all datagrams to a capture for Wireshark (dissector: scripts/gossip.lua); - is stdout
     #[arg(long, value_name = "FILE.pcapng")]
     capture: Option<PathBuf>,
+    /// Write a row per node and message: the node's region and bandwidths, and the delivery time or
+    /// why there was none; - is stdout
+    #[arg(long, value_name = "FILE.csv")]
+    csv: Option<PathBuf>,
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let scenario = args.scenario.scenario(args.strategy.strategy);
     args.pictures.check(scenario.messages as usize, global.json)?;
-    check_capture(args, global.json)?;
+    check_files(args, global.json)?;
     let seed = args::seed(args.seed)?;
     check_seeds(seed, args.seeds)?;
     if let Some(path) = &args.replay {
@@ -195,8 +203,10 @@ fn run_once(
 ) -> Result<(), Error> {
     let setup = Setup::of(&[], std::slice::from_ref(case), 1)?;
     let Setup { topology, experiment, .. } = &setup;
+    let csv = args.csv.as_deref().map(|path| PlotFile::open(path, "the CSV")).transpose()?;
+    let workload = case.workload(experiment);
     let (figures, mut running) = {
-        let (topology, workload) = (Arc::clone(&case.topology), case.workload(experiment));
+        let (topology, workload) = (Arc::clone(&case.topology), workload.clone());
         let experiment = experiment.clone();
         set_up(observer, move || {
             (Figures::of(&topology.graph), experiment.begin_with(&topology.graph, &workload))
@@ -214,20 +224,29 @@ fn run_once(
     })?;
     drop(progress);
     no_effect::warn_after_run(case, &outcome)?;
+    let by_node = || node_results::of(case, &workload, &running);
     if args.pictures.are_wanted() {
         let traces = trace::traces(running.simulation(), experiment.spreading, &outcome);
         let conditions = setup.description.clone();
-        let annotations = Annotations { conditions, ..Annotations::default() };
+        let groupings = nodes::groupings(by_node());
+        let annotations = Annotations { conditions, groupings, ..Annotations::default() };
         args.pictures.write(&topology.scene(), &annotations, &traces)?;
     }
+    if let Some(file) = csv {
+        file.write_parts(deliveries_csv(by_node(), &outcome.messages))?;
+    }
+    let node_results = (global.json && nodes::are_listed(&outcome))
+        .then(|| by_node().map(|node| nodes::json(&node)).collect());
     let sent = outcome::Sent::of(&running);
     // The process exits soon, which is faster than freeing each node.
     std::mem::forget(running);
-    if !args.pictures.to_stdout() && !args.capture.as_deref().is_some_and(output::is_stdout) {
+    let mut files = [&args.capture, &args.csv].into_iter().flatten();
+    if !args.pictures.to_stdout() && !files.any(|path| output::is_stdout(path)) {
         let document = Simulation {
             conditions: setup.json(),
             run: outcome::json(&setup, seed, &outcome, &sent),
             graph: graph::document(&figures),
+            node_results,
             deprecated: compat::json::SimulationFields::new(&outcome.spread),
         };
         let text = outcome::text(&setup, &outcome, &sent);
@@ -266,17 +285,20 @@ fn run_seeds(
     }
 }
 
-/// Validates `--capture` before anything is simulated.
-fn check_capture(args: &Args, json: bool) -> Result<(), Error> {
+/// Validates `--capture` and `--csv` before anything is simulated.
+fn check_files(args: &Args, json: bool) -> Result<(), Error> {
     let capture = ("the capture", "--capture", args.capture.as_deref());
-    output::alone_on_stdout(capture, ("JSON", "--json", json))?;
-    output::alone_on_stdout(capture, ("a picture", "--dot or --html", args.pictures.to_stdout()))?;
-    match &args.capture {
-        Some(path) if path.extension().is_some_and(|extension| extension != "pcapng") => {
-            Err(wrong_extension("the capture", path, "pcapng"))
+    let csv = ("the CSV", "--csv", args.csv.as_deref());
+    let picture = ("a picture", "--dot or --html", args.pictures.to_stdout());
+    for (file @ (what, _, path), extension) in [(capture, "pcapng"), (csv, "csv")] {
+        output::alone_on_stdout(file, ("JSON", "--json", json))?;
+        output::alone_on_stdout(file, picture)?;
+        if let Some(path) = path.filter(|path| path.extension().is_some_and(|it| it != extension)) {
+            return Err(wrong_extension(what, path, extension));
         }
-        _ => Ok(()),
     }
+    let is_capture_on_stdout = args.capture.as_deref().is_some_and(output::is_stdout);
+    output::alone_on_stdout(csv, ("the capture", "--capture -", is_capture_on_stdout))
 }
 
 fn check_picture(args: &Args, nodes: u32) -> Result<(), Error> {

@@ -40,11 +40,24 @@ impl PlotFile {
     }
 
     /// Replaces the file's contents.
-    pub(crate) fn write(mut self, picture: &[u8]) -> Result<(), Error> {
-        let Some(file) = &mut self.file else { return output::bytes(picture) };
-        let written = replace(file, picture);
-        written
-            .map_err(|error| Error::file(&format!("write {} to", self.what), &self.path, &error))?;
+    pub(crate) fn write(self, picture: &[u8]) -> Result<(), Error> {
+        self.write_parts([picture])
+    }
+
+    /// Like [`Self::write`], for contents that are made part by part. A failure after the first part
+    /// loses the old contents.
+    pub(crate) fn write_parts(
+        mut self,
+        parts: impl IntoIterator<Item = impl AsRef<[u8]>>,
+    ) -> Result<(), Error> {
+        let failed = |error| Error::file(&format!("write {} to", self.what), &self.path, &error);
+        for (index, part) in parts.into_iter().enumerate() {
+            match &mut self.file {
+                None => output::bytes(part.as_ref())?,
+                Some(file) if index == 0 => replace(file, part.as_ref()).map_err(failed)?,
+                Some(file) => file.write_all(part.as_ref()).map_err(failed)?,
+            }
+        }
         self.remove_on_drop = false;
         Ok(())
     }

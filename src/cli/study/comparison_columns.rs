@@ -22,10 +22,24 @@ const fn column(metric: &'static str, heading: &'static str, meaning: &'static s
 }
 
 /// The tables, in reading order.
-pub(crate) const SECTIONS: [Section; 3] = [
+pub(crate) const SECTIONS: [Section; 4] = [
     Section { title: "Delivery", columns: DELIVERY },
+    MISSES,
     Section { title: "Cost per message, and idle traffic per node", columns: COST },
     Section { title: "Datagrams and bytes per message, by purpose", columns: PURPOSES },
+];
+
+/// The table that is shown only if a message missed a node, or a queue dropped a datagram.
+pub(crate) const MISSES: Section = Section { title: "Nodes missed, by cause", columns: CAUSES };
+
+const CAUSES: &[Column] = &[
+    column("missed_down", "down", "The fraction of nodes missed because they were down or paused."),
+    column("missed_cut_off", "cut off", "The fraction missed because of a partition."),
+    column("missed_lost", "lost", "The fraction missed because the network lost a datagram."),
+    column("missed_queue", "in a queue", "The fraction missed because a queue dropped a datagram."),
+    column("missed_never_sent", "never sent to", "The fraction to which no node sent the message."),
+    column("missed_pending", "run ended", "The fraction not yet reached when the run ended."),
+    column("queue_drops", "queue drops", "The datagrams that full queues dropped in a run."),
 ];
 
 const DELIVERY: &[Column] = &[

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use gossip_sim::analysis::theory;
 
-use super::comparison_columns::{Column, SECTIONS, Section};
+use super::comparison_columns::{Column, Section};
 use super::coverage_plot::{self, Group};
 use super::{cost_plot, metric_format, sweep_plots};
 use crate::experiment::comparison::Prediction;
@@ -24,7 +24,7 @@ impl Comparison<'_> {
         let curves = (self.cases.len() <= CURVES_MAX).then(|| self.curves(&colours));
         let plots = curves.into_iter().chain(cost_plot::plots(self, &colours));
         let mut blocks: Vec<Block> = plots.map(Block::Plot).collect();
-        for section in &SECTIONS {
+        for section in self.sections() {
             let meanings = section.columns.iter().map(|it| (it.heading, it.meaning));
             let meanings =
                 meanings.chain([INTERVAL]).map(|(term, text)| (term.into(), text.into()));

@@ -4,7 +4,7 @@ use gossip_protocol::StrategyChoice;
 use gossip_sim::analysis::run_metrics::{Summary, metrics};
 use gossip_sim::analysis::summary::Figure;
 
-use super::comparison_columns::{self, Column, SECTIONS, Section};
+use super::comparison_columns::{self, Column, MISSES, SECTIONS, Section};
 use super::{description, incidents, metric_format};
 use crate::api::{self, Mean};
 use crate::cli::Error;
@@ -70,6 +70,16 @@ impl Comparison<'_> {
         pairs
     }
 
+    /// The tables that have something to say.
+    pub(crate) fn sections(&self) -> impl Iterator<Item = &'static Section> {
+        let occurs = |column: &Column| {
+            let mut means = (0..self.cases.len()).filter_map(|it| self.summary(it, column.metric));
+            means.any(|summary| summary.estimate.mean > 0.0)
+        };
+        let has_misses = MISSES.columns.iter().any(occurs);
+        SECTIONS.iter().filter(move |section| has_misses || section.title != MISSES.title)
+    }
+
     /// For each case, the mean and the confidence interval of each column of a table.
     fn rows(&self, section: &Section) -> Vec<(&Case, Vec<[String; 2]>)> {
         let row = |(index, case)| {
@@ -90,7 +100,7 @@ impl Comparison<'_> {
 
     /// The tables for a terminal, followed by the predictions and the notes.
     pub(crate) fn text(&self) -> String {
-        let mut parts: Vec<String> = SECTIONS.iter().map(|it| self.section_text(it)).collect();
+        let mut parts: Vec<String> = self.sections().map(|it| self.section_text(it)).collect();
         if !self.predictions.is_empty() {
             let rows = self.predictions.iter().map(|it| self.prediction_row(it)).collect();
             let headings = ["", "", ">measured", ">95 % interval", ">theory", ">ratio", "source"];

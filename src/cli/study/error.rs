@@ -88,6 +88,9 @@ impl From<experiment::Error> for Error {
                 format!("cannot replay {}", path.display()),
                 match error {
                     ReplayError::Json(error) => format!("it is not a JSON trace: {error}"),
+                    ReplayError::TooLarge(bytes) => {
+                        format!("it is larger than the limit of {} MiB", bytes >> 20)
+                    }
                     ReplayError::Empty => "the trace contains no message".into(),
                     ReplayError::UnknownOrigin => "the message's origin is not in the trace".into(),
                 },

@@ -2,7 +2,6 @@
 
 use std::path::Path;
 
-use super::comparison_columns::SECTIONS;
 use super::comparison_table::BackendPair;
 use super::{markdown, metric_format, sweep_plots};
 use crate::cli::render::columns::table;
@@ -87,7 +86,7 @@ pub(crate) fn markdown(
     let mut blocks = vec![markdown::heading(2, &file.title), markdown::paragraphs(&file.about)];
     blocks.push(markdown::paragraphs(&format!("{}.", introduction.join(";\n"))));
     if verdicts.is_empty() {
-        for section in &SECTIONS {
+        for section in comparison.sections() {
             blocks.push(markdown::heading(3, section.title));
             blocks.push(markdown::table(&comparison.table(section)));
         }

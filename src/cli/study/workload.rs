@@ -77,7 +77,8 @@ pub(super) fn bandwidths(
     Some(format!("{direction} {range}{source}"))
 }
 
-pub(super) fn rate(bits_per_second: Option<NonZeroU64>) -> String {
+/// A bandwidth: `10 Mbit/s`, or `unlimited`.
+pub(crate) fn rate(bits_per_second: Option<NonZeroU64>) -> String {
     let Some(bits) = bits_per_second.map(|bits| bits.get() as f64) else {
         return "unlimited".into();
     };

@@ -49,6 +49,7 @@ class Graph {
     this.copies = make("g", {}, svg);
     const nodes = make("g", {}, svg);
     this.nodes = data.nodes.map((node, index) => this.makeNode(node, index, nodes));
+    this.badges = make("g", { "aria-hidden": "true" }, svg);
     this.nodes[0]?.setAttribute("tabindex", "0");
     this.listen();
     this.fit();
@@ -324,5 +325,6 @@ function describe(message, index) {
     const since = from > 0 ? `from ${span(from)} after sending` : "since before sending";
     sentences.push(`${state} ${since} ${until === null ? "until now" : `to ${span(until)}`}`);
   }
+  if (data.groupings.length) sentences.push(classesOf(index).join(" · "));
   return sentences;
 }

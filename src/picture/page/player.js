@@ -11,6 +11,7 @@ const ICONS = { play: "M6 3v18l15-9z", pause: "M5 3h5v18H5zM14 3h5v18h-5z" };
 
 const graph = new Graph(element("graph"), showDetails);
 const curve = new Curve(element("curve"), (moment) => { pause(); seek(pace.position(moment)); });
+const nodeClasses = new Classes(graph.badges, element("classes"));
 const slider = element("seek");
 
 let spread = spreads[0];
@@ -27,6 +28,7 @@ function choose(index) {
   element("text").textContent = shortened(spread.message.text);
   element("about").textContent = about(spread.message);
   graph.show(spread);
+  nodeClasses.show(spread.message);
   curve.show(spread);
   showFigures(spread.message.figures);
   showLegend();

@@ -7,8 +7,13 @@ use crate::harness::{Lab, Run, finish};
 
 /// Runs a command with 2 GB of address space and 2 s of CPU time.
 fn run_limited(lab: &Lab, args: &str) -> Run {
+    run_after(lab, "ulimit -v 2000000 && ulimit -t 2", args)
+}
+
+/// Runs a command in a shell that has first executed `setup`.
+fn run_after(lab: &Lab, setup: &str, args: &str) -> Run {
     let mut shell = lab.tool("sh");
-    shell.args(["-c", "ulimit -v 2000000 && ulimit -t 2 && exec \"$@\"", "sh"]);
+    shell.args(["-c", &format!("{setup} && exec \"$@\""), "sh"]);
     shell.arg(env!("CARGO_BIN_EXE_gossip")).args(args.split(' '));
     finish(shell.spawn().unwrap())
 }
@@ -53,12 +58,16 @@ fn experiments_exceeding_memory_are_rejected() {
     write(&lab, "runs.toml", &(list("noise-seed", 100) + "num-nodes = 4\nseeds = 100000"));
     write(&lab, "messages.toml", "num-nodes = 4\nmessages = 10000\nseeds = 10000");
     write(&lab, "nodes.toml", "num-nodes = [4, 1000000]\nmessages = 5");
+    write(&lab, "links.toml", "topology = \"random 36\"\nnum-nodes = 500000");
     for args in [
         "run-experiment runs.toml --out out",
         "run-experiment runs.toml --check",
         "run-experiment messages.toml --out out",
         "run-experiment nodes.toml --out out",
         "compare-strategies -n 4 --messages 1000 --runs 100000",
+        "simulate random 36 -n 1000000 --seed 1",
+        "compare-strategies random 36 -n 500000",
+        "run-experiment links.toml --out out",
     ] {
         assert_mentions(&run_limited(&lab, args).fails(args), &["memory"]);
     }
@@ -66,6 +75,22 @@ fn experiments_exceeding_memory_are_rejected() {
     // A shard holds only its own runs, but a merge holds all.
     run_limited(&lab, "run-experiment runs.toml --shard 7/5000000 --out part").ok("a shard");
     assert_mentions(&run_limited(&lab, "merge-results part --out out").fails("merge"), &["memory"]);
+}
+
+#[test]
+fn seeds_run_in_turn_if_only_one_fits() {
+    // Each run needs about 300 MB.
+    let args = "simulate random 8 -n 70 --size 4MiB --delay 20ms --seeds 2 --seed 1";
+    run_after(&Lab::new(), "ulimit -v 700000", args).ok(args);
+}
+
+#[test]
+fn endless_trace_is_rejected() {
+    let lab = Lab::new();
+    for args in ["simulate --replay -", "simulate --replay /dev/zero"] {
+        let run = run_after(&lab, "ulimit -v 2000000 && ulimit -t 2 && exec </dev/zero", args);
+        assert_mentions(&run.fails_usage(args), &["128 MiB"]);
+    }
 }
 
 #[test]

@@ -45,7 +45,7 @@ impl Packing<'_> {
                     // Copies of a run wait one by one, because only some of them may fit.
                     let mut rest = item.frame;
                     while let Some(frame) = rest.take_first(buffer) {
-                        sessions.wait(*now, to.node, frame, buffer, counters);
+                        sessions.wait(config, *now, to.node, frame, buffer, counters);
                     }
                 }
             }

@@ -1,16 +1,27 @@
 //! Frames that wait until there is a session to send them in: about one datagram's worth for each
 //! peer.
+//!
+//! With repair off, frames about messages wait for one handshake only. Sending them to a peer that
+//! returns seconds later would be a repair.
 
 use std::time::Duration;
 
+use super::{Entry, Sessions};
+use crate::config::Config;
 use crate::datagram::outbox::{Encoded, FRAME_BYTES_MAX};
 use crate::datagram::purpose::Purpose;
+use crate::ids::NodeId;
 use crate::time::Monotonic;
 
 /// How long frames may wait. Older ones are dropped, because they have been retransmitted or will
 /// be requested by repair. A handshake takes one RTT, and its nonces are valid for at least this
 /// long.
 const TIME_MAX: Duration = Duration::from_secs(4);
+/// A handshake and a key exchange take one RTT each. The third allows for variation.
+const HANDSHAKE_RTTS: u32 = 3;
+const HANDSHAKE_MARGIN: Duration = Duration::from_millis(10);
+/// How long a handshake may take before any RTT is known: the initial timeout of RFC 6298.
+const HANDSHAKE_TIME_INITIAL: Duration = Duration::from_secs(1);
 
 /// The frames to one peer.
 #[derive(Debug, Default)]
@@ -24,6 +35,8 @@ pub(super) struct Waiting {
     pub(super) summary: bool,
     /// When the first frame was queued.
     since: Monotonic,
+    /// When the first frame about a message was queued. Valid unless `purpose` is idle.
+    messages_since: Monotonic,
 }
 
 impl Waiting {
@@ -35,6 +48,9 @@ impl Waiting {
         // The queued frames leave as one datagram, which has to fit any path.
         let fits = self.frames.len() + frame.len() <= FRAME_BYTES_MAX;
         if fits {
+            if self.purpose == Purpose::Idle {
+                self.messages_since = now;
+            }
             self.frames.extend_from_slice(frame.bytes(buffer));
             self.rumors |= frame.rumor;
             self.purpose = self.purpose.min(frame.purpose);
@@ -45,5 +61,57 @@ impl Waiting {
     /// Returns whether frames are queued and have not expired.
     pub(super) fn is_fresh(&self, now: Monotonic) -> bool {
         !self.frames.is_empty() && now.since(self.since) < TIME_MAX
+    }
+}
+
+impl Entry {
+    /// Returns since when frames about messages have been waiting, if any are.
+    fn messages_waiting_since(&self, now: Monotonic) -> Option<Monotonic> {
+        let waiting = &self.handshake_state.as_ref()?.waiting;
+        (waiting.purpose != Purpose::Idle && waiting.is_fresh(now))
+            .then_some(waiting.messages_since)
+    }
+}
+
+impl Sessions {
+    /// With repair off, drops a peer's waiting frames if those about messages are too late.
+    pub(super) fn drop_late_frames(&mut self, config: &Config, now: Monotonic, index: usize) {
+        if !config.spreading.repair
+            && let Some(since) = self.peers[index].messages_waiting_since(now)
+            && self.outlasts_handshake(now.since(since))
+        {
+            let waiting = &mut self.peers[index].handshake_state().waiting;
+            *waiting = Waiting { summary: waiting.summary, ..Waiting::default() };
+        }
+    }
+
+    /// Returns whether a copy that was queued at `since` waits for a peer that is down or cut off,
+    /// rather than for a handshake or the congestion window.
+    pub(crate) fn is_wait_futile(
+        &self,
+        config: &Config,
+        now: Monotonic,
+        to: NodeId,
+        since: Monotonic,
+    ) -> bool {
+        let session = self.index_of(to).ok().and_then(|index| self.peers[index].heard());
+        session.is_none_or(|session| now.since(session.heard) >= config.timing.suspect_after)
+            && self.outlasts_handshake(now.since(since))
+    }
+
+    /// Returns whether frames about messages wait for any peer.
+    #[cfg(any(test, feature = "inspect"))]
+    pub(crate) fn has_waiting_messages(&self, now: Monotonic) -> bool {
+        self.peers.iter().any(|entry| entry.messages_waiting_since(now).is_some())
+    }
+
+    /// Returns whether a handshake with even the slowest peer takes less than `waited`. The RTT of
+    /// the peer in question is often unknown.
+    fn outlasts_handshake(&self, waited: Duration) -> bool {
+        if waited <= HANDSHAKE_MARGIN {
+            return false;
+        }
+        let slowest = self.peers.iter().filter_map(|entry| entry.rtt.smoothed()).max();
+        waited > slowest.map_or(HANDSHAKE_TIME_INITIAL, |it| it * HANDSHAKE_RTTS + HANDSHAKE_MARGIN)
     }
 }

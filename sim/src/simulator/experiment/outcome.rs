@@ -4,11 +4,13 @@ use std::time::Duration;
 
 use gossip_protocol::{Counters, MessageId, TrafficCounters};
 
+use super::fates::Fates;
 use super::{Ending, Incident};
 use crate::analysis::accounting::Accounting;
 use crate::analysis::metrics::{CURVE_POINTS_MAX, Cost, Delivery, Message, STEPS, Spread};
 use crate::simulator::Simulation;
 use crate::simulator::invariants::Sent;
+use crate::simulator::member::Member;
 
 /// The result of an experiment.
 #[derive(Clone, Debug)]
@@ -46,8 +48,9 @@ pub struct Outcome {
 /// A snapshot of the counters at the end of the warm-up, which is subtracted from the results.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Baseline {
-    at: u64,
+    pub(super) at: u64,
     counters: Counters,
+    queue_drops: u64,
     pub(super) traffic: TrafficCounters,
     /// What each node had sent.
     costs: Vec<Cost>,
@@ -62,7 +65,8 @@ impl Baseline {
             return Self::default();
         }
         let (counters, traffic) = (simulation.counters(), simulation.traffic_by_purpose());
-        Self { at, counters, traffic, costs: costs(simulation).collect() }
+        let queue_drops = simulation.queue_drops;
+        Self { at, counters, queue_drops, traffic, costs: costs(simulation).collect() }
     }
 
     /// The largest increase of `count` at any one node since this snapshot.
@@ -72,8 +76,12 @@ impl Baseline {
         costs(simulation).enumerate().map(since).max().unwrap_or(0)
     }
 
-    /// The traffic and the repairs since this snapshot.
-    pub(super) fn accounting(&self, simulation: &Simulation) -> Accounting {
+    /// The traffic, the repairs and the misses since this snapshot.
+    pub(super) fn accounting(
+        &self,
+        simulation: &Simulation,
+        incidents: &[(Duration, Incident)],
+    ) -> Accounting {
         let sent = || simulation.checker.sent.values().filter(|sent| sent.at >= self.at);
         let deliveries = sent().flat_map(|sent| &sent.receipts).filter(|it| it.hops > 0).count();
         let repaired: u64 = sent().map(|sent| sent.repaired).sum();
@@ -83,6 +91,9 @@ impl Baseline {
             payload_load: self.load(simulation, |cost| cost.payloads),
             repaired_share: (deliveries > 0).then(|| repaired as f64 / deliveries as f64),
             idle: None,
+            queue_drops: Some(simulation.queue_drops - self.queue_drops),
+            misses: Some(Fates::new(simulation, self.at, incidents).misses()),
+            is_extinct: simulation.is_extinct(self.at),
         }
     }
 }
@@ -133,15 +144,14 @@ impl Outcome {
         incidents: &[(Duration, Incident)],
         ending: Ending,
     ) -> Self {
-        let mut sent: Vec<(&MessageId, &Sent)> =
-            simulation.checker.sent.iter().filter(|(_, sent)| sent.at >= baseline.at).collect();
-        sent.sort_by_key(|(_, sent)| sent.at);
+        let sent = simulation.sent_since(baseline.at);
         let last = || sent.iter().map(|(_, sent)| sent.last_at).max().unwrap_or(baseline.at);
         let since = |at: u64| Duration::from_nanos(at.saturating_sub(baseline.at));
         let unsent = messages - u32::try_from(sent.len()).unwrap_or(messages);
         let mut counters = simulation.counters();
         counters.subtract(&baseline.counters);
-        let is_fully_delivered = unsent == 0 && simulation.is_fully_delivered();
+        let is_fully_delivered =
+            unsent == 0 && simulation.is_fully_delivered() && !simulation.is_extinct(baseline.at);
         Self {
             nodes: simulation.nodes(),
             spread: simulation.spread_of(sent.iter().map(|(_, sent)| *sent)),
@@ -167,6 +177,25 @@ impl Simulation {
         self.spread_of(self.checker.sent.values())
     }
 
+    /// The messages that were sent at `began` or later, in the order sent.
+    pub(super) fn sent_since(&self, began: u64) -> Vec<(&MessageId, &Sent)> {
+        let mut sent: Vec<_> = self.checker.sent.iter().filter(|(_, it)| it.at >= began).collect();
+        sent.sort_by_key(|(_, sent)| sent.at);
+        sent
+    }
+
+    /// Whether no node is alive, and a message sent at `began` or later has missed one.
+    pub(super) fn is_extinct(&self, began: u64) -> bool {
+        let missed = |sent: &Sent| sent.receipts.iter().any(|receipt| !receipt.has_arrived());
+        self.live_nodes == 0 && self.checker.sent.values().any(|it| it.at >= began && missed(it))
+    }
+
+    /// Whether a member lowers the coverage of a message that it never received. Dead ones do not,
+    /// unless all are dead: any message would then have reached everybody.
+    pub(super) fn counts_if_missed(&self, member: &Member) -> bool {
+        member.is_alive() || self.live_nodes == 0
+    }
+
     /// The deliveries of the `sent` messages. A node that died without a message is excluded from
     /// its coverage. A node that received the message counts, even if it has restarted since.
     fn spread_of<'a>(&self, sent: impl Iterator<Item = &'a Sent>) -> Spread {
@@ -174,7 +203,7 @@ impl Simulation {
         for sent in sent {
             for (member, receipt) in self.members.iter().zip(&sent.receipts) {
                 let has = receipt.has_arrived();
-                nodes += u64::from(has || member.is_alive());
+                nodes += u64::from(has || self.counts_if_missed(member));
                 origins += u64::from(has && receipt.hops == 0);
                 if has && receipt.hops > 0 {
                     let after = Duration::from_nanos(receipt.at - sent.at);

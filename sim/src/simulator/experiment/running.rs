@@ -2,10 +2,13 @@
 
 use gossip_protocol::Volume;
 
+use super::fates::Fates;
 use super::incidents::Plan;
 use super::outcome::Baseline;
 use super::{Experiment, Outcome, Until, Workload};
 use crate::analysis::accounting::Accounting;
+use crate::analysis::metrics::Delivery;
+use crate::analysis::misses::Cause;
 use crate::simulator::member::{Life, Member};
 use crate::simulator::{Action, Simulation, Violation, nanos};
 
@@ -155,12 +158,18 @@ impl Running {
         let simulation = &self.simulation;
         let is_fully_delivered = simulation.is_fully_delivered();
         let is_done = is_fully_delivered || simulation.pending_actions == 0 && !self.repair;
+        let is_extinct = || simulation.is_extinct(self.began());
         match self.until {
-            Until::Covered if is_fully_delivered => Some(Ending::Covered),
+            Until::Covered if is_fully_delivered && !is_extinct() => Some(Ending::Covered),
             _ if is_done && simulation.is_quiet() => Some(Ending::Quiet),
             _ if simulation.at >= self.within => Some(Ending::TimeLimit),
             _ => None,
         }
+    }
+
+    /// The end of the warm-up, or 0 until then.
+    fn began(&self) -> u64 {
+        self.baseline.as_ref().map_or(0, |baseline| baseline.at)
     }
 
     /// Returns `(done, total)`, counting node starts and deliveries.
@@ -178,13 +187,21 @@ impl Running {
         Outcome::of(&self.simulation, self.messages, &baseline, &self.plan.incidents, ending)
     }
 
-    /// Returns the traffic and the repairs since the warm-up. The idle rate is not measured.
+    /// Returns the traffic, the repairs and the misses since the warm-up. The idle rate is not
+    /// measured.
     #[must_use]
     pub fn accounting(&self) -> Accounting {
         self.baseline
             .as_ref()
-            .map(|baseline| baseline.accounting(&self.simulation))
+            .map(|baseline| baseline.accounting(&self.simulation, &self.plan.incidents))
             .unwrap_or_default()
+    }
+
+    /// Returns one item per node, node 1 first. It has the first delivery of each message of
+    /// [`Outcome::messages`], or why there was none. An origin has a delivery with 0 hops.
+    pub fn deliveries(&self) -> impl Iterator<Item = Vec<Result<Delivery, Cause>>> {
+        let fates = Fates::new(&self.simulation, self.began(), &self.plan.incidents);
+        (1..=self.simulation.nodes()).map(move |node| fates.at(node).collect())
     }
 
     /// Returns the traffic of the warm-up, which [`Running::accounting`] excludes.
@@ -238,7 +255,13 @@ impl Simulation {
     pub(super) fn is_quiet(&self) -> bool {
         let is_busy = |member: &Member| {
             let Some(node) = &member.node else { return false };
-            node.owes_copies() || (member.life == Life::Up && node.in_flight() > 0)
+            // Without repair, the run does not wait for full coverage, so it must wait for all
+            // that can still change it. A node that leaves no longer counts.
+            let may_change_coverage = || {
+                !self.config.spreading.repair && (member.leaving || node.has_unfinished_copies())
+            };
+            node.owes_copies()
+                || (member.life == Life::Up && (node.in_flight() > 0 || may_change_coverage()))
         };
         let on_hosts = self.paths.as_ref().map_or(0, |paths| paths.longest_delay());
         let slowest = nanos(self.network.slowest + self.node_options.batch) + on_hosts;

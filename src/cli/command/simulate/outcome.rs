@@ -5,6 +5,8 @@ use std::time::Duration;
 use gossip_protocol::{TrafficCounters, Volume};
 use gossip_sim::analysis::accounting::Accounting;
 use gossip_sim::analysis::metrics::Cost;
+use gossip_sim::analysis::misses::Cause;
+use gossip_sim::analysis::run_metrics::metric;
 use gossip_sim::analysis::summary::Unit;
 use gossip_sim::simulator::experiment::{Course, Ending, Outcome, REACHED, Running};
 
@@ -22,7 +24,7 @@ const BAR: f64 = 40.0;
 /// The latency percentiles that are reported.
 const PERCENTILES: [(&str, f64); 4] = [("p50", 0.5), ("p90", 0.9), ("p99", 0.99), ("max", 1.0)];
 
-/// The traffic and the repairs of a run.
+/// The traffic, the repairs and the misses of a run.
 #[derive(Debug)]
 pub(super) struct Sent {
     accounting: Accounting,
@@ -42,6 +44,35 @@ impl Sent {
     fn per_message(&self, outcome: &Outcome) -> [Option<f64>; 2] {
         let Volume { datagrams, bytes, .. } = self.accounting.traffic.for_messages();
         [datagrams, bytes].map(|total| self.accounting.per_message(total, outcome.messages.len()))
+    }
+
+    /// The fraction of nodes reached, or `None` if no message was sent or no node is left.
+    fn coverage(&self, outcome: &Outcome) -> Option<f64> {
+        let is_known = !outcome.messages.is_empty() && !self.accounting.is_extinct;
+        is_known.then(|| outcome.spread.coverage())
+    }
+
+    /// The number of misses for each cause.
+    fn misses(&self) -> impl Iterator<Item = (Cause, u64)> {
+        let misses = self.accounting.misses.unwrap_or_default();
+        Cause::ALL.iter().map(move |cause| (*cause, misses.count(*cause)))
+    }
+
+    /// The row of the coverage, and those that explain it unless they are zero.
+    fn coverage_rows(&self, outcome: &Outcome) -> Vec<(String, String)> {
+        let coverage = match self.coverage(outcome) {
+            None if self.accounting.is_extinct => "unknown, because no node is left".into(),
+            coverage => coverage.map_or("-".into(), percent),
+        };
+        let mut rows = vec![("coverage".to_owned(), coverage)];
+        let misses = self.misses().filter(|(_, misses)| *misses > 0);
+        rows.extend(misses.filter_map(|(cause, misses)| {
+            let figure = metric(&format!("missed_{}", cause.name()))?;
+            Some((figure.title.to_owned(), format!("{misses} of {}", outcome.spread.nodes)))
+        }));
+        let drops = self.accounting.queue_drops.filter(|drops| *drops > 0);
+        rows.extend(drops.map(|drops| ("queue drops".to_owned(), count(drops, "datagram"))));
+        rows
     }
 
     /// A table of all traffic, by purpose.
@@ -74,7 +105,6 @@ pub(super) fn text(setup: &Setup, outcome: &Outcome, sent: &Sent) -> String {
     let redundancy = spread.relative_message_redundancy(cost.payloads);
     let repaired = sent.accounting.repaired_share.map(|it| metric_format::value(Unit::Share, it));
     let rows = [
-        ("coverage", coverage(outcome).map_or("-".into(), percent)),
         ("latency", latency.join(", ")),
         ("last delivery hop", spread.last_delivery_hop().to_string()),
         ("relative message redundancy", redundancy.map_or("-".into(), |it| format!("{it:.3}"))),
@@ -82,7 +112,9 @@ pub(super) fn text(setup: &Setup, outcome: &Outcome, sent: &Sent) -> String {
         ("  with payload", cost.payloads.to_string()),
         ("delivered by repair", repaired.unwrap_or("-".into())),
     ];
-    let rows: String = rows.map(|(name, value)| format!("{name:<27}  {value}\n")).concat();
+    let rows = sent.coverage_rows(outcome).into_iter().chain(rows.map(|it| (it.0.into(), it.1)));
+    let rows =
+        rows.map(|(name, value)| format!("{name:<27}  {value}\n")).collect::<Vec<_>>().concat();
     let unsent = match outcome.unsent {
         0 => String::new(),
         _ => format!(
@@ -90,7 +122,7 @@ pub(super) fn text(setup: &Setup, outcome: &Outcome, sent: &Sent) -> String {
             count(outcome.unsent, "message")
         ),
     };
-    let (curves, ending) = (curves(outcome), ending(outcome));
+    let (curves, ending) = (curves(outcome), ending(outcome, sent));
     let traffic = sent.text(setup, outcome);
     format!("{}\n\n{curves}{unsent}\n{rows}\n{traffic}\n{ending}\n", setup.text())
 }
@@ -118,7 +150,7 @@ pub(super) fn json(setup: &Setup, seed: u64, outcome: &Outcome, sent: &Sent) -> 
         last_copy_us: outcome.last_copy_after.map(micros),
         unsent: outcome.unsent,
         elapsed_us: micros(outcome.elapsed),
-        coverage: coverage(outcome),
+        coverage: sent.coverage(outcome),
         latency_percentiles_us: latency.into(),
         last_delivery_hop: spread.last_delivery_hop(),
         relative_message_redundancy: spread.relative_message_redundancy(cost.payloads),
@@ -141,6 +173,8 @@ pub(super) fn json(setup: &Setup, seed: u64, outcome: &Outcome, sent: &Sent) -> 
             for_repair: traffic.repair,
             idle: traffic.idle,
         },
+        queue_drops: sent.accounting.queue_drops.unwrap_or(0),
+        missed: sent.misses().map(|(cause, misses)| (cause.name(), misses)).collect(),
         spreads: outcome.messages.iter().map(message_json).collect(),
     }
 }
@@ -210,7 +244,7 @@ fn curves(outcome: &Outcome) -> String {
 }
 
 /// Why and when the run ended. Costs are counted until then.
-fn ending(outcome: &Outcome) -> String {
+fn ending(outcome: &Outcome, sent: &Sent) -> String {
     let elapsed = time::span(outcome.elapsed);
     let end = match outcome.ending {
         Ending::Quiet => outcome.last_copy_after.map_or("no copy arrived".into(), |after| {
@@ -220,18 +254,21 @@ fn ending(outcome: &Outcome) -> String {
         Ending::TimeLimit => format!("reached the time limit after {elapsed}"),
         Ending::Interrupted => format!("interrupted after {elapsed}"),
     };
+    if sent.accounting.is_extinct {
+        return format!("{end}: all nodes went down before they had every message");
+    }
     // A node may have crashed before it got a message.
     let who = if outcome.incidents.is_empty() { "every node" } else { "every live node" };
     let Some(after) = outcome.everywhere_after else {
         return format!("{end}: not {who} has every message");
     };
     let rest = if outcome.is_quiet { "" } else { ", with copies still in flight" };
-    format!("{who} had every message within {}; {end}{rest}", time::span(after))
-}
-
-/// The fraction of nodes reached, or `None` if no message was sent.
-fn coverage(outcome: &Outcome) -> Option<f64> {
-    (!outcome.messages.is_empty()).then(|| outcome.spread.coverage())
+    // The time counts from the start of the run. It is a latency only if a message took that long.
+    let when = match outcome.spread.latency(1.0).unwrap_or_default() == after {
+        true => format!("within {}", time::span(after)),
+        false => format!("by {} into the run", time::span(after)),
+    };
+    format!("{who} had every message {when}; {end}{rest}")
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use serde_json::Number;
 use crate::api::{self, Mean};
 use crate::cli::render::columns::table;
 use crate::cli::render::count;
+use crate::cli::study::comparison_columns::MISSES;
 use crate::cli::study::setup::Setup;
 use crate::cli::study::{incidents, metric_format};
 use crate::experiment::Run;
@@ -50,14 +51,15 @@ pub(super) fn text(setup: &Setup, runs: &[Run]) -> String {
             summary.estimate.runs.to_string(),
         ])
     };
+    let occurs = |name: &&str| summary(runs, name).is_some_and(|it| it.estimate.mean > 0.0);
+    let misses = MISSES.columns.iter().map(|column| column.metric).filter(occurs);
+    let [coverage, rest @ ..] = SHOWN;
+    let shown = [coverage].into_iter().chain(misses.map(|name| (name, false))).chain(rest);
     let everywhere = runs.iter().filter(|run| run.shortfall.is_none()).count();
     format!(
         "{}\n\n{}\nevery node had every message in {everywhere} of {}\n",
         setup.text(),
-        table(
-            ["", ">mean", ">95 % interval", ">runs"],
-            SHOWN.into_iter().filter_map(row).collect()
-        ),
+        table(["", ">mean", ">95 % interval", ">runs"], shown.filter_map(row).collect()),
         count(runs.len() as u64, "run"),
     )
 }

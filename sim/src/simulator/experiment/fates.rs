@@ -1,0 +1,113 @@
+//! What became of each message at each node: when it arrived, or why it did not.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+use gossip_protocol::{MessageId, NodeId, NodeRanges};
+
+use super::{Chosen, Incident};
+use crate::analysis::metrics::Delivery;
+use crate::analysis::misses::{Cause, Misses};
+use crate::simulator::invariants::Sent;
+use crate::simulator::virtual_network::separates;
+use crate::simulator::{Simulation, nanos};
+
+/// The end of a period that has not ended.
+const OPEN: u64 = u64::MAX;
+
+/// The measured messages of a run, with the outages that can explain a miss.
+pub(super) struct Fates<'a> {
+    simulation: &'a Simulation,
+    sent: Vec<(&'a MessageId, &'a Sent)>,
+    /// When nodes were not running, by node number.
+    outages: BTreeMap<u32, Vec<Range<u64>>>,
+    partitions: Vec<(&'a NodeRanges, Range<u64>)>,
+    is_quiet: bool,
+}
+
+impl<'a> Fates<'a> {
+    /// `began` is the end of the warm-up, from which the resolved `incidents` are timed.
+    pub(super) fn new(
+        simulation: &'a Simulation,
+        began: u64,
+        incidents: &'a [(Duration, Incident)],
+    ) -> Self {
+        let mut outages: BTreeMap<u32, Vec<Range<u64>>> = BTreeMap::new();
+        let mut partitions = Vec::new();
+        let mut last_node = simulation.initial_nodes;
+        for (after, incident) in incidents {
+            let at = began + nanos(*after);
+            let end = |period: &mut Range<u64>| period.end = period.end.min(at);
+            match incident {
+                Incident::Kill(nodes) | Incident::Pause(nodes) | Incident::Remove(nodes) => {
+                    numbers(nodes).for_each(|it| outages.entry(it).or_default().push(at..OPEN));
+                }
+                Incident::Start(nodes) | Incident::Resume(nodes) => numbers(nodes)
+                    .for_each(|it| outages.entry(it).or_default().iter_mut().for_each(end)),
+                Incident::Add(count) => {
+                    for node in last_node + 1..=last_node + count {
+                        outages.entry(node).or_default().push(0..at);
+                    }
+                    last_node += count;
+                }
+                Incident::Partition(Chosen::Nodes(nodes)) => partitions.push((nodes, at..OPEN)),
+                Incident::Heal => partitions.iter_mut().for_each(|(_, period)| end(period)),
+                Incident::Partition(Chosen::Share(_))
+                | Incident::Links { .. }
+                | Incident::Rewire(_)
+                | Incident::SetStrategy(_) => {}
+            }
+        }
+        let (sent, is_quiet) = (simulation.sent_since(began), simulation.is_quiet());
+        Self { simulation, sent, outages, partitions, is_quiet }
+    }
+
+    /// The fate of each message at a node, in the order sent.
+    pub(super) fn at(&self, node: u32) -> impl Iterator<Item = Result<Delivery, Cause>> {
+        self.sent.iter().map(move |(id, sent)| self.fate(node, **id, sent))
+    }
+
+    /// Counts the misses of the nodes that count towards coverage.
+    pub(super) fn misses(&self) -> Misses {
+        let mut misses = Misses::default();
+        for (id, sent) in &self.sent {
+            for (member, receipt) in self.simulation.members.iter().zip(&sent.receipts) {
+                if !receipt.has_arrived() && self.simulation.counts_if_missed(member) {
+                    misses.add(self.cause(member.id.0, **id, sent));
+                }
+            }
+        }
+        misses
+    }
+
+    fn fate(&self, node: u32, id: MessageId, sent: &Sent) -> Result<Delivery, Cause> {
+        let receipt = sent.receipts[node as usize - 1];
+        if !receipt.has_arrived() {
+            return Err(self.cause(node, id, sent));
+        }
+        Ok(Delivery { after: Duration::from_nanos(receipt.at - sent.at), hops: receipt.hops })
+    }
+
+    /// The last datagram that failed explains a miss. If there was none, an outage or a partition
+    /// during the spread does, because nodes send nothing to peers that they have given up on.
+    fn cause(&self, node: u32, id: MessageId, sent: &Sent) -> Cause {
+        let Simulation { network, at, .. } = self.simulation;
+        let spread_until = (sent.last_at + nanos(network.slowest)).min(*at);
+        let overlaps = |period: &Range<u64>| period.start <= spread_until && sent.at < period.end;
+        let cuts_off = |(nodes, period): &(&NodeRanges, Range<u64>)| {
+            overlaps(period) && separates(nodes, id.origin.node, NodeId(node))
+        };
+        sent.failure(node as usize - 1).unwrap_or_else(|| match () {
+            () if self.outages.get(&node).is_some_and(|it| it.iter().any(overlaps)) => Cause::Down,
+            () if self.partitions.iter().any(cuts_off) => Cause::CutOff,
+            () if self.is_quiet => Cause::NeverSent,
+            () => Cause::Pending,
+        })
+    }
+}
+
+fn numbers(nodes: &Chosen) -> impl Iterator<Item = u32> {
+    let ranges = if let Chosen::Nodes(ranges) = nodes { ranges.as_slice() } else { &[] };
+    ranges.iter().flat_map(|(first, last)| *first..=*last)
+}

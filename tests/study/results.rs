@@ -1,0 +1,206 @@
+//! The results of simulations: coverage, the causes of misses, and results per node.
+
+mod properties;
+
+use std::collections::BTreeMap;
+use std::fs;
+
+use serde_json::{Value, json};
+
+use crate::harness::Lab;
+
+/// Node 2 restarts while node 3 is down, and gets two messages for it before it returns.
+const RESTARTS: &str = "simulate line -n 4 --from 1 -m 3 --interval 1s --repair off --seed 1 \
+                        --kill 2,3 --at 100ms --start 2 --at 500ms --start 3";
+/// The hub's uplink queue has room for 14 of the 40 copies.
+const NARROW_STAR: &str =
+    "star -n 9 --from 1 -m 5 --interval 1ms --size 1kB --uplink 1Mbit --repair off --seed 1";
+
+/// Why each node missed the message with this index, or `-`.
+fn causes(json: &Value, message: usize) -> String {
+    let nodes = json["node_results"].as_array().unwrap().iter();
+    nodes.map(|node| node["missed"][message].as_str().unwrap_or("-")).collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn repair_off_keeps_nothing_for_restarted_nodes() {
+    let lab = Lab::new();
+    // Strategies with rounds repeat a message by design. These settings end that in time.
+    for strategy in [
+        "flood",
+        "push",
+        "tree",
+        "mesh:heartbeat=100ms",
+        "mongering:round=5ms",
+        "push-pull:round=5ms",
+    ] {
+        for size in ["", "--size 5kB"] {
+            let line = format!("{RESTARTS} --at 3s --strategy {strategy} {size}");
+            let (short, long) = (lab.json(&line), lab.json(&format!("{line} --heal --at 10s")));
+            assert_eq!(short["coverage"], long["coverage"], "{line}");
+            for message in [1, 2] {
+                assert_eq!(causes(&long, message), "- - down never_sent", "{line}");
+            }
+        }
+    }
+    assert_eq!(lab.json(&format!("{RESTARTS} --at 3s --heal --at 10s"))["coverage"], 8.0 / 12.0);
+}
+
+#[test]
+fn repair_off_reaches_only_running_nodes_under_churn() {
+    let json = Lab::new()
+        .json("simulate random 8 -n 200 --churn 5%/s -m 50 --interval 200ms --repair off --seed 1");
+    let mut up = 0;
+    for message in json["spreads"].as_array().unwrap() {
+        let before = |kind: &str| {
+            let is_before =
+                |it: &&Value| it["after_us"].as_u64() <= message["sent_after_us"].as_u64();
+            let incidents = json["incidents"].as_array().unwrap().iter();
+            incidents.filter(is_before).filter(|it| it["kind"] == kind).count()
+        };
+        up += 200 + before("start") - before("kill");
+    }
+    let coverage = json["coverage"].as_f64().unwrap();
+    assert!((0.8..=up as f64 / 10_000.0).contains(&coverage), "{coverage} with {up} up");
+}
+
+#[test]
+fn repair_off_waits_for_a_handshake() {
+    // The origin has no session after its restart, and sends the second message at once.
+    let line = "simulate line -n 3 --from 1 -m 2 --interval 12s --repair off --overlay fixed \
+                --seed 1 --kill 1 --at 11s --start 1 --at 12s";
+    for options in ["--delay 1ms", "--delay 300ms", "--delay 300ms --size 5kB"] {
+        assert_eq!(Lab::new().json(&format!("{line} {options}"))["coverage"], 1.0, "{options}");
+    }
+}
+
+#[test]
+fn coverage_is_unknown_without_survivors() {
+    let lab = Lab::new();
+    let line = "simulate random 4 -n 20 --seed 1 --kill 1-20";
+    for until in ["quiet", "covered"] {
+        let run = lab.run(&format!("{line} --at 1ms --until {until} --json"));
+        let json: Value = serde_json::from_str(&run.stdout).unwrap();
+        assert_eq!(run.code, Some(1), "{run:?}");
+        assert!(json["coverage"].is_null() && json["everywhere_after_us"].is_null(), "{json}");
+        assert_eq!(json["ended"], "quiet");
+    }
+    let run = lab.run(&format!("{line} --at 1ms"));
+    assert!(!run.stdout.contains("100 %"), "{run:?}");
+    let figures = &lab.json(&format!("{line} --at 1ms --seeds 2 --repair off"))["figures"];
+    assert!(figures["coverage"].is_null() && figures["atomic_share"]["mean"] == 0.0, "{figures}");
+    assert_eq!(lab.json(&format!("{line} --at 1s"))["coverage"], 1.0, "all had the message");
+}
+
+#[test]
+fn repaired_large_message_counts_once() {
+    let json = Lab::new().json(
+        "simulate star -n 7 --from 1 --size 50kB --uplink 10Mbit --strategy mesh:large=push --seed 1",
+    );
+    // Six pushed payloads, and one more for each that the queue dropped.
+    let repairs = json["repairs"].as_u64().unwrap();
+    assert!(repairs > 0 && json["with_text"] == 6 + repairs, "{json}");
+    assert_eq!(json["copies"], json["with_text"]);
+}
+
+#[test]
+fn run_time_is_not_called_a_latency() {
+    let lab = Lab::new();
+    let text = lab.ok("simulate line -n 2 -m 3 --interval 5s --seed 1");
+    assert!(text.contains("by 10.0 s into the run") && !text.contains("within"), "{text}");
+    assert!(lab.ok("simulate line -n 2 --seed 1").contains("within 1.0 ms"));
+}
+
+#[test]
+fn queue_drops_explain_coverage() {
+    let lab = Lab::new();
+    let json = lab.json(&format!("simulate {NARROW_STAR}"));
+    let missed = json["missed"]["queue"].as_u64().unwrap();
+    assert_eq!(json["coverage"], (45 - missed) as f64 / 45.0);
+    assert!(missed > 20 && json["queue_drops"].as_u64() >= Some(missed), "{json}");
+    let text = lab.ok(&format!("simulate {NARROW_STAR}"));
+    assert!(text.contains(&format!("{missed} of 45")) && text.contains("queue drops"), "{text}");
+    assert!(lab.ok(&format!("simulate {NARROW_STAR} --seeds 2")).contains("queue drops"));
+    let downlink = lab.json(
+        "simulate line -n 2 --from 1 -m 30 --interval 1us --size 1kB --downlink 1Mbit --repair off",
+    );
+    assert!(causes(&downlink, 29) == "- queue" && downlink["queue_drops"] != 0, "{downlink}");
+}
+
+#[test]
+fn each_miss_has_its_cause() {
+    let lab = Lab::new();
+    for (options, expected) in [
+        ("--kill 3", "- - down never_sent"),
+        ("--kill 3 --start 3 --at 1ms", "- - down never_sent"),
+        ("--pause 3", "- - down never_sent"),
+        ("--add 1 --at 1s", "- - - - down"),
+        ("--partition 3-4", "- - cut_off cut_off"),
+        ("--loss 100%", "- lost never_sent never_sent"),
+        ("--corrupt 100%", "- lost never_sent never_sent"),
+        ("--non-relaying 2", "- - never_sent never_sent"),
+        ("--time-limit 1500us", "- - pending pending"),
+    ] {
+        let json =
+            lab.json(&format!("simulate line -n 4 --from 1 --repair off --seed 1 {options}"));
+        assert_eq!(causes(&json, 0), expected, "{options}");
+    }
+}
+
+#[test]
+fn comparisons_give_causes_only_for_misses() {
+    let lab = Lab::new();
+    let line = format!("compare-strategies {NARROW_STAR} --strategies flood --runs 2");
+    let figures = &lab.json(&line)["cases"][0]["figures"];
+    let mean = |name: &str| figures[name]["mean"].as_f64().unwrap();
+    assert!(mean("missed_queue") > 0.5 && (mean("missed_queue") - mean("residue")).abs() < 1e-9);
+    assert!(lab.ok(&line).contains("in a queue"));
+    assert!(!lab.ok("compare-strategies -n 8 --strategies flood --runs 2").contains("in a queue"));
+    let file = "num-nodes = 8\nloss = \"100%\"\nrepair = \"off\"\nseeds = 2";
+    fs::write(lab.directory().join("lossy.toml"), file).unwrap();
+    let results = lab.json("run-experiment lossy.toml --out out");
+    assert_eq!(results["cases"][0]["figures"]["missed_lost"]["mean"], 3.0 / 8.0);
+    for report in ["report.md", "report.html"] {
+        let text = fs::read_to_string(lab.directory().join("out").join(report)).unwrap();
+        assert!(text.contains("never sent to"), "{report}");
+    }
+}
+
+#[test]
+fn nodes_have_classes_and_delivery_times() {
+    let lab = Lab::new();
+    fs::write(lab.directory().join("regions.csv"), ",eu,us\neu,5,40\nus,40,5\n").unwrap();
+    let line = "simulate line -n 4 --from 1 -m 2 --interval 1s --repair off --seed 1 \
+                --regions regions.csv --placement eu:1-2,us --non-relaying 3 --downlink 100Gbit:3";
+    let json = lab.json(&format!("{line} --csv nodes.csv"));
+    let expected = json!({
+        "node": 3, "label": null, "region": "us", "uplink_bits_per_second": null,
+        "downlink_bits_per_second": 100_000_000_000_u64, "relaying": false, "alive": true,
+        "delivery_us": [45_000, 45_000], "missed": [null, null],
+    });
+    assert_eq!(json["node_results"][2], expected);
+    let text = fs::read_to_string(lab.directory().join("nodes.csv")).unwrap();
+    assert_eq!(text, lab.ok(&format!("{line} --csv -")));
+    let rows = csv::Reader::from_reader(text.as_bytes()).into_deserialize();
+    let rows: Vec<BTreeMap<String, String>> = rows.map(Result::unwrap).collect();
+    let cells = |row: usize| {
+        ["node", "region", "relaying", "message", "delivery_us", "hops", "missed"]
+            .map(|name| rows[row][name].as_str())
+    };
+    assert_eq!(rows.len(), 8);
+    assert_eq!(cells(3), ["2", "eu", "true", "1.2", "5000", "1", ""]);
+    assert_eq!(cells(6), ["4", "us", "true", "1.1", "", "", "never_sent"]);
+    for options in ["--csv nodes.txt", "--csv - --json", "--csv - --capture -", "--csv a --seeds 2"]
+    {
+        lab.run(&format!("simulate -n 4 {options}")).fails_usage(options);
+    }
+}
+
+#[test]
+fn large_runs_list_nodes_only_in_csv() {
+    let lab = Lab::new();
+    let json = lab.json("simulate -n 10002 --until covered --seed 1 --csv nodes.csv");
+    assert!(json["node_results"].is_null());
+    let text = fs::read_to_string(lab.directory().join("nodes.csv")).unwrap();
+    assert_eq!(text.lines().count(), 1 + 10_002);
+}
