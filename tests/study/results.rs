@@ -75,6 +75,17 @@ fn repair_off_waits_for_a_handshake() {
 }
 
 #[test]
+fn repair_off_waits_for_a_peer_beyond_all_known_rtts() {
+    let lab = Lab::new();
+    fs::write(lab.directory().join("regions.csv"), ",a,b\na,1,150\nb,150,1\n").unwrap();
+    let json = lab.json(
+        "simulate line -n 4 --from 1 --regions regions.csv --placement a:1-2,b -m 2 \
+         --interval 50ms --kill 2 --at 5ms --start 2 --at 20ms --repair off --seed 1",
+    );
+    assert_eq!(json["coverage"], 1.0);
+}
+
+#[test]
 fn coverage_is_unknown_without_survivors() {
     let lab = Lab::new();
     let line = "simulate random 4 -n 20 --seed 1 --kill 1-20";

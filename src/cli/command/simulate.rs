@@ -257,6 +257,11 @@ fn run_once(
         return Err(interrupted(&format!("after {elapsed} of simulated time")));
     }
     match simulator::shortfall(&outcome).filter(|_| case.scenario.promises_delivery()) {
+        Some(_) if sent.is_extinct() => Err(Error::failed(
+            "the coverage is unknown",
+            "all nodes went down before they had every message",
+            "kill fewer nodes, or kill them later",
+        )),
         Some(shortfall) => Err(undelivered("", shortfall)),
         None => Ok(()),
     }

@@ -36,6 +36,11 @@ impl Sent {
         Self { accounting: running.accounting(), warm_up: running.warm_up_traffic() }
     }
 
+    /// Whether all nodes went down before they had every message.
+    pub(super) fn is_extinct(&self) -> bool {
+        self.accounting.is_extinct
+    }
+
     fn total(&self) -> Volume {
         self.warm_up + self.accounting.traffic.total()
     }

@@ -241,8 +241,7 @@ fn find_pairs(rows: &[Row]) -> Option<Found<'_>> {
         let (header, row) = (above.last()?, &body[0]);
         let (from, to) = pair_columns(header)?;
         let others = || (0..header.cells.len()).filter(|it| ![from, to].contains(it));
-        let named: Vec<usize> =
-            others().filter(|it| has_word(header.cell(*it), &LATENCY_WORDS)).collect();
+        let named: Vec<usize> = others().filter(|it| names_latency(header.cell(*it))).collect();
         let numeric: Vec<usize> = others().filter(|it| is_numeric(row.cell(*it))).collect();
         let is_first_pair = row.cells.len() <= header.cells.len() + 1
             && (!numeric.is_empty() || named.iter().any(|it| is_blank(row.cell(*it))))
@@ -269,6 +268,12 @@ fn find_pairs(rows: &[Row]) -> Option<Found<'_>> {
         (!above.iter().any(has_name) && !body.iter().any(has_numbers))
             .then(|| pairs(above, header.is_some(), body, [first, first + 1, first + 2]))
     })
+}
+
+/// Whether a column name is that of latencies, and not of their spread or of losses.
+fn names_latency(name: &str) -> bool {
+    let others = ["stddev", "std", "stdev", "mdev", "sd", "dev", "variance", "jitter", "loss"];
+    has_word(name, &LATENCY_WORDS) && !has_word(name, &others)
 }
 
 /// The columns that a header names as senders and receivers.

@@ -55,7 +55,11 @@ enum Basis {
 impl Reading {
     pub(super) fn of(layout: &Layout<'_>, options: TableOptions) -> Self {
         let captions = || layout.captions.iter();
-        let named = captions().find_map(|(line, text)| Some((unit_in(text)?, Basis::Line(*line))));
+        // A note below the table may give the unit of something else, such as a timeout.
+        let is_above = |line: usize| layout.lines.iter().all(|first| line < *first);
+        let named = captions()
+            .filter(|(line, text)| is_above(*line) || is_about_latencies(text))
+            .find_map(|(line, text)| Some((unit_in(text)?, Basis::Line(*line))));
         let given = options.unit.map(|unit| (unit, Basis::Option));
         let (unit, unit_basis) = given.or(named).unwrap_or(("ms", Basis::Assumed));
 
@@ -139,8 +143,15 @@ fn says_one_way(caption: &str) -> bool {
     caption.contains("one way") || caption.contains("oneway")
 }
 
+fn is_about_latencies(note: &str) -> bool {
+    let subjects = ["latencies", "delays", "time", "times", "values", "numbers", "unit", "units"];
+    note.split_whitespace().count() <= 3
+        || [&subjects[..], &LATENCY_WORDS, &ROUND_TRIP_WORDS].iter().any(|it| has_word(note, it))
+}
+
 fn says_halved(caption: &str) -> bool {
-    let has_division = caption.to_lowercase().replace(' ', "").contains("rtt/2");
+    let squeezed = caption.to_lowercase().replace(' ', "");
+    let has_division = ROUND_TRIP_WORDS.iter().any(|word| squeezed.contains(&format!("{word}/2")));
     has_division || has_word(caption, &HALVED_WORDS) && has_word(caption, &ROUND_TRIP_WORDS)
 }
 

@@ -40,6 +40,8 @@ fn reads_common_dialects() {
         "from,to,latency\neu,eu,1.5\neu,us,45\nus,eu,45\nus,us,20\nSource: a, b, c\n",
         "id;rtt_us;dst;src\n1;3000;eu;eu\n2;90000;us;eu\n3;40000;us;us\n",
         "a,b,ms\neu,eu,1.5\neu,us,45\nus,us,20\n",
+        ",eu,us\neu,1.5,45\nus,45,20\nTimeouts in seconds were dropped\n",
+        ",eu,us\neu,1.5,45\nus,45,20\nSource: ping / 2\n",
         "eu eu 1.5\nus eu 45\nus us 20\n",
         "eu,us\n1.5,45\n45,20\n",
     ] {
@@ -105,6 +107,7 @@ fn errors_name_their_line() {
         ("from,to,latency\na,b,1\nb,c,2", "line 2: the latency from 'a' to 'c'"),
         ("from,to,latency\na,b,1,5", "line 2 has more cells"),
         ("from,to,min,max\na,b,1,5", "line 1: expected exactly one column"),
+        ("from,to,avg,rtt_stddev\na,b,90,3", "line 1: expected exactly one column"),
         ("0 5 6\n5 0\n6 7 0", "line 2 has 2 cells"),
         ("0 5 6\n5 0 x\n6 7 0", "line 2: 'x'"),
         ("1,2,40\n1,3,50\n2,3,60", "line 1: the first numbers"),
