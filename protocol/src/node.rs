@@ -35,6 +35,7 @@ pub(crate) mod clocks;
 mod cluster;
 mod delivery;
 mod driver_counts;
+mod encoded;
 mod options;
 mod persistence;
 mod queries;

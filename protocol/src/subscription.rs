@@ -20,11 +20,10 @@ use crate::report::delivery::{Gap, Item, Message, Stamp};
 use crate::time::{Monotonic, Now};
 
 mod cursor;
-mod encoded;
 
 /// The maximum number of messages and gaps examined for one batch. The node cannot relay while it
 /// builds a batch.
-const STEPS_MAX: usize = 512;
+pub(crate) const STEPS_MAX: usize = 512;
 /// A batch ends once its payloads reach this size.
 const BATCH_BYTES: usize = 256 << 10;
 /// The maximum number of skipped positions in one batch.
@@ -89,7 +88,7 @@ pub struct Subscription {
 
 /// An [`Item`] whose message is still in the store.
 #[derive(Clone, Copy)]
-enum Entry<'a> {
+pub(crate) enum Entry<'a> {
     Gap(Gap),
     Message(&'a Record, Slot),
 }
@@ -165,19 +164,8 @@ impl Subscription {
         Batch { items: items.collect(), ..batch }
     }
 
-    /// See [`Node::read_encoded`](crate::Node::read_encoded).
-    pub(crate) fn read_encoded(
-        &mut self,
-        now: Now,
-        broadcast: &Broadcast,
-        senders_max: usize,
-    ) -> (Vec<u8>, Batch) {
-        let (entries, batch) = self.advance(now, broadcast, senders_max);
-        (self.encode(broadcast, &entries), batch)
-    }
-
     /// Moves past the next batch. Returns its items, and the batch without them.
-    fn advance<'a>(
+    pub(crate) fn advance<'a>(
         &mut self,
         now: Now,
         broadcast: &'a Broadcast,
@@ -379,7 +367,7 @@ impl Subscription {
         }
     }
 
-    fn is_replayed(&self, broadcast: &Broadcast, record: &Record, slot: Slot) -> bool {
+    pub(crate) fn is_replayed(&self, broadcast: &Broadcast, record: &Record, slot: Slot) -> bool {
         slot.0 < self.live_from || (record.repaired && broadcast.history.includes(slot))
     }
 }

@@ -13,6 +13,7 @@
 use super::Membership;
 use super::peer_list::PeerList;
 use super::peers::{LinkHistory, Peer, PeerStatus, rtt_allowance};
+use crate::config::Encryption;
 use crate::datagram::frame::Frame;
 use crate::effects::Effects;
 use crate::ids::link::LinkState;
@@ -159,7 +160,7 @@ impl Membership {
     /// is added for each round trip: the handshake, the key exchange if any, and the request.
     pub(super) fn link_request_deadline(&self, fx: &Effects) -> Monotonic {
         let rtt = self.peers.iter().map(|peer| rtt_allowance(fx, peer.addr.node)).max();
-        let round_trips = if fx.sessions.encryption() == crate::Encryption::Off { 2 } else { 3 };
+        let round_trips = if fx.sessions.encryption() == Encryption::Off { 2 } else { 3 };
         fx.now + fx.config.timing.stand_in_timeout + rtt.unwrap_or_default() * round_trips
     }
 

@@ -3,12 +3,12 @@
 //! The bytes are those of `Serialize`. Writing them straight from the store saves the node an
 //! allocation per message, and reading them by hand takes a fraction of the time.
 
-use super::{Batch, Entry, Subscription};
 use crate::broadcast::Broadcast;
 use crate::datagram::codec::{self, put_bytes, put_u64, take_bytes, take_u32, take_u64};
 use crate::ids::MessageId;
 use crate::report::delivery::{Item, Message, Stamp};
-use crate::time::Wall;
+use crate::subscription::{Batch, Entry, STEPS_MAX, Subscription};
+use crate::time::{Now, Wall};
 
 /// The variant number of [`Item::Message`].
 const MESSAGE: u8 = 0;
@@ -16,8 +16,19 @@ const MESSAGE: u8 = 0;
 const FIELDS_BYTES: usize = 64;
 
 impl Subscription {
+    /// See [`Node::read_encoded`](crate::Node::read_encoded).
+    pub(super) fn read_encoded(
+        &mut self,
+        now: Now,
+        broadcast: &Broadcast,
+        senders_max: usize,
+    ) -> (Vec<u8>, Batch) {
+        let (entries, batch) = self.advance(now, broadcast, senders_max);
+        (self.encode(broadcast, &entries), batch)
+    }
+
     /// Returns the encoding of [`Batch::items`], or nothing if there are none.
-    pub(super) fn encode(&self, broadcast: &Broadcast, entries: &[Entry<'_>]) -> Vec<u8> {
+    fn encode(&self, broadcast: &Broadcast, entries: &[Entry<'_>]) -> Vec<u8> {
         if entries.is_empty() {
             return Vec::new();
         }
@@ -54,7 +65,7 @@ impl Batch {
     #[must_use]
     pub fn decode(mut bytes: &[u8]) -> Option<Self> {
         let count = usize::try_from(take_u64(&mut bytes)?).ok()?;
-        let mut items = Vec::with_capacity(count.min(super::STEPS_MAX));
+        let mut items = Vec::with_capacity(count.min(STEPS_MAX));
         for _ in 0..count {
             if let Some(rest) = bytes.strip_prefix(&[MESSAGE]) {
                 bytes = rest;
