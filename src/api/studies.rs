@@ -163,7 +163,7 @@ pub(crate) struct NodeResult {
     pub(crate) delivery_us: Vec<Option<u64>>,
     /// For each message of `spreads`, why it never arrived: `down`, `cut_off`, `lost`, `queue`,
     /// `never_sent` or `pending`; null if it did.
-    pub(crate) missed: Vec<Option<&'static str>>,
+    pub(crate) causes: Vec<Option<&'static str>>,
 }
 
 /// The measurements of one run.

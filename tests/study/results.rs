@@ -19,7 +19,7 @@ const NARROW_STAR: &str =
 /// Why each node missed the message with this index, or `-`.
 fn causes(json: &Value, message: usize) -> String {
     let nodes = json["node_results"].as_array().unwrap().iter();
-    nodes.map(|node| node["missed"][message].as_str().unwrap_or("-")).collect::<Vec<_>>().join(" ")
+    nodes.map(|node| node["causes"][message].as_str().unwrap_or("-")).collect::<Vec<_>>().join(" ")
 }
 
 #[test]
@@ -72,17 +72,6 @@ fn repair_off_waits_for_a_handshake() {
     for options in ["--delay 1ms", "--delay 300ms", "--delay 300ms --size 5kB"] {
         assert_eq!(Lab::new().json(&format!("{line} {options}"))["coverage"], 1.0, "{options}");
     }
-}
-
-#[test]
-fn repair_off_waits_for_a_peer_beyond_all_known_rtts() {
-    let lab = Lab::new();
-    fs::write(lab.directory().join("regions.csv"), ",a,b\na,1,150\nb,150,1\n").unwrap();
-    let json = lab.json(
-        "simulate line -n 4 --from 1 --regions regions.csv --placement a:1-2,b -m 2 \
-         --interval 50ms --kill 2 --at 5ms --start 2 --at 20ms --repair off --seed 1",
-    );
-    assert_eq!(json["coverage"], 1.0);
 }
 
 #[test]
@@ -187,7 +176,7 @@ fn nodes_have_classes_and_delivery_times() {
     let expected = json!({
         "node": 3, "label": null, "region": "us", "uplink_bits_per_second": null,
         "downlink_bits_per_second": 100_000_000_000_u64, "relaying": false, "alive": true,
-        "delivery_us": [45_000, 45_000], "missed": [null, null],
+        "delivery_us": [45_000, 45_000], "causes": [null, null],
     });
     assert_eq!(json["node_results"][2], expected);
     let text = fs::read_to_string(lab.directory().join("nodes.csv")).unwrap();

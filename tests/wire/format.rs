@@ -371,7 +371,8 @@ mod golden {
     fn replies_to_have_with_got_and_want() {
         let mut fixture = Fixture::new();
         fixture.feed(8, RUMOR);
-        assert_eq!(fixture.feed(10, HAVE), [(addr(10), hex(GOT))]);
+        // Node 10 has the message, so node 8 gets its acknowledgement too.
+        assert_eq!(fixture.feed(10, HAVE), [(addr(8), hex(GOT)), (addr(10), hex(GOT))]);
         // Node 10 announces 8.1 to 8.5, of which node 9 holds only the first.
         let sent = fixture.feed(10, "01 01 08 01 01 04");
         assert_eq!(sent, [(addr(10), hex(GOT)), (addr(10), hex(TIMESTAMP)), (addr(10), hex(WANT))]);

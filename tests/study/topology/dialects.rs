@@ -166,7 +166,9 @@ fn bare_times_are_milliseconds() {
 #[test]
 fn short_weighted_lists_are_not_matrices() {
     assert_read(&["1 2 7\n2 3 1\n3 1 2\n", "1 2 9 50\n2 3 9 51\n3 1 9 52\n"], "1-2 1-3 2-3");
-    assert_read(&["1,2,0.5\n2,1,0.5\n2,3,7\n", "Links:\n  1 2\n  2 3\n"], "1-2 2-3");
+    assert_read(&["Links:\n  1 2\n  2 3\n"], "1-2 2-3");
+    // One link is listed in both directions.
+    assert_eq!(links(&read("1,2,0.5\n2,1,0.5\n2,3,7\n")), "1-2 2-3");
 }
 
 #[test]

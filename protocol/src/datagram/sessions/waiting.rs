@@ -20,7 +20,7 @@ const TIME_MAX: Duration = Duration::from_secs(4);
 /// A handshake and a key exchange take one RTT each. The third allows for variation.
 const HANDSHAKE_RTTS: u32 = 3;
 const HANDSHAKE_MARGIN: Duration = Duration::from_millis(10);
-/// How long a handshake may take before the peer's RTT is known: the initial timeout of RFC 6298.
+/// How long a handshake may take before any RTT is known: the initial timeout of RFC 6298.
 const HANDSHAKE_TIME_INITIAL: Duration = Duration::from_secs(1);
 
 /// The frames to one peer.
@@ -78,7 +78,7 @@ impl Sessions {
     pub(super) fn drop_late_frames(&mut self, config: &Config, now: Monotonic, index: usize) {
         if !config.spreading.repair
             && let Some(since) = self.peers[index].messages_waiting_since(now)
-            && self.outlasts_handshake(self.peers[index].node, now.since(since))
+            && self.outlasts_handshake(now.since(since))
         {
             let waiting = &mut self.peers[index].handshake_state().waiting;
             *waiting = Waiting { summary: waiting.summary, ..Waiting::default() };
@@ -96,7 +96,7 @@ impl Sessions {
     ) -> bool {
         let session = self.index_of(to).ok().and_then(|index| self.peers[index].heard());
         session.is_none_or(|session| now.since(session.heard) >= config.timing.suspect_after)
-            && self.outlasts_handshake(to, now.since(since))
+            && self.outlasts_handshake(now.since(since))
     }
 
     /// Returns whether frames about messages wait for any peer.
@@ -105,16 +105,13 @@ impl Sessions {
         self.peers.iter().any(|entry| entry.messages_waiting_since(now).is_some())
     }
 
-    /// Returns whether a handshake with `peer` takes less than `waited`. If its RTT is unknown, it
-    /// may be further away than all other peers.
-    fn outlasts_handshake(&self, peer: NodeId, waited: Duration) -> bool {
-        let limit = |rtt: Duration| rtt * HANDSHAKE_RTTS + HANDSHAKE_MARGIN;
-        match self.rtt(peer).smoothed() {
-            Some(rtt) => waited > limit(rtt),
-            None => {
-                let mut others = self.peers.iter().filter_map(|entry| entry.rtt.smoothed());
-                waited > HANDSHAKE_TIME_INITIAL && others.all(|rtt| waited > limit(rtt))
-            }
+    /// Returns whether a handshake with even the slowest peer takes less than `waited`. The RTT of
+    /// the peer in question is often unknown.
+    fn outlasts_handshake(&self, waited: Duration) -> bool {
+        if waited <= HANDSHAKE_MARGIN {
+            return false;
         }
+        let slowest = self.peers.iter().filter_map(|entry| entry.rtt.smoothed()).max();
+        waited > slowest.map_or(HANDSHAKE_TIME_INITIAL, |it| it * HANDSHAKE_RTTS + HANDSHAKE_MARGIN)
     }
 }

@@ -432,7 +432,7 @@ mod tests {
         }
         for (node, copies) in [(0, 2), (1, 2), (2, 2), (3, 1)] {
             let Some(Holding::Held(info, _)) = &mut nodes[node].holding else { unreachable!() };
-            info.copies_sent = copies;
+            (info.copies_sent, info.texts_sent) = (copies, copies);
         }
         let cut = vec![vec![vec![(1, 4)], vec![(5, 8)]]];
         let metrics = metrics_with(nodes, &Faults { partitions: cut, ..Faults::default() });

@@ -34,7 +34,7 @@ pub(super) fn json(node: &NodeResult) -> api::NodeResult {
         relaying: node.is_relaying,
         alive: node.is_alive,
         delivery_us: fates().map(|fate| fate.ok().map(|it| micros(it.after))).collect(),
-        missed: fates().map(|fate| fate.err().map(|cause| cause.name())).collect(),
+        causes: fates().map(|fate| fate.err().map(|cause| cause.name())).collect(),
     }
 }
 
