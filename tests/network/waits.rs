@@ -43,12 +43,11 @@ fn status_shows_most_recent_message_despite_wrong_clock() {
     ahead.send("", "ahead").unwrap();
     lab.until_messages(1, 1);
     lab.ok("send-message 1 later");
-    // Nodes 1 to 3 agree. Until a node has measured the others, node 9 may be its only reference.
     let status = lab.until("status", |status| {
-        let clocks = &status["networks"][0]["clocks"];
-        clocks["stamp_lead_us"].as_u64() > Some(86_000_000_000) && clocks["wrong"] == json!([])
+        status["networks"][0]["clocks"]["stamp_lead_us"].as_u64() > Some(86_000_000_000)
     });
     assert_eq!(status["networks"][0]["last_message"]["id"], "1.1");
+    assert_eq!(status["networks"][0]["clocks"]["wrong"], json!([]), "nodes 1 to 3 agree");
 }
 
 #[test]

@@ -114,7 +114,8 @@ impl Node {
             report_once.on_stamps_ahead(lead);
         }
         let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
-        let offset = clocks.offset_from_majority(fx.now());
+        let may_reply = |node| fx.sessions.supports(node, CLOCKS) != Some(false);
+        let offset = clocks.offset_from_majority(fx.now(), may_reply);
         fx.counters.clock_ahead_us = micros(magnitude(offset.max(0)));
         fx.counters.clock_behind_us = micros(magnitude(offset.min(0)));
         fx.counters.stamp_lead_us = micros(lead.unwrap_or_default());
@@ -193,11 +194,12 @@ impl Node {
 }
 
 impl Clocks {
-    /// Returns the offset that more than half of the measured neighbours confirm, so that a node
-    /// with one wrong neighbour among right ones is not blamed.
-    fn offset_from_majority(&self, now: Now) -> i128 {
-        let samples = self.peers.values().filter_map(|peer| peer.sample);
-        let mut offsets: Vec<i128> = samples.map(|sample| sample.offset(now)).collect();
+    /// Returns the offset that more than half of the neighbours confirm, so that a node with one
+    /// wrong neighbour among right ones is not blamed. Those that have yet to reply count as 0.
+    fn offset_from_majority(&self, now: Now, may_reply: impl Fn(NodeId) -> bool) -> i128 {
+        let peers = self.peers.iter().filter(|(node, _)| may_reply(**node));
+        let mut offsets: Vec<i128> =
+            peers.map(|(_, peer)| peer.sample.map_or(0, |sample| sample.offset(now))).collect();
         offsets.sort_unstable();
         let Some(last) = offsets.len().checked_sub(1) else { return 0 };
         0.clamp(offsets[last / 2], offsets[last.div_ceil(2)])
@@ -225,4 +227,23 @@ fn send_reading(
 
 fn magnitude(nanos: i128) -> Duration {
     Duration::from_nanos(u64::try_from(nanos.unsigned_abs()).unwrap_or(u64::MAX))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn first_reply_is_no_majority() {
+        let now = Now::default();
+        let (asked_at, replied_at) = (now.monotonic, now.monotonic);
+        let sample = Some(Sample { wall: Wall(5_000), asked_at, replied_at });
+        let peers = [(1, sample), (2, None), (3, None)]
+            .map(|(node, sample)| (NodeId(node), PeerClock { sample, ..PeerClock::default() }));
+        let mut clocks = Clocks { peers: peers.into(), ..Clocks::default() };
+        assert_eq!(clocks.offset_from_majority(now, |_| true), 0);
+        assert_eq!(clocks.offset_from_majority(now, |node| node == NodeId(1)), -5_000);
+        clocks.peers.get_mut(&NodeId(2)).unwrap().sample = sample;
+        assert_eq!(clocks.offset_from_majority(now, |_| true), -5_000);
+    }
 }
