@@ -458,6 +458,17 @@ mod tests {
     }
 
     #[test]
+    fn released_abbreviations_parse() {
+        for command in ["simulate", "compare-strategies", "start-network"] {
+            let parse = |option: &str| Cli::try_parse_from(["gossip", command, option]).unwrap();
+            for end in "--ro".len().."--round-phase".len() {
+                parse(&format!("{}=aligned", &"--round-phase"[..end]));
+            }
+            parse("--la");
+        }
+    }
+
+    #[test]
     fn every_command_has_an_example() {
         for command in Cli::command().get_subcommands() {
             let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();

@@ -44,6 +44,8 @@ pub(crate) struct Switches {
     /// Start rounds at a random offset on each node, or at the same time on all (round-based
     /// strategies only)
     #[arg(long, value_name = "random|aligned", default_value_t, value_enum)]
+    // Released abbreviations that `--round-trip` would make ambiguous.
+    #[arg(aliases = ["ro", "rou", "roun", "round", "round-"])]
     round_phase: Phase,
 }
 
