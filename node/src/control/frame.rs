@@ -87,20 +87,23 @@ pub(super) fn write_up_to<T: Serialize>(
         let start = bytes.len();
         bytes.extend_from_slice(&[0; 4]);
         codec::encode_into(value, &mut bytes);
-        let length = u32::try_from(bytes.len() - start - 4).unwrap_or(u32::MAX);
-        if length > bytes_max {
-            return Err(io::Error::new(ErrorKind::InvalidInput, "frame too long"));
-        }
-        bytes[start..start + 4].copy_from_slice(&length.to_le_bytes());
+        let prefix = length_prefix(bytes.len() - start - 4, bytes_max)?;
+        bytes[start..start + 4].copy_from_slice(&prefix);
     }
     to.write_all(&bytes)
 }
 
-/// Writes one frame whose encoding is given in parts, from a single buffer.
-pub(super) fn write_parts(to: &mut impl Write, parts: &[&[u8]]) -> io::Result<()> {
-    let length: usize = parts.iter().map(|part| part.len()).sum();
-    let prefix = u32::try_from(length).map_err(|_| ErrorKind::InvalidInput)?.to_le_bytes();
+/// Like [`write_up_to`], for one frame whose encoding is given in parts.
+pub(super) fn write_parts(to: &mut impl Write, parts: &[&[u8]], bytes_max: u32) -> io::Result<()> {
+    let prefix = length_prefix(parts.iter().map(|part| part.len()).sum(), bytes_max)?;
     to.write_all(&[&[&prefix[..]], parts].concat().concat())
+}
+
+fn length_prefix(length: usize, bytes_max: u32) -> io::Result<[u8; 4]> {
+    match u32::try_from(length) {
+        Ok(length) if length <= bytes_max => Ok(length.to_le_bytes()),
+        _ => Err(io::Error::new(ErrorKind::InvalidInput, "frame too long")),
+    }
 }
 
 /// Wraps `stream` in a reader with an overall deadline, so that a peer that trickles bytes cannot
@@ -152,5 +155,8 @@ mod tests {
         assert_eq!(error_kind(&mut &claim[..]), ErrorKind::InvalidData);
         let long = "x".repeat(FRAME_BYTES_MAX as usize + 1);
         assert!(write(&mut Vec::new(), &long).is_err());
+        let parts: [&[u8]; 2] = [b"ba", b"nana"];
+        assert!(write_parts(&mut Vec::new(), &parts, 6).is_ok());
+        assert!(write_parts(&mut Vec::new(), &parts, 5).is_err());
     }
 }

@@ -188,7 +188,7 @@ fn follow(
             frame::write_up_to(stream, &[PayloadResponse::Batch(batch)], RESPONSE_BYTES_MAX)?;
         } else {
             let parts = [&[BATCH], &encoded_items[..], &codec::encode(&batch.skipped)];
-            frame::write_parts(stream, &parts)?;
+            frame::write_parts(stream, &parts, RESPONSE_BYTES_MAX)?;
         }
     }
     Ok(())
