@@ -4,6 +4,7 @@
 //! are in the outbox. Each step handles a [`run`] of messages, which is often only one.
 
 use std::mem::take;
+use std::ops::Range;
 use std::time::Duration;
 
 use copier::{Components, Copier, Tally};
@@ -11,7 +12,7 @@ use run::{RUN_MAX, Run};
 use smallvec::SmallVec;
 
 use super::Broadcast;
-use super::links::copies::Copies;
+use super::links::copies::{Copies, LinkCopies};
 use super::store::{self, Arrival, Lookup, Record, SentCopies, Slot, Store};
 use super::strategy::{CopyKind, Message, Output};
 use super::strategy_driver::{Cause, context};
@@ -449,21 +450,25 @@ impl Broadcast {
                 self.links.on_progress(from, fx.now);
             }
         }
-        if !first.is_empty() {
-            first.sort_unstable();
-            let slots = slot.0..slot.0 + count as u64;
-            self.recovery.probes.on_copies_sent(
-                fx,
-                &self.store,
-                &mut self.links,
-                slots,
-                |copies| first.binary_search(&copies.link).is_ok(),
-            );
-        }
+        self.on_first_copies(fx, slot.0..slot.0 + count as u64, &mut first);
         if !output.is_only_about_subject() {
             self.execute(fx, Cause::Initiative, &mut output);
         }
         count
+    }
+
+    /// Puts a stored run in flight on the links that have just taken their `first` copy of it.
+    pub(super) fn on_first_copies(
+        &mut self,
+        fx: &Effects,
+        slots: Range<u64>,
+        first: &mut [LinkId],
+    ) {
+        if !first.is_empty() {
+            first.sort_unstable();
+            let is_first = |copies: &LinkCopies| first.binary_search(&copies.link).is_ok();
+            self.recovery.probes.on_copies_sent(fx, &self.store, &mut self.links, slots, is_first);
+        }
     }
 
     /// Evicts the oldest messages until all limits hold.

@@ -176,17 +176,7 @@ impl Broadcast {
                 record.copied = fx.now;
             }
         });
-        if !first.is_empty() {
-            first.sort_unstable();
-            let slots = slot.alone();
-            self.recovery.probes.on_copies_sent(
-                fx,
-                &self.store,
-                &mut self.links,
-                slots,
-                |copies| first.binary_search(&copies.link).is_ok(),
-            );
-        }
+        self.on_first_copies(fx, slot.alone(), &mut first);
         // The per-link state may have grown the store.
         self.evict(fx);
     }

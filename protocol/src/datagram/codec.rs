@@ -7,6 +7,8 @@
 use serde::Serialize;
 use serde::de::{Deserialize, DeserializeOwned};
 
+use crate::ids::MessageId;
+
 /// The most memory one decoded value may claim: bincode counts elements × their size in memory,
 /// which exceeds the encoded size, so this is larger than any frame we accept. The largest value is
 /// a control response with a payload of 16 MiB.
@@ -112,6 +114,13 @@ pub(crate) fn put_u64(number: u64, to: &mut Vec<u8>) {
 pub(crate) fn put_bytes(bytes: &[u8], to: &mut Vec<u8>) {
     put_u64(bytes.len() as u64, to);
     to.extend_from_slice(bytes);
+}
+
+#[inline(always)]
+pub(crate) fn put_id(id: MessageId, to: &mut Vec<u8>) {
+    put_u64(id.origin.node.0.into(), to);
+    put_u64(id.origin.incarnation, to);
+    put_u64(id.sequence, to);
 }
 
 /// Decodes a value that spans all of `bytes`.

@@ -399,9 +399,8 @@ impl<'a> Rumor<'a> {
     pub(super) fn put_frame(&self, to: &mut Vec<u8>) {
         to.push(RUMOR);
         let Self { id, sent_at, relays, repaired, hops, path, payload, annotation: _ } = *self;
-        for number in [id.origin.node.0.into(), id.origin.incarnation, id.sequence, sent_at.0] {
-            codec::put_u64(number, to);
-        }
+        codec::put_id(id, to);
+        codec::put_u64(sent_at.0, to);
         to.extend_from_slice(&[relays, repaired.into()]);
         codec::put_u64(hops.into(), to);
         codec::put_bytes(path, to);

@@ -4,7 +4,7 @@
 //! allocation per message, and reading them by hand takes a fraction of the time.
 
 use crate::broadcast::Broadcast;
-use crate::datagram::codec::{self, put_bytes, put_u64, take_bytes, take_u32, take_u64};
+use crate::datagram::codec::{self, put_bytes, put_id, put_u64, take_bytes, take_u32, take_u64};
 use crate::ids::MessageId;
 use crate::report::delivery::{Item, Message, Stamp};
 use crate::subscription::{Batch, Entry, STEPS_MAX, Subscription};
@@ -78,13 +78,6 @@ impl Batch {
         }
         Some(Self { items, skipped: codec::decode(bytes).ok()? })
     }
-}
-
-#[inline]
-fn put_id(id: MessageId, to: &mut Vec<u8>) {
-    put_u64(id.origin.node.0.into(), to);
-    put_u64(id.origin.incarnation, to);
-    put_u64(id.sequence, to);
 }
 
 #[inline]

@@ -8,7 +8,6 @@ use super::IDS_PER_FRAME_MAX;
 use super::probes::Probes;
 use crate::broadcast::flow_control::FlowControl;
 use crate::broadcast::links::Links;
-use crate::broadcast::links::copies::Ack;
 use crate::broadcast::store::{AckLevel, Lookup, Record, Slot, Store};
 use crate::datagram::extension::{RECEIPTS, Verdict};
 use crate::datagram::frame::Frame;
@@ -175,10 +174,7 @@ impl Acks {
             if record.copies.get(link).is_none() && !(is_up && link <= record.newest_link) {
                 return None;
             }
-            let copies = record.copies.on(link);
-            let was_in_flight = copies.is_in_flight();
-            copies.ack = Ack::Settled;
-            was_in_flight.then(|| record.in_flight_bytes())
+            record.settle(link)
         });
         if let Some(Some(bytes)) = acknowledged {
             probes.on_acked(links, link, 1, bytes);

@@ -191,10 +191,7 @@ impl Probes {
         {
             pending.pop_front();
             let settled = store.update_at(slot, |record| {
-                record.acknowledges(link).then(|| {
-                    record.copies.on(link).ack = Ack::Settled;
-                    record.in_flight_bytes()
-                })
+                if record.acknowledges(link) { record.settle(link) } else { None }
             });
             if let Some(Some(bytes)) = settled {
                 self.on_acked(links, link, 1, bytes);

@@ -174,6 +174,14 @@ impl Record {
         self.copies.get(link).is_some_and(|copies| copies.ack == Ack::Settled)
     }
 
+    /// Stops awaiting an acknowledgement on a link. Returns the bytes that were in flight, if any.
+    pub(crate) fn settle(&mut self, link: LinkId) -> Option<u64> {
+        let copies = self.copies.on(link);
+        let was_in_flight = copies.is_in_flight();
+        copies.ack = Ack::Settled;
+        was_in_flight.then(|| self.in_flight_bytes())
+    }
+
     /// The other nodes on the retained paths.
     pub(crate) fn nodes_on_paths(&self) -> impl Iterator<Item = NodeId> {
         self.stored_paths().flat_map(|stored| path::decode(stored.nodes)).flatten()
