@@ -1,6 +1,8 @@
 //! Edge lists in the dialects written by libraries, data sets, spreadsheets and people.
 
-use gossip_sim::topology::file::{Ambiguity, Count, ImportError, Unread as ReadError, Warning};
+use gossip_sim::topology::file::{
+    Ambiguity, Count, ImportError, Told, Unread as ReadError, Warning,
+};
 
 use super::imported::{gzip, import_error, latencies, links, read, utf16};
 
@@ -168,7 +170,9 @@ fn short_weighted_lists_are_not_matrices() {
     assert_read(&["1 2 7\n2 3 1\n3 1 2\n", "1 2 9 50\n2 3 9 51\n3 1 9 52\n"], "1-2 1-3 2-3");
     assert_read(&["Links:\n  1 2\n  2 3\n"], "1-2 2-3");
     // One link is listed in both directions.
-    assert_eq!(links(&read("1,2,0.5\n2,1,0.5\n2,3,7\n")), "1-2 2-3");
+    let imported = read("1,2,0.5\n2,1,0.5\n2,3,7\n");
+    assert_eq!(links(&imported), "1-2 2-3");
+    assert_eq!((imported.changes, imported.warnings), (vec![Told::Parallel(Count(1))], vec![]));
 }
 
 #[test]

@@ -138,8 +138,10 @@ mod tests {
                 // A run sets timers once, so probes may leave at other times.
                 let sent: usize = bursts.iter().map(|burst| burst.2.len()).sum();
                 for node in (1..=5).filter(|_| sent <= messages_max) {
-                    let node = one.node(node);
-                    prop_assert_eq!((node.status().messages, node.in_flight()), (sent as u64, 0));
+                    for node in [one.node(node), other.node(node)] {
+                        let counts = (node.status().messages, node.in_flight());
+                        prop_assert_eq!(counts, (sent as u64, 0));
+                    }
                 }
                 return Ok(());
             }
