@@ -72,5 +72,7 @@ pub(super) fn is_numeric(cell: &str) -> bool {
 
 /// Whether a cell stands for no value.
 pub(super) fn is_blank(cell: &str) -> bool {
-    ["", "-", "–", "—", "na", "n/a", "nan"].iter().any(|it| cell.eq_ignore_ascii_case(it))
+    ["", "-", "–", "—", "na", "n/a", "#n/a", "<na>", "nan", "none", "null"]
+        .iter()
+        .any(|it| cell.eq_ignore_ascii_case(it))
 }
