@@ -148,11 +148,6 @@ impl Scenario {
         self.spreading.repair && self.workload.non_relaying.is_none()
     }
 
-    /// Whether a warm-up sends its messages, instead of only waiting for the handshakes.
-    pub(crate) fn sends_warm_up(&self) -> bool {
-        self.strategy.learns() || self.workload.is_large()
-    }
-
     /// The seeds of a run: derived from `seed`, except for those that the scenario fixes.
     fn seeds(&self, seed: u64) -> Seeds {
         let derived = Seeds::drawn_from(seed);

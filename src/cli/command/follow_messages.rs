@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use gossip_node::runtime::clock;
-use gossip_protocol::{Batch, Cursor, Item, Origin, StartAt, Topic};
+use gossip_protocol::{Batch, Cursor, Item, Origin, Position, StartAt, Topic};
 
 use crate::cli::args::node_choice::{self, NodeChoice};
 use crate::cli::args::{self, timeout};
@@ -265,10 +265,7 @@ impl Consumer<'_> {
 }
 
 fn sender(item: &Item) -> Origin {
-    match item {
-        Item::Message(message) => message.id.origin,
-        Item::Gap(gap) => gap.last.origin,
-    }
+    Position::after(item).id.origin
 }
 
 fn is_message(item: &Item) -> bool {

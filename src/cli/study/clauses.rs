@@ -176,11 +176,13 @@ impl Writer<'_> {
             _ => Some("after a warm-up"),
         };
         self.add(Place::Messages, "warm-up", text.map(String::from));
-        let text = match scenario.sends_warm_up() {
-            true => format!("the warm-up sends {messages} messages"),
-            false => format!("the warm-up skips its {messages} messages"),
-        };
-        self.add(Place::Line, "warm-up", Some(text).filter(|_| messages > 1));
+        if messages > 1 {
+            let text = match self.case.workload(self.experiment).sends_warm_up(self.experiment) {
+                true => format!("the warm-up sends {messages} messages"),
+                false => format!("the warm-up skips its {messages} messages"),
+            };
+            self.add(Place::Line, "warm-up", text);
+        }
     }
 
     fn switches(&mut self, spec: &SpreadingSpec) {

@@ -94,7 +94,10 @@ fn inapplicable(cases: &[Case]) -> Vec<String> {
     check(
         "a warm-up of several messages",
         &|it| it.warm_up > 1,
-        |case| case.scenario.sends_warm_up(),
+        |case| {
+            let experiment = case.experiment(case.first_seed).ok();
+            experiment.is_none_or(|it| case.workload(&it).sends_warm_up(&it))
+        },
         "they are sent only if they are large or the strategy learns routes",
     );
     check(
