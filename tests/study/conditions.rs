@@ -107,7 +107,7 @@ fn fetching_is_stated_if_it_replaces_redundant_payloads() {
     for options in [
         "--size 1200",
         "--size 1201",
-        "--size 1000 --uplink 1Gbit",
+        "--size 1050 --uplink 1Gbit",
         "--size 1100 --uplink 1Gbit",
         "--size 2kB --limit short-text-bytes-max=3000",
         "--size 2kB --strategy mesh",

@@ -112,7 +112,7 @@ fn ambiguity_advice(cause: &Ambiguity) -> String {
         Ambiguity::RowNumbers => {
             format!("add --columns 1,2 for nodes, or {} for row numbers", option("columns", "2,3"))
         }
-        Ambiguity::Resembles(format) if format.ends_with("matrix") => format!(
+        Ambiguity::Resembles(_) if cause.is_matrix() => format!(
             "pass a matrix of latencies to --regions, or else {CONVERT}; if each row is one link, \
              name its columns, such as {first_two}"
         ),

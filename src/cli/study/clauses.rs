@@ -25,8 +25,8 @@ use crate::experiment::{Backend, Case, Scenario};
 
 /// The size of a message without `--size`.
 const TEXT_BYTES: usize = "message 1".len();
-/// Between hosts, a longer payload may not fit one packet together with its headers and path.
-const PACKET_PAYLOAD_BYTES: usize = 1_000;
+/// The payload that fits one packet between hosts: 1,070 bytes, less about 10 for the path.
+const PACKET_PAYLOAD_BYTES: usize = 1_060;
 /// The longest payload that a strategy can push whole.
 const PUSHED_BYTES_MAX: usize = 60_000;
 
@@ -337,16 +337,11 @@ impl Writer<'_> {
             }
             _ => return,
         };
-        // The strategy's text omits `large=auto`.
-        let can_push = bytes <= PUSHED_BYTES_MAX;
-        let pushes = can_push && strategy.is_built_in() && strategy.to_string().contains("large=");
-        let how = match pushes {
+        let how = match bytes <= PUSHED_BYTES_MAX && strategy.pushes_payloads() {
             true => "are pushed whole, except by repair",
             false => "are announced, and each node fetches them once",
         };
-        let is_open = can_push && !strategy.is_built_in();
-        let unless = if is_open { ", unless the strategy pushes them" } else { "" };
-        self.add(Place::Line, "", format!("{subject} {how}{unless}"));
+        self.add(Place::Line, "", format!("{subject} {how}"));
     }
 
     /// The events: as they happened in a single run, and otherwise as scheduled.

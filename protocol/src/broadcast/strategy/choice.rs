@@ -114,6 +114,12 @@ impl StrategyChoice {
         self.instantiate(RoundPhase::default()).learns_routes()
     }
 
+    /// Returns whether the strategy [pushes large payloads](Strategy::pushes_payloads) whole.
+    #[must_use]
+    pub fn pushes_payloads(&self) -> bool {
+        self.instantiate(RoundPhase::default()).pushes_payloads()
+    }
+
     /// Returns the round length, if the strategy has a `round` parameter.
     #[must_use]
     pub fn round(&self) -> Option<Duration> {

@@ -84,6 +84,17 @@ pub enum Ambiguity {
     ExtraColumns(String),
 }
 
+/// The format that a square table of numbers [resembles](Ambiguity::Resembles).
+pub(super) const MATRIX: &str = "an adjacency matrix";
+
+impl Ambiguity {
+    /// Whether the file looks like a matrix.
+    #[must_use]
+    pub fn is_matrix(&self) -> bool {
+        matches!(self, Self::Resembles(MATRIX))
+    }
+}
+
 /// An error from [`read`](super::read), or the reason that a graph is not a usable network.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unread {

@@ -10,6 +10,7 @@ use super::line::{has_attributes, is_number};
 use super::rows::Row;
 use super::sample::{Sample, counts_rows, share_values, values};
 use crate::topology::file::attribute::is_missing;
+use crate::topology::file::error::MATRIX;
 use crate::topology::file::link_traits::parse_latency;
 
 /// Rows with at least this many numbers are too wide to be links with attributes, so they can be
@@ -33,7 +34,7 @@ pub(super) fn format(sample: &Sample<'_>, skipped: usize) -> Option<&'static str
         () if sample.is_complete && is_metis(all) => "METIS",
         () if is_adjacency_list(body) => "an adjacency list",
         () if has_matrix(body) || is_labelled_matrix(&first_row, without_notes(&all[1..])) => {
-            "an adjacency matrix"
+            MATRIX
         }
         () if skipped == 0 && is_sif(body) => "Cytoscape SIF",
         () => return None,
