@@ -149,7 +149,7 @@ fn empty_classes(case: &Case, experiment: &Experiment) -> Vec<String> {
     let (spec, nodes) = (&case.scenario.workload, with_added(experiment, case.topology.nodes()));
     let among = count(nodes, "node");
     let warning = |what: String, share: &Chosen| {
-        format!("{what} has no effect: {} is no node among {among}", workload::nodes(share))
+        format!("{what} has no effect: {} rounds to 0 of {among}", workload::nodes(share))
     };
     let mut warnings = Vec::new();
     for (option, classes) in [("uplink", &spec.uplink), ("downlink", &spec.downlink)] {
