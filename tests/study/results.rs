@@ -87,9 +87,20 @@ fn coverage_is_unknown_without_survivors() {
     }
     let run = lab.run(&format!("{line} --at 1ms"));
     assert!(!run.stdout.contains("100 %"), "{run:?}");
-    let figures = &lab.json(&format!("{line} --at 1ms --seeds 2 --repair off"))["figures"];
+    let run = lab.run(&format!("{line} --at 1ms --seeds 2 --repair off --json"));
+    let json: Value = serde_json::from_str(&run.stdout).unwrap();
+    let figures = &json["figures"];
     assert!(figures["coverage"].is_null() && figures["atomic_share"]["mean"] == 0.0, "{figures}");
     assert_eq!(lab.json(&format!("{line} --at 1s"))["coverage"], 1.0, "all had the message");
+}
+
+#[test]
+fn fails_without_survivors_even_without_repair() {
+    let line = "simulate random 4 -n 20 --seed 1 --repair off --kill 1-20 --at 1ms";
+    for seeds in [1, 2] {
+        let run = Lab::new().run(&format!("{line} --seeds {seeds}"));
+        assert!(run.code == Some(1) && run.stderr.contains("coverage is unknown"), "{run:?}");
+    }
 }
 
 #[test]

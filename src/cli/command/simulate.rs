@@ -20,7 +20,7 @@ use crate::cli::{Error, Global, args, interrupt, output};
 use crate::compat;
 use crate::experiment::folder::deliveries_csv;
 use crate::experiment::{
-    self, Backend, Case, Observer, PlannedRun, Runner, SEEDS_MAX, check_seeds, node_results,
+    self, Backend, Case, Observer, PlannedRun, Run, Runner, SEEDS_MAX, check_seeds, node_results,
     simulator, trace, unless_cancelled, value, workload,
 };
 use crate::picture::Annotations;
@@ -73,8 +73,8 @@ and n nodes reached; it is 0 for a perfect tree.
 messages, and the noise: partners, timers, losses and delays. Use --graph-seed or --noise-seed to
 fix one of them while the rest varies.
 
-Exits with code 1 if a node lacks a message although repair is on and all nodes relay, or if
-the run is interrupted.";
+Exits with code 1 if a node lacks a message although repair is on and all nodes relay, if all
+nodes go down before they have every message, or if the run is interrupted.";
 
 /// The most nodes that `--dot` and `--html` draw.
 const DRAWN_MAX: u32 = 10_000;
@@ -256,12 +256,10 @@ fn run_once(
         let elapsed = time::span(outcome.elapsed);
         return Err(interrupted(&format!("after {elapsed} of simulated time")));
     }
+    if sent.is_extinct() {
+        return Err(extinct(""));
+    }
     match simulator::shortfall(&outcome).filter(|_| case.scenario.promises_delivery()) {
-        Some(_) if sent.is_extinct() => Err(Error::failed(
-            "the coverage is unknown",
-            "all nodes went down before they had every message",
-            "kill fewer nodes, or kill them later",
-        )),
         Some(shortfall) => Err(undelivered("", shortfall)),
         None => Ok(()),
     }
@@ -283,11 +281,26 @@ fn run_seeds(
     if runs.len() < plan.len() {
         return Err(interrupted(&format!("after {} of {count} runs", runs.len())));
     }
+    // A run that sent a message lacks a coverage only if no node is left.
+    let is_extinct = |run: &&Run| {
+        !run.metrics.measured.messages.is_empty() && run.metrics.value("coverage").is_none()
+    };
+    if let Some(run) = runs.iter().find(is_extinct) {
+        return Err(extinct(&format!("with seed {}, ", run.planned.seed)));
+    }
     let failed = runs.iter().find_map(|run| Some((run.planned.seed, run.shortfall?)));
     match failed.filter(|_| cases[0].scenario.promises_delivery()) {
         Some((seed, shortfall)) => Err(undelivered(&format!("with seed {seed}, "), shortfall)),
         None => Ok(()),
     }
+}
+
+fn extinct(context: &str) -> Error {
+    Error::failed(
+        "the coverage is unknown",
+        format!("{context}all nodes went down before they had every message"),
+        "kill fewer nodes, or kill them later",
+    )
 }
 
 /// Validates `--capture` and `--csv` before anything is simulated.
