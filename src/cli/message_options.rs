@@ -1,6 +1,6 @@
 //! The message selector and the coverage check of `trace-message` and `wait-message`.
 
-use gossip_sim::analysis::trace::Has;
+use gossip_sim::analysis::trace::{Coverage, Has};
 
 use super::render::cluster::members_text;
 use super::render::percent;
@@ -29,26 +29,39 @@ pub(crate) fn check_coverage(gathered: &Gathered, expected: f64) -> Result<(), E
         let why = "some nodes have neighbours that are not recorded on this host";
         return Err(Error::failed(what, why, "`gossip list-members` lists them"));
     }
-    // Nodes in an unknown state count as lacking the message. So do dead members, even if the path
-    // of a copy shows that they had it.
-    let had_it = |member: &&Member| trace.node(member.node).is_some_and(|it| it.has == Has::Yes);
-    let dead_holders = || cluster.unanswered().filter(had_it);
-    let have = coverage.have - dead_holders().count() as u64;
-    let nodes = coverage.nodes + coverage.unknown;
-    if have as f64 / nodes as f64 >= expected {
+    // Nodes in an unknown state count as lacking the message.
+    let (counted, nodes) = (counted_coverage(gathered), coverage.nodes + coverage.unknown);
+    if counted.have as f64 / nodes as f64 >= expected {
         return Ok(());
     }
     let lacking = (coverage.have < nodes).then(|| format!("; {}", lacking_line(trace)));
-    let dead = members_text(dead_holders()).map(|it| format!("; dead, so not counted: {it}"));
+    let dead = members_text(dead_holders(gathered));
+    let dead = dead.map(|it| format!("; dead, so counted as not reached: {it}"));
     let reasons: String = lacking.into_iter().chain(dead).collect();
     Err(Error::failed(
         format!("message {id} has not reached {} of the nodes", percent(expected)),
-        format!("{} have it{reasons}", covered(coverage)),
+        format!("{} have it{reasons}", covered(counted)),
         format!(
             "`gossip trace-message {id}` shows how it spread; `gossip list-faults` shows faults \
              that may delay it"
         ),
     ))
+}
+
+/// The coverage that is checked. Dead members count as lacking the message, even if the path of a
+/// copy shows that they had it.
+pub(crate) fn counted_coverage(gathered: &Gathered) -> Coverage {
+    let coverage = gathered.trace.figures.coverage;
+    let have = coverage.have - dead_holders(gathered).count() as u64;
+    let value = coverage.value.map(|_| have as f64 / coverage.nodes as f64);
+    Coverage { have, value, ..coverage }
+}
+
+fn dead_holders(gathered: &Gathered) -> impl Iterator<Item = &Member> {
+    let Gathered { trace, cluster, .. } = gathered;
+    let had_it =
+        move |member: &&Member| trace.node(member.node).is_some_and(|it| it.has == Has::Yes);
+    cluster.unanswered().filter(had_it)
 }
 
 #[cfg(test)]

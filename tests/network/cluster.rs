@@ -308,6 +308,7 @@ fn dead_member_counts_as_not_reached() {
     for id in [id, own] {
         let run = lab.run(&format!("wait-message {id} --coverage 60% {LONG_TIMEOUT}"));
         assert!(run.code == Some(0) && run.stderr.contains(NAMES[2]), "{run:?}");
+        assert!(run.stdout.contains("2 of ") && !run.stdout.contains("100 %"), "{run:?}");
         let run = lab.run(&format!("wait-message {id} --coverage 70% {SHORT_TIMEOUT}"));
         assert_fails_mentioning_node(&run, NUMBERS[2]);
     }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::api;
 use crate::cli::args::{self, timeout};
-use crate::cli::message_options::{check_coverage, selector};
+use crate::cli::message_options::{check_coverage, counted_coverage, selector};
 use crate::cli::render::cluster;
 use crate::cli::render::trace::covered;
 use crate::cli::{Error, Global, cluster_view, output};
@@ -42,18 +42,19 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let state = StateDir::from_env()?;
     let mut id = args.id;
     let survey_timeout = cluster_view::timeout_within(args.timeout);
-    let Gathered { trace, cluster, .. } = timeout::retry(args.timeout, || {
+    let gathered = timeout::retry(args.timeout, || {
         let record = state.load(&global.network)?;
         // Resolve `last` once, so that later messages do not change the target.
         let gathered = trace::select(&record, &[id], survey_timeout)?.remove(0);
         id = Selector::Id(gathered.trace.id);
         check_coverage(&gathered, args.coverage).map(|()| gathered)
     })?;
+    let coverage = counted_coverage(&gathered);
+    let Gathered { trace, cluster, .. } = gathered;
     // The check has passed, so the only members that did not answer are dead.
     if let Some(dead) = cluster::members_text(cluster.unanswered()) {
         output::warn(&format!("dead, so counted as not reached: {dead}"));
     }
-    let coverage = trace.figures.coverage;
     let document = api::MessageAwaited {
         network: global.network.clone(),
         reach: api::Reach::of(&trace),
