@@ -83,6 +83,8 @@ pub(crate) struct Replay {
     pub(crate) links: usize,
     /// The fraction of the real copies that were lost.
     pub(crate) loss: f64,
+    /// The strategy and switches of the simulated runs.
+    pub(crate) spreading: Spreading,
     pub(crate) real: Measured,
     /// One run for each consecutive seed.
     pub(crate) simulated: Vec<RunMetrics>,
@@ -116,6 +118,7 @@ pub(crate) fn run(path: &Path, seed: u64, observer: &dyn Observer) -> Result<Rep
         nodes: trace.nodes.len(),
         links: graph.edge_count(),
         loss: experiment.effect.loss,
+        spreading: experiment.spreading,
         simulated,
     })
 }

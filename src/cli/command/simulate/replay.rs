@@ -3,6 +3,7 @@
 use gossip_sim::analysis::run_metrics::Summary;
 
 use crate::api;
+use crate::cli::args::strategy_options;
 use crate::cli::render::columns::table;
 use crate::cli::render::{count, percent};
 use crate::cli::study::coverage_plot::{self, Group};
@@ -72,8 +73,14 @@ pub(super) fn page(replay: &Replay, seed: u64) -> Page {
     let groups =
         groups.map(|(name, colour, runs)| Group { name: name.into(), colour, runs, theory: None });
     let plot = coverage_plot::plot(groups.into(), &[]);
+    let spreading = strategy_options::text(&replay.spreading);
+    let conditions = format!("strategy {spreading}; links, delays and loss from the trace");
     Page {
         title: "Measured and simulated".into(),
-        blocks: vec![Block::Text(headline(replay, seed)), Block::Plot(plot)],
+        blocks: vec![
+            Block::Text(headline(replay, seed)),
+            Block::Text(conditions),
+            Block::Plot(plot),
+        ],
     }
 }
