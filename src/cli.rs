@@ -465,6 +465,7 @@ mod tests {
                 parse(&format!("{}=aligned", &"--round-phase"[..end]));
             }
             parse("--la");
+            parse(if command == "start-network" { "--re=off" } else { "--g=1" });
         }
     }
 

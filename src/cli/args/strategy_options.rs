@@ -33,6 +33,8 @@ pub(crate) struct Switches {
     /// Retransmit lost copies and deliver to nodes that the strategy missed. If off, a message may
     /// not reach every node
     #[arg(long, value_name = "on|off", default_value_t, value_enum)]
+    // A released abbreviation that `start-network --retention-age` would make ambiguous.
+    #[arg(alias = "re")]
     repair: Repair,
     /// Whether nodes replace lost neighbours with new links
     #[arg(long, value_name = "healing|fixed", default_value_t, value_enum)]

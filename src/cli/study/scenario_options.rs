@@ -53,6 +53,8 @@ pub(crate) struct ScenarioOptions {
     time_limit: Duration,
     /// Separate seed for the graph
     #[arg(long, value_name = "S")]
+    // A released abbreviation that `--gap-timeout` would make ambiguous.
+    #[arg(alias = "g")]
     graph_seed: Option<u64>,
     /// Separate seed for partners, timers, losses and delays
     #[arg(long, value_name = "S")]
