@@ -96,9 +96,9 @@ impl Context<'_> {
         let store = self.store;
         let (old, new): (Vec<IdRange>, Vec<IdRange>) =
             ranges.iter().partition(|range| store.may_have_forgotten(range.origin));
-        let has_news = self.repair.add_offers(self.fx, store, from, &new);
+        let has_new_ids = self.repair.add_offers(self.fx, store, from, &new);
         self.repair.add_offers(self.fx, store, from, &old);
-        has_news
+        has_new_ids
     }
 
     fn request(&mut self, from: NodeId) {
@@ -190,7 +190,7 @@ impl AntiEntropy {
             if mine == theirs.checksum {
                 break;
             }
-            if !lists(&theirs.recent, *id) {
+            if !contains_id(&theirs.recent, *id) {
                 (mine, excluded_from) = (mine.minus(Checksum::of(*id)), *at);
             }
         }
@@ -258,7 +258,7 @@ impl AntiEntropy {
         // List messages that are being fetched as gone, so that the peer does not offer them. Do so
         // only in a single-page listing, where the peer can distinguish this from eviction: see
         // `evicted_in`.
-        if let Some(arriving) = cx.store.arriving().filter(|_| is_whole(&page)) {
+        if let Some(arriving) = cx.store.arriving().filter(|_| is_only_page(&page)) {
             let used: usize = held.iter().chain(&gone).map(IdRange::encoded_bytes).sum();
             let ranges: Vec<IdRange> = arriving.ids().between(page.first, page.end).collect();
             let mut left = list_bytes_max.saturating_sub(used);
@@ -311,7 +311,7 @@ impl AntiEntropy {
         if wanting || !held.is_empty() {
             // Heartbeats come sooner, so that the next summary checks the result soon.
             self.found_difference = true;
-        } else if is_whole(&theirs.page) && is_settled {
+        } else if is_only_page(&theirs.page) && is_settled {
             self.accept_difference(cx, from, &theirs.summary);
         }
         let summary = self.summary(cx, list_bytes_max);
@@ -390,7 +390,7 @@ impl AntiEntropy {
 
 /// Returns whether a page covers the whole id space. If a listing has several pages, only its
 /// sender learns whether any of them found a difference; see [`AntiEntropy::on_offer`].
-fn is_whole(page: &Page) -> bool {
+fn is_only_page(page: &Page) -> bool {
     page.first == START && page.end.is_none()
 }
 
@@ -400,7 +400,7 @@ pub(super) fn evicted_in(listing: &Ranges) -> Option<&[IdRange]> {
     let add = |sum: u64, range: &IdRange| sum.wrapping_add(range.more).wrapping_add(1);
     let listed = listing.held.iter().chain(&listing.gone).fold(0, add);
     let known = listing.summary.recent.iter().fold(listing.summary.checksum.count, add);
-    (!is_whole(&listing.page) || listed <= known).then_some(&listing.gone)
+    (!is_only_page(&listing.page) || listed <= known).then_some(&listing.gone)
 }
 
 /// Returns how long a message may be in transit before its absence counts as a difference.
@@ -408,13 +408,13 @@ fn recent_window(fx: &Effects, links: &Links, strategy: &Instance) -> Duration {
     // On a large ring with slow links, a message takes seconds to reach everyone and as long to
     // come back. After a loss, that estimate is unreliable.
     let ack_time = links.ack_time.timeout(Duration::ZERO).unwrap_or_default();
-    let ack_time = if links.watched > 0 { Duration::ZERO } else { ack_time };
+    let ack_time = if links.has_recent_loss() { Duration::ZERO } else { ack_time };
     // A summary that crosses a copy arrives one RTT after the copy left.
     let timing = &fx.config.timing;
-    let unmeasured = if links.watched > 0 { Duration::ZERO } else { timing.ack_timeout_max };
-    let crossing = fx.sessions.overall_rtt().smoothed().map_or(unmeasured, |rtt| rtt * 2);
+    let unmeasured = if links.has_recent_loss() { Duration::ZERO } else { timing.ack_timeout_max };
+    let crossing_time = fx.sessions.overall_rtt().smoothed().map_or(unmeasured, |rtt| rtt * 2);
     let least = timing.recent_window + strategy.max_delay() + fx.batch_time() * BATCHED_HOPS;
-    least.max(ack_time.max(crossing).min(TRANSIT_TIME_MAX))
+    least.max(ack_time.max(crossing_time).min(TRANSIT_TIME_MAX))
 }
 
 /// Returns the page from `first` that fits one frame, with its stored and its evicted ranges.
@@ -454,7 +454,7 @@ fn list_bytes_max(fx: &Effects, to: NodeId) -> usize {
 
 /// Returns whether sorted `ranges` contain `id`. Unsorted ranges from a faulty peer cause only an
 /// unnecessary listing.
-fn lists(ranges: &[IdRange], id: MessageId) -> bool {
+fn contains_id(ranges: &[IdRange], id: MessageId) -> bool {
     // The last range that begins at the id or before it.
     let at =
         ranges.partition_point(|range| (range.origin, range.first) <= (id.origin, id.sequence));
@@ -580,8 +580,8 @@ mod tests {
     fn range_lookup_is_exact() {
         let ids = [1, 2, 3, 7, 9].map(|sequence| MessageId::new(1, 1, sequence)).to_vec();
         let ranges = set::to_ranges(ids);
-        let listed = |sequence| lists(&ranges, MessageId::new(1, 1, sequence));
+        let listed = |sequence| contains_id(&ranges, MessageId::new(1, 1, sequence));
         assert_eq!((0..=10).filter(|s| listed(*s)).collect::<Vec<_>>(), vec![1, 2, 3, 7, 9]);
-        assert!(!lists(&ranges, MessageId::new(1, 2, 1)));
+        assert!(!contains_id(&ranges, MessageId::new(1, 2, 1)));
     }
 }

@@ -82,15 +82,15 @@ impl Broadcast {
     pub(super) fn expect_evicted(&mut self, fx: &mut Effects, from: NodeId, ranges: &[IdRange]) {
         let highest =
             |it: &Self, origin| it.delivery.as_ref().map_or(0, |it| it.gaps.highest(origin));
-        let mut is_news = false;
+        let mut has_new_gap = false;
         for range in ranges {
             // A date covers only earlier messages, so a higher id of an awaited sender also counts
             // as new.
             let before = highest(self, range.origin);
             self.expect_all(fx, &[*range]);
-            is_news |= highest(self, range.origin) > before;
+            has_new_gap |= highest(self, range.origin) > before;
         }
-        if is_news && self.links.to(from).is_none() {
+        if has_new_gap && self.links.to(from).is_none() {
             fx.send(from, &fx.capability_probe());
         }
     }

@@ -185,15 +185,16 @@ impl Broadcast {
         let Self { store, links, own_settled_before, .. } = self;
         let Some(link) = links.get_mut(from.link) else { return };
         link.known_before = link.known_before.max(before);
-        let is_open = |it: &&Record| it.is_unshared() && it.ack_level == AckLevel::None;
+        let is_unsettled = |it: &&Record| it.is_unshared() && it.ack_level == AckLevel::None;
         *own_settled_before = store.messages.first.max(*own_settled_before);
-        while store.at(Slot(*own_settled_before)).is_some_and(|record| !is_open(&record)) {
+        while store.at(Slot(*own_settled_before)).is_some_and(|record| !is_unsettled(&record)) {
             *own_settled_before += 1;
         }
         let rest = (*own_settled_before..store.messages.end).filter_map(|at| store.at(Slot(at)));
-        let open = rest.take_while(|record| record.arrived < before).filter(is_open);
-        let open = open.filter(|record| !record.acknowledges(from.link));
-        let ids: Vec<MessageId> = open.take(receipts::IDS_MAX).map(|record| record.id).collect();
+        let unsettled = rest.take_while(|record| record.arrived < before).filter(is_unsettled);
+        let unsettled = unsettled.filter(|record| !record.acknowledges(from.link));
+        let ids: Vec<MessageId> =
+            unsettled.take(receipts::IDS_MAX).map(|record| record.id).collect();
         if !ids.is_empty() {
             fx.counters.haves_sent += 1;
             fx.send_timed(from.node, Frame::Have, ids);

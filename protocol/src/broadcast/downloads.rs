@@ -234,7 +234,8 @@ impl Downloads {
 
     /// Sends a request to a complete source if a started download has no current request.
     fn request_if_idle(&mut self, fx: &mut Effects, links: &Links, id: MessageId) {
-        let is_idle = |it: &Download| it.body.is_some() && it.request.is_none() && !it.is_filled();
+        let is_idle =
+            |it: &Download| it.body.is_some() && it.request.is_none() && !it.has_all_chunks();
         if self.all.get(&id).is_some_and(is_idle)
             && let Some(source) = self.fastest_source(id, None)
         {
@@ -314,7 +315,7 @@ impl Downloads {
         id: MessageId,
     ) -> Option<Download> {
         let download =
-            self.all.get_mut(&id).filter(|it| it.is_filled() && !it.copies.is_empty())?;
+            self.all.get_mut(&id).filter(|it| it.has_all_chunks() && !it.copies.is_empty())?;
         let supplier = download.request.as_ref().map(|request| request.node);
         if Manifest::of(&download.body.as_ref()?.payload) == download.manifest {
             download.copies.sort_by_key(|copy| Some(copy.from.node) != supplier);
@@ -362,8 +363,8 @@ impl Downloads {
 
     /// Forgets a peer. Its requests go to other sources at the next tick.
     pub(super) fn on_peer_gone(&mut self, now: Monotonic, node: NodeId) {
-        let has_it = |download: &Download| download.sources.iter().any(|it| it.node == node);
-        let ids = self.all.iter().filter(|(_, download)| has_it(download)).map(|(id, _)| *id);
+        let is_source_of = |download: &Download| download.sources.iter().any(|it| it.node == node);
+        let ids = self.all.iter().filter(|(_, download)| is_source_of(download)).map(|(id, _)| *id);
         for id in ids.collect::<Vec<MessageId>>() {
             self.remove_source(id, node);
             self.timer.at(now);
@@ -431,11 +432,11 @@ impl Downloads {
         let (node, timeout) = (request.node, links.answer_timeout(fx, request.node));
 
         let quiet_for = fx.now.since(download.progress_at.max(request.sent_at));
-        let mut repeats = match request.attempts {
+        let mut should_repeat = match request.attempts {
             0 => quiet_for > REFRESH_AFTER.max(timeout * 2),
             _ => retry_at(request, timeout) <= fx.now,
         };
-        if request.attempts > 0 && !repeats {
+        if request.attempts > 0 && !should_repeat {
             self.timer.at(retry_at(request, timeout).max(fx.now + GRANULARITY));
         }
         let period = fx.now.since(request.period_began);
@@ -447,22 +448,23 @@ impl Downloads {
             let ends_soon = 2 * request.missing_before >= 3 * missing;
             let is_rising =
                 request.last_rate.replace(rate).is_none_or(|last| rate > last + last / 4);
-            let trials = download.sources.iter().filter(|source| source.was_asked).count();
+            let sources_tried = download.sources.iter().filter(|source| source.was_asked).count();
             supplier.rate = Some(rate);
             (request.period_began, request.missing_before) = (fx.now, missing);
             request.supplied_before = supplier.supplied;
             // Repeat the request with backoff, because the source may itself be waiting for an
             // origin that is gone.
             let is_due = quiet_for >= fx.now.since(download.progress_at) / 2;
-            repeats |= rate == 0 && request.attempts == 0 && is_due;
+            should_repeat |= rate == 0 && request.attempts == 0 && is_due;
 
-            let may_change = !ends_soon && !is_rising && (trials < SOURCES_TRIED_MAX || rate == 0);
+            let may_change =
+                !ends_soon && !is_rising && (sources_tried < SOURCES_TRIED_MAX || rate == 0);
             let other = self.fastest_source(id, Some(node)).filter(|_| may_change);
             if let Some(other) = other.filter(|other| self.rate(*other) / 2 >= rate) {
                 return self.request(fx, links, id, other);
             }
         }
-        if repeats {
+        if should_repeat {
             self.request(fx, links, id, node);
         }
     }

@@ -45,7 +45,7 @@ impl FlowControl {
         self.window.on_poll(fx.now, window_max(limits));
         let backlog = backlog(store, links);
         // Closed during back-pressure, and when this node is about to signal it.
-        if self.back_pressure.is_active(fx.now) || self.holds_all(limits, store, backlog) {
+        if self.back_pressure.is_active(fx.now) || self.must_pause_all(limits, store, backlog) {
             return 0;
         }
         self.window.available(fx, store, links, backlog, next)
@@ -59,7 +59,7 @@ impl FlowControl {
     /// Returns whether all senders have to wait, and not only those of large messages. They do if
     /// the backlog is too long even without its large messages, or if it nearly fills the store, so
     /// that more messages of any size would evict what the neighbour lacks.
-    fn holds_all(&self, limits: &Limits, store: &Store, backlog: Mark) -> bool {
+    fn must_pause_all(&self, limits: &Limits, store: &Store, backlog: Mark) -> bool {
         let nearly_all = limits.retained_bytes_max as u64 / LAG_DIVISOR * (LAG_DIVISOR - 1);
         self.is_lagging(limits, store, backlog)
             && (self.is_lagging(limits, store, store.without_large(backlog))
@@ -118,14 +118,14 @@ impl FlowControl {
             return;
         }
         let backlog = backlog(store, links);
-        if self.holds_all(&fx.config.limits, store, backlog) {
+        if self.must_pause_all(&fx.config.limits, store, backlog) {
             self.start_wave(fx, links, self.back_pressure.wave().saturating_add(1), None);
-            self.back_pressure.renew_in_time(fx.now);
+            self.back_pressure.schedule_renewal(fx.now);
         } else if self.is_lagging(&fx.config.limits, store, backlog) {
             let large = self.large.get_or_insert_with(BackPressureState::for_large_messages);
             if large.may_renew(fx.now) {
                 let wave = large.wave().saturating_add(1);
-                large.renew_in_time(fx.now);
+                large.schedule_renewal(fx.now);
                 self.start_large_wave(fx, links, wave, None);
             }
         }
@@ -159,9 +159,9 @@ impl FlowControl {
         large.activate(fx.now);
         large.forward(fx, links, wave, from);
         // A peer of an earlier release understands only the wave that holds all messages.
-        let has_old =
+        let has_legacy_peer =
             links.alive().any(|it| fx.sessions.supports(it.node, RECEIPTS) == Some(false));
-        if has_old && self.back_pressure.may_renew(fx.now) {
+        if has_legacy_peer && self.back_pressure.may_renew(fx.now) {
             self.start_wave(fx, links, self.back_pressure.wave().saturating_add(1), None);
         }
     }

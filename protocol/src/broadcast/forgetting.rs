@@ -33,8 +33,8 @@ impl Broadcast {
         let mut senders: Vec<SenderInfo> = self.store.origins.senders().collect();
         senders.sort_unstable_by_key(|sender| (sender.stamp, sender.origin));
         // Never forget the sender of the latest arrival, whatever its stamp.
-        let latest = senders.iter().map(|sender| sender.heard).max();
-        senders.retain(|sender| Some(sender.heard) != latest);
+        let latest = senders.iter().map(|sender| sender.recency).max();
+        senders.retain(|sender| Some(sender.recency) != latest);
         self.unlist_oldest(&senders, limit);
         while self.is_full(fx, limit) && self.forget_oldest(fx, &senders) {
             senders.retain(|sender| self.store.origins.listing(sender.origin).is_some());
@@ -72,12 +72,12 @@ impl Broadcast {
         let target = (limit - limit / 4).saturating_sub(self.step());
         // The latest arrivals stay listed even if their stamps are low, as from a clock that is
         // behind. A peer that was briefly cut off would otherwise never learn of them.
-        let mut arrivals: Vec<u64> = senders.iter().map(|sender| sender.heard).collect();
+        let mut arrivals: Vec<u64> = senders.iter().map(|sender| sender.recency).collect();
         let Some(rank) = arrivals.len().checked_sub(1) else { return };
         let cutoff = *arrivals.select_nth_unstable(rank.saturating_sub(self.step())).1;
         let (origins, mut last) = (&mut self.store.origins, None);
         let listed = senders.iter().filter(|sender| sender.listing != Listing::None);
-        for sender in listed.filter(|sender| sender.heard <= cutoff) {
+        for sender in listed.filter(|sender| sender.recency <= cutoff) {
             if origins.listed().ranges() >= target || sender.listing == Listing::Evicted {
                 origins.set_listing(sender.origin, Listing::None);
                 last = Some(sender.origin);
@@ -103,7 +103,7 @@ impl Broadcast {
         // Eviction is in arrival order, so one old message that arrived late would take all others
         // with it. So take twice as many candidates as needed, and choose those that arrived first.
         let mut oldest: Vec<SenderInfo> = finished.take(2 * count - 2).copied().collect();
-        oldest.sort_unstable_by_key(|sender| sender.heard);
+        oldest.sort_unstable_by_key(|sender| sender.recency);
         oldest.truncate(count);
         if oldest.len() <= 2 {
             return false;

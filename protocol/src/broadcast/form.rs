@@ -78,7 +78,8 @@ pub(super) fn withheld_from<'a>(
     store: &'a Store,
     node: NodeId,
 ) -> Option<Cow<'a, IdSet>> {
-    let too_new = store.extended().filter(|_| fx.sessions.supports(node, CHUNKS) == Some(false));
+    let too_new =
+        store.legacy_incompatible().filter(|_| fx.sessions.supports(node, CHUNKS) == Some(false));
     if fx.is_relaying {
         return too_new.map(Cow::Borrowed);
     }

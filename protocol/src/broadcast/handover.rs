@@ -144,12 +144,12 @@ impl Handover {
 
     /// Handles a peer's acknowledgement.
     pub(super) fn on_got(&mut self, fx: &Effects, store: &Store, from: NodeId, ids: &[IdRange]) {
-        let is_old = fx.sessions.supports(from, RECEIPTS) == Some(false);
+        let lacks_receipts = fx.sessions.supports(from, RECEIPTS) == Some(false);
         self.own_stored.extend(stored_among(store, ids));
         let Some(peer) = self.peers.get_mut(&from) else { return };
         peer.known.extend(stored_among(store, ids));
         // A peer without receipts cannot promise to keep a message, so its acknowledgement counts.
-        if is_old {
+        if lacks_receipts {
             peer.kept.extend(stored_among(store, ids));
         }
     }
@@ -261,11 +261,11 @@ impl Handover {
         is_dead: &'a dyn Fn(NodeId) -> bool,
     ) -> impl Iterator<Item = IdRange> {
         let kept = self.kept(links);
-        let counts = move |(node, peer): &(&NodeId, &Peer)| match peer.is_lost {
+        let is_relevant = move |(node, peer): &(&NodeId, &Peer)| match peer.is_lost {
             true => is_dead(**node),
             false => links.to(**node).is_some_and(LinkRecord::is_retained_for),
         };
-        let lacking = self.peers.iter().filter(counts);
+        let lacking = self.peers.iter().filter(is_relevant);
         let lacking = lacking.flat_map(move |(node, _)| self.lacking(store, *node));
         let unkept = lacking.flat_map(move |it| kept.ids().missing_in(it).collect::<Vec<_>>());
         self.unshared(store).chain(unkept)

@@ -190,7 +190,7 @@ impl Links {
 
     fn ack_timeout_with(&self, rtt: RoundTrip, record: &LinkRecord, timing: &Timing) -> Duration {
         // Right after a loss, one RTT is enough.
-        let timeout = if self.watched > 0 {
+        let timeout = if self.has_recent_loss() {
             in_flight::quick_timeout(rtt, timing)
         } else {
             record.in_flight.ack_timeout(rtt, self.ack_time, timing)
@@ -201,6 +201,11 @@ impl Links {
             return timeout + self.batch_delay();
         }
         timeout.min(in_flight::quick_timeout(rtt, timing).max(SLOW_AFTER))
+    }
+
+    /// Returns whether a datagram was lost recently; see [`Links::watched`].
+    pub(crate) fn has_recent_loss(&self) -> bool {
+        self.watched > 0
     }
 
     /// Returns how much batching can add to the time from a copy to its acknowledgement.
@@ -240,7 +245,7 @@ impl Links {
         // more likely means loss than distance.
         let overall = fx.sessions.overall_rtt().timeout(timing.ack_timeout_min);
         match self.to(node) {
-            Some(record) if self.watched > 0 => self.ack_timeout(fx, record),
+            Some(record) if self.has_recent_loss() => self.ack_timeout(fx, record),
             Some(_) => overall.unwrap_or(timing.ack_timeout_initial),
             None => overall.unwrap_or_default().max(timing.ack_timeout_initial),
         }

@@ -68,8 +68,8 @@ impl Receipts {
         let watch = self.watched.entry(id).or_default();
         (watch.wanted, watch.until) = (watch.wanted.max(wanted), fx.now + WATCHED_FOR);
         // A node holds what it has relayed.
-        let passed = store.get(id).into_iter().flat_map(|record| record.nodes_on_paths());
-        watch.holders.extend(passed.filter(|node| *node != fx.config.node));
+        let on_paths = store.get(id).into_iter().flat_map(|record| record.nodes_on_paths());
+        watch.holders.extend(on_paths.filter(|node| *node != fx.config.node));
         watch.holders.len()
     }
 
@@ -106,12 +106,12 @@ impl Receipts {
         self.watched.retain(|_, watch| watch.until > fx.now);
         let mut interval = self.interval;
         for link in links.alive().filter(|_| fx.config.spreading.repair).collect::<Vec<_>>() {
-            let is_open = |(id, watch): &(&MessageId, &Watch)| {
+            let needs_probe = |(id, watch): &(&MessageId, &Watch)| {
                 watch.holders.len() < watch.wanted
                     && !watch.holders.contains(&link.node)
                     && store.get(**id).is_some()
             };
-            let watched = self.watched.iter().filter(is_open).map(|(id, _)| *id);
+            let watched = self.watched.iter().filter(needs_probe).map(|(id, _)| *id);
             let mut ids: Vec<MessageId> = watched.collect();
             if let Some(withheld) = withheld_from(fx, store, link.node) {
                 ids.retain(|id| !withheld.ids().contains(*id));

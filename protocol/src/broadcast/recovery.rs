@@ -139,13 +139,14 @@ impl Recovery {
             store.rescan_in_flight();
         }
         let before = links.in_flight;
-        let had_some = self.acks.on_ack(fx.now, store, links, &mut self.probes, from.link, answer);
+        let any_in_flight =
+            self.acks.on_ack(fx.now, store, links, &mut self.probes, from.link, answer);
         // Recording acknowledgements can grow the store.
         flow.evict(fx, store, links);
         if links.in_flight < before {
             links.on_progress(from.link, fx.now);
         }
-        if let Some(health) = links.health_mut(from.link).filter(|_| was_probed && had_some) {
+        if let Some(health) = links.health_mut(from.link).filter(|_| was_probed && any_in_flight) {
             health.spurious_probes += 1;
             fx.counters.haves_in_vain += 1;
         }
@@ -162,8 +163,9 @@ impl Recovery {
         ranges: &[IdRange],
     ) {
         probes::on_answer(fx, store, links, from);
-        let spread = Propagation { store, links, transport, is_flooding: self.acks.are_implicit };
-        let lost = self.replies.on_want(fx, &spread, from, ranges);
+        let propagation =
+            Propagation { store, links, transport, is_flooding: self.acks.are_implicit };
+        let lost = self.replies.on_want(fx, &propagation, from, ranges);
         self.probes.on_losses(links, fx.now, lost);
     }
 

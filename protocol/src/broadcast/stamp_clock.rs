@@ -36,8 +36,8 @@ pub(crate) fn advance_in(elapsed: Duration) -> u64 {
 impl StampClock {
     /// Returns the stamp for a new message of this node.
     pub(crate) fn next(&mut self, now: Now) -> u64 {
-        let extrapolate = self.lead(now).map_or(now.wall.0, |_| self.extrapolate(now.monotonic));
-        self.floor = self.floor.max(extrapolate);
+        let time = self.lead(now).map_or(now.wall.0, |_| self.extrapolate(now.monotonic));
+        self.floor = self.floor.max(time);
         self.advance_to(now.monotonic, self.floor);
         self.floor
     }

@@ -272,8 +272,8 @@ impl Store {
     }
 
     /// Records a first copy, and the copies of it that were sent. The id must be unknown.
-    pub(crate) fn insert(&mut self, arrival: &Arrival<'_>, flooded: SentCopies) -> Slot {
-        Slot(self.insert_run([(*arrival, flooded)]).start)
+    pub(crate) fn insert(&mut self, arrival: &Arrival<'_>, sent_copies: SentCopies) -> Slot {
+        Slot(self.insert_run([(*arrival, sent_copies)]).start)
     }
 
     /// Like [`Store::insert`], for consecutive messages of one origin. Returns their slots.
@@ -282,10 +282,10 @@ impl Store {
         run: impl IntoIterator<Item = (Arrival<'a>, SentCopies)>,
     ) -> Range<u64> {
         let (start, mut first, mut stamp) = (self.messages.end, None, 0);
-        for (arrival, flooded) in run {
+        for (arrival, sent_copies) in run {
             let id = arrival.rumor.id;
             debug_assert!(!self.knows(id), "a message is delivered once");
-            let record = Record::new(&arrival, flooded, self.spare_bytes);
+            let record = Record::new(&arrival, sent_copies, self.spare_bytes);
             self.bytes += record.bytes();
             self.inserted_bytes += record.in_flight_bytes();
             self.unread += 1;

@@ -107,9 +107,10 @@ impl Broadcast {
             }
             Some(form) => form,
         };
-        let is_plain = !is_late && form != Form::Manifest && matches!(annotation, Cow::Borrowed(_));
+        let may_start_run =
+            !is_late && form != Form::Manifest && matches!(annotation, Cow::Borrowed(_));
         let mut run = Run::new();
-        if is_plain && self.strategy.takes_runs {
+        if may_start_run && self.strategy.takes_runs {
             self.gather_queued(fx, channel, (slot, &on_link), &mut run);
         }
         let (count, mut lengths) = (run.len().max(1), SmallVec::<[usize; RUN_MAX]>::new());
@@ -156,11 +157,11 @@ impl Broadcast {
         let queued = channel.queue.iter().zip(self.store.messages.iter_from(slot));
         for (copy, record) in queued.take(RUN_MAX) {
             let next = record.first_copy();
-            let is_alike = (copy.id, copy.link, copy.is_bare)
+            let continues_run = (copy.id, copy.link, copy.is_bare)
                 == (next.id, first.link, first.is_bare)
                 && record.copies.get(copy.link) == Some(on_link)
                 && run.last().is_none_or(|last| run::continues(last, &next, &fx.config.limits));
-            if room == 0 || !is_alike {
+            if room == 0 || !continues_run {
                 break;
             }
             room = room.saturating_sub(next.frame_bytes_max());

@@ -98,7 +98,7 @@ impl Transport {
     }
 
     fn get_mut(&mut self, node: NodeId) -> Option<&mut Channel> {
-        self.search(node).ok().map(|index| self.channels[index].changed())
+        self.search(node).ok().map(|index| self.channels[index].mark_dirty())
     }
 
     /// Returns the channel to a peer, creating it if necessary.
@@ -120,7 +120,7 @@ impl Transport {
             index
         });
         self.channels[index].used_at = fx.now;
-        self.channels[index].changed()
+        self.channels[index].mark_dirty()
     }
 
     /// Counts a short message that is about to be sent to one or more peers.
@@ -138,11 +138,11 @@ impl Transport {
             Err(_) if self.light_bytes <= LIGHT_BYTES => return true,
             Err(_) => self.channel(fx, to),
         };
-        let is_next = channel.queue.is_empty() && channel.may_send(fx.now);
-        if is_next {
+        let may_send = channel.queue.is_empty() && channel.may_send(fx.now);
+        if may_send {
             channel.on_sent(fx.now, bytes);
         }
-        is_next
+        may_send
     }
 
     /// Returns a bound on the bytes of a run, below which [`Transport::try_send`] would give the same
@@ -192,7 +192,7 @@ impl Transport {
     /// Notes that chunks of a message have arrived, or that its download has ended.
     pub(super) fn on_payload_changed(&mut self, id: MessageId) {
         for channel in self.channels.iter_mut().filter(|channel| channel.uploads.contains(id)) {
-            channel.changed();
+            channel.mark_dirty();
         }
     }
 
@@ -253,11 +253,11 @@ impl Transport {
                     channel.deadline.map_or(fx.now + skip, |at| at.min(fx.now + skip));
             }
             channel.deadline.into_iter().for_each(|at| timer.at(at));
-            let is_over = is_due && channel.is_over(fx.now, links);
-            if is_over {
+            let is_expired = is_due && channel.is_expired(fx.now, links);
+            if is_expired {
                 *first_packet = channel.flight.next_packet.max(*first_packet);
             }
-            !is_over
+            !is_expired
         });
     }
 
@@ -284,14 +284,14 @@ impl Transport {
 
 impl Channel {
     /// Makes the next flush look at the channel.
-    fn changed(&mut self) -> &mut Self {
+    fn mark_dirty(&mut self) -> &mut Self {
         self.skip_until = Monotonic(0);
         self
     }
 
     /// Whether a short message may be sent now. If not, the node wakes up when one may.
     pub(super) fn may_send(&mut self, now: Monotonic) -> bool {
-        let may_send = self.changed().flight.may_send_short(now);
+        let may_send = self.mark_dirty().flight.may_send_short(now);
         self.is_blocked |= !may_send;
         may_send
     }
@@ -304,7 +304,7 @@ impl Channel {
 
     /// Charges a short message to the window.
     pub(super) fn on_sent(&mut self, now: Monotonic, bytes: usize) {
-        self.changed().used_at = now;
+        self.mark_dirty().used_at = now;
         self.flight.on_short_sent(now, bytes);
     }
 
@@ -312,7 +312,7 @@ impl Channel {
     pub(super) fn supports_chunks(&mut self, fx: &Effects) -> Option<bool> {
         let supports = fx.sessions.supports(self.node, CHUNKS);
         if supports.is_none() {
-            self.changed().probing.get_or_insert((fx.now, fx.now));
+            self.mark_dirty().probing.get_or_insert((fx.now, fx.now));
         }
         supports
     }
@@ -330,7 +330,7 @@ impl Channel {
             fx.send_transfer(*node, &TransferFrame::Ack(ack));
         }
         let mut is_blocked = std::mem::take(&mut self.is_blocked);
-        flight.end_batch(fx, *node, is_blocked);
+        flight.close_batch_if_due(fx, *node, is_blocked);
         flight.detect_losses(fx.now, |chunks| {
             let bytes = u64::from(chunks.1.count) * CHUNK_BYTES as u64;
             fx.transport_counters().chunk_bytes_lost += bytes;
@@ -340,7 +340,7 @@ impl Channel {
             self.used_at = fx.now;
             if uploads.send(fx, *node, flight, payloads) {
                 is_blocked = true;
-                flight.end_batch(fx, *node, true);
+                flight.close_batch_if_due(fx, *node, true);
             }
         }
         // Do not probe: membership already retries the handshake with a neighbour, and each probe
@@ -375,7 +375,7 @@ impl Channel {
     }
 
     /// Whether the channel is idle, or leads to a silent peer that membership does not watch.
-    fn is_over(&self, now: Monotonic, links: &Links) -> bool {
+    fn is_expired(&self, now: Monotonic, links: &Links) -> bool {
         if !self.is_sending() {
             return now.since(self.used_at) > IDLE_TIMEOUT;
         }

@@ -294,7 +294,7 @@ pub(crate) fn parse(sender: NodeId, bytes: &[u8]) -> Option<Frames<'_>> {
 
 /// Returns the length of the leading frames in `bytes` that fit in `room`. With `needs_one`, the
 /// first frame always does.
-pub(super) fn whole_frames(bytes: &[u8], room: usize, needs_one: bool) -> usize {
+pub(super) fn leading_frames_len(bytes: &[u8], room: usize, needs_one: bool) -> usize {
     let mut end = 0;
     while let Some((_, used)) = decode_frame(&bytes[end..])
         && (end + used <= room || (needs_one && end == 0))
@@ -346,21 +346,25 @@ impl Frame<'_> {
     /// Checks the constraints that decoding does not enforce.
     fn is_valid(&self, sender: NodeId) -> bool {
         // No valid frame has a range that overflows, or node number 0.
-        let sound = |ranges: &[IdRange]| ranges.iter().all(|range| range.last().is_some());
-        let peers = |peers: &[PeerAddr]| peers.iter().all(|peer| peer.node != NodeId(0));
+        let valid_ranges = |ranges: &[IdRange]| ranges.iter().all(|range| range.last().is_some());
+        let valid_peers = |peers: &[PeerAddr]| peers.iter().all(|peer| peer.node != NodeId(0));
         match self {
             Self::Rumor(rumor) => rumor.is_valid(sender),
-            Self::Have(ids) | Self::Got(ids) | Self::Want(ids) | Self::Lacks(ids) => sound(ids),
-            Self::Summary(summary) => sound(&summary.recent),
-            Self::Ranges(ranges) => {
-                sound(&ranges.summary.recent) && sound(&ranges.held) && sound(&ranges.gone)
+            Self::Have(ids) | Self::Got(ids) | Self::Want(ids) | Self::Lacks(ids) => {
+                valid_ranges(ids)
             }
-            Self::Offer(offer) => sound(&offer.summary.recent) && sound(&offer.held),
-            Self::Neighbours(neighbours) => peers(&neighbours.list),
-            Self::Shuffle { nodes, .. } => peers(nodes),
-            Self::ProbeFor { target } => peers(&[*target]),
+            Self::Summary(summary) => valid_ranges(&summary.recent),
+            Self::Ranges(ranges) => {
+                valid_ranges(&ranges.summary.recent)
+                    && valid_ranges(&ranges.held)
+                    && valid_ranges(&ranges.gone)
+            }
+            Self::Offer(offer) => valid_ranges(&offer.summary.recent) && valid_ranges(&offer.held),
+            Self::Neighbours(neighbours) => valid_peers(&neighbours.list),
+            Self::Shuffle { nodes, .. } => valid_peers(nodes),
+            Self::ProbeFor { target } => valid_peers(&[*target]),
             Self::Probe { on_behalf_of } | Self::Answer { on_behalf_of } => {
-                on_behalf_of.is_none_or(|peer| peers(&[peer]))
+                on_behalf_of.is_none_or(|peer| valid_peers(&[peer]))
             }
             Self::Vouch { node } => *node != NodeId(0),
             Self::Component(root) => root.root.node != NodeId(0),

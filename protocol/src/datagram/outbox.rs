@@ -129,7 +129,7 @@ impl Encoded {
         let bytes = self.bytes(buffer);
         let length = match () {
             () if bytes.len() <= room => bytes.len(),
-            () if self.is_run => frame::whole_frames(bytes, room, is_empty),
+            () if self.is_run => frame::leading_frames_len(bytes, room, is_empty),
             () if is_empty => bytes.len(),
             () => 0,
         };

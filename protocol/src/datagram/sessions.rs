@@ -236,7 +236,7 @@ impl Entry {
     }
 
     /// Returns the time of the last activity.
-    fn used(&self) -> Monotonic {
+    fn last_active(&self) -> Monotonic {
         let heard = self.heard().map(|session| session.heard);
         let hello_sent_at =
             self.handshake_state.as_ref().and_then(|handshake_state| handshake_state.hello_sent_at);
@@ -381,7 +381,7 @@ impl Sessions {
 
     /// Returns the index of a peer's entry, creating it if necessary, or `None` if the table is
     /// full.
-    fn ensure(&mut self, config: &Config, now: Monotonic, node: NodeId) -> Option<usize> {
+    fn find_or_insert(&mut self, config: &Config, now: Monotonic, node: NodeId) -> Option<usize> {
         let known = self.index_of(node).ok();
         if let Some(index) = known.or_else(|| self.add_from_directory(config, now, node)) {
             return Some(index);
@@ -389,7 +389,7 @@ impl Sessions {
         let is_full = self.peers.len() >= peers_max(&config.limits, config.directory.len());
         let kept_min = if is_full { KEPT_MIN } else { KEPT_IF_ROOM };
         let kept = kept_min.max(config.timing.suspect_after * 10);
-        self.peers.retain(|entry| now.since(entry.used()) < kept);
+        self.peers.retain(|entry| now.since(entry.last_active()) < kept);
         if self.peers.len() >= peers_max(&config.limits, config.directory.len()) {
             return None;
         }
@@ -498,7 +498,7 @@ impl Sessions {
         to: PeerAddr,
         counters: &mut Recorded,
     ) -> Option<usize> {
-        let Some(index) = self.ensure(config, now, to.node) else {
+        let Some(index) = self.find_or_insert(config, now, to.node) else {
             counters.limit_sessions_refused += 1;
             return None;
         };

@@ -155,7 +155,7 @@ impl Download {
     }
 
     /// Whether every chunk has arrived.
-    pub(super) fn is_filled(&self) -> bool {
+    pub(super) fn has_all_chunks(&self) -> bool {
         self.body.as_ref().is_some_and(|body| body.missing.is_empty())
     }
 

@@ -70,7 +70,7 @@ impl BackPressureState {
     }
 
     /// Wakes the node that started a wave in time to renew it before it ends anywhere.
-    pub(super) fn renew_in_time(&mut self, now: Monotonic) {
+    pub(super) fn schedule_renewal(&mut self, now: Monotonic) {
         self.renew_at = now + BACK_PRESSURE_FOR / 2;
         self.set_timer(now);
     }

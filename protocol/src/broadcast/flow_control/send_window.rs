@@ -194,10 +194,11 @@ impl SendWindow {
         let Some((used, since)) = self.used else { return };
         // A few stragglers on a lossy link must not keep the window small.
         let few_are_left = load.messages * 4 <= most.messages && load.bytes * 4 <= most.bytes;
-        let is_held = is_short && messages >= most.messages;
+        let is_exhausted = is_short && messages >= most.messages;
         if used.end <= backlog.first
             || few_are_left
-            || (is_held && only_large_are_left(limits, store, backlog.first..used.end, messages))
+            || (is_exhausted
+                && only_large_are_left(limits, store, backlog.first..used.end, messages))
         {
             // Use half the lag threshold, since the other nodes may double their windows as well.
             let used =

@@ -122,12 +122,12 @@ impl Acks {
         let ids: Vec<MessageId> =
             ranges.iter().flat_map(|range| held.known_in(*range)).take(IDS_PER_FRAME_MAX).collect();
         let is_up = links.get(link).is_some();
-        let mut had_some = false;
+        let mut any_in_flight = false;
         for id in ids {
-            had_some |= self.sample_rtt(now, store, links, link, id);
+            any_in_flight |= self.sample_rtt(now, store, links, link, id);
             self.settle(store, links, probes, link, Settled::Answered { ack_level, is_up }, id);
         }
-        had_some
+        any_in_flight
     }
 
     /// Takes an RTT sample from an acknowledgement. Returns `false` if the message was not in
@@ -146,7 +146,7 @@ impl Acks {
         // A large message's transfer time does not predict the RTT of short messages.
         let is_large = store.at(slot).is_some_and(|record| record.payload().len() > CHUNK_BYTES);
         // After a loss, early probes get an acknowledgement before the flood returns a copy.
-        let is_early = self.are_implicit && links.watched > 0;
+        let is_early = self.are_implicit && links.has_recent_loss();
         if is_timed && !is_early && !is_large {
             links.stop_timing(link, now, slot);
         }

@@ -158,7 +158,7 @@ impl Probes {
         // On a lossy network, a joining neighbour may only have lost its first heartbeat.
         let is_probed = |link: &Link| match link.state {
             LinkState::Alive => true,
-            LinkState::Joining => links.watched > 0,
+            LinkState::Joining => links.has_recent_loss(),
             LinkState::Suspected => false,
         };
         let used =
@@ -267,11 +267,11 @@ impl Probes {
         };
         // Once a probe is certain to go out, retries that are due soon join it.
         let soon = now + timing.ack_timeout_min;
-        let (mut ids, mut again_until) = (Vec::new(), now);
-        let mut repeats = false;
+        let (mut ids, mut retries_until) = (Vec::new(), now);
+        let mut has_retry = false;
         while ids.len() < IDS_PER_FRAME_MAX {
             // Retries first, as they have waited longest; then first probes, in send order.
-            let (overdue, is_repeated) = if let Some(id) = sent.take_retry(again_until) {
+            let (overdue, is_retry) = if let Some(id) = sent.take_retry(retries_until) {
                 (in_flight(store.get(id)), true)
             } else if sent.pending.front().is_some_and(|(at, _)| *at + timeout <= now) {
                 let Some((_, slot)) = sent.pending.pop_front() else { break };
@@ -281,12 +281,12 @@ impl Probes {
             };
             if let Some(id) = overdue {
                 ids.push(id);
-                repeats |= is_repeated;
-                again_until = soon;
+                has_retry |= is_retry;
+                retries_until = soon;
             }
         }
         if !ids.is_empty() {
-            sent.on_probe_sent(fx, node, &ids, repeats, timeout);
+            sent.on_probe_sent(fx, node, &ids, has_retry, timeout);
         }
         // Drop acknowledged messages from the front, so that they do not set the timer.
         while sent.pending.front().is_some_and(|(_, slot)| in_flight(store.at(*slot)).is_none()) {

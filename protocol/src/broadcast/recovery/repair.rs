@@ -156,7 +156,7 @@ impl Repair {
         }
         let wait = want_wait(fx, links, from);
         // On a lossy network, a repeated offer more likely indicates loss than a long RTT.
-        let unknown = if links.watched > 0 { Duration::ZERO } else { wait / 2 };
+        let unknown = if links.has_recent_loss() { Duration::ZERO } else { wait / 2 };
         let rtt = fx.sessions.rtt(from).latest().unwrap_or(unknown);
         let (at, until) = (fx.now, fx.now + wait);
         let mut requests = Vec::new();
@@ -198,7 +198,7 @@ impl Repair {
         // Catch-up mode lasts until nothing is missing, so that the last messages that a new node
         // fetches are not relayed either.
         let missing = self.wanted.len();
-        self.catching_up |= peer.offers_many(CATCHING_UP_FROM.saturating_sub(missing));
+        self.catching_up |= peer.offers_at_least(CATCHING_UP_FROM.saturating_sub(missing));
         // Everything on offer may already have arrived by other paths.
         self.catching_up &= missing > 0;
         self.timer.at(until);

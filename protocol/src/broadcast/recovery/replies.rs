@@ -59,11 +59,11 @@ impl Replies {
     pub(super) fn on_want(
         &mut self,
         fx: &mut Effects,
-        spread: &Propagation<'_>,
+        propagation: &Propagation<'_>,
         from: Sender,
         ranges: &[IdRange],
     ) -> u64 {
-        let Propagation { store, links, .. } = spread;
+        let Propagation { store, links, .. } = propagation;
         // Evicted messages cannot be sent, so they are reported as lacking.
         let held = store.held();
         let lacks = ranges.iter().flat_map(|range| held.missing_in(*range));
@@ -77,8 +77,9 @@ impl Replies {
             lost += u64::from(is_lost == Some(true));
             is_lost != Some(false)
         };
-        let is_declined =
-            |id: &MessageId| !fx.may_forward(*id) || may_arrive_otherwise(fx, spread, from, *id);
+        let is_declined = |id: &MessageId| {
+            !fx.may_forward(*id) || may_arrive_otherwise(fx, propagation, from, *id)
+        };
         let (declined, ids): (Vec<MessageId>, Vec<MessageId>) =
             ids.filter(is_needed).partition(is_declined);
         fx.send_ids(from.node, Frame::Lacks, set::to_ranges(declined));
@@ -200,23 +201,23 @@ fn is_lost(
 /// non-neighbour met in a shuffle, many hops away, and to a neighbour that the strategy skipped.
 fn may_arrive_otherwise(
     fx: &Effects,
-    spread: &Propagation<'_>,
+    propagation: &Propagation<'_>,
     peer: Sender,
     id: MessageId,
 ) -> bool {
-    let Propagation { store, links, transport, is_flooding } = spread;
+    let Propagation { store, links, transport, is_flooding } = propagation;
     let Some(record) = store.get(id) else { return false };
     if record.copies.get(links.counting_link(peer)).is_some() {
         return false;
     }
-    let is_stranger = links.get(peer.link).is_none();
+    let is_non_neighbour = links.get(peer.link).is_none();
     // A large message is in transit for as long as it is fetched. Otherwise every node that met its
     // origin would fetch from there too, and slow down the transfers that all others depend on.
-    if is_stranger && transport.is_uploading_to_others(id, peer.node) {
+    if is_non_neighbour && transport.is_uploading_to_others(id, peer.node) {
         return true;
     }
     let rtt = fx.sessions.overall_rtt().smoothed().unwrap_or_default() + links.batch_delay();
-    let transit_time = if is_stranger {
+    let transit_time = if is_non_neighbour {
         (rtt * ROUND_TRIPS_TO_NON_NEIGHBOUR).max(fx.config.timing.recent_window)
     } else if !is_flooding {
         rtt * ROUND_TRIPS_TO_NEIGHBOUR

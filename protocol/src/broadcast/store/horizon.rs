@@ -54,7 +54,7 @@ impl Store {
     pub(super) fn refuse_forgotten(&mut self, id: MessageId, stamp: u64) {
         let listing = self.origins.listing(id.origin).unwrap_or(Listing::None);
         self.origins.insert_known(id);
-        self.origins.on_heard(id.origin, stamp, listing);
+        self.origins.on_arrival(id.origin, stamp, listing);
     }
 
     /// Marks a message as known without storing it.
@@ -64,7 +64,7 @@ impl Store {
             self.refuse_forgotten(id, stamp);
         } else {
             self.refuse(id);
-            self.origins.on_heard(id.origin, stamp, Listing::Full);
+            self.origins.on_arrival(id.origin, stamp, Listing::Full);
         }
         self.origins.set_date(id.origin, Date::new(id.sequence, rumor.sent_at, now, rumor.age()));
     }

@@ -17,7 +17,7 @@ pub(super) struct Large {
     /// Unknown messages that are being fetched from a peer that has them. They need no repair.
     arriving: IdSet,
     /// Stored messages that a peer of release 577b404 cannot receive.
-    extended: IdSet,
+    legacy_incompatible: IdSet,
     /// For each stored message above [`WHOLE_BYTES_MAX`]: its index, and the value of `bytes` just
     /// before it arrived.
     offsets: VecDeque<(u64, u64)>,
@@ -43,8 +43,8 @@ impl Store {
         }
     }
 
-    pub(crate) fn extended(&self) -> Option<&IdSet> {
-        self.large.as_ref().map(|large| &large.extended).filter(|ids| !ids.is_empty())
+    pub(crate) fn legacy_incompatible(&self) -> Option<&IdSet> {
+        self.large.as_ref().map(|large| &large.legacy_incompatible).filter(|ids| !ids.is_empty())
     }
 
     pub(crate) fn manifest(&mut self, slot: Slot) -> Option<Manifest> {
@@ -70,7 +70,7 @@ impl Store {
         large.offsets.get(at).map_or(0, |(_, before)| large.bytes - before)
     }
 
-    /// Adds a newly stored message to `offsets` and `extended`, where it belongs in them.
+    /// Adds a newly stored message to `offsets` and `legacy_incompatible`, where it belongs in them.
     pub(super) fn track_large_or_incompatible(&mut self, slot: Slot, rumor: &Rumor<'_>) {
         if rumor.payload.len() > WHOLE_BYTES_MAX {
             let large = self.large.get_or_insert_default();
@@ -78,14 +78,14 @@ impl Store {
             large.bytes += in_flight_bytes(rumor.payload.len());
         }
         if !rumor.is_legacy_compatible() {
-            self.large.get_or_insert_default().extended.insert(rumor.id);
+            self.large.get_or_insert_default().legacy_incompatible.insert(rumor.id);
         }
     }
 
     pub(super) fn forget_large(&mut self, id: MessageId) {
         if let Some(large) = &mut self.large {
             large.manifests.remove(&id);
-            large.extended.remove(id);
+            large.legacy_incompatible.remove(id);
             if large.offsets.front().is_some_and(|(index, _)| *index < self.messages.first) {
                 large.offsets.pop_front();
             }

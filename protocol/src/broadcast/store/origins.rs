@@ -42,7 +42,7 @@ pub(crate) struct OriginIndex {
     slots: VecDeque<(u64, u64)>,
     /// See [`SenderInfo`].
     stamp: u64,
-    heard: u64,
+    recency: u64,
     listing: Listing,
     /// The date of the last evicted or refused message.
     date: Date,
@@ -67,7 +67,7 @@ pub(crate) struct SenderInfo {
     /// The highest stamp of its messages; 0 if it was saved without one.
     pub(crate) stamp: u64,
     /// A counter value that is higher for a sender whose last message or gap came later.
-    pub(crate) heard: u64,
+    pub(crate) recency: u64,
     pub(crate) listing: Listing,
 }
 
@@ -78,8 +78,8 @@ pub(crate) struct Origins {
     known_ranges: usize,
     held_ranges: usize,
     listed_ranges: usize,
-    /// The highest [`SenderInfo::heard`].
-    heard: u64,
+    /// The highest [`SenderInfo::recency`].
+    recency: u64,
 }
 
 /// The result of looking up a message id.
@@ -126,10 +126,10 @@ impl Origins {
 
     pub(crate) fn senders(&self) -> impl Iterator<Item = SenderInfo> {
         let all = self.origins.iter_from(Origin { node: NodeId(0), incarnation: 0 });
-        all.map(|(origin, &OriginIndex { stamp, heard, listing, .. })| SenderInfo {
+        all.map(|(origin, &OriginIndex { stamp, recency, listing, .. })| SenderInfo {
             origin,
             stamp,
-            heard,
+            recency,
             listing,
         })
     }
@@ -157,17 +157,17 @@ impl Origins {
     }
 
     /// Notes the arrival of a message whose id has just become known.
-    pub(super) fn on_heard(&mut self, origin: Origin, stamp: u64, listing: Listing) {
-        self.heard += 1;
-        let heard = self.heard;
-        self.change(origin, |entry| entry.on_heard(stamp, heard, listing));
+    pub(super) fn on_arrival(&mut self, origin: Origin, stamp: u64, listing: Listing) {
+        self.recency += 1;
+        let recency = self.recency;
+        self.change(origin, |entry| entry.on_arrival(stamp, recency, listing));
     }
 
     /// Notes a new gap, which counts as an arrival: subscriptions can only now read the messages
     /// behind it, so the sender must not be forgotten as if they had been read long ago.
     pub(crate) fn on_gap(&mut self, origin: Origin) {
         if let Some(listing) = self.listing(origin) {
-            self.on_heard(origin, 0, listing);
+            self.on_arrival(origin, 0, listing);
         }
     }
 
@@ -194,10 +194,10 @@ impl Origins {
     /// Records new messages that are stored from `slot` on. Insertion, like eviction, moves at most
     /// half of the list, so the retention limit bounds the cost of out-of-order sequence numbers.
     pub(crate) fn insert_stored(&mut self, ids: IdRange, slot: Slot, stamp: u64) {
-        self.heard += 1;
-        let (heard, IdRange { origin, first, more }) = (self.heard, ids);
+        self.recency += 1;
+        let (recency, IdRange { origin, first, more }) = (self.recency, ids);
         self.change(origin, |entry| {
-            entry.on_heard(stamp, heard, Listing::Full);
+            entry.on_arrival(stamp, recency, Listing::Full);
             // Allocate only one entry at first, since many origins send only one message.
             entry.slots.reserve_exact(usize::from(entry.slots.capacity() == 0));
             let new = (0..more + 1).map(|n| (first + n, slot.0 + n));
@@ -249,8 +249,8 @@ impl Origins {
 }
 
 impl OriginIndex {
-    fn on_heard(&mut self, stamp: u64, heard: u64, listing: Listing) {
-        (self.stamp, self.heard, self.listing) = (self.stamp.max(stamp), heard, listing);
+    fn on_arrival(&mut self, stamp: u64, recency: u64, listing: Listing) {
+        (self.stamp, self.recency, self.listing) = (self.stamp.max(stamp), recency, listing);
     }
 
     fn listed(&self) -> &Numbers {

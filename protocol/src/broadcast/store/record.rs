@@ -105,7 +105,7 @@ pub(crate) struct SentCopies {
 
 impl Record {
     /// Creates the record of a first copy, reserving `spare_bytes` for the paths of duplicates.
-    pub(crate) fn new(arrival: &Arrival<'_>, flooded: SentCopies, spare_bytes: usize) -> Self {
+    pub(crate) fn new(arrival: &Arrival<'_>, sent_copies: SentCopies, spare_bytes: usize) -> Self {
         let Rumor { id, sent_at, relays, repaired, hops, path, payload, annotation } =
             arrival.rumor;
         let first = StoredPath { hops, nodes: path };
@@ -121,14 +121,14 @@ impl Record {
             received_at: arrival.received_at,
             arrived: arrival.arrived,
             copied: arrival.arrived,
-            copies: flooded.copies,
+            copies: sent_copies.copies,
             newest_link: arrival.newest_link,
             settled: 0,
             // A message that originates here has no received copy.
             copies_received: u32::from(hops > 0),
-            copies_sent: flooded.sent,
+            copies_sent: sent_copies.sent,
             repairs_sent: 0,
-            bytes_sent: flooded.bytes,
+            bytes_sent: sent_copies.bytes,
             relays,
             repaired,
             read: false,

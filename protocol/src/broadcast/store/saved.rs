@@ -84,7 +84,7 @@ impl Store {
         for (range, (stamp, sequence, sent_at, age_ms)) in ranges.into_iter().zip(senders) {
             self.origins
                 .insert_known_range(range.first_id(), range.last().ok_or(RestoreError::Evicted)?);
-            self.origins.on_heard(range.origin, stamp, Listing::Full);
+            self.origins.on_arrival(range.origin, stamp, Listing::Full);
             let date = Date::new(sequence, sent_at, now, Duration::from_millis(age_ms));
             self.origins.set_date(range.origin, date);
         }

@@ -69,46 +69,46 @@ impl PushPull {
     fn begin(&mut self, id: MessageId) {
         // Without aligned rounds, a new message is spread immediately.
         let is_fresh = self.rounds.are_aligned();
-        let count = MedianCounter { count: 1, ahead: 0, met_final: false, is_fresh, rounds: 0 };
-        self.spread.insert(id, count);
+        let counter = MedianCounter { count: 1, ahead: 0, met_final: false, is_fresh, rounds: 0 };
+        self.spread.insert(id, counter);
     }
 
     /// Updates a counter at the end of a round. Returns whether to keep spreading.
-    fn end_round(&self, count: &mut MedianCounter) -> bool {
+    fn end_round(&self, counter: &mut MedianCounter) -> bool {
         let (is_fresh, ahead) =
-            (std::mem::take(&mut count.is_fresh), std::mem::take(&mut count.ahead));
-        if count.count > self.count_max {
-            count.count += 1;
-        } else if std::mem::take(&mut count.met_final) {
-            count.count = self.count_max + 1;
+            (std::mem::take(&mut counter.is_fresh), std::mem::take(&mut counter.ahead));
+        if counter.count > self.count_max {
+            counter.count += 1;
+        } else if std::mem::take(&mut counter.met_final) {
+            counter.count = self.count_max + 1;
         } else if !is_fresh && ahead > 0 {
-            count.count += 1;
+            counter.count += 1;
         }
-        count.rounds += 1;
-        count.count <= 2 * self.count_max && count.rounds < ROUNDS_MAX
+        counter.rounds += 1;
+        counter.count <= 2 * self.count_max && counter.rounds < ROUNDS_MAX
     }
 
     /// Sends all active messages to a partner, and returns their counts.
     fn send(&self, cx: &mut Context<'_>, to: LinkId) -> Vec<About> {
-        let all = || self.spread.iter().filter(|(_, count)| !count.is_fresh);
+        let all = || self.spread.iter().filter(|(_, counter)| !counter.is_fresh);
         all().for_each(|(id, _)| cx.send_copy(to, *id));
-        all().map(|(id, count)| About { id: *id, value: count.count }).take(ABOUT_MAX).collect()
+        all().map(|(id, counter)| About { id: *id, value: counter.count }).take(ABOUT_MAX).collect()
     }
 
     /// Returns the caller's messages that this node has finished spreading, marked as final.
     fn finished(&self, cx: &Context<'_>, theirs: &[About]) -> Vec<About> {
         let is_finished = |id: &MessageId| cx.is_known(*id) && !self.spread.contains_key(id);
-        let over = theirs.iter().map(|their| their.id).filter(is_finished);
-        over.map(|id| About { id, value: self.count_max + 1 }).collect()
+        let finished = theirs.iter().map(|their| their.id).filter(is_finished);
+        finished.map(|id| About { id, value: self.count_max + 1 }).collect()
     }
 
     /// Compares the counters with a partner's. A message that the partner does not list has count
     /// 0.
     fn compare(&mut self, theirs: &[About]) {
-        for (id, count) in &mut self.spread {
+        for (id, counter) in &mut self.spread {
             let their = theirs.iter().find(|their| their.id == *id).map_or(0, |their| their.value);
-            count.met_final |= their > self.count_max;
-            count.ahead += if their >= count.count { 1 } else { -1 };
+            counter.met_final |= their > self.count_max;
+            counter.ahead += if their >= counter.count { 1 } else { -1 };
         }
     }
 }
@@ -139,7 +139,7 @@ impl Strategy for PushPull {
             return;
         }
         let mut spread = std::mem::take(&mut self.spread);
-        spread.retain(|id, count| self.end_round(count) && cx.is_stored(*id));
+        spread.retain(|id, counter| self.end_round(counter) && cx.is_stored(*id));
         self.spread = spread;
         if let Some(partner) = cx.random_link() {
             let counts = self.send(cx, partner);

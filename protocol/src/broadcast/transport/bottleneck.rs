@@ -88,7 +88,7 @@ struct Flow {
     active: Range<Monotonic>,
     flight: VecDeque<Packet>,
     /// The packets sent since an acknowledgement was last requested.
-    unrequested: usize,
+    packets_since_ack_request: usize,
     /// The fraction of the link that it got in each second.
     shares: Vec<f64>,
 }
@@ -104,7 +104,13 @@ impl Flow {
 
     fn new(sender: Algorithm, active_ms: Range<u64>) -> Self {
         let active = Monotonic(active_ms.start * 1_000_000)..Monotonic(active_ms.end * 1_000_000);
-        Self { sender, active, flight: VecDeque::new(), unrequested: 0, shares: Vec::new() }
+        Self {
+            sender,
+            active,
+            flight: VecDeque::new(),
+            packets_since_ack_request: 0,
+            shares: Vec::new(),
+        }
     }
 
     fn receive(&mut self, now: Monotonic) {
@@ -147,11 +153,15 @@ impl Flow {
             if let Algorithm::Gossip(controller) = &mut self.sender {
                 controller.on_sent(now, bytes);
             }
-            self.unrequested =
-                if self.unrequested + 1 < packets_per_ack { self.unrequested + 1 } else { 0 };
+            self.packets_since_ack_request = if self.packets_since_ack_request + 1 < packets_per_ack
+            {
+                self.packets_since_ack_request + 1
+            } else {
+                0
+            };
             let was_limited = (self.flight.len() + 1) * bytes * 2 >= window;
             let sent = Sent { at: now, bytes, was_limited, window };
-            self.flight.push_back(link.send(sent, self.unrequested == 0));
+            self.flight.push_back(link.send(sent, self.packets_since_ack_request == 0));
         }
     }
 }

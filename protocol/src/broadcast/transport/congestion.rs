@@ -127,8 +127,8 @@ impl Controller {
         let Some(rtt) = self.delay.current() else { return };
         let (is_checking, is_over_target) =
             (self.delay.is_checking(now), self.delay.load(rtt) > 1.0);
-        let is_delay_foreign = self.window <= self.floor && (is_checking || is_over_target);
-        if is_delay_foreign || self.delay.reveals_queue(rtt) {
+        let is_delay_external = self.window <= self.floor && (is_checking || is_over_target);
+        if is_delay_external || self.delay.reveals_queue(rtt) {
             self.delay.rebase(now, rtt);
             self.is_slow_start |= is_checking || self.delay.is_competing();
         } else if is_checking {
@@ -142,7 +142,7 @@ impl Controller {
     /// Grows the window: quickly while the queue is short, but by one packet per RTT near the delay
     /// target, or after slow start while competing with other flows.
     pub(super) fn on_acked(&mut self, now: Monotonic, sent: Sent) {
-        if !self.counts(now, sent, false) {
+        if !self.record_outcome(now, sent, false) {
             return;
         }
         let load = self.delay.load(self.delay.latest());
@@ -165,7 +165,7 @@ impl Controller {
     }
 
     pub(super) fn on_lost(&mut self, now: Monotonic, sent: Sent) {
-        if self.counts(now, sent, true) {
+        if self.record_outcome(now, sent, true) {
             self.loss.lost += 1;
             self.end_round_if_due(now, sent);
         }
@@ -173,7 +173,7 @@ impl Controller {
 
     /// Returns whether a packet's outcome says anything about the current window. A probe is so
     /// small that it may pass where data does not.
-    fn counts(&mut self, now: Monotonic, sent: Sent, is_lost: bool) -> bool {
+    fn record_outcome(&mut self, now: Monotonic, sent: Sent, is_lost: bool) -> bool {
         if sent.bytes > 0 {
             self.policer.on_packet(now, sent.bytes, is_lost);
         }
@@ -220,9 +220,9 @@ impl Controller {
             self.reduce(now, (0.9 * (1.0 - fraction) / (1.0 - usual)).min(0.8), WINDOW_MIN);
             // After the reduction, congestion would deliver the same bytes per round, and random
             // loss the same fraction. Put the threshold between the two.
-            let between = 1.0 - (1.0 - fraction) * (before / self.window as f64).sqrt();
+            let threshold = 1.0 - (1.0 - fraction) * (before / self.window as f64).sqrt();
             let is_smallest = self.window == WINDOW_MIN;
-            self.loss.unexplained_above = Some(if is_smallest { 0.0 } else { between });
+            self.loss.unexplained_above = Some(if is_smallest { 0.0 } else { threshold });
         }
     }
 
@@ -259,7 +259,7 @@ impl Controller {
     }
 
     /// Returns the bytes that the pacer allows now.
-    pub(super) fn unpaced(&self, now: Monotonic) -> usize {
+    pub(super) fn pacing_allowance(&self, now: Monotonic) -> usize {
         self.budget(now) as usize
     }
 
@@ -284,7 +284,7 @@ mod tests {
     /// Sends a full window per round trip. `path` gives the RTT and the fraction lost for a window.
     /// Returns the window in packets after each round.
     fn windows(rounds: usize, mut path: impl FnMut(usize, usize) -> (Duration, f64)) -> Vec<usize> {
-        let (mut now, mut owed) = (Monotonic(1), 0.0);
+        let (mut now, mut losses_due) = (Monotonic(1), 0.0);
         let (mut controller, mut estimate) = (Controller::new(now, false), RoundTrip::default());
         let round = |round| {
             let packets = controller.window() / PACKET_BYTES;
@@ -293,9 +293,9 @@ mod tests {
             let sent = Sent { at: now, bytes: PACKET_BYTES, was_limited: true, window };
             now = now + rtt;
             for _ in 0..packets {
-                owed += loss;
-                if owed >= 1.0 {
-                    owed -= 1.0;
+                losses_due += loss;
+                if losses_due >= 1.0 {
+                    losses_due -= 1.0;
                     controller.on_lost(now, sent);
                 } else {
                     estimate.measure_path(rtt);

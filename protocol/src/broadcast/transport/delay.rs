@@ -101,13 +101,13 @@ impl Delay {
     pub(super) fn rebase(&mut self, now: Monotonic, rtt: Duration) {
         self.base = Some(rtt);
         let highest = self.recent.into_iter().fold(rtt, Duration::max) + TARGET_MIN;
-        let is_route = rtt < self.checked.end && self.checked.start < highest;
+        let is_unchanged = rtt < self.checked.end && self.checked.start < highest;
         if self.is_checking(now) || self.checked.is_empty() {
             self.checked = rtt..highest;
         }
         let (earliest, period) = (now + rtt * CHECK_RTTS_MIN, CHECK_PERIOD.as_nanos() as u64);
         let check_at = earliest.0.checked_next_multiple_of(period).map(Monotonic);
-        self.check_at = check_at.filter(|_| self.may_compete(rtt) && !is_route);
+        self.check_at = check_at.filter(|_| self.may_compete(rtt) && !is_unchanged);
         self.initial_base = None;
     }
 

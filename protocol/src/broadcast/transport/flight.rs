@@ -47,8 +47,8 @@ struct Packet {
 pub(super) struct Flight {
     pub(super) controller: Controller,
     /// Bytes of short messages that no timestamp has followed yet, and since when.
-    unmarked: usize,
-    unmarked_since: Monotonic,
+    open_batch_bytes: usize,
+    open_batch_since: Monotonic,
     batches: VecDeque<Sent>,
     batch_bytes: usize,
     packets: VecDeque<Packet>,
@@ -56,9 +56,9 @@ pub(super) struct Flight {
     /// Packets that a later one has overtaken, and since when. They are no longer in flight.
     skipped: VecDeque<(Monotonic, Packet)>,
     pub(super) next_packet: u64,
-    /// The bytes sent since an acknowledgement was last requested, at `requested_at`.
-    unrequested: usize,
-    requested_at: Monotonic,
+    /// The bytes sent since an acknowledgement was last requested, at `ack_requested_at`.
+    bytes_since_ack_request: usize,
+    ack_requested_at: Monotonic,
     last_ack: Option<PacketAck>,
     /// Whether the path has reordered packets.
     reorders: bool,
@@ -73,16 +73,16 @@ impl Flight {
     pub(super) fn new(now: Monotonic, is_loopback: bool, next_packet: u64) -> Self {
         Self {
             controller: Controller::new(now, is_loopback),
-            unmarked: 0,
-            unmarked_since: now,
+            open_batch_bytes: 0,
+            open_batch_since: now,
             batches: VecDeque::new(),
             batch_bytes: 0,
             packets: VecDeque::new(),
             packet_bytes: 0,
             skipped: VecDeque::new(),
             next_packet,
-            unrequested: 0,
-            requested_at: Monotonic::default(),
+            bytes_since_ack_request: 0,
+            ack_requested_at: Monotonic::default(),
             last_ack: None,
             reorders: false,
             active_at: now,
@@ -92,12 +92,15 @@ impl Flight {
     }
 
     pub(super) fn bytes(&self) -> usize {
-        self.unmarked + self.batch_bytes + self.packet_bytes
+        self.open_batch_bytes + self.batch_bytes + self.packet_bytes
     }
 
     /// Returns the bytes that the window and the pacer allow now.
     pub(super) fn room(&self, now: Monotonic) -> usize {
-        self.controller.window().saturating_sub(self.bytes()).min(self.controller.unpaced(now))
+        self.controller
+            .window()
+            .saturating_sub(self.bytes())
+            .min(self.controller.pacing_allowance(now))
     }
 
     fn has_room(&self, now: Monotonic) -> bool {
@@ -108,7 +111,7 @@ impl Flight {
     /// window that chunks have filled.
     pub(super) fn may_send_short(&self, now: Monotonic) -> bool {
         self.has_room(now)
-            || (self.packet_bytes > 0 && self.unmarked + self.batch_bytes < PACKET_BYTES)
+            || (self.packet_bytes > 0 && self.open_batch_bytes + self.batch_bytes < PACKET_BYTES)
     }
 
     /// Whether a chunk frame may be sent now. Short messages cannot starve chunks completely.
@@ -134,24 +137,24 @@ impl Flight {
 
     /// Counts a copy of a short message, which is in the outbox.
     pub(super) fn on_short_sent(&mut self, now: Monotonic, bytes: usize) {
-        if self.unmarked == 0 || now.since(self.unmarked_since) > LIGHT_PERIOD {
-            (self.unmarked, self.unmarked_since) = (0, now);
+        if self.open_batch_bytes == 0 || now.since(self.open_batch_since) > LIGHT_PERIOD {
+            (self.open_batch_bytes, self.open_batch_since) = (0, now);
         }
-        self.unmarked += bytes;
+        self.open_batch_bytes += bytes;
         self.controller.on_sent(now, bytes);
     }
 
     /// Ends the current batch if it is large enough, or if something waits for the window.
-    pub(super) fn end_batch(&mut self, fx: &mut Effects, to: NodeId, is_blocked: bool) {
+    pub(super) fn close_batch_if_due(&mut self, fx: &mut Effects, to: NodeId, is_blocked: bool) {
         let enough = if is_blocked { 1 } else { self.controller.batch_bytes().max(LIGHT_BYTES) };
-        if self.unmarked >= enough {
-            self.mark(fx, to);
+        if self.open_batch_bytes >= enough {
+            self.close_batch(fx, to);
         }
     }
 
-    fn mark(&mut self, fx: &mut Effects, to: NodeId) {
-        let sent = self.sent_now(fx.now, self.unmarked);
-        self.batch_bytes += std::mem::take(&mut self.unmarked);
+    fn close_batch(&mut self, fx: &mut Effects, to: NodeId) {
+        let sent = self.sent_now(fx.now, self.open_batch_bytes);
+        self.batch_bytes += std::mem::take(&mut self.open_batch_bytes);
         match self.batches.back_mut() {
             Some(last) if round_trip::timestamp(last.at) == round_trip::timestamp(sent.at) => {
                 last.bytes += sent.bytes;
@@ -198,14 +201,14 @@ impl Flight {
         bytes: usize,
         more_is_ready: Option<bool>,
     ) -> (u64, bool) {
-        let is_alone = self.packet_bytes == 0 && self.bytes() >= self.controller.window();
-        self.unrequested += bytes;
-        let ack_now = is_alone
-            || self.unrequested >= (self.controller.window() / 4).min(ACK_INTERVAL_MAX)
+        let exceeds_window = self.packet_bytes == 0 && self.bytes() >= self.controller.window();
+        self.bytes_since_ack_request += bytes;
+        let ack_now = exceeds_window
+            || self.bytes_since_ack_request >= (self.controller.window() / 4).min(ACK_INTERVAL_MAX)
             || more_is_ready
-                .is_none_or(|ready| !ready && now.since(self.requested_at) >= ACK_DELAY);
+                .is_none_or(|ready| !ready && now.since(self.ack_requested_at) >= ACK_DELAY);
         if ack_now {
-            (self.unrequested, self.requested_at) = (0, now);
+            (self.bytes_since_ack_request, self.ack_requested_at) = (0, now);
         }
         self.controller.on_sent(now, bytes);
         (self.push_packet(now, bytes, Some(chunks)), ack_now)
@@ -317,7 +320,7 @@ impl Flight {
                 fx.send_transfer(to, &TransferFrame::Ping { packet });
             }
             if awaits_echo {
-                self.mark(fx, to);
+                self.close_batch(fx, to);
             }
         }
         Monotonic::earliest([loss_at, paced_until, Some(self.probe_at(timeout))])

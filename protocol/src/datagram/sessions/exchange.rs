@@ -116,7 +116,7 @@ pub(super) struct Exchange {
     receiving: Option<u64>,
     pending: Option<Pending>,
     /// When this end last sent an initiation, or answered one.
-    asked_at: Option<Monotonic>,
+    last_initiation_at: Option<Monotonic>,
     /// The number of consecutive initiations sent while this end had no keys to encrypt with.
     attempts: u8,
     /// Whether nothing has been sent yet with keys that this end initiated.
@@ -171,10 +171,10 @@ impl Exchange {
             None if self.attempts == TRANSITION_ATTEMPTS => rekey_after,
             None => RETRY_INTERVAL,
         };
-        if self.asked_at.is_some_and(|at| now.since(at) < interval) {
+        if self.last_initiation_at.is_some_and(|at| now.since(at) < interval) {
             return None;
         }
-        self.asked_at = Some(now);
+        self.last_initiation_at = Some(now);
         if self.sending_generation().is_none() {
             self.attempts = self.attempts % TRANSITION_ATTEMPTS + 1;
         }
@@ -209,7 +209,7 @@ impl Exchange {
                 })?;
                 self.add(now, ciphers, Some((message, response)));
                 // Postpone our own initiation, which would not finish sooner than this exchange.
-                self.asked_at = Some(now);
+                self.last_initiation_at = Some(now);
                 Some(Step::Response(response))
             }
             Step::Response(response) => {

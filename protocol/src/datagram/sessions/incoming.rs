@@ -35,8 +35,8 @@ impl<'a> Incoming<'a, '_> {
         counter: u64,
     ) -> Result<Datagram<'a>, Dropped> {
         let (now, from, datagram) = (self.now, self.from, self.datagram);
-        let (sender, receipt) =
-            self.take(index, id, |it| it.take(now, from, counter, &datagram))?;
+        let (sender, receipt) = self
+            .validate_in_session(index, id, |it| it.authenticate(now, from, counter, &datagram))?;
         self.frames(sender, receipt, datagram.frames)
     }
 
@@ -50,9 +50,10 @@ impl<'a> Incoming<'a, '_> {
     ) -> Result<Option<Datagram<'a>>, Dropped> {
         let (now, from, datagram) = (self.now, self.from, self.datagram);
         let could_encrypt = self.sessions.can_encrypt(index);
-        let take =
-            |session: &mut Session| session.take_encrypted(now, from, nonce, &datagram, plaintext);
-        let (sender, (receipt, confirms)) = self.take(index, id, take)?;
+        let authenticate = |session: &mut Session| {
+            session.authenticate_encrypted(now, from, nonce, &datagram, plaintext)
+        };
+        let (sender, (receipt, confirms)) = self.validate_in_session(index, id, authenticate)?;
         if let Some(ring) = self.sessions.keyring.as_mut().filter(|_| confirms) {
             ring.key_exchanges += 1;
         }
@@ -61,12 +62,12 @@ impl<'a> Incoming<'a, '_> {
         Ok((has_first_keys || !datagram.frames.is_empty()).then_some(datagram))
     }
 
-    /// Looks up the session and validates the datagram with `take`.
-    fn take<T>(
+    /// Looks up the session and validates the datagram with `authenticate`.
+    fn validate_in_session<T>(
         &mut self,
         index: usize,
         id: SessionId,
-        take: impl FnOnce(&mut Session) -> Result<T, Dropped>,
+        authenticate: impl FnOnce(&mut Session) -> Result<T, Dropped>,
     ) -> Result<(Origin, T), Dropped> {
         let entry = &mut self.sessions.peers[index];
         let node = entry.node;
@@ -82,7 +83,7 @@ impl<'a> Incoming<'a, '_> {
             return Err(Dropped::Session);
         }
         let (incarnation, heard) = (session.incarnation, session.heard);
-        match take(session) {
+        match authenticate(session) {
             Ok(receipt) if is_superseded => {
                 session.heard = heard;
                 Ok((Origin { node, incarnation }, receipt))
@@ -165,7 +166,7 @@ impl<'a> Incoming<'a, '_> {
         let secret = self.matching_secret(secrets)?;
         let id = secret.id;
         let mut session = Session::new(secret, sender.incarnation, from, None, now);
-        let receipt = session.take(now, from, counter, &datagram)?;
+        let receipt = session.authenticate(now, from, counter, &datagram)?;
         let datagram = self.frames(sender, receipt, datagram.frames)?;
         self.add_session(sender, session)?;
         Ok((id, datagram))
@@ -308,7 +309,7 @@ impl<'a> Incoming<'a, '_> {
 
     /// Adds a new session to the table.
     fn add_session(&mut self, peer: Origin, session: Session) -> Result<(), Dropped> {
-        let Some(index) = self.sessions.ensure(self.config, self.now, peer.node) else {
+        let Some(index) = self.sessions.find_or_insert(self.config, self.now, peer.node) else {
             return Err(Dropped::Refused);
         };
         let entry = &mut self.sessions.peers[index];

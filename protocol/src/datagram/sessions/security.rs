@@ -220,11 +220,11 @@ impl Sessions {
     ) {
         let Some(ring) = &mut self.keyring else { return };
         ring.set(keys);
-        let mut cut_off = Vec::new();
+        let mut disconnected = Vec::new();
         for entry in &mut self.peers {
-            let ends_in_use =
+            let loses_active_session =
                 |it: &&Session| now.since(it.heard) < IN_USE_WITHIN && !ring.has(it.serial);
-            let peer = entry.heard().filter(ends_in_use);
+            let peer = entry.heard().filter(loses_active_session);
             let peer =
                 peer.map(|it| (PeerAddr { node: entry.node, addr: it.addr }, it.incarnation));
             entry.retain_keys(now, ring);
@@ -233,10 +233,10 @@ impl Sessions {
                 let handshake_state = entry.handshake_state();
                 (handshake_state.waiting.summary, handshake_state.hello_sent_at) =
                     (true, Some(now));
-                cut_off.push(peer);
+                disconnected.push(peer);
             }
         }
-        for (peer, incarnation) in cut_off {
+        for (peer, incarnation) in disconnected {
             self.queue_hello(config, now, peer, incarnation, None, counters);
         }
     }

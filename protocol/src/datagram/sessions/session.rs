@@ -77,7 +77,7 @@ impl Session {
     }
 
     /// Accepts a datagram if it is not a replay, has a valid tag and comes from the peer's address.
-    pub(super) fn take(
+    pub(super) fn authenticate(
         &mut self,
         now: Monotonic,
         from: SocketAddr,
@@ -93,9 +93,9 @@ impl Session {
         self.accept(now, from, counter)
     }
 
-    /// Like [`Session::take`], and decrypts the frames into `plaintext`. Also returns whether the
+    /// Like [`Session::authenticate`], and decrypts the frames into `plaintext`. Also returns whether the
     /// datagram completes a key exchange.
-    pub(super) fn take_encrypted(
+    pub(super) fn authenticate_encrypted(
         &mut self,
         now: Monotonic,
         from: SocketAddr,

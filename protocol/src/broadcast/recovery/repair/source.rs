@@ -18,7 +18,7 @@ pub(crate) struct Source {
 
 impl Source {
     /// Returns whether at least `messages` are on offer, in at most that many steps.
-    pub(crate) fn offers_many(&self, messages: usize) -> bool {
+    pub(crate) fn offers_at_least(&self, messages: usize) -> bool {
         let ranges = self.offers.ids().iter().take(messages);
         let offered =
             ranges.fold(0, |sum: u64, range| sum.saturating_add(range.more).saturating_add(1));
