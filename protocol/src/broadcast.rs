@@ -1,7 +1,8 @@
 //! Broadcast: relays messages over links, stores them, and recovers the ones that are lost.
 //!
 //! This layer identifies nodes and links by id and never sees an address. Membership reports
-//! topology changes as [`LinkChange`]s, and outgoing frames go to the outbox.
+//! topology changes as [`LinkChange`]s, and outgoing frames go to the outbox. A *copy* is one
+//! transmission of a message over one link.
 //!
 //! [`Broadcast`] is the coordinator. It owns the components below, routes each input to one of
 //! them, and lends it the [`Store`] and the [`Links`]. The relay path (`relay`), the calls into the
@@ -147,7 +148,8 @@ impl Broadcast {
     pub(crate) fn tick(&mut self, fx: &mut Effects, membership_ticked: bool) {
         let Self { store, links, recovery, flow, transport, .. } = self;
         let Recovery { probes, repair, replies, .. } = recovery;
-        // An idle node also forgets a loss, after about 30 s of heartbeats.
+        // Count down the recent-loss state on heartbeats too, so that it ends after about 30 s on a
+        // node that sends no copies.
         links.watched = links.watched.saturating_sub(membership_ticked.into());
         probes.discount_local_pause(fx, links);
         // These two timers fire together, and each component then sets its own again.
@@ -228,6 +230,7 @@ impl Broadcast {
         let last_sent = MessageId { origin: fx.me(), sequence: self.sequence };
         let available =
             self.flow.available(fx, &mut self.store, &self.links, (last_sent, is_short));
+        // Nearly full means that at most a quarter of the window is left.
         let is_window_nearly_full = available * 4 <= self.flow.window.size(&fx.config.limits);
         self.recovery.probes.set_window_nearly_full(fx.now, &mut self.links, is_window_nearly_full);
         available

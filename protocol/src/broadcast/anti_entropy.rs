@@ -4,9 +4,10 @@
 //! in transit must not look like a difference, so recent ids are listed individually instead, and
 //! the receiver also leaves its own latest arrivals out of the comparison.
 //!
-//! A node that sees a difference lists its id ranges, one page at a time ([`Frame::Ranges`]). The
-//! peer answers with the ids that it holds beyond these ([`Frame::Offer`]), and records the ones
-//! that it lacks itself. [`Repair`] then requests the messages.
+//! A node that sees a difference sends a *listing* of its id ranges, one page at a time
+//! ([`Frame::Ranges`]). The peer answers with the ids that it holds beyond these
+//! ([`Frame::Offer`]), and records the ones that it lacks itself. [`Repair`] then requests the
+//! messages.
 //!
 //! A comparison may find nothing to fetch, because one side knows ids whose messages are evicted
 //! everywhere. That difference is remembered as agreed. Checksums are additive, so it stays the
@@ -65,8 +66,9 @@ struct Comparison {
     listing_until: Option<Monotonic>,
     /// Whether any page of the current listing found a missing message.
     found: bool,
-    /// The first offered id of a possibly forgotten sender that there was no room to request. Such
-    /// ids count as agreed, so a listing resumes there once the earlier ones are fetched.
+    /// The first offered id of a possibly forgotten sender that could not be requested for lack of
+    /// room. Such ids count as agreed and would not be offered again, so a listing resumes here
+    /// once the earlier ones are fetched.
     resume_at: Option<MessageId>,
 }
 
@@ -90,8 +92,9 @@ impl Context<'_> {
         form::withheld_from(self.fx, self.store, node)
     }
 
-    /// Records a peer's offers, and returns whether they include something new. Senders that may
-    /// have been forgotten are fetched but do not count, or every listing would cause another.
+    /// Records a peer's offers, and returns whether they include something new. Messages of senders
+    /// that this node may have forgotten (see `forgetting`) are fetched too, but do not count as
+    /// new, or every listing would cause another.
     fn add_offers(&mut self, from: NodeId, ranges: &[IdRange]) -> bool {
         let store = self.store;
         let (old, new): (Vec<IdRange>, Vec<IdRange>) =
@@ -213,8 +216,8 @@ impl AntiEntropy {
         {
             self.list_ranges(cx, from, first);
         }
-        // Offers of forgotten senders may be left although the summaries agree. They would extend
-        // the gap timeout of their senders for as long as nothing requests them.
+        // Offers for forgotten senders may remain even though the summaries agree. Request them
+        // now, because an open offer keeps extending its sender's gap timeout.
         if difference == Checksum::default() || difference == agreed {
             cx.request(from);
         }

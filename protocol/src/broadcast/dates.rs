@@ -1,13 +1,13 @@
 //! Sends peers the age of evicted messages.
 //!
-//! A *date* is the send time and age of a sender's message, and bounds the age of its earlier ones.
-//! A peer that learns of evicted messages reports a gap. With their date, it can leave that gap out
-//! of a subscription that began after they were sent. Dates are not retransmitted, because a lost
-//! one costs only an unnecessary gap.
+//! A *date* is the send time and age of one message. All earlier messages of the same sender are at
+//! least as old. A peer that learns of evicted messages reports a gap. With their date, it can
+//! leave that gap out of a subscription that began after they were sent. Dates are not
+//! retransmitted, because a lost one costs only an unnecessary gap.
 //!
-//! Dates wait until the peer's features are known. To keep idle shuffles cheap, a non-neighbour is
-//! probed for its features only in reply to its own probe, which it sends if it has found a new
-//! gap.
+//! Dates wait until the peer's features are known. A neighbour is sent a capability probe at once.
+//! A non-neighbour is not, to keep membership's idle shuffles cheap: if it has found a new gap, it
+//! sends a probe first, and this node then probes it in return.
 
 use std::time::Duration;
 

@@ -1,4 +1,8 @@
 //! Connects gap detection, receipts, the handover and expiry to the other components.
+//!
+//! A *gap* is a range of missing messages that the node no longer waits for (`gaps`). *Receipts*
+//! show which peers store a message (`receipts`). In the *handover*, a stopping node passes its
+//! messages on to its neighbours (`handover`).
 
 use std::time::Duration;
 
@@ -186,6 +190,7 @@ impl Broadcast {
         let Some(link) = links.get_mut(from.link) else { return };
         link.known_before = link.known_before.max(before);
         let is_unsettled = |it: &&Record| it.is_unshared() && it.ack_level == AckLevel::None;
+        // Skip the messages that are settled or evicted, so that each is scanned only once.
         *own_settled_before = store.messages.first.max(*own_settled_before);
         while store.at(Slot(*own_settled_before)).is_some_and(|record| !is_unsettled(&record)) {
             *own_settled_before += 1;

@@ -400,6 +400,8 @@ impl Downloads {
     /// Drops a stalled download, and the waiting ones that only the same peer has announced.
     fn abandon(&mut self, fx: &mut Effects, id: MessageId) {
         let Some(owner) = self.all.get(&id).map(|download| download.owner) else { return };
+        // Waiting downloads for which the owner is a complete source are kept, unless this download
+        // had a complete source too and the owner has stopped supplying chunks.
         let is_silent = |peer: &Supplier| fx.now.since(peer.supplied_at) > ABANDON_AFTER;
         let had_complete_source = self.all[&id].has_complete_source();
         let drops_copies = had_complete_source && self.peers.get(&owner).is_none_or(is_silent);
@@ -446,6 +448,7 @@ impl Downloads {
             let rate = (supplied as f64 / period.as_secs_f64()) as u64;
             // Whether, at this rate, the download ends within two more periods.
             let ends_soon = 2 * request.missing_before >= 3 * missing;
+            // A rate that has grown by more than a quarter may still be in slow start.
             let is_rising =
                 request.last_rate.replace(rate).is_none_or(|last| rate > last + last / 4);
             let sources_tried = download.sources.iter().filter(|source| source.was_asked).count();
@@ -459,6 +462,7 @@ impl Downloads {
 
             let may_change =
                 !ends_soon && !is_rising && (sources_tried < SOURCES_TRIED_MAX || rate == 0);
+            // Switch only to a source that is at least twice as fast.
             let other = self.fastest_source(id, Some(node)).filter(|_| may_change);
             if let Some(other) = other.filter(|other| self.rate(*other) / 2 >= rate) {
                 return self.request(fx, links, id, other);

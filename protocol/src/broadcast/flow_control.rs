@@ -3,7 +3,8 @@
 //! The [`SendWindow`] stops a node from outrunning the neighbours that keep up. A slower neighbour
 //! falls behind and reads from the store at its own pace. Only when it is about to fall out of
 //! retention does [`BackPressureState`] pause all senders, or only those of large messages if these
-//! make up the lag. Both limit new messages only; relaying never waits for them.
+//! make up the lag. Each such request is flooded as a numbered *wave*. Both mechanisms limit new
+//! messages only; relaying never waits for them.
 
 use back_pressure::BackPressureState;
 use send_window::{LAG_DIVISOR, SendWindow, window_max};
@@ -250,10 +251,12 @@ mod tests {
         let links: Vec<(u32, u32)> = ring.chain((1..=4).map(|node| (node, node + 4))).collect();
         let mut network = TestNetwork::with(NODES, &links, change);
         network.run(SECOND);
+        // The prime only spreads the seeds apart.
         let mut rumors = seed * 7_919;
         network.filter = Box::new(move |_, _, frames| {
             let is_rumor = frames.iter().any(|frame| matches!(frame, Frame::Rumor(_)));
             rumors += u32::from(is_rumor);
+            // Knuth's multiplicative hash; its top two bits are a pseudo-random number below 4.
             !is_rumor || rumors.wrapping_mul(2_654_435_761) >> 30 >= lost_in_four
         });
         network

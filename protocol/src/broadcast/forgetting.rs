@@ -18,7 +18,7 @@ use crate::ids::Origin;
 
 /// Each step affects this fraction of the senders.
 const STEP_DIVISOR: usize = 10;
-/// The pause after a search that left the table crowded, per sender searched.
+/// If a search fails to make enough room, the next one waits this long per sender searched.
 const PAUSE_PER_SENDER: Duration = Duration::from_micros(10);
 
 impl Broadcast {
@@ -90,10 +90,11 @@ impl Broadcast {
 
     /// Forgets some of the oldest of `senders`. Returns whether there were any.
     fn forget_oldest(&mut self, fx: &mut Effects, senders: &[SenderInfo]) -> bool {
+        // Two more than the step, because two of the chosen senders stay known; see below.
         let count = self.step() + 2;
-        // The highest incarnations are forgotten last. An incarnation from a clock that was ahead
-        // would otherwise extend the horizon over all senders that start before the real time has
-        // caught up.
+        // The highest incarnations are forgotten last. Incarnations come from the wall clock, and
+        // the horizon (`store::horizon`) covers the whole range of forgotten ones. One from a clock
+        // that was ahead would extend it over all senders that start before that time.
         let mut incarnations: Vec<_> = senders.iter().map(|it| it.origin.incarnation).collect();
         let Some(rank) = incarnations.len().checked_sub(1) else { return false };
         let cutoff = *incarnations.select_nth_unstable(rank.saturating_sub(self.step())).1;

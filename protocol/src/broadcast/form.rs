@@ -1,4 +1,7 @@
-//! Chooses how a message goes to a peer, by its size and the peer's features.
+//! Chooses the form in which a message is sent to a peer, by its size and the peer's features.
+//!
+//! The *annotation* holds a copy's topic, clock lead and age; see `datagram::annotation`. Peers of
+//! release 577b404 (0.1.0) support neither annotations nor chunks.
 
 use std::borrow::Cow;
 
@@ -32,6 +35,8 @@ impl Form {
         Self::unchunked_if(fx, to, rumor, fx.pushes_payloads)
     }
 
+    /// Like [`Form::unchunked`]. With `pushes`, a payload of up to [`WHOLE_BYTES_MAX`] is sent
+    /// whole even if it exceeds one packet.
     fn unchunked_if(fx: &Effects, to: NodeId, rumor: &Rumor<'_>, pushes: bool) -> Option<Self> {
         let is_pushed = pushes && rumor.payload.len() <= WHOLE_BYTES_MAX;
         match () {

@@ -17,8 +17,9 @@ use crate::time::Monotonic;
 const TIMEOUTS_MAX: u8 = 60;
 /// The maximum number of gap reports queued for the driver. Older ones are dropped but counted.
 const REPORTS_MAX: usize = 1_024;
-/// Room for awaited senders, however low the node's own limit is. A peer with the default limit can
-/// name this many at once, and names them no more once the two have agreed on their difference.
+/// The minimum capacity for awaited senders, however low the node's own limit is. A peer with the
+/// default limit can list this many at once. None may be dropped, because the peer does not list
+/// them again once anti-entropy has agreed on the difference.
 const AWAITED_ROOM_MIN: usize = 100_000;
 /// The pause after a search of a full table that found few senders to drop.
 const SEARCH_PAUSE: Duration = Duration::from_millis(500);
@@ -32,7 +33,7 @@ pub(crate) struct Gaps {
     /// Limits how often [`Gaps::drop_oldest`] scans the table: it does nothing for a new sender
     /// whose deadline is before this time.
     search_from: Monotonic,
-    /// The last sender that there was no room to wait for; see [`Gaps::give_up_at_once`].
+    /// The last sender that did not fit in the table; see [`Gaps::give_up_at_once`].
     overflow: Option<Origin>,
     pub(crate) reports: VecDeque<Gap>,
     /// The totals of reported gaps, of the messages in them, and of such messages that arrived
@@ -56,7 +57,7 @@ struct Missing {
     timeouts: u8,
     /// The deadline of the running timer, or else of the last one.
     due: Monotonic,
-    /// The date of its last message that a peer has evicted.
+    /// The send time and age of the sender's last message that a peer has evicted.
     date: Date,
 }
 
@@ -75,8 +76,8 @@ impl Gaps {
 
     /// Records that `id` exists, and schedules a check at `due` for missing ids up to `id`.
     ///
-    /// From `senders_max` on, a new sender displaces finished ones. The senders in `store` always
-    /// have room, because it has its own limit.
+    /// Once the table has `senders_max` entries, a new sender displaces those whose gaps have all
+    /// been reported. The senders in `store` always have room, because it has its own limit.
     pub(super) fn expect(
         &mut self,
         store: &Store,
@@ -100,8 +101,8 @@ impl Gaps {
         }
     }
 
-    /// Reports the ids up to `id`, of a sender that there is no room to wait for. The last such
-    /// sender stays in the table, so that subscriptions get a gap too.
+    /// Immediately reports the ids up to `id` as a gap, for a sender that does not fit in the
+    /// table. The last such sender stays in the table, so that subscriptions get a gap too.
     fn give_up_at_once(&mut self, store: &Store, id: MessageId) {
         let previous = self.overflow.replace(id.origin);
         if let Some(origin) = previous.filter(|it| store.origins.listing(*it).is_none()) {
@@ -151,6 +152,7 @@ impl Gaps {
 
     /// Counts a message as late if it had been given up.
     pub(super) fn on_stored(&mut self, ids: IdRange) {
+        // `ids` holds `more + 1` messages. Those up to `given_up` are late.
         let more_late = self.given_up(ids.origin).checked_sub(ids.first);
         self.late += more_late.map_or(0, |more| more.min(ids.more) + 1);
     }
@@ -160,7 +162,8 @@ impl Gaps {
         self.senders.get(&origin).map_or(0, |sender| sender.given_up)
     }
 
-    /// Returns the highest sequence number of `origin` that was missing when it was named.
+    /// Returns the highest sequence number of `origin` that is known to exist, or 0 if the sender
+    /// is not tracked.
     pub(crate) fn highest(&self, origin: Origin) -> u64 {
         self.senders.get(&origin).map_or(0, |sender| sender.highest)
     }
@@ -187,8 +190,8 @@ impl Gaps {
         self.timers.first().map(|(due, _)| *due)
     }
 
-    /// Gives up what has timed out, and returns the senders with a new gap. `first_awaited` returns
-    /// the lowest sequence number in a range that may still arrive.
+    /// Gives up on the messages that have timed out, and returns the senders with a new gap.
+    /// `first_awaited` returns the lowest sequence number in a range that may still arrive.
     pub(super) fn tick(
         &mut self,
         now: Monotonic,

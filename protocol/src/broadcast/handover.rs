@@ -1,4 +1,4 @@
-//! The handover: what a stopping node has to serve, and which messages may be lost with it.
+//! The handover: a stopping node passes its messages on, and reports those that may be lost.
 //!
 //! The node probes its neighbours for the messages that they are not known to have, and serves
 //! their requests as usual. It also tells them that it is stopping. A neighbour that keeps running
@@ -27,9 +27,10 @@ use crate::time::Monotonic;
 
 /// The most ranges in one probe, and the most that one answer adds to a set.
 const RANGES_MAX: usize = 1_024;
-/// How long the last holder waits for a new link to come up, at least and in round trips. The link
-/// may replace a neighbour that has left, and lead to a node that lacks messages. It may also lead
-/// to a node that has just stopped, so its silence is no failure.
+/// How long a node whose messages no neighbour keeps waits for a joining link: the longer of this
+/// time and this many round trips. The link may replace a neighbour that has left, and lead to a
+/// node that lacks messages. It may also lead to a node that has just stopped, so its silence is no
+/// failure.
 const JOINING_WAIT_MIN: Duration = Duration::from_millis(500);
 const JOINING_ROUND_TRIPS: u32 = 8;
 
@@ -90,7 +91,7 @@ pub(super) struct Handover {
     joining_since: Monotonic,
     probe_at: Option<Monotonic>,
     interval: Duration,
-    /// The number of ranges that the peers had answered for at the last probe.
+    /// The total number of ranges in the peers' answers as of the last probe.
     answered: usize,
 }
 
@@ -193,7 +194,8 @@ impl Handover {
         if self.probe_at.is_none_or(|at| fx.now < at) {
             return;
         }
-        // Many senders take many probes, so do not back off while full ones are being answered.
+        // A probe holds at most `RANGES_MAX` ranges, so a store with many senders needs many
+        // probes. Do not back off while the answers keep adding many ranges.
         let answered: usize =
             self.peers.values().map(|peer| peer.known.ranges() + peer.kept.ranges()).sum();
         if answered >= self.answered + RANGES_MAX / 2 {

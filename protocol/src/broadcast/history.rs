@@ -5,8 +5,8 @@ use std::time::Duration;
 use super::store::Slot;
 use crate::time::Monotonic;
 
-/// For this long after the first comparison with a peer, what anti-entropy finds is history, and
-/// subscriptions wait for it.
+/// For this long after the first comparison with a peer, the messages that anti-entropy finds count
+/// as history, and subscriptions wait for it.
 const STARTUP: Duration = Duration::from_secs(5);
 
 /// The messages that were sent before this node started, or while it was down.

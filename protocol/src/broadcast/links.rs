@@ -36,15 +36,17 @@ pub(crate) struct Links {
     pub(crate) newest: LinkId,
     /// The time from a copy to its acknowledgement, over all links.
     pub(crate) ack_time: RoundTrip,
-    /// How many of the next copies use the short probe timeout, because of a recent loss.
+    /// A countdown that a loss raises and each sent copy lowers. While it is above zero, copies use
+    /// the short probe timeout; see [`Links::has_recent_loss`].
     pub(crate) watched: u8,
     /// Whether a sender has used most of its window. Acknowledgements that come back through the
     /// network may then be held up by a slow node, so the neighbours are asked directly.
     pub(crate) is_window_nearly_full: bool,
     /// The batch time in microseconds, which peers are presumed to have too.
     pub(crate) batch_us: u32,
-    /// All nodes, if copies may go to any of them; see [`LinkId::virtual_to`]. The nodes of one
-    /// process share it, so it includes this node, at index `own_index`.
+    /// All nodes of the network if the strategy may send to any of them over a virtual link
+    /// ([`LinkId::virtual_to`]), and otherwise empty. The nodes of one process share it, so it
+    /// includes this node, at index `own_index`.
     directory: Arc<[PeerAddr]>,
     own_index: Option<usize>,
 }
@@ -329,7 +331,8 @@ impl Links {
         id.virtual_peer().or_else(|| self.get(id).map(|record| record.link.node))
     }
 
-    /// Returns the link under which a peer's copies are counted.
+    /// Returns the link under which a peer's copies are counted: its virtual link if there is a
+    /// directory, and otherwise its real one.
     pub(crate) fn counting_link(&self, peer: Sender) -> LinkId {
         if self.directory.is_empty() { peer.link } else { LinkId::virtual_to(peer.node) }
     }

@@ -67,7 +67,7 @@ impl Receipts {
         }
         let watch = self.watched.entry(id).or_default();
         (watch.wanted, watch.until) = (watch.wanted.max(wanted), fx.now + WATCHED_FOR);
-        // A node holds what it has relayed.
+        // Every node on one of the message's paths has relayed it, and so holds it.
         let on_paths = store.get(id).into_iter().flat_map(|record| record.nodes_on_paths());
         watch.holders.extend(on_paths.filter(|node| *node != fx.config.node));
         watch.holders.len()

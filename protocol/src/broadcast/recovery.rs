@@ -48,12 +48,14 @@ pub(crate) struct Recovery {
     pub(crate) repair: Repair,
     pub(crate) replies: Replies,
     passed_over: PassedOver,
-    /// A peer that is too old for a message, and whether that is because of its topic.
+    /// A peer whose release cannot receive a message, and whether the cause is the message's topic
+    /// rather than its size.
     pub(crate) too_old: Option<(NodeId, bool)>,
 }
 
 impl Recovery {
-    /// Starts tracking the copies of a run that was just stored.
+    /// Starts tracking the copies of a run (consecutive messages of one sender) that was just
+    /// stored.
     pub(super) fn on_stored(
         &mut self,
         fx: &mut Effects,

@@ -76,8 +76,8 @@ pub(crate) struct Store {
     acknowledged_bytes: u64,
 }
 
-/// The range `first..end` of messages in arrival order, with the total [`in_flight_bytes`] of all
-/// earlier messages.
+/// A range `first..end` of messages in arrival order. It also holds the total [`in_flight_bytes`]
+/// of all earlier messages, so that the bytes from `first` on are known without a scan.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Mark {
     pub(crate) first: u64,

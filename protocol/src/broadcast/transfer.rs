@@ -113,7 +113,9 @@ impl Broadcast {
         if outcome != Some(true) {
             return;
         }
-        // A repair counts as a payload already. It caused this fetch unless a bare copy could have.
+        // Count the fetch as a payload sent, unless it follows a repair, which is counted
+        // separately. That is presumed if the message was repaired and this link carried no copy
+        // without the payload.
         let link = self.links.counting_link(from);
         let follows_repair = self.store.get(id).is_some_and(|record| {
             record.repairs_sent > 0 && record.copies.get(link).is_none_or(|it| it.sent_bare == 0)

@@ -1,4 +1,6 @@
 //! Sends stored messages as the congestion window allows: queued copies and repairs.
+//!
+//! Consecutive messages of one sender are sent together as a *run*; see `relay::run`.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -81,7 +83,8 @@ impl Broadcast {
         if is_late && on_link.ack != Ack::Queued {
             return Some(1);
         }
-        // Keeping the copy until the peer returns would be a repair.
+        // With repair off, drop a copy for a peer that is not responding. Delivering it when the
+        // peer returns would amount to a repair.
         if !repair && fx.sessions.is_wait_futile(&fx.config, fx.now, to, copy.since) {
             return Some(1);
         }
@@ -107,6 +110,7 @@ impl Broadcast {
             }
             Some(form) => form,
         };
+        // An owned annotation has had the age added, which differs for each message of a run.
         let may_start_run =
             !is_late && form != Form::Manifest && matches!(annotation, Cow::Borrowed(_));
         let mut run = Run::new();

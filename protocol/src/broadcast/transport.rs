@@ -1,8 +1,9 @@
 //! Congestion control and scheduling for each peer.
 //!
-//! Everything that carries a payload shares one congestion window per peer. Control frames never
-//! wait for it. When it opens, repairs go first, then queued copies, then chunks. The queues hold
-//! ids, not payloads, so a slow peer reads from the store at its own pace.
+//! Everything that carries a payload shares one congestion window per peer, which is kept in its
+//! [`Channel`]. Control frames never wait for it. When it opens, repairs go first, then queued
+//! copies, then chunks. The queues hold ids, not payloads, so a slow peer reads from the store at
+//! its own pace.
 //!
 //! A node that sends little keeps no state here and sends no extra frames.
 
@@ -145,8 +146,8 @@ impl Transport {
         may_send
     }
 
-    /// Returns a bound on the bytes of a run, below which [`Transport::try_send`] would give the same
-    /// answer for each of its copies.
+    /// Returns the size up to which a run (a batch of consecutive messages) can be handled as a
+    /// unit, because [`Transport::try_send`] would give the same answer for each of its copies.
     pub(super) fn run_bytes_max(&self, fx: &Effects, to: NodeId) -> usize {
         match self.search(to).map(|at| &self.channels[at]) {
             Ok(channel) if !channel.queue.is_empty() => usize::MAX,

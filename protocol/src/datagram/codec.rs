@@ -71,8 +71,8 @@ pub fn decode_number(bytes: &[u8]) -> Result<(u32, usize), DecodeError> {
     Ok((number, bytes.len() - rest.len()))
 }
 
-/// Removes a `u64` from the start of `rest`. This and the next functions read and write what serde
-/// does, for the fields that every copy of a message has.
+/// Removes a `u64` from the start of `rest`. The `take_*` and `put_*` functions are fast
+/// equivalents of serde's encoding, for the fields that every copy of a message has.
 #[inline]
 pub(crate) fn take_u64(rest: &mut &[u8]) -> Option<u64> {
     let (number, later) = match **rest {
@@ -90,6 +90,7 @@ pub(crate) fn take_u64(rest: &mut &[u8]) -> Option<u64> {
 
 #[inline]
 pub(crate) fn take_u32(rest: &mut &[u8]) -> Option<u32> {
+    // As in bincode, the marker of an eight-byte integer is invalid for a `u32`.
     if rest.first() == Some(&253) { None } else { take_u64(rest)?.try_into().ok() }
 }
 

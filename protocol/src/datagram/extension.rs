@@ -1,4 +1,4 @@
-//! Extension frames, which carry everything added since release 577b404.
+//! Extension frames, which carry everything added since release 577b404 (0.1.0).
 //!
 //! An extension is a kind and a length-prefixed body. Unknown kinds, invalid bodies and bytes after
 //! the known fields are skipped, so later releases can add to the protocol. Nodes of 577b404 drop a
@@ -86,7 +86,7 @@ pub(crate) enum Verdict {
     Refused,
     /// 1: the sender stores them, but is stopping.
     Stopping,
-    /// 2: the answer to that. The sender stores them, passes them on, and is not stopping.
+    /// 2: the answer to `Stopping`. The sender stores them, passes them on, and is not stopping.
     Kept,
 }
 
@@ -96,7 +96,7 @@ pub(crate) struct ClockReading {
     /// When the request was sent, by the asking node's monotonic clock.
     pub(crate) asked_at: Monotonic,
     pub(crate) wall: Wall,
-    /// The time that the sender's stamp clock has run to, or 0 if it has seen no stamp.
+    /// The current time of the sender's stamp clock, or 0 if it has seen no stamp.
     pub(crate) stamp: u64,
 }
 

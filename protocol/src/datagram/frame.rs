@@ -171,8 +171,8 @@ pub(crate) struct Share {
     /// The round that the sender is in.
     pub(crate) round: u32,
     pub(crate) step: Step,
-    /// The round in which the half was sent, which distinguishes it from other halves that the same
-    /// node sent.
+    /// The round in which the [`Step::Half`] was sent, which distinguishes it from other halves
+    /// that the same node sent.
     pub(crate) given_in: u32,
     pub(crate) mass: Mass,
 }
@@ -293,7 +293,7 @@ pub(crate) fn parse(sender: NodeId, bytes: &[u8]) -> Option<Frames<'_>> {
 }
 
 /// Returns the length of the leading frames in `bytes` that fit in `room`. With `needs_one`, the
-/// first frame always does.
+/// first frame is included even if it does not fit.
 pub(super) fn leading_frames_len(bytes: &[u8], room: usize, needs_one: bool) -> usize {
     let mut end = 0;
     while let Some((_, used)) = decode_frame(&bytes[end..])

@@ -118,8 +118,8 @@ impl Encoded {
         &buffer[self.start..self.end]
     }
 
-    /// Removes and returns the leading frames that fit in `room`. If none does and the datagram
-    /// `is_empty`, that is the first frame.
+    /// Removes and returns the leading frames that fit in `room`. If none fits but the datagram
+    /// `is_empty`, returns the first frame anyway.
     pub(super) fn take_front<'a>(
         &mut self,
         buffer: &'a [u8],
@@ -215,8 +215,8 @@ impl Outbox {
         Encoded { start, end, rumor, summary, purpose, batching, is_run: false }
     }
 
-    /// Encodes a run of rumors for relaying: increments their hop count and appends this node to
-    /// their path, which is that of the first. Passes the length of each frame to `on_frame`. Also
+    /// Encodes a run (consecutive rumors that share one path) for relaying: increments their hop
+    /// count and appends this node to the path. Passes the length of each frame to `on_frame`. Also
     /// returns how many have a truncated path.
     pub(crate) fn encode_onward<'a>(
         &mut self,

@@ -7,8 +7,8 @@
 //! The handshake takes two small datagrams. A *hello* carries a nonce, and a *welcome* returns it
 //! with a second one. The next datagram, an *opening*, carries both along with its frames. Neither
 //! end stores anything until the other has proved its address: nonces are recomputed, not
-//! remembered (`handshake`). Nodes that were launched together start with a session to each
-//! neighbour.
+//! remembered (`handshake`). Nodes that were *launched* together (started with the same
+//! `Config::launch` value) need no handshake, and begin with a session to each neighbour.
 //!
 //! | Peer last heard in the session | What is sent |
 //! |---|---|
@@ -58,8 +58,8 @@ mod waiting;
 /// The minimum interval between hellos to a peer, with and without frames waiting for the session.
 const HELLO_INTERVAL_WAITING: Duration = Duration::from_millis(50);
 const HELLO_INTERVAL: Duration = Duration::from_millis(100);
-/// How long a session is kept after the peer was last heard. The minimum exceeds the lifetime of a
-/// nonce. If the table has room, a session also outlasts most pauses of a node.
+/// How long a session is kept after the peer was last heard. `KEPT_MIN` applies if the table is
+/// full, and exceeds the lifetime of a nonce. `KEPT_IF_ROOM` also outlasts most pauses of a node.
 const KEPT_MIN: Duration = Duration::from_secs(20);
 const KEPT_IF_ROOM: Duration = Duration::from_secs(60);
 /// For this long after a launch, sessions with nodes in the directory need no handshake. It must be

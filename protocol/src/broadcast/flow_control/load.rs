@@ -61,6 +61,8 @@ impl LoadMeter {
                 return false;
             }
         };
+        // A sample ends once the link has settled as many messages as were in flight at its start.
+        // The link is slow if the current sample or the previous one has taken too long.
         let is_late = sample.messages > 0 && now.since(sample.began) >= SLOW_AFTER;
         if settled.wrapping_sub(sample.settled) >= sample.messages {
             *sample = Sample { was_slow: is_late && messages > 0, ..next };

@@ -8,7 +8,7 @@ use crate::ids::link::{LinkId, search_by_link};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LinkCopies {
     pub(crate) link: LinkId,
-    /// Copies sent by the strategy, and those of them that went without the payload.
+    /// The copies that the strategy sent, and how many of them were *bare*: without the payload.
     pub(crate) sent: u8,
     pub(crate) sent_bare: u8,
     /// Copies received, capped at the message's relay limit.

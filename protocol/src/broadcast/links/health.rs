@@ -20,8 +20,8 @@ use crate::time::timers::{Due, back_off};
 
 /// A link is lossy after this much unanswered probing: about the time to suspect a silent node.
 const UNANSWERED_MAX: Duration = Duration::from_secs(2);
-/// Each answer cancels this much unanswered time, or this many RTTs if that is more. One probe in
-/// four is answered at 50% loss, and one in 25 at 80%.
+/// Each answer cancels this much unanswered time, or this many RTTs if that is more. For scale, one
+/// probe in four is answered at 50% loss, and one in 25 at 80%.
 const ANSWER_CREDIT: Duration = Duration::from_millis(100);
 const ANSWER_CREDIT_RTTS: u32 = 8;
 /// Retries are at least 1/16 of the unanswered or stalled time apart.
@@ -95,7 +95,7 @@ impl LinkHealth {
         // Probes that make no progress, answered or not, take bandwidth from payloads.
         let stalled = if is_retry { now.since(self.stalled_since) } else { Duration::ZERO };
         let wait = wait.max(self.unanswered.max(stalled) / RETRY_DIVISOR).min(timing.ack_retry_max);
-        // The answer cannot arrive sooner.
+        // The answer cannot arrive sooner than one RTT, plus an eighth as a margin.
         let wait = wait.max(rtt.unwrap_or_default() * 9 / 8);
         self.retries.extend(ids.iter().map(|id| (now + wait, *id)));
         if is_retry {
@@ -151,6 +151,7 @@ impl LinkHealth {
         self.timed_out |= timeout_at <= now;
         let is_due = self.next_ping <= now;
         if is_due {
+            // A link that has timed out is pinged less often.
             let divisor = if self.timed_out { 2 } else { PING_DIVISOR };
             // More than one per RTT would add to the queue that delays the echoes.
             self.next_ping =

@@ -16,8 +16,9 @@ use crate::time::round_trip::RoundTrip;
 /// probe causes no retransmission; see [`InFlight::may_be_in_transit`].
 const INITIAL_PROBE_DIVISOR: u32 = 32;
 
-/// A flood returns a copy by a detour, so its acknowledgement is given this many RTTs. Until the
-/// link has a sample, the timeout allows for 32 hops.
+/// In a flood, the copy that acknowledges a message comes back by a longer path, so the timeout is
+/// at least `DETOUR_RTTS` RTTs. Until the link has a sample, it is `UNKNOWN_DETOUR_RTTS`, which
+/// allows for 32 hops.
 const DETOUR_RTTS: u32 = 4;
 const UNKNOWN_DETOUR_RTTS: u32 = 16;
 
@@ -27,8 +28,9 @@ const UNKNOWN_DETOUR_RTTS: u32 = 16;
 const OUTLIER_TIMEOUTS: u32 = 4;
 const OUTLIER_FROM: Duration = Duration::from_millis(10);
 
-/// The cap on a guessed acknowledgement time, which gives a timeout of 1.5 s. Behind a broken link
-/// of a ring, every acknowledgement needs a probe, and each guess exceeds the last.
+/// The cap on an acknowledgement time that was measured after a probe; it gives a timeout of 1.5 s.
+/// Without it the estimate would grow without bound on a ring with a broken link, where every
+/// acknowledgement needs a probe and so arrives after the current timeout.
 const GUESS_MAX: Duration = Duration::from_millis(250);
 
 /// How long a message is timed before another one takes its place.

@@ -16,7 +16,8 @@ use crate::ids::link::Link;
 /// The newest 1/128 of the retention limit is left to the strategy. Each sender can send that much
 /// before anything slows it down; with twice as much, twelve senders lost messages in simulations.
 const NOT_OFFERED_DIVISOR: u64 = 128;
-/// The most messages in one offer: few enough not to put a neighbour into catch-up mode.
+/// The most messages in one offer: few enough not to put a neighbour into catch-up mode, in which
+/// it would not relay them.
 const OFFERED_MAX: usize = 64;
 
 /// Tracks which stored messages have been offered.

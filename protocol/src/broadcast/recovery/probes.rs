@@ -4,8 +4,9 @@
 //! message, so a spurious timeout never retransmits a payload. It is unrelated to the
 //! [`Frame::Probe`] of membership's failure detector.
 //!
-//! No probe is sent if the neighbour's summary has already shown that it has the message. No
-//! multiple of the RTT covers the lap of a large ring, but the heartbeats of a long path come first.
+//! No probe is sent if the neighbour's summary has already shown that it has the message. This
+//! matters on a large ring, where the acknowledging copy travels all the way round and can take
+//! longer than any RTT-based timeout. A heartbeat with a summary then arrives first.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -28,7 +29,7 @@ const GRANULARITY: Duration = Duration::from_micros(250);
 /// While copies wait for a link's congestion window, probes would only take bandwidth from them, and
 /// are this far apart.
 const CONGESTED_INTERVAL: Duration = Duration::from_millis(20);
-/// Each loss adds this many copies to [`Links::watched`].
+/// After each loss, this many more copies use the short probe timeout; see [`Links::watched`].
 const WATCHED_AFTER_LOSS: u8 = 64;
 
 /// Schedules and sends probes. The state of each link is in [`Links`].
@@ -39,8 +40,8 @@ pub(in crate::broadcast) struct Probes {
 }
 
 impl Probes {
-    /// Puts a stored run in flight on the links that `was_sent` selects. Returns whether a
-    /// copy has gone to a live neighbour.
+    /// Puts a run (consecutive stored messages) in flight on the links that `was_sent` selects.
+    /// Returns whether a copy has gone to a live neighbour.
     pub(in crate::broadcast) fn on_copies_sent(
         &mut self,
         fx: &Effects,

@@ -172,8 +172,9 @@ impl Replies {
     }
 }
 
-/// Returns whether the copy sent to `peer` is lost (`false` while it may still arrive), or `None`
-/// if no payload was sent to it or the peer no longer has it.
+/// Returns `Some(true)` if the copy sent to `peer` is lost, and `Some(false)` if it may still
+/// arrive. Returns `None` if no payload was sent, or if the peer had the message but has forgotten
+/// it.
 fn is_lost(
     fx: &Effects,
     store: &Store,

@@ -1,4 +1,5 @@
-//! Sends the copies of a run of messages: encodes it once, queues it for each link, and counts it.
+//! Sends the copies of a [run](super::run), a batch of consecutive messages: encodes it once,
+//! queues it for each link, and counts it.
 
 use smallvec::{SmallVec, smallvec};
 
@@ -26,9 +27,9 @@ pub(in crate::broadcast) struct Components<'a> {
 
 /// Executes a strategy's actions for each message of a [run](super::run).
 ///
-/// A neighbour that sent the message gets its copies without the payload. They serve as an
-/// acknowledgement and tell it a path. Copies that the congestion window does not allow, and those
-/// of large messages, are queued for `transmit`.
+/// A neighbour that sent the message gets its copies without the payload. These *bare* copies
+/// acknowledge the message and report another path to it. Copies that the congestion window does
+/// not allow, and those of large messages, are queued for `transmit`.
 pub(in crate::broadcast) struct Copier<'a> {
     run: &'a [Rumor<'a>],
     components: Components<'a>,
@@ -42,7 +43,7 @@ pub(in crate::broadcast) struct Copier<'a> {
 /// The frames of a run, and the length of each.
 type Frames = (Encoded, SmallVec<[u32; 4]>);
 
-/// What was sent of a run.
+/// The send statistics of a run.
 pub(in crate::broadcast) struct Tally {
     /// The copies of each message that were sent or queued.
     pub(in crate::broadcast) sent: u32,
@@ -61,9 +62,9 @@ impl Tally {
 }
 
 impl<'a> Copier<'a> {
-    /// Sends the copies and queues the signals, for the first message of `run` and as many more as
-    /// the congestion windows treat alike. Calls `on_first` for each link on which they are now in
-    /// flight.
+    /// Sends the copies and queues the signals for a prefix of `run`. The prefix has at least one
+    /// message, and is short enough that each congestion window admits either all of it or none.
+    /// Calls `on_first` for each link on which the messages are now in flight.
     ///
     /// It takes the messages as they were received, and appends this node to their paths.
     pub(in crate::broadcast) fn execute(

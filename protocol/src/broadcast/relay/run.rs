@@ -15,7 +15,7 @@ use crate::ids::set::IdRange;
 /// The most messages in a run.
 pub(crate) const RUN_MAX: usize = 64;
 
-/// Room for a run on the stack.
+/// A run, stored on the stack.
 pub(crate) type Run<'a> = SmallVec<[Rumor<'a>; RUN_MAX]>;
 
 /// Returns whether `next` may follow `last` in a run. Both must fit one packet on any path, so that
@@ -26,7 +26,7 @@ pub(in crate::broadcast) fn continues(last: &Rumor<'_>, next: &Rumor<'_>, limits
         rumor.payload.len() <= limits.short_text_bytes_max.min(limits.text_bytes_max)
             && rumor.frame_bytes_max() <= FRAME_BYTES_MAX
     };
-    // These are a few bytes, which take less time than a call of `memcmp`.
+    // These slices are only a few bytes long, so a loop is faster than a call to `memcmp`.
     let same = |a: &[u8], b: &[u8]| a.len() == b.len() && a.iter().zip(b).all(|(a, b)| a == b);
     last.id.sequence.checked_add(1) == Some(next.id.sequence)
         && last.id.origin == next.id.origin
@@ -96,6 +96,8 @@ mod tests {
         assert!(runs <= 5, "{runs}");
     }
 
+    /// Generates a burst: the sender, whether it has a topic, the payload lengths, the relay limit,
+    /// and the pause after it in microseconds.
     fn burst() -> impl Strategy<Value = (u32, bool, Vec<usize>, u8, u64)> {
         let length = prop_oneof![30 => 1..20usize, 30 => 240..260usize, 1 => 1_050..1_300usize];
         (1..=5u32, any::<bool>(), prop::collection::vec(length, 1..150), 1..=2u8, 0..3_000u64)

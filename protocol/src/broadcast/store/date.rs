@@ -1,4 +1,4 @@
-//! When messages were sent, which a node remembers after it has evicted them.
+//! Dates: the send times of messages, which a node remembers after it has evicted them.
 
 use std::time::Duration;
 

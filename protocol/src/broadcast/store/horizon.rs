@@ -22,7 +22,8 @@ pub(super) struct Horizon {
     stamp: u64,
     /// The lowest and highest incarnation; `None` until a sender is forgotten.
     incarnations: Option<(Incarnation, Incarnation)>,
-    /// A bound on the stamps of the senders that release dc9e2ea saved without any.
+    /// An upper bound on the stamps of senders that were restored from release dc9e2ea, which saved
+    /// no stamps.
     unstamped: u64,
 }
 

@@ -70,7 +70,8 @@ impl Store {
         large.offsets.get(at).map_or(0, |(_, before)| large.bytes - before)
     }
 
-    /// Adds a newly stored message to `offsets` and `legacy_incompatible`, where it belongs in them.
+    /// Adds a newly stored message to `offsets` if it is large, and to `legacy_incompatible` if
+    /// release 577b404 cannot receive it.
     pub(super) fn track_large_or_incompatible(&mut self, slot: Slot, rumor: &Rumor<'_>) {
         if rumor.payload.len() > WHOLE_BYTES_MAX {
             let large = self.large.get_or_insert_default();

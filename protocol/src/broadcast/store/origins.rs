@@ -25,7 +25,7 @@ static NO_NUMBERS: LazyLock<Numbers> = LazyLock::new(Numbers::default);
 pub(crate) struct Slot(pub(crate) u64);
 
 impl Slot {
-    /// Returns the slots of a run of this message alone.
+    /// Returns the range that contains only this slot.
     pub(crate) fn alone(self) -> Range<u64> {
         self.0..self.0 + 1
     }

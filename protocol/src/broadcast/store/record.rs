@@ -206,7 +206,8 @@ impl Record {
         (Rumor { id, sent_at, relays, repaired, hops, path, payload, annotation }, &mut self.copies)
     }
 
-    /// Returns whether a copy received over this link acknowledges one that is in flight on it.
+    /// Returns whether the message is in flight on this link, so that a copy received over it would
+    /// be an acknowledgement.
     pub(crate) fn acknowledges(&self, from: LinkId) -> bool {
         self.copies.get(from).is_some_and(LinkCopies::is_in_flight)
     }

@@ -127,6 +127,7 @@ impl Controller {
         let Some(rtt) = self.delay.current() else { return };
         let (is_checking, is_over_target) =
             (self.delay.is_checking(now), self.delay.load(rtt) > 1.0);
+        // Delay that persists at the smallest window comes from the route or from other traffic.
         let is_delay_external = self.window <= self.floor && (is_checking || is_over_target);
         if is_delay_external || self.delay.reveals_queue(rtt) {
             self.delay.rebase(now, rtt);
@@ -135,6 +136,7 @@ impl Controller {
             self.window = self.floor;
             self.reduce(now, 1.0, self.floor);
         } else if is_over_target {
+            // Aim for three quarters of the target delay.
             self.reduce(now, self.delay.rtt_at(0.75).div_duration_f64(rtt), self.floor);
         }
     }
@@ -145,6 +147,7 @@ impl Controller {
         if !self.record_outcome(now, sent, false) {
             return;
         }
+        // `load` is the queueing delay as a multiple of its target.
         let load = self.delay.load(self.delay.latest());
         let linear = sent.bytes * PACKET_BYTES / self.window;
         // Growth is per round, so that it cannot outrun the response to loss.
@@ -171,8 +174,8 @@ impl Controller {
         }
     }
 
-    /// Returns whether a packet's outcome says anything about the current window. A probe is so
-    /// small that it may pass where data does not.
+    /// Reports a packet's outcome to the policer detection, and returns whether it says anything
+    /// about the current window. A probe is so small that it may pass where data does not.
     fn record_outcome(&mut self, now: Monotonic, sent: Sent, is_lost: bool) -> bool {
         if sent.bytes > 0 {
             self.policer.on_packet(now, sent.bytes, is_lost);
@@ -200,7 +203,9 @@ impl Controller {
         let is_queueing =
             self.delay.current().is_some_and(|rtt| self.delay.load(rtt) > QUEUEING_FROM);
         // Raise the usual loss only if a reduction emptied the queue and the loss persisted.
-        // Otherwise the estimate would include the loss that this sender causes.
+        // Otherwise the estimate would include the loss that this sender causes. It is a moving
+        // average that rises quickly and falls slowly, and a round weighs more the more packets it
+        // has.
         let is_unexplained = unexplained_above.is_some_and(|least| fraction > least);
         let weight = match () {
             () if is_unexplained && !is_queueing => (packets / 16.0).min(0.5),
@@ -210,6 +215,7 @@ impl Controller {
         self.loss.usual = (usual + (fraction - usual) * weight).min(USUAL_LOSS_MAX);
 
         let expected = packets * usual;
+        // Without other signs of congestion, tolerate one more lost packet, plus 2%.
         let slack =
             if is_queueing || self.delay.is_competing() { 0.0 } else { 1.0 + packets / 50.0 };
         // Two standard deviations above the usual loss.
@@ -217,6 +223,7 @@ impl Controller {
             // The window has grown since those packets were sent.
             self.window = self.window.min((windows / packets) as usize);
             let before = self.window as f64;
+            // Shrink to 90% of what got through, allowing for the usual loss, and by at least 20%.
             self.reduce(now, (0.9 * (1.0 - fraction) / (1.0 - usual)).min(0.8), WINDOW_MIN);
             // After the reduction, congestion would deliver the same bytes per round, and random
             // loss the same fraction. Put the threshold between the two.

@@ -96,8 +96,9 @@ impl Delay {
         self.samples = 0;
     }
 
-    /// Accepts `rtt`, the current RTT, as the baseline. Starts or continues competition, unless
-    /// the RTT leaves no room for a queue or is the same as at the last check.
+    /// Makes the current RTT the baseline. Then starts or continues to compete with other flows,
+    /// unless the RTT is too short to include a queue, or is unchanged since the last check and so
+    /// due to the route.
     pub(super) fn rebase(&mut self, now: Monotonic, rtt: Duration) {
         self.base = Some(rtt);
         let highest = self.recent.into_iter().fold(rtt, Duration::max) + TARGET_MIN;

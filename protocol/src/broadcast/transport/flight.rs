@@ -46,7 +46,7 @@ struct Packet {
 #[derive(Debug)]
 pub(super) struct Flight {
     pub(super) controller: Controller,
-    /// Bytes of short messages that no timestamp has followed yet, and since when.
+    /// The bytes of short messages that no timestamp has followed yet, and when the first was sent.
     open_batch_bytes: usize,
     open_batch_since: Monotonic,
     batches: VecDeque<Sent>,
@@ -152,6 +152,7 @@ impl Flight {
         }
     }
 
+    /// Ends the current batch with a timestamp. Batches with equal timestamps are merged.
     fn close_batch(&mut self, fx: &mut Effects, to: NodeId) {
         let sent = self.sent_now(fx.now, self.open_batch_bytes);
         self.batch_bytes += std::mem::take(&mut self.open_batch_bytes);
@@ -201,6 +202,8 @@ impl Flight {
         bytes: usize,
         more_is_ready: Option<bool>,
     ) -> (u64, bool) {
+        // Short messages have filled the window, so no other chunk can follow until this one is
+        // acknowledged.
         let exceeds_window = self.packet_bytes == 0 && self.bytes() >= self.controller.window();
         self.bytes_since_ack_request += bytes;
         let ack_now = exceeds_window
@@ -326,6 +329,8 @@ impl Flight {
         Monotonic::earliest([loss_at, paced_until, Some(self.probe_at(timeout))])
     }
 
+    /// Returns when the next probe is due. The wait backs off, and is at least an eighth of the
+    /// silence so far.
     fn probe_at(&self, timeout: Duration) -> Monotonic {
         let silence = if self.probes > 0 { self.silence(self.active_at) } else { Duration::ZERO };
         let wait = back_off(timeout, self.probes).max(silence / 8);

@@ -345,6 +345,7 @@ mod tests {
             }
             assert!(ours.0.ciphers().is_some());
             assert!((0..rekeyings).all(|attempt| ours.poll(170 + attempt).is_some()));
+            // The keys were made at second 2, and expire after `rekey_after` plus `EXPIRY_MARGIN`.
             let attempts = (182..190).filter_map(|second| ours.poll(second)).count();
             assert_eq!(attempts, usize::from(TRANSITION_ATTEMPTS), "{is_initiator} {rekeyings}");
         }

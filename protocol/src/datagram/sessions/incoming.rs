@@ -73,8 +73,9 @@ impl<'a> Incoming<'a, '_> {
         let node = entry.node;
         let is_superseded = entry.is_superseded(id);
         let session = entry.session(id).ok_or(Dropped::Session)?;
-        // A superseded session still accepts an awaited key exchange response. If each end sends in
-        // a different session, such a response is all that arrives in the one this node sends in.
+        // A superseded session still accepts an awaited key exchange response. If the two ends send
+        // in different sessions, this node's session looks superseded because nothing else arrives
+        // in it.
         if is_superseded
             && !(session.exchange().is_some_and(Exchange::awaits_response)
                 && !matches!(self.datagram.header, Header::Encrypted { .. })

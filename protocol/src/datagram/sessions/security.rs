@@ -1,4 +1,4 @@
-//! The sessions' part in encryption and key rotation: when to exchange keys, which frames must wait
+//! Encryption and key rotation in the session layer: when to exchange keys, which frames must wait
 //! or be refused, and which sessions end with a network key.
 
 use std::time::Duration;
@@ -264,7 +264,7 @@ impl Sessions {
         })
     }
 
-    /// The peers that there are sessions with.
+    /// Returns the peers in the session table.
     #[cfg(any(test, feature = "inspect"))]
     pub(crate) fn nodes(&self) -> impl Iterator<Item = NodeId> {
         self.peers.iter().map(|entry| entry.node)

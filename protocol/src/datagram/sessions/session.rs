@@ -93,8 +93,8 @@ impl Session {
         self.accept(now, from, counter)
     }
 
-    /// Like [`Session::authenticate`], and decrypts the frames into `plaintext`. Also returns whether the
-    /// datagram completes a key exchange.
+    /// Like [`Session::authenticate`], and decrypts the frames into `plaintext`. Also returns
+    /// whether the datagram completes a key exchange.
     pub(super) fn authenticate_encrypted(
         &mut self,
         now: Monotonic,
