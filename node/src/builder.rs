@@ -61,7 +61,7 @@ pub enum SpawnError {
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct Builder {
-    /// Its `node`, `start`, `key` and `seed` are placeholders until `settle` fills them in.
+    /// Its `node`, `start`, `key` and `seed` are placeholders until `resolve_options` fills them in.
     config: Config,
     keys: Keys,
     key_file: Option<PathBuf>,
@@ -307,7 +307,7 @@ impl Builder {
     ///
     /// See [`SpawnError`].
     pub fn bind(self) -> Result<Runtime, SpawnError> {
-        let (options, cluster) = self.settle()?;
+        let (options, cluster) = self.resolve_options()?;
         #[cfg(feature = "storage")]
         if let Some(path) = &self.data_dir {
             return self.bind_durable(path, options, cluster);
@@ -316,7 +316,7 @@ impl Builder {
     }
 
     /// Fills in the defaults and validates the result.
-    fn settle(&self) -> Result<(Options, ClusterConfig), SpawnError> {
+    fn resolve_options(&self) -> Result<(Options, ClusterConfig), SpawnError> {
         let seed = self.rng_seed.map_or_else(|| random().map(u64::from_le_bytes), Ok)?;
         let node = self.number.or(self.first_number).unwrap_or_else(|| runtime::draw_number(seed));
         let nonce = random()?;

@@ -10,7 +10,7 @@
 //! disconnects.
 //!
 //! Use [`payloads::PayloadClient`], which makes every request and works with nodes of all releases
-//! since 577b404. It selects the protocol by the version in its `Hello`:
+//! since 577b404 (version 0.1.0). It selects the protocol by the version in its `Hello`:
 //!
 //! | Version | Requests | Client for this version only |
 //! |---|---|---|
@@ -90,7 +90,7 @@ pub struct StorageFailure {
     pub was_relayed: bool,
     /// The messages that were relayed, which are a prefix of the request. Sending them again makes
     /// duplicates. A node of release 0.1.1 does not report them.
-    // The encoding is released, so a client fetches them with a request of its own.
+    // The wire format cannot gain a field, so a client fetches these in a separate request.
     #[serde(skip)]
     pub ids: Vec<MessageId>,
 }
@@ -110,7 +110,8 @@ fn relayed_text(ids: &[MessageId]) -> String {
 
 /// The maximum length of a short payload, in bytes. Longer ones are called large.
 pub(crate) const SHORT_BYTES_MAX: usize = gossip_protocol::Query::PAYLOAD_BYTES_MAX;
-/// A survey ends after this many timeouts; see [`gossip_protocol::Node::survey`].
+/// A whole survey ends after this many times its per-member timeout; see
+/// [`gossip_protocol::Node::survey`].
 pub(crate) const SURVEY_TIMEOUTS: u32 = 10;
 
 /// Why the node gave no answer.

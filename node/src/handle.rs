@@ -114,9 +114,9 @@ impl Runtime {
         let spawned = thread::Builder::new().name("gossip".into()).spawn(run);
         let spawned =
             spawned.map_err(|error| runtime::Error::Io("start the node's thread", error))?;
-        let (keep, thread) = bounded(1);
+        let (thread_sender, thread) = bounded(1);
         // The channel is new, so it has room.
-        let _ = keep.try_send(spawned);
+        let _ = thread_sender.try_send(spawned);
         Ok(Handle(Arc::new(Shared {
             queue,
             stopper,
@@ -373,7 +373,8 @@ impl Handle {
     }
 
     /// Stops the node for all clones, and waits until it has released its port and data directory.
-    /// A disk that hangs is given up, and the directory then stays locked until it responds.
+    /// If the disk hangs, the node stops waiting for it, and the directory stays locked until the
+    /// disk responds.
     ///
     /// The node first serves its neighbours and hands over its stored messages, for up to the
     /// [handover timeout](crate::Builder::handover_timeout). Subscriptions end after the messages

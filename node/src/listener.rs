@@ -1,4 +1,4 @@
-//! A thread that accepts TCP connections until it is told to stop.
+//! A thread that accepts TCP connections until its guard is dropped.
 
 use std::io::{self, ErrorKind, Read};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -19,7 +19,7 @@ pub(crate) const STACK_BYTES: usize = 128 << 10;
 /// Stops the thread and closes the port when dropped.
 #[derive(Debug)]
 pub(crate) struct Listening {
-    ended: Arc<AtomicBool>,
+    stop_flag: Arc<AtomicBool>,
     addr: SocketAddr,
     thread: Option<thread::JoinHandle<()>>,
 }
@@ -30,12 +30,12 @@ pub(crate) fn listen(
     listener: TcpListener,
     mut on_connection: impl FnMut(TcpStream) + Send + 'static,
 ) -> io::Result<Listening> {
-    let (ended, addr) = (Arc::new(AtomicBool::new(false)), reachable(listener.local_addr()?));
-    let has_ended = Arc::clone(&ended);
+    let (stop_flag, addr) = (Arc::new(AtomicBool::new(false)), reachable(listener.local_addr()?));
+    let should_stop = Arc::clone(&stop_flag);
     let accept = move || {
         for accepted in listener.incoming() {
             match accepted {
-                _ if has_ended.load(Ordering::Acquire) => return,
+                _ if should_stop.load(Ordering::Acquire) => return,
                 Ok(stream) => on_connection(stream),
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 // Let other connections finish. Pending ones stay in the backlog.
@@ -44,7 +44,7 @@ pub(crate) fn listen(
         }
     };
     let thread = thread::Builder::new().name(name.into()).stack_size(STACK_BYTES).spawn(accept)?;
-    Ok(Listening { ended, addr, thread: Some(thread) })
+    Ok(Listening { stop_flag, addr, thread: Some(thread) })
 }
 
 impl Listening {
@@ -57,7 +57,7 @@ impl Listening {
 
 impl Drop for Listening {
     fn drop(&mut self) {
-        self.ended.store(true, Ordering::Release);
+        self.stop_flag.store(true, Ordering::Release);
         // Connect once to unblock `accept`.
         if TcpStream::connect_timeout(&self.addr, Duration::from_secs(1)).is_ok()
             && let Some(thread) = self.thread.take()

@@ -159,10 +159,11 @@ pub struct Runtime {
     timed_out: bool,
     /// Blocking receives since the last check for a backlog.
     blocking_receives: u8,
-    /// Whether this iteration relayed a message with no backlog behind it to several peers.
+    /// Whether this iteration relayed a lone message (one with no backlog behind it) to several
+    /// peers.
     fanned_out: bool,
-    /// Whether to call [`yield_cpu`] when `fanned_out` is set. Only launched nodes do, because they
-    /// share a host with their peers.
+    /// Whether to call [`yield_cpu`] when `fanned_out` is set. Only nodes that a launcher started
+    /// (see [`Options::confirm_within`]) do, because they share a host with their peers.
     yields: bool,
     state: State,
     security_state: security::SecurityState,
@@ -392,7 +393,7 @@ impl Runtime {
             if self.serve() {
                 now = self.clock.now();
             }
-            self.admission.open(now, &mut self.node);
+            self.admission.admit_waiting(now, &mut self.node);
             self.replica_waits.serve(now, &mut self.node);
             self.check_handover(now);
             self.expire_former_peers(now);
@@ -400,7 +401,7 @@ impl Runtime {
                 self.node.tick(now);
             }
             self.flush(now, &mut out);
-            // Reply after flushing: waking a client first would delay the copies.
+            // Reply after flushing: waking a client first would delay the outgoing datagrams.
             self.reply(now, &out.events);
             self.finish_surveys();
             let mut duplicate_addr = None;
@@ -433,8 +434,9 @@ impl Runtime {
                 return Err(Error::NotConfirmed);
             }
             // Wait for datagrams that a fault rule delays, but not beyond the leave timeout.
-            let is_over = self.node.leaves_by().is_some_and(|by| by <= now.monotonic);
-            let has_left = self.node.has_left(now) && (is_over || !self.faults.holds_any());
+            let is_leave_overdue = self.node.leaves_by().is_some_and(|by| by <= now.monotonic);
+            let has_left =
+                self.node.has_left(now) && (is_leave_overdue || !self.faults.holds_any());
             if self.state == State::Leaving && has_left {
                 self.state = State::Ended;
             }
@@ -513,7 +515,8 @@ impl Runtime {
         }
         let waited = self.wait(before.monotonic);
         let flags = waited.unwrap_or(RecvFlags::DONTWAIT);
-        // Without a wait, batch the output with the rest of this iteration.
+        // Relay at once only if the loop was idle. Otherwise more work is due, so batch the output
+        // with the rest of this iteration.
         let arrived_at = self.recv_one(flags, buffer, waited.map(|_| out));
         self.timed_out = arrived_at.is_none() && flags.is_empty();
         self.blocking_receives = if arrived_at.is_none() {
@@ -524,20 +527,20 @@ impl Runtime {
         arrived_at.unwrap_or_else(|| self.clock.now())
     }
 
-    /// Receives one datagram and returns its arrival time. If `alone` is given, the datagram has no
+    /// Receives one datagram and returns its arrival time. If `early_out` is given, the datagram has no
     /// backlog behind it, and a new message in it is relayed at once through that output buffer.
     fn recv_one(
         &mut self,
         flags: RecvFlags,
         buffer: &mut [u8],
-        alone: Option<&mut Outputs>,
+        early_out: Option<&mut Outputs>,
     ) -> Option<Now> {
         match self.socket.receive(buffer, flags) {
             Ok(Arrival { bytes, from, at }) => {
                 let now = self.clock.now();
                 if let Some(from) = from.filter(|from| bytes > 0 || !self.queue.is_self(*from)) {
                     let bytes = &buffer[..bytes];
-                    match alone {
+                    match early_out {
                         Some(out) => self.on_single_datagram(now, from, bytes, out),
                         None => self.node.receive(now, from, bytes),
                     }

@@ -148,7 +148,7 @@ impl DataDir {
             let database = Some(database);
             Ok((Self { database, device, directory, failed_bytes: 0, commits: 0 }, contents))
         };
-        open().map_err(|fault: ErrorCause| fault.at(path))
+        open().map_err(|cause: ErrorCause| cause.at(path))
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -162,7 +162,7 @@ impl DataDir {
     /// After an error the batch is stored either completely or not at all, and the call can be
     /// repeated. A batch that would skip an index is refused as invalid input.
     pub(crate) fn commit(&mut self, batch: &Batch) -> Result<(), StorageError> {
-        self.try_commit(batch).map_err(|fault| fault.at(self.directory.path()))
+        self.try_commit(batch).map_err(|cause| cause.at(self.directory.path()))
     }
 
     fn try_commit(&mut self, batch: &Batch) -> Result<(), ErrorCause> {

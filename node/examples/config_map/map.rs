@@ -2,7 +2,8 @@
 //!
 //! A node without gaps gets every write, so it needs nothing else. A node with a gap asks the
 //! others for the entries that it lacks. One request is not enough: the missed write may be in a
-//! partition, or still on its way to the nodes that answer. So it keeps asking, ever more rarely.
+//! partition, or still on its way to the nodes that answer. So it keeps asking, with exponential
+//! backoff.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -18,17 +18,17 @@ impl Builder {
         let config = &mut options.config;
         let (mut peers, mut clock) = (Vec::new(), Vec::new());
         if let Some(bytes) = &contents.identity {
-            let before = Identity::decode(bytes);
-            let before = before.ok_or_else(|| corrupt("the node's identity is invalid".into()))?;
-            if self.incarnation.is_some_and(|given| given <= before.incarnation) {
-                return Err(SpawnError::Incarnation(before.incarnation));
+            let stored = Identity::decode(bytes);
+            let stored = stored.ok_or_else(|| corrupt("the node's identity is invalid".into()))?;
+            if self.incarnation.is_some_and(|given| given <= stored.incarnation) {
+                return Err(SpawnError::Incarnation(stored.incarnation));
             }
             config.start.incarnation =
-                self.incarnation_after(before.incarnation, &config.start.nonce);
-            clock = before.clock;
+                self.incarnation_after(stored.incarnation, &config.start.nonce);
+            clock = stored.clock;
             // Keep the stored number. A collision then means that the directory was copied, so the
             // node fails instead of drawing a new number.
-            (config.node, cluster.redraw_number, peers) = (before.node, false, before.peers);
+            (config.node, cluster.redraw_number, peers) = (stored.node, false, stored.peers);
             if cluster.options.links.is_some() {
                 config.sample = peers.iter().copied().take(config.limits.sample_max).collect();
             }

@@ -12,10 +12,10 @@ use super::handshake::{Challenge, Transcript, is_proven};
 use super::{FRAME_BYTES_MAX, Hello, RESPONSE_BYTES_MAX, Request, Response, Token, VERSION};
 
 /// The delay before reconnecting to a busy node.
-const TRY_AGAIN_AFTER: Duration = Duration::from_millis(5);
+const RETRY_DELAY: Duration = Duration::from_millis(5);
 /// The client gives up after this many connections have been closed before authentication. A
 /// node closes some during a connection flood, whereas an unrelated program closes all.
-const CLOSED_MAX: u32 = 20;
+const CLOSED_ATTEMPTS_MAX: u32 = 20;
 
 /// A connection to one node. Every request has a timeout.
 #[derive(Debug)]
@@ -117,15 +117,17 @@ impl Client {
         let hello = Hello { version, token: *token };
         let (deadline, mut closed) = (after(timeout), 0);
         loop {
-            let answered = Self::handshake(addr, &hello, timeout);
-            closed += u32::from(matches!(answered, Err(Error::Closed(_))));
-            match answered {
-                Err(Error::Closed(_)) if closed >= CLOSED_MAX => return Err(Error::NotLetIn(addr)),
+            let result = Self::handshake(addr, &hello, timeout);
+            closed += u32::from(matches!(result, Err(Error::Closed(_))));
+            match result {
+                Err(Error::Closed(_)) if closed >= CLOSED_ATTEMPTS_MAX => {
+                    return Err(Error::NotLetIn(addr));
+                }
                 Err(Error::Busy(_) | Error::Closed(_)) if deadline.try_recv().is_err() => {
-                    thread::park_timeout(TRY_AGAIN_AFTER);
+                    thread::park_timeout(RETRY_DELAY);
                 }
                 Err(Error::Closed(_)) => return Err(Error::NotLetIn(addr)),
-                answered => return answered,
+                result => return result,
             }
         }
     }

@@ -1,8 +1,8 @@
 //! Queries about a node's cluster, over the node's control port.
 //!
-//! [`Request`](super::Request) and [`Response`](super::Response) cannot grow, so these queries have
-//! their own frames. A client selects them with its own version in the [`Hello`](super::Hello),
-//! which a node of release 577b404 rejects.
+//! The wire format of [`Request`](super::Request) and [`Response`](super::Response) is frozen, so
+//! these queries have their own frames. A client selects them with its own version in the
+//! [`Hello`](super::Hello), which a node of release 577b404 rejects.
 
 use std::io::{self, BufWriter, ErrorKind, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -24,7 +24,7 @@ pub const SURVEY_TIMEOUT_MAX: Duration = Duration::from_secs(600);
 /// The interval between keep-alives while a survey runs.
 pub(crate) const PENDING_INTERVAL: Duration = Duration::from_millis(200);
 /// The delay before asking a busy node again.
-const TRY_AGAIN_AFTER: Duration = Duration::from_millis(20);
+const RETRY_DELAY: Duration = Duration::from_millis(20);
 /// The most members that a client accepts, well above what a survey covers.
 const MEMBERS_MAX: usize = 100_000;
 
@@ -147,7 +147,7 @@ impl Client {
             self.write(&ClusterRequest::Survey { query, timeout })?;
             match self.read_survey((timeout * SURVEY_TIMEOUTS).saturating_add(self.timeout)) {
                 Err(Error::Busy(_)) if expired.try_recv().is_err() => {
-                    thread::park_timeout(TRY_AGAIN_AFTER);
+                    thread::park_timeout(RETRY_DELAY);
                 }
                 result => return result,
             }
@@ -257,8 +257,8 @@ mod tests {
             member.answer.as_mut().unwrap().info.version = "x".repeat(bytes as usize);
             member
         };
-        let most = FRAME_BYTES_MAX;
-        survey.members = [most * 2 / 3, most, most * 2 / 3].map(sized).into();
+        let limit = FRAME_BYTES_MAX;
+        survey.members = [limit * 2 / 3, limit, limit * 2 / 3].map(sized).into();
 
         let mut bytes = Vec::new();
         write_survey(&mut bytes, survey).unwrap();

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize, Serializer};
 ///
 /// Only the outermost struct can grow: the value of a field is encoded by position. No field may
 /// have `skip_serializing_if` or `flatten`, and none may change its type. One value that cannot be
-/// decoded, such as an enum variant of a later release, makes the whole struct unknown.
+/// decoded, such as an enum variant of a later release, makes the whole struct fail to decode.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Fields(Vec<(String, Vec<u8>)>);
 

@@ -10,8 +10,9 @@
 //! stopped node's port cannot relay them to another node.
 //!
 //! Releases up to 0.1.1 take the first frame for a wrong token, and the client then reconnects and
-//! sends the token itself. Any program can imitate that refusal, so a process never falls back on
-//! a port where a node has proved itself before, or is known to be able to.
+//! sends the token itself. Any program can imitate that refusal, so a process never falls back to
+//! sending the token to a port where a node has completed the handshake before, or is known to
+//! support it.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr, TcpStream};

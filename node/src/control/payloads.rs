@@ -1,8 +1,9 @@
 //! Binary and large messages, over a node's control port.
 //!
-//! [`Request`] and [`Response`] cannot grow, so a [`PayloadClient`] has its own frames and its own
-//! version in the [`Hello`](super::Hello). Whole payloads follow their frame as raw bytes. All other
-//! responses are [`Excerpt`]s, so that listing or watching large messages stays cheap.
+//! The wire format of [`Request`] and [`Response`] is frozen, so a [`PayloadClient`] has its own
+//! frames and its own version in the [`Hello`](super::Hello). Whole payloads follow their frame as
+//! raw bytes. All other responses are [`Excerpt`]s, so that listing or watching large messages
+//! stays cheap.
 //!
 //! A node holds at most four large payloads on their way in and four on their way out, however many
 //! clients it has. The other clients wait.
@@ -101,8 +102,8 @@ fn payloads_mut(response: &mut Response) -> Vec<&mut Vec<u8>> {
 // These types are a wire format shared between releases: change no variant, and add new requests
 // through `Named`.
 
-/// The variant numbers of [`PayloadRequest::SendTexts`] and [`PayloadResponse::Batch`], which are
-/// also encoded from their parts.
+/// The variant numbers of [`PayloadRequest::SendTexts`] and [`PayloadResponse::Batch`]. These
+/// frames are also encoded by hand from borrowed parts, which avoids copying their payloads.
 const SEND_TEXTS: u32 = 6;
 pub(super) const BATCH: u8 = 15;
 

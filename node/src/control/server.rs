@@ -81,16 +81,18 @@ pub(crate) fn spawn_services(
     new_tokens: Receiver<Tokens>,
     services: Services,
 ) -> io::Result<Accepting> {
-    let (mut pending, open, members) = (VecDeque::new(), Arc::new(()), Arc::new(()));
-    // Allows for threads that are about to exit.
+    let (mut pending, open, authenticated) = (VecDeque::new(), Arc::new(()), Arc::new(()));
+    // The factor of two leaves room for the threads of evicted connections, which are about to
+    // exit.
     let threads_max = services.node.connections_max() + 2 * STRANGERS_MAX;
     let on_connection = move |stream| {
         new_tokens.try_iter().for_each(|new| tokens = new);
-        // An evicted connection's thread may linger briefly. The dropped client retries.
+        // Beyond the thread limit, drop the new connection. Evicted threads exit soon, and the
+        // client retries.
         if Arc::strong_count(&open) <= threads_max {
             make_room(&mut pending);
-            let members = Arc::downgrade(&members);
-            pending.extend(connection(stream, tokens.clone(), &services, &open, &members));
+            let authenticated = Arc::downgrade(&authenticated);
+            pending.extend(connection(stream, tokens.clone(), &services, &open, &authenticated));
         }
     };
     Ok(Accepting { _listening: listen("control", listener, on_connection)? })
@@ -122,14 +124,14 @@ fn make_room(pending: &mut VecDeque<Unauthenticated>) {
     }
 }
 
-/// Spawns a connection's thread. The reference counts of `open` and `members` track all connections
+/// Spawns a connection's thread. The reference counts of `open` and `authenticated` track all connections
 /// and the authenticated ones.
 fn connection(
     mut stream: TcpStream,
     tokens: Tokens,
     services: &Services,
     open: &Arc<()>,
-    members: &Weak<()>,
+    authenticated: &Weak<()>,
 ) -> io::Result<Unauthenticated> {
     stream.set_read_timeout(Some(IDLE_TIMEOUT))?;
     stream.set_write_timeout(Some(IDLE_TIMEOUT))?;
@@ -137,14 +139,15 @@ fn connection(
     let unauthenticated =
         Unauthenticated { is_decided: Arc::default(), stream: stream.try_clone()? };
     let is_decided = Arc::clone(&unauthenticated.is_decided);
-    let (services, open, members) = (services.clone(), Arc::clone(open), Weak::clone(members));
+    let (services, open, authenticated) =
+        (services.clone(), Arc::clone(open), Weak::clone(authenticated));
     let builder = thread::Builder::new().name("connection".into()).stack_size(STACK_BYTES);
     builder.spawn(move || {
         let opening = Opening::read(&mut stream, &tokens);
         let was_closed = is_decided.swap(true, Ordering::AcqRel);
         // On any error the connection closes, which the client reports.
         if !was_closed && let Ok(Some(version)) = opening.and_then(|it| it.answer(&mut stream)) {
-            let _ = serve_member(&mut stream, version, &services, &members);
+            let _ = serve_authenticated(&mut stream, version, &services, &authenticated);
         }
         // The accepting thread may still hold a clone of the stream.
         let _ = stream.shutdown(Shutdown::Both);
@@ -154,11 +157,11 @@ fn connection(
 }
 
 /// Serves an authenticated connection, unless its version is unknown or there are too many.
-fn serve_member(
+fn serve_authenticated(
     stream: &mut TcpStream,
     version: u32,
     services: &Services,
-    members: &Weak<()>,
+    authenticated: &Weak<()>,
 ) -> io::Result<()> {
     let cluster = services.cluster.as_ref().filter(|_| version == cluster::VERSION);
     let payloads = services.payloads.as_ref().filter(|_| version == super::payloads::VERSION);
@@ -166,8 +169,8 @@ fn serve_member(
         return frame::write(stream, &Response::OtherVersion(VERSION));
     }
     // Count this connection while it is served. The accepting thread holds one more reference.
-    let _member = members.upgrade();
-    if members.strong_count() > services.node.connections_max() + 1 {
+    let _slot = authenticated.upgrade();
+    if authenticated.strong_count() > services.node.connections_max() + 1 {
         services.node.refused();
         return frame::write(stream, &Response::Busy);
     }
@@ -328,10 +331,10 @@ mod tests {
     #[test]
     fn connection_flood_locks_no_client_out() {
         let (_guard, addr, token) = start();
-        let is_over = AtomicBool::new(false);
+        let should_stop = AtomicBool::new(false);
         let flood = || {
             let mut open = VecDeque::new();
-            while !is_over.load(Ordering::Relaxed) {
+            while !should_stop.load(Ordering::Relaxed) {
                 open.extend(TcpStream::connect(addr));
                 if open.len() > 2 * STRANGERS_MAX {
                     open.pop_front();
@@ -345,10 +348,10 @@ mod tests {
                 let asked = Client::connect(addr, &token, TIMEOUT)
                     .and_then(|mut client| client.ask(&Request::Peers));
                 // Stop the flood before a panic, or the scope would never end.
-                is_over.fetch_or(asked.is_err(), Ordering::Relaxed);
+                should_stop.fetch_or(asked.is_err(), Ordering::Relaxed);
                 assert_eq!(asked.unwrap(), Response::Done);
             }
-            is_over.store(true, Ordering::Relaxed);
+            should_stop.store(true, Ordering::Relaxed);
         });
     }
 

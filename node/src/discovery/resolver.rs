@@ -69,7 +69,7 @@ impl Resolver {
                         (lookup.clone(), report.clone(), stopped.clone());
                     let run = move || {
                         let lookup = || usable(lookup(&name, port)?, local);
-                        follow(
+                        resolve_repeatedly(
                             &name,
                             &lookup,
                             &|addrs| report(Resolved { index, addrs }),
@@ -100,7 +100,7 @@ impl Resolver {
 
 /// Looks up one name until `stopped` disconnects. After any failure the last addresses stay in use:
 /// polling a stale address is harmless, and `std` does not say whether a failure is temporary.
-fn follow(
+fn resolve_repeatedly(
     name: &str,
     lookup: &dyn Fn() -> io::Result<Vec<SocketAddr>>,
     report: &dyn Fn(Vec<SocketAddr>) -> bool,

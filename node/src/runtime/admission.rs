@@ -30,7 +30,7 @@ pub(crate) const TEXTS_MAX: usize = 16_384;
 const WINDOW_TEXTS_MAX: usize = 1_024;
 /// With storage, a partly accepted request stays queued for this long, so that several send windows
 /// of messages share one sync.
-const GROUP_TIME: Duration = Duration::from_millis(100);
+const GROUP_COMMIT_TIME: Duration = Duration::from_millis(100);
 
 /// The accepted ids and why the next message was refused, unless the disk failed.
 pub(crate) type Admitted = Result<(Vec<MessageId>, Option<Refused>), StorageFailure>;
@@ -38,9 +38,9 @@ pub(crate) type Admitted = Result<(Vec<MessageId>, Option<Refused>), StorageFail
 /// What happens to a request while the window stays closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WaitPolicy {
-    /// One message is accepted after [`ADMISSION_TIMEOUT`]. Under back-pressure from a slow peer,
-    /// that applies only to a short message. Clients of release 577b404 fail if it is refused,
-    /// whereas a few large messages would evict what the slow peer still needs.
+    /// One message is accepted after [`ADMISSION_TIMEOUT`]. Under back-pressure from a slow peer, a
+    /// short message is still accepted, because clients of release 577b404 fail on a refusal. A
+    /// large one is not, because a few of them would evict what the slow peer still needs.
     #[cfg(any(test, feature = "control"))]
     OldClient,
     /// One message is accepted after the same timeout, except under back-pressure from a slow peer.
@@ -78,7 +78,7 @@ impl Texts {
 }
 
 /// A request in the queue.
-struct Waiting {
+struct QueuedRequest {
     texts: Texts,
     reply: Sender<Admitted>,
     /// The messages accepted so far.
@@ -89,7 +89,7 @@ struct Waiting {
     held_up: bool,
 }
 
-impl Waiting {
+impl QueuedRequest {
     /// Submits as many messages as the send window allows, and at least one.
     fn accept(&mut self, now: Now, node: &mut Node) -> Option<Refused> {
         let mut is_first = true;
@@ -132,7 +132,7 @@ impl Waiting {
 /// The waiting requests, and the replies to those that are done.
 #[derive(Default)]
 pub(super) struct Admission {
-    waiting: VecDeque<Waiting>,
+    waiting: VecDeque<QueuedRequest>,
     pub(super) done: Vec<(Sender<Admitted>, Admitted)>,
     /// Whether replies wait for the disk.
     pub(super) is_durable: bool,
@@ -164,7 +164,13 @@ impl Admission {
             WaitPolicy::Timeout(timeout) => now + timeout,
             _ => now + ADMISSION_TIMEOUT,
         };
-        self.waiting.push_back(Waiting { texts, reply, ids: Vec::new(), until, held_up: false });
+        self.waiting.push_back(QueuedRequest {
+            texts,
+            reply,
+            ids: Vec::new(),
+            until,
+            held_up: false,
+        });
     }
 
     /// When the next request times out.
@@ -173,17 +179,17 @@ impl Admission {
     }
 
     /// Admits as many requests as the send window allows, and moves their replies to `done`.
-    pub(super) fn open(&mut self, now: Now, node: &mut Node) {
+    pub(super) fn admit_waiting(&mut self, now: Now, node: &mut Node) {
         // Short messages may overtake large ones. Otherwise a request that has to wait blocks
         // (`is_blocked`) all later ones, except those that have timed out.
         let (mut index, mut is_blocked) = (0, false);
         while let Some(request) = self.waiting.get_mut(index) {
-            let is_over = request.until <= now.monotonic;
+            let has_timed_out = request.until <= now.monotonic;
             let refused = if self.is_leaving || node.is_leaving() {
                 Some(Refused::Leaving)
             } else if self.storage_error.is_some() {
                 None
-            } else if is_blocked && !is_over {
+            } else if is_blocked && !has_timed_out {
                 index += 1;
                 continue;
             } else {
@@ -191,7 +197,7 @@ impl Admission {
                     node.send_window_for(now, request.texts.first().map_or(0, <[u8]>::len));
                 // Wait for room for a batch: fewer, larger replies are cheaper.
                 let enough = request.texts.payloads.len().min(node.send_window_size() / 4).max(1);
-                if window < enough && !is_over {
+                if window < enough && !has_timed_out {
                     if !std::mem::replace(&mut request.held_up, true) {
                         node.count_held_up();
                     }
@@ -204,17 +210,17 @@ impl Admission {
                     if window == 0 { request.expire(now, node) } else { request.accept(now, node) };
                 if self.is_durable
                     && refused.is_none()
-                    && !is_over
+                    && !has_timed_out
                     && request.texts.first().is_some()
                 {
                     if is_first {
-                        request.until = request.until.min(now.monotonic + GROUP_TIME);
+                        request.until = request.until.min(now.monotonic + GROUP_COMMIT_TIME);
                     }
                     continue;
                 }
                 refused
             };
-            if let Some(Waiting { reply, ids, .. }) = self.waiting.remove(index) {
+            if let Some(QueuedRequest { reply, ids, .. }) = self.waiting.remove(index) {
                 let admitted = match &self.storage_error {
                     Some(reason) => Err(StorageFailure::new(reason.clone(), ids)),
                     None => Ok((ids, refused)),
@@ -301,8 +307,8 @@ mod tests {
         put(admission, node, &vec!["banana"; texts], WaitPolicy::OldClient, now)
     }
 
-    fn open(admission: &mut Admission, node: &mut Node, now: Now) {
-        admission.open(now, node);
+    fn admit_and_reply(admission: &mut Admission, node: &mut Node, now: Now) {
+        admission.admit_waiting(now, node);
         for (reply, admitted) in admission.done.drain(..) {
             // The client may have hung up.
             let _ = reply.try_send(admitted);
@@ -321,17 +327,17 @@ mod tests {
     fn timeout_applies_behind_other_requests() {
         let (mut node, mut admission) = (node(), Admission::default());
         drop(submit(&mut admission, &node, 4, at(1)));
-        let patient = submit(&mut admission, &node, 1, at(1));
+        let no_timeout = submit(&mut admission, &node, 1, at(1));
         let [at_once, timed] = [0, 50].map(|millis| {
             let policy = WaitPolicy::Timeout(Duration::from_millis(millis));
             put(&mut admission, &node, &["pear"], policy, at(1))
         });
         let full = Ok(Ok((Vec::new(), Some(Refused::Full))));
-        open(&mut admission, &mut node, at(1));
+        admit_and_reply(&mut admission, &mut node, at(1));
         assert_eq!((at_once.try_recv(), accepted(&timed)), (full.clone(), None));
         assert_eq!(admission.deadline(), Some(at(51).monotonic));
-        open(&mut admission, &mut node, at(51));
-        assert_eq!((timed.try_recv(), accepted(&patient)), (full, None));
+        admit_and_reply(&mut admission, &mut node, at(51));
+        assert_eq!((timed.try_recv(), accepted(&no_timeout)), (full, None));
         assert_eq!(node.status().counters.accepted, 4);
     }
 
@@ -339,9 +345,9 @@ mod tests {
     fn durable_request_waits_for_more_windows() {
         let (mut node, mut admission) = (node(), Admission { is_durable: true, ..<_>::default() });
         let answer = submit(&mut admission, &node, 10, at(1));
-        open(&mut admission, &mut node, at(1));
+        admit_and_reply(&mut admission, &mut node, at(1));
         assert_eq!(accepted(&answer), None);
-        open(&mut admission, &mut node, at(101));
+        admit_and_reply(&mut admission, &mut node, at(101));
         assert_eq!(accepted(&answer), Some(4));
     }
 
@@ -350,7 +356,7 @@ mod tests {
         let storage_error = Some("full".to_owned());
         let (mut node, mut admission) = (node(), Admission { storage_error, ..<_>::default() });
         let answer = submit(&mut admission, &node, 1, at(1));
-        open(&mut admission, &mut node, at(1));
+        admit_and_reply(&mut admission, &mut node, at(1));
         assert!(answer.try_recv().unwrap().is_err_and(|failure| !failure.was_relayed));
         assert_eq!(node.status().counters.accepted, 0);
     }
@@ -360,9 +366,9 @@ mod tests {
         let (mut node, mut admission) = (node(), Admission::default());
         let first = submit(&mut admission, &node, 10, at(1));
         let second = submit(&mut admission, &node, 1, at(1));
-        open(&mut admission, &mut node, at(1));
+        admit_and_reply(&mut admission, &mut node, at(1));
         assert_eq!((accepted(&first), accepted(&second)), (Some(4), None));
-        open(&mut admission, &mut node, at(2));
+        admit_and_reply(&mut admission, &mut node, at(2));
         assert_eq!(accepted(&second), None);
         assert_eq!(node.status().counters.limit_in_flight_held_up, 1);
         assert_eq!(admission.deadline(), Some(at(2_001).monotonic));
@@ -373,9 +379,9 @@ mod tests {
         let (mut node, mut admission) = (node(), Admission::default());
         let first = submit(&mut admission, &node, 4, at(1));
         let second = submit(&mut admission, &node, 3, at(1));
-        open(&mut admission, &mut node, at(1));
+        admit_and_reply(&mut admission, &mut node, at(1));
         assert_eq!((accepted(&first), accepted(&second)), (Some(4), None));
-        open(&mut admission, &mut node, at(2_001));
+        admit_and_reply(&mut admission, &mut node, at(2_001));
         assert_eq!(accepted(&second), Some(1));
         assert_eq!(admission.deadline(), None);
     }
@@ -390,7 +396,7 @@ mod tests {
         let text = "x".repeat(SHORT_BYTES_MAX + 1);
         let large = put(&mut admission, &node, &[&text], WaitPolicy::OldClient, at(1));
         let short = submit(&mut admission, &node, 2, at(1));
-        open(&mut admission, &mut node, at(2_001));
+        admit_and_reply(&mut admission, &mut node, at(2_001));
         let full = Ok((Vec::new(), Some(Refused::Full)));
         assert_eq!(refusable.try_recv().unwrap(), full);
         assert_eq!((accepted(&large), accepted(&short)), (Some(0), Some(1)));
@@ -400,11 +406,12 @@ mod tests {
     fn invalid_text_ends_its_request() {
         let (mut node, mut admission) = (node(), Admission::default());
         let answer = submit(&mut admission, &node, 1, at(1));
-        let row = put(&mut admission, &node, &["pear", "", "plum"], WaitPolicy::OldClient, at(1));
-        open(&mut admission, &mut node, at(1));
+        let several =
+            put(&mut admission, &node, &["pear", "", "plum"], WaitPolicy::OldClient, at(1));
+        admit_and_reply(&mut admission, &mut node, at(1));
         assert_eq!(accepted(&answer), Some(1));
-        let row = row.try_recv().unwrap();
-        assert!(matches!(row, Ok((ids, Some(_))) if ids.len() == 1));
+        let several = several.try_recv().unwrap();
+        assert!(matches!(several, Ok((ids, Some(_))) if ids.len() == 1));
     }
 
     #[test]
@@ -419,7 +426,7 @@ mod tests {
         config.limits_mut().messages_max = usize::MAX;
         node = Node::new(&config, at(0));
         let answer = submit(&mut admission, &node, 100_000, at(1));
-        open(&mut admission, &mut node, at(1));
+        admit_and_reply(&mut admission, &mut node, at(1));
         assert_eq!(accepted(&answer), Some(WINDOW_TEXTS_MAX));
     }
 
@@ -428,7 +435,7 @@ mod tests {
         let (mut node, mut admission) =
             (node_with(|limits| limits.retained_bytes_max = 1), Admission::default());
         let first = submit(&mut admission, &node, 4, at(1));
-        open(&mut admission, &mut node, at(1));
+        admit_and_reply(&mut admission, &mut node, at(1));
         assert_eq!(accepted(&first), Some(1));
     }
 
@@ -438,11 +445,11 @@ mod tests {
         let first = submit(&mut admission, &node, 4, at(1));
         drop(submit(&mut admission, &node, 1, at(2)));
         let third = submit(&mut admission, &node, 2, at(3));
-        open(&mut admission, &mut node, at(4));
+        admit_and_reply(&mut admission, &mut node, at(4));
         assert_eq!((accepted(&first), accepted(&third)), (Some(4), None));
-        open(&mut admission, &mut node, at(2_002));
+        admit_and_reply(&mut admission, &mut node, at(2_002));
         assert_eq!((admission.waiting.len(), accepted(&third)), (1, None));
-        open(&mut admission, &mut node, at(2_003));
+        admit_and_reply(&mut admission, &mut node, at(2_003));
         assert_eq!((admission.waiting.len(), accepted(&third)), (0, Some(1)));
     }
 
@@ -452,9 +459,9 @@ mod tests {
         drop(submit(&mut admission, &node, 4, at(1)));
         let bad = put(&mut admission, &node, &[""], WaitPolicy::OldClient, at(1));
         let last = submit(&mut admission, &node, 1, at(1_000));
-        open(&mut admission, &mut node, at(1));
+        admit_and_reply(&mut admission, &mut node, at(1));
         assert!(bad.try_recv().is_err());
-        open(&mut admission, &mut node, at(2_001));
+        admit_and_reply(&mut admission, &mut node, at(2_001));
         let refused = Ok((Vec::new(), Some(Refused::Empty)));
         assert_eq!(bad.try_recv().unwrap(), refused);
         assert_eq!(accepted(&last), None);
@@ -464,14 +471,14 @@ mod tests {
     fn leaving_refuses_queued_requests() {
         let (mut node, mut admission) = (node(), Admission::default());
         drop(submit(&mut admission, &node, 4, at(1)));
-        open(&mut admission, &mut node, at(1));
-        let row = submit(&mut admission, &node, 2, at(2));
-        let alone = submit(&mut admission, &node, 1, at(2));
+        admit_and_reply(&mut admission, &mut node, at(1));
+        let several = submit(&mut admission, &node, 2, at(2));
+        let single = submit(&mut admission, &node, 1, at(2));
         node.leave(at(3));
-        open(&mut admission, &mut node, at(3));
+        admit_and_reply(&mut admission, &mut node, at(3));
         let refused = Ok((Vec::new(), Some(Refused::Leaving)));
-        assert_eq!(row.try_recv().unwrap(), refused);
-        assert_eq!(alone.try_recv().unwrap(), refused);
+        assert_eq!(several.try_recv().unwrap(), refused);
+        assert_eq!(single.try_recv().unwrap(), refused);
         assert_eq!(admission.deadline(), None);
     }
 }

@@ -22,7 +22,8 @@ use crate::discovery::{SEEDS_MAX, Seed};
 /// The numbers that [`draw_number`] returns. Smaller ones are left for people to assign.
 pub const DRAWN_NUMBERS: Range<u32> = 1_000_000..1 << 31;
 
-/// The most times that a node draws another number. More collisions cannot be chance.
+/// The most times that a node draws another number. More collisions than this cannot be a
+/// coincidence.
 const REDRAWS_MAX: usize = 8;
 
 /// What [`Runtime::bind_in_cluster`] adds to [`Options`].

@@ -24,14 +24,14 @@ use crate::control::server::{self, PayloadService, ReadBatch, Sent, Service, Upl
 use crate::control::{Request, Response, SURVEY_TIMEOUTS, Token, Unanswered};
 
 /// The most texts taken from a [`Request::Send`].
-const RELEASED_TEXTS_MAX: usize = 1_024;
+const SEND_REQUEST_TEXTS_MAX: usize = 1_024;
 /// The interval between keep-alives on an idle subscription.
 const KEEP_ALIVE: Duration = Duration::from_secs(5);
 /// The approximate size of a batch of events, and of one event without its payload.
 const BATCH_BYTES_MAX: usize = 64 << 10;
 const EVENT_BYTES: usize = 64;
 /// How long to accumulate events between batches.
-const PAUSE: Duration = Duration::from_millis(100);
+const BATCH_PAUSE: Duration = Duration::from_millis(100);
 /// The highest nice value.
 #[cfg(target_os = "linux")]
 const LOWEST_PRIORITY: i32 = 19;
@@ -147,7 +147,7 @@ impl Runtime {
                 }
             }
             Request::SetFaults(rules) => self.set_faults(&rules),
-            // Handled by the connection's thread, and by the admission.
+            // The connection's thread handles `Subscribe`, and the admission queue handles `Send`.
             Request::Subscribe | Request::Send { .. } => {}
         }
         Response::Done
@@ -181,7 +181,7 @@ impl ControlPort {
         let Request::Send { mut texts, relays } = request else {
             return self.ask(request, convert);
         };
-        texts.truncate(RELEASED_TEXTS_MAX);
+        texts.truncate(SEND_REQUEST_TEXTS_MAX);
         // `Response` has no variant for a storage failure.
         let admitted = self.queue.admit(Texts::new(texts, Topic::default(), relays, policy))?;
         let (ids, refused) = admitted.map_err(|_| Unanswered::Busy)?;
@@ -285,7 +285,7 @@ impl PayloadService for ControlPort {
         // Return the first batch without waiting, because the client needs it to save its position.
         let read = move || {
             let start = reader.take_start().map(Into::into);
-            start.or_else(|| reader.read_portion(READ_WAIT, true)).ok_or(Unanswered::Closed)
+            start.or_else(|| reader.read_raw(READ_WAIT, true)).ok_or(Unanswered::Closed)
         };
         Ok(Box::new(read))
     }
@@ -332,7 +332,7 @@ impl PayloadService for ControlPort {
             }
             // Pausing makes batches larger and saves the socket loop a wake-up per event.
             if bytes < BATCH_BYTES_MAX {
-                events.pause(PAUSE);
+                events.pause(BATCH_PAUSE);
             }
         }
     }

@@ -26,7 +26,7 @@ const OK: &str = "200 OK";
 const UNAVAILABLE: &str = "503 Service Unavailable";
 
 /// The endpoints, which close when this is dropped. They are kept in a channel because
-/// [`Runtime::serve_metrics`] takes `&self`, and that signature is already released.
+/// [`Runtime::serve_metrics`] takes `&self`, and that signature is public API.
 #[derive(Debug)]
 pub(super) struct Exporters {
     listening: (Sender<Listening>, Receiver<Listening>),

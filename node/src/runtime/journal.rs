@@ -33,7 +33,7 @@ const LAZY_INTERVAL: Duration = Duration::from_millis(100);
 /// The interval for retrying a failed write, deleting a few evicted messages, and checking for
 /// changed neighbours.
 const SLOW_INTERVAL: Duration = Duration::from_secs(1);
-/// Evicted messages are deleted at once if they exceed this fraction of the retained ones.
+/// Evicted messages are deleted at once if they exceed the number of retained ones divided by this.
 const PRUNE_DIVISOR: u64 = 8;
 /// The maximum messages and bytes per transaction. The loop relays nothing while it copies them.
 const BATCH_MESSAGES: usize = 16_384;
@@ -56,7 +56,7 @@ pub(super) struct Journal {
     writing: Option<(Range<u64>, Vec<u64>)>,
     /// When the latest transaction began.
     written_at: Monotonic,
-    /// Since when changes have been waiting for a transaction.
+    /// When the oldest unsaved change began waiting for a transaction.
     unsaved_since: Option<Monotonic>,
     /// When evicted messages were last deleted from the disk.
     pruned_at: Monotonic,
@@ -75,7 +75,7 @@ pub(super) struct Journal {
 struct Reply {
     /// The index that `saved` must reach.
     end: u64,
-    /// When the sender has waited for [`SAVE_TIMEOUT`].
+    /// When the reply fails: [`SAVE_TIMEOUT`] after it was queued.
     until: Monotonic,
     sender: Sender<Admitted>,
     admitted: Admitted,

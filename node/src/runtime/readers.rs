@@ -26,27 +26,27 @@ pub struct Reader {
     subscription: Option<Subscription>,
     /// For [`StartAt::Now`], the initial batch, which carries the starting position.
     start: Option<Batch>,
-    return_to: Sender<(Subscription, Portion)>,
-    returned: Receiver<(Subscription, Portion)>,
-    /// Shows the loop that the reader still exists.
+    return_to: Sender<(Subscription, RawBatch)>,
+    returned: Receiver<(Subscription, RawBatch)>,
+    /// The loop holds a weak reference to this, to detect that the reader has been dropped.
     alive: Arc<()>,
 }
 
 /// A batch whose items may be encoded; see [`Node::read_encoded`].
 #[derive(Debug, Default)]
-pub(crate) struct Portion {
+pub(crate) struct RawBatch {
     /// If this is not empty, the batch has no items of its own.
     pub(crate) encoded_items: Vec<u8>,
     pub(crate) batch: Batch,
 }
 
-impl Portion {
+impl RawBatch {
     fn is_empty(&self) -> bool {
         self.encoded_items.is_empty() && self.batch.is_empty()
     }
 }
 
-impl From<Batch> for Portion {
+impl From<Batch> for RawBatch {
     fn from(batch: Batch) -> Self {
         Self { encoded_items: Vec::new(), batch }
     }
@@ -57,14 +57,14 @@ impl From<Batch> for Portion {
 struct Loan {
     subscription: Subscription,
     encodes: bool,
-    portion: Portion,
-    return_to: Sender<(Subscription, Portion)>,
+    raw: RawBatch,
+    return_to: Sender<(Subscription, RawBatch)>,
     reader: Weak<()>,
 }
 
 impl Drop for Loan {
     fn drop(&mut self) {
-        let returned = (std::mem::take(&mut self.subscription), std::mem::take(&mut self.portion));
+        let returned = (std::mem::take(&mut self.subscription), std::mem::take(&mut self.raw));
         // The reader may have been dropped.
         let _ = self.return_to.try_send(returned);
     }
@@ -111,37 +111,36 @@ impl Reader {
     /// Returns the next items, or an empty batch after `timeout`. Returns `None` once the node has
     /// stopped and everything that it stored has been read.
     pub fn read(&mut self, timeout: Duration) -> Option<Batch> {
-        self.read_portion(timeout, false).map(|portion| portion.batch)
+        self.read_raw(timeout, false).map(|raw| raw.batch)
     }
 
-    /// Like [`Reader::read`]. If it `encodes`, which must not change between calls, the loop returns
-    /// the items in their encoding.
-    pub(crate) fn read_portion(&mut self, timeout: Duration, encodes: bool) -> Option<Portion> {
+    /// Like [`Reader::read`]. If `encodes` is set, the loop returns the items already encoded. The
+    /// flag must not change between calls.
+    pub(crate) fn read_raw(&mut self, timeout: Duration, encodes: bool) -> Option<RawBatch> {
         if let Some(batch) = self.take_start().filter(|batch| !batch.is_empty()) {
             return Some(batch.into());
         }
         if let Some(subscription) = self.subscription.take() {
             let (return_to, reader) = (self.return_to.clone(), Arc::downgrade(&self.alive));
-            let loan =
-                Loan { subscription, encodes, portion: Portion::default(), return_to, reader };
+            let loan = Loan { subscription, encodes, raw: RawBatch::default(), return_to, reader };
             // If this fails, the loan is dropped, which returns the subscription at once.
             let _ = self.queue.submit(|runtime| runtime.readers.0.push(loan));
         }
-        let (subscription, portion) = match self.queue.wait(&self.returned, timeout) {
+        let (subscription, raw) = match self.queue.wait(&self.returned, timeout) {
             Ok(returned) => returned,
-            Err(Unanswered::Busy) => return Some(Portion::default()),
+            Err(Unanswered::Busy) => return Some(RawBatch::default()),
             Err(Unanswered::Closed) => self.returned.recv_timeout(ANSWER_TIMEOUT).ok()?,
         };
         let subscription = self.subscription.insert(subscription);
-        if !portion.is_empty() || !self.queue.is_stopped() {
-            return Some(portion);
+        if !raw.is_empty() || !self.queue.is_stopped() {
+            return Some(raw);
         }
         let read = |node: &Node| node.read(END_OF_TIME, subscription);
-        self.queue.with_stopped_node(read).filter(|batch| !batch.is_empty()).map(Portion::from)
+        self.queue.with_stopped_node(read).filter(|batch| !batch.is_empty()).map(RawBatch::from)
     }
 }
 
-/// The subscriptions whose readers wait.
+/// The lent subscriptions, whose readers are waiting for a batch.
 #[derive(Debug, Default)]
 pub(super) struct Readers(Vec<Loan>);
 
@@ -149,13 +148,13 @@ impl Readers {
     /// Answers the readers that have something to read.
     pub(super) fn serve(&mut self, now: Now, node: &Node) {
         self.0.retain_mut(|loan| {
-            loan.portion = if loan.encodes {
+            loan.raw = if loan.encodes {
                 let (encoded_items, batch) = node.read_encoded(now, &mut loan.subscription);
-                Portion { encoded_items, batch }
+                RawBatch { encoded_items, batch }
             } else {
                 node.read(now, &mut loan.subscription).into()
             };
-            loan.portion.is_empty() && loan.reader.strong_count() > 0
+            loan.raw.is_empty() && loan.reader.strong_count() > 0
         });
     }
 }

@@ -75,12 +75,12 @@ impl ReplicaWaits {
     pub(super) fn serve(&mut self, now: Now, node: &mut Node) {
         self.0.retain(|wait| {
             let count = node.replicas(now, wait.id, wait.wanted);
-            let is_over = count >= wait.wanted || wait.until <= now.monotonic;
-            if is_over {
+            let is_done = count >= wait.wanted || wait.until <= now.monotonic;
+            if is_done {
                 // The caller may have given up.
                 let _ = wait.reply.try_send(count);
             }
-            !is_over
+            !is_done
         });
     }
 }

@@ -94,9 +94,9 @@ impl Runtime {
         keys
     }
 
-    /// Reloads the keys whenever this file changes. While it is missing or invalid, the keys from
-    /// before stay in force and the node reports that. The file need not exist yet. If the path is
-    /// a pipe or device when this is called, it is not watched.
+    /// Reloads the keys whenever this file changes. While it is missing or invalid, the previous
+    /// keys stay in use and the node reports that. The file need not exist yet. If the path is a
+    /// pipe or device when this is called, it is not watched.
     ///
     /// # Errors
     ///

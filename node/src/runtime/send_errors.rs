@@ -85,6 +85,7 @@ mod tests {
         let logged = (1..=100).filter_map(|port| errors.admit(start, to(port), Errno::PERM));
         assert_eq!(logged.count(), PAIRS_MAX - 2);
         let later = errors.admit(start + INTERVAL, to(0), Errno::PERM);
+        // Of the 100 failures above, all but `PAIRS_MAX - 2` were suppressed.
         assert_eq!(later, Some(102 - PAIRS_MAX as u64));
     }
 

@@ -44,7 +44,7 @@ pub(super) struct Queued {
 #[derive(Debug)]
 pub(super) struct Subscriber {
     channel: Sender<Queued>,
-    waiting: Arc<Waiting>,
+    queued_bytes: Arc<QueuedBytes>,
     /// Whether large payloads are truncated to [`SHORT_BYTES_MAX`].
     truncates: bool,
     pub(super) gets_gaps: bool,
@@ -62,16 +62,16 @@ pub(super) struct Subscriber {
 #[derive(Debug)]
 pub struct Events {
     channel: Receiver<Queued>,
-    waiting: Arc<Waiting>,
+    queued_bytes: Arc<QueuedBytes>,
     #[cfg_attr(not(feature = "control"), allow(dead_code, reason = "for the control port"))]
     closed: Receiver<Infallible>,
     _done: Sender<Infallible>,
 }
 
 /// The queued bytes of short and of large payloads.
-type Waiting = [AtomicUsize; 2];
+type QueuedBytes = [AtomicUsize; 2];
 
-/// The index into [`Waiting`] and [`BYTES_MAX`] for a payload of this length.
+/// The index into [`QueuedBytes`] and [`BYTES_MAX`] for a payload of this length.
 fn class_of(bytes: usize) -> usize {
     usize::from(bytes > SHORT_BYTES_MAX)
 }
@@ -122,7 +122,7 @@ impl Events {
 
     fn on_dequeued(&self, notification: &Told) {
         let bytes = notification.text_bytes();
-        self.waiting[class_of(bytes)].fetch_sub(bytes, Ordering::Relaxed);
+        self.queued_bytes[class_of(bytes)].fetch_sub(bytes, Ordering::Relaxed);
     }
 }
 
@@ -137,14 +137,15 @@ impl Subscriber {
     pub(super) fn new() -> (Self, Events) {
         // The extra slot is for the final count of dropped events.
         let (sender, receiver) = bounded(EVENTS_MAX + 1);
-        let waiting = Arc::default();
+        let queued_bytes = Arc::default();
         let (_closed, closed) = bounded(0);
         let (_done, done) = bounded(0);
-        let events = Events { channel: receiver, waiting: Arc::clone(&waiting), closed, _done };
+        let events =
+            Events { channel: receiver, queued_bytes: Arc::clone(&queued_bytes), closed, _done };
         (
             Self {
                 channel: sender,
-                waiting,
+                queued_bytes,
                 truncates: false,
                 gets_gaps: false,
                 lost: 0,
@@ -163,16 +164,17 @@ impl Subscriber {
         (Self { truncates: true, gets_gaps: true, ..subscriber }, events)
     }
 
-    /// Queues an event, or without one only the count of dropped events. Detects a disconnected
-    /// receiver.
+    /// Queues an event or a gap, along with the count of dropped events. With neither, queues only
+    /// the count. Detects a disconnected receiver.
     fn notify(&mut self, at: Wall, event: Option<Cow<'_, Event>>, gap: Option<Gap>) {
         let full_bytes = event.as_ref().map_or(0, |event| event.payload().len());
         let is_truncated = self.truncates && full_bytes > SHORT_BYTES_MAX;
         let event = event.map(|event| if is_truncated { cut(&event) } else { event.into_owned() });
         let notification = Told { at, event, lost: self.lost };
         let bytes = notification.text_bytes();
-        let waiting = &self.waiting[class_of(bytes)];
-        let has_room = waiting.fetch_add(bytes, Ordering::Relaxed) <= BYTES_MAX[class_of(bytes)];
+        let queued_bytes = &self.queued_bytes[class_of(bytes)];
+        let has_room =
+            queued_bytes.fetch_add(bytes, Ordering::Relaxed) <= BYTES_MAX[class_of(bytes)];
         let queued = Queued { notification, full_bytes, gap };
         let sent = if has_room && self.channel.len() < EVENTS_MAX {
             self.channel.try_send(queued)
@@ -186,7 +188,7 @@ impl Subscriber {
             }
             Err(TrySendError::Disconnected(_)) => self.is_gone = true,
         }
-        waiting.fetch_sub(bytes, Ordering::Relaxed);
+        queued_bytes.fetch_sub(bytes, Ordering::Relaxed);
     }
 }
 

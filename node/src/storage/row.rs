@@ -40,7 +40,8 @@ pub(super) fn body(key: u64, row: &[u8]) -> Result<&[u8], ErrorCause> {
 }
 
 fn checksum(key: u64, body: &[u8]) -> [u8; blake3::KEY_LEN] {
-    // As a hash key, the row key leaves the body aligned to BLAKE3's parallel chunks.
+    // Use the row key as the hash key rather than as a prefix, so that the body stays aligned to
+    // the chunks that BLAKE3 hashes in parallel.
     let mut hash_key = [0; blake3::KEY_LEN];
     hash_key[..size_of::<u64>()].copy_from_slice(&key.to_le_bytes());
     blake3::keyed_hash(&hash_key, body).into()

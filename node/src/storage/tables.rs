@@ -46,6 +46,8 @@ pub(super) fn load(transaction: &ReadTransaction) -> Result<Contents, ErrorCause
         let (end, stored) = entry?;
         let end = end.value();
         let packed = row::unpack(row::body(end, stored.value())?)?;
+        // The row should supply the indexes `next..end`. Any further messages at its start have
+        // been pruned, which is valid only in the first row.
         let pruned = end.checked_sub(next).and_then(|kept| (packed.len() as u64).checked_sub(kept));
         let pruned = pruned.filter(|&count| count == 0 || messages.is_empty()).ok_or_else(gap)?;
         messages.extend(packed[pruned as usize..].iter().map(|bytes| (bytes.to_vec(), false)));

@@ -1,4 +1,4 @@
-//! The map of the configuration example converges on real nodes.
+//! Tests that the replicated map in `examples/config_map` converges on real nodes.
 
 #[path = "../../examples/config_map/map.rs"]
 mod map;
@@ -12,7 +12,8 @@ use map::ConfigMap;
 use crate::harness::*;
 
 const NODES: u32 = 10;
-/// Far fewer than are written, so that partitions and restarts cause gaps.
+/// How many messages a node retains: far fewer than are written, so that partitions and restarts
+/// cause gaps.
 const RETAINED: usize = 160;
 const LOSS: f64 = 0.1;
 
@@ -22,7 +23,8 @@ struct Member {
 }
 
 impl Member {
-    /// Every third clock is an hour ahead, and every third an hour behind.
+    /// Starts a lossy node. A third of the nodes have a clock that is an hour ahead, and another
+    /// third one that is an hour behind.
     fn start(builder: Builder, number: u32) -> Self {
         let node = builder
             .number(NodeId(number))
@@ -75,6 +77,7 @@ fn maps_converge_under_faults() {
     }
 
     for (index, member) in members.iter().enumerate() {
+        // Partition the network into nodes 1 to 5 and nodes 6 to 10.
         let other_side = if index < 5 { (6, NODES) } else { (1, 5) };
         member.node.set_faults(vec![loss(LOSS, &[]), loss(1.0, &[other_side])]).unwrap();
     }
@@ -96,7 +99,7 @@ fn maps_converge_under_faults() {
         member.node.set_faults(vec![loss(LOSS, &[])]).unwrap();
     }
 
-    // The stopped maps are lost, so let their writes reach the others first.
+    // Restarting a node discards its map, so first let all writes reach the other nodes.
     let keys = ["causal", "left", "right", "contested"];
     converge(&mut members, &keys);
     for number in [2, 3, 7] {

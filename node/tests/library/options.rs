@@ -85,8 +85,8 @@ fn data_directory_restores_state() {
     wait_until("the nodes are linked", || neighbours(&node) == 1);
     node.shutdown().unwrap();
 
-    // The node restarts with no seed, a new port, no shuffle to fall back on, and a clock that has
-    // gone back.
+    // The node restarts with no seed, a new port and a clock that has gone back. Peer sampling
+    // (shuffling) is too rare to help, so only the saved peers can reconnect it.
     let timing = Timing { shuffle_interval: 10 * TIMEOUT, ..Timing::default() };
     let node = durable.timing(timing).clock_skew_secs(-3_600).spawn().unwrap();
     assert!(node.delivery_status().unwrap().durable);
@@ -125,6 +125,7 @@ fn stamp_clock_survives_restart_without_messages() {
     wait_until("the message is evicted", || ahead.status().unwrap().messages == 0);
     let directory = TempDir::new();
     let durable = builder().data_dir(directory.path());
+    // The lead is how far a node's stamps run ahead of its wall clock: here, almost a day.
     let has_lead = |node: &gossip_node::Handle| {
         node.statistics().unwrap().get("stamp_lead_us") > Some(86_000_000_000)
     };

@@ -117,7 +117,8 @@ fn invalid_messages_are_refused() {
 fn all_payload_sizes_keep_topic() {
     let (nodes, topic) = (line(3), "t".repeat(255));
     let subscription = nodes[2].subscribe(&topic).unwrap();
-    // Both sides of the largest datagram to another host, and of the longest text of 577b404.
+    // Sizes around two limits: 1,200 bytes for a datagram to another host, and 60,000 bytes for a
+    // message in release 577b404.
     for bytes in [1, 1_200, 1_201, 60_000, 60_001, Limits::default().message_bytes_max()] {
         let payload: Vec<u8> = (0..bytes).map(|index| (index % 251) as u8).collect();
         let id = nodes[0].send_confirmed(&topic, &payload, 1, TIMEOUT).unwrap();

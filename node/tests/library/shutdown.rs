@@ -60,7 +60,7 @@ fn hands_over_after_outage() {
     let id = node.send("t", "accepted during the outage").unwrap();
     thread::scope(|scope| {
         let stopping = scope.spawn(|| node.shutdown());
-        // An empty message is never accepted, so this changes nothing.
+        // Poll with an empty message, which is always refused and so has no side effect.
         wait_until("the node is stopping", || {
             matches!(node.send("t", ""), Err(Error::Refused(Refused::Leaving)))
         });
@@ -92,7 +92,7 @@ fn reports_undelivered_messages() {
 }
 
 #[test]
-fn data_directory_defers_delivery() {
+fn undelivered_message_is_sent_after_restart() {
     let directory = TempDir::new();
     let durable = builder().data_dir(directory.path());
     let [node, peer] = pair(durable.clone().handover_timeout(SHORT_WAIT));

@@ -43,7 +43,7 @@ fn node(listener: &TcpListener, tokens: &[Token]) -> Option<u32> {
 }
 
 /// Serves one connection as release 0.1.1 does, and returns the token that it was sent.
-fn released_node(listener: &TcpListener) -> Token {
+fn serve_as_old_node(listener: &TcpListener) -> Token {
     let mut stream = accept(listener);
     let Hello { token, .. } = frame::read(&mut stream).unwrap();
     let response = if token == TOKEN { Response::Done } else { Response::NotAllowed };
@@ -51,7 +51,7 @@ fn released_node(listener: &TcpListener) -> Token {
     token
 }
 
-/// Connects without a client, and returns the transcript that one would use.
+/// Opens a raw connection, and returns it with the transcript that a client would use.
 fn dial(listener: &TcpListener) -> (TcpStream, Transcript) {
     let node = listener.local_addr().unwrap();
     let stream = TcpStream::connect(node).unwrap();
@@ -76,7 +76,7 @@ fn wrong_key_causes_no_fallback() {
 }
 
 #[test]
-fn serves_released_clients() {
+fn serves_old_clients() {
     let listener = listener();
     for (token, version) in [(TOKEN, Some(13)), (OTHER, None)] {
         let (mut stream, _) = dial(&listener);
@@ -92,13 +92,14 @@ fn falls_back_until_a_node_proves_itself() {
     let listener = listener();
     for _ in 0..2 {
         let serve =
-            || assert_eq!([(); 2].map(|()| released_node(&listener) == TOKEN), [false, true]);
+            || assert_eq!([(); 2].map(|()| serve_as_old_node(&listener) == TOKEN), [false, true]);
         connect(&listener, TOKEN, serve).unwrap();
     }
     connect(&listener, TOKEN, || assert!(node(&listener, &[TOKEN]).is_some())).unwrap();
-    // Nor does a rotated key make it fall back.
+    // A node has now proved itself on this port, so the client sends no token there, even one of
+    // another key.
     for token in [TOKEN, OTHER] {
-        let result = connect(&listener, token, || assert_ne!(released_node(&listener), token));
+        let result = connect(&listener, token, || assert_ne!(serve_as_old_node(&listener), token));
         assert!(matches!(result, Err(Error::Io(..))), "{result:?}");
     }
 }
@@ -137,13 +138,14 @@ fn opening_without_proof_is_rejected() {
     assert_eq!(node(&listener, &[TOKEN]), None);
 }
 
-/// Computes the three values independently, as the documentation specifies.
+/// Computes the tag and both proofs independently, as the documentation specifies.
 #[test]
 fn hashes_match_docs() {
     let [client, node] = ["127.0.0.1:258", "[::1]:772"].map(|addr| addr.parse().unwrap());
     let transcript = Transcript { token: TOKEN, client, node, client_nonce: [5; 16] };
     let hash = |name: &str, rest: &[u8]| {
         let key = blake3::derive_key(&format!("gossip-network 2026 control {name} v1"), &[1; 32]);
+        // Each address is 16 bytes of IPv6, then the little-endian port (0x0102 and 0x0304).
         let client = [&[0; 10][..], &[255, 255, 127, 0, 0, 1, 2, 1]].concat();
         let node = [&[0; 15][..], &[1, 4, 3]].concat();
         *blake3::keyed_hash(&key, &[&client[..], &node, &[5; 16], rest].concat()).as_bytes()

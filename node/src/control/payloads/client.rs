@@ -586,11 +586,11 @@ mod tests {
     /// How the control port of another release treats a named request.
     #[derive(Clone, Copy, PartialEq)]
     enum Release {
-        /// It has only protocol 11.
+        /// Release 0.1.0 has only protocol 11, and so no named requests.
         Of577b404,
-        /// It closes the connection.
+        /// Release 0.1.1 closes the connection.
         OfDc9e2ea,
-        /// It replies that it does not know the name.
+        /// A later release replies that it does not know the name.
         Later,
     }
 
@@ -651,7 +651,7 @@ mod tests {
     }
 
     #[test]
-    fn falls_back_to_the_released_requests() {
+    fn statistics_fall_back_to_older_requests() {
         for (release, connections) in [(Release::OfDc9e2ea, 2), (Release::Later, 1)] {
             let statistics = statistics_of(release, connections).unwrap();
             assert_eq!(statistics.get("accepted"), Some(1));

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
 
-/// The number of permits for one direction. Several, so that one stalled client blocks nobody.
+/// The number of permits for one direction. There are several, so that one stalled client does not
+/// block the others.
 const PERMITS: usize = 4;
 
 /// A counting semaphore: each item in the channel is a permit that is taken.
@@ -17,8 +18,8 @@ pub(crate) struct Permit(Receiver<()>);
 
 impl Default for Permits {
     fn default() -> Self {
-        let (take, give_back) = bounded(PERMITS);
-        Self(take, give_back)
+        let (acquire, release) = bounded(PERMITS);
+        Self(acquire, release)
     }
 }
 

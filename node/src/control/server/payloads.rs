@@ -14,19 +14,19 @@ use crate::control::payloads::{
     PayloadRequest, PayloadResponse, Permit, Permits, REPLICAS_WAIT_MAX, UNSAVED,
 };
 use crate::control::{RESPONSE_BYTES_MAX, Request, Response, StorageFailure, Unanswered, frame};
-use crate::runtime::readers::Portion;
+use crate::runtime::readers::RawBatch;
 
 /// How long a request waits for a permit before the client is asked to retry.
 const PERMIT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The permit timeout for a client whose protocol has no `Wait`. It gets [`Response::Busy`].
-const LAST_PERMIT_TIMEOUT: Duration = Duration::from_secs(4);
+const OLD_CLIENT_PERMIT_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long the consumer of a subscription may stall before it is disconnected.
 const FOLLOWER_TIMEOUT: Duration = Duration::from_secs(3_600);
 
 /// The accepted ids and why the next message was refused, unless the disk failed.
 pub(crate) type Sent = Result<(Vec<MessageId>, Option<Refused>), StorageFailure>;
 /// Returns a subscription's next batch, which is empty after a short wait.
-pub(crate) type ReadBatch<'a> = Box<dyn FnMut() -> Result<Portion, Unanswered> + 'a>;
+pub(crate) type ReadBatch<'a> = Box<dyn FnMut() -> Result<RawBatch, Unanswered> + 'a>;
 
 /// A payload on its way from a client to the node.
 #[derive(Debug)]
@@ -182,7 +182,7 @@ fn follow(
     stream.set_read_timeout(Some(FOLLOWER_TIMEOUT))?;
     frame::write(stream, &PayloadResponse::Proceed)?;
     while frame::read::<PayloadRequest>(stream)? == PayloadRequest::Read {
-        let Ok(Portion { encoded_items, mut batch }) = read() else { break };
+        let Ok(RawBatch { encoded_items, mut batch }) = read() else { break };
         batch.skipped.retain(|position| options.prunes_cursor || position.id.sequence > 0);
         if encoded_items.is_empty() {
             frame::write_up_to(stream, &[PayloadResponse::Batch(batch)], RESPONSE_BYTES_MAX)?;
@@ -255,7 +255,7 @@ pub(super) fn answer_whole(
 ) -> Option<(Response, Option<Permit>)> {
     match service.excerpt(request.clone()) {
         Ok(excerpt) if !excerpt.is_cut() => Some((excerpt.response, None)),
-        Ok(_) => match service.downloads().take(LAST_PERMIT_TIMEOUT) {
+        Ok(_) => match service.downloads().take(OLD_CLIENT_PERMIT_TIMEOUT) {
             None => Some((Response::Busy, None)),
             permit => Some((service.answer(request)?, permit)),
         },

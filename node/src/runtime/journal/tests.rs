@@ -34,7 +34,7 @@ impl Fixture {
 
     /// Runs one iteration of the loop.
     fn serve(&mut self) {
-        self.admission.open(self.now, &mut self.node);
+        self.admission.admit_waiting(self.now, &mut self.node);
         self.journal.serve(self.now.monotonic, &mut self.node, &mut self.admission);
         for (reply, admitted) in self.admission.done.drain(..) {
             reply.try_send(admitted).unwrap();
@@ -116,7 +116,8 @@ fn stall_reports_relayed_ids_and_refuses_new_messages() {
 }
 
 #[test]
-fn slow_commits_fail_nothing() {
+fn slow_commits_within_timeouts_succeed() {
+    // Each commit is within `WRITE_TIMEOUT`, and both together are just within `SAVE_TIMEOUT`.
     let commit = Duration::from_millis(4_900);
     let (mut fixture, waiting, hang) = Fixture::behind_a_commit(commit);
     fixture.serve_after(commit);
