@@ -1,4 +1,4 @@
-//! A message's age survives repair and restarts.
+//! Tests that a message's age, by which `retention_age` evicts it, survives repair and restarts.
 
 use std::time::Duration;
 
@@ -23,6 +23,7 @@ fn rolling_restarts_do_not_renew_age() {
         let mut network = TestNetwork::with_links(2, &[(1, 2)]);
         let id = network.send_on(1, topic, &text);
         network.run(SECOND * 4);
+        // Restart the nodes in turn, four seconds apart. Each fetches the message from the other.
         for (incarnation, node) in (2..).zip([1, 2, 1]) {
             network.start(node, incarnation, &[3 - node]);
             retain_for(&mut network, node, 18);
@@ -41,7 +42,8 @@ fn expired_message_arrives_as_gap() {
     network.run(SECOND * 20);
     network.start(2, 2, &[1]);
     retain_for(&mut network, 2, 10);
-    // Otherwise the old message could outlive its age behind this one.
+    // Store a young message first. Eviction is in order of arrival, so if the old message were
+    // stored behind this one, it would outlive the retention age.
     let young = network.send(2, "young");
     network.run(SECOND * 3);
     assert_eq!([old, young].map(|id| network.node(2).holds(id)), [false, true]);

@@ -109,7 +109,7 @@ fn restart_loop(before_restart: impl Fn(&mut TestNetwork)) -> TestNetwork {
 }
 
 #[test]
-fn deaf_crash_loop_blocks_briefly() {
+fn crash_looping_peer_blocks_briefly() {
     let mut network = restart_loop(|_| ());
     assert_eq!(state(&mut network, 1, 4), PeerState::Dead, "it cannot complete a handshake");
     network.filter = Box::new(|_, _, _| true);
@@ -120,7 +120,7 @@ fn deaf_crash_loop_blocks_briefly() {
 }
 
 #[test]
-fn deaf_leave_loop_blocks_briefly() {
+fn repeatedly_leaving_peer_blocks_briefly() {
     restart_loop(|network| {
         let now = network.now();
         network.node(4).leave(now);
@@ -143,6 +143,7 @@ fn absent_neighbour_backlog_is_bounded() {
     assert!(link.in_flight.pending.len() <= 200, "{}", link.in_flight.pending.len());
 }
 
+/// A *stand-in* is a temporary neighbour that replaces a lost one until it returns.
 #[test]
 fn stand_ins_cover_broken_link() {
     // Links to these peers form no triangle. If they did, any of its links might later be dropped.

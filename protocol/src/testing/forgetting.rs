@@ -1,4 +1,8 @@
-//! Nodes that hear of more senders than they have room for.
+//! Tests of nodes that hear of more senders than `id_ranges_max` has room for.
+//!
+//! A *sender* is one incarnation of a node. A node first *unlists* its oldest senders, which hides
+//! them from anti-entropy, and later *forgets* them. It then refuses messages behind the *horizon*:
+//! those as old as the forgotten ones. See `broadcast::forgetting`.
 
 use std::time::Duration;
 
@@ -12,12 +16,14 @@ const SECOND: Duration = Duration::from_secs(1);
 /// The peer that sends the copies. It is not a full node.
 const SOURCE: u32 = 9;
 
-/// The only message of short-lived sender `number`.
+/// The id of the only message of short-lived sender `number`. A multiplicative hash scatters the
+/// node numbers, so that id order differs from arrival order.
 fn id(number: u32) -> MessageId {
     MessageId::new(1_000 + number.wrapping_mul(2_654_435_761) % 1_000_000, number.into(), 1)
 }
 
-fn arrive(network: &mut TestNetwork, node: u32, id: MessageId, stamp: u64) {
+/// Feeds `node` a copy of a message with this stamp time, as if `SOURCE` had relayed it.
+fn feed_message(network: &mut TestNetwork, node: u32, id: MessageId, stamp: u64) {
     let mut path = Vec::new();
     [id.origin.node, NodeId(SOURCE)].into_iter().for_each(|node| path::push(&mut path, node));
     let (sent_at, payload, path) = (Wall(stamp), &b"x"[..], &path[..]);
@@ -26,9 +32,10 @@ fn arrive(network: &mut TestNetwork, node: u32, id: MessageId, stamp: u64) {
     network.feed(node, SOURCE, &[Frame::Rumor(rumor)]);
 }
 
+/// Feeds node 1 one message from each of these senders, ten per second.
 fn churn(network: &mut TestNetwork, senders: std::ops::RangeInclusive<u32>) {
     for number in senders {
-        arrive(network, 1, id(number), number.into());
+        feed_message(network, 1, id(number), number.into());
         network.run(SECOND / 10);
     }
 }
@@ -73,7 +80,7 @@ fn default_limits_outlast_300_000_senders() {
     let mut subscription = network.node(1).subscribe(None, StartAt::Beginning);
     let (mut cursor, mut peaks) = (Cursor::default(), [(0, 0); 3]);
     for first in (0..300_000).step_by(500) {
-        (first + 1..=first + 500).for_each(|it| arrive(&mut network, 1, id(it), it.into()));
+        (first + 1..=first + 500).for_each(|it| feed_message(&mut network, 1, id(it), it.into()));
         network.run(SECOND / 10);
         let items = drain(&mut network, &mut subscription, &mut cursor);
         assert!(items.len() == 500 && items.iter().all(|it| matches!(it, Item::Message(_))));
@@ -109,7 +116,7 @@ fn recent_message_with_low_stamp_stays_on_offer() {
     let mut network = line(&[100]);
     let late = MessageId::new(999, 1_000, 1);
     churn(&mut network, 1..=72);
-    arrive(&mut network, 1, late, 1);
+    feed_message(&mut network, 1, late, 1);
     churn(&mut network, 73..=78);
     let offered = network.node(1).broadcast.store.origins.offered();
     assert!(!offered.contains(id(2)) && offered.contains(late));
@@ -132,7 +139,7 @@ fn peer_that_forgets_nothing_causes_no_endless_repair() {
 }
 
 #[test]
-fn horizon_refuses_and_reports_also_after_restore() {
+fn message_behind_horizon_is_a_gap_even_after_restore() {
     let mut network = line(&[20]);
     churn(&mut network, 1..=100);
     let node = network.node(1);
@@ -143,12 +150,13 @@ fn horizon_refuses_and_reports_also_after_restore() {
     let now = restored.now();
     restored.node(1).restore(now, Some(&evicted), first, saved).unwrap();
     for mut network in [network, restored] {
-        arrive(&mut network, 1, id(5), 5);
+        feed_message(&mut network, 1, id(5), 5);
         assert!(!network.node(1).holds(id(5)));
         assert!(network.node(1).next_gap().is_some_and(|gap| gap.contains(id(5))));
-        // A forgotten sender that sends again, and a new one whose clock is behind.
+        // Both are accepted: a forgotten sender that sends again, and a new one whose clock is
+        // behind.
         for (id, stamp) in [(MessageId { sequence: 2, ..id(6) }, 101), (id(101), 1)] {
-            arrive(&mut network, 1, id, stamp);
+            feed_message(&mut network, 1, id, stamp);
             assert!(network.node(1).holds(id));
         }
     }
@@ -158,25 +166,26 @@ fn horizon_refuses_and_reports_also_after_restore() {
 fn future_incarnation_blocks_no_new_sender() {
     const AHEAD: u64 = 1_000_000;
     let mut network = line(&[20]);
-    arrive(&mut network, 1, MessageId::new(999, AHEAD, 1), AHEAD);
+    feed_message(&mut network, 1, MessageId::new(999, AHEAD, 1), AHEAD);
     for number in 1..=100 {
-        arrive(&mut network, 1, id(number), AHEAD + u64::from(number));
+        feed_message(&mut network, 1, id(number), AHEAD + u64::from(number));
         network.run(SECOND / 10);
     }
     // Sender 101 has a correct clock, and has not yet learned that the others' stamps are ahead.
-    arrive(&mut network, 1, id(101), 101);
+    feed_message(&mut network, 1, id(101), 101);
     assert!(network.node(1).holds(id(101)));
 }
 
 #[test]
-fn full_store_of_dc9e2ea_makes_room() {
+fn full_id_table_saved_by_old_release_makes_room() {
     let ranges: Vec<IdRange> = (1..=20).map(|number| IdRange::one(id(number))).collect();
     let checksum = ranges.iter().map(|it| Checksum::of(it.first_id())).reduce(Checksum::plus);
+    // The eviction record as release 0.1.1 (dc9e2ea) saved it.
     let evicted = codec::encode(&(21u64, checksum.unwrap(), ranges));
     let mut network = line(&[20]);
     let now = network.now();
     network.node(1).restore::<&[u8]>(now, Some(&evicted), 20, []).unwrap();
-    (1..=21).for_each(|number| arrive(&mut network, 1, id(number), number.into()));
+    (1..=21).for_each(|number| feed_message(&mut network, 1, id(number), number.into()));
     assert!(network.stored_count(1) == 1 && network.node(1).holds(id(21)));
 }
 
@@ -223,16 +232,17 @@ fn reports_more_evicted_senders_than_its_limit() {
 #[test]
 fn full_gap_table_reports_at_once() {
     let mut network = line(&[20, 20]);
-    let name = |network: &mut TestNetwork, ids: &[MessageId]| {
+    let report_missing = |network: &mut TestNetwork, ids: &[MessageId]| {
         network.feed(1, 2, &[Frame::Lacks(ids.iter().copied().map(IdRange::one).collect())]);
     };
+    // The table of awaited senders has room for 100,000.
     let ids: Vec<MessageId> = (1..=100_003).map(id).collect();
-    ids[..100_000].chunks(1_000).for_each(|ids| name(&mut network, ids));
+    ids[..100_000].chunks(1_000).for_each(|ids| report_missing(&mut network, ids));
     assert_eq!(gaps(&mut network, 1), 0);
     // The second id is awaited until the next sender displaces it.
     let beyond =
         [ids[100_000], MessageId { sequence: 2, ..ids[100_000] }, ids[100_001], ids[100_002]];
-    beyond.iter().for_each(|id| name(&mut network, &[*id]));
+    beyond.iter().for_each(|id| report_missing(&mut network, &[*id]));
     let reported: Vec<_> = std::iter::from_fn(|| network.node(1).next_gap()).collect();
     assert_eq!(reported.iter().map(|gap| gap.last).collect::<Vec<_>>(), beyond);
     let items = network.read(1, StartAt::Beginning);

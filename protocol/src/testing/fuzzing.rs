@@ -357,7 +357,8 @@ impl Harness {
         let sender = input.sender();
         let mut frames = Vec::new();
         put(input, sender.0, &mut frames);
-        // Shake hands if a trial datagram shows that there is no session, and occasionally anyway.
+        // Perform a handshake if a trial frame (9 is `Unlink`) cannot be sealed for lack of a
+        // session, and occasionally anyway.
         if input.byte() < 8 || self.in_session(sender, &[9]).is_none() {
             self.handshake(sender);
         }
@@ -542,7 +543,8 @@ impl Harness {
         assert!(datagrams < 1_000, "{datagrams} datagrams at once");
         assert!(bytes < (256 << 10) + 64 * self.fed, "{bytes} bytes for {} received", self.fed);
         self.fed = 0;
-        // After the bound, because a delay rule releases the output of many flushes at once.
+        // Apply faults only after checking the bound, because a delay rule releases the output of
+        // many flushes at once.
         let counts = self.faults.treat(self.now.monotonic, &mut self.out);
         self.node.count_faults(counts);
         for event in self.out.events.drain(..) {
@@ -581,9 +583,9 @@ impl Node {
         assert!(self.broadcast.store.held().ranges() <= limits.id_ranges_max + limits.messages_max);
         let linked = self.membership.peers.linked().count();
         let others = self.membership.peers.iter().count() - linked;
-        assert!(linked <= limits.neighbours_max + COMMANDED_MAX, "{linked} neighbours");
-        assert!(others <= limits.contacts_max + COMMANDED_MAX, "{others} other peers");
-        // The audit does not allow for the extra links made by command.
+        assert!(linked <= limits.neighbours_max + EXPLICIT_LINKS_MAX, "{linked} neighbours");
+        assert!(others <= limits.contacts_max + EXPLICIT_LINKS_MAX, "{others} other peers");
+        // The audit does not allow for the extra links that `Node::link` and `Node::rewire` make.
         if linked <= limits.neighbours_max && others <= limits.contacts_max + limits.neighbours_max
         {
             self.audit().expect("the audit passes");
@@ -608,8 +610,8 @@ impl Node {
     }
 }
 
-/// Links made by command may exceed the limit by this many.
-const COMMANDED_MAX: usize = 12;
+/// Links made by `Node::link` and `Node::rewire` may exceed the limit by this many.
+const EXPLICIT_LINKS_MAX: usize = 12;
 
 #[cfg(test)]
 mod tests {

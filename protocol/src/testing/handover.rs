@@ -1,4 +1,5 @@
-//! Replicas and the handover, with peers that refuse messages, stop too, or run release dc9e2ea.
+//! Tests of replica counts and of the *handover*, in which a stopping node makes sure that its
+//! messages survive it. Its peers refuse messages, stop too, or run release 0.1.1 (dc9e2ea).
 
 use std::time::Duration;
 
@@ -31,6 +32,7 @@ fn leave(network: &mut TestNetwork, node: u32) {
     network.kill(node);
 }
 
+/// Returns how many other nodes the origin knows to hold a message, after a second of probing.
 fn replicas(network: &mut TestNetwork, id: MessageId) -> usize {
     let (now, origin) = (network.now(), id.origin.node.0);
     network.node(origin).replicas(now, id, 2);
@@ -62,7 +64,8 @@ fn with_slow_node() -> (TestNetwork, MessageId) {
     (network, id)
 }
 
-fn treat_as_dc9e2ea(network: &mut TestNetwork, node: u32, peer: u32) {
+/// Makes `node` believe that `peer` runs release 0.1.1, which has no receipts.
+fn treat_as_old_peer(network: &mut TestNetwork, node: u32, peer: u32) {
     network.node(node).fx.sessions.set_features(NodeId(peer), (SUPPORTED & !RECEIPTS).into());
 }
 
@@ -76,7 +79,8 @@ fn answered_probes_do_not_back_off() {
             network.preload(node, IdRange::one(MessageId::new(9, incarnation, 1)));
         }
     }
-    // Summaries are never equal if one node has missed an evicted message.
+    // Undo the effect of matching summaries, so that every message needs a probe. Summaries never
+    // match if one node has missed an evicted message.
     let links = network.node(1).broadcast.links.iter_mut();
     links.for_each(|record| record.known_before = Monotonic(0));
     hand_over(&mut network, 1);
@@ -90,7 +94,7 @@ fn refused_message_has_no_holder() {
     for bytes in [500, 100_000] {
         let mut network = with_small_neighbour();
         let (short, long) = (network.send(1, "short"), network.send(1, &"x".repeat(bytes)));
-        // Long enough for equal summaries.
+        // Long enough for the nodes' anti-entropy summaries to match.
         network.run(SECOND * 5);
         let probes = network.count(|c| c.haves_sent);
         network.run(SECOND * 5);
@@ -211,8 +215,8 @@ fn stream_does_not_prolong_handover() {
 #[test]
 fn old_peer_gets_no_receipts() {
     let mut network = with_small_neighbour();
-    treat_as_dc9e2ea(&mut network, 1, 2);
-    treat_as_dc9e2ea(&mut network, 2, 1);
+    treat_as_old_peer(&mut network, 1, 2);
+    treat_as_old_peer(&mut network, 2, 1);
     network.filter = Box::new(|_, _, frames| {
         assert!(!frames.iter().any(|frame| matches!(frame, Frame::Extension { .. })));
         true
@@ -229,7 +233,7 @@ fn old_peer_gets_no_receipts() {
 #[test]
 fn message_acked_by_old_peer_is_not_at_risk() {
     let (mut network, _) = with_slow_node();
-    treat_as_dc9e2ea(&mut network, 1, 2);
+    treat_as_old_peer(&mut network, 1, 2);
     hand_over(&mut network, 1);
     network.run(SECOND);
     assert_eq!(outcome(&mut network, 1), (false, vec![]));
@@ -269,7 +273,7 @@ fn lag_of_large_messages_holds_only_large_messages() {
 }
 
 #[test]
-fn short_or_store_filling_lag_holds_all_messages() {
+fn lag_of_short_messages_or_full_store_holds_all_messages() {
     // Messages that are not large, and large ones that nearly fill the store.
     for (messages, bytes) in [(12, 50_000), (16, 100_000)] {
         assert_eq!(accepts(&mut with_lag(messages, bytes, |_| ()), 1), [false, false]);
@@ -277,7 +281,7 @@ fn short_or_store_filling_lag_holds_all_messages() {
 }
 
 #[test]
-fn old_peer_is_held_by_large_lag() {
-    let mut network = with_lag(6, 100_000, |network| treat_as_dc9e2ea(network, 2, 1));
+fn lag_of_large_messages_holds_all_messages_of_old_peer() {
+    let mut network = with_lag(6, 100_000, |network| treat_as_old_peer(network, 2, 1));
     assert_eq!(accepts(&mut network, 1), [false, false]);
 }

@@ -1,4 +1,4 @@
-//! A hub's work per neighbour does not grow with the number of neighbours.
+//! Tests that the hub of a star does no more work per neighbour as the number of neighbours grows.
 
 use std::time::Duration;
 
@@ -6,8 +6,9 @@ use super::network::{TestNetwork, addr};
 use crate::datagram::frame::{Frame, Heartbeat};
 use crate::ids::link::SCANNED;
 
-/// Returns the table entries scanned per leaf while the leaves greet a hub that has sent a message.
-/// If its stamps have a `lead`, the hub also compares clocks with each.
+/// Returns the table entries scanned per leaf while a hub that has sent a message gets each leaf's
+/// first heartbeat. `lead` is how far the hub's stamps are ahead of its wall clock. If it is not
+/// zero, the hub also compares clocks with each leaf.
 fn scanned_per_leaf(leaves: u32, lead: Duration) -> usize {
     let links: Vec<(u32, u32)> = (2..=leaves + 1).map(|leaf| (1, leaf)).collect();
     SCANNED.set(0);

@@ -174,7 +174,7 @@ fn after_a_number_was_taken() -> TestNetwork {
 /// Regression: node 6's neighbours kept probing node 12 at node 6's address, and linked to the real
 /// node 12 once they found it.
 #[test]
-fn mistaken_number_leaves_no_trace() {
+fn ring_recovers_from_node_with_wrong_number() {
     let mut network = after_a_number_was_taken();
     network.start(6, 2, &[5, 7]);
     network.run(SECOND * 60);

@@ -83,6 +83,7 @@ impl<'a> Input<'a> {
 
     /// A node number in `1..=NODES`, and one of that node's first four incarnations.
     pub(super) fn sender(&mut self) -> (u32, Incarnation) {
+        // Only the byte 255 selects the fourth incarnation.
         (1 + u32::from(self.below(NODES)), 1 + Incarnation::from(self.byte() / 85))
     }
 

@@ -89,14 +89,14 @@ fn stamp_lead_survives_old_relay() {
     network.send(1, "second");
     network.run(SECOND / 10);
 
-    let [sent, old, behind] = [1, 2, 3].map(|node| messages(&mut network, node));
+    let [sent, old, beyond_old] = [1, 2, 3].map(|node| messages(&mut network, node));
     let stamps = |all: &[Message]| all.iter().map(|it| it.stamp).collect::<Vec<_>>();
-    assert_eq!([stamps(&old), stamps(&behind)], [stamps(&sent), stamps(&sent)]);
+    assert_eq!([stamps(&old), stamps(&beyond_old)], [stamps(&sent), stamps(&sent)]);
     // Node 1's stamp clock has run since "first" arrived, two hops after it was sent.
     let stamp = ahead.wall.0 + advance_in(SECOND / 10 - network.latency * 2);
-    assert_eq!((&*behind[1].payload, behind[1].stamp.time), (&b"second"[..], stamp));
+    assert_eq!((&*beyond_old[1].payload, beyond_old[1].stamp.time), (&b"second"[..], stamp));
     assert!(sent[1].sent_at < ahead.wall);
-    assert_eq!(behind[1].sent_at.0, behind[1].stamp.time, "the old node drops the lead");
+    assert_eq!(beyond_old[1].sent_at.0, beyond_old[1].stamp.time, "the old node drops the lead");
     network.run(SECOND * 3);
     let notices: Vec<Notice> = std::iter::from_fn(|| network.node(1).next_notice()).collect();
     let [Notice::ClocksUnsupported { .. }, Notice::StampsAhead { .. }] = notices[..] else {

@@ -155,8 +155,8 @@ fn summary_replies_are_bounded() {
         );
     }
     network.run(SECOND / 1000);
-    let by_beats: usize = network.sent.iter().map(|s| s.2).sum();
-    assert!(bytes < 200_000 && by_beats < 200_000, "{bytes} {by_beats}");
+    let heartbeat_bytes: usize = network.sent.iter().map(|s| s.2).sum();
+    assert!(bytes < 200_000 && heartbeat_bytes < 200_000, "{bytes} {heartbeat_bytes}");
 }
 
 #[test]
@@ -387,6 +387,7 @@ fn a_lossy_ring_stays_a_ring() {
     assert!(wrong_degree.is_empty(), "{dead} dead, {wrong_degree:?}");
 }
 
+/// A *contact* is a known peer that is not a neighbour.
 #[test]
 fn offer_from_contact_makes_no_link() {
     let mut network = TestNetwork::with(9, &[(1, 2), (2, 3), (3, 1)], |_| {});

@@ -50,10 +50,10 @@ fn replayed_first_datagram_does_not_divert_traffic() {
         network.sent.clear();
         network.inject(2, EAVESDROPPER, &first);
         network.run(MS * 10);
-        let to_eve: usize =
+        let to_eavesdropper: usize =
             network.sent.iter().filter(|sent| sent.1 == EAVESDROPPER).map(|sent| sent.2).sum();
         // The replay may cause a reply, but of at most three times its size.
-        assert!(to_eve <= 3 * first.len(), "{to_eve} bytes for {}", first.len());
+        assert!(to_eavesdropper <= 3 * first.len(), "{to_eavesdropper} bytes for {}", first.len());
         network.filter = Box::new(|_, _, _| true);
         network.run(SECOND);
         assert_eq!(network.neighbours(2), vec![1, 3]);
@@ -84,7 +84,7 @@ fn replays_do_not_keep_dead_node_alive() {
 /// The replay of a datagram that was lost is accepted once, as a late datagram, but only within
 /// four seconds.
 #[test]
-fn lost_datagrams_delay_death_briefly() {
+fn replays_of_lost_datagrams_barely_delay_failure_detection() {
     for mode in MODES {
         let baseline = steps_until_dead(mode, false);
         let delay = steps_until_dead(mode, true) - baseline;
@@ -145,10 +145,11 @@ fn steps_until_dead(mode: Encryption, replays: bool) -> usize {
 /// forwarded to the other node, from the eavesdropper's address. Returns the number of datagrams.
 fn forward(network: &mut TestNetwork) -> usize {
     network.run(MS * 20);
-    let to_eve = |(from, to, bytes): &(u32, u32, Vec<u8>)| {
+    let to_eavesdropper = |(from, to, bytes): &(u32, u32, Vec<u8>)| {
         (*to == EAVESDROPPER).then(|| (*from, bytes.clone()))
     };
-    let passed: Vec<_> = network.recorded.as_ref().unwrap().iter().filter_map(to_eve).collect();
+    let passed: Vec<_> =
+        network.recorded.as_ref().unwrap().iter().filter_map(to_eavesdropper).collect();
     network.recorded.as_mut().unwrap().retain(|(_, to, _)| *to != EAVESDROPPER);
     for (from, bytes) in &passed {
         network.inject(3 - from, EAVESDROPPER, bytes);

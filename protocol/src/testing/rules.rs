@@ -1,11 +1,14 @@
 //! Tests of individual protocol rules, on one node whose peers are played by the test.
 //!
 //! In a network, repair and heartbeats mask a broken rule, which then shows only as extra delay or
-//! traffic. `scripts/mutants` finds such rules.
+//! traffic. Mutation testing (`scripts/mutants`) finds the rules that need a test here.
 //!
 //! The node under test is node 1, and messages originate at node 9 unless the node sends them
 //! itself. Times are in milliseconds. The expected values follow from the default `Timing` and
 //! `Limits`, and from the constants of the module that implements the rule.
+//!
+//! Of the frames, `Have` announces or probes for ids, `Got` acknowledges them, `Want` requests
+//! them, and `Lacks` says that the sender cannot supply them.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;

@@ -1,4 +1,6 @@
 //! Tests of rejoining, for nodes that lost all neighbours, moved, or were wrongly declared dead.
+//!
+//! A peer is *cut* if other nodes still hear from it, but the link to it is broken.
 
 use std::time::Duration;
 
@@ -44,7 +46,7 @@ fn with_cut_link(nodes: u32, indirect_probes: bool) -> TestNetwork {
 }
 
 #[test]
-fn dead_becomes_cut_when_vouched_for() {
+fn dead_peer_becomes_cut_when_others_hear_it() {
     let mut network = with_cut_link(4, false);
     network.run(SECOND * 10);
     assert_eq!([(1, 2), (2, 1)].map(|(a, b)| state(&mut network, a, b)), [PeerState::Dead; 2]);

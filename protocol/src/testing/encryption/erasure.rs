@@ -29,7 +29,8 @@ mod tests {
         fs::read_to_string("/proc/self/maps").unwrap().lines().filter_map(range).collect()
     }
 
-    /// Counts the copies of either half of any recorded secret in these ranges.
+    /// Counts the copies of either half of any recorded secret in these ranges. Secrets are
+    /// recorded with their bits inverted, so that the search does not find the record itself.
     fn copies(ranges: impl IntoIterator<Item = Range<u64>>) -> usize {
         let secrets = SECRETS.with_borrow(|all| all.clone().unwrap());
         let mut inverted = secrets.as_flattened().as_chunks::<16>().0.to_vec();
@@ -62,8 +63,8 @@ mod tests {
         assert_eq!(copies(Some(top - STACK_BYTES as u64..top)), 0);
     }
 
-    /// Passes what one of two nodes has sent to the other. The test network would decrypt it on
-    /// this stack.
+    /// Delivers the output of node `from` to the other node, and checks the stack after each call.
+    /// `TestNetwork::run` is not used, because it would decrypt the datagrams on this stack.
     fn deliver(network: &mut TestNetwork, from: u32) {
         let mut out = Outputs::default();
         assert_no_secret_left(|| network.node(from).flush(&mut out));
@@ -86,7 +87,7 @@ mod tests {
         for node in [1, 2] {
             assert_no_secret_left(|| network.node(node).secure(&security, entropy(node)).unwrap());
         }
-        // The cipher takes another path for long texts.
+        // Use a long message, for which the cipher takes another code path.
         network.send(1, &"banana".repeat(150));
         for from in [1, 2, 1, 2] {
             deliver(&mut network, from);
@@ -95,6 +96,7 @@ mod tests {
         assert!(copies(mappings()) > 0, "the search finds the keys in use");
 
         network.nodes[1] = None;
+        // Unreplaced keys expire after 180 s: the rekeying interval plus one minute.
         for _ in 0..182 {
             network.now = network.now + SECOND;
             let (now, node) = (network.now(), network.node(1));

@@ -53,7 +53,7 @@ fn seed_answers_with_same_key() {
 }
 
 #[test]
-fn labels_separate_shared_launch() {
+fn nodes_launched_together_need_matching_labels() {
     for (label, held) in [("a", 1), ("b", 0)] {
         let mut network = TestNetwork::with_links(2, &[(1, 2)]);
         secure(&mut network, 1, Encryption::Off, Some("a"));

@@ -59,7 +59,7 @@ struct Pair {
     ends: [End; 2],
     now: Now,
     /// The highest incarnation that either node has used.
-    starts: u64,
+    last_incarnation: u64,
     in_flight: Vec<Datagram>,
     recorded: Vec<Datagram>,
     /// Every pair of key and nonce that was used for encryption.
@@ -95,7 +95,7 @@ impl Pair {
         let now = Now { monotonic: Monotonic(1_000_000_000), wall: Wall(1) };
         let ends = [0, 1].map(|index| End::start(input, index, 1, now));
         let (in_flight, recorded, nonces) = Default::default();
-        Self { ends, now, starts: 1, in_flight, recorded, nonces }
+        Self { ends, now, last_incarnation: 1, in_flight, recorded, nonces }
     }
 
     fn step(&mut self, input: &mut Input<'_>) {
@@ -120,8 +120,8 @@ impl Pair {
                 self.set_keys(index, lists[usize::from(input.below(4))]);
             }
             253.. => {
-                self.starts += 1;
-                self.ends[index] = End::start(input, index, self.starts, self.now);
+                self.last_incarnation += 1;
+                self.ends[index] = End::start(input, index, self.last_incarnation, self.now);
             }
             _ => {}
         }

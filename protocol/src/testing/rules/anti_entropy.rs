@@ -58,7 +58,7 @@ fn agreement_lasts_until_sets_match() {
 }
 
 #[test]
-fn agreement_needs_complete_fruitless_listing() {
+fn agreement_needs_complete_listing_with_nothing_to_exchange() {
     let mut fixture = Fixture::new(&[2]);
     fixture.receive(2, evicted_listing(Page { end: Some(id(5)), ..all_ids() }));
     assert!(sends_listing(&mut fixture, knows(1)));
@@ -92,6 +92,8 @@ fn a_page_has_a_thousand_ranges() {
 
 #[test]
 fn recent_period_follows_latency_and_loss() {
+    // A summary lists a new message as recent for at least 500 ms. Each row gives the strategy, the
+    // acknowledgement time, the datagrams lost, and the ids still listed after 600 ms.
     for (strategy, rtt_ms, lost, listed) in
         [("flood", 1, 0, 0), ("tree", 1, 0, 1), ("flood", 400, 0, 1), ("flood", 400, 1, 0)]
     {

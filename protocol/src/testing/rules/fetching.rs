@@ -44,6 +44,7 @@ fn retry_skips_peer_at_its_request_limit() {
 #[test]
 fn repeated_offer_resends_request_only_after_an_rtt() {
     let mut fixture = Fixture::new(&[2, 3]);
+    // Each row: the time to wait, the peer that offers the message, and the requests sent.
     for (after, from, asked) in [(0, 2, 1), (50, 2, 0), (10, 3, 0), (0, 2, 1)] {
         fixture.wait(after);
         assert_eq!(
@@ -83,6 +84,7 @@ fn later_answer_reveals_lost_request() {
     assert_eq!(wanted(fixture.wait(2)), [(2, 1)]);
 }
 
+/// A node that lacks many messages is in *catch-up*, and does not relay those that it fetches.
 #[test]
 fn catch_up_lasts_until_last_message() {
     let mut fixture = Fixture::with(&[2, 3], |config| config.limits_mut().wanted_per_peer_max = 1);

@@ -52,7 +52,7 @@ fn window_doubles_when_half_acknowledged() {
 }
 
 #[test]
-fn window_stays_under_relay_load() {
+fn window_does_not_grow_under_relay_load() {
     let mut fixture = Fixture::with(&[2], |config| config.limits_mut().messages_max = 256);
     window(&mut fixture);
     let got = [6; 4].map(|bytes| send(&mut fixture, bytes));
@@ -219,10 +219,12 @@ fn pause_does_not_expire_link() {
     assert_eq!(fixture.node().in_flight(), 1);
 }
 
+/// If the strategy sends a neighbour no copies, the node announces their ids to it once enough have
+/// accumulated, so that flow control covers that neighbour too.
 #[test]
 fn skipped_neighbours_get_offers() {
     // 1/128 of the retention limits is 10 short messages, or 5 long ones.
-    for (bytes, many) in [(6, 11), (1_000, 6)] {
+    for (bytes, threshold) in [(6, 11), (1_000, 6)] {
         let mut fixture = Fixture::with(&[2, 3], |config| {
             spread_by("mongering")(config);
             let limits = config.limits_mut();
@@ -231,12 +233,13 @@ fn skipped_neighbours_get_offers() {
         });
         // Idle time does not count as silence.
         fixture.wait(3_000);
-        let half = many / 2;
-        for number in 1..=many + half {
+        let half = threshold / 2;
+        for number in 1..=threshold + half {
             let mut sent = fixture.copy(2, number, false, &"x".repeat(bytes));
             sent.retain(|(_, frame)| matches!(frame, Frame::Have(_)));
-            let offered =
-                [(many, 1), (many + half, half + 1)].into_iter().find(|it| it.0 == number);
+            let offered = [(threshold, 1), (threshold + half, half + 1)]
+                .into_iter()
+                .find(|it| it.0 == number);
             let offer = offered.map(|(_, first)| (3, Frame::Have(ids(first..=first + half - 1))));
             assert_eq!(sent, Vec::from_iter(offer), "message {number} of {bytes} bytes");
         }
@@ -247,7 +250,7 @@ fn skipped_neighbours_get_offers() {
 }
 
 #[test]
-fn offer_is_bounded_and_omits_flooded() {
+fn offer_is_bounded_and_omits_flooded_messages() {
     let mut fixture = Fixture::with(&[2, 3], |config| config.limits_mut().in_flight_max = 40);
     (1..=100).for_each(|number| drop(fixture.copy(2, number, false, "banana")));
     let now = fixture.network.now();
@@ -274,6 +277,8 @@ fn returned_copy_extends_link_timeout() {
     assert_eq!(fixture.node().in_flight(), 1);
 }
 
+/// A *wave* is one back-pressure request. It blocks short messages for 100 ms, and large ones for a
+/// second.
 #[test]
 fn large_message_stays_blocked_between_waves() {
     let mut fixture = Fixture::new(&[2]);

@@ -36,6 +36,7 @@ fn any_datagram_clears_suspicion() {
     assert_eq!(fixture.network.events, [(1, Event::PeerAlive { node: NodeId(2) })]);
 }
 
+/// Node 2 is *deaf*: its heartbeats arrive, but say that it does not hear node 1.
 #[test]
 fn deaf_neighbour_needs_confirmation() {
     let (mut fixture, _) = silent_for(0);

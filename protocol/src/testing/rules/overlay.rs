@@ -1,4 +1,7 @@
 //! Tests of requesting, accepting, refusing and dropping links.
+//!
+//! A *stand-in* is a temporary neighbour that replaces a lost one. A node has a *spare* link if it
+//! has more links than it needs.
 
 use PeerState::{Alive, Joining};
 
@@ -89,7 +92,7 @@ fn asks_two_nodes_per_missing_link() {
 }
 
 #[test]
-fn commanded_link_is_not_spare() {
+fn explicit_link_is_not_spare() {
     let mut fixture = Fixture::new(&[2]);
     let now = fixture.network.now();
     fixture.node().link(now, &[addr(0), addr(1), addr(3)]);

@@ -99,7 +99,7 @@ fn first_message_uses_shared_tree() {
 }
 
 #[test]
-fn start_of_a_run_waits_for_the_handshake() {
+fn first_messages_of_burst_wait_for_session() {
     let mut network = crate::testing::network::TestNetwork::with(2, &[(1, 2)], |config| {
         std::sync::Arc::make_mut(&mut config.spreading).repair = false;
     });
@@ -109,6 +109,6 @@ fn start_of_a_run_waits_for_the_handshake() {
         sent += network.node(1).send_run(now, &topic, (first, more), 1).unwrap().1;
     }
     network.run(std::time::Duration::from_secs(1));
-    // One datagram's worth of frames waits.
+    // The queue that waits for the session holds one datagram's worth of frames.
     assert!(network.stored_count(2) >= 4, "{}", network.stored_count(2));
 }
