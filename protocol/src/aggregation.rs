@@ -56,11 +56,11 @@ impl Aggregation {
     pub(crate) fn start(
         &mut self,
         fx: &mut Effects,
-        others: &dyn AggregationPeers,
+        peers: &dyn AggregationPeers,
         task: AggregationTask,
     ) -> Option<AggregationId> {
         let id = AggregationId { starter: fx.me(), number: self.started + 1 };
-        if !task.is_sound() || !self.join(fx, others, id, task, 0) {
+        if !task.is_sound() || !self.join(fx, peers, id, task, 0) {
             return None;
         }
         self.started += 1;
@@ -90,7 +90,7 @@ impl Aggregation {
     fn join(
         &mut self,
         fx: &mut Effects,
-        others: &dyn AggregationPeers,
+        peers: &dyn AggregationPeers,
         id: AggregationId,
         task: AggregationTask,
         round: u32,
@@ -101,7 +101,7 @@ impl Aggregation {
         }
         let participant = Participant::new(fx, (id, task), self.value, round);
         let start = Frame::Share(participant.share(Step::Start));
-        for neighbour in others.neighbours() {
+        for neighbour in peers.neighbours() {
             fx.send(neighbour, &start);
         }
         self.due.at(participant.due());
@@ -113,14 +113,14 @@ impl Aggregation {
     pub(crate) fn on_share(
         &mut self,
         fx: &mut Effects,
-        others: &dyn AggregationPeers,
+        peers: &dyn AggregationPeers,
         from: Origin,
         share: &Share,
     ) {
         let is_new = !self.participants.contains_key(&share.id);
         // A node that was paused past the end of an aggregation must not restart it here.
         let may_join = share.round < share.task.rounds && share.step != Step::Answer;
-        if is_new && !(may_join && self.join(fx, others, share.id, share.task, share.round)) {
+        if is_new && !(may_join && self.join(fx, peers, share.id, share.task, share.round)) {
             return;
         }
         if let Some(participant) = self
@@ -134,13 +134,13 @@ impl Aggregation {
     }
 
     /// Runs expired timers.
-    pub(crate) fn tick(&mut self, fx: &mut Effects, others: &dyn AggregationPeers) {
+    pub(crate) fn tick(&mut self, fx: &mut Effects, peers: &dyn AggregationPeers) {
         if !self.due.take_if_due(fx.now) {
             return;
         }
         self.participants.retain(|_, participant| !participant.is_expired(fx.now));
         for participant in self.participants.values_mut() {
-            participant.tick(fx, others);
+            participant.tick(fx, peers);
             self.due.at(participant.due());
         }
     }

@@ -38,7 +38,8 @@ struct Peer {
     queued: Vec<(u8, Extension)>,
 }
 
-/// Whether a probe or answer on behalf of this peer is a capability probe by `prober`.
+/// Whether a probe or answer with this `on_behalf_of` field belongs to a capability probe by
+/// `prober`.
 pub(crate) fn is_probe_by(prober: NodeId, on_behalf_of: Option<PeerAddr>) -> bool {
     on_behalf_of.is_some_and(|peer| peer.node == prober)
 }
@@ -76,7 +77,7 @@ impl Capabilities {
         }
     }
 
-    /// Sends what waited for a peer whose features are now known.
+    /// Sends the queued frames that a peer supports, now that its features are known.
     pub(crate) fn on_reply(&mut self, fx: &mut Effects, from: PeerAddr) {
         let Some(peer) = self.peers.remove(&from.node) else { return };
         for (feature, extension) in peer.queued {

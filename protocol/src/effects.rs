@@ -32,7 +32,7 @@ const IDS_OVERHEAD_BYTES: usize = 4;
 /// The same for a receipt: the frame type, the kind, the length, the verdict and the count.
 const RECEIPT_OVERHEAD_BYTES: usize = 9;
 
-/// A heartbeat may wait in a batch for this fraction of the time until its sender is suspected.
+/// A heartbeat may wait in a batch for the suspicion timeout divided by this.
 const HEARTBEAT_SLACK_DIVISOR: u32 = 8;
 
 /// The state that all state machines of a node share.

@@ -52,7 +52,8 @@ pub fn incarnation_at(start: Wall) -> Incarnation {
 pub fn fresh_incarnation(start: Wall, stored: Incarnation, nonce: &[u8; 16]) -> Incarnation {
     let micros = incarnation_at(start);
     if micros > stored && PLAUSIBLE_CLOCKS.contains(&micros) {
-        return micros + random_of(nonce) % (1 << 12);
+        // Add up to 2¹² µs, about 4 ms.
+        return micros + hash_nonce(nonce) % (1 << 12);
     }
     let floor = stored.max(micros.min(PLAUSIBLE_CLOCKS.end));
     incarnation_after(floor, nonce).unwrap_or(Incarnation::MAX)
@@ -67,11 +68,11 @@ const PLAUSIBLE_CLOCKS: std::ops::Range<u64> = 1_577_836_800_000_000..INCARNATIO
 /// long crash loop would otherwise reach.
 pub(crate) fn incarnation_after(known: Incarnation, nonce: &[u8; 16]) -> Option<Incarnation> {
     let choices = INCARNATION_END.checked_sub(known).map_or(u64::MAX, |left| left >> 16);
-    known.checked_add(1 + random_of(nonce) % choices.clamp(1, 1 << 30))
+    known.checked_add(1 + hash_nonce(nonce) % choices.clamp(1, 1 << 30))
 }
 
-/// Hashes the nonce, because an incarnation is public.
-fn random_of(nonce: &[u8; 16]) -> u64 {
+/// Derives a random number from the nonce. It is hashed, because an incarnation is public.
+fn hash_nonce(nonce: &[u8; 16]) -> u64 {
     let hash = blake3::derive_key("gossip-network 2026 incarnation v1", nonce);
     u64::from_le_bytes(*hash.first_chunk().expect("a hash has 32 bytes"))
 }
@@ -183,7 +184,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn equal_clock_and_disk_give_distinct_incarnations() {
+    fn different_nonces_give_distinct_incarnations() {
         let today = 1_795_902_959_123_456;
         for (clock, stored) in
             [(today, 0), (today, today), (0, 0), (0, today), (u64::MAX / 1_000, 0), (0, 1 << 52)]

@@ -79,36 +79,36 @@ pub fn answers(bytes: &[u8]) -> bool {
     parse(bytes).is_some_and(|(_, frames)| frames.iter().any(answers) && !is_initiation(&frames))
 }
 
-/// Calls `see` for each copy of a message in a datagram, in order.
-pub fn rumors(bytes: &[u8], mut see: impl FnMut(RumorSeen)) {
+/// Calls `visit` for each copy of a message in a datagram, in order.
+pub fn rumors(bytes: &[u8], mut visit: impl FnMut(RumorSeen)) {
     let Some((header, frames)) = parse(bytes) else { return };
     for frame in &frames {
         if let (Frame::Rumor(rumor), _)
         | (_, Some(TransferFrame::Copy { rumor, .. } | TransferFrame::Annotated(rumor))) =
             (frame, &transfer_in(&header, frame))
         {
-            see(RumorSeen { id: rumor.id, repaired: rumor.repaired });
+            visit(RumorSeen { id: rumor.id, repaired: rumor.repaired });
         }
     }
 }
 
-/// Calls `see` for each message that a datagram carries, offers or requests, with whether it is a
+/// Calls `visit` for each message that a datagram carries, offers or requests, with whether it is a
 /// request. Repair's listings and requests are left out.
-pub fn messages(bytes: &[u8], mut see: impl FnMut(MessageId, bool)) {
+pub fn messages(bytes: &[u8], mut visit: impl FnMut(MessageId, bool)) {
     let Some((header, frames)) = parse(bytes) else { return };
     for frame in &frames {
         match (frame, &transfer_in(&header, frame)) {
             (Frame::Rumor(rumor), _)
             | (_, Some(TransferFrame::Copy { rumor, .. } | TransferFrame::Annotated(rumor))) => {
-                see(rumor.id, false);
+                visit(rumor.id, false);
             }
-            (_, Some(TransferFrame::Chunk(chunk))) => see(chunk.id, false),
-            (_, Some(TransferFrame::Fetch { id, .. })) => see(*id, true),
+            (_, Some(TransferFrame::Chunk(chunk))) => visit(chunk.id, false),
+            (_, Some(TransferFrame::Fetch { id, .. })) => visit(*id, true),
             (Frame::Signal { signal: Signal::Announce, about }, _) => {
-                about.iter().for_each(|about| see(about.id, false));
+                about.iter().for_each(|about| visit(about.id, false));
             }
             (Frame::Signal { signal: Signal::Ask | Signal::Graft, about }, _) => {
-                about.iter().for_each(|about| see(about.id, true));
+                about.iter().for_each(|about| visit(about.id, true));
             }
             _ => {}
         }
@@ -272,7 +272,7 @@ impl Node {
         ranges.map(|range| MessageId { origin: range.origin, sequence: range.first + range.more })
     }
 
-    /// Like [`Node::last_known`], for the ids that anti-entropy tells peers about.
+    /// Like [`Node::last_known`], for the ids that anti-entropy lists to peers.
     pub fn last_listed(&self) -> impl Iterator<Item = MessageId> {
         let ranges = self.broadcast.store.origins.listed().iter();
         ranges.map(|range| MessageId { origin: range.origin, sequence: range.first + range.more })
@@ -294,7 +294,7 @@ impl Node {
     }
 
     /// Returns whether a message would be refused because the id ranges are used up, more than half
-    /// of them by holes. Forgetting does not make room then.
+    /// of them by holes. Forgetting old senders does not make room then.
     pub fn is_blocked_by_holes(&self, id: MessageId) -> bool {
         let store = &self.broadcast.store;
         store.would_exceed_range_limit(id, self.fx.me(), &self.fx.config.limits)

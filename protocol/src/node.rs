@@ -229,8 +229,9 @@ impl Node {
         self.send_summaries(false);
     }
 
-    /// Continues as an incarnation later than `known`, which peers remember: the clock was ahead at
-    /// an earlier start, or is behind now. Messages already accepted keep their ids.
+    /// Switches to an incarnation above `known`, the one that peers remember. This is needed if the
+    /// clock was ahead at an earlier start, or is behind now. Messages already accepted keep their
+    /// ids.
     fn raise_incarnation(&mut self, known: Incarnation) {
         // Skip ahead at random: another start, unknown here, may have used the next number.
         let Some(now) = incarnation_after(known, &self.fx.config.start.nonce) else { return };
@@ -241,7 +242,8 @@ impl Node {
         self.broadcast.sequence = 0;
     }
 
-    /// Handles the frames of a datagram. Adjacent copies go to broadcast together.
+    /// Handles the frames of a datagram. Consecutive message copies are passed to broadcast as one
+    /// run.
     fn on_frames(&mut self, from: NodeId, frames: &[Frame<'_>], is_newest: bool) {
         let (mut rest, mut rumors) = (frames, Run::new());
         while let [frame, ..] = rest {
@@ -565,11 +567,11 @@ impl Node {
     #[must_use]
     pub fn has_left(&self, now: Now) -> bool {
         let Some(by) = self.leaves_by() else { return false };
-        let said_goodbye = self.fx.outbox.is_empty() && self.fx.batch_deadline().is_none();
-        let is_over = by <= now.monotonic;
+        let is_flushed = self.fx.outbox.is_empty() && self.fx.batch_deadline().is_none();
+        let has_timed_out = by <= now.monotonic;
         // The `Leave` frame may still be waiting for a session.
         let is_done = self.in_flight() == 0 && self.fx.sessions.is_quiet(now.monotonic);
-        said_goodbye && (is_over || is_done)
+        is_flushed && (has_timed_out || is_done)
     }
 
     /// Returns when the graceful shutdown times out, or `None` if the node is not leaving.

@@ -231,7 +231,7 @@ pub struct Status {
     pub counters: Counters,
 }
 
-/// Declares [`Counters`]. It cannot grow: new counters go into [`statistics::Recorded`].
+/// Declares [`Counters`]. Its wire format is frozen: new counters go into [`statistics::Recorded`].
 macro_rules! counters {
     ($($(#[doc = $doc:literal])* $name:ident,)*) => {
         with_statistics! {

@@ -76,9 +76,10 @@ pub struct Subscription {
     unverified: BTreeSet<Origin>,
     /// The senders that may have something to read.
     pending: BTreeSet<Origin>,
-    /// The end of the store, and the number of gaps, when `pending` was last updated.
+    /// The end index of the store, and the number of gaps, when `pending` was last updated.
     seen: Option<(u64, u64)>,
-    /// The end of the store when the subscription began.
+    /// The end index of the store when the subscription began. Messages before it are replayed
+    /// history.
     live_from: u64,
     /// The number of positions that the cursor had after it was last pruned.
     pruned_to: usize,
@@ -211,6 +212,8 @@ impl Subscription {
     fn find_pending(&mut self, broadcast: &Broadcast) {
         let (store, gaps) = (&broadcast.store, broadcast.delivery.as_ref().map(|it| &it.gaps));
         let (end, gap_count) = (store.messages.end, gaps.map_or(0, |gaps| gaps.count));
+        // Scan only the new messages, unless a gap has appeared, some of them are already evicted,
+        // or scanning all senders is cheaper.
         let is_incremental = |(from, count): &(u64, u64)| {
             *count == gap_count
                 && (store.messages.first..=end).contains(from)
@@ -251,7 +254,8 @@ impl Subscription {
                     let stamp_time = store.get(last).map(|record| record.first_copy().stamp());
                     (Position::new(last, stamp_time), false)
                 }
-                // Go on while the sender's next message is in the next slot and sorts first.
+                // Fast path: continue without the heap while the sender's next message is in the
+                // next slot and sorts first.
                 Next::Message { mut stamp, mut slot } => loop {
                     let record = store.at(Slot(slot)).filter(|record| self.wants(record));
                     if let Some(record) = record {

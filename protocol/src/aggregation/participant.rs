@@ -14,6 +14,8 @@
 //! replies to some thirty attempts are all lost.
 //!
 //! For the minimum and maximum, mass is not split: both sides keep the more extreme value.
+//!
+//! A half is identified by its sender and by `given_in`, the round in which it was first sent.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -32,7 +34,7 @@ const ATTEMPTS_MAX: u32 = 64;
 /// The cache has room for one reply per possible partner and round.
 const REPLY_CACHE_ROUNDS: u32 = 16;
 /// How long the result is kept after the last retransmissions have ended.
-const KEPT_FOR: Duration = Duration::from_secs(10);
+const RESULT_RETENTION: Duration = Duration::from_secs(10);
 
 /// One node's mass and progress in one aggregation.
 #[derive(Debug)]
@@ -104,7 +106,7 @@ impl Participant {
             kept_until: fx.now
                 + task.round() * task.rounds.saturating_sub(round)
                 + task.answered_within()
-                + KEPT_FOR,
+                + RESULT_RETENTION,
             send_at: None,
             // A late joiner exchanged nothing in earlier rounds, so it held its initial mass.
             history: vec![mass; round as usize],
@@ -222,10 +224,10 @@ impl Participant {
     }
 
     /// Advances the round, sends this round's half, and retransmits or reclaims unanswered halves.
-    pub(super) fn tick(&mut self, fx: &mut Effects, others: &dyn AggregationPeers) {
+    pub(super) fn tick(&mut self, fx: &mut Effects, peers: &dyn AggregationPeers) {
         self.advance_rounds(fx);
         if self.send_at.take_if(|at| *at <= fx.now).is_some()
-            && let Some(to) = others.draw(&mut fx.rng)
+            && let Some(to) = peers.draw(&mut fx.rng)
         {
             let sent = SentHalf { to, half: self.halve(), tries: 0, retry_at: fx.now };
             self.sent.insert(self.round, sent);

@@ -54,7 +54,7 @@ pub(crate) fn count_scan(entries: usize) {
     let _ = entries;
 }
 
-/// How membership sees the other end of a link.
+/// The state of the peer at the other end of a link, according to membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LinkState {
     /// Not heard from yet.

@@ -46,7 +46,7 @@ impl Numbers {
 
     /// Adds all numbers from `first` to `last`.
     pub(crate) fn insert_range(&mut self, first: u64, last: u64) {
-        // Fast path: they usually extend the last range.
+        // Fast path: new numbers usually extend the last range.
         if let Some((_, end)) = self.0.last_mut().filter(|it| it.1.checked_add(1) == Some(first)) {
             *end = last;
             return;

@@ -30,7 +30,8 @@ impl IdRange {
         MessageId { origin: self.origin, sequence: self.first }
     }
 
-    /// Iterates over its ids. It must be valid, and not come from a peer.
+    /// Iterates over its ids. The range must be valid. Do not use this on a range from a peer,
+    /// which may be huge.
     pub(crate) fn ids(self) -> impl Iterator<Item = MessageId> {
         let Self { origin, first, more } = self;
         (0..more + 1).map(move |n| MessageId { origin, sequence: first + n })
@@ -45,7 +46,7 @@ impl IdRange {
         self.first.checked_add(self.more)
     }
 
-    /// The encoded size of the range in bytes.
+    /// The encoded size of the range in bytes: four of the varints of `datagram::codec`.
     pub(crate) fn encoded_bytes(&self) -> usize {
         let Self { origin, first, more } = *self;
         let numbers = [origin.node.0.into(), origin.incarnation, first, more];

@@ -1,9 +1,12 @@
 //! Compares clocks with the neighbours.
 //!
-//! The exchange passes on the stamp clock, which a node that joins after the messages are gone could
-//! not learn otherwise. It also measures each neighbour's wall clock as NTP does, to report a clock
-//! that is wrong. Nodes of a cluster always take part. Others usually share one host's clock, so
-//! they begin only when their stamps run ahead of it or a peer asks.
+//! The *stamp clock* is the hybrid logical clock that orders messages, and its *lead* is how far it
+//! is ahead of the wall clock.
+//!
+//! The exchange passes on the stamp clock, because a node that joins after all messages have been
+//! evicted could not learn it otherwise. It also measures each neighbour's wall clock as NTP does,
+//! to report a clock that is wrong. Nodes of a cluster always take part. Other nodes usually share
+//! one host's clock, so they begin only when their stamps run ahead of it or a peer asks.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,13 +26,14 @@ use crate::time::{Monotonic, Now, Wall};
 
 /// Clocks that differ by more than this are reported.
 pub const CLOCK_TOLERANCE: Duration = Duration::from_secs(1);
-/// How often each neighbour is asked, and how soon again if it does not reply.
+/// The interval between clock requests to a neighbour, and before a retry if it does not reply.
 const INTERVAL: Duration = Duration::from_secs(60);
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// The saved wall time and lead are rounded down to these steps, so that they rarely change.
 const SAVED_WALL_STEP_NS: u64 = 60_000_000_000;
 const SAVED_LEAD_STEP_NS: u64 = 100_000_000;
-/// The most time by which a saved clock is advanced. The wall clock measures it, and may be wrong.
+/// The maximum downtime that is added to a saved clock. It is capped because it is measured with
+/// the wall clock, which may be wrong.
 const DOWNTIME_MAX: Duration = Duration::from_secs(600);
 
 /// The state of the exchange with each live neighbour.
@@ -96,7 +100,8 @@ impl Node {
         }
     }
 
-    /// Asks the neighbours that are new or due, and updates the reports.
+    /// Sends a clock request to each neighbour that is new or due, and updates the notices and
+    /// gauges.
     pub(super) fn compare_clocks(&mut self) {
         let lead = self.broadcast.stamps.lead(self.fx.now());
         let is_in_cluster = self.membership.cluster.is_some() && self.fx.config.launch.is_none();
@@ -121,8 +126,9 @@ impl Node {
         fx.counters.stamp_lead_us = micros(lead.unwrap_or_default());
     }
 
-    /// Asks a neighbour whose link has just come up or whose features have just become known. Once
-    /// the exchange has begun, this scans no other link, so a hub's links come up in linear time.
+    /// Sends a clock request to a neighbour whose link has just come up or whose features have just
+    /// become known. Once the exchange has begun, this scans no other link, so a hub's links come
+    /// up in linear time.
     pub(super) fn compare_clock_with(&mut self, node: NodeId) {
         let Some(clocks) = &mut self.clocks else { return self.compare_clocks() };
         if let Some(peer) = clocks.peers.get_mut(&node).filter(|peer| peer.sample.is_none()) {
@@ -134,7 +140,7 @@ impl Node {
         }
     }
 
-    /// Reports a live neighbour's wrong clock, and asks the neighbour if it is new or due.
+    /// Reports a live neighbour's wrong clock, and sends it a clock request if it is new or due.
     fn compare_clock_on(&mut self, link: Link) {
         let Self { fx, broadcast, clocks: Some(clocks), report_once, .. } = self else { return };
         let peer = clocks.peers.entry(link.node).or_default();
@@ -182,11 +188,12 @@ impl Node {
                 // Stagger each peer's second request over the interval, so that later ones do not
                 // coincide. Link ids are mostly consecutive.
                 let rank = 1 + peer.link.0 as usize % count;
-                let share = if previous.is_none() { rank as f64 / count as f64 } else { 1.0 };
-                peer.due = fx.now + INTERVAL.mul_f64(share);
+                let fraction = if previous.is_none() { rank as f64 / count as f64 } else { 1.0 };
+                peer.due = fx.now + INTERVAL.mul_f64(fraction);
             }
         }
-        // Pass a jump on at once. Anything else can wait for the next heartbeat.
+        // Propagate a jump of the stamp clock at once. Anything else can wait for the next
+        // heartbeat.
         if clocks.jumped_at == fx.now {
             self.compare_clocks();
         }
@@ -202,6 +209,7 @@ impl Clocks {
             peers.map(|(_, peer)| peer.sample.map_or(0, |sample| sample.offset(now))).collect();
         offsets.sort_unstable();
         let Some(last) = offsets.len().checked_sub(1) else { return 0 };
+        // The median. With an even count, the value between the middle two that is nearest to zero.
         0.clamp(offsets[last / 2], offsets[last.div_ceil(2)])
     }
 }

@@ -168,9 +168,9 @@ impl Node {
 
     fn on_features(&mut self, from: NodeId, features: u64) {
         // Several probes may be answered, and one request for the clock is enough.
-        let is_news = self.fx.sessions.supports(from, CLOCKS).is_none();
+        let was_unknown = self.fx.sessions.supports(from, CLOCKS).is_none();
         self.fx.sessions.set_features(from, features);
-        if is_news {
+        if was_unknown {
             self.compare_clock_with(from);
         }
         self.broadcast.send_waiting_dates(&mut self.fx, from);

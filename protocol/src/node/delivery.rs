@@ -27,8 +27,8 @@ impl Node {
         self.send_run(now, topic, (payload, &[]), relays).map(|(id, _)| id)
     }
 
-    /// Like [`Node::send_on`], and also accepts the start of `more` if that costs less than a call
-    /// for each. Returns the first of the consecutive ids, and their number.
+    /// Like [`Node::send_on`], and also accepts a prefix of `more` if that is cheaper than sending
+    /// them one by one. Returns the first of the consecutive ids, and their number.
     #[doc(hidden)]
     pub fn send_run(
         &mut self,
@@ -172,9 +172,10 @@ impl Node {
         self.fx.config.spreading.repair && !is_alone
     }
 
-    /// Returns whether a lost neighbour is not back yet and has not announced that it left. This
-    /// includes joining and suspected peers, because an isolated node tries to rejoin dead ones,
-    /// and live ones, which count as lost until their new link is confirmed.
+    /// Returns whether a neighbour that was lost still counts as dead for the handover. It does
+    /// unless it has announced that it left, or only its link is broken. Joining and suspected
+    /// peers count, because an isolated node tries to rejoin dead ones. So do live peers, which
+    /// stay lost until their new link is confirmed.
     fn is_dead(&self, node: NodeId) -> bool {
         let state = self.membership.peers.get(node).and_then(|peer| peer.state());
         state.is_some_and(|state| !matches!(state, PeerState::Cut | PeerState::Removed))

@@ -1,7 +1,7 @@
 //! The encoding of a batch's items for the control port.
 //!
-//! The bytes are those of `Serialize`. Writing them straight from the store saves the node an
-//! allocation per message, and reading them by hand takes a fraction of the time.
+//! The bytes are the same as with the derived `Serialize`. Writing them straight from the store
+//! saves the node an allocation per message, and reading them by hand takes a fraction of the time.
 
 use crate::broadcast::Broadcast;
 use crate::datagram::codec::{self, put_bytes, put_id, put_u64, take_bytes, take_u32, take_u64};

@@ -2,7 +2,7 @@
 //!
 //! To add one, declare it in [`Recorded`] and update `fx.counters.<name>` where it happens; a
 //! driver uses `Node::recorded`. It then appears in JSON, Prometheus and surveys. The other
-//! statistics are fields of released reports, which cannot grow, or are computed from those.
+//! statistics are fields of reports whose wire format is frozen, or are computed from those.
 
 use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};

@@ -27,7 +27,7 @@ const DIRECT_MAX: usize = 128;
 /// The retransmission interval is the timeout divided by this.
 const ATTEMPTS: u32 = 16;
 /// The timeout of the whole survey, as a multiple of the timeout for one member.
-const TIMEOUTS_MAX: u32 = 10;
+const SURVEY_TIMEOUT_FACTOR: u32 = 10;
 const TIMEOUT_MIN: Duration = Duration::from_millis(100);
 
 /// The state of one survey at the node that started it.
@@ -82,7 +82,7 @@ impl Crawl {
             me,
             query: codec::encode(&query),
             timeout,
-            ends_at: now + timeout.saturating_mul(TIMEOUTS_MAX),
+            ends_at: now + timeout.saturating_mul(SURVEY_TIMEOUT_FACTOR),
             members: BTreeMap::from([(me, member)]),
             latest: BTreeMap::new(),
             queued: VecDeque::new(),
