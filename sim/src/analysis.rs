@@ -15,6 +15,9 @@
 //!
 //! [`summary`], [`trace`] and the simulator's [`Outcome`](crate::simulator::experiment::Outcome)
 //! are views of [`metrics`], so a metric means the same in each. Nothing here performs I/O.
+//!
+//! Some public names differ from the standard terms: a *figure* is a metric, a *law* is a
+//! theoretical prediction, a *floor* is a lower bound, and a *share* is a fraction.
 
 pub mod accounting;
 pub mod convergence;

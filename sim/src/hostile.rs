@@ -1,4 +1,5 @@
-//! Checks the protocol's guarantees with a strategy, in hostile scenarios drawn from seeds.
+//! Randomised fault testing: checks that the protocol's guarantees hold with a given strategy, in
+//! scenarios generated from seeds.
 //!
 //! A scenario has 2 to 64 nodes and up to 45 simulated seconds of faults: loss, delay, duplication,
 //! reordering, corruption, partitions, crashes, restarts, pauses, clock steps, replays, narrow links
@@ -21,10 +22,10 @@ pub mod plan;
 
 /// Runs the scenario of each seed with this strategy on all nodes.
 ///
-/// The bounds suit a strategy whose timers delay a message by a few seconds at most. When idle, a
+/// The timeouts assume that the strategy's timers delay a message by a few seconds at most. An idle
 /// node may send 20 datagrams per second if its strategy
 /// [polls](gossip_protocol::strategy::Strategy::polls_when_idle), and otherwise little more than
-/// heartbeats. Nodes encrypt in some scenarios if this crate's `encryption` feature is on.
+/// heartbeats. Some scenarios use encryption if this crate's `encryption` feature is on.
 ///
 /// # Errors
 ///

@@ -129,7 +129,7 @@ impl Options {
 enum Event {
     /// A datagram arrives from the member at this index.
     Datagram { from: u32, bytes: Vec<u8> },
-    /// The same, with the contents in this range of [`EventQueue::bytes`].
+    /// Like `Datagram`, for a short one whose contents are in this range of [`EventQueue::bytes`].
     Short { from: u32, start: usize, end: usize },
     /// An IP packet reaches the downlink of the node's host.
     Packet(Packet),
@@ -161,8 +161,8 @@ pub struct Simulation {
     node_options: NodeOptions,
     /// The nodes that relay nothing after their next start.
     non_relaying: BTreeSet<u32>,
-    /// The limits of the nodes that differ from the rest.
-    own_limits: BTreeMap<u32, Arc<Limits>>,
+    /// Per-node limits that override those in `config`.
+    limit_overrides: BTreeMap<u32, Arc<Limits>>,
     /// The size to which [`Action::Send`] cuts or pads its text.
     payload_bytes: Option<usize>,
     /// The configuration shared by all nodes, from which each node's own is derived.
@@ -240,7 +240,7 @@ impl Simulation {
             paths,
             node_options: NodeOptions::default(),
             non_relaying: BTreeSet::new(),
-            own_limits: BTreeMap::new(),
+            limit_overrides: BTreeMap::new(),
             payload_bytes: None,
             config: Config {
                 directory: match options.spreading.partners {

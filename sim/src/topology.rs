@@ -235,7 +235,7 @@ pub fn build(kind: Kind, nodes: u32, seed: u64) -> Result<(Graph, Vec<Adapted>),
             let mut links =
                 deterministic::links(kind, nodes).expect("random kinds are handled above");
             if let Kind::ImperfectGrid { .. } = kind {
-                stochastic::add_one_each(nodes, &mut links, &mut rng);
+                stochastic::add_extra_links(nodes, &mut links, &mut rng);
             }
             links
         }

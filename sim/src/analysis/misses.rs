@@ -37,8 +37,9 @@ impl Cause {
     }
 }
 
-/// How many nodes the messages of a run missed, by cause. Like coverage, it leaves out the nodes
-/// that are down at the end, so the sum is the number of nodes that coverage lacks.
+/// How many nodes the messages of a run missed, by cause. Nodes that are down at the end are
+/// excluded, as they are from coverage, so nodes reached plus misses equals the denominator of
+/// coverage.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Misses([u64; Cause::ALL.len()]);
 

@@ -111,7 +111,8 @@ fn bytes(run: &RunResults, accounting: &Accounting, select: TrafficSelector) -> 
     accounting.per_message(select(&accounting.traffic).bytes, run.messages.len())
 }
 
-/// The fraction of nodes that messages missed for this cause. These fractions sum to the residue.
+/// The fraction of nodes that messages missed for this cause. These fractions sum to the residue,
+/// which is 1 − coverage.
 fn missed(run: &RunResults, accounting: &Accounting, cause: Cause) -> Option<f64> {
     let count = accounting.misses?.count(cause);
     (!run.messages.is_empty()).then(|| count as f64 / run.spread.nodes as f64)

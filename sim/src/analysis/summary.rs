@@ -13,7 +13,7 @@ use super::metrics::{Cost, Message, STEPS, Spread, micros};
 use super::statistics::Estimate;
 use crate::simulator::experiment::Outcome;
 
-/// The definition of a metric.
+/// A metric: its name, title and unit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Figure {
     /// The stable name used in JSON, CSV and experiment files.

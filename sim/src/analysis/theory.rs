@@ -24,7 +24,7 @@ pub fn push_sum(nodes: usize) -> f64 {
     0.5 - 0.5 / nodes.max(1) as f64
 }
 
-/// A model's prediction for one metric.
+/// A theoretical prediction: the value that one model gives for one metric.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Law {
     /// The name of the metric in [`FIGURES`](super::summary::FIGURES).
@@ -81,8 +81,8 @@ pub struct DieOut {
     pub coverage: f64,
 }
 
-/// Splits the coverage that [`laws`] predicts into early die-outs and the other messages. Returns
-/// `None` if no such model applies.
+/// Returns the two factors of the coverage that [`laws`] predicts: how likely a message is to die
+/// out early, and its coverage otherwise. Returns `None` if no such model applies.
 #[must_use]
 pub fn die_out(experiment: &Experiment, shape: &Shape) -> Option<DieOut> {
     laws(experiment, shape).into_iter().find(|prediction| prediction.figure == "coverage")?;
@@ -302,13 +302,13 @@ mod tests {
     /// The expected values were computed by independent programs.
     #[test]
     fn predictions_match_known_values() {
-        let same = |_: &mut Experiment| {};
+        let unchanged = |_: &mut Experiment| {};
         assert_near(
-            &predict("push:fanout=3", same),
+            &predict("push:fanout=3", unchanged),
             &[("coverage", 0.9405), ("copies_per_node", 2.8214)],
         );
-        assert_near(&predict("mongering", same), &[("coverage", 1.0 - 0.2032)]);
-        assert_near(&predict("mongering:k=2", same), &[("coverage", 1.0 - 0.0595)]);
+        assert_near(&predict("mongering", unchanged), &[("coverage", 1.0 - 0.2032)]);
+        assert_near(&predict("mongering:k=2", unchanged), &[("coverage", 1.0 - 0.0595)]);
         let aligned = |it: &mut Experiment| it.spreading.rounds = RoundPhase::Aligned;
         assert_near(&predict("push-pull", aligned), &[("rounds", 9.076)]);
         let lossy = |it: &mut Experiment| {

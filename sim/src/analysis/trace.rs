@@ -142,7 +142,7 @@ impl Trace {
             .map(|reply| reply.node)
             .collect();
         let (holder_distances, reachable_without_cuts) =
-            (overlay.distances(&holders), overlay.linked_but_for_cuts(&holders));
+            (overlay.distances(&holders), overlay.reachable_without_cuts(&holders));
         let node = |(index, reply): (usize, &Said)| {
             let receipt = held_message(reply).map(|info| Receipt::of(info, sent_at));
             let is_cut = |holder: &NodeId| faults.cut(reply.node.0, holder.0);

@@ -1,8 +1,9 @@
 //! Random fault scenarios. A seed determines a [`Plan`], and the plan determines the run.
 //!
-//! First come the faults: loss, delay, duplication, reordering, bit flips, cuts, partitions,
-//! crashes, restarts, pauses, late joiners, clock steps and garbage. Then all faults end. Within
-//! 90 s the network must be at rest, as [`Simulation::unrest`] defines it, and stay idle.
+//! A run starts with a period of faults: loss, delay, duplication, reordering, bit flips, cuts,
+//! partitions, crashes, restarts, pauses, late joiners, clock steps and garbage. Within 90 s after
+//! they end, the network must be *at rest* (converged, as [`Simulation::unrest`] defines it) and
+//! then stay idle.
 
 use std::error::Error;
 use std::sync::Arc;
@@ -42,7 +43,7 @@ const IDLE_DATAGRAMS_PER_END: f64 = 1.0;
 pub struct Plan {
     /// The seed from which it was drawn.
     pub seed: u64,
-    /// The hazards that may be in it.
+    /// The optional kinds of fault that it may include.
     pub hazards: Vec<Hazard>,
     /// The network.
     pub options: Options,
@@ -50,7 +51,7 @@ pub struct Plan {
     pub hosts: Option<Hosts>,
     /// The application of each node, node 1 first.
     pub applications: Vec<Application>,
-    /// The nodes that have limits of their own.
+    /// Per-node limits that override those in `options`.
     pub limits: Vec<(u32, Arc<Limits>)>,
     /// The options of all nodes.
     pub node_options: NodeOptions,
@@ -136,8 +137,8 @@ impl Plan {
         check_delivered(simulation, allowance)?;
         // With tiny limits on retention or messages in flight, long waits are normal.
         let mut limits = self.limits.iter().map(|(_, limits)| limits).chain([&self.options.limits]);
-        let has_room = limits.all(|it| it.messages_max >= 1_000 && it.in_flight_max >= 8);
-        if has_room && simulation.held_up() > WINDOW_CLOSED_MAX + allowance {
+        let has_ample_limits = limits.all(|it| it.messages_max >= 1_000 && it.in_flight_max >= 8);
+        if has_ample_limits && simulation.held_up() > WINDOW_CLOSED_MAX + allowance {
             return Err(format!("a sender was held up for {:?}", simulation.held_up()).into());
         }
         let outcome = Outcome {
@@ -148,14 +149,16 @@ impl Plan {
             rest_after,
             held_up: simulation.held_up(),
         };
-        self.check_from_now(simulation, allowance)?;
+        self.check_late_subscription(simulation, allowance)?;
         Ok(outcome)
     }
 
-    /// Restarts a node that has a late subscriber, in a network at rest. By then, the age of every
-    /// message shows that it predates the restart, so a subscription from now must yield only a new
-    /// one.
-    fn check_from_now(
+    /// Checks that a subscription that starts "now" skips all earlier messages.
+    ///
+    /// Restarts a node that has such a subscriber, and sends one new message. The network has been
+    /// at rest for so long that every other message is clearly older than the restart, so the
+    /// subscriber must read only the new one.
+    fn check_late_subscription(
         &self,
         simulation: &mut Simulation,
         allowance: Duration,
@@ -233,21 +236,23 @@ impl Plan {
         Err("at rest, and messages are still delivered or peers declared dead".into())
     }
 
-    /// At rest, a network sends a few datagrams per link and second: heartbeats from each end,
-    /// four in a shuffle, and probes of the dead.
+    /// Checks that the `datagrams` sent in `QUIET_FOR` are only idle traffic: heartbeats from each
+    /// end of a link, four datagrams per shuffle (an exchange of peer addresses), and probes of
+    /// dead peers.
     fn check_quiet(&self, simulation: &Simulation, datagrams: u64) -> Result<(), String> {
         let living = simulation.living();
         let links: usize = living.iter().map(|node| simulation.links(*node)).sum();
-        // Each node shuffles every seven seconds on average, on either side of the exchange. A node
-        // without neighbours asks for a link every second.
         // A strategy that polls when idle does so ten times a second, and each poll is answered.
         let polls = if self.options.spreading.strategy.calls_at_rest() { 20.0 } else { 0.0 };
-        let nodes = living.len() as f64 * (1.5 + polls);
+        // The 1.5 covers shuffles and link requests. Each node shuffles every seven seconds on
+        // average, on either side of the exchange, and a node without neighbours asks for a link
+        // every second.
+        let node_rate = living.len() as f64 * (1.5 + polls);
         // The heartbeat, the component name and the summary take three datagrams if they do not fit
         // into one.
         let is_packed = self.options.limits.packed_datagram_bytes_max >= 128;
         let frames = if is_packed { 1.0 } else { 3.0 };
-        let limit = (links as f64 * IDLE_DATAGRAMS_PER_END + nodes) * frames;
+        let limit = (links as f64 * IDLE_DATAGRAMS_PER_END + node_rate) * frames;
         let rate = datagrams as f64 / QUIET_FOR.as_secs_f64();
         if rate > limit {
             return Err(format!(
@@ -258,7 +263,8 @@ impl Plan {
     }
 }
 
-/// Runs a network at rest until each subscriber has read every message or found it in a gap.
+/// Runs a network at rest until each subscriber has read every message, or a gap that reports it as
+/// missing. `allowance` extends the timeout.
 pub fn check_delivered(
     simulation: &mut Simulation,
     allowance: Duration,

@@ -19,7 +19,7 @@ use super::{Event, Life, Simulation, log_event, nanos};
 use crate::topology::{self, Bounds};
 
 /// The number of random peer addresses that a node knows at its start, as in the launcher.
-const SAMPLE: usize = 16;
+const SAMPLE_SIZE: usize = 16;
 
 /// An operation on a simulation. Nodes are identified by number.
 #[derive(Clone, Debug, PartialEq)]
@@ -196,7 +196,7 @@ impl Simulation {
         let nonce = (u128::from(seed) << 64 | u128::from(self.at)).to_le_bytes();
         let wall = member.now(self.at).wall;
         let incarnation = incarnation.unwrap_or_else(|| fresh_incarnation(wall, stored, &nonce));
-        let sample = topology::sample(nodes, node, SAMPLE, member.sample_seed);
+        let sample = topology::sample(nodes, node, SAMPLE_SIZE, member.sample_seed);
         (member.number, member.incarnation) = (number, incarnation);
         self.numbers_taken.extend((number != member.id).then_some((member.id, number)));
         member.starts += 1;
@@ -211,7 +211,7 @@ impl Simulation {
         // The initial nodes share a launch ID, from which their first sessions derive.
         let is_launched = self.at == 0 && incarnation == 1 && node <= self.initial_nodes;
         let security = self.security.get(&node);
-        let limits = Arc::clone(self.own_limits.get(&node).unwrap_or(&self.config.limits));
+        let limits = Arc::clone(self.limit_overrides.get(&node).unwrap_or(&self.config.limits));
         member.message_bytes_max = limits.message_bytes_max();
         let config = Config {
             node: number,
@@ -251,9 +251,9 @@ impl Simulation {
         answer
     }
 
-    /// Gives a node limits of its own, from its next start on.
+    /// Overrides a node's limits, from its next start on.
     pub(crate) fn set_limits(&mut self, node: u32, limits: Arc<gossip_protocol::Limits>) {
-        self.own_limits.insert(node, limits);
+        self.limit_overrides.insert(node, limits);
     }
 
     /// Kills a node.

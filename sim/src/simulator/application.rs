@@ -1,7 +1,8 @@
 //! The simulated application on each node: what it sends, how it reads, and how it stops.
 //!
 //! A *replica* is a copy of a message that another node has confirmed. In a *hand-over*, a node
-//! that is about to leave first passes on the messages that its peers lack.
+//! that is about to leave first passes on the messages that its peers lack. A *member* is the
+//! simulated machine that a node runs on.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -48,9 +49,11 @@ pub struct Application {
     pub replicas: usize,
     /// How long it may take to hand messages over before it leaves.
     pub hand_over_timeout: Duration,
-    /// The virtual time from which it reads, and then only what is sent from that moment on.
+    /// The virtual time at which it subscribes, to new messages only. With `None`, it subscribes at
+    /// once and reads all messages.
     pub(crate) subscribes_at: Option<Duration>,
-    /// Whether the network has long been at rest by then, so that nothing older may be read.
+    /// Whether the network has long been idle at `subscribes_at`. The age of every earlier message
+    /// is then unambiguous, so reading one is a violation.
     pub(crate) is_after_rest: bool,
 }
 
@@ -151,8 +154,11 @@ impl Simulation {
         count
     }
 
-    /// Describes the first message that a node knows or knew, or a neighbour lists, and that the
-    /// node's subscriber has neither read nor found in a gap. Nodes without a neighbour are exempt.
+    /// Describes the first message that a subscriber has neither read nor seen reported as a gap,
+    /// or returns `None` if there is none.
+    ///
+    /// A subscriber must account for every message that its node knows or once knew, or that a
+    /// neighbour advertises through anti-entropy. Nodes without a neighbour are exempt.
     #[must_use]
     pub fn undelivered(&self) -> Option<String> {
         let all = self.applications.as_ref()?;
@@ -176,11 +182,13 @@ impl Simulation {
         running.map(|it| it.behaviour.sends_on.clone()).unwrap_or_default()
     }
 
-    /// Prepares the disk of a member that is about to start, and returns the incarnation on it, or 0.
+    /// Prepares the disk of a member that is about to start. Returns the incarnation saved on it,
+    /// or 0 if there is none.
     pub(super) fn open_disk(&mut self, index: usize) -> Incarnation {
         let Some(all) = &mut self.applications else { return 0 };
         let Running { behaviour, disk, backup, .. } = all.of(index);
-        // A real node saves its incarnation at once, whatever else it loses.
+        // A real node saves its incarnation immediately, so it survives a crash that loses
+        // messages.
         if disk.is_used() || behaviour.save_interval.is_some() {
             disk.incarnation = self.members[index].incarnation;
         }
@@ -250,6 +258,7 @@ impl Simulation {
         }
     }
 
+    /// The body of [`Self::run_application`]. An error describes a violated invariant.
     fn try_application(&mut self, index: usize) -> Result<(), String> {
         let Self { applications: Some(all), members, checker, out, at: time, .. } = self else {
             return Ok(());
@@ -268,6 +277,7 @@ impl Simulation {
         {
             drain.check(&all.holders, (members, index), &all.running[index].peers_seen)?;
         }
+        // Only a late subscriber needs this, so skip the scan of all members otherwise.
         let has_disks = || all.running.iter().any(|it| it.disk.is_used());
         let has_disks =
             all.running.get(index).is_some_and(|it| it.subscriber.is_late()) && has_disks();
@@ -285,7 +295,7 @@ impl Simulation {
         let elapsed = Duration::from_nanos(time);
         if !behaviour.stalled.contains(&elapsed) && behaviour.subscribes_at <= Some(elapsed) {
             if behaviour.subscribes_at.is_some() {
-                subscriber.read_late(time, member.now(time), behaviour.is_after_rest, has_disks);
+                subscriber.update_late(time, member.now(time), behaviour.is_after_rest, has_disks);
             }
             let Application { filter, keeps_items, .. } = &*behaviour;
             subscriber.read(

@@ -44,7 +44,8 @@ impl Simulation {
                 if accepted {
                     self.report_accepted(to as usize, bytes);
                 }
-                // A restarted node rejects what peers still send in the sessions that it had.
+                // A restarted node rejects datagrams from sessions that predate the restart.
+                // Attribute those to the outage.
                 let member = &self.members[to as usize];
                 let rejected = |node: &Node| !node.last_datagram_was_in_session();
                 if member.starts > 1 && member.node.as_deref().is_some_and(rejected) {
@@ -59,7 +60,7 @@ impl Simulation {
             }
             Life::Paused => {
                 member.buffer(from, bytes);
-                // It is missed unless the node resumes.
+                // Record a drop in case the node never resumes and reads its buffer.
                 self.on_drop(ends, bytes, Cause::Down);
             }
             Life::Waiting | Life::Crashed | Life::Left => self.on_drop(ends, bytes, Cause::Down),

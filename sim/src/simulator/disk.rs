@@ -1,4 +1,4 @@
-//! The saved messages of a durable member.
+//! The simulated disk on which a node saves its messages across restarts.
 
 use std::collections::VecDeque;
 
@@ -9,6 +9,7 @@ use gossip_protocol::{Incarnation, Node, Now, RestoreError};
 pub(super) struct Disk {
     pub(super) saved_at: u64,
     pub(super) incarnation: Incarnation,
+    /// The saved state of the hybrid logical clock that stamps messages.
     stamp_clock: Vec<u8>,
     /// The node's saved record of the messages that it has evicted, if there are any.
     evicted: Option<Vec<u8>>,
@@ -18,6 +19,7 @@ pub(super) struct Disk {
 }
 
 impl Disk {
+    /// Whether any message has ever been saved.
     pub(super) fn is_used(&self) -> bool {
         self.evicted.is_some() || !self.messages.is_empty()
     }
@@ -35,6 +37,7 @@ impl Disk {
         (self.saved_at, self.stamp_clock) = (at, node.save_clock());
     }
 
+    /// Loads the saved clock and messages into a node that has just started.
     pub(super) fn restore(&self, node: &mut Node, now: Now) -> Result<(), RestoreError> {
         let messages = self.messages.iter().map(|bytes| (bytes, false));
         node.restore_clock(now, &self.stamp_clock);

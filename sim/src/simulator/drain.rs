@@ -1,7 +1,10 @@
-//! Checks that a clean stop loses nothing silently.
+//! Checks that a graceful shutdown never loses a message without reporting it.
 //!
-//! A confirmed message is delivered, in a gap, or named by a failed stop. While it has a holder,
-//! the checks of the subscribers cover that. This check covers the moment at which a holder leaves.
+//! Once a send is confirmed, the message must be delivered, reported to subscribers as a gap, or
+//! reported as possibly lost by a node that shuts down. The checks in
+//! [`subscriber`](super::subscriber) cover the first two while some node stores the message. This
+//! module covers the third, at the end of a *handover*: the phase in which a leaving node passes
+//! its messages on to its peers.
 
 use std::collections::BTreeSet;
 
@@ -10,16 +13,17 @@ use gossip_protocol::{MessageId, Node, NodeId, PeerState};
 use super::holders::Holders;
 use super::member::{Life, Member};
 
-/// One node's handover.
+/// The record of one node's handover.
 #[derive(Debug)]
 pub(super) struct Drain {
-    /// The messages that it stored at the start.
+    /// The messages that the node stored when the handover began.
     held: Vec<MessageId>,
-    /// The members that were down or stopping by then, each with its count of starts.
+    /// The nodes that were down or stopping when the handover began, each with its start count so
+    /// that a restarted node no longer matches.
     unavailable: BTreeSet<(NodeId, u32)>,
     /// The messages that the node reports as possibly lost, once it has decided to leave.
-    named: Option<BTreeSet<MessageId>>,
-    /// Its peers at that time.
+    reported_lost: Option<BTreeSet<MessageId>>,
+    /// The node's peers when it decided to leave.
     peers: Vec<(NodeId, PeerState)>,
 }
 
@@ -31,46 +35,50 @@ impl Drain {
         Self {
             held,
             unavailable: unavailable.map(|it| (it.id, it.starts)).collect(),
-            named: None,
+            reported_lost: None,
             peers: Vec::new(),
         }
     }
 
     /// Records what the node reports, just before it leaves.
     pub(super) fn on_leave(&mut self, node: &Node) {
-        (self.named, self.peers) = (Some(node.unshared().collect()), node.links());
+        (self.reported_lost, self.peers) = (Some(node.unshared().collect()), node.links());
     }
 
     pub(super) fn is_over(&self) -> bool {
-        self.named.is_some()
+        self.reported_lost.is_some()
     }
 
-    /// Checks that each message that a running peer lacks is named, or is stored by a node that was
-    /// not stopping yet and so takes over this duty. `peers_seen` has the peers that were ever
-    /// alive. The messages of unlisted senders are exempt, as evicted ones are.
+    /// Checks every held message that a running peer lacks. Either the node reported it as possibly
+    /// lost, or it is stored by a node that was not yet stopping, which becomes responsible for it.
+    ///
+    /// Only peers in `peers_seen`, those that the node has ever seen alive, count. Messages that
+    /// anti-entropy no longer offers, such as evicted ones, are exempt.
     pub(super) fn check(
         &self,
         holders: &Holders,
         (members, index): (&[Member], usize),
         peers_seen: &BTreeSet<NodeId>,
     ) -> Result<(), String> {
-        let (Some(named), Some(node)) = (&self.named, &members[index].node) else {
+        let (Some(reported_lost), Some(node)) = (&self.reported_lost, &members[index].node) else {
             return Ok(());
         };
         let member = |id: NodeId| &members[id.0 as usize - 1];
-        let counts = |(peer, state): &&(NodeId, PeerState)| {
+        let is_running_peer = |(peer, state): &&(NodeId, PeerState)| {
             matches!(state, PeerState::Alive | PeerState::Dead)
                 && peers_seen.contains(peer)
                 && member(*peer).life == Life::Up
         };
         let is_available = |id: NodeId| !self.unavailable.contains(&(id, member(id).starts));
-        for id in self.held.iter().copied().filter(|id| node.offers(*id) && !named.contains(id)) {
+        for id in
+            self.held.iter().copied().filter(|id| node.offers(*id) && !reported_lost.contains(id))
+        {
             if members[index].is_relaying
                 && !holders.storing(members, id).any(|(holder, _)| is_available(holder))
                 && let Some((peer, _)) = self
                     .peers
                     .iter()
-                    .filter(counts)
+                    .filter(is_running_peer)
                     .find(|(it, _)| !holders.has_seen(members, *it, id))
             {
                 return Err(format!("stops without naming {id}, which node {peer} lacks"));

@@ -1,6 +1,7 @@
 //! Records why datagrams failed, so that a missed message can be explained.
 //!
-//! Only failed datagrams are decoded, and a message has a record only after one of its own failed.
+//! To keep this cheap, only failed datagrams are decoded, and a message gets a failure record only
+//! once a datagram about it fails.
 
 use gossip_protocol::{NodeId, inspect};
 
@@ -11,14 +12,16 @@ impl Simulation {
     /// Records that a datagram did not arrive intact at a running node.
     pub(super) fn on_drop(&mut self, (from, to): (NodeId, NodeId), bytes: &[u8], cause: Cause) {
         self.queue_drops += u64::from(cause == Cause::Queue);
-        // A datagram that could not have arrived anyway failed for that reason.
+        // A stopped receiver or a cut link takes precedence over `cause`, because the datagram
+        // could not have arrived in any case.
         let cause = match () {
             () if self.life(to.0) != Life::Up => Cause::Down,
             () if self.network.is_cut(from, to) => Cause::CutOff,
             () => cause,
         };
         inspect::messages(bytes, |id, is_request| {
-            // A failed request harms its sender, which is not the one that is down.
+            // If a request fails, it is the requester that misses the message. `Cause::Down`
+            // describes the receiver, so it is not recorded for the requester.
             let node = if is_request { from } else { to };
             let sent = self.checker.sent.get_mut(&id);
             if let Some(sent) = sent.filter(|_| !is_request || cause != Cause::Down) {

@@ -48,6 +48,7 @@ impl Entry {
     /// faster.
     fn order_in_bucket(&self) -> u128 {
         let rank = self.rank.map_or(0, |rank| u64::from(rank) + 1);
+        // From the high bits down: the time within the bucket, 33 bits of rank, 64 of sequence.
         u128::from((self.at % (1 << BUCKET_BITS)) << 33 | rank) << 64 | u128::from(self.sequence)
     }
 }
@@ -135,8 +136,8 @@ impl EventQueue {
             let (number, bucket) = first.remove_entry();
             self.bucket = number;
             let finished = std::mem::replace(&mut self.current, bucket);
-            advance(&mut self.current.entries, finished.entries, &mut self.spare.entries);
-            advance(&mut self.current.bytes, finished.bytes, &mut self.spare.bytes);
+            recycle(&mut self.current.entries, finished.entries, &mut self.spare.entries);
+            recycle(&mut self.current.bytes, finished.bytes, &mut self.spare.bytes);
             self.current.entries.sort_unstable_by_key(|entry| Reverse(entry.order_in_bucket()));
         }
         let (sorted, added) =
@@ -153,9 +154,9 @@ impl EventQueue {
     }
 }
 
-/// Keeps the larger of a `finished` and the `spare` buffer. Also trims the `current` one, or a
-/// buffer would keep the size of the largest bucket for ever.
-fn advance<T>(current: &mut Vec<T>, mut finished: Vec<T>, spare: &mut Vec<T>) {
+/// Keeps the larger of the `finished` and `spare` buffers as the new spare. Also shrinks `current`,
+/// which could otherwise retain the capacity of the largest bucket forever.
+fn recycle<T>(current: &mut Vec<T>, mut finished: Vec<T>, spare: &mut Vec<T>) {
     current.shrink_to(LARGE_BUCKET.max(2 * current.len()));
     if finished.capacity() > spare.capacity() {
         finished.clear();

@@ -16,7 +16,7 @@ use crate::topology::Graph;
 use crate::topology::file::link_traits::LinkTraits;
 
 mod churn;
-mod fates;
+mod deliveries;
 mod idle_window;
 mod incidents;
 mod outcome;

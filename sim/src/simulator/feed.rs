@@ -9,6 +9,7 @@ use rand::Rng;
 
 use super::{Life, Simulation};
 
+/// The payload of queued messages that have no given length.
 const TEXT: &str = "one of many";
 
 /// The messages that a node has yet to send.

@@ -1,4 +1,8 @@
-//! Checks a node's claims about other holders of a message against the actual deliveries.
+//! Checks what a node reports about replicas against what the other nodes really stored.
+//!
+//! A *holder* is a node that has stored a message, and a message is *unshared* if only its origin
+//! has. A *member* is the simulated machine that a node runs on. Its ID equals the node's number,
+//! unless the scenario runs it under another node's number.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,16 +19,19 @@ pub(super) struct Holders {
     bytes: BTreeMap<MessageId, usize>,
     /// For each member index, the member's own messages that no other member had at the last check.
     unshared: BTreeMap<usize, Vec<MessageId>>,
-    /// The stamp of each message, which shows whether a node may have forgotten it.
+    /// The timestamp of each message. A node forgets the ids of old senders, so only the timestamp
+    /// shows whether it may once have known the message.
     pub(super) stamps: BTreeMap<MessageId, u64>,
 }
 
 impl Holders {
+    /// Records a new message from the member at `index`.
     pub(super) fn on_accepted(&mut self, index: usize, id: MessageId, bytes: usize) {
         self.bytes.insert(id, bytes);
         self.unshared.entry(index).or_default().push(id);
     }
 
+    /// Records which of the `sent` messages a node knew when it stopped.
     pub(super) fn on_end(&mut self, member: &Member, sent: impl Iterator<Item = MessageId>) {
         for id in sent.filter(|id| knows(member, *id, &self.stamps)) {
             self.ended.entry(id).or_default().insert((member.id, member.number));
@@ -94,6 +101,7 @@ impl Holders {
     }
 }
 
+/// Whether a member's node knows a message, or may have known it before it forgot the sender.
 fn knows(member: &Member, id: MessageId, stamps: &BTreeMap<MessageId, u64>) -> bool {
     member.node.as_ref().is_some_and(|node| {
         node.knows(id) || stamps.get(&id).is_some_and(|stamp| node.is_behind_horizon(id, *stamp))

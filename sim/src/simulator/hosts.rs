@@ -18,7 +18,7 @@ use crate::analysis::misses::Cause;
 mod intact;
 mod shaper;
 
-use intact::{IntactDatagrams, Ticket};
+use intact::{DatagramKey, IntactDatagrams};
 use shaper::Queue;
 pub use shaper::Shaper;
 
@@ -136,7 +136,7 @@ pub struct LinkTraffic {
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Packet {
     /// The datagram that the packet is part of; `None` if another of its packets was lost.
-    datagram: Option<Ticket>,
+    datagram: Option<DatagramKey>,
     bytes: u32,
     is_last: bool,
 }
@@ -146,7 +146,7 @@ pub(super) struct Packet {
 pub(super) struct Paths {
     hosts: Hosts,
     /// Each host and its queues, indexed by node number. Grows when a node first sends or receives.
-    ends: Vec<End>,
+    ends: Vec<HostState>,
     intact: IntactDatagrams,
     /// The longest delays so far, in nanoseconds. The first is uplink queueing plus both hosts'
     /// `delay`; the second is downlink queueing.
@@ -156,7 +156,7 @@ pub(super) struct Paths {
 
 /// One host, with its queues.
 #[derive(Debug, Default)]
-struct End {
+struct HostState {
     host: Host,
     uplink: Queue,
     downlink: Queue,
@@ -237,9 +237,11 @@ impl Paths {
         self.longest_delays.0 + self.longest_delays.1
     }
 
-    fn end(&mut self, node: NodeId) -> &mut End {
+    fn end(&mut self, node: NodeId) -> &mut HostState {
         let new = self.ends.len() as u32..=node.0;
-        self.ends.extend(new.map(|node| End { host: self.hosts.host_of(node), ..End::default() }));
+        self.ends.extend(
+            new.map(|node| HostState { host: self.hosts.host_of(node), ..HostState::default() }),
+        );
         &mut self.ends[node.0 as usize]
     }
 
@@ -286,15 +288,15 @@ impl Paths {
         overflow.or((!is_intact).then_some(Cause::Lost))
     }
 
-    /// Queues a packet at a downlink. If that decides the fate of a datagram, returns its time of
-    /// arrival or `None` if it is dropped, its sender and its bytes.
+    /// Queues a packet at a downlink. If that completes or drops a datagram, returns its arrival
+    /// time (`None` if dropped), its sender and its bytes.
     fn receive(
         &mut self,
         now: u64,
         to: NodeId,
         packet: &Packet,
     ) -> Option<(Option<u64>, NodeId, Vec<u8>)> {
-        let End { host, downlink, .. } = self.end(to);
+        let HostState { host, downlink, .. } = self.end(to);
         let arrival = downlink.add(now, packet.bytes as usize, host.downlink);
         self.longest_delays.1 = self.longest_delays.1.max(arrival.map_or(0, |at| at - now));
         if arrival.is_some() && !packet.is_last {

@@ -65,7 +65,8 @@ pub(super) struct Sent {
     pub(super) receipts: Vec<Receipt>,
     /// The number of those first deliveries that had a repair on their path.
     pub(super) repaired: u64,
-    /// Why the last datagram about it failed to reach each member. Empty until one fails.
+    /// For each member, why the latest failed datagram about this message was dropped. Empty until
+    /// one fails.
     failures: Vec<Option<Cause>>,
     /// The number of flood copies sent, keyed by sender, the sender's start count, and receiver.
     copies: HashMap<(NodeId, u32, u32), u8>,
@@ -119,7 +120,8 @@ impl Sent {
         receipt.start > 0 && receipt.start == member.starts
     }
 
-    /// Records that a datagram failed that would have helped the member at `index` get the message.
+    /// Records why a datagram about this message was dropped, if the member at `index` still lacks
+    /// the message.
     pub(super) fn on_failure(&mut self, index: usize, cause: Cause) {
         if self.receipts.get(index).is_some_and(|receipt| !receipt.has_arrived()) {
             self.failures.resize(self.receipts.len(), None);
@@ -433,7 +435,7 @@ impl Checker {
     }
 
     /// Checks that a node accepted each message once, even if it has no subscriber.
-    pub(super) fn check_once(&mut self, at: u64, member: &Member) {
+    pub(super) fn check_accepted_once(&mut self, at: u64, member: &Member) {
         let Some(node) = &member.node else { return };
         let knew = |(id, sent): &(&MessageId, &Sent)| {
             node.knows(**id) || node.is_behind_horizon(**id, sent.stamp_time)

@@ -1,4 +1,4 @@
-//! One simulated host: its node, clocks and receive buffer.
+//! A *member*: one simulated machine, with its node, clocks and receive buffer.
 
 use std::collections::VecDeque;
 
@@ -46,7 +46,8 @@ pub(super) struct Member {
     pub(super) dead: Option<Box<Node>>,
     /// The fault injector for its outgoing datagrams; `None` if it has never had a rule.
     pub(super) faults: Option<Box<Faults>>,
-    /// The number that it runs under: `id`, unless it is misconfigured.
+    /// The node number that it runs under. This is `id`, unless the scenario simulates a duplicate
+    /// number.
     pub(super) number: NodeId,
     /// Its latest incarnation; 0 before the first start.
     pub(super) incarnation: Incarnation,

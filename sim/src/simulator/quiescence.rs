@@ -35,7 +35,8 @@ impl Simulation {
         let has_message = |sent: &Sent, id, member: &Member| {
             let knows = || member.node.as_ref().is_some_and(|node| node.knows(id));
             let is_refused = sent.bytes > member.message_bytes_max;
-            // A node may refuse a message in these two cases; `undelivered` checks for their gaps.
+            // A node may refuse a message that is as old as those it has forgotten, or one for
+            // which it has no id range left. `undelivered` checks that it then reports a gap.
             let refuses = |node: &Node| {
                 node.is_behind_horizon(id, sent.stamp_time) || node.is_blocked_by_holes(id)
             };
@@ -161,7 +162,7 @@ impl Simulation {
         let ids: Vec<_> = self.checker.sent.keys().copied().collect();
         for member in &self.members {
             self.checker.check_in_flight(self.at, member);
-            self.checker.check_once(self.at, member);
+            self.checker.check_accepted_once(self.at, member);
             ids.iter().for_each(|id| self.checker.check_paths(self.at, member, *id));
         }
         self.checker.violation.clone().map_or(Ok(()), Err)

@@ -2,6 +2,11 @@
 //!
 //! A subscriber must read each sender's messages once and in order. A missing message holds back
 //! the sender's later ones until the *gap timeout* expires, and is then reported as a *gap*.
+//!
+//! - A *member* is the simulated machine that a node runs on.
+//! - A *stamp* is a message's hybrid logical clock timestamp.
+//! - A *late* subscription starts during the run, and asks only for messages sent from then on.
+//! - A node *forgets* old senders to bound its memory, and then no longer knows their message ids.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,9 +25,11 @@ const TIMEOUTS_MAX: u32 = 2;
 const EXTENDED_TIMEOUTS_MAX: u32 = 60 + TIMEOUTS_MAX;
 /// The extra delay allowed while a node that has just started catches up.
 const CATCH_UP_MAX: Duration = Duration::from_secs(5);
-/// How far a stamp may fall short of the time that has passed, in nanoseconds: a smaller lead is
-/// left to the wall clock, and each reading is rounded.
+/// The tolerance when checking that stamps advance with elapsed time, in nanoseconds. A stamp clock
+/// that is up to 100 ms ahead of the wall clock waits for it to catch up, and 1 ms covers rounding.
 const STAMP_SLACK_NS: i128 = 101_000_000;
+/// A stamp clock that is ahead of the wall clock runs slow by one part in this many.
+const STAMP_DECAY_DIVISOR: u64 = 1_024;
 
 type AllSent = BTreeMap<MessageId, Sent>;
 
@@ -32,38 +39,40 @@ pub(super) struct Subscriber {
     subscription: Option<Subscription>,
     /// The last id of each sender that was read, skipped or inside a gap.
     positions: BTreeMap<Origin, Position>,
-    /// The last sequence number of each position that the node has pruned.
+    /// The last sequence number reached for each sender that the node has since forgotten.
     pruned: BTreeMap<Origin, u64>,
     has_read_gap: bool,
-    late: Option<Late>,
+    late: Option<LateSubscription>,
     /// The senders for which the node knows of a message that this subscriber has not reached yet.
     delayed: BTreeMap<Origin, Delay>,
     /// The longest gap timeout that the node has had. The timeout varies with the RTT.
     timeout: Duration,
     /// The highest stamp that the node has sent, received or restored since it started.
     pub(super) latest_seen: Option<Stamp>,
-    /// Of the messages that the node has sent or received since it started, the highest difference
-    /// between the stamp and the [slow time](slow_time) then.
+    /// The largest lead of a stamp over [`stamp_clock_time`], among the messages that the node has
+    /// sent or received since it started. Each lead is taken when the node sees the message.
     stamp_offset: Option<i128>,
     pub(super) items: Vec<Item>,
 }
 
-/// A subscription to what is sent from some moment on.
+/// The state of a subscription that asks only for messages sent after it began.
 #[derive(Clone, Copy, Debug)]
-struct Late {
-    /// When the subscription began, and the current time.
+struct LateSubscription {
+    /// When the subscription began.
     since: u64,
+    /// The current virtual time.
     time: u64,
     /// The node's wall clock.
     wall: Wall,
     has_subscribed: bool,
-    /// Whether every older message has to be skipped.
+    /// Whether reading an older message is a violation.
     is_strict: bool,
-    /// Whether any node has saved messages, whose age then depends on its wall clock.
+    /// Whether any node saves messages to disk. The age of a restored message comes from the wall
+    /// clock, which may be wrong.
     has_disks: bool,
 }
 
-impl Late {
+impl LateSubscription {
     fn elapsed(&self) -> Duration {
         Duration::from_nanos(self.time - self.since)
     }
@@ -73,10 +82,12 @@ impl Late {
         sent.sent_at <= self.wall && self.wall.since(sent.sent_at) <= self.elapsed()
     }
 
+    /// Whether it is a violation to read this message.
     fn must_skip(&self, sent: &Sent) -> bool {
         self.is_strict && sent.at < self.since && !self.looks_new(sent)
     }
 
+    /// Whether the subscription may skip this message without reporting a gap.
     fn may_skip(&self, sent: &Sent) -> bool {
         sent.at <= self.since || (self.has_disks && !self.looks_new(sent))
     }
@@ -109,15 +120,22 @@ impl Subscriber {
         self.late.is_some()
     }
 
-    /// Call it before each [`Subscriber::read`] of a subscription that begins with the first call.
-    pub(super) fn read_late(&mut self, time: u64, now: Now, is_strict: bool, has_disks: bool) {
+    /// Makes this a late subscription, which begins at the first call, and updates its clocks. Call
+    /// it before each [`Subscriber::read`].
+    pub(super) fn update_late(&mut self, time: u64, now: Now, is_strict: bool, has_disks: bool) {
         let (since, has_subscribed) = self.late.map_or((time, false), |it| (it.since, true));
-        self.late =
-            Some(Late { since, time, wall: now.wall, has_subscribed, is_strict, has_disks });
+        self.late = Some(LateSubscription {
+            since,
+            time,
+            wall: now.wall,
+            has_subscribed,
+            is_strict,
+            has_disks,
+        });
     }
 
-    /// Returns whether a message was read, skipped or inside a gap. Forgotten ids cannot be named,
-    /// so any gap stands for them.
+    /// Returns whether a message was read, skipped or inside a gap. A node cannot report the ids of
+    /// a forgotten sender, so any gap counts as covering them.
     pub(super) fn has_accounted_for(&self, id: MessageId, node: &Node, sent: &AllSent) -> bool {
         let is_forgotten = |sent: &Sent| {
             node.is_behind_horizon(id, sent.stamp_time)
@@ -128,8 +146,9 @@ impl Subscriber {
             || (!node.knows(id) && sent.get(&id).is_some_and(is_forgotten))
     }
 
-    /// Checks that an item is not from before a late subscription. The gap before a sender's new
-    /// message is exempt, because no peer may know its age.
+    /// Checks that a late subscription does not yield an item from before it began. A gap is exempt
+    /// if its sender has also sent a new message, because the age of the missing ones may be
+    /// unknown.
     fn check_new(&self, item: &Item, sent: &AllSent) -> Result<(), String> {
         let (Some(late), id) = (self.late, Position::after(item).id) else { return Ok(()) };
         let last =
@@ -160,17 +179,19 @@ impl Subscriber {
         for event in events {
             if let Event::Delivered { id, .. } = event {
                 self.note_stamp(sent, *id);
-                let offset = sent.get(id).map(|it| i128::from(it.stamp_time) - slow_time(at));
+                let offset =
+                    sent.get(id).map(|it| i128::from(it.stamp_time) - stamp_clock_time(at));
                 self.stamp_offset = self.stamp_offset.max(offset);
             }
         }
     }
 
-    /// Checks that the node's new message has a higher stamp than all that it has seen, by about
-    /// the time that has passed since, whatever the wall clocks did.
+    /// Checks that the stamp of the node's new message exceeds every stamp that the node has seen.
+    /// It must do so by roughly the time since the node saw that stamp, even if wall clocks were
+    /// stepped.
     pub(super) fn on_accepted(&mut self, sent: &AllSent, id: MessageId) -> Result<(), String> {
         self.note_stamp(sent, id);
-        let offset = sent.get(&id).map(|it| i128::from(it.stamp_time) - slow_time(it.at));
+        let offset = sent.get(&id).map(|it| i128::from(it.stamp_time) - stamp_clock_time(it.at));
         self.stamp_offset = self.stamp_offset.max(offset);
         if let Some((offset, highest)) = offset.zip(self.stamp_offset)
             && offset + STAMP_SLACK_NS < highest
@@ -219,6 +240,7 @@ impl Subscriber {
                 self.advance(first, Position::after(item), filter, sent)?;
             }
             for position in batch.skipped {
+                // Sequence number 0 means that the node has forgotten this sender.
                 if position.id.sequence == 0 {
                     let last = self.position(position.id.origin);
                     let pruned = self.pruned.entry(position.id.origin).or_default();
@@ -253,7 +275,7 @@ impl Subscriber {
         };
         let passed = self.position(origin) + 1..first.sequence;
         let passed = passed.map(|sequence| MessageId { origin, sequence });
-        // The age of one message stands for all earlier ones.
+        // If a message predates a late subscription, so do all earlier ones from its sender.
         let is_old = |id: &MessageId| {
             self.late.zip(sent.get(id)).is_some_and(|(late, sent)| late.may_skip(sent))
         };
@@ -281,7 +303,7 @@ impl Subscriber {
                 }
             }
         }
-        // Nothing is awaited from a sender that the node has forgotten.
+        // Stop waiting for senders that the node has forgotten.
         self.delayed.retain(|origin, _| node.knows_sender(*origin));
         if self.delayed.is_empty() {
             return Ok(());
@@ -303,11 +325,12 @@ impl Subscriber {
     }
 }
 
-/// The virtual time on the slowest clock that may stamp messages.
-fn slow_time(at: u64) -> i128 {
-    (at - at / 1_024).into()
+/// How far a stamp clock advances in `at` nanoseconds of virtual time, at its slowest rate.
+fn stamp_clock_time(at: u64) -> i128 {
+    (at - at / STAMP_DECAY_DIVISOR).into()
 }
 
+/// Checks that a message was read exactly as it was sent, and matches the topic filter.
 fn check_message(message: &Message, filter: Option<&Topic>, sent: &AllSent) -> Result<(), String> {
     let id = message.id;
     let sent = sent.get(&id).ok_or_else(|| format!("read {id}, which was never sent"))?;
@@ -321,6 +344,7 @@ fn check_message(message: &Message, filter: Option<&Topic>, sent: &AllSent) -> R
     Err(format!("read {id} with the wrong {altered}"))
 }
 
+/// Checks that a gap covers only messages that were sent and that the node does not hold.
 fn check_gap(gap: &Gap, node: &Node, sent: &AllSent) -> Result<(), String> {
     if gap.first.origin != gap.last.origin || gap.first > gap.last || !sent.contains_key(&gap.last)
     {

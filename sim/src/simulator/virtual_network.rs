@@ -70,7 +70,7 @@ pub(super) fn node_at(addr: SocketAddr) -> Option<NodeId> {
 
 /// Whether exactly one of two nodes is among `nodes`, which are sorted.
 pub(super) fn separates(nodes: &NodeRanges, a: NodeId, b: NodeId) -> bool {
-    // There may be thousands of ranges.
+    // Binary search, because there may be thousands of ranges.
     let is_in = |node: NodeId| {
         let after = nodes.partition_point(|(first, _)| *first <= node.0);
         after > 0 && node.0 <= nodes[after - 1].1

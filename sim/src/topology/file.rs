@@ -101,7 +101,7 @@ pub fn import(bytes: &[u8], name: &str, options: &ImportOptions) -> Result<Impor
     let keys = options.columns.as_ref().and_then(Columns::names);
     let format = match detect::format(text, name) {
         Ok(FileFormat::NodeLinkJson) if keys.is_some() => FileFormat::NodeLinkJson,
-        // Otherwise, columns select an edge list, whatever the file resembles.
+        // In all other cases, the `columns` option forces an edge list, whatever was detected.
         _ if options.columns.is_some() => FileFormat::EdgeList,
         detected => detected?,
     };

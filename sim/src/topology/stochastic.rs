@@ -138,7 +138,7 @@ pub(super) fn islands(nodes: u32, islands: u32, rng: &mut Generator) -> Vec<Link
 /// Gives each node one extra random link, unless it is already linked to all others. Nodes are
 /// paired with each other if possible. One without a partner links to a node that already has its
 /// extra link.
-pub(super) fn add_one_each(nodes: u32, links: &mut Vec<Link>, rng: &mut Generator) {
+pub(super) fn add_extra_links(nodes: u32, links: &mut Vec<Link>, rng: &mut Generator) {
     // Used only for lookups, so hash order cannot affect the result.
     let mut present: HashSet<Link> = links.iter().copied().map(ordered).collect();
     let mut unpaired: Vec<u32> = (0..nodes).collect();
@@ -226,7 +226,7 @@ mod tests {
         for nodes in [16, 17, 200] {
             let mut links: Vec<Link> = (1..nodes).map(|node| (node - 1, node)).collect();
             let before = links.len();
-            add_one_each(nodes, &mut links, &mut seeded_rng(3));
+            add_extra_links(nodes, &mut links, &mut seeded_rng(3));
             let more = &links[before..];
             assert!((0..nodes).all(|node| more.iter().any(|(a, b)| *a == node || *b == node)));
             assert!(more.len() <= nodes as usize / 2 + 2, "{nodes}: {}", more.len());

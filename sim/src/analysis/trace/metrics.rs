@@ -3,6 +3,9 @@
 //!
 //! These reference values describe the current overlay. They are omitted if the message took other
 //! paths, or if copies were lost or cannot be counted.
+//!
+//! A *holder* is a node that reports having the message. A *path* lists the nodes that one copy
+//! passed through; a long path is *truncated* by omitting nodes from its middle.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

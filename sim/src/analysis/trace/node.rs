@@ -1,4 +1,7 @@
 //! One node in a trace: whether and how it received the message, or why not.
+//!
+//! A *holder* is a node that reports having the message. A *path* lists the nodes that one copy
+//! passed through; a long path is *truncated* by omitting nodes from its middle.
 
 use gossip_protocol::{Holding, MessageInfo, NodeId, Path, Wall};
 use schemars::JsonSchema;

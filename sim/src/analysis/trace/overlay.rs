@@ -161,7 +161,7 @@ impl Overlay {
     }
 
     /// Whether each of `nodes` would be reachable from `from` if no link were cut.
-    pub(super) fn linked_but_for_cuts(&self, from: &[NodeId]) -> Vec<bool> {
+    pub(super) fn reachable_without_cuts(&self, from: &[NodeId]) -> Vec<bool> {
         let mut adjacent = self.adjacent.clone();
         for link in self.links.iter().filter(|link| link.state == LinkState::Cut) {
             if let (Some(u), Some(v)) = (self.place(link.u), self.place(link.v)) {

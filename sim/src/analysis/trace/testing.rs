@@ -13,7 +13,7 @@ pub const SENT: u64 = 1_785_499_402_000_000_000;
 /// The latency of one hop, in nanoseconds.
 const HOP: u64 = 100_000;
 
-/// The reply of a running node with these `peers`.
+/// The reply of a running node with these `peers`. `holding` is its record of the message.
 pub fn said(node: u32, holding: Option<Holding>, peers: &[u32]) -> Said {
     let peer = |peer: &u32| PeerInfo {
         node: NodeId(*peer),

@@ -1,4 +1,4 @@
-//! Draws a plan from a seed.
+//! Generates a random [`Plan`] from a seed.
 
 use std::time::Duration;
 
@@ -36,7 +36,7 @@ pub(super) struct PlanBuilder {
 }
 
 impl PlanBuilder {
-    /// The plan of a seed.
+    /// Generates the plan for `seed`.
     pub(super) fn plan(seed: u64, hazards: &[Hazard]) -> Plan {
         let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
         // Small networks find bugs as well as large ones, and faster.
@@ -168,9 +168,10 @@ impl PlanBuilder {
         self.actions.push((at.min(self.faulty_for), action));
     }
 
+    /// Schedules messages at random times and nodes. Most are short.
     fn messages(&mut self) {
-        let most = [5, 40, 200][self.below(3)];
-        for number in 0..self.rng.random_range(1..=most) {
+        let max = [5, 40, 200][self.below(3)];
+        for number in 0..self.rng.random_range(1..=max) {
             let at = self.time();
             let node = self.node();
             let padding = match self.below(30) {
@@ -184,6 +185,7 @@ impl PlanBuilder {
         }
     }
 
+    /// Sometimes delays the start of up to a third of the nodes.
     fn late_joiners(&mut self) {
         if self.rng.random_bool(0.3) {
             for _ in 0..self.rng.random_range(1..=self.nodes.div_ceil(3)) {
@@ -197,6 +199,8 @@ impl PlanBuilder {
         }
     }
 
+    /// Usually applies a random effect to all datagrams from the start, either in the network or in
+    /// the nodes' own fault injectors.
     fn general_faults(&mut self) {
         if self.rng.random_bool(0.2) {
             return;
@@ -210,15 +214,17 @@ impl PlanBuilder {
         }
     }
 
+    /// Schedules an action that sets the network's rules to `everywhere` and `cuts`.
     fn update_faults(&mut self, at: Duration) {
         let rules = self.everywhere.iter().chain(&self.cuts).cloned().collect();
         self.at(at, Action::Faults(rules));
     }
 
+    /// Draws link faults. Each kind is enabled with probability 0.5.
     fn effect(&mut self) -> Effect {
-        let mut fraction = |most: f64| {
+        let mut fraction = |max: f64| {
             let on = self.rng.random_bool(0.5);
-            if on { self.rng.random_range(0.0..most) } else { 0.0 }
+            if on { self.rng.random_range(0.0..max) } else { 0.0 }
         };
         Effect {
             loss: fraction(0.5),
@@ -318,6 +324,7 @@ impl PlanBuilder {
         self.at(at + time, Action::Resume(node));
     }
 
+    /// Either splits the network in two, or cuts one direction between two nodes.
     fn cut_some(&mut self, at: Duration) {
         let middle = self.node();
         if self.rng.random_bool(0.5) {

@@ -19,7 +19,7 @@ pub(super) enum Step {
     Restart(u32),
 }
 
-/// The steps to come, drawn one at a time.
+/// The pending crashes and restarts, generated lazily.
 #[derive(Debug)]
 pub(super) struct ChurnSchedule {
     churn: Churn,

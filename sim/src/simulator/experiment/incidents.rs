@@ -15,7 +15,7 @@ use crate::simulator::{Action, Life};
 use crate::topology::Bounds;
 
 /// The degree of an added node: the minimum that keeps random graphs connected.
-const LINKS_OF_ADDED: usize = 3;
+const ADDED_NODE_DEGREE: usize = 3;
 
 /// A change to the network during an experiment.
 #[derive(Clone, Debug, PartialEq)]
@@ -249,7 +249,8 @@ impl Plan {
     fn add(&mut self, after: Duration, count: u32) {
         let mut up = self.choose(&Chosen::Nodes(vec![(1, u32::MAX)]), &[Life::Up]);
         for _ in 0..count {
-            let drawn = seq::index::sample(&mut self.rng, up.len(), LINKS_OF_ADDED.min(up.len()));
+            let drawn =
+                seq::index::sample(&mut self.rng, up.len(), ADDED_NODE_DEGREE.min(up.len()));
             self.actions
                 .push((after, Action::Add(drawn.into_iter().map(|index| up[index]).collect())));
             self.node_states.push(Life::Up);

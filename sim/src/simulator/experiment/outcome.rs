@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use gossip_protocol::{Counters, MessageId, TrafficCounters};
 
-use super::fates::Fates;
+use super::deliveries::DeliveryReport;
 use super::{Ending, Incident};
 use crate::analysis::accounting::Accounting;
 use crate::analysis::metrics::{CURVE_POINTS_MAX, Cost, Delivery, Message, STEPS, Spread};
@@ -92,7 +92,7 @@ impl Baseline {
             repaired_share: (deliveries > 0).then(|| repaired as f64 / deliveries as f64),
             idle: None,
             queue_drops: Some(simulation.queue_drops - self.queue_drops),
-            misses: Some(Fates::new(simulation, self.at, incidents).misses()),
+            misses: Some(DeliveryReport::new(simulation, self.at, incidents).misses()),
             is_extinct: simulation.is_extinct(self.at),
         }
     }
@@ -184,14 +184,15 @@ impl Simulation {
         sent
     }
 
-    /// Whether no node is alive, and a message sent at `began` or later has missed one.
+    /// Whether all nodes are down, and some message sent at `began` or later did not reach them
+    /// all.
     pub(super) fn is_extinct(&self, began: u64) -> bool {
         let missed = |sent: &Sent| sent.receipts.iter().any(|receipt| !receipt.has_arrived());
         self.live_nodes == 0 && self.checker.sent.values().any(|it| it.at >= began && missed(it))
     }
 
-    /// Whether a member lowers the coverage of a message that it never received. Dead ones do not,
-    /// unless all are dead: any message would then have reached everybody.
+    /// Whether a member that never received a message counts against its coverage. Dead members do
+    /// not, unless all are dead: otherwise every message would then have 100 % coverage.
     pub(super) fn counts_if_missed(&self, member: &Member) -> bool {
         member.is_alive() || self.live_nodes == 0
     }

@@ -2,7 +2,7 @@
 
 use gossip_protocol::Volume;
 
-use super::fates::Fates;
+use super::deliveries::DeliveryReport;
 use super::incidents::Plan;
 use super::outcome::Baseline;
 use super::{Experiment, Outcome, Until, Workload};
@@ -197,11 +197,12 @@ impl Running {
             .unwrap_or_default()
     }
 
-    /// Returns one item per node, node 1 first. It has the first delivery of each message of
-    /// [`Outcome::messages`], or why there was none. An origin has a delivery with 0 hops.
+    /// Returns a list for each node, node 1 first. For each message in [`Outcome::messages`], the
+    /// list has its first delivery to that node, or the cause of the miss. The delivery at the
+    /// origin has 0 hops.
     pub fn deliveries(&self) -> impl Iterator<Item = Vec<Result<Delivery, Cause>>> {
-        let fates = Fates::new(&self.simulation, self.began(), &self.plan.incidents);
-        (1..=self.simulation.nodes()).map(move |node| fates.at(node).collect())
+        let report = DeliveryReport::new(&self.simulation, self.began(), &self.plan.incidents);
+        (1..=self.simulation.nodes()).map(move |node| report.for_node(node).collect())
     }
 
     /// Returns the traffic of the warm-up, which [`Running::accounting`] excludes.
@@ -255,8 +256,9 @@ impl Simulation {
     pub(super) fn is_quiet(&self) -> bool {
         let is_busy = |member: &Member| {
             let Some(node) = &member.node else { return false };
-            // Without repair, the run does not wait for full coverage, so it must wait for all
-            // that can still change it. A node that leaves no longer counts.
+            // Without repair, the run does not wait for full coverage, so it must wait for anything
+            // that can still change the coverage. That includes a leaving node, which is excluded
+            // from coverage once it has left.
             let may_change_coverage = || {
                 !self.config.spreading.repair && (member.leaving || node.has_unfinished_copies())
             };

@@ -1,4 +1,4 @@
-//! The datagrams in transit that have lost no packet.
+//! Storage for datagrams in transit, as long as none of their IP packets has been lost.
 
 use std::num::NonZeroU32;
 
@@ -6,7 +6,7 @@ use gossip_protocol::NodeId;
 
 /// A handle to one datagram. It does not match a later datagram that reuses the slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Ticket {
+pub(super) struct DatagramKey {
     slot: u32,
     generation: NonZeroU32,
 }
@@ -27,24 +27,24 @@ struct Slot {
 }
 
 impl IntactDatagrams {
-    pub(super) fn insert(&mut self, from: NodeId, bytes: Vec<u8>) -> Ticket {
+    pub(super) fn insert(&mut self, from: NodeId, bytes: Vec<u8>) -> DatagramKey {
         let index = self.free.pop().unwrap_or_else(|| {
             self.slots.push(Slot { generation: NonZeroU32::MIN, from, bytes: Vec::new() });
             self.slots.len() as u32 - 1
         });
         let slot = &mut self.slots[index as usize];
         (slot.from, slot.bytes) = (from, bytes);
-        Ticket { slot: index, generation: slot.generation }
+        DatagramKey { slot: index, generation: slot.generation }
     }
 
     /// Returns the sender and the bytes, unless the datagram was removed before.
-    pub(super) fn remove(&mut self, ticket: Ticket) -> Option<(NodeId, Vec<u8>)> {
-        let slot = &mut self.slots[ticket.slot as usize];
-        if slot.generation != ticket.generation {
+    pub(super) fn remove(&mut self, key: DatagramKey) -> Option<(NodeId, Vec<u8>)> {
+        let slot = &mut self.slots[key.slot as usize];
+        if slot.generation != key.generation {
             return None;
         }
         slot.generation = slot.generation.checked_add(1).unwrap_or(NonZeroU32::MIN);
-        self.free.push(ticket.slot);
+        self.free.push(key.slot);
         Some((slot.from, std::mem::take(&mut slot.bytes)))
     }
 

@@ -110,9 +110,10 @@ fn unsupported(text: &str, head: &str, name: &str) -> Option<&'static str> {
     })
 }
 
-/// Whether `head` starts with a key or an item, and has the name or the nesting of YAML. One key is
-/// not enough: it may be the title of an edge list.
-fn is_yaml(head: &str, is_named: bool) -> bool {
+/// Whether `head` is YAML: it starts with a key or a list item, and either is nested or comes from
+/// a file with a YAML extension. One key is not enough, because it may be the title of an edge
+/// list.
+fn is_yaml(head: &str, has_extension: bool) -> bool {
     let is_key = |line: &str| {
         line.split_whitespace().next().is_some_and(|it| it.ends_with(':') && !it.ends_with("::"))
     };
@@ -125,7 +126,7 @@ fn is_yaml(head: &str, is_named: bool) -> bool {
     let lines = head.lines().filter(|it| !it.trim().is_empty() && !it.starts_with('#'));
     let fits = |line: &str| is_key(line) || is_item(line) || line.starts_with(' ');
     let has_structure = lines.clone().any(is_nested) && lines.take(YAML_LINES).all(fits);
-    head.starts_with("--- !") || (is_key(head) || is_item(head)) && (is_named || has_structure)
+    head.starts_with("--- !") || (is_key(head) || is_item(head)) && (has_extension || has_structure)
 }
 
 fn is_dense_matrix_market(text: &str) -> bool {

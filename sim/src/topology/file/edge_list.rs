@@ -295,6 +295,8 @@ impl<'r> Reader<'r> {
 
     /// Describes how the file was read, for the user.
     fn table(&self, separator: Separator) -> Table {
+        /// The maximum number of property columns that are listed.
+        const PROPERTIES_MAX: usize = 8;
         let layout = self.layout;
         let property = |(column, meaning): (usize, &Meaning)| match meaning {
             Meaning::Property(property, _) if !layout.ends.contains(&column) => {
@@ -307,7 +309,13 @@ impl<'r> Reader<'r> {
             titles: layout.titles,
             has_header: !layout.names.is_empty(),
             ends: layout.ends.map(|column| layout.column(column)),
-            properties: self.meanings.iter().enumerate().filter_map(property).take(8).collect(),
+            properties: self
+                .meanings
+                .iter()
+                .enumerate()
+                .filter_map(property)
+                .take(PROPERTIES_MAX)
+                .collect(),
         }
     }
 }

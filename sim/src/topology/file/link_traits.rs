@@ -84,7 +84,7 @@ impl Property {
         }
     }
 
-    /// Whether `text` is a time that has no unit, and so is in milliseconds.
+    /// Whether `text` is a time without a unit. Such times are read as milliseconds.
     pub(super) fn is_bare_time(self, text: &str, default_unit: &str) -> bool {
         matches!(self, Self::Latency | Self::Jitter)
             && default_unit.is_empty()

@@ -1,4 +1,4 @@
-//! Optional hazards, drawn in addition to the faults that every plan has.
+//! Hazards: optional faults and settings that a plan may have in addition to the standard faults.
 //!
 //! Each has its own RNG, derived from the seed, so enabling one leaves the rest of a plan unchanged.
 
@@ -79,7 +79,8 @@ fn pick_two_running(builder: &mut PlanBuilder) -> Option<(u32, u32)> {
     Some((first, up[builder.below(up.len())]))
 }
 
-/// Breaks one or two links for good, in one or both directions, usually between initial neighbours.
+/// Breaks one or two links permanently, in one or both directions, usually between initial
+/// neighbours.
 fn break_links(builder: &mut PlanBuilder) {
     for _ in 0..=builder.below(2) {
         let Some((mut from, to)) = pick_two_running(builder) else { return };
@@ -135,7 +136,7 @@ fn use_minimum_limits(builder: &mut PlanBuilder) {
     builder.options.limits = Arc::new(drawn);
 }
 
-/// The smallest value of a limit that a network of this many nodes is allowed.
+/// Finds, by bisection, the smallest value of a limit that is valid for this many nodes.
 pub(super) fn minimum_of(limit: fn(&mut Limits) -> &mut usize, nodes: u32) -> usize {
     let is_allowed = |value| {
         let mut limits = Limits::default();
@@ -197,7 +198,7 @@ fn silence(builder: &mut PlanBuilder) {
     builder.options.silent = silent.collect();
 }
 
-/// Some nodes always have something to send.
+/// Some nodes send as fast as flow control allows, until the faults end at the latest.
 fn feed(builder: &mut PlanBuilder) {
     for _ in 0..=builder.below(3) {
         let (at, node) = (builder.time(), builder.node());

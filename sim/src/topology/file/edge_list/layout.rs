@@ -251,13 +251,13 @@ fn arrow_header(header: &Row<'_>) -> Vec<String> {
 /// pandas' `to_string` write them.
 fn has_row_names(header: &Row<'_>, body: &[Row<'_>]) -> bool {
     let is_wider = |row: &Row<'_>| row.width() == header.width() + 1;
-    let starts_alike = |row: &Row<'_>| row.line.starts_with('"') == header.line.starts_with('"');
-    let is_r = header.line.starts_with('"') && body.iter().all(starts_alike);
-    let is_pandas = header.line.starts_with(' ');
+    let is_quoted_alike = |row: &Row<'_>| row.line.starts_with('"') == header.line.starts_with('"');
+    let is_from_r = header.line.starts_with('"') && body.iter().all(is_quoted_alike);
+    let is_from_pandas = header.line.starts_with(' ');
     !body.is_empty()
         && body.iter().all(is_wider)
         && values(body, 0).len() == body.len()
-        && (is_r || is_pandas || lookalike::has_row_numbers(body, [0, 1, 2]))
+        && (is_from_r || is_from_pandas || lookalike::has_row_numbers(body, [0, 1, 2]))
 }
 
 /// The index of a column that the options select. `rows` starts with the header, if any.

@@ -157,7 +157,7 @@ pub(super) fn attributes(cell: &str) -> impl Iterator<Item = (&str, &str)> {
     // is a separator too, unless it follows `=`.
     let is_boundary = move |c: char| {
         let is_outside = quote.is_none() && depth <= 1;
-        let was_value = previous != '=';
+        let may_end_value = previous != '=';
         previous = if c == ' ' { previous } else { c };
         match c {
             _ if std::mem::take(&mut is_escaped) => {}
@@ -169,7 +169,7 @@ pub(super) fn attributes(cell: &str) -> impl Iterator<Item = (&str, &str)> {
             '}' | ']' | ')' => depth = depth.saturating_sub(1),
             _ => {}
         }
-        let is_space = c == ' ' && !is_dictionary && was_value;
+        let is_space = c == ' ' && !is_dictionary && may_end_value;
         is_list && is_outside && (is_space || matches!(c, ',' | ';' | '}' | ']'))
     };
     cell.split(is_boundary).filter_map(move |entry| {

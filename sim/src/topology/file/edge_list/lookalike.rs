@@ -73,7 +73,9 @@ pub(super) fn is_matrix(rows: &[Row<'_>], labels: usize, is_complete: bool) -> b
     let nodes: BTreeSet<u64> = links.iter().flatten().copied().collect();
     let could_be_connected = nodes.len() <= rows.len() + 1;
     let is_simple = links.len() == rows.len() && links.iter().all(|[a, b]| a != b);
-    // A few weighted links are square by chance, even with duplicates or several components.
+    // A short list of weighted links can be square by chance, even one with duplicate links or
+    // several components. Accept it if its ids are plausible and it lacks the marks of a distance
+    // matrix: symmetry, or the minimum of each row on the diagonal.
     let has_lowest_diagonal = (0..size).all(|a| (0..size).all(|b| entry(a, a) <= entry(a, b)));
     let is_small_list = width <= 4
         && (could_be_connected || nodes.last() <= Some(&(3 * rows.len() as u64)))

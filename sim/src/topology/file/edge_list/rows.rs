@@ -196,6 +196,8 @@ fn split_arrow_row(head: &str, row: &mut Row<'_>) {
     row.push(arrow);
     let source_words = words(source, char::is_whitespace).count();
     let rest: Vec<&str> = words(rest, char::is_whitespace).collect();
+    // The target's name ends at the first attribute, further arrow or number. A number is still
+    // part of the name if the source's name has that many words too.
     let is_extra = |(index, word): (usize, &&str)| {
         let is_value = index >= source_words && word.starts_with(|c: char| c.is_ascii_digit());
         is_value

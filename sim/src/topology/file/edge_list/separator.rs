@@ -49,7 +49,7 @@ pub(super) fn detect(text: &str) -> Result<Separator, Ambiguity> {
     if candidates.is_empty() {
         return Ok(without_delimiter(&lines, spaces));
     }
-    // Each test narrows the choice, unless no candidate passes it.
+    // Apply each tie-breaker in turn, skipping any that would eliminate all candidates.
     let tests: [fn(&Split<'_>) -> bool; 3] = [
         |split| split.has_clean_ends(),
         |split| split.has_shared_nodes(),

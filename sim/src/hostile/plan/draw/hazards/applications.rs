@@ -51,18 +51,19 @@ pub(super) fn draw(builder: &mut PlanBuilder) {
     }
 }
 
-/// One node restarts and sends so often that all nodes have to forget senders.
+/// One node restarts repeatedly and sends a message each time. Every restart counts as a new
+/// sender, so all nodes exceed `id_ranges_max` and have to forget old senders.
 pub(super) fn draw_short_lived(builder: &mut PlanBuilder) {
     let Some((node, _)) = super::pick_two_running(builder) else { return };
     let ranges_max = 2 * builder.nodes + builder.rng.random_range(16..32);
     Arc::make_mut(&mut builder.options.limits).id_ranges_max = ranges_max as usize;
     let starts = 2 * ranges_max;
-    let life = builder.faulty_for / starts;
+    let lifetime = builder.faulty_for / starts;
     for start in 0..starts {
         let text = format!("start {start}");
-        builder.at(life * start, Action::Crash(node));
-        builder.at(life * start, Action::Start(node));
-        builder.at(life * start + life / 2, Action::Send { node, text, relays: 1 });
+        builder.at(lifetime * start, Action::Crash(node));
+        builder.at(lifetime * start, Action::Start(node));
+        builder.at(lifetime * start + lifetime / 2, Action::Send { node, text, relays: 1 });
     }
 }
 

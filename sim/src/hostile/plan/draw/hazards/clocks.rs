@@ -1,4 +1,4 @@
-//! The hazards that make clocks and disks go back.
+//! The hazards that step a node's wall clock, or restore its disk from an old backup.
 
 use std::time::Duration;
 
@@ -8,7 +8,8 @@ use super::pick_two_running;
 use crate::hostile::plan::draw::PlanBuilder;
 use crate::simulator::Action;
 
-/// The sizes of clock errors: from just above the 100 ms that the stamp clock ignores, to a year.
+/// The sizes of clock errors, up to a year. The smallest is just above 100 ms, below which the
+/// clock that stamps messages simply follows the wall clock.
 const ERRORS_MS: [i64; 5] = [150, 3_000, 60_000, 86_400_000, 365 * 86_400_000];
 
 fn error_ms(builder: &mut PlanBuilder) -> i64 {
@@ -36,8 +37,9 @@ pub(super) fn step(builder: &mut PlanBuilder) {
     }
 }
 
-/// A durable node starts several times from one backup, usually with its clock behind the stored
-/// incarnation, and sends before any peer can correct it.
+/// A node that saves its state restarts several times from the same backup, and sends at once,
+/// before any peer can correct its incarnation. Its wall clock is stepped back, usually to before
+/// the incarnation in the backup.
 pub(super) fn restore_backup(builder: &mut PlanBuilder) {
     let Some((node, _)) = pick_two_running(builder) else { return };
     let mut times: Vec<Duration> =

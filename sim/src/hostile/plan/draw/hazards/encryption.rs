@@ -52,6 +52,7 @@ pub fn rotation(rng: &mut Xoshiro256PlusPlus, nodes: u32) -> Vec<(u32, Keys)> {
     changes
 }
 
+/// Adds security options to a plan, and possibly a key rotation.
 pub(super) fn draw(builder: &mut PlanBuilder) {
     builder.security = security(&mut builder.rng, builder.nodes);
     // Without the `encryption` feature, only the keys change.

@@ -1,4 +1,8 @@
-//! The hazards for replicas and the handover: nodes with different limits, and drains.
+//! The hazards that test replicas and the handover: nodes with different limits, and several nodes
+//! that stop gracefully at once.
+//!
+//! A *replica* is a copy of a message that another node has confirmed. In a *handover*, a node that
+//! is about to leave first passes on the messages that its peers lack.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +14,8 @@ use super::minimum_of;
 use crate::hostile::plan::draw::PlanBuilder;
 use crate::simulator::Action;
 
-/// Some nodes refuse long messages or retain few, and others send such messages with replicas.
+/// Gives some nodes a low limit on message size or on retained messages. Random nodes then send
+/// messages that may exceed the size limit, and wait for replicas.
 pub(super) fn mix_limits(builder: &mut PlanBuilder) {
     for _ in 0..=builder.below(3) {
         let mut limits = Limits::clone(&builder.options.limits);
@@ -62,6 +67,7 @@ pub(super) fn drain(builder: &mut PlanBuilder) {
     }
 }
 
+/// Schedules a message of `bytes`, and makes its sender wait for one to three replicas.
 fn send_confirmed(builder: &mut PlanBuilder, at: Duration, node: u32, bytes: usize) {
     builder.applications[node as usize - 1].replicas = 1 + builder.below(3);
     builder.at(at, Action::Send { node, text: "x".repeat(bytes), relays: 1 });

@@ -1,4 +1,4 @@
-//! What became of each message at each node: when it arrived, or why it did not.
+//! The result of each message at each node: when it arrived, or why it did not.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -14,19 +14,20 @@ use crate::simulator::virtual_network::separates;
 use crate::simulator::{Simulation, nanos};
 
 /// The end of a period that has not ended.
-const OPEN: u64 = u64::MAX;
+const ONGOING: u64 = u64::MAX;
 
 /// The measured messages of a run, with the outages that can explain a miss.
-pub(super) struct Fates<'a> {
+pub(super) struct DeliveryReport<'a> {
     simulation: &'a Simulation,
     sent: Vec<(&'a MessageId, &'a Sent)>,
     /// When nodes were not running, by node number.
     outages: BTreeMap<u32, Vec<Range<u64>>>,
     partitions: Vec<(&'a NodeRanges, Range<u64>)>,
+    /// Whether all messages had finished spreading when the run ended.
     is_quiet: bool,
 }
 
-impl<'a> Fates<'a> {
+impl<'a> DeliveryReport<'a> {
     /// `began` is the end of the warm-up, from which the resolved `incidents` are timed.
     pub(super) fn new(
         simulation: &'a Simulation,
@@ -41,7 +42,7 @@ impl<'a> Fates<'a> {
             let end = |period: &mut Range<u64>| period.end = period.end.min(at);
             match incident {
                 Incident::Kill(nodes) | Incident::Pause(nodes) | Incident::Remove(nodes) => {
-                    numbers(nodes).for_each(|it| outages.entry(it).or_default().push(at..OPEN));
+                    numbers(nodes).for_each(|it| outages.entry(it).or_default().push(at..ONGOING));
                 }
                 Incident::Start(nodes) | Incident::Resume(nodes) => numbers(nodes)
                     .for_each(|it| outages.entry(it).or_default().iter_mut().for_each(end)),
@@ -51,7 +52,7 @@ impl<'a> Fates<'a> {
                     }
                     last_node += count;
                 }
-                Incident::Partition(Chosen::Nodes(nodes)) => partitions.push((nodes, at..OPEN)),
+                Incident::Partition(Chosen::Nodes(nodes)) => partitions.push((nodes, at..ONGOING)),
                 Incident::Heal => partitions.iter_mut().for_each(|(_, period)| end(period)),
                 Incident::Partition(Chosen::Share(_))
                 | Incident::Links { .. }
@@ -63,9 +64,9 @@ impl<'a> Fates<'a> {
         Self { simulation, sent, outages, partitions, is_quiet }
     }
 
-    /// The fate of each message at a node, in the order sent.
-    pub(super) fn at(&self, node: u32) -> impl Iterator<Item = Result<Delivery, Cause>> {
-        self.sent.iter().map(move |(id, sent)| self.fate(node, **id, sent))
+    /// The first delivery of each message to a node, or the cause of the miss, in the order sent.
+    pub(super) fn for_node(&self, node: u32) -> impl Iterator<Item = Result<Delivery, Cause>> {
+        self.sent.iter().map(move |(id, sent)| self.delivery(node, **id, sent))
     }
 
     /// Counts the misses of the nodes that count towards coverage.
@@ -81,7 +82,7 @@ impl<'a> Fates<'a> {
         misses
     }
 
-    fn fate(&self, node: u32, id: MessageId, sent: &Sent) -> Result<Delivery, Cause> {
+    fn delivery(&self, node: u32, id: MessageId, sent: &Sent) -> Result<Delivery, Cause> {
         let receipt = sent.receipts[node as usize - 1];
         if !receipt.has_arrived() {
             return Err(self.cause(node, id, sent));
@@ -89,8 +90,11 @@ impl<'a> Fates<'a> {
         Ok(Delivery { after: Duration::from_nanos(receipt.at - sent.at), hops: receipt.hops })
     }
 
-    /// The last datagram that failed explains a miss. If there was none, an outage or a partition
-    /// during the spread does, because nodes send nothing to peers that they have given up on.
+    /// Determines why a node missed a message.
+    ///
+    /// If a datagram about the message was dropped, the latest such drop gives the cause. Otherwise
+    /// the cause may be an outage or a partition while the message spread: nodes send nothing to
+    /// peers that they consider dead, so no drop is recorded.
     fn cause(&self, node: u32, id: MessageId, sent: &Sent) -> Cause {
         let Simulation { network, at, .. } = self.simulation;
         let spread_until = (sent.last_at + nanos(network.slowest)).min(*at);
@@ -107,6 +111,7 @@ impl<'a> Fates<'a> {
     }
 }
 
+/// The node numbers in a resolved selection.
 fn numbers(nodes: &Chosen) -> impl Iterator<Item = u32> {
     let ranges = if let Chosen::Nodes(ranges) = nodes { ranges.as_slice() } else { &[] };
     ranges.iter().flat_map(|(first, last)| *first..=*last)
