@@ -172,7 +172,7 @@ fn invalid_options_are_rejected() {
 }
 
 #[test]
-fn only_option_selects_groups_and_metrics() {
+fn only_flag_filters_benchmarks() {
     let sizes = |line: &str, part: &str| -> Vec<u32> {
         options(line).unwrap().sizes(part, &[32, 64], &[32]).map(|(size, _)| size).collect()
     };
@@ -199,6 +199,7 @@ fn bare_forwarder_floods_a_ring() {
     }
     let client = UdpSocket::bind("127.0.0.1:0").unwrap();
     client.set_read_timeout(Some(TIMEOUT)).unwrap();
+    // The reply has the number of messages seen, followed by timestamps.
     let query = |port: u16| -> Vec<u64> {
         client.send_to(&1_u64.to_le_bytes(), ("127.0.0.1", port)).unwrap();
         let mut answer = [0; 1 << 14];

@@ -22,6 +22,7 @@ fn mean(case: &Value, metric: &str) -> f64 {
     case["figures"][metric]["mean"].as_f64().unwrap_or_else(|| panic!("no {metric} in {case}"))
 }
 
+/// Asserts that `found` is within a relative `tolerance` of `expected`.
 #[track_caller]
 fn assert_close(found: f64, expected: f64, tolerance: f64, what: &str) {
     assert!((found - expected).abs() <= expected * tolerance, "{what}: {found}, not {expected}");
@@ -35,7 +36,7 @@ fn cost_is_independent_of_run_length() {
         "compare-strategies random 6 -n 50 --runs 3 --seed 1 \
          --strategies flood,push,mongering,push-pull,tree,mesh,{pulls}"
     );
-    // Each event leaves the conditions as they are, and only makes the run last longer.
+    // Each event is a no-op under its conditions, and only makes the run last longer.
     for (conditions, event) in
         [("", "--heal"), ("--loss 20% --warm-up 0", "--loss 20%"), ("--kill 10%", "--heal")]
     {
@@ -219,6 +220,7 @@ fn processes_report_repairs_and_apply_delay() {
     }
     let messages = fs::read_to_string(lab.directory().join("both-results/messages.csv")).unwrap();
     let mut rows = messages.lines().map(|line| line.split(',').collect::<Vec<_>>());
+    // Of five nodes, the second one brings coverage to 30 %. It is one hop, or 1 ms, away.
     let second_node = rows.next().unwrap().iter().position(|it| *it == "time_to_30_us").unwrap();
     assert!(rows.all(|row| row[second_node].parse::<f64>().unwrap() >= 1_000.0), "{messages}");
     lab.until_empty();

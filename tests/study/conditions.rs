@@ -1,4 +1,8 @@
-//! Every output of a study states its conditions, and an option without effect gets a warning.
+//! Every output of a simulation or experiment describes the conditions under which it ran, and an
+//! option that has no effect causes a warning.
+//!
+//! A *sweep* is an experiment that gives some parameters a list of values, and a *case* is one
+//! combination of those values.
 
 use std::fs;
 
@@ -6,8 +10,10 @@ use serde_json::Value;
 
 use crate::harness::Lab;
 
+/// An experiment with two cases, in which 20 % of the nodes crash after 1 ms.
 const EVENTS: &str = "topology = \"random 6\"\nnum-nodes = 50\nstrategy = [\"flood\", \"tree\"]\n\
                       seeds = 2\n[[events]]\nat = \"1ms\"\nkill = \"20%\"\n";
+/// A latency matrix of three regions, in milliseconds.
 const REGIONS: &str = ",a,b,c\na,1,20,30\nb,,2,40\nc,,,3\n";
 
 fn write(lab: &Lab, name: &str, text: &str) {
@@ -18,13 +24,15 @@ fn read(lab: &Lab, name: &str) -> String {
     fs::read_to_string(lab.directory().join(name)).unwrap()
 }
 
+/// The lines that describe the conditions of a run.
 fn description(json: &Value) -> Vec<String> {
     serde_json::from_value(json["description"].clone()).unwrap()
 }
 
-/// Asserts that a line of the description has all `parts`, and that all `outputs` have every line.
+/// Asserts that one line of the description in `json` contains all `parts`, and that each of the
+/// other `outputs` contains the whole description.
 #[track_caller]
-fn assert_stated(json: &Value, parts: &[&str], outputs: &[String]) {
+fn assert_described(json: &Value, parts: &[&str], outputs: &[String]) {
     let lines = description(json);
     assert!(lines.iter().any(|line| parts.iter().all(|it| line.contains(it))), "{lines:?}");
     for (output, line) in outputs.iter().flat_map(|it| lines.iter().map(move |line| (it, line))) {
@@ -32,6 +40,7 @@ fn assert_stated(json: &Value, parts: &[&str], outputs: &[String]) {
     }
 }
 
+/// Runs a command that must succeed, and returns its warnings.
 fn warnings(lab: &Lab, line: &str) -> Vec<String> {
     let run = lab.run(line);
     assert_eq!(run.code, Some(0), "{line}: {run:?}");
@@ -39,7 +48,7 @@ fn warnings(lab: &Lab, line: &str) -> Vec<String> {
 }
 
 #[test]
-fn simulations_and_comparisons_state_faults() {
+fn output_describes_faults() {
     let lab = Lab::new();
     let faults = "random 6 -n 100 --seed 1 --kill 40% --partition 1-5 --at 1ms --heal --at 2ms";
     for (command, crashed) in [
@@ -48,18 +57,18 @@ fn simulations_and_comparisons_state_faults() {
     ] {
         let line = format!("{command} {faults}");
         let (json, outputs) = (lab.json(&line), [lab.ok(&line), read(&lab, "a.html")]);
-        assert_stated(&json, &[crashed, "crash"], &outputs);
-        assert_stated(&json, &["1-5", "1.0 ms"], &[]);
+        assert_described(&json, &[crashed, "crash"], &outputs);
+        assert_described(&json, &["1-5", "1.0 ms"], &[]);
     }
     let line = format!("simulate --seeds 2 {faults}");
-    assert_stated(&lab.json(&line), &["40%", "crash"], &[lab.ok(&line)]);
+    assert_described(&lab.json(&line), &["40%", "crash"], &[lab.ok(&line)]);
     let case =
         &lab.json(&format!("compare-strategies --runs 1 --strategies flood {faults}"))["cases"][0];
     assert_eq!(case["incidents"][0]["share"], 0.4);
 }
 
 #[test]
-fn reports_state_events_also_after_merging() {
+fn reports_describe_events_after_merge() {
     let lab = Lab::new();
     write(&lab, "events.toml", EVENTS);
     for part in 1..=2 {
@@ -72,23 +81,23 @@ fn reports_state_events_also_after_merging() {
         let [json, markdown, page] = ["results.json", "report.md", "report.html"]
             .map(|it| read(&lab, &format!("{out}/{it}")));
         let json: Value = serde_json::from_str(&json).unwrap();
-        assert_stated(&json, &["1.0 ms", "20%", "crash"], &[text, markdown, page]);
-        assert_stated(&json["cases"][1], &["tree"], &[]);
+        assert_described(&json, &["1.0 ms", "20%", "crash"], &[text, markdown, page]);
+        assert_described(&json["cases"][1], &["tree"], &[]);
     }
 }
 
 #[test]
-fn measured_hop_times_are_stated_after_merging() {
+fn merged_output_describes_hop_times() {
     let lab = Lab::new();
     write(&lab, "a.toml", "num-nodes = 4\nseeds = 1\nworld = \"both\"\nhop-times = \"measured\"\n");
     let json =
         lab.json(&format!("run-experiment a.toml --out a --ports-origin {}", lab.ports_origin()));
-    assert_stated(&json, &["simulated", "measured"], &[lab.ok("merge-results a --out b")]);
+    assert_described(&json, &["simulated", "measured"], &[lab.ok("merge-results a --out b")]);
     lab.until_empty();
 }
 
 #[test]
-fn link_properties_of_a_file_are_stated() {
+fn output_describes_link_properties() {
     let lab = Lab::new();
     write(&lab, "all.csv", "source,target,latency_ms\n1,2,40\n2,3,40\n");
     let text = lab.ok("simulate file:all.csv --seed 1 --loss 1% --at 1ms");
@@ -98,11 +107,13 @@ fn link_properties_of_a_file_are_stated() {
     write(&lab, "some.csv", "source,target,latency_ms,packet_loss\n1,2,40,0.05\n2,3,60,\n3,4,,\n");
     let json = lab.json("simulate file:some.csv --largest-piece --seed 1");
     let parts = ["40.0 ms to 60.0 ms", "2 of 3 links", "1.0 ms", "5% lost", "largest-piece"];
-    assert_stated(&json, &parts, &[]);
+    assert_described(&json, &parts, &[]);
 }
 
+/// Above a size limit, a message is announced and then fetched once instead of being pushed on
+/// every link. The options lie on both sides of that limit, and low redundancy shows fetching.
 #[test]
-fn fetching_is_stated_if_it_replaces_redundant_payloads() {
+fn output_mentions_fetching_only_if_used() {
     let lab = Lab::new();
     for options in [
         "--size 1200",
@@ -121,16 +132,16 @@ fn fetching_is_stated_if_it_replaces_redundant_payloads() {
 }
 
 #[test]
-fn a_sweep_names_the_cases_of_a_condition() {
+fn sweep_describes_conditions_per_case() {
     let lab = Lab::new();
     let text = "num-nodes = 10\nseeds = 1\nloss = [\"1%\", \"2%\"]\njitter = \"3ms\"\n\
                 size = [\"1kB\", \"2kB\"]\nstrategy = [\"flood\", \"mesh:large=push\"]\n";
     write(&lab, "a.toml", text);
     let json = lab.json("run-experiment a.toml");
-    assert_stated(&json, &["2kB", "flood", "fetches"], &[]);
-    assert_stated(&json, &["2kB", "mesh", "pushed"], &[]);
-    assert_stated(&json, &["10 nodes", "3ms"], &[]);
-    // No value of the first case passes for one of all cases.
+    assert_described(&json, &["2kB", "flood", "fetches"], &[]);
+    assert_described(&json, &["2kB", "mesh", "pushed"], &[]);
+    assert_described(&json, &["10 nodes", "3ms"], &[]);
+    // The first line describes all cases, so it must not mention the first case's own values.
     assert!(["1%", "1 kB", "flood"].iter().all(|it| !description(&json)[0].contains(it)), "{json}");
 }
 
@@ -139,8 +150,9 @@ fn options_without_effect_get_a_warning() {
     let lab = Lab::new();
     write(&lab, "r.csv", REGIONS);
     write(&lab, "all.csv", "source,target,latency_ms\n1,2,40\n2,3,40\n");
-    // The options, a word of each warning, and an addition that gives them an effect.
-    for (idle, words, cure) in [
+    // Each row has options without effect, a word from each expected warning, and further options
+    // that make them effective, if there are any.
+    for (ineffective, words, remedy) in [
         ("random 8 -n 200 --churn 5%/s", &["10ms"][..], "--interval 200ms --downtime 10ms"),
         (
             "random 4 -n 20 --uplink 1Mbit:2%,100Mbit --non-relaying 2%",
@@ -162,14 +174,18 @@ fn options_without_effect_get_a_warning() {
         ("-n 20 --undirected", &["undirected"], ""),
         ("file:all.csv --delay 5ms", &["delay"], ""),
     ] {
-        let found = warnings(&lab, &format!("simulate {idle} --seed 1"));
-        assert_eq!(found.len(), words.len(), "{idle}: {found:?}");
+        let found = warnings(&lab, &format!("simulate {ineffective} --seed 1"));
+        assert_eq!(found.len(), words.len(), "{ineffective}: {found:?}");
         assert!(found.iter().zip(words).all(|(it, word)| it.contains(word)), "{found:?}");
-        if !cure.is_empty() {
-            assert_eq!(warnings(&lab, &format!("simulate {idle} {cure} --seed 1")), [""; 0]);
+        if !remedy.is_empty() {
+            assert_eq!(
+                warnings(&lab, &format!("simulate {ineffective} {remedy} --seed 1")),
+                [""; 0]
+            );
         }
     }
-    // This crash follows the last delivery only because it prevents the next.
+    // The crash comes after the last delivery, but it still has an effect: it stops node 3 from
+    // receiving the message. So there is no warning.
     assert_eq!(
         warnings(&lab, "simulate line -n 3 --from 1 --kill 3 --at 1500us --seed 1"),
         [""; 0]
@@ -177,7 +193,7 @@ fn options_without_effect_get_a_warning() {
 }
 
 #[test]
-fn a_sweep_warns_only_about_the_cases_concerned() {
+fn sweep_warns_only_about_affected_cases() {
     let lab = Lab::new();
     let text = "num-nodes = [10, 50]\nstrategy = [\"flood\", \"tree\"]\nrelays = 2\nseeds = 2\n\
                 kill = [\"0%\", \"2%\"]\n";
@@ -191,7 +207,7 @@ fn a_sweep_warns_only_about_the_cases_concerned() {
 }
 
 #[test]
-fn an_empty_experiment_is_refused() {
+fn empty_experiment_is_rejected() {
     let lab = Lab::new();
     for (text, options) in [("", ""), ("# nothing yet\n", "--seeds 1")] {
         write(&lab, "a.toml", text);
@@ -202,7 +218,7 @@ fn an_empty_experiment_is_refused() {
 }
 
 #[test]
-fn an_event_at_zero_is_at_the_start() {
+fn event_time_defaults_to_zero() {
     let lab = Lab::new();
     write(&lab, "zero.toml", &EVENTS.replace("1ms", "0ms"));
     write(&lab, "untimed.toml", &EVENTS.replace("at = \"1ms\"\n", ""));
@@ -213,7 +229,7 @@ fn an_event_at_zero_is_at_the_start() {
 }
 
 #[test]
-fn every_symbol_of_a_formula_is_defined() {
+fn formula_symbols_are_defined() {
     let lab = Lab::new();
     for options in [
         "random 3 --strategies flood",
@@ -226,6 +242,8 @@ fn every_symbol_of_a_formula_is_defined() {
         let page = lab.ok(&format!("{line} --html -"));
         let (_, theory) = page.split_once("Comparison with theory").unwrap();
         let (table, notes) = theory.split_once("</table>").unwrap();
+        // The last cell of each row has the formula. Its symbols are the one-letter words other
+        // than the article "a", and the notes below the table must define each.
         let sources = table.split("</td></tr>").filter_map(|row| row.rsplit('>').next());
         let words = sources.flat_map(|it| it.split(|c: char| !c.is_alphabetic()));
         let symbols: Vec<&str> = words.filter(|it| it.len() == 1 && *it != "a").collect();

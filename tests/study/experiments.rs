@@ -310,6 +310,7 @@ fn added_nodes_get_all_messages() {
     write(&lab, "grows.toml", text);
     lab.json(&format!("run-experiment grows.toml --ports-origin {}", lab.ports_origin()));
     let messages = fs::read_to_string(lab.directory().join("grows-results/messages.csv")).unwrap();
+    // Two messages on each of two backends, and each reached 6 of 6 nodes.
     assert_eq!(messages.lines().filter(|line| line.contains(",6,6,")).count(), 4, "{messages}");
     lab.until_empty();
 
@@ -356,7 +357,7 @@ fn the_bundled_experiments_meet_expectations() {
     for file in files {
         let name = file.file_stem().unwrap().to_str().unwrap();
         let text = fs::read_to_string(&file).unwrap();
-        // Skip runs on processes, whose latencies depend on the machine. Shrink the Vac workload,
+        // Skip runs on processes, whose latencies depend on the machine. Shrink `vac-gossipsub`,
         // which the benchmark runs at full size.
         let (text, seeds) = match name {
             "gossip-glomers" | "gossip-glomers-partition" => {

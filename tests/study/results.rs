@@ -9,23 +9,26 @@ use serde_json::{Value, json};
 
 use crate::harness::Lab;
 
-/// Node 2 restarts while node 3 is down, and gets two messages for it before it returns.
+/// On the line 1-2-3-4, nodes 2 and 3 crash after the first message. Node 2 restarts and receives
+/// the other two while node 3 is still down. Callers append the time of node 3's restart.
 const RESTARTS: &str = "simulate line -n 4 --from 1 -m 3 --interval 1s --repair off --seed 1 \
                         --kill 2,3 --at 100ms --start 2 --at 500ms --start 3";
-/// The hub's uplink queue has room for 14 of the 40 copies.
+/// A star whose hub sends 5 messages to 8 leaves. Its uplink queue has room for 14 of the 40
+/// copies.
 const NARROW_STAR: &str =
     "star -n 9 --from 1 -m 5 --interval 1ms --size 1kB --uplink 1Mbit --repair off --seed 1";
 
-/// Why each node missed the message with this index, or `-`.
+/// For each node, why it missed the message with this index, or `-` if it received it.
 fn causes(json: &Value, message: usize) -> String {
     let nodes = json["node_results"].as_array().unwrap().iter();
     nodes.map(|node| node["causes"][message].as_str().unwrap_or("-")).collect::<Vec<_>>().join(" ")
 }
 
 #[test]
-fn repair_off_keeps_nothing_for_restarted_nodes() {
+fn no_catch_up_without_repair() {
     let lab = Lab::new();
-    // Strategies with rounds repeat a message by design. These settings end that in time.
+    // Round-based strategies resend a message for some time. These short rounds make them stop
+    // before node 3 restarts.
     for strategy in [
         "flood",
         "push",
@@ -36,6 +39,7 @@ fn repair_off_keeps_nothing_for_restarted_nodes() {
     ] {
         for size in ["", "--size 5kB"] {
             let line = format!("{RESTARTS} --at 3s --strategy {strategy} {size}");
+            // `--heal` has nothing to heal, and only prolongs the run.
             let (short, long) = (lab.json(&line), lab.json(&format!("{line} --heal --at 10s")));
             assert_eq!(short["coverage"], long["coverage"], "{line}");
             for message in [1, 2] {
@@ -50,6 +54,7 @@ fn repair_off_keeps_nothing_for_restarted_nodes() {
 fn repair_off_reaches_only_running_nodes_under_churn() {
     let json = Lab::new()
         .json("simulate random 8 -n 200 --churn 5%/s -m 50 --interval 200ms --repair off --seed 1");
+    // Sum, over all messages, the number of nodes that were up when each was sent.
     let mut up = 0;
     for message in json["spreads"].as_array().unwrap() {
         let before = |kind: &str| {
@@ -61,6 +66,7 @@ fn repair_off_reaches_only_running_nodes_under_churn() {
         up += 200 + before("start") - before("kill");
     }
     let coverage = json["coverage"].as_f64().unwrap();
+    // Full coverage would be 10,000 deliveries: 50 messages at 200 nodes.
     assert!((0.8..=up as f64 / 10_000.0).contains(&coverage), "{coverage} with {up} up");
 }
 
@@ -115,7 +121,7 @@ fn repaired_large_message_counts_once() {
 }
 
 #[test]
-fn run_time_is_not_called_a_latency() {
+fn summary_distinguishes_run_time_from_latency() {
     let lab = Lab::new();
     let text = lab.ok("simulate line -n 2 -m 3 --interval 5s --seed 1");
     assert!(text.contains("by 10.0 s into the run") && !text.contains("within"), "{text}");
@@ -127,6 +133,7 @@ fn queue_drops_explain_coverage() {
     let lab = Lab::new();
     let json = lab.json(&format!("simulate {NARROW_STAR}"));
     let missed = json["missed"]["queue"].as_u64().unwrap();
+    // Full coverage would be 45 deliveries: 5 messages at 9 nodes.
     assert_eq!(json["coverage"], (45 - missed) as f64 / 45.0);
     assert!(missed > 20 && json["queue_drops"].as_u64() >= Some(missed), "{json}");
     let text = lab.ok(&format!("simulate {NARROW_STAR}"));
@@ -139,7 +146,7 @@ fn queue_drops_explain_coverage() {
 }
 
 #[test]
-fn each_miss_has_its_cause() {
+fn misses_are_attributed_to_causes() {
     let lab = Lab::new();
     for (options, expected) in [
         ("--kill 3", "- - down never_sent"),
@@ -159,7 +166,7 @@ fn each_miss_has_its_cause() {
 }
 
 #[test]
-fn comparisons_give_causes_only_for_misses() {
+fn reports_list_causes_only_if_nodes_were_missed() {
     let lab = Lab::new();
     let line = format!("compare-strategies {NARROW_STAR} --strategies flood --runs 2");
     let figures = &lab.json(&line)["cases"][0]["figures"];

@@ -86,6 +86,7 @@ fn ctrl_c_does_not_wait_for_setup() {
     let mut child = command.stdin(Stdio::piped()).spawn().unwrap();
     let (pid, _open) = (child.id(), child.stdin.take());
     wait_for("the simulation to install its signal handler", || {
+        // `SigCgt` is a hexadecimal mask of the signals that have a handler, signal 1 in bit 0.
         let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
         let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:")).unwrap();
         u64::from_str_radix(caught.trim(), 16).unwrap() >> (Signal::INT.as_raw() - 1) & 1 == 1

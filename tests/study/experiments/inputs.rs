@@ -132,7 +132,7 @@ fn lab_with_released_shards() -> Lab {
 }
 
 #[test]
-fn released_folders_merge_and_resume() {
+fn old_release_folders_merge_and_resume() {
     let lab = lab_with_released_shards();
     let rows = |file: &str| read(&lab, file).lines().map(String::from).collect::<Vec<_>>();
     let assert_kept = |old: &[String], file: &str| {
@@ -159,6 +159,8 @@ fn released_folders_merge_and_resume() {
     lab.ok("merge-results part-2 part-1 --out mixed");
 }
 
+/// Release 577b404 stored no hashes of its input files. The warning about that must survive a
+/// resume and a merge.
 #[test]
 fn runs_without_hashes_stay_unverified() {
     let lab = lab_with_released_shards();
@@ -179,6 +181,7 @@ fn incomplete_runs_are_backed_up() {
     lab.ok("run-experiment study.toml --out out");
     let before = read(&lab, "out/runs.csv");
     let header = read(&lab, "out/messages.csv").lines().next().unwrap().to_owned();
+    // Deleting the message rows makes every run incomplete.
     write(&lab, "out/messages.csv", &(header + "\n"));
     lab.ok("run-experiment study.toml --out out");
     assert_eq!(read(&lab, "out/runs.edited-1.csv"), before);

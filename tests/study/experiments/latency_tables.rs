@@ -1,14 +1,17 @@
-//! Latency tables as they are published, and what the program says about them.
+//! Latency tables for `--regions` in the formats that are commonly published, and how the CLI
+//! reports its reading of them.
 
 use serde_json::Value;
 
 use super::{assert_mentions, read, results, write};
 use crate::harness::Lab;
 
-const UNLABELLED: &str = ",north,south\nnorth,6,70\nsouth,70,8\n";
-const ACROSS: &str = "simulate line -n 2 --from 1 --seed 1 --regions table";
+/// A matrix that states neither its unit nor whether its times are one-way or round-trip.
+const BARE_MATRIX: &str = ",north,south\nnorth,6,70\nsouth,70,8\n";
+/// Sends one message between two nodes, with the latencies in the file `table`.
+const ONE_HOP: &str = "simulate line -n 2 --from 1 --seed 1 --regions table";
 
-/// The time until all nodes have the message in milliseconds, and stderr.
+/// Runs a simulation. Returns the time to full coverage in milliseconds, and stderr.
 fn simulate(lab: &Lab, args: &str) -> (f64, String) {
     let run = lab.run(&format!("{args} --json"));
     let stderr = run.stderr.clone();
@@ -17,16 +20,17 @@ fn simulate(lab: &Lab, args: &str) -> (f64, String) {
 }
 
 #[test]
-fn every_form_is_read_and_stated() {
+fn table_formats_are_read_and_reported() {
     let lab = Lab::new();
-    let footer = format!("{UNLABELLED}These are round-trip times\n");
+    let footer = format!("{BARE_MATRIX}These are round-trip times\n");
     let markdown = "| | north | south |\n|---|---|---|\n| north | 6 | 35 |\n| south | 35 | 8 |\n";
     let pairs = "from,to,latency\nnorth,north,6\nnorth,south,35\nsouth,south,8\n";
     let no_diagonal = ",north,south\nnorth,,70\nsouth,70,\n";
+    // Each row has a table, options, the expected latency, and what stderr must mention.
     for (table, options, millis, parts) in [
-        (UNLABELLED, "", 70.0, &["matrix", "in ms", "one-way", "--round-trip"][..]),
-        (UNLABELLED, "--round-trip", 35.0, &["halved"]),
-        (UNLABELLED, "--latency-unit us", 0.07, &["in us"]),
+        (BARE_MATRIX, "", 70.0, &["matrix", "in ms", "one-way", "--round-trip"][..]),
+        (BARE_MATRIX, "--round-trip", 35.0, &["halved"]),
+        (BARE_MATRIX, "--latency-unit us", 0.07, &["in us"]),
         (&footer, "", 35.0, &["halved", "line 4"]),
         (&footer, "--round-trip", 35.0, &["halved"]),
         (&footer, "--round-trip=no", 70.0, &["one-way"]),
@@ -37,21 +41,22 @@ fn every_form_is_read_and_stated() {
         ("6 70\n70 8\n", "--placement 1:1,2:2-2", 70.0, &["without row names"]),
     ] {
         write(&lab, "table", table);
-        let (time, stderr) = simulate(&lab, &format!("{ACROSS} {options}"));
+        let (time, stderr) = simulate(&lab, &format!("{ONE_HOP} {options}"));
         assert_eq!(time, millis, "{options}: {table}");
         assert_mentions(&stderr, parts);
     }
 }
 
+/// A user passes a matrix in seconds as a topology, and follows the advice of each error.
 #[test]
-fn advice_leads_from_edge_list_to_seconds() {
+fn errors_suggest_the_missing_options() {
     let lab = Lab::new();
     write(&lab, "table", "0\t0.25\t0.5\n0.3\t0.01\t0.7\n0.5\t0.6\t0\n");
     let error = lab.run("simulate file:table").fails_usage("a matrix as a topology");
     assert_mentions(&error, &["matrix", "--regions"]);
-    let error = lab.run(ACROSS).fails_usage("seconds without a unit");
+    let error = lab.run(ONE_HOP).fails_usage("seconds without a unit");
     assert_mentions(&error, &["line 1", "--latency-unit s", "--round-trip"]);
-    let args = format!("{ACROSS} --latency-unit s --round-trip --placement 1:1,3:2");
+    let args = format!("{ONE_HOP} --latency-unit s --round-trip --placement 1:1,3:2");
     assert_eq!(simulate(&lab, &args).0, 250.0);
 }
 
@@ -65,10 +70,12 @@ fn bare_link_latencies_are_milliseconds() {
 }
 
 #[test]
-fn results_folder_keeps_round_trip() {
+fn results_folder_records_round_trip_setting() {
     let lab = Lab::new();
-    write(&lab, "table", UNLABELLED);
-    for (index, regions) in ["'table'".into(), format!("'''\n{UNLABELLED}'''")].iter().enumerate() {
+    write(&lab, "table", BARE_MATRIX);
+    // The table is given as a file name, then inline.
+    for (index, regions) in ["'table'".into(), format!("'''\n{BARE_MATRIX}'''")].iter().enumerate()
+    {
         let keys = format!("num-nodes = 4\nseeds = 1\nregions = {regions}\nround-trip = ");
         write(&lab, "a.toml", &format!("{keys}[false, true]"));
         let json = lab.json(&format!("run-experiment a.toml --out out{index}"));
@@ -87,10 +94,12 @@ fn results_folder_keeps_round_trip() {
     assert_mentions(&lab.run("run-experiment a.toml").fails_usage("no table"), &["regions"]);
 }
 
+/// Release 0.1.1 ignored notes below a matrix, such as `RTT`, so its stored runs used other
+/// latencies. Its manifests lack the key `reads_all_latencies`.
 #[test]
 fn older_folder_warns_of_changed_latencies() {
     let lab = Lab::new();
-    write(&lab, "table", &format!("{UNLABELLED}RTT\n"));
+    write(&lab, "table", &format!("{BARE_MATRIX}RTT\n"));
     write(&lab, "a.toml", "num-nodes = 4\nseeds = 1\nregions = 'table'");
     let warns = || {
         let run = lab.run("run-experiment a.toml --out out");
@@ -98,6 +107,7 @@ fn older_folder_warns_of_changed_latencies() {
         run.ok("run-experiment");
         warns
     };
+    // Neither the first run nor a resume warns.
     assert!(!warns() && !warns());
     let mut manifest: Value = serde_json::from_str(&read(&lab, "out/inputs.json")).unwrap();
     manifest.as_object_mut().unwrap().remove("reads_all_latencies").unwrap();

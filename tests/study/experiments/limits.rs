@@ -7,11 +7,11 @@ use crate::harness::{Lab, Run, finish};
 
 /// Runs a command with 2 GB of address space and 2 s of CPU time.
 fn run_limited(lab: &Lab, args: &str) -> Run {
-    run_after(lab, "ulimit -v 2000000 && ulimit -t 2", args)
+    run_with_setup(lab, "ulimit -v 2000000 && ulimit -t 2", args)
 }
 
 /// Runs a command in a shell that has first executed `setup`.
-fn run_after(lab: &Lab, setup: &str, args: &str) -> Run {
+fn run_with_setup(lab: &Lab, setup: &str, args: &str) -> Run {
     let mut shell = lab.tool("sh");
     shell.args(["-c", &format!("{setup} && exec \"$@\""), "sh"]);
     shell.arg(env!("CARGO_BIN_EXE_gossip")).args(args.split(' '));
@@ -78,17 +78,17 @@ fn experiments_exceeding_memory_are_rejected() {
 }
 
 #[test]
-fn seeds_run_in_turn_if_only_one_fits() {
+fn seeds_run_sequentially_if_memory_is_low() {
     // Each run needs about 300 MB.
     let args = "simulate random 8 -n 70 --size 4MiB --delay 20ms --seeds 2 --seed 1";
-    run_after(&Lab::new(), "ulimit -v 700000", args).ok(args);
+    run_with_setup(&Lab::new(), "ulimit -v 700000", args).ok(args);
 }
 
 #[test]
 fn endless_trace_is_rejected() {
     let lab = Lab::new();
     for args in ["simulate --replay -", "simulate --replay /dev/zero"] {
-        let run = run_after(&lab, "ulimit -v 2000000 && ulimit -t 2 && exec </dev/zero", args);
+        let run = run_with_setup(&lab, "ulimit -v 2000000 && ulimit -t 2 && exec </dev/zero", args);
         assert_mentions(&run.fails_usage(args), &["128 MiB"]);
     }
 }

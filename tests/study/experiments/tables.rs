@@ -41,7 +41,7 @@ fn delete(rows: &mut Rows, name: &str) {
 }
 
 #[test]
-fn dialect_and_order_change_no_result() {
+fn csv_dialect_and_order_do_not_matter() {
     let lab = lab_with_results();
     let expected = results(&lab, "out");
     for delimiter in [b';', b',', b'\t'] {
@@ -124,6 +124,7 @@ fn damaged_values_report_their_line() {
     }
 }
 
+/// A spreadsheet would evaluate a cell that starts with `-`, so the CSV prefixes it with `'`.
 #[test]
 fn formulas_in_values_stay_text() {
     let lab = Lab::new();

@@ -11,10 +11,12 @@ use crate::harness::Lab;
 const REGIONS: &str = "region,near,far\nnear,2ms,30ms\nfar,50ms,4ms\n";
 const PAIR: &str = "simulate line -n 2 --seed 1";
 
+/// Runs a simulation, and returns the time to full coverage in milliseconds.
 fn millis_to_all(lab: &Lab, args: &str) -> f64 {
     lab.json(args)["everywhere_after_us"].as_f64().unwrap() / 1e3
 }
 
+/// The mean of a metric in each case.
 fn means(json: &Value, metric: &str) -> Vec<f64> {
     let cases = json["cases"].as_array().unwrap().iter();
     cases.map(|case| case["figures"][metric]["mean"].as_f64().unwrap()).collect()

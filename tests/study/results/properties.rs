@@ -1,4 +1,5 @@
-//! Properties of the results of any scenario, checked on scenarios drawn from seeds.
+//! Property tests: invariants that the metrics of every run must satisfy, checked on random
+//! scenarios.
 
 use std::time::Duration;
 
@@ -25,7 +26,7 @@ const STRATEGIES: [&str; 8] = [
     "mesh",
     "mesh:large=push",
 ];
-/// Each metric with those that are disjoint parts of it.
+/// Pairs of a total and its disjoint parts. The sum of the parts must not exceed the total.
 const PARTS: [(&str, &[&str]); 6] = [
     ("copies", &["with_text"]),
     ("with_text", &["repairs"]),
@@ -49,7 +50,7 @@ fn pick<T: Clone>(rng: &mut Xoshiro256PlusPlus, choices: &[T]) -> T {
     choices[rng.random_range(0..choices.len())].clone()
 }
 
-/// A fault at a random time, and often its end.
+/// Draws a fault at a random time. Two times out of three, an incident that ends it follows.
 fn draw_fault(rng: &mut Xoshiro256PlusPlus) -> Vec<(Duration, Incident)> {
     let (some, all) = (Chosen::Share(pick(rng, &[0.2, 0.5, 1.0])), Chosen::Share(1.0));
     let faults = [
@@ -61,10 +62,11 @@ fn draw_fault(rng: &mut Xoshiro256PlusPlus) -> Vec<(Duration, Incident)> {
     ];
     let (fault, end) = pick(rng, &faults);
     let mut time = || Duration::from_millis(pick(rng, &[0, 2, 100, 900, 3_000, 6_000]));
-    let (at, lasts) = (time(), time());
-    [(at, fault), (at + lasts, end)].into_iter().take(pick(rng, &[1, 2, 2])).collect()
+    let (at, duration) = (time(), time());
+    [(at, fault), (at + duration, end)].into_iter().take(pick(rng, &[1, 2, 2])).collect()
 }
 
+/// Generates the scenario for `seed`.
 fn draw(seed: u64) -> (Graph, Experiment, Workload) {
     let rng = &mut Xoshiro256PlusPlus::seed_from_u64(seed);
     let kind = pick(rng, &[Kind::Line, Kind::Star, Kind::Random { degree: Some(4) }]);
@@ -94,7 +96,7 @@ fn draw(seed: u64) -> (Graph, Experiment, Workload) {
 }
 
 #[test]
-fn parts_fit_totals_and_coverage_is_final() {
+fn metrics_are_consistent() {
     let mut finished = 0;
     for seed in 0..SCENARIOS {
         let (graph, experiment, workload) = draw(seed);
@@ -117,6 +119,7 @@ fn parts_fit_totals_and_coverage_is_final() {
             assert!(is_fraction, "{} of {what}", figure.name);
         }
 
+        // If the run ended because the network was quiet, running longer must not change coverage.
         if ending == Ending::Quiet {
             finished += 1;
             let mut simulation = running.into_simulation();

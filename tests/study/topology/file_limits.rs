@@ -12,6 +12,7 @@ use gossip_sim::topology::file::{
 use super::imported::{gzip, import_error, read, try_read};
 use crate::harness::{Lab, finish};
 
+/// In DOT, an edge between two subgraphs links every pair of their nodes: 36 million links here.
 #[test]
 fn subgraph_product_is_rejected_before_allocation() {
     let side = |name: char| (0..6_000).map(|node| format!("{name}{node} ")).collect::<String>();

@@ -5,6 +5,7 @@ use std::fs;
 use super::imported::gzip;
 use crate::harness::Lab;
 
+/// A Lightning Network graph dump, whose links have other keys than `source` and `target`.
 const LIGHTNING: &[u8] = br#"{
   "nodes": [{"pub_key": "02a", "alias": "A"}, {"pub_key": "03b"}, {"pub_key": "02c", "alias": ""}],
   "edges": [{"channel_id": "7", "node1_pub": "02a", "node2_pub": "03b", "node1_policy": null},

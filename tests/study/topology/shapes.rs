@@ -176,7 +176,7 @@ mod structure {
     }
 
     #[test]
-    fn disconnected_draws_are_reported() {
+    fn retries_are_reported() {
         // Each node is isolated with probability (1 - 0.1)^29 = 5 %, so most first draws are
         // disconnected, but not all.
         let sparse = Kind::ErdosRenyi { probability: Some(0.1) };
