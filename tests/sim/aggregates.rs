@@ -48,6 +48,8 @@ fn final_masses(
     id: AggregationId,
     task: AggregationTask,
 ) -> Vec<Mass> {
+    // `under_way` counts the exchanges that await a reply. `held` lists the mass at the start of
+    // each round and after the last.
     let is_over = |report: &AggregationInfo| {
         report.under_way == 0 && report.held.len() > task.rounds as usize
     };
@@ -70,7 +72,7 @@ fn assert_mass(all: &[Mass], weight: f64, value: f64, seed: u64) {
     assert_near(all.iter().map(|mass| mass.value).sum(), value, 1e-12, seed);
 }
 
-/// If any node can call any other, each round multiplies the variance by 1/(2√e) = 0.303 for
+/// If any node can contact any other, each round multiplies the variance by 1/(2√e) = 0.303 for
 /// push-pull (Jelasity et al. 2005), and by 1/2 − 1/2n for push-sum (Kempe et al. 2003).
 #[test]
 fn variance_decays_as_published() {
@@ -159,9 +161,9 @@ fn crashes_lose_only_their_own_mass() {
     }
 }
 
-/// Every leaf calls the hub in every round.
+/// In every round, every leaf starts an exchange with the hub.
 #[test]
-fn star_hub_answers_every_call() {
+fn star_hub_answers_every_exchange() {
     let mut options = Options::new(&graph(Kind::Star, 300, 1), 1);
     options.limits = Limits { neighbours_max: 300, ..Limits::default() }.into();
     let mut simulation = Simulation::new(options);

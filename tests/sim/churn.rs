@@ -1,7 +1,10 @@
 //! Random churn in a cluster: nodes join, stop and crash, seed nodes restart, and partitions form.
 //!
 //! Afterwards the nodes must form one network, hold every message that any of them holds, list each
-//! other in a survey, and be quiet.
+//! other in a survey, and become idle.
+//!
+//! A survey is a query that one node sends to all members. A seed node is a node through which
+//! others join; the seed of the random number generator is always called `rng_seed`.
 
 use std::error::Error;
 use std::time::Duration;
@@ -126,6 +129,7 @@ fn apply_random_action(
         16 if simulation.life(node) == Life::Paused => simulation.resume(node),
         16 => simulation.pause(node),
         17 => {
+            // Replay the 50 newest recorded datagrams, half of them from a spoofed address.
             for back in 0..50 {
                 let from = rng
                     .random_bool(0.5)

@@ -247,6 +247,7 @@ fn younger_duplicate_node_exits() {
     simulation.set_seeds(&[1]);
     simulation.start(1);
     simulation.run_for(secs(1)).unwrap();
+    // Start the second node with the same node number as the first.
     simulation.act(&Action::Run { node: 2, number: 1 });
     simulation.run_for(secs(1)).unwrap();
     assert_eq!([simulation.life(1), simulation.life(2)], [Life::Up, Life::Crashed]);
@@ -268,9 +269,9 @@ fn fixed_links_return_after_restart() {
         (1..=hubs).for_each(|node| simulation.start(node));
         assert_one_network(&mut simulation, secs(5), down_for);
         simulation.run_for(secs(30)).unwrap();
-        let made = simulation.counters().links_made;
+        let links_made = simulation.counters().links_made;
         simulation.run_for(secs(30)).unwrap();
-        assert_eq!(simulation.counters().links_made, made, "no link flaps");
+        assert_eq!(simulation.counters().links_made, links_made, "no link flaps");
         for hub in 1..=hubs {
             assert!((hubs + 1..=nodes).all(|node| simulation.linked(node, hub)), "hub {hub}");
         }

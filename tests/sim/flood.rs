@@ -1,4 +1,7 @@
 //! Flooding without loss, on fast and on slow links.
+//!
+//! A node forwards each message to its neighbours up to `relays` times, and each transmission is a
+//! copy. A flood over E links therefore costs 2E copies per relay.
 
 use std::num::NonZeroU64;
 use std::sync::Arc;
@@ -43,6 +46,7 @@ fn long_paths_cost_no_more() {
             let experiment =
                 Experiment { effect, messages, interval, within, ..Experiment::default() };
             let mut running = experiment.begin(&graph);
+            // Step the experiment until it ends.
             while running.go_on().unwrap().is_none() {}
             let flood = 2 * graph.edge_count() as u64 * u64::from(messages);
             let cost = running.accounting().traffic.for_messages().datagrams as f64 / flood as f64;
@@ -52,7 +56,8 @@ fn long_paths_cost_no_more() {
     }
 }
 
-/// The message overtakes the first heartbeats, so it travels over links that are still joining.
+/// The message overtakes the first heartbeats, so it travels over links that are not established
+/// yet.
 #[test]
 fn hub_gets_one_ack_per_leaf() {
     let graph = graph(Kind::Star, 50, 1);
@@ -122,7 +127,8 @@ fn delay_causes_few_repairs() {
         // Under 2 % of the copies of 100 messages on 96 directed links may cause a probe.
         assert!(probes < 96 * 100 / 50, "{probes} probes for messages that were still in flight");
     }
-    // A node may learn of a message in an unrelated exchange before its copy arrives.
+    // A node may learn of a message in an unrelated exchange before its copy arrives. Allow repairs
+    // for 0.1 % of the deliveries: 5 seeds, 32 nodes and 110 messages.
     assert!(repairs < 5 * 32 * 110 / 1_000, "{repairs} of 17,600 deliveries");
 }
 
@@ -139,7 +145,8 @@ fn long_ring_causes_no_repairs() {
     assert!(counters.haves_sent < 8 * 2_000 / 20, "{}", counters.haves_sent);
 }
 
-/// Regression: the mesh sent IDONTWANT after the payload, too late to prevent a duplicate.
+/// IDONTWANT asks a node's neighbours not to send a payload that it already has. Regression: the
+/// mesh sent it after the payload, too late to prevent a duplicate.
 #[test]
 fn idontwant_saves_payloads_on_narrow_links() {
     let payloads_and_copies = |strategy: &str, short_text_bytes_max| {
@@ -157,6 +164,7 @@ fn idontwant_saves_payloads_on_narrow_links() {
         (simulation.counters().rumor_payloads_sent, simulation.counters().rumors_sent)
     };
     for strategy in ["flood", "mesh"] {
+        // The signal is sent only for payloads above `short_text_bytes_max`.
         let (with, without) =
             (payloads_and_copies(strategy, 59_999), payloads_and_copies(strategy, 60_000));
         println!("{strategy}: {with:?} with the signal, {without:?} without");

@@ -70,8 +70,8 @@ fn paused_node_recovers_and_catches_up() {
     }
 }
 
-/// For 10 s, sends a message every 10 ms from each of `nodes` whose send window is open. Returns
-/// how many each accepted.
+/// For 10 s, tries to send a message from each of `nodes` every 10 ms. Returns how many each node
+/// accepted. A node accepts a message only while its send window is open.
 fn count_accepted(simulation: &mut Simulation, nodes: &[u32]) -> Vec<usize> {
     let mut accepted = vec![0; nodes.len()];
     for _ in 0..1_000 {

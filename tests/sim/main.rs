@@ -41,30 +41,44 @@ use hazards::Hazard;
 /// The seeds that the suite runs. `scripts/soak` covers later ones.
 const SEEDS: std::ops::Range<u64> = 0..40;
 
-/// Seeds that exposed bugs in scenarios without hazards: a leaving node whose timer fired for ever
-/// (131), too many requests to one peer (44, 165), dead nodes contacted in an endless cycle (2556),
-/// a probe for every message (364), an overlay split into two rings (1288, 1705, 1995), a node with
-/// an empty peer sample (4827), and an extra copy on a re-established link (2007081).
+/// Seeds that exposed bugs in scenarios without hazards:
+///
+/// - 44, 165: a node sent too many requests to one peer.
+/// - 131: the timer of a leaving node fired forever.
+/// - 364: every message caused a probe.
+/// - 1288, 1705, 1995: the overlay split into two rings.
+/// - 2556: dead nodes were contacted in an endless cycle.
+/// - 4827: a node's peer sample became empty.
+/// - 2007081: a re-established link carried an extra copy.
 const REGRESSION_SEEDS: [u64; 10] = [44, 131, 165, 364, 1288, 1705, 1995, 2556, 4827, 2_007_081];
 
-/// Seeds that exposed bugs with all hazards except hosts, applications, encryption and batching: an
-/// indirect probe that failed five times in a row (1350), a small ring that stayed isolated
-/// (106340), a node that forgot which peers had left (108959), indirect probes sent only to a
-/// peer's old address (202931), two survivors whose heartbeats sped up with every link request to a
-/// dead node (307094), probes from a neighbour that receives nothing taken as proof of a working
-/// link (1100051), and a neighbour that answered but never joined (11114).
+/// Seeds that exposed bugs with all hazards except hosts, applications, encryption and batching:
+///
+/// - 1350: an indirect probe failed five times in a row.
+/// - 11114: a neighbour answered but never joined.
+/// - 106340: a small ring stayed isolated.
+/// - 108959: a node forgot which peers had left.
+/// - 202931: indirect probes went only to a peer's old address.
+/// - 307094: the heartbeats of two survivors sped up with every link request to a dead node.
+/// - 1100051: probes from a neighbour that receives nothing were taken as proof of a working link.
 const REGRESSION_SEEDS_WITH_HAZARDS: [u64; 13] = [
     1_350, 11_114, 106_340, 108_959, 202_931, 209_981, 213_385, 214_951, 306_506, 307_094, 308_123,
     607_166, 1_100_051,
 ];
 
-/// Seeds that exposed bugs with the hosts hazard: an old copy taken as proof of a link (84), chunk
-/// requests repeated without backoff (263), link requests that timed out before one RTT (281),
-/// frames that expired before their handshake ended (720), outdated back-pressure answered
-/// endlessly (1147), sources changed during every slow start (2996), RTT and capability probes
-/// repeated with every heartbeat before a reply could arrive (22010), all nodes fetching from a
-/// slow origin (30774), a blocked sender's timer that the simulator did not arm (40218), and a
-/// window kept small by its own bursts (51896).
+/// Seeds that exposed bugs with the hosts hazard:
+///
+/// - 84: an old copy of a message was taken as proof of a working link.
+/// - 263: chunk requests were repeated without backoff.
+/// - 281: link requests timed out in less than one RTT.
+/// - 720: frames expired before their handshake ended.
+/// - 1147: outdated back-pressure frames were answered endlessly.
+/// - 2996: a fetch changed its source during every slow start.
+/// - 22010: RTT and capability probes were repeated with every heartbeat, before a reply could
+///   arrive.
+/// - 30774: all nodes fetched from a slow origin.
+/// - 40218: the simulator did not arm a blocked sender's timer.
+/// - 51896: a window stayed small because of its own bursts.
 const REGRESSION_SEEDS_WITH_HOSTS: [u64; 10] =
     [84, 263, 281, 720, 1_147, 2_996, 22_010, 30_774, 40_218, 51_896];
 
@@ -86,7 +100,7 @@ fn random_faults() {
     let Some(seed) = seed_from_env() else {
         SEEDS.for_each(|seed| run(seed, &hazards::enabled()));
         // These hazards did not exist when the regression seeds were found.
-        let later = [
+        let newer_hazards = [
             "applications",
             "encryption",
             "batching",
@@ -96,9 +110,9 @@ fn random_faults() {
             "drains",
             "short-lived-senders",
         ];
-        let hazards = hazards::enabled_except(&later);
+        let hazards = hazards::enabled_except(&newer_hazards);
         REGRESSION_SEEDS_WITH_HOSTS.into_iter().for_each(|seed| run(seed, &hazards));
-        let hazards = hazards::enabled_except(&[&later[..], &["hosts"]].concat());
+        let hazards = hazards::enabled_except(&[&newer_hazards[..], &["hosts"]].concat());
         REGRESSION_SEEDS_WITH_HAZARDS.into_iter().for_each(|seed| run(seed, &hazards));
         REGRESSION_SEEDS.into_iter().for_each(|seed| run(seed, &[]));
         return;
@@ -127,18 +141,25 @@ fn peer_without_session_is_not_probed() {
     run(60_402, &gossip_sim::hostile::plan::draw::hazards::ALL[..13]);
 }
 
-/// Seeds that exposed bugs with the first 19 hazards: a replayed copy taken as proof of a link (81),
-/// a sender forgotten before its gap was read (131), repeated clock requests (252), no id range left
-/// for the node's own message (2937), a refusal forgotten before the next probe (3739), evicted
-/// messages without dates (10168), gaps crowded out by offers (10280), a new message behind many
-/// forgotten ones (30484), senders dropped from a full gap table (1798300500), no date requested
-/// for a higher id of an awaited sender (1798300728, 1798300841), and link requests on a long path
-/// that timed out during the key exchange (1798400041).
+/// Seeds that exposed bugs with the first 19 hazards. A gap is a range of lost messages, and a date
+/// tells a peer how old an evicted message is.
+///
+/// - 81: a replayed copy was taken as proof of a working link.
+/// - 131: a sender was forgotten before its gap was read.
+/// - 252: clock requests were repeated.
+/// - 2937: no id range was left for the node's own message.
+/// - 3739: a refusal was forgotten before the next probe.
+/// - 10168: evicted messages had no dates.
+/// - 10280: offers crowded out gaps.
+/// - 30484: a new message was stuck behind many forgotten ones.
+/// - 1798300500: senders were dropped from a full gap table.
+/// - 1798300728, 1798300841: no date was requested for a higher id of an awaited sender.
+/// - 1798400041: link requests on a long path timed out during the key exchange.
 #[test]
 fn delivery_hazards_combine() {
     let seeds = [81, 131, 252, 2_937, 3_739, 10_168, 10_280, 30_484];
-    let dated = [1_798_300_500, 1_798_300_728, 1_798_300_841, 1_798_400_041];
-    for seed in seeds.into_iter().chain(dated) {
+    let large_seeds = [1_798_300_500, 1_798_300_728, 1_798_300_841, 1_798_400_041];
+    for seed in seeds.into_iter().chain(large_seeds) {
         run(seed, &gossip_sim::hostile::plan::draw::hazards::ALL[..19]);
     }
 }

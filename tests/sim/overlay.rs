@@ -107,9 +107,9 @@ fn ring_stays_ring_as_nodes_leave() {
 fn partial_views_stay_small() {
     let mut simulation = started(RANDOM_3, 1_000, 1);
     simulation.run_for(secs(60)).unwrap();
-    let known =
+    let view_sizes =
         simulation.living().into_iter().map(|n| simulation.node(n).unwrap().status().known_nodes);
-    let largest_view = known.max().unwrap();
+    let largest_view = view_sizes.max().unwrap();
     println!("the largest partial view has {largest_view} of 1,000 nodes");
     assert!(largest_view < 100, "a node knows {largest_view} of 1,000");
 }
@@ -131,7 +131,7 @@ fn loss_creates_no_links() {
 
 /// The SplitMix64 hash. Each connected component is named after its root: the node whose number has
 /// the smallest hash.
-fn mix(number: u64) -> u64 {
+fn splitmix64(number: u64) -> u64 {
     let z = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
     let z = (z ^ z >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     let z = (z ^ z >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
@@ -147,7 +147,7 @@ fn ring_survives_crash_of_its_root() {
             started_with(RING, nodes, seed, |options| options.checks = Checks::Deliveries);
         // Give all nodes time to settle on the same root.
         simulation.run_for(secs(60)).unwrap();
-        simulation.crash((1..=nodes).min_by_key(|node| mix(u64::from(*node))).unwrap());
+        simulation.crash((1..=nodes).min_by_key(|node| splitmix64(u64::from(*node))).unwrap());
         simulation.run_for(secs(300)).unwrap();
         let link_count = links(&simulation).len();
         println!("ring of {nodes}: {link_count} links, {} made", simulation.counters().links_made);

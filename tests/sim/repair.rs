@@ -1,4 +1,7 @@
 //! Repair delivers the messages that the flood missed, at little cost.
+//!
+//! In repair, neighbours compare the message ids that they know and fetch the missing messages. A
+//! rumor is a copy sent by the flood; control datagrams are those without one.
 
 use std::time::Duration;
 
@@ -149,10 +152,10 @@ fn send_many(simulation: &mut Simulation, messages: u64) -> Vec<gossip_protocol:
 
 #[test]
 fn catch_up_cost_is_independent_of_store_size() {
-    let cost = |held: u64| {
+    let cost = |store_size: u64| {
         let mut simulation = Simulation::new(newcomer_options());
         simulation.run_for(secs(3)).unwrap();
-        let ids = send_many(&mut simulation, held);
+        let ids = send_many(&mut simulation, store_size);
         await_delivery(&mut simulation, &ids, secs(5));
         simulation.run_for(secs(5)).unwrap();
         let idle = simulation.traffic().bytes;
@@ -189,6 +192,7 @@ fn evicted_messages_cause_no_traffic() {
     assert!(per_link <= 2.0, "{per_link:.2} datagrams per link and second");
 }
 
+/// `options.silent` lists the nodes that have no subscriber, and so emit no delivery events.
 #[test]
 fn simulator_checks_nodes_without_subscribers() {
     let mut simulation = started_with(RING, 8, 1, |options| options.silent = (2..=8).collect());
@@ -293,5 +297,6 @@ fn paused_neighbour_keeps_timeouts_short() {
     let peers = (1..=8).flat_map(|node| simulation.node(node).unwrap().peers());
     let longest = peers.map(|peer| peer.ack_timeout_us).max().unwrap();
     assert!(longest < 200_000, "{longest} µs");
+    // The pause caused spurious probes, about messages that the neighbour already had.
     assert!(simulation.counters().haves_in_vain > 0);
 }

@@ -97,6 +97,8 @@ fn replays_cannot_hide_a_crash() {
         assert!(from_crashed.len() > 10);
         for step in 0..200 {
             let (from, to, bytes) = from_crashed[step % from_crashed.len()].clone();
+            // Alternate between the crashed node's address and the eavesdropper's, which has index
+            // `NODES`.
             network.inject((if step % 2 == 0 { from } else { NODES }, to, bytes));
             network.run_for(SECOND / 20).unwrap();
         }

@@ -11,7 +11,7 @@ use gossip_sim::topology::Kind;
 use super::harness::{RANDOM_3, RING, all_have, await_delivery, loss, millis, secs, started_with};
 
 /// A lossy network whose nodes retain at most `messages`.
-fn retaining(kind: Kind, nodes: u32, seed: u64, messages: usize, loss_rate: f64) -> Simulation {
+fn lossy_network(kind: Kind, nodes: u32, seed: u64, messages: usize, loss_rate: f64) -> Simulation {
     let mut simulation = started_with(kind, nodes, seed, |options| {
         options.limits = Arc::new(Limits { messages_max: messages, ..Limits::default() });
     });
@@ -53,7 +53,7 @@ fn send_all_with(
 /// Every node sends 100 messages as fast as it can, in total more than a node retains. Asserts that
 /// all arrive and none is evicted in flight.
 fn assert_burst_arrives(kind: Kind, nodes: u32, seed: u64, messages: usize, loss_rate: f64) {
-    let mut simulation = retaining(kind, nodes, seed, messages, loss_rate);
+    let mut simulation = lossy_network(kind, nodes, seed, messages, loss_rate);
     let began = simulation.elapsed();
     let ids = send_all_at_once(&mut simulation, 100);
     let took = simulation.elapsed() - began;
@@ -134,7 +134,7 @@ fn smallest_valid_limits_lose_nothing() {
 
 #[test]
 fn silent_nodes_block_only_until_suspected() {
-    let mut simulation = retaining(RANDOM_3, 16, 7, 400, 0.1);
+    let mut simulation = lossy_network(RANDOM_3, 16, 7, 400, 0.1);
     let mut ids = send_all_at_once(&mut simulation, 50);
     await_delivery(&mut simulation, &ids, secs(10));
     simulation.crash(3);
@@ -166,7 +166,7 @@ fn window_grows_despite_loss() {
 #[test]
 fn senders_wait_for_distant_neighbours() {
     for (kind, latency) in [(RING, 100), (RING, 400), (RANDOM_3, 400), (RANDOM_3, 600)] {
-        let mut simulation = retaining(kind, 8, 1, 200, 0.0);
+        let mut simulation = lossy_network(kind, 8, 1, 200, 0.0);
         // Increase the delay gradually: a sudden one would make neighbours suspect each other.
         for delay in (100..=latency).step_by(100) {
             let effect = Effect { delay: millis(delay), ..Effect::default() };
@@ -210,7 +210,7 @@ fn every_strategy_delivers_beyond_retention() {
 
 #[test]
 fn flood_does_not_evict_messages_of_slower_strategy() {
-    let mut simulation = retaining(RANDOM_3, 8, 1, 1_280, 0.0);
+    let mut simulation = lossy_network(RANDOM_3, 8, 1, 1_280, 0.0);
     simulation.act(&Action::SetStrategy("mongering".parse().unwrap()));
     simulation.feed(1, 8);
     simulation.act(&Action::SetStrategy("flood".parse().unwrap()));

@@ -75,7 +75,7 @@ fn experiment_waits_for_copies_in_flight() {
     assert_eq!(outcome.counters.rumors_sent, 3 * reached);
 }
 
-/// Spreads a message among 1,000 nodes in aligned rounds, in which any node can call any other.
+/// Spreads a message among 1,000 nodes in aligned rounds, in which any node can contact any other.
 /// Each node monitors eight neighbours.
 fn run_in_rounds(strategy: &str, until: Until, seed: u64) -> Outcome {
     let strategy = strategy.parse().unwrap();
@@ -91,7 +91,7 @@ fn run_in_rounds(strategy: &str, until: Until, seed: u64) -> Outcome {
 #[test]
 fn round_counts_match_theory() {
     let runs = 10;
-    // Push-pull nodes call peers even without a message, so the first round begins at the moment
+    // Push-pull nodes contact peers even without a message, so the first round begins at the moment
     // the message is sent.
     for (strategy, initial_round, rounds, tolerance) in [
         ("mongering:k=20", 0.0, 1000f64.log2() + 1000f64.ln(), 1.5),

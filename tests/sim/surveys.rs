@@ -70,7 +70,8 @@ fn lists_silent_and_dead_members() {
     assert_eq!(in_state(&survey, MemberState::Alive), [1, 2, 6, 7, 8, 9, 10, 11, 12]);
 }
 
-/// Healing must not erase the evidence that there are nodes behind the dead ones.
+/// A dead peer's neighbour list shows that more nodes may exist beyond it, so repairing the overlay
+/// must not discard that list.
 #[test]
 fn dead_peer_keeps_its_neighbour_list() {
     let mut simulation = started(RING, 8, 1);

@@ -23,6 +23,7 @@ fn ring_matches_theory() {
         let figures = &trace.figures;
         let copies = f64::from(64 * u32::from(relays));
         assert_eq!((figures.copies.value, figures.copies.theory), (copies, Some(copies)));
+        // `all_told` means that every node reported what it sent.
         assert_eq!((figures.repairs, figures.links, figures.all_told), (0, 32, true));
         let last = figures.last_delivery_hop;
         assert_eq!((last.value, last.floor), (16.0, Some(16.0)));
@@ -167,6 +168,7 @@ fn signals_of_every_strategy_are_traced() {
         simulation.run_for(secs(10)).unwrap();
         let [first, last] = [ids[0], ids[4]].map(|id| trace(&simulation, id));
         for trace in [&first, &last] {
+            // `Text` is a copy with the payload, and `Bare` a copy without it.
             let copies = f64::from(count(trace, What::Text) + count(trace, What::Bare));
             let all = copies + trace.figures.repairs as f64;
             assert_eq!((all, trace.sent_known), (trace.figures.copies.value, true));

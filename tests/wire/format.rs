@@ -40,8 +40,8 @@ fn at(ms: u64) -> Now {
 /// this holds all its bytes instead of its frames.
 type Sent = (SocketAddr, Vec<u8>);
 
-/// The node under test: node 9, launched together with its neighbours 8 and 10. The tests play
-/// those neighbours.
+/// The node under test: node 9, launched together with its neighbours 8 and 10, so that it has a
+/// session with each without a handshake. The tests act as those neighbours.
 struct Fixture {
     node: Node,
     number: u32,
@@ -192,9 +192,9 @@ const REPAIRED: &str = "00 08 01 01 fd15cd853dfe9c9717 03 01 02 02 08 09 06 6261
 const HAVE: &str = "01 01 08 01 01 00";
 const GOT: &str = "02 01 08 01 01 00";
 const WANT: &str = "03 01 08 01 02 03";
-const NOTHING_KNOWN: &str = "04 00 00 00";
-const ONE_RECENT: &str = "04 00 00 01 08 01 01 00";
-const ONE_IN_CHECKSUM: &str = "04 01 fd5b02216019416905 00";
+const SUMMARY_EMPTY: &str = "04 00 00 00";
+const SUMMARY_RECENT: &str = "04 00 00 01 08 01 01 00";
+const SUMMARY_CHECKSUM: &str = "04 01 fd5b02216019416905 00";
 const RANGES: &str = "05 00 00 01 08 01 01 00 00 00 00 00 01 08 01 01 00 00";
 const OFFER: &str = "06 00 00 01 08 01 01 00 00 00 00 00 00 01 08 01 01 00";
 const LINK_REQUEST: &str = "07 01 01 00 00";
@@ -209,20 +209,22 @@ const ANSWER_FOR_10: &str = "0c 01 0a 00 7f000001 fb621b";
 const PROBE_FOR: &str = "0d 08 00 7f000001 fb601b";
 const VOUCH: &str = "0e 08";
 const SHUFFLE: &str = "0f 01 0c 00 7f000001 fb641b 00";
-const SHUFFLED: &str = "0f 01 0d 00 7f000001 fb651b 01";
+const SHUFFLE_REPLY: &str = "0f 01 0d 00 7f000001 fb651b 01";
 
 const COMPONENT: &str = "10 09 01 01 00";
-const FOLLOWING: &str = "10 08 01 05 01";
+const STABLE_COMPONENT: &str = "10 08 01 05 01";
 const BACK_PRESSURE: &str = "11 05";
 const LACKS: &str = "12 01 08 01 02 03";
 const SIGNAL: &str = "13 04 01 08 01 01 02";
-const START: &str = "14 08 01 01 02 00 64 1e 03 00 00 0000000000000000 0000000000000000";
-const HALF: &str = "14 08 01 01 02 00 64 1e 03 01 03 000000000000e03f 000000000000d03f";
-const ANSWERED: &str = "14 08 01 01 02 00 64 1e 03 02 03 000000000000e03f 0000000000000000";
+// A share carries the mass (value and weight) of an aggregation.
+const SHARE_START: &str = "14 08 01 01 02 00 64 1e 03 00 00 0000000000000000 0000000000000000";
+const SHARE_HALF: &str = "14 08 01 01 02 00 64 1e 03 01 03 000000000000e03f 000000000000d03f";
+const SHARE_REPLY: &str = "14 08 01 01 02 00 64 1e 03 02 03 000000000000e03f 0000000000000000";
 const TIMESTAMP: &str = "15 00";
 const ECHO: &str = "16 00";
 const ADVERTISED: &str = "0f 01 09 00 cb007109 fb581b 01";
 const CAPABILITY_PROBE: &str = "0b 01 09 00 00000000 00";
+/// The reply to `CAPABILITY_PROBE` from a release that has no extension frames.
 const OLD_ANSWER: &str = "0c 01 09 00 00000000 00";
 const CAPABILITIES: &str = "17 00 01 3f";
 const UNKNOWN_EXTENSION: &str = "17 63 02 abcd";
@@ -252,9 +254,9 @@ const ALL: [&str; 57] = [
     HAVE,
     GOT,
     WANT,
-    NOTHING_KNOWN,
-    ONE_RECENT,
-    ONE_IN_CHECKSUM,
+    SUMMARY_EMPTY,
+    SUMMARY_RECENT,
+    SUMMARY_CHECKSUM,
     RANGES,
     OFFER,
     LINK_REQUEST,
@@ -269,15 +271,15 @@ const ALL: [&str; 57] = [
     PROBE_FOR,
     VOUCH,
     SHUFFLE,
-    SHUFFLED,
+    SHUFFLE_REPLY,
     COMPONENT,
-    FOLLOWING,
+    STABLE_COMPONENT,
     BACK_PRESSURE,
     LACKS,
     SIGNAL,
-    START,
-    HALF,
-    ANSWERED,
+    SHARE_START,
+    SHARE_HALF,
+    SHARE_REPLY,
     TIMESTAMP,
     ECHO,
     ADVERTISED,
@@ -331,8 +333,8 @@ mod golden {
     #[test]
     fn relays_binary_payload() {
         let mut fixture = Fixture::new();
-        let any = |text: &str| text.replace("62616e616e61", "00ff80c32861");
-        assert_eq!(fixture.feed(8, &any(RUMOR)), [(addr(10), hex(&any(RELAYED)))]);
+        let binary = |frame: &str| frame.replace("62616e616e61", "00ff80c32861");
+        assert_eq!(fixture.feed(8, &binary(RUMOR)), [(addr(10), hex(&binary(RELAYED)))]);
     }
 
     #[test]
@@ -390,7 +392,7 @@ mod golden {
     fn greets_new_neighbour() {
         let mut fixture = Fixture::new();
         let sent = fixture.feed(8, LINK_REQUEST);
-        let greeting = ["07 00 01 00 01 00", NEIGHBOURS, "10 09 01 00 00", NOTHING_KNOWN];
+        let greeting = ["07 00 01 00 01 00", NEIGHBOURS, "10 09 01 00 00", SUMMARY_EMPTY];
         assert_eq!(sent, greeting.map(|frame| (addr(8), hex(frame))));
     }
 
@@ -399,9 +401,9 @@ mod golden {
         let mut fixture = Fixture::new().joined();
         fixture.feed(8, RUMOR);
         let soon = fixture.advance(400);
-        assert!(soon.contains(&(addr(8), hex(ONE_RECENT))));
+        assert!(soon.contains(&(addr(8), hex(SUMMARY_RECENT))));
         let later = fixture.advance(2_500);
-        assert!(later.contains(&(addr(8), hex(ONE_IN_CHECKSUM))));
+        assert!(later.contains(&(addr(8), hex(SUMMARY_CHECKSUM))));
     }
 
     /// Computes a fingerprint as the document describes it.
@@ -415,7 +417,7 @@ mod golden {
         }
         let fingerprint = mix(mix(mix(8).wrapping_add(1)).wrapping_add(1));
         let summary = [hex("04 01"), varint(fingerprint), hex("00")].concat();
-        assert_eq!(summary, hex(ONE_IN_CHECKSUM));
+        assert_eq!(summary, hex(SUMMARY_CHECKSUM));
     }
 
     #[test]
@@ -464,7 +466,8 @@ mod golden {
     fn forwards_better_component_name() {
         let mut fixture = Fixture::new().joined();
         assert!(fixture.advance(200).contains(&(addr(8), hex(COMPONENT))));
-        // A better component name is forwarded at once, except to its sender.
+        // A connected component is named after one of its nodes. A name that takes precedence over
+        // the current one is forwarded at once, except to its sender.
         let forwarded = fixture.feed(8, "10 08 01 05 00");
         assert_eq!(forwarded, [(addr(10), hex("10 08 01 05 00"))]);
         assert_eq!(fixture.feed(10, "10 0d 01 07 00"), []);
@@ -475,8 +478,8 @@ mod golden {
         let mut fixture = Fixture::new().joined();
         assert_eq!(fixture.feed(8, BACK_PRESSURE), [(addr(10), hex(BACK_PRESSURE))]);
         assert_eq!(fixture.feed(10, BACK_PRESSURE), []);
-        // A neighbour with a lower wave number is sent the current one, but only after the node's
-        // own back-pressure pause has ended.
+        // Back-pressure requests are numbered in waves. A neighbour with a lower wave number is
+        // sent the current one, but only after the node's own back-pressure pause has ended.
         assert_eq!(fixture.feed(8, "11 04"), []);
         fixture.advance(100);
         assert_eq!(fixture.feed(8, "11 04"), [(addr(8), hex(BACK_PRESSURE))]);
@@ -485,10 +488,13 @@ mod golden {
     #[test]
     fn joins_and_forwards_aggregation() {
         let mut fixture = Fixture::new().joined();
-        let answer = (addr(8), hex(ANSWERED));
-        let starts = [8, 10].map(|node| (addr(node), hex(START)));
-        assert_eq!(fixture.feed(8, HALF), [starts[0].clone(), answer.clone(), starts[1].clone()]);
-        assert_eq!(fixture.feed(8, HALF), [answer], "a duplicate gets the same reply");
+        let answer = (addr(8), hex(SHARE_REPLY));
+        let starts = [8, 10].map(|node| (addr(node), hex(SHARE_START)));
+        assert_eq!(
+            fixture.feed(8, SHARE_HALF),
+            [starts[0].clone(), answer.clone(), starts[1].clone()]
+        );
+        assert_eq!(fixture.feed(8, SHARE_HALF), [answer], "a duplicate gets the same reply");
     }
 
     #[test]
@@ -543,7 +549,7 @@ mod golden {
         let sample = PeerAddr { node: NodeId(13), addr: addr(13) };
         let mut fixture = Fixture::with(|config| config.sample = vec![sample]);
         fixture.establish_session(11);
-        assert_eq!(fixture.feed(11, SHUFFLE), [(addr(11), hex(SHUFFLED))]);
+        assert_eq!(fixture.feed(11, SHUFFLE), [(addr(11), hex(SHUFFLE_REPLY))]);
         let known: Vec<u32> = fixture.node.status().sample.iter().map(|peer| peer.node.0).collect();
         assert!(known.contains(&12) && known.contains(&11), "{known:?}");
     }

@@ -1,4 +1,4 @@
-//! The fuzz targets on seeded bytes: the same functions that `fuzz/` hands to libFuzzer.
+//! Runs the fuzz targets of `fuzz/` on seeded random bytes, without libFuzzer.
 //!
 //! For a longer run, use `GOSSIP_FUZZ_INPUTS=10000000 cargo test --release --test wire fuzz::`.
 //! `GOSSIP_FUZZ_SEED` replays a failing input.

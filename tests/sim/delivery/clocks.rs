@@ -1,4 +1,7 @@
 //! Wrong clocks and restored backups.
+//!
+//! A stamp is the timestamp by which all nodes order messages. A node's stamp clock advances to the
+//! latest stamp that it has seen, so it may run ahead of its wall clock.
 
 use std::time::Duration;
 
@@ -81,6 +84,7 @@ fn wrong_clock_is_reported_and_does_not_shift_stamps() {
         ["clock_ahead_us", "clock_behind_us", "stamp_lead_us"].map(seconds)
     };
     let mut simulation = settled_cluster(5, &[1], 1);
+    // The steps accumulate: node 3's clock is 60 s ahead, then 30 s behind, then correct.
     for (by_ms, expected) in [(60_000, [60, 0, 0]), (-90_000, [0, 30, 0]), (30_000, [0; 3])] {
         simulation.act(&Action::StepWall { node: 3, by_ms });
         simulation.run_for(secs(65)).unwrap();

@@ -1,4 +1,5 @@
-//! A gap covers exactly the messages that are lost.
+//! A gap is a range of messages that a node reports as lost. It must cover exactly the messages
+//! that the node can no longer get.
 
 use std::sync::Arc;
 

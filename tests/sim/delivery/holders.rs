@@ -1,4 +1,5 @@
-//! Messages outlive their sender: through replicas, a hand-over, or its disk.
+//! A message survives its sender's exit if another node has a replica, if the sender hands it over
+//! before stopping, or if the sender has saved it to disk.
 
 use gossip_protocol::MessageId;
 use gossip_sim::simulator::{Action, Life, Simulation};
@@ -14,7 +15,8 @@ fn unshared(simulation: &Simulation) -> Vec<MessageId> {
     simulation.last_known_node(1).unwrap().unshared().collect()
 }
 
-/// Node 1 accepts a message at the end of an outage of 3 s, and is stopped at once.
+/// Isolates node 1 for 3 s, sends a message from it, and asks it to stop while it is still
+/// isolated.
 fn stopped_in_an_outage(seed: u64) -> (Simulation, MessageId) {
     let mut simulation = started(RANDOM_3, 6, seed);
     set_application(&mut simulation, 1, |it| it.hand_over_timeout = secs(10));

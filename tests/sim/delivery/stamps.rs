@@ -1,5 +1,5 @@
-//! All nodes order messages by the same stamps, so they agree on the order of a replay and on the
-//! winner of a last-writer-wins conflict.
+//! Each message has a stamp: the timestamp by which all nodes order it. Nodes therefore agree on
+//! the order of a replay and on the winner of a last-writer-wins conflict.
 
 use std::collections::BTreeMap;
 

@@ -25,8 +25,8 @@ fn transfer_fills_the_link() {
         let took = time_to_all(&mut simulation, id, secs(60)).unwrap();
         // TCP also needs a handshake, and a slow start from 10 packets to the path's capacity.
         let packets_in_flight = BITS_PER_SECOND as f64 / 8.0 * rtt.as_secs_f64() / 1_500.0;
-        let start = rtt.mul_f64(1.5 + (packets_in_flight / 10.0).log2().max(0.0));
-        let tcp = start + Duration::from_secs_f64((4 * MIB * 8) as f64 / TCP_BITS_PER_SECOND);
+        let startup = rtt.mul_f64(1.5 + (packets_in_flight / 10.0).log2().max(0.0));
+        let tcp = startup + Duration::from_secs_f64((4 * MIB * 8) as f64 / TCP_BITS_PER_SECOND);
         let ratio = tcp.div_duration_f64(took);
         let uplink = simulation.host_traffic(1).uplink;
         println!(

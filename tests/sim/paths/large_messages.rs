@@ -10,8 +10,8 @@ use crate::harness::{millis, secs};
 
 const RANDOM_4: Kind = Kind::Random { degree: Some(4) };
 
-/// Sends 4 MiB to 16 hosts on paths that drop fragments. Returns the most bytes that a host
-/// received, relative to the payload.
+/// Sends 4 MiB to 16 hosts on paths that drop IP fragments. Returns the largest number of bytes
+/// that any host received, as a multiple of the payload size.
 fn spread_4_mib(loss_rate: f64, within_secs: u64) -> f64 {
     let mut setup = Setup::new(RANDOM_4, 16, millis(2)).uplinks(FAST).loss(loss_rate);
     (setup.hosts.mtu, setup.hosts.drop_fragments) = (1_280, true);
@@ -21,12 +21,14 @@ fn spread_4_mib(loss_rate: f64, within_secs: u64) -> f64 {
     // Duplicates that are still on their way count too.
     simulation.run_for(secs(2)).unwrap();
     let received = (1..=16).map(|node| simulation.host_traffic(node).downlink.bytes);
-    let most = received.max().unwrap() as f64 / (4 * MIB) as f64;
-    println!("loss {loss_rate}: {took:?}, and a host received at most {most:.2} × the payload");
+    let max_ratio = received.max().unwrap() as f64 / (4 * MIB) as f64;
+    println!(
+        "loss {loss_rate}: {took:?}, and a host received at most {max_ratio:.2} × the payload"
+    );
     assert_within(took, secs(within_secs));
     simulation.check_paths().unwrap();
     assert!((1..=16).all(|node| transport(&simulation, node).reassembly_bytes == 0));
-    most
+    max_ratio
 }
 
 #[test]

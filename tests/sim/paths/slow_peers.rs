@@ -1,4 +1,5 @@
-//! A slow host catches up from the store, and blocks senders only near the retention limit.
+//! A slow host catches up from its neighbours' stored messages. It blocks senders only when its
+//! backlog nears the retention limit, beyond which messages would be evicted before it has them.
 
 use std::sync::Arc;
 

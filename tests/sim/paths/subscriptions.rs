@@ -1,4 +1,6 @@
 //! Long, narrow and lossy paths delay subscriptions, but cause no gaps.
+//!
+//! A gap is a range of messages that a subscription reports as lost.
 
 use gossip_protocol::Topic;
 use gossip_sim::simulator::{Shaper, Simulation};
@@ -51,6 +53,7 @@ fn overtaken_large_message_causes_no_gap() {
     assert!(gaps.iter().all(|(.., count)| *count == 0), "{gaps:?}");
 }
 
+/// A message is unshared while no other node is known to have all of it.
 #[test]
 fn message_is_unshared_during_transfer() {
     let mut simulation = Setup::line(2, LAN).behind(1, SLOW).start();

@@ -63,11 +63,17 @@ fn fields_are_filterable_and_copies_linked() {
     let tshark = Pcap::of(&datagrams).into_tshark(lab.directory());
     let matching = |filter: &str| tshark.fields(filter, &["frame.number"]).concat().join(" ");
     let annotation = r#"annotation.lead == 5; annotation.topic == "cache""#;
-    let all = |name: &str, tests: &str| {
-        let tests = format!("{annotation}; {tests}").replace("; ", &format!(" && gossip.{name}."));
-        matching(&format!("gossip.{name}.{tests}"))
+    // Matches the annotation and `conditions`, which are separated by `; ` and name fields of
+    // `gossip.NAME`.
+    let matching_all = |name: &str, conditions: &str| {
+        let conditions =
+            format!("{annotation}; {conditions}").replace("; ", &format!(" && gossip.{name}."));
+        matching(&format!("gossip.{name}.{conditions}"))
     };
-    assert_eq!(all("annotated", r#"id == "8.1"; text == "a"; copy == 2; first_seen_in == 1"#), "2");
-    assert_eq!(all("copy", "copy == 3"), "3");
+    assert_eq!(
+        matching_all("annotated", r#"id == "8.1"; text == "a"; copy == 2; first_seen_in == 1"#),
+        "2"
+    );
+    assert_eq!(matching_all("copy", "copy == 3"), "3");
     assert_eq!(matching("gossip.transfer"), "3 4");
 }

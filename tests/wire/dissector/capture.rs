@@ -108,6 +108,7 @@ fn dissects_simulated_capture() {
     assert!(tshark.fields("gossip.malformed || !gossip", &["frame.number"]).is_empty());
     let rumors = tshark.fields("gossip.rumor", &["frame.time_epoch", "udp.srcport"]);
     assert!(rumors.len() >= 3, "{rumors:?}");
+    // Simulated time starts at 2026-01-01 00:00 UTC, and simulated ports follow 7000.
     let at_start =
         |row: &Vec<String>| row[0].starts_with("1767225600.") && row[1].starts_with("700");
     assert!(rumors.iter().all(at_start), "{rumors:?}");

@@ -12,6 +12,7 @@ pub(super) const RUMOR: &str = "08 01 01 fd15cd853dfe9c9717 03 00 02 02 08 09 00
 pub(super) fn extension(kind: u8, body: &str) -> String {
     let length = body.replace(' ', "").len() / 2;
     let [low, high] = u16::try_from(length).unwrap().to_le_bytes();
+    // 0x17 is the frame kind of all extensions, and 0xfb introduces a two-byte varint.
     format!("17 {kind:02x} fb{low:02x}{high:02x} {body}")
 }
 
@@ -76,6 +77,7 @@ fn info_describes_each_frame() {
 #[test]
 fn every_field_is_filterable() {
     let lab = Lab::new();
+    // Each case is a frame, its name in filters, and conditions on its fields, separated by `; `.
     let cases = [
         (
             extension(0, "02"),

@@ -4,13 +4,15 @@ use super::tshark::{PORT, Pcap, ip, udp};
 use crate::format::examples_shown;
 use crate::harness::Lab;
 
-/// A datagram of node 9 in a session, with a tag of zeros.
+/// A session datagram from node 9 with these frames in hexadecimal, and an all-zero authentication
+/// tag.
 pub(crate) fn datagram(frames: &str) -> Vec<u8> {
     datagram_from(9, frames)
 }
 
 /// Like [`datagram`], from any node.
 fn datagram_from(node: u8, frames: &str) -> Vec<u8> {
+    // Magic, version, form (3 is a session datagram), sender, session id and counter.
     let header = format!("67c5 02 03 {node:02x} 01020304 00");
     bytes(&[&header, frames, TAG].join(" "))
 }
@@ -195,14 +197,14 @@ fn dissects_documented_cluster_examples() {
 #[test]
 fn flags_malformed_datagrams_with_reason() {
     let lab = Lab::new();
-    let mut other = datagram("09");
-    other[2] = 3;
+    let mut wrong_version = datagram("09");
+    wrong_version[2] = 3;
     let malformed = [
         (datagram("18"), "a frame of unknown kind 24, at byte 10"),
         (datagram("17 00 02 01"), "a length of 2 at byte 12, and 1 bytes are left"),
         (bytes(&format!("67c5 02 04 09 01 {NONCE} {TAG}")), "a discover of only 38 bytes"),
         (datagram(""), "it has no frame"),
-        (other, "wire version 3; this dissector knows versions 1 to 2"),
+        (wrong_version, "wire version 3; this dissector knows versions 1 to 2"),
         (datagram("09")[..18].to_vec(), "it is too short for a tag"),
         (datagram_from(0, "09"), "a node 0, at byte 4"),
         (

@@ -437,8 +437,11 @@ fn provoke_every_kind(lab: &Lab, capture: &Capture) {
     let stages: [(&[&str], &[&str], &[u32]); 4] = [
         // A node that is silent for one neighbour only is probed directly and through others.
         (&[&silent], &[], &[11, 12, 13, 14]),
+        // Loss causes `Have`, `Got` and `Want`.
         (&["heal-network", "inject-faults --loss 40%"], &["send-message 4 lossy"], &[1, 2, 3]),
+        // A node that leaves and catches up after a restart causes `Ranges`, `Offer` and `Leave`.
         (&["heal-network", "remove-node 8", "start-node 8"], &[], &[5, 6, 10]),
+        // Rewiring causes `Unlink`.
         (&[], &["rewire-network --min-peers 2 --max-peers 4"], &[9]),
     ];
     for (first, repeated, kinds) in stages {

@@ -64,6 +64,7 @@ impl Pcap {
 /// An IPv4 packet from and to loopback.
 pub(crate) fn ip(protocol: u8, payload: &[u8]) -> Vec<u8> {
     let length = u16::try_from(20 + payload.len()).unwrap().to_be_bytes();
+    // A 20-byte IPv4 header with a TTL of 64 and no checksum.
     let mut packet = vec![0x45, 0, length[0], length[1], 0, 0, 0, 0, 64, protocol, 0, 0];
     packet.extend([127, 0, 0, 1, 127, 0, 0, 1]);
     packet.extend(payload);

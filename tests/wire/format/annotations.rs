@@ -32,14 +32,16 @@ fn document_shows_examples() {
 #[test]
 fn relays_annotation_with_unknown_fields() {
     assert_eq!(Fixture::new().feed(8, ON_TOPIC), [(addr(10), hex(ON_TOPIC_RELAYED))]);
-    let longer = |frame: &str| {
+    // Appends a byte to the annotation, and increments the lengths of the annotation and the frame.
+    let with_extra_byte = |frame: &str| {
         let mut bytes = hex(&frame.replace(" 07 00 05 ", " 08 00 05 "));
         bytes[2] += 1;
         bytes.push(0xab);
         bytes
     };
-    let frame: String = longer(ON_TOPIC).iter().map(|byte| format!("{byte:02x}")).collect();
-    assert_eq!(Fixture::new().feed(8, &frame), [(addr(10), longer(ON_TOPIC_RELAYED))]);
+    let frame: String =
+        with_extra_byte(ON_TOPIC).iter().map(|byte| format!("{byte:02x}")).collect();
+    assert_eq!(Fixture::new().feed(8, &frame), [(addr(10), with_extra_byte(ON_TOPIC_RELAYED))]);
 }
 
 #[test]

@@ -1,4 +1,5 @@
-//! The exchange of clocks.
+//! Clock frames, with which neighbours compare their wall clocks and their stamp clocks. The stamp
+//! clock supplies the timestamps by which messages are ordered.
 
 use super::examples_shown::is_documented;
 use super::large_messages::assert_sent;

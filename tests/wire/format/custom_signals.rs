@@ -1,4 +1,4 @@
-//! The signals that a strategy defines itself.
+//! Custom signals: control messages that a broadcast strategy defines for its own use.
 
 use gossip_protocol::strategy::{
     self, About, Context, CopyKind, Factory, LinkId, Message, Signal, SignalKind, Strategy,

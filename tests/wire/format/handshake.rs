@@ -3,6 +3,9 @@
 //! The initiator sends a hello with a nonce, and the responder a welcome with a second nonce. The
 //! initiator's first datagrams in the session, called openings, repeat both nonces. The tests
 //! advance the clock by 9 s to let a nonce expire.
+//!
+//! An incarnation numbers the starts of a node. Pairs such as `(9, 1)` are a node and its
+//! incarnation, where 0 means unknown.
 
 use super::reference_codec::{hello, hello_with_address, tagged, verify_welcome};
 use super::*;
@@ -20,7 +23,7 @@ fn without_sessions() -> Fixture {
     fixture
 }
 
-/// The nonce in a hello.
+/// The nonce in a hello: the 16 bytes before its 16-byte tag.
 fn nonce_of(hello: &[u8]) -> [u8; 16] {
     hello[hello.len() - 32..hello.len() - 16].try_into().unwrap()
 }
@@ -39,9 +42,9 @@ fn frames_follow_the_welcome() {
     let sent = fixture.sent();
     assert_eq!(sent.iter().map(|(to, _)| *to).collect::<Vec<_>>(), [addr(8), addr(10)]);
     let nonce = verify_hello(&sent[0].1, (8, 0));
-    let (answer, session) =
+    let (welcome_nonce, session) =
         ([0x88; 16], Session::from_handshake((9, 1), (8, 1), nonce, [0x88; 16]));
-    let body = [&hex("67c5 02 01 08 01 09")[..], &nonce, &answer].concat();
+    let body = [&hex("67c5 02 01 08 01 09")[..], &nonce, &welcome_nonce].concat();
     let opened = fixture.feed_bytes(8, &tagged(&session.key, body));
     let rumor = "00 09 01 01 fd15cd853dfe9c9717 03 00 01 01 09 06 62616e616e61";
     assert_eq!(opened, [(addr(8), session.opening((9, 1), 0, &hex(rumor)))]);
@@ -208,13 +211,13 @@ fn raises_incarnation_above_known_one() {
     let sent = fixture.feed_bytes(8, &hello_bytes);
     let now = fixture.state().incarnation;
     assert!(now > 700);
-    let (nonce, answer) = (nonce_of(&sent[0].1), [0x88; 16]);
+    let (nonce, welcome_nonce) = (nonce_of(&sent[0].1), [0x88; 16]);
     assert_eq!(sent[0], (addr(8), hello((9, now), (8, 0), nonce)));
     let raised = Event::IncarnationRaised { before: 1, known: 700, now };
     assert!(fixture.out.events.contains(&raised), "{:?}", fixture.out.events);
     // The queued message is now sent, and keeps its original ID.
-    let session = Session::from_handshake((9, now), (8, 1), nonce, answer);
-    let body = [&hex("67c5 02 01 08 01 09")[..], &nonce, &answer].concat();
+    let session = Session::from_handshake((9, now), (8, 1), nonce, welcome_nonce);
+    let body = [&hex("67c5 02 01 08 01 09")[..], &nonce, &welcome_nonce].concat();
     let sent = fixture.feed_bytes(8, &tagged(&session.key, body));
     assert_eq!(before.to_string(), "9.1");
     let rumor = hex("00 09 01 01 fd15cd853dfe9c9717 03 00 01 01 09 06 62616e616e61");
@@ -336,6 +339,7 @@ proptest! {
         let sent = fixture.feed_bytes(11, &recorded[1].clone());
         let session = verify_welcome(&sent[0].1, (9, 1), (11, 1), [2; 16]);
         recorded.push(session.opening((11, 1), 0, &hex(LINK_REQUEST)));
+        // For each attacker address, the bytes that it sent and the bytes that it received.
         let mut balance = BTreeMap::<u32, (usize, usize)>::new();
         for (which, from, ms) in steps {
             let bytes = which.get(&recorded).clone();

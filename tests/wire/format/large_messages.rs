@@ -70,6 +70,8 @@ fn reports_loss_and_relays_when_complete() {
     fixture.feed(8, &[ACCEPTED, "17 08 01 00", &chunk(1, 0)].join(" "));
     assert_sent(&fixture.feed(8, LAST_CHUNK), 8, ACK);
     assert!(delivered(&fixture).is_empty());
+    // The ping is packet 4, so the largest packet number rises and the bitmap of missing packets
+    // shifts.
     assert_sent(&fixture.feed(8, PING), 8, &ACK.replace("03 fe f9", "04 fe f2"));
     assert_sent(&fixture.feed(8, &chunk(5, 1)), 10, RELAYED_COPY);
     assert_eq!(delivered(&fixture), [payload()]);

@@ -21,6 +21,8 @@ fn lacks_frame_redirects_request_to_another_peer() {
     assert_eq!(fixture.feed(8, LACKS), [(addr(10), hex(TIMESTAMP)), (addr(10), hex(WANT))]);
 }
 
+/// `DATES` says that the evicted message 8.1 is 3 s old. That is before the subscription began, so
+/// the subscription skips it instead of reporting a gap.
 #[test]
 fn subscription_from_now_skips_gap_dated_before_it() {
     use gossip_protocol::StartAt;
@@ -28,6 +30,7 @@ fn subscription_from_now_skips_gap_dated_before_it() {
     let mut fixture = Fixture::new().joined();
     let mut subscription = fixture.node.subscribe(None, StartAt::Now);
     assert_eq!(fixture.feed(8, DATES), []);
+    // Keep both neighbours alive until the gap timeout has passed.
     for _ in 0..7 {
         fixture = fixture.joined();
         fixture.advance(1_000);

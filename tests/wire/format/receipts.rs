@@ -1,4 +1,7 @@
 //! Receipts, and back-pressure on large messages.
+//!
+//! A receipt is an extension frame that reports on a message: the sender refused it, holds it but
+//! is stopping, or will keep it.
 
 use super::large_messages::assert_sent;
 use super::*;

@@ -86,6 +86,7 @@ fn rejects_bit_flips_when_encrypted() {
 #[test]
 fn rejects_unknown_sessions() {
     let good = next_datagram(&[RUMOR]);
+    // Bytes 5 to 8 are the session id.
     for index in 5..9 {
         let mut flipped = good.clone();
         flipped[index] ^= 1;
@@ -192,12 +193,12 @@ fn rejects_malformed_frames() {
         ("a path with two gaps", "00 08 01 01 00 03 00 09 04 08 00 00 08 01 78"),
         ("more hops than path entries", "00 08 01 01 00 03 00 02 01 08 01 78"),
         ("a gap in a complete path", "00 08 01 01 00 03 00 02 03 08 00 08 01 78"),
-        ("a NaN value", &HALF.replace("e03f", "f87f")),
-        ("an infinite weight", &HALF.replace("d03f", "f07f")),
-        ("a round length of 0", &HALF.replace("64 1e", "00 1e")),
-        ("too many rounds", &HALF.replace("64 1e", "64 fbe903")),
-        ("a round after the last", &HALF.replace("1e 03", "1e 1f")),
-        ("an aggregation of node 0", &HALF.replace("14 08", "14 00")),
+        ("a NaN value", &SHARE_HALF.replace("e03f", "f87f")),
+        ("an infinite weight", &SHARE_HALF.replace("d03f", "f07f")),
+        ("a round length of 0", &SHARE_HALF.replace("64 1e", "00 1e")),
+        ("too many rounds", &SHARE_HALF.replace("64 1e", "64 fbe903")),
+        ("a round after the last", &SHARE_HALF.replace("1e 03", "1e 1f")),
+        ("an aggregation of node 0", &SHARE_HALF.replace("14 08", "14 00")),
     ] {
         for mode in MODES {
             let mut fixture = Fixture::new().secured(mode).joined();

@@ -58,7 +58,8 @@ fn responder() -> Fixture {
     fixture
 }
 
-/// Has node 8 run a survey in which node 9 gives this answer, in pages of 50 bytes.
+/// Runs a survey at node 8, feeds it `answer` from node 9 in pages of 50 bytes, and returns the
+/// decoded answer.
 fn decoded(query: Query, encoded_query: &str, answer: &[u8]) -> Answer {
     let mut fixture = Fixture::with(|config| {
         config.node = NodeId(8);
@@ -122,10 +123,10 @@ fn answer_matches_document() {
     let (envelope, response) = (hex("02 08 09 07 05"), datagram("response"));
     let shown = &response[ANSWER_OFFSET..];
     assert_eq!(page(&envelope, shown, 0..shown.len()), response);
-    // Only the version differs between releases.
     let mut fixture = responder();
     // The timeouts in the answer depend on the RTT.
     fixture.feed(8, super::ECHO);
+    // Only the version, bytes 8 to 13 of the documented answer, differs between releases.
     let version = list(fixture.node.member_info().version.as_bytes());
     let answer = [&shown[..8], &version, &shown[14..]].concat();
     assert_eq!(fixture.feed(8, REQUEST), [(addr(8), page(&envelope, &answer, 0..answer.len()))]);

@@ -4,7 +4,7 @@ use super::*;
 
 /// The maximum size of the immediate response to one datagram: the reply to a request (64 KiB, plus
 /// the message that crosses that limit), and one listing.
-const ANSWER_BYTES_MAX: usize = (64 << 10) + UDP_PAYLOAD_BYTES_MAX + 32_768;
+const RESPONSE_BYTES_MAX: usize = (64 << 10) + UDP_PAYLOAD_BYTES_MAX + 32_768;
 
 /// A joined node that holds its own messages and one from a peer.
 fn busy_node(mode: Encryption) -> Fixture {
@@ -22,9 +22,9 @@ fn busy_node(mode: Encryption) -> Fixture {
 /// Delivers a datagram, advances time, and checks that the node's output stays within bounds.
 fn assert_bounded(fixture: &mut Fixture, bytes: &[u8]) {
     let sent: usize = fixture.feed_bytes(8, bytes).iter().map(|(_, bytes)| bytes.len()).sum();
-    assert!(sent <= ANSWER_BYTES_MAX, "{sent} bytes sent");
+    assert!(sent <= RESPONSE_BYTES_MAX, "{sent} bytes sent");
     let sent: usize = fixture.advance(7).iter().map(|(_, bytes)| bytes.len()).sum();
-    assert!(sent <= 4 * ANSWER_BYTES_MAX, "{sent} bytes sent");
+    assert!(sent <= 4 * RESPONSE_BYTES_MAX, "{sent} bytes sent");
 }
 
 fn frames() -> impl Strategy<Value = Vec<&'static str>> {
@@ -53,7 +53,8 @@ fn session_key() -> [u8; 32] {
     Session::launched(8, 9).key
 }
 
-/// Seals mutated bytes in the session of node 8. If the header was mutated too, only tags them.
+/// Authenticates or encrypts mutated bytes in the session of node 8. If the header was mutated too,
+/// only appends a tag.
 fn resealed(fixture: &Fixture, header: &[u8], bytes: Vec<u8>) -> Vec<u8> {
     match bytes.strip_prefix(header) {
         Some(frames) => fixture.sessions[&8].0.sealed(header, frames),
@@ -144,6 +145,7 @@ fn large_request_is_answered_in_batches() {
     let mut fixture = busy_node(Encryption::Off);
     // Node 10 announces no support for chunks, so it gets the five messages of 30,000 bytes whole.
     fixture.feed(10, "17 00 01 01");
+    // The first frame is a `Want` for a huge range of node 9's messages.
     let (mut frames, mut batches) = (String::from("03 01 09 01 01 fc00ffff00"), Vec::new());
     for _ in 0..10 {
         let sent = [fixture.feed(10, &frames), fixture.advance(5)].concat();
@@ -151,6 +153,7 @@ fn large_request_is_answered_in_batches() {
         // Echo node 9's timestamps, to reopen its congestion window.
         frames = HEARTBEAT.into();
         for (_, packed) in sent.iter().filter(|(to, _)| *to == addr(10)) {
+            // 0x15 is a timestamp and 0x16 its echo. The first byte of the varint gives its width.
             if let [0x15, stamp @ ..] = &packed[..] {
                 let width = match stamp[0] {
                     0xfb => 3,
