@@ -61,6 +61,7 @@ impl Network {
             let mut security = Security::default();
             security.encryption = encryption;
             node.secure(&security, [number as u8; 32]).unwrap();
+            // Disable message events, because each one copies the payload.
             node.tell_messages(false);
             node
         };
@@ -101,8 +102,11 @@ impl Network {
             });
             if to == MEASURED {
                 allocations.copies += node.rumors_received() - copies;
-                *if is_new { &mut allocations.new } else { &mut allocations.duplicates } +=
-                    info.count_total;
+                if is_new {
+                    allocations.new += info.count_total;
+                } else {
+                    allocations.duplicates += info.count_total;
+                }
                 is_new = false;
             }
             self.collect(to);
@@ -122,20 +126,21 @@ fn now(nanos: u64) -> Now {
     Now { monotonic: Monotonic(nanos), wall: Wall(nanos) }
 }
 
-/// Counts allocations over 1,000 messages at each of the two store sizes in `held`. `links` is the
-/// degree of each node, `relays` (R) the number of times it forwards a message, and `new_max`
-/// bounds the total allocations for first copies.
+/// Counts allocations over 1,000 messages at each of the two `store_sizes`. `links` is the degree
+/// of each node, `relays` (R) the number of times it forwards a message, and `new_max` bounds the
+/// total allocations for first copies.
 ///
 /// The first 1,000 messages are not measured: they set up congestion control, whose timestamps and
 /// echoes would be counted as allocations for duplicates.
-fn assert_allocations(links: u32, relays: u8, held: [u64; 2], new_max: u64) {
+fn assert_allocations(links: u32, relays: u8, store_sizes: [u64; 2], new_max: u64) {
     let mut network = Network::new(links + 1, relays, Encryption::Off);
-    for held in held {
+    for store_size in store_sizes {
         let stored = network.nodes[MEASURED as usize - 1].status().messages;
-        network.flood_many(held - stored);
+        network.flood_many(store_size - stored);
         let messages = 1_000;
         let allocations = network.flood_many(messages);
-        let case = format!("{links} links, R = {relays}, {held} messages held: {allocations:?}");
+        let case =
+            format!("{links} links, R = {relays}, {store_size} messages held: {allocations:?}");
         println!("{case}");
         let copies = u64::from(links) * u64::from(relays) * messages;
         assert_eq!(allocations.copies, copies, "R from each neighbour; {case}");
@@ -144,7 +149,8 @@ fn assert_allocations(links: u32, relays: u8, held: [u64; 2], new_max: u64) {
     }
 }
 
-/// A short message with few paths allocates nothing itself, so only the store's growth is counted.
+/// A node stores the path by which each copy of a message arrived. A short message with few paths
+/// fits in inline storage, so only the store's growth allocates.
 #[test]
 fn few_links_rarely_allocate() {
     assert_allocations(3, 1, [1_000, 10_000], 100);

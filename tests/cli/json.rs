@@ -115,14 +115,15 @@ fn every_command_matches_its_schema() {
     assert_eq!(seen, documents.iter().filter_map(ref_name).collect());
 
     let schema_of = |(name, command, json): &Printed| {
-        let own = documents.iter().find(|one| ref_name(one) == Some(name)).unwrap();
-        assert!(own["title"].as_str().unwrap().contains(command), "{command}: {own}");
+        let definition = documents.iter().find(|one| ref_name(one) == Some(name)).unwrap();
+        assert!(definition["title"].as_str().unwrap().contains(command), "{command}: {definition}");
         assert_eq!(json["format"], 1, "{command}");
-        own
+        definition
     };
-    let each: Vec<&Value> = printed.iter().map(schema_of).collect();
+    // Validate all documents in one run, as an array whose Nth item must match the Nth schema.
+    let items: Vec<&Value> = printed.iter().map(schema_of).collect();
     let list =
-        json!({ "$schema": schema["$schema"], "prefixItems": each, "$defs": schema["$defs"] });
+        json!({ "$schema": schema["$schema"], "prefixItems": items, "$defs": schema["$defs"] });
     fs::write(lab.directory().join("schema"), list.to_string()).unwrap();
     let validate = |json: &Value| {
         fs::write(lab.directory().join("output"), json.to_string()).unwrap();

@@ -103,6 +103,8 @@ fn full_disk_leaves_no_partial_file() {
     let lab = Lab::new();
     lab.start("circular -n 6");
     lab.ok("send-message 1 apple");
+    // The 8 kB file system is too small for a page, and is later filled completely. Exit codes 3 to
+    // 6 identify the step that had the wrong result.
     let script = "set -e; mkdir full; mount -t tmpfs -o size=8k none full; cd full
         echo an old page > old.html
         for page in old new; do

@@ -56,6 +56,7 @@ fn node_colours_match_across_outputs() {
     for line in ["send-message 1 apple", "wait-message last", "kill-node 3"] {
         lab.ok(line);
     }
+    // Node 2 has colour 166 of the 256-colour palette.
     for line in ["show-network", "list-peers 1", "get-messages 2", "trace-message last --full"] {
         assert!(lab.ok(&format!("{line} --color always")).contains("38;5;166m2\x1b[0m"), "{line}");
         assert!(!lab.ok(line).contains('\x1b'), "{line}");

@@ -319,6 +319,7 @@ fn reused_pid_is_never_signalled() {
     let lab = Lab::new();
     let mut bystander = UnrelatedProcess::new();
     let mut process = ProcessId::of(bystander.pid()).unwrap();
+    // A different start time means that the pid now belongs to another process.
     process.started += 1;
     write_state(&lab, &serde_json::to_string(&record_of(process, 1)).unwrap());
     let run = lab.run("stop-network");

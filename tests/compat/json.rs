@@ -93,12 +93,12 @@ fn faults_and_plots_keep_fields() {
 #[test]
 fn trace_keeps_node_counts() {
     let lab = ring_with_message();
-    let whole = trace(&lab);
-    assert_eq!(pick(&whole["figures"], "complete links"), json!([true, 6]));
-    assert_eq!(column(&whole["links"], "u"), json!([1, 1, 2, 3, 4, 5]));
-    assert_eq!(column(&whole["links"], "v"), json!([2, 6, 3, 4, 5, 6]));
-    assert_eq!(whole["partitions"], json!([]));
-    let receipts = column(&whole["nodes"], "receipt");
+    let initial = trace(&lab);
+    assert_eq!(pick(&initial["figures"], "complete links"), json!([true, 6]));
+    assert_eq!(column(&initial["links"], "u"), json!([1, 1, 2, 3, 4, 5]));
+    assert_eq!(column(&initial["links"], "v"), json!([2, 6, 3, 4, 5, 6]));
+    assert_eq!(initial["partitions"], json!([]));
+    let receipts = column(&initial["nodes"], "receipt");
     assert_eq!(column(&receipts, "paths"), column(&receipts, "path_count"));
     // The node count includes paused nodes and a dead origin, but no other dead nodes.
     for (command, nodes) in [("pause-node 4", 6), ("kill-node 2", 5), ("kill-node 1", 5)] {

@@ -138,6 +138,7 @@ fn reports_version_mismatch_once() {
     let lab = Lab::new();
     lab.start("circular -n 1");
     let peers = [(); 2].map(|()| UdpSocket::bind("127.0.0.1:0").unwrap());
+    // A datagram of wire version 1, which d697a66 sends.
     let datagram = [&MAGIC[..], &[1], &[0; 40]].concat();
     for peer in [&peers[0], &peers[0], &peers[0], &peers[1]] {
         peer.send_to(&datagram, lab.record().nodes[0].addr).unwrap();

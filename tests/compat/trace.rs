@@ -50,6 +50,7 @@ fn replay_floods_recorded_links() {
 fn rejects_wrong_types() {
     let (lab, mut rng) = (Lab::new(), Xoshiro256PlusPlus::seed_from_u64(1));
     let wrong = [json!(null), json!(true), json!(-1), json!([[]]), json!({})];
+    // JSON pointers into the trace. `#` stands for a random index.
     let paths = ["", "/origin", "/nodes", "/nodes/#", "/nodes/#/node", "/links/#", "/links/#/u"];
     for path in paths.iter().cycle().take(35) {
         let path = format!("/traces/0{}", path.replace('#', &rng.random_range(0..6).to_string()));

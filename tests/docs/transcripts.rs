@@ -98,12 +98,12 @@ fn is_seeded(command: &str) -> bool {
 /// Renumbers the lab's ports to start at 7000. The same digits within a longer number are kept.
 fn with_ports_from_7000(text: &str, origin: u16) -> String {
     let runs = text.as_bytes().chunk_by(|a, b| a.is_ascii_digit() == b.is_ascii_digit());
-    let shown = |run: &[u8]| {
+    let renumber = |run: &[u8]| {
         let run = std::str::from_utf8(run).unwrap();
         let offset = run.parse::<u16>().ok().and_then(|port| port.checked_sub(origin));
         offset.filter(|it| *it < 64).map_or(run.to_owned(), |it| (7000 + it).to_string())
     };
-    runs.map(shown).collect()
+    runs.map(renumber).collect()
 }
 
 #[test]
@@ -131,15 +131,17 @@ fn normalise(line: &str, is_seeded: bool) -> String {
     }
     let mut words: Vec<String> = Vec::new();
     for word in line.split_whitespace() {
-        let before = words.last().map_or("", String::as_str);
+        let previous = words.last().map_or("", String::as_str);
         let plain = word.trim_end_matches(',');
         let is_time =
             word.len() > 5 && word.contains([':', '-']) && !word.contains(char::is_alphabetic);
         let is_time = is_time && word.starts_with(|c: char| c.is_ascii_digit() || c == '+');
-        let varies = (before == "seed" && digits(plain))
-            || (before.starts_with("127.0.0.1:") && digits(word))
+        // Mask a seed, a pid after an address, a latency such as `+412` and its unit, and a date or
+        // time of day.
+        let varies = (previous == "seed" && digits(plain))
+            || (previous.starts_with("127.0.0.1:") && digits(word))
             || (word.starts_with('+') && word[1..].parse::<f64>().is_ok())
-            || (before == "#" && ["µs", "ms", "s"].contains(&word))
+            || (previous == "#" && ["µs", "ms", "s"].contains(&word))
             || (is_time && !word.starts_with("127."));
         words.push(if varies { "#".into() } else { word.into() });
     }

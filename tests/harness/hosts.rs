@@ -26,7 +26,7 @@ pub(crate) fn with_hosts(body: impl FnOnce(&Hosts)) {
     namespace::inside(|| body(&Hosts::new()));
 }
 
-/// The network that joins the hosts.
+/// The virtual network that connects the hosts.
 pub(crate) struct Hosts {
     lab: Lab,
 }

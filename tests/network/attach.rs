@@ -26,7 +26,7 @@ fn embed(lab: &Lab, number: u32) -> Handle {
     node.unwrap()
 }
 
-/// Takes a port, without blocking in `accept`.
+/// Binds a non-blocking listener to a port, retrying until the port is free.
 fn listen(port: u16) -> TcpListener {
     let mut listener = None;
     wait_until("the port to be free", TEST_TIMEOUT, || {
@@ -36,7 +36,8 @@ fn listen(port: u16) -> TcpListener {
     listener.inspect(|it| it.set_nonblocking(true).unwrap()).unwrap()
 }
 
-/// Answers a waiting connection as release 0.1.1 answers the handshake, and returns its first frame.
+/// Rejects a pending connection's handshake as release 0.1.1 does, and returns the client's first
+/// frame. Returns `None` if no connection is pending.
 fn refuse(listener: &TcpListener) -> Option<Hello> {
     let (mut stream, _) = listener.accept().ok()?;
     stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
@@ -148,20 +149,21 @@ fn explains_a_forwarded_port() {
     let (_node, port) = (embed(&lab, 7), lab.ports_origin() + 1);
     let listener = listen(port + 1);
     let line = format!("attach-node {} --key-file my.key", port + 1);
-    let (child, mut near) = (lab.command(&line).spawn().unwrap(), None);
+    let (child, mut to_command) = (lab.command(&line).spawn().unwrap(), None);
     wait_for("a connection", || {
-        near = listener.accept().ok();
-        near.is_some()
+        to_command = listener.accept().ok();
+        to_command.is_some()
     });
-    let (near, far) = (near.unwrap().0, TcpStream::connect(("127.0.0.1", port)).unwrap());
+    let (to_command, to_node) =
+        (to_command.unwrap().0, TcpStream::connect(("127.0.0.1", port)).unwrap());
     let forward = |mut from: &TcpStream, mut to: &TcpStream| {
         from.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
         let _ = io::copy(&mut from, &mut to);
         let _ = to.shutdown(Shutdown::Write);
     };
     thread::scope(|scope| {
-        scope.spawn(|| forward(&near, &far));
-        forward(&far, &near);
+        scope.spawn(|| forward(&to_command, &to_node));
+        forward(&to_node, &to_command);
     });
     let run = finish(child);
     assert!(run.code == Some(1) && run.stderr.contains("forwarded"), "{run:?}");

@@ -296,16 +296,17 @@ fn dead_member_counts_as_not_reached() {
                 && answer.info.peers.iter().any(has_links)
         })
     });
-    let own = send(&hosts[2], "pear");
-    lab.ok(&format!("wait-message {own} {LONG_TIMEOUT}"));
+    let from_victim = send(&hosts[2], "pear");
+    lab.ok(&format!("wait-message {from_victim} {LONG_TIMEOUT}"));
     hosts[2].signal(Signal::KILL);
     let list = hosts[0].until_members(|list| list["members"][2]["name"] == NAMES[2]);
     assert_eq!(list["members"][2]["state"], "dead");
 
     let id = send(&hosts[0], "apple");
     assert_eq!(lab.json(&format!("wait-message {id} --coverage 60% {LONG_TIMEOUT}"))["have"], 2);
-    // It does not count for the message that it is known to have had, either.
-    for id in [id, own] {
+    // The dead node counts as not reached even for its own message. Two of three nodes is between
+    // 60 % and 70 %.
+    for id in [id, from_victim] {
         let run = lab.run(&format!("wait-message {id} --coverage 60% {LONG_TIMEOUT}"));
         assert!(run.code == Some(0) && run.stderr.contains(NAMES[2]), "{run:?}");
         assert!(run.stdout.contains("2 of ") && !run.stdout.contains("100 %"), "{run:?}");

@@ -30,7 +30,7 @@ fn is_ring(output: &Value, nodes: &[u64]) -> bool {
         })
 }
 
-/// Whether each node that is up is linked to exactly its assigned peers.
+/// Whether each node that is up is linked to exactly the peers that commands assigned to it.
 fn has_assigned_peers(output: &Value) -> bool {
     let nodes = output["nodes"].as_array().unwrap();
     links(output).iter().all(|(number, peers)| {

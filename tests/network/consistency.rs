@@ -154,6 +154,8 @@ fn assert_text_agrees(trace: &Value, text: &str) {
         ("copies", &figures["copies"]),
         ("bytes in copies", &figures["bytes"]),
     ] {
+        // The columns of a row, in order. `floor` is a lower bound and `theory` a model's
+        // prediction. Each `to_` column is the ratio of the value to one of them.
         let parts = ["value", "floor", "to_floor", "theory", "to_theory", "estimate"];
         let exact: Vec<f64> = parts.iter().filter_map(|part| figure[part].as_f64()).collect();
         let shown = quantities(&row(name));
@@ -170,6 +172,8 @@ fn assert_text_agrees(trace: &Value, text: &str) {
         (_, Some(fraction)) => format!(", {:.1} %", ((fraction * 1e3).round() / 10.0).min(99.9)),
     };
     assert_eq!(row("coverage"), counted + &rest);
+    // The text groups the nodes that did not report the message under headings, each followed by a
+    // count. `is_gone` selects the nodes that lack it and are down or removed.
     for (has, is_gone, heading) in [
         ("no", false, "\nnot received: "),
         ("no", true, "(not counted): "),

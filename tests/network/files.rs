@@ -49,8 +49,8 @@ fn largest_file_arrives_intact() {
         assert_eq!(reply["payload_bytes"], MESSAGE_BYTES_MAX);
         assert_eq!(reply["text_exact"], false);
     }
-    let floor = trace["figures"]["bytes"]["floor"].as_f64().unwrap();
-    assert!(floor > MESSAGE_BYTES_MAX as f64, "{}", trace["figures"]["bytes"]);
+    let lower_bound = trace["figures"]["bytes"]["floor"].as_f64().unwrap();
+    assert!(lower_bound > MESSAGE_BYTES_MAX as f64, "{}", trace["figures"]["bytes"]);
 
     // `last` must find the newest message even after a large one, which fills a page of results by
     // itself.

@@ -37,7 +37,7 @@ impl Background {
         Self::start(lab, &format!("follow-messages {arguments} --json"), "following")
     }
 
-    /// Runs a node with the key in `my.key`, on one of the lab's ports.
+    /// Runs a node with the key in `my.key`. `port` is an offset into the lab's block of ports.
     pub(crate) fn node(lab: &Lab, port: u16, arguments: &str) -> Self {
         let port = lab.ports_origin() + port;
         let line = format!("run-node {arguments} --listen 127.0.0.1:{port} --key-file my.key");

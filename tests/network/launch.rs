@@ -76,10 +76,10 @@ fn busy_port_aborts_start() {
     let assert_aborted = |run: Run| {
         let error = run.fails("start-network on a port in use");
         assert!(error.contains(&format!("port {port}")), "{error}");
-        let names_holder = cfg!(all(target_os = "linux", not(feature = "portable")));
+        let should_name_process = cfg!(all(target_os = "linux", not(feature = "portable")));
         assert_eq!(
             error.contains(&format!("process {}", std::process::id())),
-            names_holder,
+            should_name_process,
             "{error}"
         );
         assert!(lab.processes().is_empty());

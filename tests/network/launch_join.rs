@@ -52,8 +52,8 @@ fn until_members(lab: &Lab, count: usize) -> Vec<MemberInfo> {
     members
 }
 
-/// Asserts that a launch's node number `ordinal`, counted from 1, is named `HOSTNAME-ORDINAL`.
-/// `first` is the lowest node number of that launch.
+/// Asserts that the `ordinal`th node of a network, counted from 1, is named `HOSTNAME-ORDINAL`.
+/// `first` is the lowest node number of that network.
 fn assert_named(members: &[MemberInfo], first: u32, ordinal: u32) {
     let host = fs::read_to_string("/proc/sys/kernel/hostname").unwrap();
     let member = members.iter().find(|it| it.node.0 == first + ordinal - 1).unwrap();

@@ -98,6 +98,7 @@ fn ring_cost_matches_relay_limit() {
     assert_eq!(total(&reply, "delivered"), 32);
     assert_eq!(reply["totals"]["message_count"], 32);
 
+    // Node 24 is opposite the origin, 16 hops away in either direction.
     let shortest = lab.json("get-messages 24 -p");
     let paths: BTreeSet<Vec<u64>> =
         shortest["messages"][0]["paths"].as_array().unwrap().iter().map(nodes_of).collect();

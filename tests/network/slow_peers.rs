@@ -20,6 +20,7 @@ fn wait_policy_blocks_senders() {
     lab.ok("wait-network --quiet --timeout 60s");
     lab.ok("pause-node 2");
     let mut sent = 1;
+    // Send files until node 1 blocks its senders, which `status` reports as `held`.
     let slow = loop {
         let slow = lab.json("status")["networks"][0]["slow_peers"].take();
         if slow["held"] == json!([1]) {

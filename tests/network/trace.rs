@@ -1,5 +1,8 @@
 //! `trace-message` on networks of real processes, compared with other commands and with the
 //! simulator.
+//!
+//! In a trace's JSON, `figures` holds the metrics. Each has a measured `value`, and may have a
+//! lower bound (`floor`) and a model's prediction (`theory`).
 
 #[allow(dead_code, reason = "these tests use a part of it")]
 #[path = "../sim/harness.rs"]
@@ -51,8 +54,8 @@ fn costs(kind: Kind, figures: &Value, hops: &[u64]) -> [u64; 4] {
     // Each extra hop adds a node number to the path, and numbers this small take one byte.
     let copy_hops = hops.iter().filter(|hops| **hops > 0);
     let full_bytes = copy_hops.map(|hops| one_hop_bytes + hops - 1).sum::<u64>();
-    let (omitted_payloads, remainder) =
-        ((full_bytes - bytes) / "banana".len() as u64, (full_bytes - bytes) % 6);
+    let (saved_bytes, payload_bytes) = (full_bytes - bytes, "banana".len() as u64);
+    let (omitted_payloads, remainder) = (saved_bytes / payload_bytes, saved_bytes % payload_bytes);
     assert!(
         remainder == 0 && omitted_payloads + NODES - 1 <= number("copies", "value"),
         "{kind}: {omitted_payloads}"
@@ -102,12 +105,12 @@ fn costs_match_simulator() {
             let simulated_id = simulation.send(8, "banana", relays).unwrap();
             simulation.run_for(Duration::from_secs(1)).unwrap();
             let figures = simulated::trace(&simulation, simulated_id).figures;
-            let kept = (1..=NODES as u32).flat_map(|node| {
+            let path_lengths = (1..=NODES as u32).flat_map(|node| {
                 let message = simulation.node(node).unwrap().message(simulated_id).unwrap();
                 message.paths.into_iter().map(|path| u64::from(path.hops))
             });
-            let kept: Vec<u64> = kept.collect();
-            let expected = costs(kind, &serde_json::to_value(figures).unwrap(), &kept);
+            let path_lengths: Vec<u64> = path_lengths.collect();
+            let expected = costs(kind, &serde_json::to_value(figures).unwrap(), &path_lengths);
             let links = simulated::graph(kind, NODES as u32, 7).edge_count() as u64;
             assert_eq!(expected[0], 2 * links * u64::from(relays), "{kind}");
 
@@ -116,11 +119,11 @@ fn costs_match_simulator() {
                 |reply: &Value| reply["traces"][0]["figures"]["copies"]["value"] == expected[0];
             let reply = lab.until(&format!("trace-message {id}"), all_sent);
             // The last copies may still be in flight.
-            let counted = |reply: &Value| {
+            let all_received = |reply: &Value| {
                 let counters = &reply["totals"]["counters"];
                 counters["rumors_received"] == counters["rumors_sent"]
             };
-            let counters = lab.until("show-network", counted)["totals"]["counters"].clone();
+            let counters = lab.until("show-network", all_received)["totals"]["counters"].clone();
             let figures = &reply["traces"][0]["figures"];
             assert_eq!(
                 costs(kind, figures, &stored_path_lengths(&lab, &id)),
@@ -142,8 +145,9 @@ fn strategy_frames_match_simulator() {
     // The long timeout prevents grafts on a slow machine.
     lab.start("random 4 -n 12 --strategy tree:graft-timeout=60s");
     let links = 12 * 4 / 2;
-    // A spanning tree of 12 nodes has 11 links, or 22 eager link ends. The first message floods,
-    // and both ends prune each other link.
+    // The tree strategy sends payloads over eager links, and only announcements over the others. A
+    // spanning tree of 12 nodes has 11 links, or 22 eager link ends. The first message floods, and
+    // both ends prune every link outside the tree.
     let prunes = 2 * (links - 11);
     for (text, expected) in [
         ("apple", json!({ "text": 2 * links - 11, "prune": prunes, "eager": 22 })),
@@ -181,8 +185,8 @@ fn agrees_with_get_messages() {
         assert_eq!((&message["hops"], &message["paths"][0]), (&receipt["hops"], &receipt["path"]));
         let after = receipt["after_us"].as_f64().unwrap();
         assert_eq!(message["latency_us"].as_u64().unwrap(), after.floor() as u64);
-        let before = receipt["path"].as_array().unwrap().iter().rev().nth(1);
-        assert_eq!(before.cloned().unwrap_or_default(), receipt["from"]);
+        let previous_hop = receipt["path"].as_array().unwrap().iter().rev().nth(1);
+        assert_eq!(previous_hop.cloned().unwrap_or_default(), receipt["from"]);
     }
     let text = lab.ok(&format!("trace-message {id}"));
     assert!(text.contains("infection tree\n4\n"), "{text}");

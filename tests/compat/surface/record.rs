@@ -92,10 +92,12 @@ fn commands(lab: &Lab) -> BTreeMap<String, Vec<String>> {
 fn flags(lab: &Lab, command: &str, values: &mut BTreeMap<String, &str>) -> Vec<String> {
     let flag = |line: &str| {
         let (indent, rest) = line.split_once("--")?;
+        // Only an option's own line counts: `--name` follows an indent or a short flag (`-n, `).
         if !matches!(indent.as_bytes(), b"  " | b"      " | [b' ', b' ', b'-', _, b',', b' ']) {
             return None;
         }
         let (name, after) = rest.split_once([' ', '.', '[']).unwrap_or((rest, ""));
+        // A flag that takes a value is followed by a placeholder such as `<NAME>`.
         if !after.starts_with(['<', '[']) {
             return Some(format!("--{name}"));
         }

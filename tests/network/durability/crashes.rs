@@ -16,7 +16,7 @@ use crate::harness::{TEST_TIMEOUT, pause, signal, wait_until};
 
 const ROUNDS: u32 = 200;
 const HOSTS: [u16; 3] = [1, 2, 3];
-/// Keeps the total within the retention limit.
+/// Keeps the total number of messages within the retention limit.
 const MESSAGES_PER_HOST_MAX: usize = 25_000;
 const RETRY_AFTER: Duration = Duration::from_millis(2);
 

@@ -1,4 +1,5 @@
-//! Handover: a node that is told to stop first tries to pass on the messages that only it has.
+//! Handover: before a node stops, it tries to pass on its unshared messages, which no other node is
+//! known to have.
 
 use rustix::process::Signal;
 

@@ -1,4 +1,4 @@
-//! A single link that carries nothing, one way or both, while all other links work.
+//! One link drops all datagrams, in one direction or both, while all other links work.
 
 use std::time::Duration;
 

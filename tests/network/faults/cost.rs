@@ -1,4 +1,5 @@
-//! The cost of a network without faults: at rest, and under a steady stream of messages.
+//! The traffic and CPU cost of a network without faults: when idle, and under a steady stream of
+//! messages.
 
 use std::time::Duration;
 

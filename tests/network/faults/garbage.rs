@@ -1,4 +1,4 @@
-//! Garbage at full speed on all ports, while messages flow.
+//! Messages are still delivered while every node's UDP and TCP ports are flooded with invalid data.
 
 use std::io::Write;
 use std::net::{SocketAddr, TcpStream, UdpSocket};
@@ -119,14 +119,14 @@ impl Garbage {
 }
 
 /// Sends datagrams as fast as the system accepts them: empty, random and maximum-size ones, and
-/// truncated or altered copies of `real`.
-fn flood_udp(addrs: &[SocketAddr], real: &[u8], stopped: &AtomicBool, count: &AtomicU64) {
+/// truncated or altered copies of `template`.
+fn flood_udp(addrs: &[SocketAddr], template: &[u8], stopped: &AtomicBool, count: &AtomicU64) {
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     let mut rng = Xoshiro256PlusPlus::seed_from_u64(1);
-    let mut altered = real.to_vec();
+    let mut altered = template.to_vec();
     let mut largest = vec![0; UDP_PAYLOAD_BYTES_MAX];
     rng.fill_bytes(&mut largest);
-    largest[..real.len()].copy_from_slice(real);
+    largest[..template.len()].copy_from_slice(template);
     while !stopped.load(Ordering::Relaxed) {
         for addr in addrs {
             let start = rng.random_range(0..32_768);
@@ -134,10 +134,10 @@ fn flood_udp(addrs: &[SocketAddr], real: &[u8], stopped: &AtomicBool, count: &At
             let datagram = match rng.random_range(0..100) {
                 0 => &largest[..],
                 1..20 => &[],
-                20..40 => &real[..rng.random_range(0..real.len())],
+                20..40 => &template[..rng.random_range(0..template.len())],
                 40..50 => {
                     let index = rng.random_range(0..altered.len());
-                    altered.copy_from_slice(real);
+                    altered.copy_from_slice(template);
                     altered[index] ^= 1 << rng.random_range(0..8);
                     &altered
                 }

@@ -19,7 +19,7 @@ use rustix::process::Signal;
 use crate::harness::{self, signal, wait_until};
 
 /// Timeout for a request to a running node.
-const ANSWER_WITHIN: Duration = Duration::from_secs(20);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A running network. It wraps a [`harness::Lab`], and queries the nodes without starting commands.
 pub(crate) struct Lab {
@@ -62,7 +62,7 @@ impl Lab {
     /// Opens a new connection to a node.
     pub(crate) fn connect(&mut self, node: u32) {
         let token = Token::of(&self.record.key);
-        let client = Client::connect(self.addr(node), &token, ANSWER_WITHIN).unwrap();
+        let client = Client::connect(self.addr(node), &token, REQUEST_TIMEOUT).unwrap();
         self.clients[node as usize - 1] = Some((client, clock::now().monotonic));
     }
 

@@ -1,4 +1,4 @@
-//! All messages arrive though the kernel drops datagrams.
+//! All messages arrive even when the kernel drops a fraction of the datagrams.
 
 use std::time::Duration;
 

@@ -121,6 +121,8 @@ impl Sniffer {
 
 /// Parses an IPv4 packet, and returns its UDP datagram if a node sent it.
 fn udp(packet: &[u8]) -> Option<Captured> {
+    // The first byte holds the IP version and the header length in 32-bit words. Byte 9 is the
+    // protocol, which is 17 for UDP.
     let header = usize::from(packet.first()? & 0xf) * 4;
     let (ip, udp) = packet.split_at_checked(header)?;
     let is_udp = packet[0] >> 4 == 4 && *ip.get(9)? == 17;

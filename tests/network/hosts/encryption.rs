@@ -18,7 +18,8 @@ use crate::harness::{Lines, finish, signal};
 const HOSTS: u8 = 8;
 const MESSAGES_MAX: usize = 20_000;
 
-/// Runs `during` while a host sends a message every 20 ms, and returns how many it sent.
+/// Runs the closure `during` while a host sends a message every 20 ms. Returns the number of
+/// messages sent.
 fn stream(host: &Host<'_>, during: impl FnOnce()) -> usize {
     let mut command = host.command("send-message local -");
     let mut sender = command.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();

@@ -122,8 +122,8 @@ fn long_lossy_path_loses_nothing() {
         for host in &hosts {
             host.json("inject-faults --delay 1100ms");
         }
-        // Each message fills one packet, so that some of those due for eviction are lost in
-        // transit.
+        // Each message fills one packet, so that some of the messages that are about to be evicted
+        // are lost in transit.
         mesh.send_texts(130, 1_000);
         mesh.until_texts(2);
         assert!(mesh.status(1).counters.limit_messages_evicted >= 30);
@@ -188,6 +188,7 @@ fn short_message_overtakes_large() {
 fn large_file_survives_dropped_fragments() {
     with_hosts(|net| {
         let hosts = net.add_routed(4, 1280);
+        // Drop every IP fragment: a packet with the more-fragments flag or a non-zero offset.
         net.drop_routed("ip frag-off & 0x3fff != 0");
         lose_packets(net, 10);
         let mesh = Mesh::start(net, &hosts, "");

@@ -11,7 +11,7 @@ use serde_json::Value;
 use crate::harness::hosts::{Host, HostNode, Hosts};
 use crate::harness::{TEST_TIMEOUT, finish, wait_until};
 
-/// Several times what the slowest path needs.
+/// The timeout for every wait: several times what the slowest path needs.
 const DEADLINE: Duration = TEST_TIMEOUT.saturating_mul(3);
 
 pub(super) struct Mesh<'a> {
@@ -68,7 +68,7 @@ impl<'a> Mesh<'a> {
         }
     }
 
-    /// Polls a node until `condition`.
+    /// Polls a node until its status satisfies `condition`.
     #[track_caller]
     pub(super) fn until(&self, node: usize, what: &str, condition: impl Fn(&Status) -> bool) {
         wait_until(&format!("{what} at node {node}"), DEADLINE, || {
@@ -103,7 +103,7 @@ impl<'a> Mesh<'a> {
         assert!(texts == self.texts, "node {node} delivered other texts than were sent");
     }
 
-    /// Asserts that no node gave up on a neighbour, a link or a message.
+    /// Asserts that no node declared a peer dead, a link broken or a message stuck.
     #[track_caller]
     pub(super) fn assert_nothing_given_up(&self) {
         for node in 1..=self.nodes.len() {
