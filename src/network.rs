@@ -195,7 +195,7 @@ pub struct NodeRecord {
 pub struct ProcessId {
     /// The pid.
     pub pid: u32,
-    /// When it started, in clock ticks since the boot on Linux, and else in seconds since 1970.
+    /// The start time: clock ticks since boot on Linux, and seconds since the Unix epoch elsewhere.
     pub started: u64,
 }
 

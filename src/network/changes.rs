@@ -37,18 +37,18 @@ impl Changes {
 #[cfg(test)]
 mod tests {
     use super::super::ProcessId;
-    use super::super::test_support::{TempDir, record, remember};
+    use super::super::test_support::{TempDir, record, write_record};
     use super::*;
 
     #[test]
-    fn a_change_is_told_and_so_is_the_end() {
+    fn reports_changes_and_removal() {
         let temp = TempDir::new();
         let state = temp.state();
         assert!(matches!(state.changes("default"), Err(Error::NotRunning(..))));
         let record = record("default", &[ProcessId::current().unwrap()]);
-        remember(&state, &record);
+        write_record(&state, &record);
         let mut changes = state.changes("default").unwrap();
-        remember(&state, &record);
+        write_record(&state, &record);
         assert!(changes.wait());
         std::fs::remove_dir_all(state.network("default").unwrap().path).unwrap();
         assert!(!changes.wait());

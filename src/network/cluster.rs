@@ -216,7 +216,7 @@ impl Cluster {
         }
     }
 
-    /// Gives all views the same members. One that a view lacks did not answer its survey.
+    /// Gives all views the same members. A member that a view lacks is added as unanswered.
     pub(crate) fn align(views: &mut [Self]) {
         let remote = views.iter().flat_map(Self::remote);
         let all: BTreeMap<_, _> = remote.map(|member| (member.node, member.addr)).collect();

@@ -44,13 +44,13 @@ pub(super) fn map<Q: Send + 'static, T: Send + 'static>(
     items: impl IntoIterator<Item = Q>,
     ask: impl Fn(Q) -> T + Clone + Send + 'static,
 ) -> Receiver<T> {
-    let ((to_ask, asked), (to_answer, answers)) = (unbounded(), unbounded());
-    items.into_iter().for_each(|item| to_ask.send(item).expect("the receiver is alive"));
-    let workers = WORKERS.min(to_ask.len());
-    drop(to_ask);
+    let ((job_sender, jobs), (answer_sender, answers)) = (unbounded(), unbounded());
+    items.into_iter().for_each(|item| job_sender.send(item).expect("the receiver is alive"));
+    let workers = WORKERS.min(job_sender.len());
+    drop(job_sender);
     let work = move || {
-        for item in asked {
-            if to_answer.send(ask(item)).is_err() {
+        for item in jobs {
+            if answer_sender.send(ask(item)).is_err() {
                 return;
             }
         }

@@ -83,9 +83,9 @@ impl History {
     }
 
     /// Ends the ongoing incidents that match.
-    pub(super) fn end(&mut self, at: Wall, is_meant: impl Fn(&Matter) -> bool) {
-        let lasting = self.troubles.iter_mut().filter(|trouble| trouble.until.is_none());
-        for trouble in lasting.filter(|trouble| is_meant(&trouble.matter)) {
+    pub(super) fn end(&mut self, at: Wall, is_match: impl Fn(&Matter) -> bool) {
+        let ongoing = self.troubles.iter_mut().filter(|trouble| trouble.until.is_none());
+        for trouble in ongoing.filter(|trouble| is_match(&trouble.matter)) {
             trouble.until = Some(at);
         }
     }
@@ -177,8 +177,8 @@ pub(super) fn of_sender(rules: &[FaultRule], node: NodeId) -> Vec<FaultRule> {
 pub(super) fn link_rules(particulars: &Particulars) -> Vec<FaultRule> {
     let mut rules: Vec<FaultRule> = Vec::new();
     let mut both_ways: Vec<(u32, u32, LinkTraits)> = Vec::new();
-    for ((a, b), traits) in &particulars.links {
-        both_ways.extend([(*a, *b, *traits), (*b, *a, *traits)]);
+    for ((a, b), properties) in &particulars.links {
+        both_ways.extend([(*a, *b, *properties), (*b, *a, *properties)]);
     }
     both_ways.sort_by_key(|(from, to, _)| (*from, *to));
     for (from, to, LinkTraits { latency, jitter, loss, bandwidth }) in both_ways {
@@ -243,8 +243,8 @@ impl StateDir {
             let fault = record.faults.remove(number.get() - 1);
             let matter = Matter::Fault(fault.clone());
             // An identical fault may remain active.
-            let mut lasting = record.history.troubles.iter_mut().filter(|it| it.until.is_none());
-            if let Some(trouble) = lasting.find(|trouble| trouble.matter == matter) {
+            let mut ongoing = record.history.troubles.iter_mut().filter(|it| it.until.is_none());
+            if let Some(trouble) = ongoing.find(|trouble| trouble.matter == matter) {
                 trouble.until = Some(now);
             }
             Ok(vec![fault])
@@ -263,16 +263,16 @@ impl StateDir {
         dir.write(&record)?;
         let rules = record.sending_rules();
         let nodes = record.nodes.iter().filter(|node| record.is_running(node));
-        let question = |node: &NodeRecord| {
+        let request = |node: &NodeRecord| {
             (node.node, node.addr, Request::SetFaults(of_sender(&rules, node.node)))
         };
-        let deaf = record.send_each(nodes.map(question).collect());
+        let unacknowledged = record.send_each(nodes.map(request).collect());
         if let Some(new) = faults.get(before) {
             record.history.begin(Matter::Fault(new.clone()));
             // If this fails, the fault is still active and only its start time is lost.
             let _ = dir.write(&record);
         }
-        Ok((faults, deaf))
+        Ok((faults, unacknowledged))
     }
 }
 
@@ -280,7 +280,7 @@ impl StateDir {
 mod tests {
     use std::time::Duration;
 
-    use super::super::test_support::{Helper, TempDir, record, remember};
+    use super::super::test_support::{Helper, TempDir, record, write_record};
     use super::*;
 
     fn partition(groups: &[&[(u32, u32)]]) -> Fault {
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_drops_everything_between_its_groups_and_nothing_within() {
+    fn partition_drops_only_traffic_between_groups() {
         let fault = partition(&[&[(1, 2)], &[(3, 3), (5, 6)], &[(9, 9)]]);
         let rules: Vec<_> = fault.rules().into_iter().map(|rule| (rule.from, rule.to)).collect();
         assert_eq!(
@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn links_that_are_alike_share_a_rule_of_each_end() {
+    fn identical_links_share_a_rule_per_sender() {
         let slow = LinkTraits { latency: Some(Duration::from_millis(5)), ..Default::default() };
         let lossy = LinkTraits { loss: 0.1, ..LinkTraits::default() };
         let links = vec![((1, 2), slow), ((1, 3), lossy), ((1, 4), slow)];
@@ -323,35 +323,42 @@ mod tests {
     }
 
     #[test]
-    fn faults_are_remembered_until_they_are_healed() {
+    fn faults_are_recorded_until_healed() {
         let temp = TempDir::new();
         let state = temp.state();
-        // It is paused, so nobody expects it to answer.
+        // Both nodes are paused, so no acknowledgement is expected.
         let (one, two) = (Helper::cat(), Helper::cat());
-        remember(&state, &record("default", &[one.process(), two.process()]));
+        write_record(&state, &record("default", &[one.process(), two.process()]));
         state.pause_node("default", NodeId(1)).unwrap();
         state.pause_node("default", NodeId(2)).unwrap();
         let loss = Effect { loss: 0.1, ..Effect::default() };
         let rule = FaultRule { from: vec![], to: vec![(2, 2)], effect: loss };
-        let (faults, deaf) = state.inject_fault("default", Fault::Effect(rule)).unwrap();
-        assert_eq!((faults.len(), deaf.len()), (1, 0));
+        let (faults, unacknowledged) = state.inject_fault("default", Fault::Effect(rule)).unwrap();
+        assert_eq!((faults.len(), unacknowledged.len()), (1, 0));
         let cut = partition(&[&[(1, 1)], &[(2, 2)]]);
         let (faults, _) = state.inject_fault("default", cut.clone()).unwrap();
         assert_eq!(state.load("default").unwrap().faults, faults);
         assert_eq!(state.load("default").unwrap().fault_rules().len(), 3);
-        let lasts = |state: &StateDir| {
+        let ongoing_flags = |state: &StateDir| {
             let history = state.load("default").unwrap().history;
             history.troubles.iter().map(|trouble| trouble.until.is_none()).collect::<Vec<_>>()
         };
-        assert_eq!(lasts(&state), [true; 4], "two nodes are paused, and two faults in force");
+        assert_eq!(
+            ongoing_flags(&state),
+            [true; 4],
+            "two nodes are paused, and two faults in force"
+        );
         let second = NonZeroUsize::new(2);
         let (healed, _) = state.heal("default", second).unwrap();
-        assert_eq!((healed, lasts(&state)), (vec![cut.clone()], vec![true, true, true, false]));
+        assert_eq!(
+            (healed, ongoing_flags(&state)),
+            (vec![cut.clone()], vec![true, true, true, false])
+        );
         let unknown = state.heal("default", second);
         assert!(matches!(unknown, Err(Error::UnknownFault(_, 1))), "{unknown:?}");
         let (healed, _) = state.heal("default", None).unwrap();
         assert_eq!(healed, faults[..1]);
-        assert_eq!(lasts(&state), [true, true, false, false]);
+        assert_eq!(ongoing_flags(&state), [true, true, false, false]);
         assert!(state.load("default").unwrap().faults.is_empty());
         for _ in 0..FAULTS_MAX {
             state.inject_fault("default", cut.clone()).unwrap();
@@ -361,7 +368,7 @@ mod tests {
     }
 
     #[test]
-    fn of_too_many_troubles_the_one_that_ended_first_is_forgotten() {
+    fn full_history_discards_the_earliest_ended_incident() {
         let mut history = History::default();
         history.begin(Matter::Down(NodeId(1)));
         for at in 1..=TROUBLES_MAX as u64 + 1 {
@@ -374,23 +381,23 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_between_nodes_that_are_not_there_changes_nothing() {
+    fn rejects_a_fault_with_unknown_nodes() {
         let temp = TempDir::new();
         let state = temp.state();
         let helper = Helper::cat();
-        remember(&state, &record("default", &[helper.process()]));
+        write_record(&state, &record("default", &[helper.process()]));
         let unknown = state.inject_fault("default", partition(&[&[(1, 1)], &[(2, 2)]]));
         assert!(matches!(unknown, Err(Error::UnknownNode(NodeId(2), _))), "{unknown:?}");
         assert!(state.load("default").unwrap().faults.is_empty());
     }
 
     #[test]
-    fn a_node_that_does_not_answer_is_named() {
+    fn lists_unresponsive_nodes() {
         let temp = TempDir::new();
         let state = temp.state();
         let helper = Helper::cat();
-        remember(&state, &record("default", &[helper.process()]));
-        let (_, deaf) = state.heal("default", None).unwrap();
-        assert_eq!(deaf, [NodeId(1)]);
+        write_record(&state, &record("default", &[helper.process()]));
+        let (_, unacknowledged) = state.heal("default", None).unwrap();
+        assert_eq!(unacknowledged, [NodeId(1)]);
     }
 }

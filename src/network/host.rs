@@ -15,8 +15,8 @@ pub(super) mod process_id;
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Polls until the condition holds; returns `false` at the deadline.
-fn wait_until(deadline: Monotonic, is_so: impl Fn() -> bool) -> bool {
-    while !is_so() {
+fn wait_until(deadline: Monotonic, condition: impl Fn() -> bool) -> bool {
+    while !condition() {
         if clock::now().monotonic >= deadline {
             return false;
         }

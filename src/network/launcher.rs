@@ -29,10 +29,10 @@ use super::{
 };
 use crate::platform;
 
-/// How long a process may take from its start to its answer, while up to 64 others start too.
-const READY_WITHIN: Duration = Duration::from_secs(20);
+/// How long a process may take to report that it is ready, while up to 64 others start too.
+const READY_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// How long a node waits to be asked for confirmation before it ends by itself.
+/// How long a node waits to be asked for confirmation before it exits on its own.
 const CONFIRM_WITHIN_MIN: Duration = Duration::from_secs(30);
 
 /// Extra confirmation time per node in the network: several times the cost of starting one.
@@ -41,27 +41,27 @@ const CONFIRM_WITHIN_PER_NODE: Duration = Duration::from_millis(40);
 /// How long one node may take to confirm.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How often the launcher looks whether it was interrupted.
+/// How often the launcher checks for an interrupt.
 const INTERRUPT_INTERVAL: Duration = Duration::from_millis(50);
 
-/// How long a process that closed its standard output without an answer may take to end.
-const LAST_BREATH: Duration = Duration::from_secs(1);
+/// How long to wait for the exit status of a process that closed stdout without answering.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The maximum size of a startup response.
 const ANSWER_BYTES_MAX: usize = 64 << 10;
 
 /// How much of a node's log is shown when it could not start.
-const SAID_LINES_MAX: usize = 5;
+const LOG_TAIL_LINES: usize = 5;
 
 /// The argument that precedes the [`LaunchOptions`] of a launched node, as JSON. They are not part of
 /// the configuration on stdin, whose format is released.
 pub(crate) const OPTIONS_FLAG: &str = "--options=";
 
-/// All that starting nodes needs.
+/// The context for starting the nodes of one network.
 pub(super) struct Launcher<'a> {
     pub(super) dir: &'a NetworkDir,
     pub(super) program: &'a Path,
-    /// The rules for what its nodes send.
+    /// The fault rules for outgoing datagrams.
     pub(super) faults: &'a [FaultRule],
     /// See [`super::Settings::metrics`].
     pub(super) metrics: Option<SocketAddr>,
@@ -81,52 +81,52 @@ struct Starting {
     /// Its index among the nodes to be started.
     index: usize,
     stdout: ChildStdout,
-    /// What it said so far.
+    /// The bytes read from its stdout so far.
     answer: Vec<u8>,
     deadline: Monotonic,
 }
 
 impl Launcher<'_> {
-    /// Starts a process for each node, and returns when all say that they run. Where something
-    /// fails, the processes started before end with the children.
+    /// Starts a process for each node, and waits until all report that they are ready. On failure,
+    /// kills those that were already started.
     pub(super) fn launch(
         &mut self,
         nodes: &[(Config, SocketAddr)],
     ) -> Result<(Vec<NodeRecord>, Children), Error> {
-        let window = limits::window()?;
+        let starting_max = limits::window()?;
         let mut children = Children::default();
         let mut starting: Vec<Starting> = Vec::new();
         let mut records: Vec<NodeRecord> = Vec::with_capacity(nodes.len());
         while records.len() < nodes.len() {
-            while starting.len() < window && children.0.len() < nodes.len() {
+            while starting.len() < starting_max && children.0.len() < nodes.len() {
                 self.check_interrupted()?;
                 let index = children.0.len();
                 let (child, stdout) = self.spawn(&nodes[index], nodes.len())?;
                 children.0.push(child);
-                let deadline = clock::now().monotonic + READY_WITHIN;
+                let deadline = clock::now().monotonic + READY_TIMEOUT;
                 starting.push(Starting { index, stdout, answer: Vec::new(), deadline });
             }
-            for one in listen(&mut starting)? {
-                let child = &mut children.0[one.index];
-                records.push(self.started(&one, child, &nodes[one.index])?);
+            for pending in poll_starting(&mut starting)? {
+                let child = &mut children.0[pending.index];
+                records.push(self.started(&pending, child, &nodes[pending.index])?);
                 (self.progress)(Progress::new(records.len(), nodes.len()));
             }
             self.check_interrupted()?;
             let now = clock::now().monotonic;
-            if let Some(late) = starting.iter().find(|one| one.deadline <= now) {
+            if let Some(late) = starting.iter().find(|pending| pending.deadline <= now) {
                 let node = nodes[late.index].0.node;
-                return Err(Error::NotReady(node, READY_WITHIN, self.said(node)));
+                return Err(Error::NotReady(node, READY_TIMEOUT, self.log_tail(node)));
             }
         }
         records.sort_unstable_by_key(|record| record.node);
         Ok((records, children))
     }
 
-    /// Asks every node to confirm, without which it would end by itself.
+    /// Confirms every node over its control port. An unconfirmed node exits on its own.
     pub(super) fn confirm(&self, nodes: &[NodeRecord], key: &Key) -> Result<(), Error> {
         let asked = nodes.iter().map(|node| (node.node, node.addr, Request::Confirm));
         let answers =
-            fan_out::each(asked, key, CONFIRM_TIMEOUT, |client, order| client.ask(&order));
+            fan_out::each(asked, key, CONFIRM_TIMEOUT, |client, request| client.ask(&request));
         let mut confirmed = 0;
         while confirmed < nodes.len() {
             self.check_interrupted()?;
@@ -153,7 +153,7 @@ impl Launcher<'_> {
             }
             Ok(_) => Err(Error::Impostor(node.node, ports::control_addr(node.addr))),
             Err(_) if !node.process.is_alive() => {
-                Err(Error::NodeDied(node.node, None, self.said(node.node)))
+                Err(Error::NodeDied(node.node, None, self.log_tail(node.node)))
             }
             Err(source) => Err(Error::Control(node.node, source)),
         }
@@ -180,29 +180,30 @@ impl Launcher<'_> {
         if let Some(join) = self.join {
             codec::encode_into(&join.cluster_config(config.node), &mut spec);
         }
-        let spec = platform::unnamed_file(&spec).map_err(|error| self.not_spawned(error, total))?;
+        let spec = platform::unnamed_file(&spec).map_err(|error| self.spawn_error(error, total))?;
         let options = Some(self.options).filter(|options| **options != LaunchOptions::default());
         let options = options.map(|options| {
             OPTIONS_FLAG.to_owned() + &serde_json::to_string(options).expect("they are plain data")
         });
-        // No `pre_exec`: without it std starts processes without copying this one's memory. A group
-        // of its own keeps Ctrl-C and the terminal's hangup from the node; the session is shared,
-        // or nodes could not let one another go first (`runtime::step_back`).
+        // Avoid `pre_exec`, which would make std fork and copy this process's memory. A separate
+        // process group shields the node from Ctrl-C and terminal hangups. The session stays
+        // shared, because otherwise nodes could not yield the CPU to each other
+        // (`runtime::step_back`).
         let spawned = Command::new(self.program)
             .process_group(0)
-            // The name is only for a person who looks for the process.
+            // The network name lets users find the process, for example with `ps`.
             .args(["run-node", "--launched", "--network", &self.dir.name])
             .args(options)
             .stdin(spec)
             .stdout(Stdio::piped())
             .stderr(log)
             .spawn();
-        let mut child = spawned.map_err(|source| self.not_spawned(source, total))?;
+        let mut child = spawned.map_err(|source| self.spawn_error(source, total))?;
         let stdout = child.stdout.take().expect("it is a pipe");
         Ok((child, stdout))
     }
 
-    fn not_spawned(&self, source: io::Error, total: usize) -> Error {
+    fn spawn_error(&self, source: io::Error, total: usize) -> Error {
         let nodes = u32::try_from(total).unwrap_or(u32::MAX);
         match source.raw_os_error().map(Errno::from_raw_os_error) {
             Some(Errno::AGAIN) => Error::TooManyProcesses(nodes, None),
@@ -213,19 +214,19 @@ impl Launcher<'_> {
     /// The record of a node that answered.
     fn started(
         &self,
-        one: &Starting,
+        pending: &Starting,
         child: &mut Child,
         (config, addr): &(Config, SocketAddr),
     ) -> Result<NodeRecord, Error> {
         let node = config.node;
-        match codec::decode::<Started>(&one.answer) {
+        match codec::decode::<Started>(&pending.answer) {
             Ok(Started::Ready) => {}
             Ok(Started::PortTaken(addr)) => return Err(ports::taken(addr)),
             Ok(Started::NoMetrics(reason)) => return Err(Error::NoMetrics(node, reason)),
             Ok(Started::Failed(reason)) => return Err(Error::NodeFailed(node, reason)),
-            Err(_) => return Err(self.died(node, child)),
+            Err(_) => return Err(self.exit_error(node, child)),
         }
-        // It is our child and was not waited for, so the number is still its own.
+        // The child has not been reaped, so its pid cannot have been reused.
         let process = ProcessId::of(child.id())
             .map_err(|source| Error::System("read the process table", source))?;
         Ok(NodeRecord {
@@ -238,13 +239,13 @@ impl Launcher<'_> {
         })
     }
 
-    /// Why a process closed its standard output without a proper answer.
-    fn died(&self, node: NodeId, child: &mut Child) -> Error {
+    /// The error for a process that closed stdout without a valid answer.
+    fn exit_error(&self, node: NodeId, child: &mut Child) -> Error {
         if let Ok(process) = ProcessId::of(child.id()) {
-            process.wait_gone(clock::now().monotonic + LAST_BREATH);
+            process.wait_gone(clock::now().monotonic + EXIT_TIMEOUT);
         }
         let status = child.try_wait().ok().flatten();
-        // A signal that ends the launcher may have reached the node first: all of a service, say.
+        // A signal sent to all processes of a service may reach the node before the launcher.
         let interrupting = [Signal::INT, Signal::TERM, Signal::HUP].map(Signal::as_raw);
         let signal = status.and_then(|status| status.signal());
         if signal.is_some_and(|signal| interrupting.contains(&signal))
@@ -252,11 +253,11 @@ impl Launcher<'_> {
         {
             return Error::Interrupted;
         }
-        Error::NodeDied(node, status, self.said(node))
+        Error::NodeDied(node, status, self.log_tail(node))
     }
 
-    fn said(&self, node: NodeId) -> String {
-        node_log::tail(&self.dir.log_file(node), SAID_LINES_MAX)
+    fn log_tail(&self, node: NodeId) -> String {
+        node_log::tail(&self.dir.log_file(node), LOG_TAIL_LINES)
     }
 
     fn check_interrupted(&self) -> Result<(), Error> {
@@ -270,22 +271,24 @@ fn confirm_within(nodes: usize) -> Duration {
 }
 
 /// Polls the pending processes briefly, and returns those that responded or closed stdout.
-fn listen(starting: &mut Vec<Starting>) -> Result<Vec<Starting>, Error> {
+fn poll_starting(starting: &mut Vec<Starting>) -> Result<Vec<Starting>, Error> {
     let mut fds: Vec<PollFd> =
-        starting.iter().map(|one| PollFd::new(&one.stdout, PollFlags::IN)).collect();
+        starting.iter().map(|pending| PollFd::new(&pending.stdout, PollFlags::IN)).collect();
     let within = Timespec::try_from(INTERRUPT_INTERVAL).expect("it is short");
     match poll(&mut fds, Some(&within)) {
         Ok(_) | Err(Errno::INTR) => {}
         Err(error) => return Err(Error::System("wait for processes", error.into())),
     }
-    let said: Vec<bool> = fds.iter().map(|fd| !fd.revents().is_empty()).collect();
-    let mut said = said.into_iter();
-    Ok(starting.extract_if(.., |one| said.next() == Some(true) && one.hear()).collect())
+    let readable: Vec<bool> = fds.iter().map(|fd| !fd.revents().is_empty()).collect();
+    let mut readable = readable.into_iter();
+    Ok(starting
+        .extract_if(.., |pending| readable.next() == Some(true) && pending.read_answer())
+        .collect())
 }
 
 impl Starting {
     /// Reads available output; returns `true` once the response is complete or stdout is closed.
-    fn hear(&mut self) -> bool {
+    fn read_answer(&mut self) -> bool {
         let mut bytes = [0; 4_096];
         match self.stdout.read(&mut bytes) {
             Ok(0) => true,
@@ -300,14 +303,14 @@ impl Starting {
 }
 
 impl Children {
-    /// Lets the processes run on, even when this one ends.
+    /// Detaches the processes, so that they outlive this one.
     pub(super) fn release(mut self) {
         self.0.clear();
     }
 }
 
 impl Drop for Children {
-    /// They are our own children and were not waited for, so their numbers are their own.
+    /// The children have not been reaped, so their pids cannot have been reused.
     fn drop(&mut self) {
         for child in &mut self.0 {
             let _ = child.kill();
@@ -328,8 +331,8 @@ mod tests {
     use super::super::{Settings, node_config};
     use super::*;
 
-    /// Says in its log which process it is, takes its instructions, and is ready: `Started::Ready`.
-    /// Then it stays until it is ended.
+    /// A fake node: logs its pid, reads its configuration, writes `Started::Ready` (a zero byte),
+    /// and suspends itself until it is killed.
     const READY: &str = r"echo $$ >&2; cat > /dev/null; printf '\000'; kill -STOP $$";
 
     /// Launches nodes with a script in place of the program.
@@ -370,7 +373,7 @@ mod tests {
         launcher.launch(&configs)
     }
 
-    /// Nothing runs any more under the numbers that the nodes wrote into their logs.
+    /// Asserts that every pid that a fake node logged has exited.
     fn assert_none_left(temp: &TempDir) {
         for log in fs::read_dir(temp.state().network("test").unwrap().path.join("logs")).unwrap() {
             let text = fs::read_to_string(log.unwrap().path()).unwrap();
@@ -380,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_that_are_ready_are_recorded_and_end_with_the_launch() {
+    fn records_ready_nodes_and_kills_them_on_drop() {
         let temp = TempDir::new();
         let mut done = Vec::new();
         let (nodes, children) =
@@ -395,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn an_interruption_half_way_leaves_nothing() {
+    fn interrupt_kills_started_nodes() {
         let temp = TempDir::new();
         let mut interrupt = |progress: Progress, interrupted: &AtomicBool| {
             interrupted.store(progress.done >= 3, Ordering::Relaxed);
@@ -406,19 +409,19 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_dies_takes_the_others_with_it_and_its_last_words_are_kept() {
+    fn early_exit_aborts_the_launch_with_the_log_tail() {
         let temp = TempDir::new();
-        // The node that comes second finds the first one's mark. All by the shell itself: a process
-        // of the script's own would outlive it.
+        // With `set -C`, only the first node can create the marker file, and the others exit. The
+        // script uses only shell builtins here, because a subprocess would outlive it.
         let text = format!(
             "set -C; true 2> /dev/null > '{}' || {{ echo $$ >&2; echo 'no air' >&2; exit 3; }}; \
              {READY}",
             temp.path().join("mark").display()
         );
         match launch(&temp, &text, 4, &mut |_, _| {}) {
-            Err(Error::NodeDied(_, Some(status), said)) => {
+            Err(Error::NodeDied(_, Some(status), log_tail)) => {
                 assert_eq!(status.code(), Some(3));
-                assert!(said.ends_with("no air"), "{said}");
+                assert!(log_tail.ends_with("no air"), "{log_tail}");
             }
             other => panic!("{other:?}"),
         }
@@ -426,7 +429,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_that_answers_rubbish_is_ended() {
+    fn invalid_answer_kills_the_process() {
         let temp = TempDir::new();
         let text = r"echo $$ >&2; printf '\377\377'; exec 1>&-; kill -STOP $$";
         let launched = launch(&temp, text, 2, &mut |_, _| {});
@@ -435,7 +438,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_may_say_why_it_cannot_start() {
+    fn reports_a_startup_failure() {
         // `Started::Failed("no")`.
         let launched = launch(&TempDir::new(), r"printf '\002\002no'", 1, &mut |_, _| {});
         assert!(
@@ -445,7 +448,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_that_is_not_there_is_named() {
+    fn missing_program_error_has_the_path() {
         let temp = TempDir::new();
         let dir = temp.state().network("test").unwrap();
         let _lock = dir.create_and_lock(&|| false).unwrap();
@@ -475,7 +478,7 @@ mod tests {
     }
 
     #[test]
-    fn the_time_to_confirm_grows_with_the_network() {
+    fn confirm_timeout_grows_with_network_size() {
         assert_eq!(confirm_within(1), Duration::from_secs(30));
         assert_eq!(confirm_within(10_000), Duration::from_secs(400));
     }

@@ -10,7 +10,7 @@ use gossip_protocol::{Incarnation, Key, Keys, NodeId, PeerAddr, Start, Wall};
 
 use super::launcher::Launcher;
 use super::reconfigure::Gap;
-use super::state::{LOCK_WITHIN, NetworkDir};
+use super::state::{LOCK_TIMEOUT, NetworkDir};
 use super::{
     Error, Matter, NodeRecord, ProcessId, Record, StateDir, Trouble, node_config, ports,
     random_bytes,
@@ -34,7 +34,7 @@ impl StateDir {
         keys: &Keys,
         node: NodeRecord,
     ) -> Result<(), Error> {
-        // Before the record is read, which may list an earlier node on this port.
+        // Check this first: reading the record can mark the port as proven for an earlier node.
         let has_handshake = gossip_node::control::is_proven(node.addr.port());
         let dir = self.network(name)?;
         let _lock = dir.create_and_lock(&|| false)?;
@@ -48,10 +48,10 @@ impl StateDir {
         if !keys.iter().any(|key| *key == record.key) {
             return Err(Error::OtherKey(name.to_owned()));
         }
-        if let Ok(there) = record.find(node.node)
-            && record.is_up(there)
+        if let Ok(existing) = record.find(node.node)
+            && record.is_up(existing)
         {
-            return Err(Error::NodeUp(node.node, there.process.pid));
+            return Err(Error::NodeUp(node.node, existing.process.pid));
         }
         if has_handshake {
             dir.add_proven(&record, node.process)?;
@@ -81,11 +81,11 @@ impl StateDir {
     /// Fails if the state cannot be written.
     pub fn unregister(&self, name: &str, node: NodeId) -> Result<(), Error> {
         let dir = self.network(name)?;
-        let unwanted = || matches!(registered(&dir, node), Ok(None));
-        if unwanted() {
+        let is_unregistered = || matches!(registered(&dir, node), Ok(None));
+        if is_unregistered() {
             return Ok(());
         }
-        let lock = match dir.lock(LOCK_WITHIN, &unwanted) {
+        let lock = match dir.lock(LOCK_TIMEOUT, &is_unregistered) {
             Err(Error::Interrupted | Error::NotRunning(..)) => return Ok(()),
             locked => locked?,
         };
@@ -119,8 +119,8 @@ impl StateDir {
             Some(gap) => gap.ends.to_vec(),
             None => record.choose_peers(node, incarnation, &before.peers)?,
         };
-        let life = (node, Start { incarnation, nonce: random_bytes()? }, before.addr);
-        start_one(&dir, record.clone(), life, peers, gap, program)
+        let identity = (node, Start { incarnation, nonce: random_bytes()? }, before.addr);
+        start_one(&dir, record.clone(), identity, peers, gap, program)
     }
 
     /// Adds a node with the next number on the next free port. Without `peers`, it gets the
@@ -140,7 +140,7 @@ impl StateDir {
         let (node, addr) = record.next_node(ports::is_taken)?;
         let mut gap = None;
         let peers = if let Some(peers) = peers.filter(|peers| !peers.is_empty()) {
-            // Named twice, it is still one.
+            // Remove duplicates.
             let peers = BTreeSet::from_iter(peers);
             let found = peers.into_iter().map(|peer| Ok(record.find_up(*peer)?.peer_addr()));
             found.collect::<Result<_, Error>>()?
@@ -156,8 +156,8 @@ impl StateDir {
     }
 }
 
-/// Starts one node, linked to `peers`, and puts it into the record; on a ring they are the ends of
-/// a gap. Call it with the lock held.
+/// Starts one node, linked to `peers`, and adds it to the record. On a ring, `gap` is where it is
+/// inserted, and `peers` are the gap's ends. Call it with the lock held.
 fn start_one(
     dir: &NetworkDir,
     mut record: Record,
@@ -214,9 +214,11 @@ impl Record {
     fn put(&mut self, node: NodeRecord, began: Wall) {
         let nodes = self.nodes.len();
         self.nodes.retain(|other| other.node != node.node);
+        // No command recorded an outage, so add one. A new node was down since the network started.
+        // A listed node crashed at an unknown time, so its outage has zero length.
         if !self.history.is_gone(node.node) {
-            let was_there = self.nodes.len() < nodes;
-            let since = if was_there { began } else { Wall(self.started_at) };
+            let was_listed = self.nodes.len() < nodes;
+            let since = if was_listed { began } else { Wall(self.started_at) };
             self.history.add(Trouble::of(Matter::Down(node.node), since));
         }
         self.history.end_of(node.node, began);
@@ -260,19 +262,21 @@ impl Record {
     ) -> Result<Vec<PeerAddr>, Error> {
         let links: usize = self.nodes.iter().map(|node| node.peers.len()).sum();
         let nodes = self.nodes.len().max(1);
-        let usual = ((links + nodes / 2) / nodes).max(1);
-        let (amount, drawn) = if old.is_empty() { (usual, usual) } else { (old.len(), nodes) };
+        let mean_degree = ((links + nodes / 2) / nodes).max(1);
+        // To find the old neighbours, draw all running nodes and sort those to the front.
+        let (amount, drawn) =
+            if old.is_empty() { (mean_degree, mean_degree) } else { (old.len(), nodes) };
         let mut peers = self.choose(node, incarnation, drawn);
         peers.sort_by_key(|peer| !old.contains(&peer.node));
         peers.truncate(amount);
         if peers.is_empty() { Err(Error::NoPeers(self.name.clone())) } else { Ok(peers) }
     }
 
-    /// Up to `amount` other nodes that run, drawn uniformly.
+    /// Up to `amount` other running nodes, drawn uniformly.
     fn choose(&self, node: NodeId, incarnation: Incarnation, amount: usize) -> Vec<PeerAddr> {
-        let there = |other: &&NodeRecord| other.node != node && self.is_running(other);
+        let is_candidate = |other: &&NodeRecord| other.node != node && self.is_running(other);
         let others: Vec<PeerAddr> =
-            self.nodes.iter().filter(there).map(NodeRecord::peer_addr).collect();
+            self.nodes.iter().filter(is_candidate).map(NodeRecord::peer_addr).collect();
         let seed = node_config::sample_seed(self.seed, node, incarnation);
         node_config::draw(others.len(), amount, seed).into_iter().map(|at| others[at]).collect()
     }
@@ -282,7 +286,7 @@ impl Record {
 fn registered(dir: &NetworkDir, node: NodeId) -> Result<Option<Record>, Error> {
     let me =
         ProcessId::current().map_err(|source| Error::System("read the process table", source))?;
-    let is_me = |there: &NodeRecord| there.process == me && !there.removed;
+    let is_me = |existing: &NodeRecord| existing.process == me && !existing.removed;
     Ok(dir.read()?.filter(|record| record.find(node).is_ok_and(is_me)))
 }
 
@@ -290,7 +294,7 @@ fn registered(dir: &NetworkDir, node: NodeId) -> Result<Option<Record>, Error> {
 mod tests {
     use std::fs;
 
-    use super::super::test_support::{Helper, TempDir, record, remember, script};
+    use super::super::test_support::{Helper, TempDir, record, script, write_record};
     use super::*;
 
     const KEY: Key = Key([9; 32]);
@@ -301,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_started_by_hand_make_a_network_and_the_last_one_unmakes_it() {
+    fn first_registration_creates_state_and_last_removes_it() {
         let temp = TempDir::new();
         let state = temp.state();
         state.register("default", &KEY, me(7)).unwrap();
@@ -318,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_is_started_again_was_gone_whoever_ended_it() {
+    fn starting_a_node_records_its_outage() {
         let up = ProcessId::current().unwrap();
         let mut record = record("default", &[up; 3]);
         let spans = |record: &Record, node| -> Vec<(u64, Option<u64>)> {
@@ -326,23 +330,23 @@ mod tests {
             let own = troubles.filter(|trouble| trouble.matter == Matter::Down(NodeId(node)));
             own.map(|trouble| (trouble.from.0, trouble.until.map(|until| until.0))).collect()
         };
-        // Nobody knows since when.
+        // The crash time is unknown, so the outage has zero length.
         record.put(me(2), Wall(70));
         assert_eq!(spans(&record, 2), [(70, Some(70))]);
         record.history.add(Trouble::of(Matter::Down(NodeId(2)), Wall(80)));
         record.put(me(2), Wall(90));
         assert_eq!(spans(&record, 2), [(70, Some(70)), (80, Some(90))]);
-        // One that is new was never there before.
+        // A new node counts as down since the network started.
         record.put(me(4), Wall(90));
         assert_eq!(spans(&record, 4), [(record.started_at, Some(90))]);
     }
 
     #[test]
-    fn no_node_is_started_that_cannot_be_recorded() {
+    fn unwritable_record_prevents_a_start() {
         let temp = TempDir::new();
         let state = temp.state();
         let other = Helper::cat();
-        let dir = remember(&state, &record("default", &[other.process()]));
+        let dir = write_record(&state, &record("default", &[other.process()]));
         fs::create_dir(dir.path.join("network.json.new")).unwrap();
         let program = script(&temp, "echo started >&2");
         let added = state.add_node("default", None, &program);
@@ -351,22 +355,22 @@ mod tests {
     }
 
     #[test]
-    fn a_number_that_is_up_and_another_key_are_refused() {
+    fn rejects_duplicate_number_and_wrong_key() {
         let temp = TempDir::new();
         let state = temp.state();
         let other = Helper::cat();
-        remember(&state, &record("default", &[other.process()]));
+        write_record(&state, &record("default", &[other.process()]));
         let twice = state.register("default", &KEY, me(1));
         assert!(matches!(twice, Err(Error::NodeUp(NodeId(1), _))), "{twice:?}");
         let foreign = state.register("default", &Key([8; 32]), me(2));
         assert!(matches!(foreign, Err(Error::OtherKey(_))), "{foreign:?}");
-        // It is not this process, so it is not this process's to take out.
+        // Node 1 runs in another process, so this one cannot unregister it.
         state.unregister("default", NodeId(1)).unwrap();
         assert_eq!(state.load("default").unwrap().nodes.len(), 1);
     }
 
     #[test]
-    fn a_node_that_is_being_ended_does_not_wait_for_the_command_that_ends_it() {
+    fn removed_node_unregisters_without_the_lock() {
         let temp = TempDir::new();
         let state = temp.state();
         state.register("default", &KEY, me(1)).unwrap();
@@ -380,17 +384,17 @@ mod tests {
     }
 
     #[test]
-    fn state_of_processes_long_gone_is_no_obstacle() {
+    fn registration_replaces_stale_state() {
         let temp = TempDir::new();
         let state = temp.state();
         let gone = ProcessId { pid: 1, started: u64::MAX };
-        remember(&state, &record("default", &[gone, gone]));
+        write_record(&state, &record("default", &[gone, gone]));
         state.register("default", &Key([8; 32]), me(5)).unwrap();
         assert_eq!(state.load("default").unwrap().nodes.len(), 1);
     }
 
     #[test]
-    fn a_new_node_gets_the_next_number_and_as_many_peers_as_others() {
+    fn new_node_gets_next_number_and_mean_degree() {
         let up = ProcessId::current().unwrap();
         let mut record = record("default", &[up; 6]);
         for node in &mut record.nodes {
@@ -399,7 +403,7 @@ mod tests {
         record.nodes.remove(1);
         let (node, addr) = record.next_node(|_| false).unwrap();
         assert_eq!((node, addr.port()), (NodeId(7), 7_007));
-        // Another network has the port, and a node that is down the one after it.
+        // Port 7007 is taken by another program, and 7008 is reserved for a recorded node.
         record.nodes[0].addr.set_port(7_008);
         let (node, addr) = record.next_node(|addr| addr.port() == 7_007).unwrap();
         assert_eq!((node, addr.port()), (NodeId(7), 7_009));
@@ -413,7 +417,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_comes_back_gets_its_old_peers_and_others_for_those_that_are_gone() {
+    fn restarted_node_keeps_live_peers_and_replaces_others() {
         let up = ProcessId::current().unwrap();
         let mut record = record("default", &[up; 6]);
         record.nodes[0].peers = vec![NodeId(2), NodeId(3), NodeId(4)];

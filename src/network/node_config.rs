@@ -29,7 +29,7 @@ pub(super) fn configs(
         let node = peer(at).node;
         let amount = settings.limits.sample_max;
         let others = draw(addrs.len() - 1, amount, sample_seed(seed, node, 1)).into_iter();
-        // The node itself is left out.
+        // Shift the indices to skip the node itself.
         let sample = others.map(|other| peer(other + usize::from(other >= at))).collect();
         let start = Start { incarnation: 1, nonce: nonce(&launch, node) };
         let config = self::config(node, start, key, seed, neighbours, sample, settings);
@@ -39,7 +39,8 @@ pub(super) fn configs(
     (0..addrs.len()).map(config).collect()
 }
 
-/// The directory of a network with these nodes, which come in the order of their numbers.
+/// The addresses of all nodes, which are only needed if any node can be a partner. `nodes` must be
+/// sorted by number.
 pub(super) fn directory(
     nodes: impl Iterator<Item = PeerAddr>,
     settings: &Settings,
@@ -64,14 +65,13 @@ pub(super) fn config(
     config.limits = Arc::new(settings.limits.clone());
     config.timing = Arc::new(settings.timing.clone());
     config.spreading = Arc::new(settings.spreading);
-    // A hub has as many links as the graph says, and as many again to close ranks with.
+    // Allow a hub twice its planned degree, so that it has room for overlay repair.
     let limit = &mut config.limits_mut().neighbours_max;
     *limit = (*limit).max(2 * neighbours.len());
     Config { neighbours, sample, ..config }
 }
 
-/// The nonce of a node's first start. No other launch has the same bytes, so no other start has
-/// this nonce.
+/// The nonce of a node's first start. It is unique because `launch` is random for each launch.
 fn nonce(launch: &[u8; 16], node: NodeId) -> [u8; 16] {
     let mut hasher = blake3::Hasher::new_derive_key("gossip-network 2026 start nonce v1");
     hasher.update(launch);
@@ -86,12 +86,12 @@ fn node_seed(seed: u64, node: NodeId, incarnation: Incarnation) -> u64 {
     derive("gossip-network 2026 node seed v1", seed, node, incarnation)
 }
 
-/// The seed for sampling the nodes that it knows besides its neighbours.
+/// The seed for a node's initial sample of other nodes.
 pub(super) fn sample_seed(seed: u64, node: NodeId, incarnation: Incarnation) -> u64 {
     derive("gossip-network 2026 sample seed v1", seed, node, incarnation)
 }
 
-/// Neighbouring numbers must not give related seeds, hence a hash.
+/// Derives a seed by hashing, so that consecutive node numbers get unrelated seeds.
 fn derive(context: &str, seed: u64, node: NodeId, incarnation: Incarnation) -> u64 {
     let (node, incarnation) = (node.0.to_le_bytes(), incarnation.to_le_bytes());
     let material = [&seed.to_le_bytes()[..], &node, &incarnation].concat();
@@ -101,8 +101,8 @@ fn derive(context: &str, seed: u64, node: NodeId, incarnation: Incarnation) -> u
 
 /// Up to `amount` of the numbers below `count`, drawn uniformly, each at most once.
 pub(super) fn draw(count: usize, amount: usize, seed: u64) -> Vec<usize> {
-    let mut dice = Xoshiro256PlusPlus::seed_from_u64(seed);
-    index::sample(&mut dice, count, amount.min(count)).into_vec()
+    let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
+    index::sample(&mut rng, count, amount.min(count)).into_vec()
 }
 
 #[cfg(test)]
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn both_ends_of_a_link_know_each_other() {
+    fn links_are_symmetric() {
         let nodes = star(5);
         let hub: Vec<u32> = nodes[0].0.neighbours.iter().map(|peer| peer.node.0).collect();
         assert_eq!(hub, [2, 3, 4, 5]);
@@ -134,14 +134,14 @@ mod tests {
     }
 
     #[test]
-    fn a_hub_may_have_twice_the_neighbours_that_it_starts_with() {
+    fn hub_limit_is_twice_its_degree() {
         let nodes = star(300);
         assert_eq!(nodes[0].0.limits.neighbours_max, 598);
         assert_eq!(nodes[1].0.limits.neighbours_max, 256);
     }
 
     #[test]
-    fn samples_hold_sixteen_different_others() {
+    fn samples_have_sixteen_distinct_other_nodes() {
         for (config, _) in star(40) {
             let sample: BTreeSet<u32> = config.sample.iter().map(|peer| peer.node.0).collect();
             assert_eq!(sample.len(), 16);
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn samples_favour_nobody() {
+    fn samples_are_uniform() {
         let mut drawn = [0; 41];
         for (config, _) in star(40) {
             config.sample.iter().for_each(|peer| drawn[peer.node.0 as usize] += 1);
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn the_seed_decides_and_no_two_nodes_share_their_randomness() {
+    fn node_seeds_are_deterministic_and_distinct() {
         let seeds: BTreeSet<u64> = star(40).iter().map(|(config, _)| config.seed).collect();
         assert_eq!(seeds.len(), 40);
         assert_eq!(star(9)[3].0.sample, star(9)[3].0.sample);

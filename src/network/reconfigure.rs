@@ -52,17 +52,17 @@ impl StateDir {
 
         let rewiring = Rewiring { min_peers: bounds.min, max_peers: bounds.max, seed };
         record.rewired = Some(rewiring);
-        let mut questions = Vec::with_capacity(running.len());
+        let mut requests = Vec::with_capacity(running.len());
         for (at, node) in running.iter().enumerate() {
             let neighbours = graph.neighbors(NodeIndex::new(at));
             let mut peers: Vec<PeerAddr> = neighbours.map(|at| running[at.index()]).collect();
             peers.sort_unstable();
             record.set_peers(node.node, &peers);
-            questions.push((node.node, node.addr, Request::Rewire(peers)));
+            requests.push((node.node, node.addr, Request::Rewire(peers)));
         }
         // Write the record first, so that nodes started from now on get the change.
         dir.write(&record)?;
-        let deaf = record.send_each(questions);
+        let deaf = record.send_each(requests);
         Ok(Rewired { rewiring, nodes, links: graph.edge_count() as u64, deaf })
     }
 }
@@ -96,8 +96,8 @@ impl StateDir {
         // Write the record first, so that nodes started from now on get the change.
         dir.write(&record)?;
         let running = record.nodes.iter().filter(|node| record.is_up(node));
-        let order = |node: &NodeRecord| (node.node, node.addr, Request::SetStrategy(strategy));
-        Ok(record.send_each(running.map(order).collect()))
+        let request = |node: &NodeRecord| (node.node, node.addr, Request::SetStrategy(strategy));
+        Ok(record.send_each(running.map(request).collect()))
     }
 }
 
@@ -112,7 +112,7 @@ impl Record {
         (Spreading { strategy, ..self.settings.spreading }, Some(until))
     }
 
-    /// Remembers a node's neighbours.
+    /// Records a node's neighbours.
     pub(super) fn set_peers(&mut self, node: NodeId, peers: &[PeerAddr]) {
         for record in self.nodes.iter_mut().filter(|record| record.node == node) {
             record.peers = peers.iter().map(|peer| peer.node).collect();
@@ -125,11 +125,12 @@ impl Record {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Gap {
     pub(super) ends: [PeerAddr; 2],
-    part: bool,
+    drops_link: bool,
 }
 
 impl Record {
-    /// The position of this node number on the ring; `None` if there is no ring or too little of it.
+    /// The position of this node number on the ring; `None` if the network is not a ring, or has
+    /// fewer than two other running nodes.
     pub(super) fn gap(&self, node: NodeId) -> Option<Gap> {
         if self.kind != Some(Kind::Circular) || self.rewired.is_some() {
             return None;
@@ -139,7 +140,7 @@ impl Record {
         let [first, .., last] = others.as_slice() else { return None };
         let before = others.iter().rev().find(|other| other.node < node).unwrap_or(last);
         let after = others.iter().find(|other| other.node > node).unwrap_or(first);
-        Some(Gap { ends: [before.peer_addr(), after.peer_addr()], part: others.len() > 2 })
+        Some(Gap { ends: [before.peer_addr(), after.peer_addr()], drops_link: others.len() > 2 })
     }
 
     /// Asks the two ends of a gap to link to the node and drop their direct link.
@@ -150,10 +151,12 @@ impl Record {
         let [one, other] = gap.ends;
         for (end, other) in [(one, other), (other, one)] {
             let Some(peers) = self.links_of(end) else { continue };
-            let stays = |peer: &PeerAddr| peer.node != node.node;
-            let parts = |peer: &PeerAddr| gap.part && peer.node == other.node;
-            let mut peers: Vec<PeerAddr> =
-                peers.into_iter().filter(|peer| stays(peer) && !parts(peer)).collect();
+            let is_not_new_node = |peer: &PeerAddr| peer.node != node.node;
+            let is_dropped = |peer: &PeerAddr| gap.drops_link && peer.node == other.node;
+            let mut peers: Vec<PeerAddr> = peers
+                .into_iter()
+                .filter(|peer| is_not_new_node(peer) && !is_dropped(peer))
+                .collect();
             peers.push(node);
             peers.sort_unstable();
             if self.ask(end.addr, &Request::Rewire(peers.clone()), CONTROL_TIMEOUT).is_ok() {
@@ -176,15 +179,15 @@ impl Record {
 #[cfg(test)]
 mod tests {
     use super::super::ProcessId;
-    use super::super::test_support::{Helper, TempDir, record, remember};
+    use super::super::test_support::{Helper, TempDir, record, write_record};
     use super::*;
 
     #[test]
-    fn one_node_alone_has_nobody_to_link_to() {
+    fn rewiring_needs_two_running_nodes() {
         let temp = TempDir::new();
         let state = temp.state();
         let (one, two) = (Helper::cat(), Helper::cat());
-        remember(&state, &record("default", &[one.process(), two.process()]));
+        write_record(&state, &record("default", &[one.process(), two.process()]));
         state.pause_node("default", NodeId(2)).unwrap();
         let rewired = state.rewire("default", (None, None), 1);
         assert!(matches!(rewired, Err(Error::NoPeers(_))), "{rewired:?}");
@@ -192,11 +195,11 @@ mod tests {
     }
 
     #[test]
-    fn a_choice_is_remembered_and_nodes_that_did_not_hear_of_it_are_named() {
+    fn rewiring_is_recorded_and_lists_unresponsive_nodes() {
         let temp = TempDir::new();
         let state = temp.state();
         let (one, two) = (Helper::cat(), Helper::cat());
-        remember(&state, &record("default", &[one.process(), two.process()]));
+        write_record(&state, &record("default", &[one.process(), two.process()]));
         let rewired = state.rewire("default", (None, Some(1)), 7).unwrap();
         assert_eq!(rewired.rewiring, Rewiring { min_peers: 1, max_peers: 1, seed: 7 });
         assert_eq!((rewired.nodes, rewired.links), (2, 1));
@@ -207,12 +210,12 @@ mod tests {
     }
 
     fn gap(record: &Record, node: u32) -> Option<(u32, u32, bool)> {
-        let Gap { ends: [before, after], part } = record.gap(NodeId(node))?;
-        Some((before.node.0, after.node.0, part))
+        let Gap { ends: [before, after], drops_link } = record.gap(NodeId(node))?;
+        Some((before.node.0, after.node.0, drops_link))
     }
 
     #[test]
-    fn a_node_belongs_between_those_with_the_next_numbers() {
+    fn gap_is_between_the_nearest_running_nodes() {
         let up = ProcessId::current().unwrap();
         let mut ring = record("ring", &[up; 5]);
         assert_eq!(gap(&ring, 6), Some((5, 1, true)));

@@ -1,4 +1,4 @@
-//! Finds the slow peers that a network's senders are held for.
+//! Finds the slow peers that apply backpressure to a network's senders.
 
 use std::time::Duration;
 

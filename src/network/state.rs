@@ -1,8 +1,8 @@
 //! The state directory: the records of networks, and the locks of commands that change them.
 //!
-//! Each network has a directory per host context (see `state::place`) with `network.json`, `lock`
-//! and `logs/`. The record is replaced by an atomic rename, so readers need no lock. A command that
-//! changes the network holds the lock throughout.
+//! Each network has a directory per boot and pid namespace (see `state::place`) with
+//! `network.json`, `lock` and `logs/`. The record is replaced by an atomic rename, so readers need
+//! no lock. A command that changes the network holds the lock throughout.
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, ErrorKind, Write};
@@ -28,7 +28,8 @@ pub(super) mod strategies;
 mod trusted_files;
 
 use trusted_files::{
-    check_closed, check_no_link, check_owner, make_directory, open_lock, open_to_write, read_file,
+    check_no_link, check_not_writable_by_others, check_owner, make_directory, open_lock,
+    open_to_write, read_file,
 };
 
 /// The version of `network.json`.
@@ -38,7 +39,7 @@ pub const RECORD_VERSION: u32 = 1;
 pub const NAME_CHARS_MAX: usize = 64;
 
 /// How long to wait for another command that works on the same network.
-pub(super) const LOCK_WITHIN: Duration = Duration::from_secs(10);
+pub(super) const LOCK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The part of a record that is the same in all versions.
 #[derive(Deserialize)]
@@ -76,7 +77,7 @@ impl StateDir {
         Ok(NetworkDir { name: name.to_owned(), path })
     }
 
-    /// Takes the lock of a network that runs, and reads its record.
+    /// Takes the lock of a running network, and reads its record.
     pub(super) fn lock_running(&self, name: &str) -> Result<(NetworkDir, Lock, Record), Error> {
         let dir = self.network(name)?;
         let lock = dir.lock_existing()?;
@@ -105,15 +106,15 @@ impl StateDir {
 }
 
 /// Treats a missing file as successfully removed.
-fn unless_gone(removed: io::Result<()>) -> io::Result<()> {
+fn ignore_not_found(removed: io::Result<()>) -> io::Result<()> {
     removed.or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) })
 }
 
 /// A name is used as a directory, so it must not escape the state directory or be hidden.
 fn check_name(name: &str) -> Result<(), Error> {
     let fits = !name.is_empty() && name.len() <= NAME_CHARS_MAX && !name.starts_with('.');
-    let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
-    if fits && name.chars().all(plain) { Ok(()) } else { Err(Error::Name(name.to_owned())) }
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
+    if fits && name.chars().all(is_allowed) { Ok(()) } else { Err(Error::Name(name.to_owned())) }
 }
 
 impl NetworkDir {
@@ -138,11 +139,12 @@ impl NetworkDir {
         Error::NotRunning(self.name.clone(), hosts.collect(), running)
     }
 
-    /// Refuses directories that others may have changed, or that lead elsewhere.
+    /// Rejects directories that are symbolic links or writable by other users.
     fn check(&self) -> Result<(), Error> {
         let logs = self.path.join("logs");
         [&*self.path, &logs].into_iter().try_for_each(check_no_link)?;
-        logs.ancestors().take(3).try_for_each(check_closed)
+        // `logs/`, the network's directory and the state directory.
+        logs.ancestors().take(3).try_for_each(check_not_writable_by_others)
     }
 
     /// The contents of the record file, if it exists and can be trusted.
@@ -151,7 +153,7 @@ impl NetworkDir {
         let path = self.record_file();
         let Some((text, owner)) = read_file(&path)? else { return Ok(None) };
         let me = rustix::process::geteuid();
-        // The superuser may look after the networks of others.
+        // Root may manage other users' networks.
         if owner != me.as_raw() && !me.is_root() {
             let reason = format!("it is owned by user {owner}, but you are user {}", me.as_raw());
             return Err(Error::StateOpen(path, reason));
@@ -193,10 +195,10 @@ impl NetworkDir {
             let logs = self.path.join("logs");
             self.check()?;
             make_directory(&logs).map_err(Error::state("create", &logs))?;
-            // Another user may have made them beforehand.
+            // Another user may have created these directories first.
             check_owner(&[self.path.parent().unwrap_or(&self.path), &self.path, &logs])?;
-            match self.lock(LOCK_WITHIN, give_up) {
-                // Removed by another command between the two steps: once more.
+            match self.lock(LOCK_TIMEOUT, give_up) {
+                // Another command removed the directory before it was locked, so retry.
                 Err(Error::NotRunning(..)) => {}
                 locked => return locked,
             }
@@ -205,14 +207,18 @@ impl NetworkDir {
 
     /// Takes the lock of a network that exists.
     pub(crate) fn lock_existing(&self) -> Result<Lock, Error> {
-        self.lock(LOCK_WITHIN, &|| false)
+        self.lock(LOCK_TIMEOUT, &|| false)
     }
 
     /// Takes the lock, polling because `flock` has no timeout. Fails with [`Error::Interrupted`] if
     /// `give_up` returns true.
-    pub(super) fn lock(&self, within: Duration, give_up: &dyn Fn() -> bool) -> Result<Lock, Error> {
+    pub(super) fn lock(
+        &self,
+        timeout: Duration,
+        give_up: &dyn Fn() -> bool,
+    ) -> Result<Lock, Error> {
         let path = self.path.join("lock");
-        let deadline = clock::now().monotonic + within;
+        let deadline = clock::now().monotonic + timeout;
         loop {
             let file = open_lock(&path)?.ok_or_else(|| self.not_running())?;
             while let Err(error) = file.try_lock() {
@@ -225,16 +231,17 @@ impl NetworkDir {
                     TryLockError::WouldBlock => thread::park_timeout(POLL_INTERVAL),
                 }
             }
-            // The command that held it may have removed the network, and this file with it: then
-            // the lock guards nothing any more.
-            if is_at(&file, &path) {
+            // The previous holder may have removed the network, including this file. A lock on an
+            // unlinked file protects nothing, so retry in that case.
+            if is_same_file(&file, &path) {
                 // If this fails, a command that times out on the lock cannot name the holder.
-                let _ = sign(&file);
+                let _ = write_pid(&file);
                 return Ok(Lock { _file: file });
             }
         }
     }
 
+    /// The error for a lock timeout. It names the holder if the lock file has its pid.
     fn locked(&self, path: &Path) -> Error {
         let text =
             read_file(path).ok().flatten().and_then(|(text, _)| String::from_utf8(text).ok());
@@ -245,12 +252,12 @@ impl NetworkDir {
     /// Removes the network's state. The lock file goes last, so that it protects the removal.
     pub(super) fn remove(&self, _lock: &Lock) -> Result<(), Error> {
         let logs = self.path.join("logs");
-        unless_gone(fs::remove_dir_all(&logs)).map_err(Error::state("remove", &logs))?;
+        ignore_not_found(fs::remove_dir_all(&logs)).map_err(Error::state("remove", &logs))?;
         for name in ["network.json.new", "network.json", join::FILE, options::FILE, "lock"] {
             let path = self.path.join(name);
-            unless_gone(fs::remove_file(&path)).map_err(Error::state("remove", &path))?;
+            ignore_not_found(fs::remove_file(&path)).map_err(Error::state("remove", &path))?;
         }
-        // Fails where another command waits to create the same network, and that is right.
+        // This fails, as it should, if another command is waiting to create the same network.
         let _ = fs::remove_dir(&self.path);
         Ok(())
     }
@@ -262,7 +269,7 @@ impl NetworkDir {
             for entry in fs::read_dir(&path)? {
                 fs::remove_file(entry?.path())?;
             }
-            unless_gone(fs::remove_file(self.record_file()))
+            ignore_not_found(fs::remove_file(self.record_file()))
         };
         empty().map_err(Error::state("empty", &path))
     }
@@ -279,13 +286,16 @@ fn parse(text: &[u8], path: &Path) -> Result<Record, Error> {
     serde_json::from_slice(text).map_err(broken)
 }
 
-fn is_at(file: &File, path: &Path) -> bool {
-    let (Ok(open), Ok(there)) = (file.metadata(), fs::symlink_metadata(path)) else { return false };
-    (open.dev(), open.ino()) == (there.dev(), there.ino())
+/// Whether `path` still refers to the open `file`.
+fn is_same_file(file: &File, path: &Path) -> bool {
+    let (Ok(open), Ok(at_path)) = (file.metadata(), fs::symlink_metadata(path)) else {
+        return false;
+    };
+    (open.dev(), open.ino()) == (at_path.dev(), at_path.ino())
 }
 
 /// Writes this process's id into the lock file, for the errors of commands that time out.
-fn sign(mut file: &File) -> io::Result<()> {
+fn write_pid(mut file: &File) -> io::Result<()> {
     file.set_len(0)?;
     writeln!(file, "{}", std::process::id())
 }
@@ -295,7 +305,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     use super::super::ProcessId;
-    use super::super::test_support::{TempDir, record, remember};
+    use super::super::test_support::{TempDir, record, write_record};
     use super::*;
 
     fn never() -> bool {
@@ -307,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_that_others_may_write_to_is_refused() {
+    fn rejects_directories_writable_by_others() {
         let temp = TempDir::new();
         let dir = temp.state().network("test").unwrap();
         let open = |path: &Path, mode| {
@@ -341,10 +351,10 @@ mod tests {
     }
 
     #[test]
-    fn a_record_reads_back_and_nobody_else_can_read_it() {
+    fn record_round_trips_and_is_private() {
         let temp = TempDir::new();
         let written = record("default", &[ProcessId { pid: 7, started: u64::MAX }]);
-        let dir = remember(&temp.state(), &written);
+        let dir = write_record(&temp.state(), &written);
         let read = dir.read().unwrap().unwrap();
         assert_eq!(serde_json::to_value(&read).unwrap(), serde_json::to_value(&written).unwrap());
         assert_eq!(mode(&dir.path), 0o700);
@@ -355,9 +365,9 @@ mod tests {
     }
 
     #[test]
-    fn a_record_cut_anywhere_is_broken_and_says_where_it_is() {
+    fn truncated_record_error_has_the_path() {
         let temp = TempDir::new();
-        let dir = remember(&temp.state(), &record("cut", &[ProcessId { pid: 7, started: 7 }]));
+        let dir = write_record(&temp.state(), &record("cut", &[ProcessId { pid: 7, started: 7 }]));
         let whole = fs::read(dir.record_file()).unwrap();
         for length in 0..whole.len() {
             match parse(&whole[..length], Path::new("/there")) {
@@ -368,7 +378,7 @@ mod tests {
     }
 
     #[test]
-    fn another_version_is_told_apart_from_damage() {
+    fn distinguishes_unknown_version_from_corruption() {
         let parsed = parse(br#"{"version": 7, "whatever": []}"#, Path::new("/there"));
         assert!(matches!(parsed, Err(Error::StateVersion(_, 7))));
         let parsed = parse(br#"{"version": 1, "whatever": []}"#, Path::new("/there"));
@@ -376,11 +386,11 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_that_cannot_be_written_is_named() {
+    fn unwritable_directory_error_has_the_path() {
         let temp = TempDir::new();
         let file = temp.path().join("file");
         fs::write(&file, "").unwrap();
-        // Where directories cannot be made, the system may say that there is none above.
+        // Under `/proc`, `mkdir` fails with ENOENT although the parent exists.
         for state in [&*file, Path::new("/proc/none")] {
             let dir = StateDir::at(state).network("default").unwrap();
             match dir.create_and_lock(&never) {
@@ -391,7 +401,7 @@ mod tests {
     }
 
     #[test]
-    fn one_command_at_a_time_changes_a_network() {
+    fn lock_is_exclusive() {
         let temp = TempDir::new();
         let dir = temp.state().network("default").unwrap();
         let held = dir.create_and_lock(&never).unwrap();
@@ -401,16 +411,16 @@ mod tests {
             }
             other => panic!("{other:?}"),
         }
-        // A command that is interrupted while it waits does not wait on.
-        assert!(matches!(dir.lock(LOCK_WITHIN, &|| true), Err(Error::Interrupted)));
+        // An interrupt ends the wait.
+        assert!(matches!(dir.lock(LOCK_TIMEOUT, &|| true), Err(Error::Interrupted)));
         drop(held);
         drop(dir.lock_existing().unwrap());
     }
 
     #[test]
-    fn the_lock_of_a_network_that_is_gone_guards_nothing() {
+    fn locking_a_removed_network_fails() {
         let temp = TempDir::new();
-        let dir = remember(&temp.state(), &record("default", &[]));
+        let dir = write_record(&temp.state(), &record("default", &[]));
         let held = dir.lock_existing().unwrap();
         let waiting = thread::Builder::new()
             .name("waiting".to_owned())
@@ -421,7 +431,7 @@ mod tests {
             .unwrap();
         dir.remove(&held).unwrap();
         drop(held);
-        // Whether it came before the end or after it: there is nothing to lock any more.
+        // The waiter fails whether it opened the lock file before or after the removal.
         assert!(matches!(waiting.join().unwrap(), Err(Error::NotRunning(..))));
         assert!(!dir.path.exists());
     }

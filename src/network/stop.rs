@@ -23,30 +23,30 @@ const ASK_TIMEOUT: Duration = Duration::from_millis(800);
 /// Stop waiting for responses after this long without any.
 const QUIET_MAX: Duration = Duration::from_secs(1);
 
-/// How long nodes may take to end after they were asked to.
-const STOP_WITHIN: Duration = Duration::from_millis(1_500);
+/// How long nodes may take to exit after [`Request::Stop`].
+const STOP_TIMEOUT: Duration = Duration::from_millis(1_500);
 
-/// The same for one that also says goodbye to its neighbours.
-const LEAVE_WITHIN: Duration = Duration::from_secs(5);
+/// How long nodes may take to exit after [`Request::Leave`], which also notifies their neighbours.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A node that still answers after that is handing over messages, and gets that time again. This
-/// bounds the total, whatever its `--handover-timeout`.
-const HANDOVER_WITHIN: Duration = Duration::from_secs(120);
+/// A node that still answers after [`LEAVE_TIMEOUT`] is handing over messages, so the wait is
+/// repeated. This bounds the total wait, whatever the node's `--handover-timeout`.
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// How long a process may take to exit after SIGTERM.
-const TERM_WITHIN: Duration = Duration::from_secs(1);
+const TERM_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long a process may take to exit after SIGKILL.
-const KILL_WITHIN: Duration = Duration::from_secs(5);
+const KILL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long a process may take to stop after SIGSTOP.
-const PAUSE_WITHIN: Duration = Duration::from_secs(5);
+const PAUSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What became of the nodes that a command has stopped.
 #[derive(Debug, Default)]
 pub(crate) struct Outcome {
     pub(crate) report: StopReport,
-    /// The nodes of other programs, which were only detached. The report has them as asked.
+    /// The nodes of other programs, which were only detached. The report lists them under `asked`.
     pub(crate) detached: Vec<NodeId>,
     /// The nodes that did not stop cleanly, each with its reason.
     pub(crate) failed: Vec<(NodeId, String)>,
@@ -91,7 +91,7 @@ impl StateDir {
         if !outcome.report.left.is_empty() {
             let mut record = record;
             record.nodes.retain(|node| outcome.report.left.contains(&node.node));
-            // The report says the same.
+            // A write error is ignored, because the report also lists these nodes.
             let _ = dir.write(&record);
         }
         Ok(outcome)
@@ -116,9 +116,9 @@ impl StateDir {
         let leaving = record.find_up(node)?.clone();
         dir.mark_removed(&record, |other| other == node)?;
         let pid = leaving.process.pid;
-        let outcome = dir.end(&record, &[leaving], &Request::Leave, &mut |_| {});
+        let outcome = dir.terminate(&record, &[leaving], &Request::Leave, &mut |_| {});
         if outcome.report.left.is_empty() {
-            dir.remember(|history| history.begin(Matter::Removed(node)));
+            dir.update_history(|history| history.begin(Matter::Removed(node)));
             return Ok(outcome);
         }
         dir.write(&record)?;
@@ -132,8 +132,8 @@ impl StateDir {
     /// Fails if the node is not up or its process cannot be terminated.
     pub fn kill_node(&self, name: &str, node: NodeId) -> Result<(), Error> {
         let (_, killed) = self.signal_node(name, node, Signal::KILL)?;
-        let gone = killed.process.wait_gone(clock::now().monotonic + KILL_WITHIN);
-        self.remember(name, |history| history.begin(Matter::Down(node)));
+        let gone = killed.process.wait_gone(clock::now().monotonic + KILL_TIMEOUT);
+        self.update_history(name, |history| history.begin(Matter::Down(node)));
         gone.then_some(()).ok_or(Error::NotEnded(node, killed.process.pid))
     }
 
@@ -144,8 +144,8 @@ impl StateDir {
     /// Fails if the node is not up or its process cannot be signalled.
     pub fn pause_node(&self, name: &str, node: NodeId) -> Result<(), Error> {
         let (_, paused) = self.signal_node(name, node, Signal::STOP)?;
-        let stopped = paused.process.wait_stopped(clock::now().monotonic + PAUSE_WITHIN);
-        self.remember(name, |history| history.begin(Matter::Paused(node)));
+        let stopped = paused.process.wait_stopped(clock::now().monotonic + PAUSE_TIMEOUT);
+        self.update_history(name, |history| history.begin(Matter::Paused(node)));
         stopped.then_some(()).ok_or(Error::NotSignalled(node, paused.process.pid))
     }
 
@@ -159,7 +159,7 @@ impl StateDir {
         let at = clock::now().wall;
         let was_paused = self.load(name)?.find_up(node)?.process.is_stopped();
         let (record, resumed) = self.signal_node(name, node, Signal::CONT)?;
-        self.remember(name, |history| history.end_of(node, at));
+        self.update_history(name, |history| history.end_of(node, at));
         // The node has resumed even if it does not acknowledge the update.
         let rules = faults::of_sender(&record.sending_rules(), node);
         let strategy = record.settings.spreading.strategy;
@@ -169,12 +169,12 @@ impl StateDir {
         Ok(was_paused)
     }
 
-    /// Takes the lock, and else as [`NetworkDir::remember`].
-    fn remember(&self, name: &str, change: impl FnOnce(&mut History)) {
+    /// Like [`NetworkDir::update_history`], but takes the lock itself.
+    fn update_history(&self, name: &str, change: impl FnOnce(&mut History)) {
         let dir = self.network(name);
         let locked = dir.and_then(|dir| Ok((dir.lock_existing()?, dir)));
         if let Ok((_lock, dir)) = locked {
-            dir.remember(change);
+            dir.update_history(change);
         }
     }
 
@@ -195,8 +195,9 @@ impl StateDir {
     }
 }
 
-/// The nodes are gone, and that matters more than what could not be removed after them.
-fn stays(name: &str, ended: u64, error: Error) -> Error {
+/// Converts a failure to remove the state into an error which also says that the nodes were
+/// stopped.
+fn cleanup_error(name: &str, ended: u64, error: Error) -> Error {
     match error {
         Error::State { path, source, .. } => {
             Error::StateStays { name: name.to_owned(), ended, path, source }
@@ -206,7 +207,7 @@ fn stays(name: &str, ended: u64, error: Error) -> Error {
 }
 
 impl NetworkDir {
-    /// Ends the nodes of `record`, and removes this directory if none is left.
+    /// Terminates the nodes of `record`, and removes this directory if none is left.
     pub(crate) fn stop(
         &self,
         record: &Record,
@@ -224,19 +225,20 @@ impl NetworkDir {
         progress: &mut dyn FnMut(Progress),
     ) -> Result<Outcome, Error> {
         // Nodes that were removed earlier are not reported again.
-        let concerned = |node: &&NodeRecord| !node.removed || record.is_up(node);
-        let nodes: Vec<_> = record.nodes.iter().filter(concerned).cloned().collect();
-        let outcome = self.end(record, &nodes, request, progress);
+        let is_relevant = |node: &&NodeRecord| !node.removed || record.is_up(node);
+        let nodes: Vec<_> = record.nodes.iter().filter(is_relevant).cloned().collect();
+        let outcome = self.terminate(record, &nodes, request, progress);
         let report = &outcome.report;
         if report.left.is_empty() {
             let ended = (report.asked.len() + report.signalled.len()) as u64;
-            self.remove(lock).map_err(|error| stays(&self.name, ended, error))?;
+            self.remove(lock).map_err(|error| cleanup_error(&self.name, ended, error))?;
         }
         Ok(outcome)
     }
 
-    /// Like [`end`], with what the nodes have logged.
-    fn end(
+    /// Like [`terminate`], but also reports detached nodes, and reads unclean exits from the nodes'
+    /// logs.
+    fn terminate(
         &self,
         record: &Record,
         nodes: &[NodeRecord],
@@ -244,7 +246,7 @@ impl NetworkDir {
         progress: &mut dyn FnMut(Progress),
     ) -> Outcome {
         let detached = nodes.iter().filter(|node| is_attached(node)).map(|it| it.node).collect();
-        let report = end(record, nodes.to_vec(), request, progress);
+        let report = terminate(record, nodes.to_vec(), request, progress);
         let ended = nodes.iter().filter(|node| !report.gone.contains(&node.node));
         let failed = ended.filter_map(|node| Some((node.node, self.failed_exit(node)?))).collect();
         Outcome { report, detached, failed }
@@ -252,16 +254,16 @@ impl NetworkDir {
 
     /// Records when something happened to a node. If that fails, only the time is lost. Requires
     /// the lock.
-    fn remember(&self, change: impl FnOnce(&mut History)) {
+    fn update_history(&self, change: impl FnOnce(&mut History)) {
         if let Ok(Some(mut record)) = self.read() {
             change(&mut record.history);
             let _ = self.write(&record);
         }
     }
 
-    /// Marks nodes as removed before they are asked to end. Nodes started by hand take themselves
-    /// out of the record as they end, and would wait for the lock that is held meanwhile: this
-    /// tells them that there is no need to.
+    /// Marks nodes as removed before they are asked to exit. A manually started node unregisters
+    /// itself on exit, and would block on the lock that the caller holds. The mark tells it to skip
+    /// that step.
     fn mark_removed(&self, record: &Record, which: impl Fn(NodeId) -> bool) -> Result<(), Error> {
         let mut marked = record.clone();
         marked.nodes.iter_mut().for_each(|node| node.removed |= which(node.node));
@@ -270,7 +272,7 @@ impl NetworkDir {
 }
 
 /// Terminates nodes, escalating from a request to signals.
-fn end(
+fn terminate(
     record: &Record,
     nodes: Vec<NodeRecord>,
     request: &Request,
@@ -282,11 +284,11 @@ fn end(
     progress(Progress::new(done, total));
     // Waits for some of the nodes in turn, which is fast because they exit concurrently. Removes
     // all nodes that have exited.
-    let mut wait = |up: &mut Vec<NodeRecord>, within, waited_for: &BTreeSet<NodeId>| {
+    let mut wait = |up: &mut Vec<NodeRecord>, timeout, waited_for: &BTreeSet<NodeId>| {
         let now = clock::now().monotonic;
         let is_gone = |node: &mut NodeRecord| {
             let is_waited_for = waited_for.contains(&node.node);
-            node.process.wait_gone(if is_waited_for { now + within } else { now })
+            node.process.wait_gone(if is_waited_for { now + timeout } else { now })
         };
         let gone = up.extract_if(.., is_gone).map(|node| {
             done += 1;
@@ -297,28 +299,28 @@ fn end(
     };
     // An attached node belongs to another program. `attach-node` sees that it is marked as removed.
     let (attached, own): (Vec<_>, Vec<_>) = up.iter().cloned().partition(is_attached);
-    let mut leaving = heard(&own, record, request);
+    let mut leaving = send_to_all(&own, record, request);
     leaving.extend(numbers(&attached));
-    let within = if *request == Request::Leave { LEAVE_WITHIN } else { STOP_WITHIN };
-    let handover_until = clock::monotonic() + HANDOVER_WITHIN;
-    let mut asked = wait(&mut up, within, &leaving);
+    let timeout = if *request == Request::Leave { LEAVE_TIMEOUT } else { STOP_TIMEOUT };
+    let handover_until = clock::monotonic() + HANDOVER_TIMEOUT;
+    let mut asked = wait(&mut up, timeout, &leaving);
     while *request == Request::Leave && clock::monotonic() < handover_until {
         let is_leaving = |node: &&NodeRecord| leaving.contains(&node.node) && !is_attached(node);
         let rest: Vec<_> = up.iter().filter(is_leaving).cloned().collect();
         if rest.is_empty() {
             break;
         }
-        leaving = heard(&rest, record, &Request::Confirm);
-        asked.extend(wait(&mut up, within, &leaving));
+        leaving = send_to_all(&rest, record, &Request::Confirm);
+        asked.extend(wait(&mut up, timeout, &leaving));
     }
     asked.sort_unstable();
     let mut signalled = Vec::new();
     // A suspended process does not handle SIGTERM.
-    for (signal, within) in [(Signal::TERM, TERM_WITHIN), (Signal::KILL, KILL_WITHIN)] {
+    for (signal, timeout) in [(Signal::TERM, TERM_TIMEOUT), (Signal::KILL, KILL_TIMEOUT)] {
         let sent =
             |node: &&NodeRecord| matches!(node.process.signal(signal), Ok(()) | Err(Errno::SRCH));
         let sent = up.iter().filter(sent).map(|node| node.node).collect();
-        signalled.extend(wait(&mut up, within, &sent));
+        signalled.extend(wait(&mut up, timeout, &sent));
     }
     signalled.sort_unstable();
     StopReport { asked, signalled, gone: numbers(&gone), left: numbers(&up) }
@@ -333,20 +335,20 @@ fn numbers(nodes: &[NodeRecord]) -> Vec<NodeId> {
 }
 
 /// Sends the request to all nodes and returns those that received it.
-fn heard(nodes: &[NodeRecord], record: &Record, request: &Request) -> BTreeSet<NodeId> {
-    let mut heard = BTreeSet::new();
+fn send_to_all(nodes: &[NodeRecord], record: &Record, request: &Request) -> BTreeSet<NodeId> {
+    let mut received = BTreeSet::new();
     let nodes = nodes.iter().map(|node| (node.node, node.addr, request.clone()));
     let answers =
-        fan_out::each(nodes, &record.key, ASK_TIMEOUT, |client, order| client.ask(&order));
-    let mut patience = clock::now().monotonic + QUIET_MAX;
-    while let Ok((node, answer)) = answers.recv_timeout(patience.since(clock::now().monotonic)) {
+        fan_out::each(nodes, &record.key, ASK_TIMEOUT, |client, request| client.ask(&request));
+    let mut deadline = clock::now().monotonic + QUIET_MAX;
+    while let Ok((node, answer)) = answers.recv_timeout(deadline.since(clock::now().monotonic)) {
         // A node that exits at once may close the connection before it has replied.
         if matches!(answer, Ok(_) | Err(client::Error::Closed(_) | client::Error::Io(..))) {
-            heard.insert(node);
-            patience = clock::now().monotonic + QUIET_MAX;
+            received.insert(node);
+            deadline = clock::now().monotonic + QUIET_MAX;
         }
     }
-    heard
+    received
 }
 
 #[cfg(test)]
@@ -354,7 +356,7 @@ mod tests {
     use std::fs;
 
     use super::super::ProcessId;
-    use super::super::test_support::{Helper, TempDir, record, remember};
+    use super::super::test_support::{Helper, TempDir, record, write_record};
     use super::*;
 
     fn ids(numbers: &[u32]) -> Vec<NodeId> {
@@ -364,12 +366,14 @@ mod tests {
     #[test]
     fn signals_unreachable_nodes_but_no_bystander() {
         let temp = TempDir::new();
-        let (polite, stubborn, paused) = (Helper::cat(), Helper::stubborn(), Helper::cat());
+        let (obeys_sigterm, ignores_sigterm, paused) =
+            (Helper::cat(), Helper::ignoring_sigterm(), Helper::cat());
         let bystander = Helper::cat();
-        // The bystander has the number of a node that ended earlier.
+        // The bystander has reused the pid of a node that exited.
         let ended = ProcessId { started: bystander.process().started - 1, ..bystander.process() };
-        let processes = [polite.process(), stubborn.process(), ended, paused.process()];
-        let dir = remember(&temp.state(), &record("default", &processes));
+        let processes =
+            [obeys_sigterm.process(), ignores_sigterm.process(), ended, paused.process()];
+        let dir = write_record(&temp.state(), &record("default", &processes));
         temp.state().pause_node("default", NodeId(4)).unwrap();
 
         let mut done = 0;
@@ -381,7 +385,7 @@ mod tests {
         assert!(report.asked.is_empty() && report.left.is_empty());
         assert_eq!(done, 4);
         assert!(bystander.process().is_alive());
-        assert!(!polite.process_is_alive() && !stubborn.process_is_alive());
+        assert!(!obeys_sigterm.process_is_alive() && !ignores_sigterm.process_is_alive());
         assert!(!dir.record_file().exists());
         assert!(matches!(temp.state().stop("default", &mut |_| {}), Err(Error::NotRunning(..))));
     }
@@ -392,7 +396,7 @@ mod tests {
         let bystander = Helper::cat();
         let mut copied = record("default", &[bystander.process()]);
         copied.place = "another".to_owned();
-        let dir = remember(&temp.state(), &copied);
+        let dir = write_record(&temp.state(), &copied);
         let stopped = temp.state().stop("default", &mut |_| {});
         assert!(matches!(stopped, Err(Error::StateBroken(..))), "{stopped:?}");
         assert!(bystander.process().is_alive() && dir.record_file().exists());
@@ -402,7 +406,7 @@ mod tests {
     fn truncated_record_kills_nothing() {
         let temp = TempDir::new();
         let helper = Helper::cat();
-        let dir = remember(&temp.state(), &record("default", &[helper.process()]));
+        let dir = write_record(&temp.state(), &record("default", &[helper.process()]));
         let whole = fs::read(dir.record_file()).unwrap();
         fs::write(dir.record_file(), &whole[..whole.len() - 1]).unwrap();
         let stopped = temp.state().stop("default", &mut |_| {});
@@ -415,7 +419,7 @@ mod tests {
     fn a_removed_node_stays_in_the_record() {
         let temp = TempDir::new();
         let (one, two) = (Helper::cat(), Helper::cat());
-        remember(&temp.state(), &record("default", &[one.process(), two.process()]));
+        write_record(&temp.state(), &record("default", &[one.process(), two.process()]));
         let state = temp.state();
         state.remove_node("default", NodeId(1)).unwrap();
         assert!(!one.process_is_alive() && two.process().is_alive());
@@ -431,11 +435,11 @@ mod tests {
     }
 
     #[test]
-    fn state_whose_processes_are_gone_is_cleaned_up() {
+    fn stale_state_is_cleaned_up() {
         let temp = TempDir::new();
         let state = temp.state();
         let helper = Helper::cat();
-        let dir = remember(&state, &record("default", &[helper.process()]));
+        let dir = write_record(&state, &record("default", &[helper.process()]));
         assert_eq!(state.list().unwrap().len(), 1);
         state.kill_node("default", NodeId(1)).unwrap();
         assert!(matches!(state.load("default"), Err(Error::NotRunning(..))));
@@ -444,11 +448,11 @@ mod tests {
     }
 
     #[test]
-    fn a_paused_node_goes_on_when_resumed() {
+    fn pause_and_resume_are_applied_and_recorded() {
         let temp = TempDir::new();
         let state = temp.state();
         let helper = Helper::cat();
-        remember(&state, &record("default", &[helper.process()]));
+        write_record(&state, &record("default", &[helper.process()]));
         let paused = || state.load("default").unwrap().history.troubles[0].clone();
         state.pause_node("default", NodeId(1)).unwrap();
         assert_eq!((paused().matter, paused().until), (Matter::Paused(NodeId(1)), None));

@@ -21,7 +21,7 @@ pub(super) fn soon() -> Monotonic {
     clock::now().monotonic + Duration::from_secs(20)
 }
 
-/// A directory of its own, removed with everything in it.
+/// A unique temporary directory, removed recursively on drop.
 pub(crate) struct TempDir(PathBuf);
 
 impl TempDir {
@@ -49,22 +49,23 @@ impl Drop for TempDir {
     }
 }
 
-/// A process that does nothing until its standard input is closed.
+/// A stand-in for a node process. It idles until its stdin is closed, and is killed on drop.
 pub(super) struct Helper(Child);
 
 impl Helper {
+    /// Runs `cat` under the name `run-node`, because only node processes are ever signalled.
     pub(super) fn cat() -> Self {
         Self::command(Command::new("cat").arg0("run-node"))
     }
 
-    /// One that takes no notice of a polite request to end.
-    pub(super) fn stubborn() -> Self {
+    /// Like [`Helper::cat`], but ignores SIGTERM.
+    pub(super) fn ignoring_sigterm() -> Self {
         let mut child = Command::new("sh");
         child
             .args(["-c", "trap '' TERM; echo deaf; while read -r line; do :; done"])
             .arg("run-node");
         let mut helper = Self::command(child.stdout(Stdio::piped()));
-        // It is deaf once it says so, not before.
+        // Wait for the `echo`, which shows that the trap is installed.
         let mut byte = [0];
         helper.0.stdout.as_mut().unwrap().read_exact(&mut byte).unwrap();
         helper
@@ -72,7 +73,7 @@ impl Helper {
 
     pub(super) fn command(command: &mut Command) -> Self {
         let helper = Self(command.stdin(Stdio::piped()).spawn().unwrap());
-        // The kernel shows a process's words a moment after it shows the process.
+        // A new process's arguments become readable slightly after it is spawned.
         while crate::platform::process_arguments(helper.0.id()).is_empty() {
             std::thread::yield_now();
         }
@@ -87,7 +88,7 @@ impl Helper {
         self.process().is_alive()
     }
 
-    /// Tells it to end, if it still listens.
+    /// Closes the process's stdin and waits for it to exit.
     pub(super) fn close_input(mut self) {
         self.0.stdin = None;
         let _ = self.0.wait();
@@ -103,7 +104,8 @@ impl Drop for Helper {
 
 /// A record of nodes 1, 2, … with these processes, and nothing behind their control ports.
 pub(super) fn record(name: &str, processes: &[ProcessId]) -> Record {
-    // Nobody listens at a port that was just given back; and a process that might has no such key.
+    // A port that was just released is almost certainly unused, and any process that takes it lacks
+    // the key.
     let port = || UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     let node = |(index, process): (usize, &ProcessId)| NodeRecord {
         node: NodeId(index as u32 + 1),
@@ -122,8 +124,8 @@ pub(super) fn record(name: &str, processes: &[ProcessId]) -> Record {
     }
 }
 
-/// Puts a record where a network of its name would be.
-pub(super) fn remember(state: &StateDir, record: &Record) -> NetworkDir {
+/// Writes a record to its network's directory.
+pub(super) fn write_record(state: &StateDir, record: &Record) -> NetworkDir {
     let dir = state.network(&record.name).unwrap();
     let lock = dir.create_and_lock(&|| false).unwrap();
     dir.write(record).unwrap();
@@ -131,11 +133,12 @@ pub(super) fn remember(state: &StateDir, record: &Record) -> NetworkDir {
     dir
 }
 
-/// A shell script to start instead of the real program.
+/// Creates a shell script to run in place of the node executable.
 pub(super) fn script(temp: &TempDir, text: &str) -> PathBuf {
     let path = temp.path().join("node.sh");
-    // Written by another process: while this one has it open for writing, a process that some
-    // other test starts at that moment would have it too, and the system would not execute it.
+    // A child process writes the file. If this process did, a child that another test forks at that
+    // moment would inherit the writable descriptor, and executing the script would fail with
+    // ETXTBSY.
     let mut child = Command::new("sh")
         .args(["-c", "cat > \"$0\" && chmod 700 \"$0\""])
         .arg(&path)

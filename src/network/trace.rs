@@ -58,10 +58,10 @@ struct Report {
     lookups: Vec<Lookup>,
 }
 
-/// A trace, and the view of the cluster that it rests on.
+/// A trace, and the view of the cluster from which it was built.
 #[derive(Clone, Debug)]
 pub(crate) struct Gathered {
-    /// Its text is only the start of a large payload.
+    /// If the payload is large, the trace's text holds only its start.
     pub(crate) trace: Trace,
     /// The start of the payload.
     pub(crate) payload: Vec<u8>,
@@ -141,8 +141,8 @@ impl Tracer<'_> {
         self.local.clone().with_remote(self.record, query, self.timeout)
     }
 
-    /// Asks the remote members about a message. Returns no view if `id` turns out to abbreviate
-    /// the returned one.
+    /// Asks the remote members about a message. If `id` turns out to be an abbreviation, returns
+    /// the full id and no cluster view, and the caller starts again with that id.
     fn locate(
         &self,
         id: MessageId,
@@ -212,7 +212,7 @@ impl Tracer<'_> {
         let payload_bytes = local_length.or_else(|| self.remote_length(id, &payload));
         let omitted = payload_bytes.unwrap_or(0).saturating_sub(payload.len() as u64);
         if omitted > 0 {
-            raise_floor(&mut trace.figures.bytes, copy_bytes, omitted);
+            correct_lower_bound(&mut trace.figures.bytes, copy_bytes, omitted);
         }
         let trace = cluster.without_unknowns(trace);
         // Remote nodes each have their own configuration.
@@ -226,7 +226,7 @@ impl Tracer<'_> {
 
 /// Corrects a lower bound on bytes that was computed from copies of `copy_bytes`, whose payload
 /// lacked `omitted` bytes.
-fn raise_floor(bytes: &mut Figure, copy_bytes: u64, omitted: u64) {
+fn correct_lower_bound(bytes: &mut Figure, copy_bytes: u64, omitted: u64) {
     let floor = bytes.floor.map(|floor| floor / copy_bytes as f64 * (copy_bytes + omitted) as f64);
     bytes.floor = floor.filter(|floor| *floor <= bytes.value);
     bytes.to_floor = bytes.floor.filter(|floor| *floor > 0.0).map(|floor| bytes.value / floor);

@@ -29,7 +29,8 @@ pub(super) const DESCRIPTORS_DIRECTORY: &str = "/proc/self/fd";
 /// Holds a few dozen inotify events.
 const EVENTS_BYTES: usize = 4_096;
 
-/// Fails with `NotFound` if there is no such process. Any other error leaves that open.
+/// Fails with `NotFound` if there is no such process. After any other error, the process may or may
+/// not exist.
 pub(crate) fn process(pid: u32) -> io::Result<Process> {
     match fs::read(format!("/proc/{pid}/stat")) {
         Ok(line) => parse_stat(&line).ok_or(io::ErrorKind::InvalidData.into()),
@@ -157,7 +158,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_full_of_parentheses_does_not_shift_the_fields() {
+    fn parses_a_name_with_parentheses() {
         let parse = |name_and_state: &[u8], threads: u32| {
             let numbers = format!(" 1 42 42 0 -1 4194304 1 2 3 4 5 6 7 8 20 0 {threads} 0 777");
             let rest = " 9".repeat(30);

@@ -61,8 +61,8 @@ fn inspect<T>(
     system.process(pid).map(read)
 }
 
-/// Nothing pins the process. To hit another one, it would have to exit and its pid be reused between
-/// these two calls.
+/// There is no pidfd to pin the process. The wrong process gets the signal only if the pid is
+/// reused between the check and the signal.
 pub(crate) fn signal_verified(
     pid: Pid,
     signal: Signal,
@@ -72,8 +72,8 @@ pub(crate) fn signal_verified(
     kill_process(pid, signal)
 }
 
-/// Querying `sigaction` takes unsafe code. A shell inherits the ignored signals, and POSIX forbids it
-/// to trap them, so one signals itself and prints what it caught.
+/// Querying `sigaction` takes unsafe code. Instead, a shell signals itself and prints what it
+/// caught: it inherits the ignored signals, and POSIX forbids it to trap them.
 pub(crate) fn ignored_signals(signals: &[nix::sys::signal::Signal]) -> SigSet {
     let script = r#"for n; do trap "echo $n" "$n"; kill "-$n" $$; done; exit 0"#;
     let number = |signal: &nix::sys::signal::Signal| (*signal as i32).to_string();
@@ -102,7 +102,7 @@ pub(crate) fn available_memory_bytes() -> Option<u64> {
     (system.available_memory() > 0).then(|| system.available_memory() + system.free_swap())
 }
 
-/// None are known in advance. Reaching one makes spawning fail.
+/// No limits are known in advance. Spawning fails when one is reached.
 pub(crate) fn task_limits() -> Vec<TaskLimit> {
     Vec::new()
 }

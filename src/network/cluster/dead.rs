@@ -10,11 +10,11 @@ use super::{Cluster, Member, control};
 use crate::network::Record;
 
 impl Cluster {
-    /// Whether no member can be out of sight. Unlike [`Cluster::is_complete`], this allows for dead
-    /// members whose last known neighbours are all listed or have left.
+    /// Whether this view is certain to list every member. Unlike [`Cluster::is_complete`], this
+    /// allows for dead members whose last known neighbours are all listed or have left.
     ///
-    /// A crash looks like a partition, but the far side of a partition is either listed as dead, or
-    /// has a node that is not listed and is the neighbour of one that is.
+    /// A crash looks like a partition. But if there is a partition, then either all nodes on its
+    /// far side are listed as dead, or one of those listed has an unlisted neighbour.
     pub(crate) fn lists_all_members(&self) -> bool {
         let reports = || self.members().flat_map(|member| member.peers.iter().flatten());
         let with_state = |state| reports().filter(move |peer: &&PeerInfo| peer.state == state);
@@ -25,7 +25,7 @@ impl Cluster {
             last_neighbours.entry(peer.node).or_default().extend(neighbours);
         }
         let is_known = |node: &NodeId| self.members.contains_key(node) || left.contains(node);
-        let hides_none = |member: &Member| {
+        let has_only_known_neighbours = |member: &Member| {
             member.state == MemberState::Dead
                 && last_neighbours.get(&member.node).is_some_and(|it| it.iter().all(is_known))
         };
@@ -33,7 +33,7 @@ impl Cluster {
         let has_live_link = with_state(PeerState::Alive).next().is_some();
         !self.truncated
             && self.cut_off().next().is_none()
-            && self.unanswered().all(|member| has_live_link && hides_none(member))
+            && self.unanswered().all(|member| has_live_link && has_only_known_neighbours(member))
     }
 
     /// Removes the metrics of a trace that this view cannot know.

@@ -17,12 +17,12 @@ const VERSION: u32 = 1;
 #[derive(Serialize, Deserialize)]
 struct Cache {
     version: u32,
-    /// A name holds for one process only, because a node may restart under another name.
+    /// A name is valid for one process only, because a node may restart under another name.
     names: Vec<(NodeId, ProcessId, String)>,
 }
 
 impl StateDir {
-    /// The cached names that still hold.
+    /// The cached names whose process is still the one in the record.
     pub(crate) fn cached_names(&self, record: &Record) -> Names {
         let bytes = self.name_cache(record).and_then(|path| fs::read(path).ok());
         let cache = bytes.and_then(|bytes| serde_json::from_slice::<Cache>(&bytes).ok());

@@ -10,16 +10,16 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use crate::network::{Error, ProcessLimit, TooFewFiles};
 use crate::platform::{self, TaskLimit};
 
-/// The threads of one node: its socket loop, the control port with a worker, signals. The
-/// system counts each of them as it counts processes.
+/// The threads of one node: the socket loop, the control listener, a control worker and the signal
+/// handler. Threads count towards process limits.
 const TASKS_PER_NODE: u64 = 4;
 
 /// How many starting nodes are waited for at a time. Each costs the launcher a pipe, so this
 /// bounds its open files, whatever the number of nodes.
 const WINDOW: u64 = 64;
 
-/// The files that the launcher has open beside those of starting nodes.
-const FILES_BESIDE: u64 = 48;
+/// The file descriptors reserved for the launcher's other needs.
+const FILES_RESERVED: u64 = 48;
 
 /// The UDP addresses of nodes 1 to `nodes`.
 pub(in crate::network) fn addresses(origin: u16, nodes: u32) -> Result<Vec<SocketAddr>, Error> {
@@ -38,11 +38,12 @@ pub(in crate::network) fn window() -> Result<usize, Error> {
 }
 
 fn window_within(limit: u64, open: u64) -> Result<usize, Error> {
-    // While a process is started, both ends of its pipe are open, its instructions and its log.
-    let spare = limit.saturating_sub(open.saturating_add(FILES_BESIDE));
+    // Allow two descriptors per starting node: during a spawn, both ends of its pipe are open, as
+    // well as its configuration and its log.
+    let spare = limit.saturating_sub(open.saturating_add(FILES_RESERVED));
     match usize::try_from((spare / 2).min(WINDOW)) {
         Ok(window) if window > 0 => Ok(window),
-        _ => Err(TooFewFiles { needed: open + FILES_BESIDE + 2, limit }.into()),
+        _ => Err(TooFewFiles { needed: open + FILES_RESERVED + 2, limit }.into()),
     }
 }
 
@@ -53,7 +54,7 @@ fn window_within(limit: u64, open: u64) -> Result<usize, Error> {
 /// Fails if the limit cannot be raised far enough.
 pub fn allow_files(more: u64) -> Result<(), TooFewFiles> {
     let limit = getrlimit(Resource::Nofile);
-    let needed = open_files().saturating_add(more).saturating_add(FILES_BESIDE / 4);
+    let needed = open_files().saturating_add(more).saturating_add(FILES_RESERVED / 4);
     let is_enough = |allowed: Option<u64>| allowed.is_none_or(|allowed| allowed >= needed);
     if is_enough(limit.current) {
         return Ok(());
@@ -69,7 +70,7 @@ fn open_files() -> u64 {
     platform::descriptors().map_or(3, |open| open.len() as u64)
 }
 
-/// Whether the system allows the processes of this number of nodes.
+/// Fails if `nodes` more nodes would exceed a limit on processes and threads.
 pub(in crate::network) fn check_processes(nodes: u32) -> Result<(), Error> {
     let needed = u64::from(nodes) * TASKS_PER_NODE;
     for TaskLimit { name, max, used } in platform::task_limits() {
@@ -97,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn a_thousand_open_files_suffice_for_any_number_of_nodes() {
+    fn window_fits_the_open_file_limit() {
         assert_eq!(window_within(1_024, 20).unwrap(), 64);
         assert_eq!(window_within(u64::MAX, 20).unwrap(), 64);
         assert_eq!(window_within(78, 20).unwrap(), 5);
@@ -110,7 +111,7 @@ mod tests {
 
     #[test]
     #[cfg_attr(any(not(target_os = "linux"), feature = "portable"), ignore = "needs /proc")]
-    fn more_nodes_than_the_system_has_numbers_for_are_refused() {
+    fn rejects_more_nodes_than_the_process_limit() {
         match check_processes(u32::MAX) {
             Err(Error::TooManyProcesses(u32::MAX, Some(limit))) => {
                 assert!(limit.used + limit.needed > limit.max, "{limit}");

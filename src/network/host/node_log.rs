@@ -19,9 +19,9 @@ const TRUNCATED: &[u8] = b"(the log was full and has been truncated)\n";
 pub struct CappedLog {
     file: File,
     bytes_max: u64,
-    /// The bytes in the file; `None` if it is no regular file.
+    /// The size of the file; `None` if it is not a regular file.
     bytes: Option<u64>,
-    /// The lines that were lost since one was written.
+    /// The number of lines dropped since the last successful write.
     lost: u64,
 }
 
@@ -52,7 +52,7 @@ impl CappedLog {
     pub fn tell(&mut self, line: &str) {
         let gap = match self.lost {
             0 => String::new(),
-            // A part of a line may be there.
+            // The failed write may have left a partial line, so start a new one.
             lost => format!("\n(lines dropped because of write errors: {lost})\n"),
         };
         self.lost = match self.write_all((gap + line).as_bytes()) {
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_log_begins_again_and_keeps_what_came_last() {
+    fn full_log_is_truncated() {
         let temp = TempDir::new();
         let path = temp.path().join("node-1.log");
         let mut log = CappedLog::new(open(&path), 200).unwrap();
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_goes_on_where_an_earlier_node_left_it() {
+    fn appends_to_an_existing_log() {
         let temp = TempDir::new();
         let path = temp.path().join("node-1.log");
         fs::write(&path, "before\n").unwrap();

@@ -7,7 +7,7 @@ use super::process_id::Holder;
 use crate::network::{Error, Transport};
 use crate::platform;
 
-/// Where the control port of a node is: the number of its UDP port, on loopback.
+/// A node's control address: loopback, with the same port number as its UDP address.
 pub(in crate::network) fn control_addr(addr: SocketAddr) -> SocketAddr {
     SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), addr.port())
 }
@@ -16,9 +16,9 @@ pub(in crate::network) fn control_addr(addr: SocketAddr) -> SocketAddr {
 ///
 /// This is racy, but catches most conflicts before any process starts and identifies the transport.
 pub(in crate::network) fn check_free(addr: SocketAddr) -> Result<(), Error> {
-    refused(addr, Transport::Udp, UdpSocket::bind(addr).map(drop))?;
+    check_bind(addr, Transport::Udp, UdpSocket::bind(addr).map(drop))?;
     let control = control_addr(addr);
-    refused(control, Transport::Tcp, TcpListener::bind(control).map(drop))
+    check_bind(control, Transport::Tcp, TcpListener::bind(control).map(drop))
 }
 
 /// Whether another program has one of the two ports that a node with this address needs.
@@ -32,12 +32,12 @@ pub(in crate::network) fn is_taken(addr: SocketAddr) -> bool {
 pub(in crate::network) fn taken(addr: SocketAddr) -> Error {
     match check_free(addr) {
         Err(error) => error,
-        // The process that had it is gone by now.
+        // The port has been released since.
         Ok(()) => Error::PortTaken { addr, transport: Transport::Udp, holder: None },
     }
 }
 
-fn refused(addr: SocketAddr, transport: Transport, bound: io::Result<()>) -> Result<(), Error> {
+fn check_bind(addr: SocketAddr, transport: Transport, bound: io::Result<()>) -> Result<(), Error> {
     match bound {
         Ok(()) => Ok(()),
         Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
@@ -63,7 +63,7 @@ mod tests {
 
     #[test]
     #[cfg_attr(any(not(target_os = "linux"), feature = "portable"), ignore = "needs /proc")]
-    fn the_holder_of_a_port_is_named() {
+    fn identifies_the_holder_of_a_port() {
         let udp = UdpSocket::bind(LOOPBACK).unwrap();
         let addr = udp.local_addr().unwrap();
         let found = holder(addr, Transport::Udp).unwrap();
@@ -80,7 +80,7 @@ mod tests {
 
     #[test]
     #[cfg_attr(any(not(target_os = "linux"), feature = "portable"), ignore = "needs /proc")]
-    fn a_taken_control_port_is_told_apart_from_a_taken_gossip_port() {
+    fn conflict_on_the_control_port_reports_tcp() {
         let tcp = TcpListener::bind(LOOPBACK).unwrap();
         let addr = tcp.local_addr().unwrap();
         match check_free(addr) {
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn a_free_port_is_left_free() {
+    fn check_releases_the_port() {
         let addr = UdpSocket::bind(LOOPBACK).unwrap().local_addr().unwrap();
         if check_free(addr).is_ok() {
             assert!(UdpSocket::bind(addr).is_ok());

@@ -25,7 +25,7 @@ pub struct Holder {
 }
 
 impl Holder {
-    /// The process of this number, if there is one. The name is made safe to print.
+    /// The process with this pid, if it exists. The name is made safe to print.
     pub(in crate::network) fn of(pid: u32) -> Option<Self> {
         let name = platform::process_name(pid)?;
         let safe = |c: char| if c.is_control() { '?' } else { c };
@@ -62,7 +62,7 @@ impl ProcessId {
     /// counts as alive, so that its record is kept.
     #[must_use]
     pub fn is_alive(&self) -> bool {
-        self.look().unwrap_or(true)
+        self.exists().unwrap_or(true)
     }
 
     /// Whether the process is suspended by a signal.
@@ -84,7 +84,7 @@ impl ProcessId {
         let pid = number.and_then(Pid::from_raw).ok_or(Errno::SRCH)?;
         // A record can be edited, or come from a backup: only a process that runs as a node is
         // signalled. Its start time is read last, so that a pid reused meanwhile is noticed.
-        platform::signal_verified(pid, signal, || match (runs_a_node(self.pid), self.look()) {
+        platform::signal_verified(pid, signal, || match (runs_a_node(self.pid), self.exists()) {
             (true, Ok(true)) => Ok(()),
             (_, Ok(false)) => Err(Errno::SRCH),
             _ => Err(Errno::PERM),
@@ -96,9 +96,9 @@ impl ProcessId {
         wait_until(deadline, || !self.is_alive())
     }
 
-    /// Whether the process is there. An error says only that the process table cannot be read, for
-    /// want of file descriptors say.
-    fn look(&self) -> io::Result<bool> {
+    /// Whether the process exists. Fails if the process table cannot be read, for example if this
+    /// process is out of file descriptors.
+    fn exists(&self) -> io::Result<bool> {
         match platform::process(self.pid) {
             Ok(Process { state, started }) => Ok(started == self.started && state != State::Exited),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
@@ -118,7 +118,7 @@ pub(crate) fn is_attachment(pid: u32) -> bool {
     role(pid) == Some("attach-node")
 }
 
-/// Which of those two commands comes first among a process's arguments.
+/// Whichever of `run-node` and `attach-node` comes first in a process's arguments.
 fn role(pid: u32) -> Option<&'static str> {
     let role = |word: OsString| ["run-node", "attach-node"].into_iter().find(|role| word == *role);
     platform::process_arguments(pid).into_iter().find_map(role)
@@ -132,25 +132,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_process_that_is_no_node_is_never_signalled() {
+    fn never_signals_a_non_node_process() {
         let bystander = Helper::command(&mut std::process::Command::new("cat"));
         assert_eq!(bystander.process().signal(Signal::KILL), Err(Errno::PERM));
         assert!(bystander.process_is_alive());
     }
 
     #[test]
-    fn this_process_is_alive_and_its_number_alone_is_not_enough() {
+    fn identity_includes_the_start_time() {
         let me = ProcessId::current().unwrap();
         assert!(me.is_alive());
         let earlier = ProcessId { started: me.started - 1, ..me };
         assert!(!earlier.is_alive());
-        // Were it sent, this test would not live to tell.
+        // If the signal were sent, it would kill the test.
         assert_eq!(earlier.signal(Signal::KILL), Err(Errno::SRCH));
         assert!(earlier.wait_gone(soon()));
     }
 
     #[test]
-    fn numbers_that_no_process_can_have_are_gone() {
+    fn invalid_pids_count_as_exited() {
         for pid in [0, u32::MAX, i32::MAX as u32] {
             let process = ProcessId { pid, started: 1 };
             assert!(!process.is_alive(), "{pid}");
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_that_ended_counts_as_gone_before_anyone_waits_for_it() {
+    fn zombie_counts_as_exited() {
         let helper = Helper::cat();
         let process = helper.process();
         assert!(process.is_alive());

@@ -1,5 +1,6 @@
-//! The records of nodes with drawn numbers. Such a number never returns, so its record is useless
-//! once the process has exited.
+//! The records of nodes with drawn numbers: those that a node picks at random from
+//! [`DRAWN_NUMBERS`]. Such a number is not reused, so its record is useless once the process has
+//! exited.
 
 use gossip_node::runtime::DRAWN_NUMBERS;
 use gossip_protocol::NodeId;

@@ -19,9 +19,9 @@ use crate::network::{Error, Record, StartSpec, random_bytes};
 pub(super) const FILE: &str = "join.json";
 const VERSION: u32 = 1;
 
-/// Bases are the multiples of the step in this range, so a number ends like its node's name. The
-/// range lies above the numbers that `run-node` draws, and leaves room for a node on every port.
-/// Two networks of up to 100 nodes collide with a probability of 1 in 20 million.
+/// A base is a multiple of `BASE_STEP` in this range, so the last digits of a node's number match
+/// its name. The range lies above the numbers that `run-node` draws, and leaves room for a node on
+/// every port. Two networks of up to 100 nodes collide with a probability of 1 in 20 million.
 const BASE_MIN: u32 = 2_200_000_000;
 const BASE_MAX: u32 = 4_200_000_000;
 const BASE_STEP: u32 = 100;
@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_base_avoids_drawn_numbers_and_leaves_room_for_a_node_on_every_port() {
+    fn bases_avoid_random_numbers_and_overflow() {
         let steps = u64::from((BASE_MAX - BASE_MIN) / BASE_STEP);
         for random in [0, 1, steps - 1, steps, u64::MAX] {
             let base = base_from(random);

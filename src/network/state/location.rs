@@ -40,13 +40,13 @@ fn locate(xdg: Option<PathBuf>, home: Option<PathBuf>, shared: &[&Path]) -> Resu
             return Ok(private.join("gossip"));
         }
     }
-    // Using it fails with an error that names the cause.
+    // Fall back to the unusable home, so that the later error names the real cause.
     in_home.ok_or(Error::NoHome)
 }
 
 fn can_create(path: &Path) -> bool {
-    let existing = path.ancestors().find(|above| above.exists());
-    existing.is_some_and(|above| above.is_dir() && access(above, Access::WRITE_OK).is_ok())
+    let existing = path.ancestors().find(|ancestor| ancestor.exists());
+    existing.is_some_and(|ancestor| ancestor.is_dir() && access(ancestor, Access::WRITE_OK).is_ok())
 }
 
 /// This user's directory in `shared`, or `None` if it cannot be created. Its name is predictable,
@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn the_directory_is_where_the_xdg_specification_says() {
+    fn follows_the_xdg_specification() {
         let temp = TempDir::new();
         let home = || Some(temp.path().to_owned());
         assert_eq!(locate(Some("/s".into()), home(), &[]).unwrap(), Path::new("/s/gossip"));
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_usable_home_the_first_usable_shared_directory_is_taken() {
+    fn falls_back_to_a_shared_directory() {
         let temp = TempDir::new();
         let (missing, file) = (temp.path().join("missing"), temp.path().join("file"));
         fs::write(&file, "").unwrap();
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_that_another_user_may_have_prepared_is_refused() {
+    fn rejects_an_untrusted_fallback_directory() {
         let temp = TempDir::new();
         let (path, locate) = (private(temp.path()), || locate(None, None, &[temp.path()]));
         symlink(temp.path(), &path).unwrap();

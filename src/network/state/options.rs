@@ -10,7 +10,7 @@ use gossip_protocol::{NodeOptions, Security};
 use serde::{Deserialize, Serialize};
 
 use super::trusted_files::{open_to_write, read_file};
-use super::{NetworkDir, Versioned, unless_gone};
+use super::{NetworkDir, Versioned, ignore_not_found};
 use crate::network::{Error, Record, StateDir};
 
 /// The file's name, and the version of its format.
@@ -32,7 +32,7 @@ struct Options {
 pub(crate) struct LaunchOptions {
     #[serde(flatten)]
     pub(crate) node: NodeOptions,
-    /// The nodes that pass on no messages of others.
+    /// The nodes that do not relay other nodes' messages.
     pub(crate) non_relaying: Vec<u32>,
     pub(crate) security: Security,
     /// The absolute path of the key file to reload, for a network that joined a cluster.
@@ -55,7 +55,7 @@ impl NetworkDir {
     ) -> Result<(), Error> {
         let path = self.path.join(FILE);
         if *node == LaunchOptions::default() {
-            return unless_gone(fs::remove_file(&path)).map_err(Error::state("remove", &path));
+            return ignore_not_found(fs::remove_file(&path)).map_err(Error::state("remove", &path));
         }
         let options =
             Options { version: VERSION, started_at: record.started_at, node: node.clone() };
@@ -88,13 +88,13 @@ mod tests {
 
     use super::*;
     use crate::network::ProcessId;
-    use crate::network::test_support::{TempDir, record, remember};
+    use crate::network::test_support::{TempDir, record, write_record};
 
     #[test]
     fn options_apply_only_to_their_network() {
         let temp = TempDir::new();
         let record = record("default", &[ProcessId::current().unwrap()]);
-        let dir = remember(&temp.state(), &record);
+        let dir = write_record(&temp.state(), &record);
         assert_eq!(dir.read_options(&record).unwrap(), LaunchOptions::default());
         let mut options = LaunchOptions::default();
         options.node.retention_age = Some(Duration::from_secs(3));

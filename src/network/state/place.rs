@@ -24,9 +24,9 @@ pub struct Elsewhere {
     pub directory: PathBuf,
 }
 
-/// The part of a record that says whose it is.
+/// The host name in a record, which is all that is read of another place's record.
 #[derive(Deserialize)]
-struct Owned {
+struct RecordHost {
     host: String,
 }
 
@@ -45,12 +45,12 @@ pub(crate) fn host() -> String {
     platform::host_name().unwrap_or_default()
 }
 
-/// The network that a directory belongs to, and its place.
+/// Splits a directory name `NETWORK@PLACE` into its two parts.
 pub(super) fn of(directory: &str) -> Option<(&str, &str)> {
     directory.split_once('@').filter(|(name, _)| super::check_name(name).is_ok())
 }
 
-/// The networks of other places that are remembered in this directory, by name.
+/// The networks of other places that have a record in `state`, sorted by name.
 pub(super) fn elsewhere(state: &Path) -> Vec<Elsewhere> {
     let entries = fs::read_dir(state).into_iter().flatten().flatten();
     let found = entries.filter_map(|entry| {
@@ -61,8 +61,8 @@ pub(super) fn elsewhere(state: &Path) -> Vec<Elsewhere> {
             return None;
         }
         let text = read_file(&record).ok().flatten().map(|(text, _)| text);
-        let owned = text.and_then(|text| serde_json::from_slice::<Owned>(&text).ok());
-        let host = owned.map_or("unknown".to_owned(), |owned| owned.host);
+        let parsed = text.and_then(|text| serde_json::from_slice::<RecordHost>(&text).ok());
+        let host = parsed.map_or("unknown".to_owned(), |parsed| parsed.host);
         Some(Elsewhere { name: name.to_owned(), host, directory })
     });
     let mut found: Vec<Elsewhere> = found.collect();

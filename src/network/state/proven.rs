@@ -1,4 +1,5 @@
-//! Which registered nodes have the control handshake, so that no command sends them the token.
+//! Lists the "proven" nodes: registered nodes that support the challenge-response control
+//! handshake. No command sends them the plain token, as it would to a node of an earlier release.
 //!
 //! The process of `attach-node` or `run-node` can outlive its node's port, which another program may
 //! then take. The record's fields are fixed by earlier releases, so the list is a file of its own.
@@ -62,7 +63,7 @@ mod tests {
     use gossip_node::control::is_proven;
 
     use crate::network::ProcessId;
-    use crate::network::test_support::{Helper, TempDir, record, remember};
+    use crate::network::test_support::{Helper, TempDir, record, write_record};
 
     #[test]
     fn applies_only_to_listed_processes_that_are_up() {
@@ -73,7 +74,7 @@ mod tests {
         // Nothing is bound or connected, and no other test uses these ports.
         let ports = [1, 2, 3];
         record.nodes.iter_mut().zip(ports).for_each(|(node, port)| node.addr.set_port(port));
-        let dir = remember(&temp.state(), &record);
+        let dir = write_record(&temp.state(), &record);
         for process in [me, exited] {
             dir.add_proven(&record, process).unwrap();
         }

@@ -1,7 +1,7 @@
-//! Reads the strategies in a record, which a program with custom ones may have written.
+//! Deserializes the strategies in a record. A program with custom strategies may have written it.
 //!
-//! One that this program lacks becomes a placeholder, so that the network can still be shown and
-//! stopped, and its record is written back unchanged.
+//! A strategy that this program lacks becomes a placeholder, so that the network can still be shown
+//! and stopped, and its record is written back unchanged.
 
 use gossip_protocol::{PartnerChoice, RoundPhase, Spreading, StrategyChoice, Wall};
 use serde::de::Error;

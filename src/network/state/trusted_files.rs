@@ -13,17 +13,17 @@ use rustix::process::geteuid;
 
 use super::super::Error;
 
-/// Makes a directory, and those above it.
+/// Creates a private directory and any missing parents.
 pub(super) fn make_directory(path: &Path) -> io::Result<()> {
     let make = || DirBuilder::new().mode(0o700).create(path);
-    let above = path.parent().unwrap_or(path);
+    let parent = path.parent().unwrap_or(path);
     let made = make().or_else(|error| match error.kind() {
-        ErrorKind::NotFound if above != path => make_directory(above).and_then(|()| make()),
+        ErrorKind::NotFound if parent != path => make_directory(parent).and_then(|()| make()),
         _ => Err(error),
     });
-    match (made, other_owner(above)) {
+    match (made, owner_if_managed_by_root(parent)) {
         (Ok(()), Some((user, group))) => {
-            // Where the system refuses, it is root's, which can use it all the same.
+            // If this fails, the directory stays owned by root, which can still use it.
             let _ = lchown(path, Some(user), Some(group));
             Ok(())
         }
@@ -32,38 +32,37 @@ pub(super) fn make_directory(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Whose a directory is where root works in that of another user.
-fn other_owner(directory: &Path) -> Option<(u32, u32)> {
-    let found = fs::metadata(directory).ok().filter(|_| geteuid().is_root())?;
-    (found.uid() != 0).then(|| (found.uid(), found.gid()))
+/// The uid and gid of a directory, if this process is root and another user owns the directory.
+fn owner_if_managed_by_root(directory: &Path) -> Option<(u32, u32)> {
+    let metadata = fs::metadata(directory).ok().filter(|_| geteuid().is_root())?;
+    (metadata.uid() != 0).then(|| (metadata.uid(), metadata.gid()))
 }
 
-/// Refuses directories that belong to another user, as a whole or by the symbolic link that leads
-/// there: what is put there could be replaced. Root may use those that belong to the owner of the
-/// directory above.
+/// Rejects a directory if another user owns it or a symbolic link to it, because that user could
+/// replace its contents. Root may use a directory that has the same owner as its parent.
 pub(super) fn check_owner(directories: &[&Path]) -> Result<(), Error> {
     let me = geteuid().as_raw();
     for directory in directories {
-        let above = directory.parent().and_then(other_owner);
-        for found in [fs::symlink_metadata(directory), fs::metadata(directory)] {
-            let owner = found.map_err(Error::state("look at", directory))?.uid();
-            if owner != me && above.is_none_or(|(user, _)| owner != user) {
+        let parent_owner = directory.parent().and_then(owner_if_managed_by_root);
+        for metadata in [fs::symlink_metadata(directory), fs::metadata(directory)] {
+            let owner = metadata.map_err(Error::state("look at", directory))?.uid();
+            if owner != me && parent_owner.is_none_or(|(user, _)| owner != user) {
                 let reason = format!("it is owned by user {owner}, but you are user {me}");
                 return Err(Error::StateOpen(directory.to_path_buf(), reason));
             }
         }
     }
-    directories.iter().try_for_each(|directory| check_closed(directory))
+    directories.iter().try_for_each(|directory| check_not_writable_by_others(directory))
 }
 
-/// Refuses a directory that others may write to: a record there may be theirs, and name any
-/// process. One that is not there is closed.
-pub(super) fn check_closed(directory: &Path) -> Result<(), Error> {
-    let found = match fs::metadata(directory) {
+/// Rejects a directory that other users can write to, because they could plant a record that names
+/// any process. A missing directory passes.
+pub(super) fn check_not_writable_by_others(directory: &Path) -> Result<(), Error> {
+    let metadata = match fs::metadata(directory) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
-        found => found.map_err(Error::state("look at", directory))?,
+        metadata => metadata.map_err(Error::state("look at", directory))?,
     };
-    match found.mode() & 0o777 {
+    match metadata.mode() & 0o777 {
         mode if mode & 0o022 == 0 => Ok(()),
         mode => {
             let reason = format!("other users can write to it (mode {mode:o})");
@@ -72,12 +71,12 @@ pub(super) fn check_closed(directory: &Path) -> Result<(), Error> {
     }
 }
 
-/// Refuses a symbolic link: what is emptied or written there would be somewhere else.
+/// Rejects a symbolic link, which would redirect writes and deletions.
 pub(super) fn check_no_link(path: &Path) -> Result<(), Error> {
-    if path.is_symlink() { Err(linked(path)) } else { Ok(()) }
+    if path.is_symlink() { Err(symlink_error(path)) } else { Ok(()) }
 }
 
-fn linked(path: &Path) -> Error {
+fn symlink_error(path: &Path) -> Error {
     Error::StateBroken(path.to_owned(), "a symbolic link".into())
 }
 
@@ -90,31 +89,33 @@ pub(super) fn open(
 ) -> Result<Option<File>, Error> {
     let flags = OFlags::NONBLOCK | OFlags::NOFOLLOW;
     let opened = options.custom_flags(flags.bits().cast_signed()).open(path);
-    let is = |error: &io::Error, what: Errno| error.raw_os_error() == Some(what.raw_os_error());
-    // The system's errors for a pipe that nobody reads, a socket, and a directory.
-    let is_other =
-        |error: &io::Error| is(error, Errno::NXIO) || error.kind() == ErrorKind::IsADirectory;
+    let has_errno =
+        |error: &io::Error, what: Errno| error.raw_os_error() == Some(what.raw_os_error());
+    // ENXIO means a socket, or a FIFO without a reader.
+    let is_not_regular = |error: &io::Error| {
+        has_errno(error, Errno::NXIO) || error.kind() == ErrorKind::IsADirectory
+    };
     match opened.and_then(|file| Ok((file.metadata()?, file))) {
-        Ok((found, file)) if found.is_file() => {
-            // Just made, so it is empty. One that holds something, or has a second name, may be any
-            // file of root's.
-            if found.uid() == 0
-                && found.len() == 0
-                && found.nlink() == 1
-                && let Some((user, group)) = path.parent().and_then(other_owner)
+        Ok((metadata, file)) if metadata.is_file() => {
+            // Give a file that root has just created to the directory's owner. A file with contents
+            // or a second hard link could be any of root's files, so it keeps its owner.
+            if metadata.uid() == 0
+                && metadata.len() == 0
+                && metadata.nlink() == 1
+                && let Some((user, group)) = path.parent().and_then(owner_if_managed_by_root)
             {
                 let _ = fchown(&file, Some(user), Some(group));
             }
             Ok(Some(file))
         }
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        Err(error) if is(&error, Errno::LOOP) => Err(linked(path)),
-        Err(error) if !is_other(&error) => Err(Error::state(doing, path)(error)),
+        Err(error) if has_errno(&error, Errno::LOOP) => Err(symlink_error(path)),
+        Err(error) if !is_not_regular(&error) => Err(Error::state(doing, path)(error)),
         _ => Err(Error::StateBroken(path.to_owned(), "not a regular file".into())),
     }
 }
 
-/// The bytes of a file and its owner, if there is such a file.
+/// Returns a file's contents and its owner's uid, or `None` if it does not exist.
 pub(super) fn read_file(path: &Path) -> Result<Option<(Vec<u8>, u32)>, Error> {
     let Some(mut file) = open(File::options().read(true), path, "read")? else { return Ok(None) };
     let mut text = Vec::new();
@@ -123,14 +124,14 @@ pub(super) fn read_file(path: &Path) -> Result<Option<(Vec<u8>, u32)>, Error> {
     Ok(Some((text, owner)))
 }
 
-/// Opens a file of ours to write to it, which is created if need be.
+/// Opens a file for writing, creating it with mode 0600 if needed.
 pub(super) fn open_to_write(options: &mut OpenOptions, path: &Path) -> Result<File, Error> {
     let file = open(options.create(true).mode(0o600), path, "write")?;
     file.ok_or_else(|| Error::state("write", path)(ErrorKind::NotFound.into()))
 }
 
-/// Opens the file that is locked. Where nothing may be written, one that is there will do, so
-/// that nodes can be stopped there too.
+/// Opens or creates the lock file. Without write access, opens an existing one read-only, so that
+/// nodes can still be stopped.
 pub(super) fn open_lock(path: &Path) -> Result<Option<File>, Error> {
     let opened = open(File::options().create(true).append(true).mode(0o600), path, "lock");
     let is_denied = |error: &io::Error| {

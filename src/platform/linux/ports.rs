@@ -1,4 +1,4 @@
-//! Finds the process that has a port.
+//! Finds the process that is bound to a port.
 
 use std::net::SocketAddr;
 
@@ -15,12 +15,12 @@ pub(crate) fn tcp_port_holder(addr: SocketAddr) -> Option<u32> {
     holder(addr, &entries.map(|entry| (entry.local_address, entry.inode)).collect::<Vec<_>>())
 }
 
-/// `sockets` has addresses and inodes. The holder has a link to the inode among its files, which
-/// only its owner and root can see.
+/// Finds the holder of `addr` among `sockets`, which are pairs of address and inode. The holder has
+/// a descriptor for that inode, which only its owner and root can see.
 fn holder(addr: SocketAddr, sockets: &[(SocketAddr, u64)]) -> Option<u32> {
-    // Connections that are only remembered (TIME_WAIT) have inode 0, and nobody owns them.
+    // Sockets in TIME_WAIT have inode 0 and no owner.
     let is_it = |inode: u64| {
-        inode != 0 && sockets.iter().any(|(local, its)| *its == inode && in_the_way(*local, addr))
+        inode != 0 && sockets.iter().any(|(local, its)| *its == inode && conflicts(*local, addr))
     };
     let is_holder = |process: &Process| {
         let mut files = process.fd().into_iter().flatten().flatten();
@@ -30,7 +30,7 @@ fn holder(addr: SocketAddr, sockets: &[(SocketAddr, u64)]) -> Option<u32> {
     u32::try_from(holders.map(|process| process.pid).min()?).ok()
 }
 
-fn in_the_way(local: SocketAddr, wanted: SocketAddr) -> bool {
+fn conflicts(local: SocketAddr, wanted: SocketAddr) -> bool {
     let (ours, theirs) = (wanted.ip().to_canonical(), local.ip().to_canonical());
     local.port() == wanted.port()
         && (ours == theirs || ours.is_unspecified() || theirs.is_unspecified())
@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_socket_is_in_the_way_of_its_port_in_both_address_families() {
+    fn detects_conflicts_in_both_address_families() {
         let wanted = "127.0.0.1:7001".parse().unwrap();
         for (local, expected) in [
             ("127.0.0.1:7001", true),
@@ -54,7 +54,7 @@ mod tests {
             ("[::1]:7001", false),
             ("127.0.0.1:7002", false),
         ] {
-            assert_eq!(in_the_way(local.parse().unwrap(), wanted), expected, "{local}");
+            assert_eq!(conflicts(local.parse().unwrap(), wanted), expected, "{local}");
         }
         let udp = UdpSocket::bind((Ipv6Addr::LOCALHOST, 0)).unwrap();
         assert_eq!(udp_port_holder(udp.local_addr().unwrap()), Some(std::process::id()));

@@ -29,7 +29,7 @@ fn user_limit() -> Option<TaskLimit> {
 
 /// The limits on the whole machine.
 fn kernel_limits() -> Vec<TaskLimit> {
-    // The crate calls it `max`: the number of processes and threads there are.
+    // Despite its name, `max` is the current number of processes and threads.
     let used = LoadAverage::current().map_or(0, |load| load.max.into());
     let limit = |name| {
         let max = number_in(Path::new(&format!("/proc/sys/kernel/{name}")))?;
@@ -38,14 +38,15 @@ fn kernel_limits() -> Vec<TaskLimit> {
     ["pid_max", "threads-max"].into_iter().filter_map(limit).collect()
 }
 
-/// The limits of the control group that this process is in, and of all above it.
+/// The limits of the control group that this process is in, and of its ancestors.
 fn cgroup_limits() -> Vec<TaskLimit> {
     let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     let directories = groups.lines().filter_map(cgroup_directory);
     directories.flat_map(|(root, directory)| limits_up_to(&root, &directory)).collect()
 }
 
-/// Where a line of `/proc/self/cgroup` (`0::/user.slice`, or `8:pids:/` in version 1) points to.
+/// Returns the hierarchy's root and the control group's directory for a line of
+/// `/proc/self/cgroup`, such as `0::/user.slice`, or `8:pids:/` in version 1.
 fn cgroup_directory(line: &str) -> Option<(PathBuf, PathBuf)> {
     let mut fields = line.splitn(3, ':');
     let (_, controllers, path) = (fields.next()?, fields.next()?, fields.next()?);
@@ -62,7 +63,7 @@ fn limits_up_to(root: &Path, directory: &Path) -> Vec<TaskLimit> {
     let within = directory.ancestors().take_while(|path| path.starts_with(root));
     let limits = within.filter_map(|path| {
         let file = path.join("pids.max");
-        // Where nothing is limited, the file says `max`, or is not there.
+        // Without a limit, the file contains `max` or is missing.
         let max = number_in(&file)?;
         let used = number_in(&path.join("pids.current")).unwrap_or(0);
         Some(TaskLimit { name: file.display().to_string(), max, used })
@@ -80,7 +81,7 @@ mod tests {
     use crate::network::test_support::TempDir;
 
     #[test]
-    fn the_limits_of_the_whole_machine_are_known() {
+    fn reads_kernel_limits() {
         let limits = kernel_limits();
         assert_eq!(limits.len(), 2);
         for TaskLimit { name, max, used } in limits {
@@ -89,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn control_groups_are_asked_up_to_their_root() {
+    fn reads_cgroup_limits_up_to_the_root() {
         assert_eq!(cgroup_directory("4:memory:/a"), None);
         let (root, directory) = cgroup_directory("0::/user.slice/me").unwrap();
         assert_eq!(directory, root.join("user.slice/me"));
