@@ -171,15 +171,15 @@ impl Arrangement {
     }
 }
 
-/// Returns each node's diameter, which grows with its degree.
+/// Returns each node's diameter. A hub's area is proportional to its degree, up to a limit.
 fn diameters(nodes: usize, links: &[(usize, usize)]) -> Vec<f64> {
-    let usual = (2.0 * links.len() as f64 / nodes as f64).max(1.0);
+    let mean_degree = (2.0 * links.len() as f64 / nodes as f64).max(1.0);
     let mut degrees = vec![0u32; nodes];
     for (a, b) in links {
         degrees[*a] += 1;
         degrees[*b] += 1;
     }
-    let scale = |degree: u32| (f64::from(degree) / usual).sqrt().min(HUB_SCALE_MAX);
+    let scale = |degree: u32| (f64::from(degree) / mean_degree).sqrt().min(HUB_SCALE_MAX);
     let diameter = |degree| if scale(degree) > HUB_SCALE_MIN { scale(degree) } else { 1.0 };
     degrees.into_iter().map(diameter).collect()
 }

@@ -129,10 +129,11 @@ impl Batch {
             return Ok(());
         }
         let mut times = self.folder.hop_times(&self.file)?;
-        // Each simulated case is followed by its twin on processes.
+        // Cases come in pairs: a simulated case, then its twin with the same scenario on processes.
         for (index, case) in self.file.cases.iter_mut().enumerate().step_by(2) {
             case.hop_times = times.remove(&(index + 1)).unwrap_or_default().into();
         }
+        // A run on processes that made hops, but whose twin has no hop times to sample.
         let lacks_times = |run: &Run| {
             let twin = run.planned.case.checked_sub(1).filter(|twin| twin % 2 == 0);
             let has_hops = run.metrics.value("last_delivery_hop").is_some_and(|hops| hops > 0.0);

@@ -17,9 +17,11 @@ use super::topology::BuiltTopology;
 /// The number of runs of each case that also measure the rate of idle traffic. That can take longer
 /// than the run itself, and the rate hardly varies with the seed.
 const IDLE_RUNS: u64 = 3;
-/// From this size on, one run averages over enough nodes, and idling costs seconds.
+/// From this many nodes on, only one run measures idle traffic: it averages over enough nodes, and
+/// takes seconds.
 const SINGLE_IDLE_RUN_NODES: u32 = 1_000;
-/// Idle traffic is not measured if changed timings would make that take longer.
+/// Idle traffic is not measured if overridden timings would make the measurement take longer than
+/// this.
 const IDLE_WINDOW_MAX: Duration = Duration::from_secs(60);
 
 /// A scenario that is ready to run.
@@ -184,7 +186,8 @@ impl Case {
             return Ok(faults);
         }
         let plan = Plan::with_workload(&experiment, &workload, self.topology.nodes());
-        // The plan has the scheduled events in their order, with those of churn between them.
+        // The plan interleaves the scheduled events, in order, with churn. So an event that is not
+        // the next scheduled one comes from churn.
         let key = |(at, incident): &(Duration, Incident)| (*at, discriminant(incident));
         for event in plan.incidents {
             if experiment.incidents.get(faults.events.len()).map(key) == Some(key(&event)) {

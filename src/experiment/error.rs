@@ -1,4 +1,4 @@
-//! The engine's errors. They carry data only: the caller words them.
+//! The engine's errors. They carry data only: the caller formats them.
 
 use std::io;
 use std::path::PathBuf;

@@ -80,14 +80,14 @@ enum HopTimes {
     Measured,
 }
 
-/// A mistake, and its byte offset in the file if known.
-type Mistake = (Option<usize>, FileError);
+/// An error, and its byte offset in the file if known.
+type LocatedError = (Option<usize>, FileError);
 
-fn mistake<T>(place: &Spanned<T>, error: FileError) -> Mistake {
-    (Some(place.span().start), error)
+fn error_at<T>(spanned: &Spanned<T>, error: FileError) -> LocatedError {
+    (Some(spanned.span().start), error)
 }
 
-fn toml_mistake(error: &toml::de::Error) -> Mistake {
+fn toml_error(error: &toml::de::Error) -> LocatedError {
     // Serde names Rust types, which mean nothing to the file's author.
     let message = (error.message().replace("expected f64", "expected a number"))
         .replace("expected u32", "expected an integer from 0 to 4294967295")
@@ -139,20 +139,22 @@ impl ExperimentFile {
         name: &str,
         mut inputs: Inputs,
     ) -> Result<Self, Error> {
-        let locate = |(offset, error): Mistake| {
+        let locate = |(offset, error): LocatedError| {
             let line = offset.map(|offset| line_at(&text, offset));
             Error::File { path: path.into(), line, error: Box::new(error) }
         };
-        let header: Header = toml::from_str(&text).map_err(|error| locate(toml_mistake(&error)))?;
+        let header: Header = toml::from_str(&text).map_err(|error| locate(toml_error(&error)))?;
         let sweep = sweep(&text).map_err(locate)?;
         let measured = header.hop_times.filter(|times| *times.get_ref() == HopTimes::Measured);
         if let Some(key) = measured.as_ref().filter(|_| sweep.backends.len() < 2) {
-            return Err(locate(mistake(key, FileError::MeasuredHopsNeedBothWorlds)));
+            return Err(locate(error_at(key, FileError::MeasuredHopsNeedBothWorlds)));
         }
         let seeds = match &header.seeds {
             None => SEEDS_DEFAULT,
             Some(seeds) if (1..=SEEDS_MAX).contains(seeds.get_ref()) => *seeds.get_ref(),
-            Some(key) => return Err(locate(mistake(key, FileError::SeedCount { max: SEEDS_MAX }))),
+            Some(key) => {
+                return Err(locate(error_at(key, FileError::SeedCount { max: SEEDS_MAX })));
+            }
         };
         let seed = header.seed.unwrap_or(1);
         check_seeds(seed, seeds)?;
@@ -168,7 +170,8 @@ impl ExperimentFile {
             case.samples_hop_times = measured.is_some() && case.backend == Backend::Simulator;
         }
         check_unused(&cases).map_err(in_file)?;
-        let waits = |Case { scenario, .. }: &Case| {
+        // Measured hop times can stand in for the link delay only if nothing else delays a hop.
+        let has_other_delays = |Case { scenario, .. }: &Case| {
             scenario.strategy.round().is_some()
                 || scenario.timeline.has_pause()
                 || scenario.workload.regions.is_some()
@@ -176,13 +179,13 @@ impl ExperimentFile {
                 || scenario.workload.is_large()
                 || !scenario.workload.node_options.batch.is_zero()
         };
-        if let Some(key) = measured.as_ref().filter(|_| cases.iter().any(waits)) {
-            return Err(locate(mistake(key, FileError::MeasuredHopsWithWaits)));
+        if let Some(key) = measured.as_ref().filter(|_| cases.iter().any(has_other_delays)) {
+            return Err(locate(error_at(key, FileError::MeasuredHopsWithWaits)));
         }
         for table in &header.expect {
             table.get_ref().validate(&axes, &cases).map_err(|error| {
                 let metric = table.get_ref().figure.clone();
-                locate(mistake(table, FileError::Expectation { metric, error }))
+                locate(error_at(table, FileError::Expectation { metric, error }))
             })?;
         }
         Ok(Self {
@@ -263,8 +266,8 @@ fn with_seeds(text: &str, seeds: u32) -> String {
 }
 
 /// Collects the scenario keys and events in file order.
-fn sweep(text: &str) -> Result<Sweep, Mistake> {
-    let document = DeTable::parse(text).map_err(|error| toml_mistake(&error))?;
+fn sweep(text: &str) -> Result<Sweep, LocatedError> {
+    let document = DeTable::parse(text).map_err(|error| toml_error(&error))?;
     let check_cases = |count| Limit::Cases.check(count).map_err(|error| (None, error));
     // Counted first, because validating every value of an oversized list takes long.
     check_cases(combinations(document.get_ref()))?;
@@ -302,18 +305,18 @@ fn combinations(table: &DeTable) -> u64 {
     lengths.fold(1, u64::saturating_mul)
 }
 
-fn backends(world: &Spanned<DeValue>) -> Result<Vec<Backend>, Mistake> {
+fn backends(world: &Spanned<DeValue>) -> Result<Vec<Backend>, LocatedError> {
     match world.get_ref().as_str() {
         Some("simulated") => Ok(vec![Backend::Simulator]),
         Some("processes") => Ok(vec![Backend::Processes]),
         Some("both") => Ok(vec![Backend::Simulator, Backend::Processes]),
-        _ => Err(mistake(world, FileError::InvalidWorld)),
+        _ => Err(error_at(world, FileError::InvalidWorld)),
     }
 }
 
 /// Reads `[[events]]`. Each table has one or more faults, and an optional time `at`.
-fn events(events: &Spanned<DeValue>) -> Result<Vec<Parameter>, Mistake> {
-    let invalid = |place| mistake(place, FileError::InvalidEvent);
+fn events(events: &Spanned<DeValue>) -> Result<Vec<Parameter>, LocatedError> {
+    let invalid = |spanned| error_at(spanned, FileError::InvalidEvent);
     let DeValue::Array(tables) = events.get_ref() else { return Err(invalid(events)) };
     let mut parameters = Vec::new();
     for table in tables {
@@ -325,9 +328,9 @@ fn events(events: &Spanned<DeValue>) -> Result<Vec<Parameter>, Mistake> {
         }
         let at = time.first().map(|(_, time)| scalar("at", time)).transpose()?;
         for (key, value) in faults {
-            // A workload holds for the whole run.
+            // A workload applies to the whole run, so it cannot be an event.
             if workload::KEYS.contains(&key.get_ref().as_ref()) {
-                return Err(mistake(key, FileError::InvalidEvent));
+                return Err(error_at(key, FileError::InvalidEvent));
             }
             let parameter = parameter(key, value, at.clone());
             // An invalid time fails each fault of its table. Blame the time, on its own line.
@@ -335,7 +338,7 @@ fn events(events: &Spanned<DeValue>) -> Result<Vec<Parameter>, Mistake> {
                 && let Err(error) = value::event_time(at)
             {
                 let (key, value, reason) = ("at".into(), at.clone(), error.to_string());
-                return Err(mistake(time[0].1, FileError::InvalidValue { key, value, reason }));
+                return Err(error_at(time[0].1, FileError::InvalidValue { key, value, reason }));
             }
             parameters.push(parameter?);
         }
@@ -348,46 +351,47 @@ fn parameter(
     key: &Spanned<Cow<str>>,
     value: &Spanned<DeValue>,
     at: Option<String>,
-) -> Result<Parameter, Mistake> {
+) -> Result<Parameter, LocatedError> {
     let name: &str = key.get_ref();
     if !scenario::keys().any(|known| known == name) {
         let known = HEADER_KEYS.into_iter().chain(scenario::keys()).collect();
-        return Err(mistake(key, FileError::UnknownKey { key: name.into(), known }));
+        return Err(error_at(key, FileError::UnknownKey { key: name.into(), known }));
     }
     values(name, key, value, at)
 }
 
-/// Like [`parameter`], for a `name` that is known. `key` is its place in the file.
+/// Like [`parameter`], for a `name` that is known. `key` gives its position in the file.
 fn values(
     name: &str,
     key: &Spanned<Cow<str>>,
     value: &Spanned<DeValue>,
     at: Option<String>,
-) -> Result<Parameter, Mistake> {
+) -> Result<Parameter, LocatedError> {
     let values: Vec<String> = match value.get_ref() {
         DeValue::Array(list) => list.iter().map(|it| scalar(name, it)).collect::<Result<_, _>>()?,
         _ => vec![scalar(name, value)?],
     };
     if values.is_empty() {
-        return Err(mistake(value, FileError::EmptyList { key: name.into() }));
+        return Err(error_at(value, FileError::EmptyList { key: name.into() }));
     }
     let parameter = Parameter { key: name.into(), values, at };
-    parameter.validate().map_err(|error| mistake(key, error))?;
+    parameter.validate().map_err(|error| error_at(key, error))?;
     Ok(parameter)
 }
 
 /// The text of a single value.
-fn scalar(key: &str, value: &Spanned<DeValue>) -> Result<String, Mistake> {
+fn scalar(key: &str, value: &Spanned<DeValue>) -> Result<String, LocatedError> {
     match value.get_ref() {
         DeValue::String(text) => Ok(text.to_string()),
         DeValue::Integer(number) => Ok(number.to_string()),
         DeValue::Float(number) => Ok(number.to_string()),
         DeValue::Boolean(boolean) => Ok(boolean.to_string()),
-        _ => Err(mistake(value, FileError::InvalidType { key: key.into() })),
+        _ => Err(error_at(value, FileError::InvalidType { key: key.into() })),
     }
 }
 
-/// Fails if a key refines one that no case has. A sweep may leave that unset in some cases.
+/// Fails if a key depends on another that no case sets, such as `placement` without `regions`. One
+/// case is enough, because a sweep may leave the other key unset in some.
 fn check_unused(cases: &[Case]) -> Result<(), FileError> {
     let workloads = || cases.iter().map(|case| &case.scenario.workload);
     for (key, is_set) in [

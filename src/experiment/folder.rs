@@ -60,18 +60,18 @@ impl ResultsFolder {
         file: &mut ExperimentFile,
         gets_unverified_runs: bool,
     ) -> Result<(Self, Stored), Error> {
-        let failed = |error: io::Error| Error::io("write results to", path, error);
-        fs::create_dir_all(path).map_err(failed)?;
+        let io_error = |error: io::Error| Error::io("write results to", path, error);
+        fs::create_dir_all(path).map_err(io_error)?;
         if path.join(EXPERIMENT).exists() {
             if read_experiment(path)? != file.text {
                 return Err(Error::folder(path, FolderError::OtherExperiment));
             }
-        } else if fs::read_dir(path).map_err(failed)?.next().is_some() {
+        } else if fs::read_dir(path).map_err(io_error)?.next().is_some() {
             return Err(Error::folder(path, FolderError::NotEmpty));
         } else {
             replace(&path.join(EXPERIMENT), |out| out.write_all(file.text.as_bytes()))?;
         }
-        let lock = File::create(path.join(LOCK)).map_err(failed)?;
+        let lock = File::create(path.join(LOCK)).map_err(io_error)?;
         match lock.try_lock() {
             Err(TryLockError::WouldBlock) => return Err(Error::folder(path, FolderError::Locked)),
             // Some file systems do not support locks.
@@ -86,7 +86,7 @@ impl ResultsFolder {
         let inputs = std::mem::take(&mut file.inputs);
         for (name, bytes) in inputs.into_stored(&file.settings_hash, has_unverified_runs) {
             let copy = path.join(name);
-            fs::create_dir_all(copy.parent().unwrap_or(path)).map_err(failed)?;
+            fs::create_dir_all(copy.parent().unwrap_or(path)).map_err(io_error)?;
             replace(&copy, |out| out.write_all(&bytes))?;
         }
         Ok((folder, stored))

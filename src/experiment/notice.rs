@@ -1,8 +1,8 @@
-//! What the user should know about an experiment's files, although it does not stop the work.
+//! Non-fatal warnings about an experiment's files.
 
 use std::path::PathBuf;
 
-/// A remark on an input or a results folder. It carries data only: the caller words it.
+/// A remark on an input or a results folder. It carries data only: the caller formats it.
 #[derive(Debug)]
 pub(crate) enum Notice {
     /// A relative path names one file in the working directory, which is `used`, and a different

@@ -1,4 +1,4 @@
-//! The engine's link to its caller: progress and notices out, cancellation in.
+//! How the engine reports progress to its caller, and how the caller cancels it.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -41,6 +41,7 @@ pub(crate) fn unless_cancelled<T: Send + 'static>(
     observer: &dyn Observer,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<Option<T>, Error> {
+    // Nothing is sent: the channel disconnects when `work` returns or panics.
     let (working, finished) = mpsc::channel::<()>();
     let work = move || {
         let _working = working;

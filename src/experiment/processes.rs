@@ -361,13 +361,13 @@ impl<'a> Network<'a> {
             + self.workload.node_options.batch;
         let slowest = latency + experiment.effect.jitter + experiment.effect.delay;
         let quiet_period = POLL_INTERVAL.max(slowest * 4);
-        let (mut last, mut differences, mut settles_at) = (None, 0, began);
+        let (mut last, mut differing_summaries, mut settles_at) = (None, 0, began);
         loop {
             let now = Snapshot::of(&self.record);
             let sent = Some(now.traffic().for_messages());
             let (time, found) = (clock::now().monotonic, now.counters().summaries_differing);
-            if found != differences {
-                (differences, settles_at) =
+            if found != differing_summaries {
+                (differing_summaries, settles_at) =
                     (found, time + self.workload.timing.summary_interval_max);
             }
             let is_quiet = !now.is_busy() && last == sent && time >= settles_at;

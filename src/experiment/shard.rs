@@ -38,7 +38,7 @@ impl Shard {
     /// The shard that a Slurm job array or a Kubernetes indexed Job assigns to this process, or
     /// [`Self::ALL`] outside of one.
     pub(crate) fn from_env() -> Result<Self, Error> {
-        // A value that is not a number becomes one that no valid shard has.
+        // A non-numeric value becomes `u64::MAX`, which is rejected as a shard.
         Self::from_variables(|name| Some(std::env::var(name).ok()?.parse().unwrap_or(u64::MAX)))
     }
 

@@ -132,7 +132,7 @@ impl Sweep {
     }
 
     /// Builds every case. The first parameter varies slowest, and the backend fastest. `locate`
-    /// attributes a mistake to the file that the sweep came from.
+    /// attributes an error to the file that the sweep came from.
     pub(super) fn cases(
         &self,
         seed: u64,

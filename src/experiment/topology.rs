@@ -21,7 +21,7 @@ use super::value::{self, ValueError, deserializers};
 /// The prefix of a topology that is read from a file.
 pub(crate) const FILE_PREFIX: &str = "file:";
 /// The number of nodes that each node of a full topology monitors if partners are global.
-const WATCHED: u32 = 8;
+const MONITORED_DEGREE: u32 = 8;
 
 /// A topology as the user names it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
@@ -161,7 +161,9 @@ impl TopologySpec {
             topology::build(watched, nodes, seed).map_err(TopologyError::Build)?;
         let mut notes: Vec<Note> = adapted.into_iter().map(Note::Adapted).collect();
         if watched != kind {
-            notes.push(Note::Sparse { degree: if spreading.healing { WATCHED } else { 2 } });
+            notes.push(Note::Sparse {
+                degree: if spreading.healing { MONITORED_DEGREE } else { 2 },
+            });
         }
         let (kind, particulars) = (kind.for_nodes(nodes), Particulars::default());
         Ok(BuiltTopology { kind, graph, particulars, hosts: Vec::new(), partners, watched, notes })
@@ -230,11 +232,12 @@ impl BuiltTopology {
 /// The kind of graph that nodes keep alive. With global partners, a full topology does not need
 /// all its links; without healing, a ring is enough.
 fn watched(kind: Kind, nodes: u32, partners: PartnerChoice, healing: bool) -> Kind {
-    let keeps_all =
-        kind != Kind::Full || partners == PartnerChoice::Neighbours || nodes <= WATCHED + 1;
+    let keeps_all = kind != Kind::Full
+        || partners == PartnerChoice::Neighbours
+        || nodes <= MONITORED_DEGREE + 1;
     match (keeps_all, healing) {
         (true, _) => kind,
-        (false, true) => Kind::Random { degree: Some(WATCHED) },
+        (false, true) => Kind::Random { degree: Some(MONITORED_DEGREE) },
         (false, false) => Kind::Circular,
     }
 }

@@ -50,25 +50,28 @@ fn faults(simulation: &Simulation, outcome: &Outcome) -> Faults {
     let added = |(_, incident): &(_, Incident)| {
         if let Incident::Add(added) = incident { *added } else { 0 }
     };
+    // The highest node number before any node was added.
     let mut last = simulation.nodes().saturating_sub(
         outcome.incidents.iter().filter(|(after, _)| *after <= outcome.elapsed).map(added).sum(),
     );
     for (after, incident) in &outcome.incidents {
         let now = simulation.wall(outcome.warm_up + *after);
-        let lasts = Period { from: now, until: None };
-        let mut away = |nodes: &Chosen, state: Option<NodeState>| {
+        let ongoing = Period { from: now, until: None };
+        // Ends the nodes' current outage, and begins one in `state` if that is given.
+        let mut set_state = |nodes: &Chosen, state: Option<NodeState>| {
             for node in numbers(nodes) {
                 let own = past.away.iter_mut().filter(|(_, other, _)| *other == node);
                 own.for_each(|(period, ..)| end(period, now));
-                past.away.extend(state.map(|state| (lasts, node, state)));
+                past.away.extend(state.map(|state| (ongoing, node, state)));
             }
         };
         match incident {
-            Incident::Kill(nodes) => away(nodes, Some(NodeState::Down)),
-            Incident::Pause(nodes) => away(nodes, Some(NodeState::Paused)),
-            Incident::Remove(nodes) => away(nodes, Some(NodeState::Removed)),
-            Incident::Start(nodes) | Incident::Resume(nodes) => away(nodes, None),
+            Incident::Kill(nodes) => set_state(nodes, Some(NodeState::Down)),
+            Incident::Pause(nodes) => set_state(nodes, Some(NodeState::Paused)),
+            Incident::Remove(nodes) => set_state(nodes, Some(NodeState::Removed)),
+            Incident::Start(nodes) | Incident::Resume(nodes) => set_state(nodes, None),
             Incident::Add(added) => {
+                // An added node counts as down until now.
                 let before = Period { from: simulation.wall(Duration::ZERO), until: Some(now) };
                 let nodes = (last + 1..=last + added).map(NodeId);
                 past.away.extend(nodes.map(|node| (before, node, NodeState::Down)));
@@ -76,7 +79,8 @@ fn faults(simulation: &Simulation, outcome: &Outcome) -> Faults {
             }
             Incident::Partition(Chosen::Nodes(nodes)) => {
                 let groups = vec![nodes.clone(), complement(nodes, simulation.nodes())];
-                past.faults.push((lasts, Faults { partitions: vec![groups], ..Faults::default() }));
+                past.faults
+                    .push((ongoing, Faults { partitions: vec![groups], ..Faults::default() }));
             }
             Incident::Heal => past.faults.iter_mut().for_each(|(period, _)| end(period, now)),
             // Lossy links are drawn like healthy ones.
@@ -86,8 +90,8 @@ fn faults(simulation: &Simulation, outcome: &Outcome) -> Faults {
             | Incident::SetStrategy(_) => {}
         }
     }
-    let in_force = past.faults.iter().filter(|(period, _)| period.until.is_none());
-    let partitions = in_force.flat_map(|(_, faults)| faults.partitions.clone()).collect();
+    let active = past.faults.iter().filter(|(period, _)| period.until.is_none());
+    let partitions = active.flat_map(|(_, faults)| faults.partitions.clone()).collect();
     Faults { partitions, past, ..Faults::default() }
 }
 

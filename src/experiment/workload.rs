@@ -49,12 +49,12 @@ pub(crate) const OVERRIDE_KEYS: [&str; 2] = ["limit", "timing"];
 /// How long a node stays down unless the scenario says otherwise. Its neighbours declare it dead
 /// after about 4 s.
 const DOWNTIME_DEFAULT: Duration = Duration::from_secs(5);
-/// What messages call a latency table that is the value of `regions`.
+/// The name, in diagnostics, of a latency table that is given inline instead of as a file.
 const INLINE_TABLE: &str = "the inline table";
 /// The most crashes that churn may be expected to cause in a run.
 pub(crate) const CRASHES_MAX: u64 = 20_000;
 
-/// Separate the random streams that derive from the graph seed, so that a node's bandwidth says
+/// XORed with the graph seed to get independent random streams, so that a node's bandwidth says
 /// nothing about its region or whether it relays.
 const BANDWIDTH_STREAM: u64 = u64::from_be_bytes(*b"bitrates");
 const REGION_STREAM: u64 = u64::from_be_bytes(*b"regional");

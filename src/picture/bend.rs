@@ -6,12 +6,13 @@
 use super::layout::Position;
 
 /// The clearance between a curved link and a node, in node diameters.
-const CLEAR: f64 = 0.12;
+const CLEARANCE: f64 = 0.12;
 
 /// The increment between candidate offsets.
 const STEP: f64 = 0.2;
 
-/// The maximum offset: in node diameters, and as a fraction of the link's length.
+/// The maximum offset of a link's midpoint: in node diameters, and as a fraction of the link's
+/// length.
 const BEND_MAX: f64 = 4.0;
 const BEND_FRACTION_MAX: f64 = 0.4;
 
@@ -23,7 +24,7 @@ const SEGMENTS: u32 = 24;
 const PAIRS_MAX: usize = 20_000_000;
 
 /// A node relative to a link: distance along it, distance to its side, and the radius to avoid.
-type Near = (f64, f64, f64);
+type Obstacle = (f64, f64, f64);
 
 /// Returns the sideways offset of each link's midpoint, or 0 for a straight link. Positive offsets
 /// are a quarter turn clockwise from the link's direction. `links` holds node indices.
@@ -38,22 +39,27 @@ pub(super) fn bends(
     links.iter().map(|link| bend(positions, diameters, *link)).collect()
 }
 
+/// Tries growing offsets on both sides, and returns the first that clears all nodes, or else the
+/// one with the most clearance.
 fn bend(positions: &[Position], diameters: &[f64], (a, b): (usize, usize)) -> f64 {
     let (from, to) = (positions[a], positions[b]);
     let (dx, dy) = (to.0 - from.0, to.1 - from.1);
     let length = dx.hypot(dy);
-    let most = BEND_MAX.min(BEND_FRACTION_MAX * length);
+    let bend_max = BEND_MAX.min(BEND_FRACTION_MAX * length);
     let near = |(node, position): (usize, &Position)| {
         let (x, y) = (position.0 - from.0, position.1 - from.1);
+        // The node's position in the link's coordinate system.
         let (along, aside) = ((x * dx + y * dy) / length, (y * dx - x * dy) / length);
-        let radius = diameters[node] / 2.0 + CLEAR;
-        let is_near = (-radius..length + radius).contains(&along) && aside.abs() < most + radius;
+        let radius = diameters[node] / 2.0 + CLEARANCE;
+        let is_near =
+            (-radius..length + radius).contains(&along) && aside.abs() < bend_max + radius;
         (is_near && node != a && node != b).then_some((along, aside, radius))
     };
-    let near: Vec<Near> = positions.iter().enumerate().filter_map(near).collect();
+    let near: Vec<Obstacle> = positions.iter().enumerate().filter_map(near).collect();
+    // The best offset so far, and its clearance.
     let mut best = (0.0, clearance(&near, length, 0.0));
-    let tries = (1..).map(|step| f64::from(step) * STEP).take_while(|bend| *bend <= most);
-    for bend in tries.flat_map(|bend| [bend, -bend]) {
+    let offsets = (1..).map(|step| f64::from(step) * STEP).take_while(|bend| *bend <= bend_max);
+    for bend in offsets.flat_map(|bend| [bend, -bend]) {
         if best.1 >= 0.0 {
             break;
         }
@@ -66,10 +72,11 @@ fn bend(positions: &[Position], diameters: &[f64], (a, b): (usize, usize)) -> f6
 }
 
 /// Returns the link's spare distance from the nearest node, which is negative if it is too close.
-fn clearance(near: &[Near], length: f64, bend: f64) -> f64 {
+fn clearance(near: &[Obstacle], length: f64, bend: f64) -> f64 {
     let segments = if bend == 0.0 { 1 } else { SEGMENTS };
     let point = |segment: u32| {
         let t = f64::from(segment) / f64::from(segments);
+        // A parabola that is 0 at both ends and `bend` at t = 0.5.
         (length * t, 4.0 * bend * t * (1.0 - t))
     };
     let to_segment = |(x, y): (f64, f64), segment: u32| {
@@ -79,11 +86,11 @@ fn clearance(near: &[Near], length: f64, bend: f64) -> f64 {
         let t = t.clamp(0.0, 1.0);
         (x - start.0 - t * dx).hypot(y - start.1 - t * dy)
     };
-    let free = |&(x, y, radius): &Near| {
+    let spare_distance = |&(x, y, radius): &Obstacle| {
         let distances = (0..segments).map(|segment| to_segment((x, y), segment));
         distances.fold(f64::INFINITY, f64::min) - radius
     };
-    near.iter().map(free).fold(f64::INFINITY, f64::min)
+    near.iter().map(spare_distance).fold(f64::INFINITY, f64::min)
 }
 
 #[cfg(test)]
@@ -93,8 +100,8 @@ mod tests {
     use super::super::layout;
     use super::*;
 
-    /// How many of these links run under a node that is neither of their ends.
-    fn under(positions: &[Position], links: &[(usize, usize)], bends: &[f64]) -> usize {
+    /// Counts the links that pass under a node other than their own ends.
+    fn count_overlaps(positions: &[Position], links: &[(usize, usize)], bends: &[f64]) -> usize {
         let is_under = |((a, b), bend): (&(usize, usize), &f64)| {
             let ((x, y), to) = (positions[*a], positions[*b]);
             let (dx, dy) = (to.0 - x, to.1 - y);
@@ -115,33 +122,33 @@ mod tests {
     }
 
     #[test]
-    fn no_link_of_a_random_network_runs_under_a_node_of_others() {
+    fn bent_links_avoid_unrelated_nodes() {
         let mut straight = 0;
         for seed in 1..=20 {
             let (graph, _) = build(Kind::Random { degree: Some(3) }, 32, seed).unwrap();
             let ends = graph.edge_indices().filter_map(|link| graph.edge_endpoints(link));
             let links: Vec<_> = ends.map(|(a, b)| (a.index(), b.index())).collect();
             let positions = layout::spread(&[1.0; 32], &links);
-            straight += under(&positions, &links, &vec![0.0; links.len()]);
+            straight += count_overlaps(&positions, &links, &vec![0.0; links.len()]);
             let bends = bends(&positions, &[1.0; 32], &links);
-            assert_eq!(under(&positions, &links, &bends), 0, "seed {seed}");
+            assert_eq!(count_overlaps(&positions, &links, &bends), 0, "seed {seed}");
         }
         assert!(straight > 20, "{straight}");
     }
 
     #[test]
-    fn links_with_nothing_in_their_way_are_straight() {
+    fn unobstructed_links_stay_straight() {
         let positions = layout::ring(32);
         let links: Vec<_> = (0..32).map(|node| (node, (node + 1) % 32)).collect();
         assert_eq!(bends(&positions, &[1.0; 32], &links), [0.0; 32]);
         // A link that bypasses a dead node curves around it.
         let bent = bends(&positions, &[1.0; 32], &[(0, 2)])[0];
-        assert_eq!(under(&positions, &[(0, 2)], &[0.0]), 1);
-        assert!(bent != 0.0 && under(&positions, &[(0, 2)], &[bent]) == 0);
+        assert_eq!(count_overlaps(&positions, &[(0, 2)], &[0.0]), 1);
+        assert!(bent != 0.0 && count_overlaps(&positions, &[(0, 2)], &[bent]) == 0);
     }
 
     #[test]
-    fn nodes_in_one_place_and_very_many_links_do_no_harm() {
+    fn coincident_nodes_and_huge_graphs_get_straight_links() {
         assert_eq!(bends(&[(0.0, 0.0); 3], &[1.0; 3], &[(0, 1)]), [0.0]);
         let many = vec![(0, 2); PAIRS_MAX / 3 + 1];
         let positions = [(0.0, 0.0), (2.0, 0.0), (4.0, 0.0)];

@@ -74,9 +74,9 @@ struct Drawing<'a> {
     picture: &'a Picture,
     annotations: &'a Annotations,
     arrangement: Arrangement,
-    /// The diameter of an ordinary node.
+    /// The diameter of an ordinary node, in inches.
     inches: f64,
-    /// The size of the title.
+    /// The font size of the title.
     points: f64,
 }
 
@@ -94,9 +94,10 @@ impl<'a> Drawing<'a> {
 
     fn write_graph_attributes(&self, graph: &mut Scope<'_, '_>) {
         let numbers: Vec<u32> = self.picture.nodes.iter().map(|node| node.number).collect();
-        let under = || !self.arrangement.bent(&numbers, &self.picture.links).is_empty();
-        let few = self.picture.links.len() <= ROUTED_LINKS_MAX;
-        let routed = few && (!self.picture.ring || under());
+        let has_obstructed_link =
+            || !self.arrangement.bent(&numbers, &self.picture.links).is_empty();
+        let has_few_links = self.picture.links.len() <= ROUTED_LINKS_MAX;
+        let routed = has_few_links && (!self.picture.ring || has_obstructed_link());
         graph.set("layout", "neato", BARE);
         if self.remarks().next().is_none() && self.picture.legend.is_empty() {
             graph.set_label(&quoted(&self.picture.title));
@@ -149,12 +150,12 @@ impl<'a> Drawing<'a> {
             attributes.set("width", &decimal(diameter * self.inches), BARE);
             attributes.set("fontsize", &decimal(diameter * NUMBER_POINTS), BARE);
         }
-        for (name, colour, usual) in [
+        for (name, colour, default) in [
             ("fillcolor", style.fill, plain.fill),
             ("color", style.rim, plain.rim),
             ("fontcolor", style.text, plain.text),
         ] {
-            if colour != usual {
+            if colour != default {
                 attributes.set(name, &colour.hex(), QUOTED);
             }
         }
@@ -229,9 +230,9 @@ impl<'a> Drawing<'a> {
     }
 
     fn shade(&self, on: Colour, text: &str) -> String {
-        let (ground, letters, text) = (on.hex(), on.text().hex(), html_escaped(text));
-        let text = self.small(&format!("<FONT COLOR=\"{letters}\"> {text} </FONT>"));
-        format!("<TD BORDER=\"1\" COLOR=\"#333a41\" BGCOLOR=\"{ground}\">{text}</TD>")
+        let (background, foreground, text) = (on.hex(), on.text().hex(), html_escaped(text));
+        let text = self.small(&format!("<FONT COLOR=\"{foreground}\"> {text} </FONT>"));
+        format!("<TD BORDER=\"1\" COLOR=\"#333a41\" BGCOLOR=\"{background}\">{text}</TD>")
     }
 }
 
@@ -266,7 +267,7 @@ fn line(line: Line) -> &'static str {
     }
 }
 
-/// Three digits after the point, and never `-0.000`.
+/// Rounds to three decimals. Adding 0.0 turns a negative zero into a positive one.
 fn decimal(value: f64) -> String {
     let rounded = (value * 1000.0).round() / 1000.0 + 0.0;
     rounded.to_string()
@@ -297,7 +298,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_small_ring_is_written_like_this() {
+    fn writes_a_small_ring() {
         let (ring, _) = build(Kind::Circular, 3, 0).unwrap();
         let dot = to_dot(&topology(&ring, &Kind::Circular.into(), "demo"));
         let lines: Vec<&str> = dot.lines().map(str::trim).collect();
@@ -320,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn names_stand_beside_nodes() {
+    fn labels_become_xlabels() {
         let (pair, _) = build(Kind::Line, 2, 0).unwrap();
         let labels = Labels(vec!["Köln".into(), "\"B\"".into()]);
         let dot = to_dot(&topology(&pair, &Scene { labels, ..Kind::Line.into() }, "demo"));
@@ -329,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_across_a_ring_goes_round_the_node_between() {
+    fn obstructed_link_enables_splines() {
         let (ring, _) = build(Kind::Circular, 32, 0).unwrap();
         let mut picture = topology(&ring, &Kind::Circular.into(), "demo");
         assert!(to_dot(&picture).contains("splines=line;"));

@@ -26,17 +26,18 @@ const PAIRS_MAX: usize = 1_000_000;
 /// How often each pair is moved.
 const ROUNDS: i32 = 40;
 
-/// The step of the last round, for nodes one hop apart; the first moves even the farthest fully.
+/// The step size of the last round. That of the first is large enough to move even the most distant
+/// pair all the way to its target distance.
 const LAST_STEP: f64 = 0.1;
 
 /// The gap that is left between two nodes.
 const GAP: f64 = 0.35;
 
 /// The average spacing of nodes, in diameters: enough to keep links visible.
-const ROOM: f64 = 2.3;
+const SPACING: f64 = 2.3;
 
 /// The extra hop distance assumed between nodes in different components.
-const HOPS_APART: u32 = 2;
+const COMPONENT_GAP_HOPS: u32 = 2;
 
 /// Returns positions on a circle, clockwise from the top.
 pub(super) fn ring(count: usize) -> Vec<Position> {
@@ -59,7 +60,7 @@ pub(super) fn ring(count: usize) -> Vec<Position> {
 /// A graph that is a single cycle is drawn as a circle.
 pub(super) fn spread(diameters: &[f64], links: &[(usize, usize)]) -> Vec<Position> {
     let neighbours = neighbours(diameters.len(), links);
-    if let Some(order) = around(&neighbours) {
+    if let Some(order) = cycle_order(&neighbours) {
         let mut positions = vec![(0.0, 0.0); order.len()];
         for (position, node) in ring(order.len()).into_iter().zip(order) {
             positions[node] = position;
@@ -73,8 +74,8 @@ pub(super) fn spread(diameters: &[f64], links: &[(usize, usize)]) -> Vec<Positio
     let mut anywhere = || (rng.random_range(-1.0..1.0), rng.random_range(-1.0..1.0));
     let mut positions: Vec<Position> = diameters.iter().map(|_| anywhere()).collect();
     descend(&mut positions, &mut pairs, &mut rng);
-    enlarge(&mut positions, diameters);
-    turn(&mut positions);
+    scale_to_diameters(&mut positions, diameters);
+    rotate_to_horizontal(&mut positions);
     push_apart(&mut positions, diameters);
     centre(&mut positions);
     positions
@@ -93,7 +94,7 @@ fn neighbours(count: usize, links: &[(usize, usize)]) -> Vec<Vec<usize>> {
 }
 
 /// Returns the nodes in cycle order if the graph is a single cycle.
-fn around(neighbours: &[Vec<usize>]) -> Option<Vec<usize>> {
+fn cycle_order(neighbours: &[Vec<usize>]) -> Option<Vec<usize>> {
     if neighbours.len() < 3 || neighbours.iter().any(|list| list.len() != 2) {
         return None;
     }
@@ -114,9 +115,9 @@ fn pairs(neighbours: &[Vec<usize>], rng: &mut Xoshiro256PlusPlus) -> Vec<Pair> {
     let mut pairs = Vec::with_capacity(all.min(PAIRS_MAX));
     for node in 0..count {
         let hops = hops(neighbours, [node]);
-        let apart = hops.iter().flatten().max().unwrap_or(&0) + HOPS_APART;
+        let disconnected = hops.iter().flatten().max().unwrap_or(&0) + COMPONENT_GAP_HOPS;
         let mut add = |other: usize| {
-            pairs.push((node, other, f64::from(hops[other].unwrap_or(apart))));
+            pairs.push((node, other, f64::from(hops[other].unwrap_or(disconnected))));
         };
         if all <= PAIRS_MAX {
             (node + 1..count).for_each(add);
@@ -130,6 +131,7 @@ fn pairs(neighbours: &[Vec<usize>], rng: &mut Xoshiro256PlusPlus) -> Vec<Pair> {
     pairs
 }
 
+/// Runs the gradient descent, with a step size that decays exponentially to [`LAST_STEP`].
 fn descend(positions: &mut [Position], pairs: &mut [Pair], rng: &mut Xoshiro256PlusPlus) {
     let farthest = pairs.iter().map(|pair| pair.2).fold(1.0, f64::max);
     let first_step = farthest * farthest;
@@ -149,22 +151,23 @@ fn descend(positions: &mut [Position], pairs: &mut [Pair], rng: &mut Xoshiro256P
 }
 
 /// Scales positions from hops to diameters.
-fn enlarge(positions: &mut [Position], diameters: &[f64]) {
+fn scale_to_diameters(positions: &mut [Position], diameters: &[f64]) {
     let ((left, top), (right, bottom)) = extent(positions);
     let area = (right - left).max(1.0) * (bottom - top).max(1.0);
-    let wanted: f64 = diameters.iter().map(|diameter| (ROOM * diameter).powi(2)).sum();
-    // A link is long enough to be seen, however few nodes there are.
-    let scale = (wanted / area).sqrt().max(ROOM);
+    let wanted: f64 = diameters.iter().map(|diameter| (SPACING * diameter).powi(2)).sum();
+    // The lower bound keeps links visible in small graphs.
+    let scale = (wanted / area).sqrt().max(SPACING);
     for position in positions {
         *position = (position.0 * scale, position.1 * scale);
     }
 }
 
 /// Rotates the layout so that its long axis is horizontal, to suit wide screens.
-fn turn(positions: &mut [Position]) {
+fn rotate_to_horizontal(positions: &mut [Position]) {
     let (xx, yy, xy) = positions
         .iter()
         .fold((0.0, 0.0, 0.0), |(xx, yy, xy), (x, y)| (xx + x * x, yy + y * y, xy + x * y));
+    // The angle of the principal axis, from the second moments.
     let (sin, cos) = (0.5 * f64::atan2(2.0 * xy, xx - yy)).sin_cos();
     for position in positions {
         *position = (position.0 * cos + position.1 * sin, position.1 * cos - position.0 * sin);
@@ -227,7 +230,7 @@ pub(super) fn extent(positions: &[Position]) -> (Position, Position) {
 mod tests {
     use super::*;
 
-    fn apart(positions: &[Position], a: usize, b: usize) -> f64 {
+    fn distance(positions: &[Position], a: usize, b: usize) -> f64 {
         (positions[a].0 - positions[b].0).hypot(positions[a].1 - positions[b].1)
     }
 
@@ -238,21 +241,21 @@ mod tests {
     }
 
     #[test]
-    fn links_that_are_a_ring_are_drawn_as_one_in_their_order() {
+    fn cycle_is_drawn_as_a_circle() {
         let positions = spread(&[1.0; 4], &[(0, 2), (2, 1), (1, 3), (3, 0)]);
-        assert!(apart(&positions, 0, 1) > 1.3 * apart(&positions, 0, 2), "{positions:?}");
+        assert!(distance(&positions, 0, 1) > 1.3 * distance(&positions, 0, 2), "{positions:?}");
         assert!(positions[0].1 < positions[1].1, "the first is at the top");
-        // Two rings are not one.
+        // Two disjoint cycles are not a single cycle.
         let two = [(0, 1), (1, 2), (2, 0), (3, 4), (4, 5), (5, 3)];
-        assert!(around(&neighbours(6, &two)).is_none());
+        assert!(cycle_order(&neighbours(6, &two)).is_none());
     }
 
     #[test]
     fn a_grid_unfolds() {
         let positions = spread(&[1.0; 49], &grid(7));
-        // Corners of the grid lie outside, and opposite ones far apart.
-        assert!(apart(&positions, 0, 48) > 5.0 * apart(&positions, 0, 1));
-        assert!(apart(&positions, 6, 42) > 5.0 * apart(&positions, 0, 1));
+        // Opposite corners end up far apart.
+        assert!(distance(&positions, 0, 48) > 5.0 * distance(&positions, 0, 1));
+        assert!(distance(&positions, 6, 42) > 5.0 * distance(&positions, 0, 1));
     }
 
     #[test]
@@ -264,7 +267,7 @@ mod tests {
             for a in 0..diameters.len() {
                 for b in a + 1..diameters.len() {
                     let touching = (diameters[a] + diameters[b]) / 2.0;
-                    assert!(apart(&positions, a, b) > touching, "{count} nodes: {a} and {b}");
+                    assert!(distance(&positions, a, b) > touching, "{count} nodes: {a} and {b}");
                 }
             }
         }
@@ -274,7 +277,7 @@ mod tests {
     fn a_large_grid_unfolds_from_a_sample_of_pairs() {
         let side = 50;
         let positions = spread(&vec![1.0; side * side], &grid(side));
-        assert!(apart(&positions, 0, side * side - 1) > 25.0 * apart(&positions, 0, 1));
+        assert!(distance(&positions, 0, side * side - 1) > 25.0 * distance(&positions, 0, 1));
     }
 
     #[test]

@@ -100,7 +100,7 @@ pub(super) struct LinkStyle {
     pub(super) colour: Colour,
     /// Its width in points.
     pub(super) width: f64,
-    /// How it is drawn.
+    /// The line style.
     pub(super) line: Line,
     /// The markers at its ends.
     pub(super) ends: Ends,
@@ -147,25 +147,25 @@ pub fn terminal_colour(node: u32) -> u8 {
 impl Colour {
     /// Returns a node's terminal colour as RGB. Palette entries from 16 form a 6×6×6 cube.
     pub(super) fn of_node(node: u32) -> Self {
-        let place = usize::from(terminal_colour(node) - 16);
-        let level = |step: usize| [0, 95, 135, 175, 215, 255][place / step % 6];
+        let cube_index = usize::from(terminal_colour(node) - 16);
+        let level = |step: usize| [0, 95, 135, 175, 215, 255][cube_index / step % 6];
         Self(level(36) << 16 | level(6) << 8 | level(1))
     }
 
-    /// `#0a1b2c`.
+    /// Formats the colour as `#0a1b2c`.
     pub(super) fn hex(self) -> String {
         format!("#{:06x}", self.0)
     }
 
-    /// The shade of `step` steps of `steps`: dark for the first, bright for the last.
+    /// Interpolates [`SHADES`] at `step / steps`: dark at 0, bright at 1.
     pub(super) fn shade(step: u32, steps: u32) -> Self {
         let last = SHADES.len() - 1;
         let at = f64::from(step.min(steps)) / f64::from(steps.max(1)) * last as f64;
         // `at` is from 0 to 10.
         let low = (at as usize).min(last - 1);
         let fraction = at - low as f64;
-        let (a, b) = (Self(SHADES[low]).parts(), Self(SHADES[low + 1]).parts());
-        let mix = |part: usize| (a[part] * (1.0 - fraction) + b[part] * fraction) as u32;
+        let (a, b) = (Self(SHADES[low]).channels(), Self(SHADES[low + 1]).channels());
+        let mix = |channel: usize| (a[channel] * (1.0 - fraction) + b[channel] * fraction) as u32;
         Self(mix(0) << 16 | mix(1) << 8 | mix(2))
     }
 
@@ -175,17 +175,18 @@ impl Colour {
         if self.luminance() <= (1.05_f64 * 0.05).sqrt() - 0.05 { WHITE } else { BLACK }
     }
 
+    /// The relative luminance as WCAG 2 defines it, from 0 to 1.
     fn luminance(self) -> f64 {
-        let linear = |part: f64| {
-            let part = part / 255.0;
-            if part <= 0.04045 { part / 12.92 } else { ((part + 0.055) / 1.055).powf(2.4) }
+        let linear = |channel: f64| {
+            let channel = channel / 255.0;
+            if channel <= 0.04045 { channel / 12.92 } else { ((channel + 0.055) / 1.055).powf(2.4) }
         };
-        let [red, green, blue] = self.parts().map(linear);
+        let [red, green, blue] = self.channels().map(linear);
         0.2126 * red + 0.7152 * green + 0.0722 * blue
     }
 
     /// Red, green and blue.
-    fn parts(self) -> [f64; 3] {
+    fn channels(self) -> [f64; 3] {
         let [_, red, green, blue] = self.0.to_be_bytes();
         [red, green, blue].map(f64::from)
     }
@@ -196,8 +197,8 @@ impl NodeLook {
     /// abnormal state.
     pub(super) fn style_of(self, node: u32) -> NodeStyle {
         let style = self.style();
-        let is_well = style.line == Line::Solid && self != Self::Out(NodeState::Down);
-        if is_well { NodeStyle { rim: Colour::of_node(node), ..style } } else { style }
+        let is_normal = style.line == Line::Solid && self != Self::Out(NodeState::Down);
+        if is_normal { NodeStyle { rim: Colour::of_node(node), ..style } } else { style }
     }
 
     /// How to draw it.
@@ -287,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn the_colours_of_nodes_differ_and_can_be_read_on_black_and_white() {
+    fn node_colours_are_distinct_and_legible() {
         for node in 1..=32 {
             let colour = Colour::of_node(node);
             // A contrast of 3 to 1 with both.
@@ -297,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn a_number_can_be_read_on_every_shade() {
+    fn text_is_legible_on_every_shade() {
         for step in 0..=100 {
             let shade = Colour::shade(step, 100);
             assert!(shade.contrast(shade.text()) > 4.5, "{shade:?}");
@@ -305,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn shades_grow_brighter_all_the_way() {
+    fn brightness_increases_monotonically() {
         let shades: Vec<f64> = (0..=16).map(|step| Colour::shade(step, 16).luminance()).collect();
         assert!(shades.is_sorted(), "{shades:?}");
         assert_eq!(Colour::shade(0, 0).hex(), "#440154");
@@ -314,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn a_number_can_be_read_on_every_face() {
+    fn text_is_legible_on_every_node_look() {
         let groups = (0..4).map(NodeLook::Group);
         let others = [
             NodeLook::Plain,

@@ -77,7 +77,7 @@ fn legend(nodes: &[Node], links: &[Link]) -> Vec<Vec<Sample>> {
     let groups: BTreeMap<usize, Colour> = nodes.iter().filter_map(group).collect();
     let groups = groups.into_iter().map(|(group, fill)| (fill, format!("group {}", group + 1)));
     let groups: Vec<(Colour, String)> = groups.collect();
-    let of_nodes = look::node_samples(nodes, &[]);
+    let node_samples = look::node_samples(nodes, &[]);
     let words = [
         (LinkLook::Plain, "link"),
         (LinkLook::Made, "created by the nodes"),
@@ -86,13 +86,13 @@ fn legend(nodes: &[Node], links: &[Link]) -> Vec<Vec<Sample>> {
         (LinkLook::Cut, "cut by a fault"),
         (LinkLook::Gone, "no longer in use"),
     ];
-    let mut of_links = look::link_samples(links, &words);
+    let mut link_samples = look::link_samples(links, &words);
     // Plain links alone need no legend.
     if links.iter().all(|link| link.look == LinkLook::Plain) {
-        of_links.clear();
+        link_samples.clear();
     }
     let partition = (!groups.is_empty()).then(|| vec![Sample::Shades("partition".into(), groups)]);
-    let rows = of_nodes.chunks(5).chain(of_links.chunks(4)).map(<[Sample]>::to_vec);
+    let rows = node_samples.chunks(5).chain(link_samples.chunks(4)).map(<[Sample]>::to_vec);
     partition.into_iter().chain(rows).collect()
 }
 
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn repairs_and_losses_are_seen() {
+    fn shows_repaired_and_lost_links() {
         let picture = Ring::new().picture();
         assert_eq!(picture.title, "default: circular, 3 of 4 nodes up, 3 links");
         assert_eq!(look_of(&picture, (1, 2)), LinkLook::Plain);
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_that_one_end_has_given_up_is_suspected() {
+    fn link_is_suspected_if_one_end_suspects_it() {
         for state in [PeerState::Suspected, PeerState::Dead] {
             let mut ring = Ring::new();
             ring.peer(0, 0).state = state;
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn partitions_and_faults_are_seen() {
+    fn shows_partitions_and_faults() {
         let mut ring = Ring::new();
         ring.faults.partitions = vec![vec![vec![(1, 1)], vec![(2, 4)]]];
         let effect = Effect { loss: 0.2, ..Effect::default() };
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn links_that_are_cut_are_neither_in_use_nor_made_by_the_nodes() {
+    fn cut_links_count_as_neither_used_nor_created() {
         let mut ring = Ring::new();
         ring.faults.partitions = vec![vec![vec![(1, 2)], vec![(4, 4)]]];
         let overlay = Overlay::of(&ring.said, &ring.planned, &ring.faults);
@@ -195,9 +195,9 @@ mod tests {
         );
     }
 
-    /// A link may be cut by other faults than a partition.
+    /// Partitions are not the only faults that cut a link.
     #[test]
-    fn a_link_that_loses_all_is_cut_by_a_fault() {
+    fn total_loss_counts_as_cut() {
         let mut ring = Ring::new();
         let effect = Effect { loss: 1.0, ..Effect::default() };
         let rule = |from, to| FaultRule { from: vec![(from, from)], to: vec![(to, to)], effect };
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn a_network_as_planned_needs_no_legend() {
+    fn unchanged_network_has_no_legend() {
         let mut ring = Ring::new();
         ring.said.truncate(2);
         ring.said.iter_mut().for_each(|said| said.peers.retain(|peer| peer.node.0 < 3));

@@ -59,8 +59,9 @@ pub(crate) fn annotated_page(
 pub(super) fn filled(document: &str, parts: &[(&str, &str)]) -> String {
     let mut page = String::new();
     let mut rest = document;
-    for (place, part) in parts {
-        let (before, after) = rest.split_once(place).expect("the document has a place for each");
+    for (placeholder, part) in parts {
+        let (before, after) =
+            rest.split_once(placeholder).expect("the document has a place for each");
         page.push_str(before);
         page.push_str(part);
         rest = after;
@@ -77,6 +78,7 @@ fn script_escaped(data: &Value) -> String {
         .replace('\u{2029}', "\\u2029")
 }
 
+/// The JSON that the page's scripts read.
 fn data(first: &Trace, traces: &[Trace], scene: &Scene, annotations: &Annotations) -> Value {
     let numbers: Vec<u32> = first.nodes.iter().map(|node| node.node.0).collect();
     let index: BTreeMap<u32, usize> = numbers.iter().copied().zip(0..).collect();
@@ -107,12 +109,14 @@ fn data(first: &Trace, traces: &[Trace], scene: &Scene, annotations: &Annotation
     })
 }
 
+/// One message's part of [`data`]. `index` maps node numbers to their indices in the page's arrays.
 fn message(trace: &Trace, index: &BTreeMap<u32, usize>) -> Value {
     let nodes = &trace.nodes;
     let receipt = |node: &TraceNode| {
         node.arrival().map(|(after_us, hops)| {
-            // A restarted node reports a later copy.
-            let (told, again) = match (&node.receipt, node.passed_on) {
+            // A restarted node has lost its first receipt and reports a later copy, whose time the
+            // page shows as `again`.
+            let (first_receipt, again) = match (&node.receipt, node.passed_on) {
                 (receipt, None) => (receipt.as_ref(), None),
                 (receipt, Some(_)) => (None, receipt.as_ref().map(|receipt| receipt.after_us)),
             };
@@ -120,9 +124,9 @@ fn message(trace: &Trace, index: &BTreeMap<u32, usize>) -> Value {
                 "t": after_us,
                 "hops": hops,
                 "from": node.from().and_then(|from| index.get(&from.0)),
-                "path": told.map(|receipt| &receipt.path),
-                "repaired": told.is_some_and(|receipt| receipt.repaired),
-                "told": told.is_some(),
+                "path": first_receipt.map(|receipt| &receipt.path),
+                "repaired": first_receipt.is_some_and(|receipt| receipt.repaired),
+                "told": first_receipt.is_some(),
                 "again": again,
             })
         })
@@ -173,7 +177,7 @@ mod tests {
 
     use super::*;
 
-    fn of(text: &str) -> String {
+    fn page_with_text(text: &str) -> String {
         let mut trace = trace(ring(8, 1));
         trace.text = text.into();
         page(&[trace], &Scene { ring: true, ..Scene::default() }).unwrap()
@@ -188,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn hostile_texts_come_back_whole_and_do_no_harm() {
+    fn hostile_texts_round_trip_without_injection() {
         let long = "<script>🍌".repeat(5_000);
         for text in [
             "</script><script>alert(1)</script>",
@@ -199,7 +203,7 @@ mod tests {
             "👩‍👩‍👧‍👦 e\u{301}",
             &long,
         ] {
-            let page = of(text);
+            let page = page_with_text(text);
             assert_eq!(data_in(&page)["messages"][0]["text"], text);
             assert_eq!(page.matches("</script>").count(), 2, "{text:.80}");
             assert_eq!(
@@ -210,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_have_their_names() {
+    fn includes_node_labels() {
         let labels = Labels(vec!["NL".into(), "</script>".into()]);
         let page = page(&[trace(ring(8, 1))], &Scene { labels, ..Scene::default() }).unwrap();
         let nodes = &data_in(&page)["nodes"];
@@ -219,23 +223,24 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_was_started_again_is_shown_as_it_first_had_the_message() {
+    fn restarted_node_shows_its_first_delivery() {
         let mut nodes = ring(8, 1);
         nodes[2] = held(3, &[1, 2, 3, 4, 3], 0, &[2, 4]);
         let page = page(&[trace(nodes)], &Scene { ring: true, ..Scene::default() }).unwrap();
         let three = &data_in(&page)["messages"][0]["receipts"][2];
-        let [at, from, told, again] = ["t", "from", "told", "again"].map(|name| &three[name]);
+        let [at, from, first_receipt, again] =
+            ["t", "from", "told", "again"].map(|name| &three[name]);
         assert_eq!(
-            [at, from, told, again],
+            [at, from, first_receipt, again],
             [&json!(300.5), &json!(1), &json!(false), &json!(400.5)]
         );
     }
 
     #[test]
-    fn nothing_in_it_comes_from_elsewhere() {
-        let page = of("banana");
+    fn loads_no_external_resources() {
+        let page = page_with_text("banana");
         assert!(page.contains("default-src 'none'"));
-        // The name of SVG's namespace is no address to fetch.
+        // The SVG namespace looks like a URL but is never fetched.
         let page = page.replace("http://www.w3.org/2000/svg", "");
         for word in ["http:", "https:", "src=", "@import", "url(", "fetch(", "eval("] {
             assert!(!page.contains(word), "{word}");
@@ -243,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_message_there_is_no_page() {
+    fn no_traces_give_no_page() {
         assert_eq!(page(&[], &Scene::default()), None);
     }
 }

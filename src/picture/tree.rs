@@ -19,17 +19,17 @@ const TEXT_CHARS_MAX: usize = 60;
 #[must_use]
 pub fn tree(trace: &Trace, scene: &Scene) -> Picture {
     let hops = trace.nodes.iter().filter_map(TraceNode::arrival).map(|(_, hops)| hops);
-    let (most, end) = (hops.max().unwrap_or(0), trace.last_us());
+    let (hops_max, end) = (hops.max().unwrap_or(0), trace.last_us());
     let nodes: Vec<Node> = trace
         .nodes
         .iter()
-        .map(|node| Node { number: node.node.0, look: look(node, most, end) })
+        .map(|node| Node { number: node.node.0, look: look(node, hops_max, end) })
         .collect();
     let links = links(trace);
     Picture {
-        title: title(trace, scene, most),
+        title: title(trace, scene, hops_max),
         remarks: vec![format!("“{}”", shortened(&trace.text))],
-        legend: legend(&nodes, &links, most),
+        legend: legend(&nodes, &links, hops_max),
         ring: scene.ring,
         nodes,
         links,
@@ -40,8 +40,9 @@ pub fn tree(trace: &Trace, scene: &Scene) -> Picture {
 
 /// Returns the overlay's links, followed by those that carried first copies.
 pub(super) fn links(trace: &Trace) -> Vec<Link> {
-    let steps = steps(trace);
-    let infected = |(u, v): (u32, u32)| steps.contains(&(u, v)) || steps.contains(&(v, u));
+    let tree_edges = tree_edges(trace);
+    let is_tree_edge =
+        |(u, v): (u32, u32)| tree_edges.contains(&(u, v)) || tree_edges.contains(&(v, u));
     let end = trace.last_us();
     // If a link carried several kinds of frame, the first match below decides its look.
     let crossed: BTreeSet<(u32, u32, What)> = trace
@@ -62,7 +63,7 @@ pub(super) fn links(trace: &Trace) -> Vec<Link> {
         let found = by.into_iter().find(|(what, _)| crossed.contains(&(link.u.0, link.v.0, *what)));
         found.map_or(LinkLook::Pale, |(_, look)| look)
     };
-    let pale = |link: &TraceLink| {
+    let other_link = |link: &TraceLink| {
         let look = match () {
             () if link.cut.iter().any(|span: &Span| span.holds(end)) => LinkLook::Cut,
             () if trace.is_link_then(link) => crossed(link),
@@ -70,27 +71,28 @@ pub(super) fn links(trace: &Trace) -> Vec<Link> {
         };
         Link { from: link.u.0, to: link.v.0, look }
     };
-    let others = trace.links.iter().filter(|link| !infected((link.u.0, link.v.0))).map(pale);
-    let tree = steps.iter().map(|&(from, to)| Link { from, to, look: LinkLook::Tree });
+    let others =
+        trace.links.iter().filter(|link| !is_tree_edge((link.u.0, link.v.0))).map(other_link);
+    let tree = tree_edges.iter().map(|&(from, to)| Link { from, to, look: LinkLook::Tree });
     others.chain(tree).collect()
 }
 
-/// Sender and receiver of each first copy, in order.
-fn steps(trace: &Trace) -> BTreeSet<(u32, u32)> {
+/// The edges of the infection tree: the sender and receiver of each first copy.
+fn tree_edges(trace: &Trace) -> BTreeSet<(u32, u32)> {
     let known = |from: &u32| trace.nodes.iter().any(|node| node.node.0 == *from);
     let step = |node: &TraceNode| Some((node.from()?.0, node.node.0));
     trace.nodes.iter().filter_map(step).filter(|(from, _)| known(from)).collect()
 }
 
-/// How a node looks at this time.
-fn look(node: &TraceNode, most: u32, at_us: f64) -> NodeLook {
+/// The appearance of a node at `at_us`. `hops_max` is the hop count with the brightest shade.
+fn look(node: &TraceNode, hops_max: u32, at_us: f64) -> NodeLook {
     let away = node.away.iter().find(|away| away.span.holds(at_us));
     match node.arrival() {
-        Some((_, 0)) => NodeLook::Origin(Colour::shade(0, most)),
+        Some((_, 0)) => NodeLook::Origin(Colour::shade(0, hops_max)),
         Some((_, hops)) if node.passed_on.is_some() => {
-            NodeLook::PassedOn(Colour::shade(hops, most))
+            NodeLook::PassedOn(Colour::shade(hops, hops_max))
         }
-        Some((_, hops)) => NodeLook::Shade(Colour::shade(hops, most)),
+        Some((_, hops)) => NodeLook::Shade(Colour::shade(hops, hops_max)),
         None => match (away, node.has) {
             (Some(away), _) => NodeLook::Out(away.state),
             (None, Has::No) => NodeLook::Without,
@@ -99,10 +101,10 @@ fn look(node: &TraceNode, most: u32, at_us: f64) -> NodeLook {
     }
 }
 
-fn title(trace: &Trace, scene: &Scene, most: u32) -> String {
+fn title(trace: &Trace, scene: &Scene, hops_max: u32) -> String {
     let figures = &trace.figures;
     let coverage = &figures.coverage;
-    let hops = super::counted(most as usize, "hop");
+    let hops = super::counted(hops_max as usize, "hop");
     let unknown = match trace.unknown() {
         0 => String::new(),
         unknown => format!(" ({unknown} unknown)"),
@@ -114,12 +116,12 @@ fn title(trace: &Trace, scene: &Scene, most: u32) -> String {
         trace.id,
         coverage.have,
         coverage.nodes,
-        span(trace.last_us())
+        format_duration(trace.last_us())
     )
 }
 
 /// Formats a duration with the same precision as the CLI: `850 µs`, `1.3 ms`, `12.5 s`.
-fn span(us: f64) -> String {
+fn format_duration(us: f64) -> String {
     match us {
         us if us < 999.5 => format!("{us:.0} µs"),
         us if us < 999_950.0 => format!("{:.1} ms", us / 1e3),
@@ -135,19 +137,19 @@ fn shortened(text: &str) -> String {
     short
 }
 
-fn legend(nodes: &[Node], links: &[Link], most: u32) -> Vec<Vec<Sample>> {
-    let count = most.min(SHADES_MAX - 1);
-    let hop = |at: u32| (at * most).checked_div(count).unwrap_or(0);
-    let shade = |at: u32| (Colour::shade(hop(at), most), hop(at).to_string());
+fn legend(nodes: &[Node], links: &[Link], hops_max: u32) -> Vec<Vec<Sample>> {
+    let count = hops_max.min(SHADES_MAX - 1);
+    let hop = |at: u32| (at * hops_max).checked_div(count).unwrap_or(0);
+    let shade = |at: u32| (Colour::shade(hop(at), hops_max), hop(at).to_string());
     let shades = Sample::Shades("hops".into(), (0..=count).map(shade).collect());
     let origin = nodes.iter().find(|node| matches!(node.look, NodeLook::Origin(_)));
     let origin =
         origin.map(|node| Sample::Node(node.look, format!("origin, node {}", node.number)));
-    let mut second: Vec<Sample> = origin.into_iter().collect();
+    let mut samples: Vec<Sample> = origin.into_iter().collect();
     let passed_on = nodes.iter().find(|node| matches!(node.look, NodeLook::PassedOn(_)));
-    second.extend(passed_on.map(|node| Sample::Node(node.look, "relayed, no report".into())));
+    samples.extend(passed_on.map(|node| Sample::Node(node.look, "relayed, no report".into())));
     let words = [(NodeLook::Without, "not received"), (NodeLook::Unknown, "unknown")];
-    second.extend(look::node_samples(nodes, &words));
+    samples.extend(look::node_samples(nodes, &words));
     let words = [
         (LinkLook::Tree, "first copy"),
         (LinkLook::Later, "later copy"),
@@ -157,8 +159,8 @@ fn legend(nodes: &[Node], links: &[Link], most: u32) -> Vec<Vec<Sample>> {
         (LinkLook::Gone, "no longer in use"),
         (LinkLook::Cut, "cut by a fault"),
     ];
-    second.extend(look::link_samples(links, &words));
-    let rows = std::iter::once(vec![shades]).chain(second.chunks(5).map(<[Sample]>::to_vec));
+    samples.extend(look::link_samples(links, &words));
+    let rows = std::iter::once(vec![shades]).chain(samples.chunks(5).map(<[Sample]>::to_vec));
     rows.collect()
 }
 
@@ -175,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn the_tree_lies_on_the_topology() {
+    fn draws_the_tree_over_the_topology() {
         let picture = tree(&trace(ring(8, 1)), &scene());
         assert_eq!(
             picture.title,
@@ -189,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_without_the_message_is_marked_and_a_long_text_is_cut() {
+    fn marks_unreached_nodes_and_truncates_text() {
         let mut trace = trace(ring(8, 1));
         trace.nodes[4].receipt = None;
         trace.nodes[4].has = Has::No;
@@ -202,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_without_a_first_copy_shows_what_else_crossed_it() {
+    fn non_tree_links_show_their_traffic() {
         let mut trace = trace(ring(8, 1));
         for (what, look) in [
             (What::Graft, LinkLook::Pale),
@@ -212,7 +214,7 @@ mod tests {
         ] {
             let sent =
                 |(from, to)| TraceSent { from: NodeId(from), to: NodeId(to), what, count: 1 };
-            // The first lies on the tree.
+            // Link 2-1 is a tree edge and keeps its look; link 6-5 is not.
             trace.sent.extend([(2, 1), (6, 5)].map(sent));
             let picture = tree(&trace, &scene());
             assert_eq!(picture.links.iter().filter(|link| link.look == LinkLook::Tree).count(), 7);
@@ -235,8 +237,8 @@ mod tests {
     }
 
     #[test]
-    fn faults_and_pauses_are_those_of_the_last_delivery() {
-        // That was after 300.5 µs.
+    fn shows_faults_as_of_the_last_delivery() {
+        // The last delivery is at 300.5 µs.
         assert_eq!(looks((400.0, None), Some(400.0)), (LinkLook::Pale, NodeLook::Unknown));
         assert_eq!(looks((-9.0, Some(300.0)), None), (LinkLook::Pale, NodeLook::Unknown));
         let paused = NodeLook::Out(NodeState::Paused);
@@ -244,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_that_went_nowhere_is_a_picture_too() {
+    fn draws_an_undelivered_message() {
         let mut trace = trace(ring(2, 1));
         trace.nodes[1].receipt = None;
         trace.nodes[1].has = Has::No;

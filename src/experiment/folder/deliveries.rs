@@ -29,8 +29,8 @@ pub(crate) fn deliveries_csv<'a>(
     messages: &[Course],
 ) -> impl Iterator<Item = Vec<u8>> {
     let rows = nodes.flat_map(move |mut node| {
-        let fates = std::mem::take(&mut node.deliveries).into_iter().zip(messages);
-        fates.map(move |(fate, message)| row(&node, message, fate))
+        let outcomes = std::mem::take(&mut node.deliveries).into_iter().zip(messages);
+        outcomes.map(move |(outcome, message)| row(&node, message, outcome))
     });
     let mut rows = std::iter::once(COLUMNS.map(String::from).to_vec()).chain(rows);
     std::iter::from_fn(move || {
@@ -40,7 +40,7 @@ pub(crate) fn deliveries_csv<'a>(
     })
 }
 
-fn row(node: &NodeResult, message: &Course, fate: Result<Delivery, Cause>) -> Vec<String> {
+fn row(node: &NodeResult, message: &Course, outcome: Result<Delivery, Cause>) -> Vec<String> {
     let cells = [
         Some(node.node.to_string()),
         node.label.map(sheet::text_cell),
@@ -50,9 +50,9 @@ fn row(node: &NodeResult, message: &Course, fate: Result<Delivery, Cause>) -> Ve
         Some(node.is_relaying.to_string()),
         Some(node.is_alive.to_string()),
         Some(message.id.to_string()),
-        fate.ok().map(|delivery| sheet::micros_cell(delivery.after)),
-        fate.ok().map(|delivery| delivery.hops.to_string()),
-        fate.err().map(|cause| cause.name().into()),
+        outcome.ok().map(|delivery| sheet::micros_cell(delivery.after)),
+        outcome.ok().map(|delivery| delivery.hops.to_string()),
+        outcome.err().map(|cause| cause.name().into()),
     ];
     cells.map(Option::unwrap_or_default).into()
 }

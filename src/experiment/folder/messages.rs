@@ -18,8 +18,8 @@ pub(super) const NAME: &str = "messages.csv";
 const FIELDS: [&str; 6] =
     ["run", "message", "sent_after_us", "reached", "nodes", "last_delivery_hop"];
 
-/// The fields of a [`Message`] are not optional, so values that no message has stand for empty
-/// cells. They are written back as empty cells.
+/// A message of sentinel values, which stand for empty cells because the fields of a [`Message`]
+/// are not optional. They are written back as empty cells.
 fn unknown() -> Message {
     Message {
         id: MessageId::new(0, 0, 0),

@@ -88,7 +88,8 @@ impl Stored {
     }
 }
 
-/// Whether a run's row tells of other messages than those that were read for it.
+/// Whether a run's metrics disagree with its rows in `messages.csv`, which means that some are
+/// lost.
 fn lacks_messages(run: &RunMetrics) -> bool {
     let messages = &run.measured.messages;
     if messages.is_empty() {
@@ -100,8 +101,8 @@ fn lacks_messages(run: &RunMetrics) -> bool {
     messages.iter().all(|it| it.has_counts()) && run.value("atomic_share").is_some_and(differs)
 }
 
-/// Without hashes, the number of nodes is the only trace that a topology file leaves in the
-/// results. It is constant in runs without events.
+/// Without hashes, the number of nodes is the only evidence of which topology file was used. It is
+/// constant in runs without events.
 fn check_node_counts(folder: &Path, file: &ExperimentFile, runs: &[Run]) -> Result<(), Error> {
     for runs in runs.chunk_by(|a, b| a.planned.case == b.planned.case) {
         let case = &file.cases[runs[0].planned.case];

@@ -1,7 +1,8 @@
 //! Divides the nodes into classes: `40Mbit:20%,1Gbit:1-8,12,100Mbit`.
 //!
 //! A class has a value, such as a bandwidth, and after a colon either node numbers or a percentage
-//! of the nodes that no class names. Classes with neither share the remaining nodes equally.
+//! of the nodes that are not listed by number. Classes with neither share the remaining nodes
+//! equally.
 
 use gossip_protocol::NodeRanges;
 use gossip_sim::simulator::experiment::Chosen;
@@ -25,7 +26,7 @@ pub(crate) struct Classes<T>(Vec<Class<T>>);
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Class<T> {
     pub(crate) value: T,
-    /// A [`Chosen::Share`] is one of the nodes that no class names.
+    /// A [`Chosen::Share`] is a fraction of the nodes that no class lists by number.
     pub(crate) nodes: Chosen,
 }
 
@@ -55,11 +56,11 @@ impl<T> Classes<T> {
             });
         }
         let given: f64 = items.iter().filter_map(|(_, nodes)| share(nodes.as_ref()?)).sum();
-        let open = items.iter().filter(|(_, nodes)| nodes.is_none()).count();
+        let unsized_classes = items.iter().filter(|(_, nodes)| nodes.is_none()).count();
         if given > 1.0 + TOLERANCE {
             return Err(ValueError::ClassesExceedAll);
         }
-        let rest = Chosen::Share((1.0 - given).max(0.0) / open.max(1) as f64);
+        let rest = Chosen::Share((1.0 - given).max(0.0) / unsized_classes.max(1) as f64);
         let class = |(value, nodes): (T, Option<Chosen>)| {
             let nodes = match nodes.unwrap_or(rest.clone()) {
                 Chosen::Nodes(mut ranges) => {
@@ -98,14 +99,14 @@ impl<T> Classes<T> {
         self.named().last().map(|(_, last)| *last)
     }
 
-    /// Whether each of `nodes` nodes is in a class. No class names a later node.
+    /// Whether each of `nodes` nodes is in a class. No class may list a number above `nodes`.
     pub(crate) fn covers(&self, nodes: u32) -> bool {
         let named: u32 = self.named().iter().map(|(first, last)| last - first + 1).sum();
         named == nodes
             || self.0.iter().filter_map(|it| share(&it.nodes)).sum::<f64>() >= 1.0 - TOLERANCE
     }
 
-    /// The value of each of `nodes` nodes, node 1 first. No class names a later node.
+    /// The value of each of `nodes` nodes, node 1 first. No class may list a number above `nodes`.
     ///
     /// Percentages take consecutive parts of one random order of the nodes. With the same seed,
     /// two lists with the same percentages and node numbers therefore have the same classes.
@@ -191,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn the_seed_and_the_shares_decide_who_is_in_a_class() {
+    fn assignment_depends_only_on_seed_and_fractions() {
         assert_eq!(assigned("a:30%,b", 50, 1).replace('a', "c"), assigned("c:30%,b", 50, 1));
         assert_ne!(assigned("a:30%,b", 50, 1), assigned("a:30%,b", 50, 2));
     }
@@ -214,7 +215,7 @@ mod tests {
         })]
 
         #[test]
-        fn any_valid_list_covers_the_nodes_if_it_says_so(
+        fn covers_agrees_with_assign(
             parts in prop::collection::vec(
                 prop::sample::select(
                     &["a", "b:1-9", "c:10-40", "a:33.33%", "b:50%", "c:0%", "7", "b:100%", ":", "é"][..],

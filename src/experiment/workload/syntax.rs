@@ -50,7 +50,8 @@ fn bandwidth(text: &str) -> Result<Option<NonZeroU64>, ValueError> {
 /// Parses the path of a latency matrix or, if the text has several lines, the matrix itself.
 pub(crate) fn regions(text: &str) -> Result<RegionSource, ValueError> {
     if text.contains('\n') {
-        // The unit is another key. This one accepts the largest numbers.
+        // This only checks the syntax. The real unit comes from another key, so use the one that
+        // accepts the largest numbers.
         LatencyMatrix::parse(text, TableOptions { unit: Some("ns"), round_trip: None })?;
         return Ok(RegionSource::Text(text.into()));
     }

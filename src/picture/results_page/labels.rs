@@ -19,11 +19,11 @@ pub(super) struct Label {
     pub(super) text: String,
     /// The top left corner.
     pub(super) corner: Pixel,
-    /// Where a line from its point meets it.
+    /// Where the leader line from the point ends.
     pub(super) nearest: Pixel,
 }
 
-/// Gives each text the nearest free place around its point, in order.
+/// Places each text in turn at the nearest free position around its point.
 pub(super) fn place(texts: &[(&str, Pixel)], bounds: Extent) -> Vec<Label> {
     let dot = |(x, y): Pixel| (x - GAP + 2..x + GAP - 2, y - GAP + 2..y + GAP - 2);
     let mut taken: Vec<Extent> = texts.iter().map(|(_, point)| dot(*point)).collect();
@@ -35,6 +35,7 @@ pub(super) fn place(texts: &[(&str, Pixel)], bounds: Extent) -> Vec<Label> {
         let tops = (0..20).flat_map(|row| [y - (row + 1) * height - 4, y + row * height + 6]);
         let corners = tops.flat_map(|top| [(x + GAP, top), (x - GAP - width, top)]);
         let extent = |(left, top): Pixel| (left..left + width, top..top + height);
+        // Prefer positions inside the plot, then those with the fewest overlaps.
         let cost = |corner: &Pixel| {
             let extent = extent(*corner);
             let is_inside = contains(&bounds.0, &extent.0) && contains(&bounds.1, &extent.1);
@@ -74,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn labels_of_one_point_in_a_corner_stay_apart_and_inside() {
+    fn crowded_labels_stay_apart_and_in_bounds() {
         let long = "x".repeat(200);
         let labels = place(&[(long.as_str(), (795, 5)); 8], (0..800, 0..400));
         let mut tops: Vec<i32> = labels.iter().map(|label| label.corner.1).collect();

@@ -93,8 +93,9 @@ impl Point {
     }
 }
 
-/// Light colours, dark colours, and the dash patterns of a plot's lines in their order. The palette
-/// follows Okabe and Ito, which most people with a colour vision deficiency can distinguish.
+/// For each line of a plot: its colour in the light theme, its colour in the dark theme, and its
+/// dash pattern. The palette follows Okabe and Ito, which most people with a colour vision
+/// deficiency can distinguish.
 const PALETTE: [(RGBColor, &str, &str); 8] = [
     (RGBColor(0, 114, 178), "#56b4e9", "none"),
     (RGBColor(213, 94, 0), "#ff8a3d", "14 5"),
@@ -205,8 +206,8 @@ impl Plot {
         let Some(x) = self.x_range() else { return Ok(()) };
         let low = self.points().map(|point| point.y.low).fold(0.0, f64::min);
         let high = self.points().map(|point| point.y.high).fold(0.0, f64::max);
-        let room = if self.has_labels() { 0.12 } else { 0.03 };
-        let y = low..if high > low { high + (high - low) * room } else { low + 1.0 };
+        let headroom = if self.has_labels() { 0.12 } else { 0.03 };
+        let y = low..if high > low { high + (high - low) * headroom } else { low + 1.0 };
         let mut builder = ChartBuilder::on(area);
         builder.margin(12).margin_right(48).x_label_area_size(64).y_label_area_size(124);
         let first = x.start;

@@ -108,9 +108,9 @@ fn find_matrix(rows: &[Row]) -> Option<Found<'_>> {
         && header.cell(column + 1) == name
         && is_blank(rows[at + 1].cell(column + 1))
         && !counts_up(&header.cells[column + 1..]);
-    let is_chance =
+    let is_coincidence =
         is_number(name) && (follows_row || is_number(header.cell(column)) || is_latencies);
-    (!is_chance).then(|| matrix(&rows[..at], header, &rows[at + 1..]))
+    (!is_coincidence).then(|| matrix(&rows[..at], header, &rows[at + 1..]))
 }
 
 fn matrix<'r>(titles: &[Row], header: &Row, body: &'r [Row]) -> Found<'r> {
@@ -262,7 +262,7 @@ fn find_pairs(rows: &[Row]) -> Option<Found<'_>> {
         let (above, body) = starts().find(|(_, body)| is_start(body))?;
         let (first, name) = body[0].label();
         let header = above.last().filter(|row| row.cells.len() == first + 3);
-        // Signs of a damaged matrix.
+        // Either of these suggests a malformed matrix rather than a list of pairs.
         let has_name = |row: &Row| row.cells.iter().any(|it| it.eq_ignore_ascii_case(name));
         let has_numbers = |row: &Row| is_numeric(row.cell(first + 1));
         (!above.iter().any(has_name) && !body.iter().any(has_numbers))

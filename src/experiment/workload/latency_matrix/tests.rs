@@ -81,7 +81,7 @@ fn options_override_captions() {
 }
 
 #[test]
-fn doubts_have_a_line() {
+fn ambiguities_report_their_line() {
     let reading = read(",a,b\na,0,0.2\nb,0.2,0\nRTT; halve it for one-way times").reading;
     assert_eq!((reading.seconds_line, reading.round_trip_line), (Some(2), Some(4)));
     assert!(reading.assumes_one_way() && !reading.follows_note);
