@@ -329,7 +329,7 @@ pub fn run(cli: &Cli) -> Result<(), Error> {
     output::detail(|| {
         format!("the command took {}", render::time::span(clock::monotonic().since(began)))
     });
-    done.map_err(|error| error.advising_on(&global.network))?;
+    done.map_err(|error| error.with_network_in_advice(&global.network))?;
     if let Some(next) = hints::after(&cli.command).filter(|_| !global.json) {
         output::hint(&error::advice_on(next, &global.network));
     }

@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_would_leave_its_directory_is_refused() {
+    fn rejects_path_traversal_in_names() {
         for name in ["", ".", "..", ".hidden", "-n", "a/b", "a b", "ä", "a\0", &"x".repeat(65)] {
             assert!(network_name(name).is_err(), "{name:?}");
         }
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_is_a_number_and_an_address() {
+    fn parses_a_peer() {
         let peer_addr = peer("2@127.0.0.1:7002").unwrap();
         assert_eq!(peer_addr.node, NodeId(2));
         assert_eq!(peer_addr.addr.port(), 7002);

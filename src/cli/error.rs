@@ -90,7 +90,7 @@ impl Error {
     }
 
     /// Adds `--network` to the suggested commands, so that they work as printed.
-    pub(super) fn advising_on(mut self, network: &str) -> Self {
+    pub(super) fn with_network_in_advice(mut self, network: &str) -> Self {
         self.next = advice_on(&self.next, network);
         self
     }
@@ -123,7 +123,7 @@ impl Error {
     }
 
     /// Whether the reader closed stdout.
-    pub(super) fn is_reader_left(&self) -> bool {
+    pub(super) fn is_stdout_closed(&self) -> bool {
         self.kind == Kind::ReaderLeft
     }
 
@@ -252,7 +252,7 @@ impl Error {
     }
 
     /// Information about this process could not be read.
-    pub(super) fn no_proc(what: &str, error: &io::Error) -> Self {
+    pub(super) fn no_process_info(what: &str, error: &io::Error) -> Self {
         let why = format!("cannot read information about this process: {error}");
         let next = if cfg!(target_os = "linux") {
             "check that /proc is mounted"
@@ -325,9 +325,9 @@ pub(super) fn advice_on(advice: &str, network: &str) -> String {
     }
     let complete = ["--network", "--help", "gossip help", "list-networks"];
     let parts = advice.split('`').map(|part| {
-        let lacks_it =
+        let needs_option =
             part.starts_with("gossip ") && !complete.iter().any(|word| part.contains(word));
-        if lacks_it { format!("{part} --network {network}") } else { part.to_owned() }
+        if needs_option { format!("{part} --network {network}") } else { part.to_owned() }
     });
     parts.collect::<Vec<_>>().join("`")
 }
@@ -377,7 +377,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_error_says_three_things() {
+    fn error_has_what_why_and_next() {
         let addr = "127.0.0.1:7007".parse().unwrap();
         let error = Error::no_answer(NodeId(7), &client::Error::Refused(addr));
         let Error { what, why, next, .. } = &error;
@@ -424,9 +424,9 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_that_leaves_is_no_failure() {
+    fn closed_stdout_is_not_a_failure() {
         let error = Error::output(&io::Error::from(io::ErrorKind::BrokenPipe));
-        assert!(error.is_reader_left());
+        assert!(error.is_stdout_closed());
         assert_eq!(error.exit_code(), ExitCode::SUCCESS);
     }
 }

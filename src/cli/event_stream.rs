@@ -72,15 +72,15 @@ impl Filter {
     /// Whether a line passes all filters. Faults concern every node, and lost events may have been
     /// of any kind.
     fn shows(&self, line: &Line) -> bool {
-        let is_there = self.numbers.as_ref().zip(line.node).is_none_or(|(ranges, node)| {
+        let matches_node = self.numbers.as_ref().zip(line.node).is_none_or(|(ranges, node)| {
             ranges.iter().any(|(first, last)| (*first..=*last).contains(&node.0))
         });
         let is_kind = self.kind.is_empty() || self.kind.contains(&line.kind());
         let id = match &line.what {
             Happened::Gap { gap } => {
-                return is_there && is_kind && self.message.is_none_or(|id| covers(gap, id));
+                return matches_node && is_kind && self.message.is_none_or(|id| covers(gap, id));
             }
-            Happened::Lost { .. } => return is_there,
+            Happened::Lost { .. } => return matches_node,
             Happened::Accepted { id, .. }
             | Happened::Delivered { id, .. }
             | Happened::MessageStuck { id, .. } => id,
@@ -88,8 +88,8 @@ impl Filter {
         };
         // `8.1` stands for `8.1@2`, too, because the incarnation of a manually started node is
         // unknown.
-        let is_meant = |wanted: String| id == wanted || id.starts_with(&(wanted + "@"));
-        is_there && is_kind && self.message.is_none_or(|wanted| is_meant(wanted.to_string()))
+        let matches_id = |wanted: String| id == wanted || id.starts_with(&(wanted + "@"));
+        matches_node && is_kind && self.message.is_none_or(|wanted| matches_id(wanted.to_string()))
     }
 }
 
@@ -143,7 +143,7 @@ pub(crate) fn watch(
         stranger: false,
     };
     watch.follow(record)?;
-    watch.until_over(&state, &updates, [&changes, &reader_left], interrupt)
+    watch.run_until_done(&state, &updates, [&changes, &reader_left], interrupt)
 }
 
 struct Watch<'a> {
@@ -162,16 +162,16 @@ struct Watch<'a> {
     followed: BTreeMap<NodeId, ProcessId>,
     /// How many more events to show.
     left: u64,
-    /// How many nodes are followed from the start, and did not answer yet.
+    /// The number of initial subscriptions that are still pending.
     expected: usize,
-    /// How many of them did.
+    /// The number of initial subscriptions that succeeded.
     joined: u64,
     /// An event mentioned a node that is not followed.
     stranger: bool,
 }
 
 impl Watch<'_> {
-    fn until_over(
+    fn run_until_done(
         &mut self,
         state: &StateDir,
         updates: &Receiver<(NodeId, Update)>,
@@ -214,7 +214,7 @@ impl Watch<'_> {
         Ok(())
     }
 
-    /// Follows each node of this record that runs and is not followed yet.
+    /// Follows each running node in the record that is not followed yet.
     fn follow(&mut self, record: Record) -> Result<(), Error> {
         self.form.digits = record.nodes.last().map_or(1, |last| last.node.to_string().len());
         let record = Arc::new(record);
@@ -294,7 +294,7 @@ impl Watch<'_> {
         })
     }
 
-    /// Follows nodes that came, or came back, and notes what commands did.
+    /// Follows new and restarted nodes, and queues events for changes to the record's history.
     fn look_for_nodes(&mut self, state: &StateDir) -> Result<(), Error> {
         self.stranger = false;
         // If the record is unreadable or gone, keep following the known nodes.

@@ -99,7 +99,7 @@ const EXAMPLE_LINES: usize = 7;
 const NAME_COLUMNS: usize = 20;
 
 /// On terminals narrower than this, descriptions go below their names.
-const BESIDE_MIN: usize = 60;
+const TWO_COLUMN_WIDTH_MIN: usize = 60;
 
 /// The maximum width of help, however wide the terminal is.
 const WIDTH_MAX: usize = 100;
@@ -126,9 +126,10 @@ pub(super) fn command() -> Command {
             ["Faults", "With --simulated"].map(Some).contains(&option.get_help_heading());
         let is_rare = RARE.contains(&id) || (is_fault && !COMMON_FAULTS.contains(&id));
         // A value name such as `on|off` already lists the possible values.
-        let says_values = option.get_value_names().is_some_and(|names| names[0].contains('|'));
+        let name_lists_values =
+            option.get_value_names().is_some_and(|names| names[0].contains('|'));
         let is_rare = is_rare || option.is_hide_short_help_set();
-        option.hide_short_help(is_rare).hide_possible_values(says_values)
+        option.hide_short_help(is_rare).hide_possible_values(name_lists_values)
     };
     // `-h` shows only the first examples; `--help` shows the full text.
     let explained = |command: Command| {
@@ -186,7 +187,7 @@ fn short(width: usize) -> String {
 fn long(all: &Command, width: usize) -> String {
     let row = |name: &str, about: Option<&clap::builder::StyledStr>| {
         let about = about.map(ToString::to_string).unwrap_or_default();
-        if width < BESIDE_MIN || name.len() >= NAME_COLUMNS {
+        if width < TWO_COLUMN_WIDTH_MIN || name.len() >= NAME_COLUMNS {
             return format!("  {name}\n{}\n", wrapped(&format!("{DESCRIPTION}{about}"), width));
         }
         wrap(&format!("  {name:<NAME_COLUMNS$}{about}"), width, 2 + NAME_COLUMNS) + "\n"
@@ -266,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn paragraphs_are_filled_and_examples_left_alone() {
+    fn fills_paragraphs_but_not_examples() {
         let text = "Examples:\n  gossip show-network --json\n\nOne two\nthree four.\n      five six\n      7";
         assert_eq!(
             wrapped(text, 14),

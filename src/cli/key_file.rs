@@ -109,14 +109,14 @@ mod tests {
     }
 
     #[test]
-    fn keys_read_back_as_they_were_written() {
+    fn keys_round_trip() {
         let key = Key(std::array::from_fn(|index| 7 * u8::try_from(index).unwrap()));
         assert_eq!(parse_key(&to_hex(&key)), Some(key));
         assert_eq!(parse_key(&to_hex(&key).to_uppercase()), Some(key));
     }
 
     #[test]
-    fn a_text_that_is_no_key_is_refused() {
+    fn rejects_an_invalid_key() {
         let long = "0".repeat(65);
         for text in ["", "0", &long[1..64], &long, &"+0".repeat(32), &"ä".repeat(32)] {
             assert_eq!(parse_key(text), None, "{text}");

@@ -147,9 +147,9 @@ fn answer(started: &Started) -> io::Result<()> {
 
 /// Closes the pipes to the launcher, which reads the response until end of file.
 fn close_pipes() -> io::Result<()> {
-    let nowhere = OpenOptions::new().read(true).write(true).open("/dev/null")?;
-    dup2_stdin(&nowhere)?;
-    dup2_stdout(&nowhere)?;
+    let dev_null = OpenOptions::new().read(true).write(true).open("/dev/null")?;
+    dup2_stdin(&dev_null)?;
+    dup2_stdout(&dev_null)?;
     Ok(())
 }
 
@@ -172,7 +172,7 @@ fn live(node: NodeId, runtime: Runtime) -> Result<(), runtime::Error> {
 
 /// The executable for node processes: the current one.
 pub(crate) fn this_program() -> Result<PathBuf, Error> {
-    env::current_exe().map_err(|error| Error::no_proc("cannot start any node", &error))
+    env::current_exe().map_err(|error| Error::no_process_info("cannot start any node", &error))
 }
 
 #[cfg(test)]
@@ -180,7 +180,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_hidden_form_is_meant() {
+    fn detects_only_the_launched_form() {
         let meant =
             |line: &str| is_meant_by(&line.split(' ').map(OsString::from).collect::<Vec<_>>());
         assert!(meant("gossip run-node --launched"));

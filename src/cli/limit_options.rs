@@ -118,10 +118,10 @@ impl From<LimitsError> for Error {
 /// Converts a validation error, spelling field names as they appear on the command line.
 pub(super) fn contradiction(error: &ConfigError) -> Error {
     let intervals = |why, next| Error::usage("invalid timings", why, next);
-    let mut why = hyphened(&error.to_string());
+    let mut why = kebab_case(&error.to_string());
     let next = match *error {
         ConfigError::Order { least, low, most, high } => {
-            let (least, most) = (hyphened(least), hyphened(most));
+            let (least, most) = (kebab_case(least), kebab_case(most));
             let (low, high) = (exact(low), exact(high));
             let why = format!(
                 "{least} is {low} and {most} is {high}: the minimum must not exceed the maximum"
@@ -130,7 +130,7 @@ pub(super) fn contradiction(error: &ConfigError) -> Error {
             return intervals(why, next);
         }
         ConfigError::TooLong { interval, most, .. } => {
-            let why = format!("{} is at most {}", hyphened(interval), exact(most));
+            let why = format!("{} is at most {}", kebab_case(interval), exact(most));
             return intervals(why, "use a shorter duration".into());
         }
         ConfigError::TooLarge {
@@ -154,7 +154,7 @@ pub(super) fn contradiction(error: &ConfigError) -> Error {
 pub(crate) fn listing() -> String {
     let (limits, timing) = (fields(&Limits::default()), fields(&Timing::default()));
     let row = |name: &str, value: &Value, counter: &str, words: &str| {
-        let line = format!("  {:<26}  {:<10}  {counter}", hyphened(name), shown(value));
+        let line = format!("  {:<26}  {:<10}  {counter}", kebab_case(name), shown(value));
         format!("{}\n      {words}\n", line.trim_end())
     };
     let limit = |line: &&str| {
@@ -178,7 +178,7 @@ pub(crate) fn listing() -> String {
 }
 
 /// Converts a field name to its command-line spelling.
-pub(super) fn hyphened(name: &str) -> String {
+pub(super) fn kebab_case(name: &str) -> String {
     name.replace('_', "-")
 }
 
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn a_limit_that_is_not_named_keeps_its_default() {
+    fn other_limits_keep_their_defaults() {
         let changed = limits(&["messages-max=100", "paths_max=2"]).unwrap();
         let expected = Limits { messages_max: 100, paths_max: 2, ..Limits::default() };
         assert_eq!(changed, expected);

@@ -1,7 +1,7 @@
 //! Writes the `tracing` events of a running node to stderr, one line each.
 //!
 //! A line has the time in UTC, the level, the message and `name=value` fields. A thread of its own
-//! writes the lines, so a blocked stderr costs lines, which are counted, and never blocks the node.
+//! writes the lines, so the node never blocks on stderr: excess lines are dropped and counted.
 
 use std::fmt::{self, Write as _};
 use std::io::{self, Write as _};

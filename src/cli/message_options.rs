@@ -16,8 +16,8 @@ pub(crate) fn selector(text: &str) -> Result<Selector, String> {
     text.parse().map(Selector::Id).map_err(|error| format!("{error}; `last` is the newest message"))
 }
 
-/// Fails if coverage is below `expected`, and names the nodes that lack the message. Also
-/// fails if any number of nodes may be out of sight.
+/// Fails if coverage is below `expected`, and names the nodes that lack the message. Also fails if
+/// the cluster may have nodes that this view does not list.
 pub(crate) fn check_coverage(gathered: &Gathered, expected: f64) -> Result<(), Error> {
     let Gathered { trace, cluster, .. } = gathered;
     let (id, coverage) = (trace.id, trace.figures.coverage);
@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_message_is_meant_by_its_id_or_as_the_last_one() {
+    fn parses_an_id_or_last() {
         assert_eq!(selector("last"), Ok(Selector::Last));
         assert_eq!(selector("8.1@2"), Ok(Selector::Id(MessageId::new(8, 2, 1))));
         assert!(selector("8").unwrap_err().contains("8.1"));

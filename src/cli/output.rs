@@ -15,7 +15,7 @@ use crate::cli::render::{Style, columns, count, escape};
 use crate::cli::{Error, Global, stopping};
 
 /// The line width if stdout is not a terminal.
-const WIDTH_ELSEWHERE: usize = 100;
+const WIDTH_DEFAULT: usize = 100;
 /// The minimum width that the layout supports.
 const WIDTH_MIN: usize = 40;
 
@@ -228,14 +228,14 @@ pub(crate) fn wants_colour(stream: &impl IsTerminal) -> bool {
         Some(Colour::Never) => return false,
         _ => {}
     }
-    let said_no = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
+    let no_color = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
     let dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
-    stream.is_terminal() && !said_no && !dumb
+    stream.is_terminal() && !no_color && !dumb
 }
 
 /// Returns the terminal's width in columns, or a readable default.
 pub(crate) fn width() -> usize {
-    terminal_width().unwrap_or(WIDTH_ELSEWHERE)
+    terminal_width().unwrap_or(WIDTH_DEFAULT)
 }
 
 fn terminal_width() -> Option<usize> {
@@ -250,8 +250,9 @@ pub(crate) fn reader_left() -> Receiver<()> {
     interrupt::notices("reader", move || {
         while !has_left {
             let stdout = io::stdout();
-            // Linux reports a hangup unasked. macOS must be asked, and would then mistake a socket
-            // that is only half closed for one. It returns NVAL for devices such as `/dev/tty`.
+            // Linux reports a hangup without any requested events. macOS needs a request, and would
+            // then mistake a half-closed socket for a hangup. It returns NVAL for devices such as
+            // `/dev/tty`.
             let is_pipe =
                 fs::fstat(&stdout).is_ok_and(|it| FileType::from_raw_mode(it.st_mode).is_fifo());
             let events = if is_pipe { PollFlags::HUP } else { PollFlags::empty() };

@@ -27,7 +27,7 @@ pub(crate) fn scene(record: &Record) -> Scene {
     };
     Scene {
         kind: links_text(record),
-        // Whether it began as a ring, and was not rewired since.
+        // A rewired ring is no longer drawn as a circle.
         ring: record.kind == Some(Kind::Circular) && record.rewired.is_none(),
         planned: record.nodes.iter().flat_map(planned).collect(),
         labels: record.particulars.labels.clone(),
@@ -64,7 +64,7 @@ mod tests {
     use crate::network::Rewiring;
 
     #[test]
-    fn a_ring_that_was_rewired_is_called_so() {
+    fn rewired_ring_is_labelled_as_rewired() {
         let rewired = Some(Rewiring { min_peers: 2, max_peers: 4, seed: 7 });
         assert_eq!(scene(&record()).kind, "circular");
         assert_eq!(scene(&Record { rewired, ..record() }).kind, "circular, rewired");

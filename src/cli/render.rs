@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn without_colour_nothing_is_added() {
+    fn disabled_colour_adds_no_escape_codes() {
         assert_eq!(Style { colour: false }.bold("8.1"), "8.1");
         assert_eq!(Style { colour: true }.bold("8.1"), "\x1b[1m8.1\x1b[0m");
     }

@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nodes_that_could_not_be_stopped_are_a_failure_that_names_them() {
+    fn error_lists_nodes_that_did_not_stop() {
         let mut report = StopReport { asked: vec![NodeId(1)], ..StopReport::default() };
         assert_eq!(check_complete("ring", &report), Ok(()));
         report.left = vec![NodeId(2), NodeId(3)];

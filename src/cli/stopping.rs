@@ -1,8 +1,8 @@
 //! Deadlines for a process that has been asked to stop.
 //!
 //! Catching a signal takes away its default effect, so any blocked call could keep the process
-//! alive. Output is therefore given up soon, which lets the command finish its cleanup. For anything
-//! else, such as a disk that hangs, a watchdog ends the process.
+//! alive. Blocked output is therefore abandoned quickly, which lets the command finish its cleanup.
+//! For anything else, such as a disk that hangs, a watchdog ends the process.
 
 use std::io::{self, Write};
 use std::os::fd::AsFd;

@@ -7,7 +7,7 @@ use clap::{Arg, ArgMatches, Command};
 use gossip_protocol::NodeOptions;
 use serde_json::Value;
 
-use crate::cli::limit_options::{hyphened, shown};
+use crate::cli::limit_options::{kebab_case, shown};
 use crate::cli::render::time::micros;
 use crate::experiment::node_options::{KEYS, Key};
 use crate::experiment::overrides::changed;
@@ -59,8 +59,8 @@ impl<const VARIABLES: bool> clap::FromArgMatches for NodeOptionFlags<VARIABLES> 
 /// The options that differ from their defaults, such as `batch 5ms`.
 pub(crate) fn text(options: &NodeOptions) -> Vec<String> {
     let describe = |(name, value): (String, Value)| match value {
-        Value::String(word) => format!("{} {word}", hyphened(&name)),
-        value => format!("{} {}", hyphened(&name), shown(&value)),
+        Value::String(word) => format!("{} {word}", kebab_case(&name)),
+        value => format!("{} {}", kebab_case(&name), shown(&value)),
     };
     changed(options).into_iter().map(describe).collect()
 }

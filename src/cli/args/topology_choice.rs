@@ -135,7 +135,7 @@ fn notes(topology: &BuiltTopology) -> impl Iterator<Item = String> {
     })
 }
 
-/// Words a topology error. `verb` names the action that failed, such as `start`.
+/// Formats a topology error. `verb` names the action that failed, such as `start`.
 pub(crate) fn topology_error(verb: &str, error: TopologyError) -> Error {
     match error {
         TopologyError::Kind { words, error } => Error::invalid_topology(verb, &words, &error),

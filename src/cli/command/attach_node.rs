@@ -53,7 +53,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         keys: key_file::read(&args.key_file)?,
         key_file: &args.key_file,
         state: StateDir::from_env()?,
-        process: process.map_err(|error| Error::no_proc("cannot attach a node", &error))?,
+        process: process.map_err(|error| Error::no_process_info("cannot attach a node", &error))?,
         interrupt: interrupt::watch()?,
     };
     let mut found = Some(attachment.find().map_err(|error| unreachable(args.port, &error))?);

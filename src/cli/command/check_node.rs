@@ -82,7 +82,7 @@ fn check(record: &Record, found: &NodeRecord) -> Result<api::NodeChecked, Error>
         None => (None, None, query::one(record, node, query::peers)?),
     };
     let alive_neighbours = peers.iter().filter(|it| it.state == PeerState::Alive).count() as u64;
-    // Otherwise the rule of release 577b404's own `/ready`.
+    // Otherwise, apply the rule that release 577b404 uses for `/ready`.
     let ready = ready.unwrap_or(alive_neighbours > 0 || found.peers.is_empty());
     Ok(api::NodeChecked { network: record.name.clone(), node, name, ready, alive_neighbours })
 }

@@ -98,7 +98,7 @@ impl Paths {
     }
 
     /// The paths asked for; where several tie for shortest or longest, all of these.
-    fn of_those(self, paths: &[PathInfo]) -> Vec<&PathInfo> {
+    fn select_from(self, paths: &[PathInfo]) -> Vec<&PathInfo> {
         let shortest = paths.iter().map(|path| path.hops).min();
         let longest = paths.iter().map(|path| path.hops).max();
         let with = |hops: Option<u32>| paths.iter().filter(move |path| Some(path.hops) == hops);
@@ -204,7 +204,7 @@ fn text(
     }
     parts.push(escape::text(&Payload::of_message(message).label()));
     let mut text = parts.join("  ") + "\n";
-    for path in paths.of_those(&info.paths) {
+    for path in paths.select_from(&info.paths) {
         let hops = style.dim(&format!("({})", count(path.hops, "hop")));
         text.push_str(&format!("    {}  {hops}\n", path_text(path, style)));
     }
@@ -241,7 +241,7 @@ fn json(node: NodeId, messages: &[Retained], paths: Paths) -> api::MessageList {
         unread: info.unread,
         hops: info.hops,
         paths_dropped: paths_dropped(info),
-        paths: paths.of_those(&info.paths).iter().map(|path| path.path.clone()).collect(),
+        paths: paths.select_from(&info.paths).iter().map(|path| path.path.clone()).collect(),
     };
     api::MessageList { node, messages: messages.iter().map(message).collect() }
 }
@@ -311,7 +311,7 @@ fn write_payload(
     payload_file::write(path, &payload.ok_or_else(|| evicted(node, id))?)
 }
 
-/// Fetches the rest of each large text. One that was evicted meanwhile stays cut.
+/// Fetches the rest of each large text. A text that was evicted meanwhile stays truncated.
 fn complete_texts(record: &Record, node: NodeId, messages: &mut [Retained]) -> Result<(), Error> {
     for message in messages.iter_mut().filter(|it| Payload::of_message(it).is_cut_text()) {
         let fetch = |client: &mut Client| client.payload(message.info.id).map(Some);
@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn p_chooses_paths() {
+    fn p_flags_select_paths() {
         assert_eq!(paths("3"), Paths::All);
         assert_eq!(paths("3 -p"), Paths::Shortest);
         assert_eq!(paths("3 -pp"), Paths::Longest);
@@ -363,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn the_lines_of_the_contract_parse() {
+    fn parses_documented_command_lines() {
         let args = parse("3 read -p --time");
         assert_eq!(
             (args.node, args.which, args.time),
@@ -375,7 +375,7 @@ mod tests {
     }
 
     fn path(hops: u32, nodes: &[u32]) -> PathInfo {
-        // The number 0 is never a node, so here it stands for a cut.
+        // The number 0 is never a node, so here it marks where a path was truncated.
         let node = |number: &u32| (*number != 0).then_some(NodeId(*number));
         PathInfo { hops, path: nodes.iter().map(node).collect() }
     }
@@ -451,10 +451,10 @@ mod tests {
     }
 
     #[test]
-    fn one_path_that_is_both_is_shown_once() {
+    fn single_path_is_not_repeated_as_longest() {
         let one = [path(1, &[8, 9])];
-        assert_eq!(Paths::ShortestAndLongest.of_those(&one).len(), 1);
-        assert_eq!(Paths::ShortestAndLongest.of_those(&[]).len(), 0);
+        assert_eq!(Paths::ShortestAndLongest.select_from(&one).len(), 1);
+        assert_eq!(Paths::ShortestAndLongest.select_from(&[]).len(), 0);
     }
 
     #[test]
@@ -466,7 +466,7 @@ mod tests {
     }
 
     #[test]
-    fn json_is_what_was_promised() {
+    fn json_has_the_documented_fields() {
         let document = json!(json(NodeId(10), &[retained(banana())], Paths::Longest));
         let promised = json!({ "node": 10, "messages": [{
             "id": "8.1", "text": "banana\n", "text_exact": true, "payload_bytes": 7, "origin": 8,

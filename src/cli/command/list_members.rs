@@ -84,7 +84,7 @@ fn keys_text(security: &SecurityStatus) -> String {
     escape::text(&starts.collect::<Vec<String>>().join(","))
 }
 
-/// The lines about what stands in the way of the next step of a rotation.
+/// Notes on what blocks the next step of a key rotation.
 fn security_notes(view: &api::ClusterView) -> String {
     let all = || view.members.iter().filter_map(|it| Some((it.node, it.security.as_ref()?)));
     let differ = |same: fn(&SecurityStatus, &SecurityStatus) -> bool| {

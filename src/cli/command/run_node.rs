@@ -159,7 +159,8 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let stopper = runtime.stopper();
     interrupt::call(stop_timeout, move || stopper.stop())?;
 
-    let process = ProcessId::current().map_err(|error| Error::no_proc(CANNOT_RUN, &error))?;
+    let process =
+        ProcessId::current().map_err(|error| Error::no_process_info(CANNOT_RUN, &error))?;
     let (addr, peers) = (runtime.local_addr(), args.peers.iter().map(|peer| peer.node).collect());
     let record = NodeRecord { node, addr, incarnation, process, removed: false, peers };
     // Registering passes this on to other commands.

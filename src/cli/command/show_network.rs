@@ -343,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_does_not_answer_is_shown_as_such() {
+    fn shows_unresponsive_nodes() {
         let record = record();
         let nodes = [
             NodeAnswer { record: &record.nodes[0], state: NodeState::Silent, answer: None },
@@ -368,7 +368,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_have_their_names() {
+    fn shows_node_names() {
         let mut record = record();
         record.particulars.labels = Labels(vec!["Vienna".into(), "Graz".into()]);
         let node = NodeAnswer { record: &record.nodes[1], state: NodeState::Down, answer: None };

@@ -81,7 +81,7 @@ pub(crate) struct Args {
 
 impl Args {
     /// Whether the network stops when this command exits.
-    pub(crate) fn stays(&self) -> bool {
+    pub(crate) fn is_foreground(&self) -> bool {
         self.foreground
     }
 }
@@ -120,13 +120,13 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let record = started(&mut spec, cluster.as_ref(), args, &interrupt)?;
     if let Some((plot, picture)) = plot {
         match plot.write(&picture) {
-            Err(error) if !error.is_reader_left() => {
+            Err(error) if !error.is_stdout_closed() => {
                 return stop::if_running(&global.network).and(Err(error));
             }
             _ => {}
         }
     }
-    let said = if plot_path.is_some_and(output::is_stdout) {
+    let print_result = if plot_path.is_some_and(output::is_stdout) {
         output::note(started_text(&record, join, &figures, None).trim_end());
         Ok(())
     } else {
@@ -135,12 +135,12 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         output::answer(global, &document, &started_text(&record, join, &figures, plot.as_deref()))
     };
     if !args.foreground {
-        return said;
+        return print_result;
     }
     interrupt::wait_for_children();
     let ready = |_| "Ctrl-C stops the network".to_owned();
-    let shown =
-        said.and_then(|()| event_stream::watch(global, &interrupt, &Default::default(), &ready));
+    let shown = print_result
+        .and_then(|()| event_stream::watch(global, &interrupt, &Default::default(), &ready));
     // A foreground network never outlives its command, even after an error.
     let stopped = stop::if_running(&global.network);
     shown.and(stopped)
@@ -350,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn the_lines_of_the_contract_parse() {
+    fn parses_documented_command_lines() {
         assert_eq!(kind_of(""), Kind::Random { degree: None });
         assert_eq!(kind_of("--plot"), Kind::Random { degree: None });
         assert_eq!(kind_of("random 5"), Kind::Random { degree: Some(5) });
@@ -360,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn the_file_of_plot_may_be_left_out_anywhere() {
+    fn plot_file_is_optional_in_any_position() {
         assert_eq!(plot_of("circular"), None);
         assert_eq!(plot_of("--plot").as_deref(), Some("gossip-default.dot"));
         assert_eq!(plot_of("--plot --network ring").as_deref(), Some("gossip-ring.dot"));
@@ -372,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn a_topology_after_plot_is_the_topology() {
+    fn topology_after_plot_is_not_a_file_name() {
         for (line, kind) in [
             ("--plot circular", Kind::Circular),
             ("-P powerlaw", Kind::POWERLAW),
@@ -401,7 +401,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_topology_of_very_many_processes_is_refused() {
+    fn rejects_a_huge_full_topology() {
         let neighbours = PartnerChoice::Neighbours;
         let error = check_full(Kind::Full, 101, neighbours).unwrap_err().to_string();
         assert!(error.contains("5050 links") && error.contains("--num-nodes to 100"), "{error}");
@@ -411,7 +411,7 @@ mod tests {
     }
 
     #[test]
-    fn a_start_says_what_the_graph_is_like() {
+    fn summary_includes_graph_metrics() {
         assert_eq!(
             started_text(&record(), None, &pair(), None),
             "network default started: circular, 2 nodes, 1 link, ports 7001 to 7002, seed 42\n\

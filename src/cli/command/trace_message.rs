@@ -84,7 +84,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let record = StateDir::from_env()?.load(&global.network)?;
     let gathered = trace::select(&record, &args.ids, args.survey.timeout)?;
     let traces: Vec<Trace> = gathered.iter().map(labelled).collect();
-    // Each message has its own survey. A partial one speaks for all.
+    // Each message has its own survey. If any is partial, the view is reported as partial.
     let partial = gathered.iter().find(|one| !one.cluster.is_complete());
     let cluster = &partial.unwrap_or(&gathered[0]).cluster;
     let mut annotations = plot::annotations(cluster);

@@ -126,12 +126,12 @@ fn why(error: &E) -> String {
         E::TooManyProcesses(_, None) => "the system's process limit has been reached".into(),
         E::TooManyProcesses(_, Some(limit)) => limit.to_string(),
         E::TooFewFiles(files) => files.to_string(),
-        E::NodeDied(_, status, said) => {
-            format!("its process exited{}{}", after(": ", status), log_end(said))
+        E::NodeDied(_, status, log_tail) => {
+            format!("its process exited{}{}", after(": ", status), log_end(log_tail))
         }
         E::NodeFailed(_, reason) | E::NoMetrics(_, reason) => reason.clone(),
-        E::NotReady(_, within, said) => {
-            format!("it was not ready within {}{}", time::span(*within), log_end(said))
+        E::NotReady(_, within, log_tail) => {
+            format!("it was not ready within {}{}", time::span(*within), log_end(log_tail))
         }
         E::Control(_, error) => error.to_string(),
         E::Impostor(_, addr) => format!("the program that answers on {addr} is not that node"),
@@ -299,9 +299,14 @@ fn remove_state(path: &Path) -> String {
 }
 
 /// The end of a node's log, joined into one line.
-fn log_end(said: &str) -> String {
-    let said: Vec<&str> = said.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
-    if said.is_empty() { String::new() } else { format!("; its log ends: {}", said.join(" | ")) }
+fn log_end(log_tail: &str) -> String {
+    let log_tail: Vec<&str> =
+        log_tail.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
+    if log_tail.is_empty() {
+        String::new()
+    } else {
+        format!("; its log ends: {}", log_tail.join(" | "))
+    }
 }
 
 #[cfg(test)]
@@ -321,7 +326,7 @@ mod tests {
         let source = || io::Error::from_raw_os_error(13);
         let holder = || Some(Holder { pid: 9, command: "nginx".into() });
         let limit = ProcessLimit { name: "ulimit -u".into(), max: 9, used: 8, needed: 7 };
-        let said = || "panicked\nbadly\n".to_string();
+        let log_tail = || "panicked\nbadly\n".to_string();
         vec![
             E::Name("a/b".into()),
             E::NoHome,
@@ -352,7 +357,7 @@ mod tests {
             E::TooManyProcesses(9, None),
             TooFewFiles { needed: 60, limit: 50 }.into(),
             E::Spawn("gossip".into(), source()),
-            E::NodeDied(node, None, said()),
+            E::NodeDied(node, None, log_tail()),
             E::NodeFailed(node, "no socket".into()),
             E::NoMetrics(node, "no port".into()),
             E::NotReady(node, Duration::from_secs(20), String::new()),
@@ -371,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn every_error_says_three_things_and_shows_no_insides() {
+    fn errors_have_three_lines_and_no_debug_output() {
         for error in every_error() {
             let text = Error::from(error).to_string();
             assert_eq!(text.lines().count(), 3, "{text}");
@@ -380,7 +385,7 @@ mod tests {
     }
 
     #[test]
-    fn a_port_that_is_taken_is_named_and_so_is_its_holder() {
+    fn port_conflict_names_port_and_holder() {
         let holder = Some(Holder { pid: 9, command: "nginx".into() });
         let addr = "127.0.0.1:7007".parse().unwrap();
         let error = Error::from(E::PortTaken { addr, transport: Transport::Tcp, holder });
@@ -394,11 +399,13 @@ mod tests {
     }
 
     #[test]
-    fn advice_names_the_network_it_is_about() {
-        let text = Error::from(E::AlreadyRunning("ring".into(), 3)).advising_on("ring").to_string();
+    fn advice_includes_the_network_name() {
+        let text = Error::from(E::AlreadyRunning("ring".into(), 3))
+            .with_network_in_advice("ring")
+            .to_string();
         assert!(text.contains("`gossip stop-network --network ring`"), "{text}");
         let text = Error::from(E::NotRunning("default".into(), Vec::new(), Vec::new()))
-            .advising_on("default")
+            .with_network_in_advice("default")
             .to_string();
         assert!(text.contains("`gossip start-network`"), "{text}");
     }

@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn every_error_says_what_can_be_done() {
+    fn every_error_has_advice() {
         let text = |error: E| Error::from(error).to_string();
         let Error { what, why, next, .. } = E::DegreeTooHigh { degree: 9, nodes: 8 }.into();
         assert!(what.contains("degree 9") && what.contains("8 nodes"), "{what}");

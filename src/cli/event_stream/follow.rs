@@ -37,7 +37,7 @@ pub(crate) enum Update {
     Gone(ProcessId, Wall),
 }
 
-/// Follows a node in a thread of its own until it is gone.
+/// Follows a node on a dedicated thread until the node disconnects.
 pub(crate) fn start(
     record: &Arc<Record>,
     node: &NodeRecord,

@@ -121,15 +121,15 @@ fn record() -> Option<Record> {
     StateDir::from_env().ok()?.load(&name).ok()
 }
 
-fn nodes(is_meant: fn(&Record, &NodeRecord) -> bool) -> Vec<CompletionCandidate> {
+fn nodes(is_candidate: fn(&Record, &NodeRecord) -> bool) -> Vec<CompletionCandidate> {
     let Some(record) = record() else { return Vec::new() };
-    let meant = record.nodes.iter().filter(|node| is_meant(&record, node));
+    let matching = record.nodes.iter().filter(|node| is_candidate(&record, node));
     let one = |(at, node): (usize, &NodeRecord)| {
         let name = record.particulars.labels.of(node.node.0).map(|name| escape::text(name).into());
         // Sort numerically rather than lexically.
         CompletionCandidate::new(node.node.to_string()).help(name).display_order(Some(at))
     };
-    meant.enumerate().map(one).collect()
+    matching.enumerate().map(one).collect()
 }
 
 /// Returns the IDs of the latest messages, each with its text.

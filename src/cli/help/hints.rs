@@ -5,7 +5,7 @@ use crate::cli::Command;
 /// Returns the hint to show after `command` succeeds, if it has one.
 pub(crate) fn after(command: &Command) -> Option<&'static str> {
     Some(match command {
-        Command::StartNetwork(args) if !args.stays() => {
+        Command::StartNetwork(args) if !args.is_foreground() => {
             "`gossip send-message 1 banana` sends a message; `gossip status` shows the network's health"
         }
         Command::SendMessage(_) => "`gossip trace-message last` shows how it spreads",

@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn an_old_drawing_stays_until_the_new_one_is_there() {
+    fn keeps_old_contents_until_written() {
         let path = scratch("old.dot");
         fs::write(&path, "an old and longer drawing").unwrap();
         drop(PlotFile::open(&path, "it").unwrap());
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_file_does_not_stay_behind() {
+    fn removes_an_unwritten_new_file() {
         let path = scratch("new.dot");
         drop(PlotFile::open(&path, "it").unwrap());
         assert!(!path.exists());
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_is_no_file_to_draw_in() {
+    fn rejects_a_directory() {
         let error = PlotFile::open(&std::env::temp_dir(), "the topology").unwrap_err().to_string();
         assert!(error.starts_with("error: cannot write the topology to "), "{error}");
     }

@@ -99,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_says_what_is_in_the_file() {
+    fn extension_determines_the_format() {
         let of = |name| Format::of(Path::new(name));
         for (name, format) in [
             ("a.svg", Format::Svg),

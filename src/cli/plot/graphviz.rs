@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn each_failure_of_graphviz_is_said_in_three_lines() {
+    fn graphviz_failures_have_three_line_errors() {
         let slow = Duration::from_millis(20);
         for (text, why) in [
             (error("no-such-graphviz", &[], TIMEOUT), "no-such-graphviz was not found"),
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn more_than_a_pipe_holds_goes_both_ways() {
+    fn large_input_and_output_do_not_deadlock() {
         let text = "x".repeat(1 << 20);
         let back = run("cat", &[], &text, "svg", TIMEOUT).unwrap();
         assert_eq!(back, text.as_bytes());

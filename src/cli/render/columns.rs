@@ -45,16 +45,16 @@ fn within(room: usize, headings: &[&str], mut rows: Vec<Vec<String>>) -> String 
         }
     };
     let part = |(index, columns): (usize, &Vec<usize>)| {
-        let says_more = |row: &&Vec<String>| {
+        let has_more_cells = |row: &&Vec<String>| {
             index == 0 || columns[1..].iter().any(|column| !row[*column].is_empty())
         };
         let line = |row: &Vec<String>| {
             let cells: Vec<String> = columns.iter().map(|column| cell(row, *column)).collect();
             wrap(cells.join("  ").trim_end(), room, (widths[0] + 2).min(room / 2)) + "\n"
         };
-        let lines: Vec<String> = rows.iter().filter(says_more).map(line).collect();
+        let lines: Vec<String> = rows.iter().filter(has_more_cells).map(line).collect();
         // Omit a continuation that has only headings.
-        (index == 0 || rows[1..].iter().any(|row| says_more(&row))).then(|| lines.concat())
+        (index == 0 || rows[1..].iter().any(|row| has_more_cells(&row))).then(|| lines.concat())
     };
     parts(&widths, room).iter().enumerate().filter_map(part).collect::<Vec<_>>().join("\n")
 }

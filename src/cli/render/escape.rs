@@ -39,16 +39,21 @@ pub(crate) fn text(text: &str) -> String {
 pub(super) fn is_plain_ascii(bytes: &[u8]) -> bool {
     // Eight bytes at a time. Each term sets a high bit if a byte is below a space, from DEL up, or
     // a backslash. Only such a byte can carry into the next.
-    const EACH: u64 = u64::MAX / 255;
+    // 0x0101…01: multiplying it by a byte repeats that byte eight times.
+    const EVERY_BYTE: u64 = u64::MAX / 255;
     let (mut rest, mut flags) = (bytes, 0);
     // A pattern, because the release build does not inline slice methods in this crate.
     while let &[a, b, c, d, e, f, g, h, ref later @ ..] = rest {
         let word = u64::from_ne_bytes([a, b, c, d, e, f, g, h]);
-        let is_backslash = (word ^ (EACH * 0x5c)).wrapping_sub(EACH);
-        flags |= word.wrapping_sub(EACH * 0x20) | word | word.wrapping_add(EACH) | is_backslash;
+        let is_backslash = (word ^ (EVERY_BYTE * 0x5c)).wrapping_sub(EVERY_BYTE);
+        flags |= word.wrapping_sub(EVERY_BYTE * 0x20)
+            | word
+            | word.wrapping_add(EVERY_BYTE)
+            | is_backslash;
         rest = later;
     }
-    flags & (EACH * 0x80) == 0 && rest.iter().all(|byte| matches!(byte, b' '..=b'[' | b']'..=b'~'))
+    flags & (EVERY_BYTE * 0x80) == 0
+        && rest.iter().all(|byte| matches!(byte, b' '..=b'[' | b']'..=b'~'))
 }
 
 /// The maximum length of an [`excerpt`], in characters.

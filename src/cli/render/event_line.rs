@@ -10,7 +10,7 @@ use super::{Style, columns, count, escape, events, item, word};
 use crate::api::{self, Document, Happened};
 
 /// On terminals narrower than this, the description goes on its own line.
-const BESIDE_MIN: usize = 72;
+const ONE_LINE_WIDTH_MIN: usize = 72;
 
 /// The category of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ValueEnum)]
@@ -128,7 +128,7 @@ impl Form {
         });
         let head = format!("{}  {kind}  {node}", style.dim(&time::precise(at, &self.zone)));
         match columns::max_width() {
-            room @ ..BESIDE_MIN => {
+            room @ ..ONE_LINE_WIDTH_MIN => {
                 format!("{head}\n{}\n", columns::wrap(&format!("  {words}"), room, 2))
             }
             room => {

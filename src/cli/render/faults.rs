@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_fault_reads_as_what_happens() {
+    fn formats_faults() {
         let effect = Effect {
             loss: 0.2,
             delay: Duration::from_millis(50),

@@ -60,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn the_line_stands_below_the_headline() {
+    fn metrics_follow_the_headline() {
         let figures = Figures::of(&build(Kind::Line, 2, 1).unwrap().0);
         let text = below_headline("headline\n\ntable\n", &figures);
         assert_eq!(text, "headline\n1 link, degree 1, diameter 1, mean path 1.00\n\ntable\n");

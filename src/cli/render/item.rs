@@ -15,7 +15,7 @@ use crate::api::{self, Document};
 pub(crate) struct Lines {
     is_json: bool,
     zone: TimeZone,
-    /// The second of the last line of text, and how it is shown.
+    /// A cache: the timestamp of the last text line in whole seconds, and its formatted form.
     time: Option<(u64, String)>,
 }
 
@@ -63,7 +63,7 @@ impl Lines {
     }
 }
 
-/// Appends an id as it is displayed, in a fraction of the time.
+/// Appends an id exactly as `Display` would, but much faster.
 pub(crate) fn push_id(to: &mut Vec<u8>, id: &MessageId) {
     // Three numbers of up to 20 digits with their separators, written from the end.
     let (mut text, mut start) = ([0; 63], 63);
@@ -86,7 +86,8 @@ pub(crate) fn push_id(to: &mut Vec<u8>, id: &MessageId) {
     to.extend_from_slice(&text[start + 1..]);
 }
 
-/// Appends the [`document`]. That of a text is written directly, which takes a tenth of the time.
+/// Appends the [`document`]. For a text payload the JSON is written directly, which is ten times
+/// faster.
 fn push_json(to: &mut Vec<u8>, item: &Item) {
     if let Item::Message(message) = item
         && let Ok(text) = std::str::from_utf8(&message.payload)

@@ -34,7 +34,7 @@ impl<'a> Payload<'a> {
         Self { start: &gathered.payload, bytes: gathered.payload_bytes }
     }
 
-    /// Whether the rest is missing from what may be a text.
+    /// Whether this is a truncated payload that may be text.
     pub(crate) fn is_cut_text(self) -> bool {
         !self.is_whole() && self.text().is_some()
     }
@@ -65,7 +65,7 @@ impl<'a> Payload<'a> {
         self.bytes == Some(self.start.len() as u64)
     }
 
-    /// The known part as text, without a character that the cut divides; `None` if it is binary.
+    /// The known part as text, without a partial last character; `None` if it is binary.
     fn text(self) -> Option<&'a str> {
         match str::from_utf8(self.start) {
             Err(error) if error.error_len().is_none() && !self.is_whole() => {

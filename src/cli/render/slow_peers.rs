@@ -1,4 +1,4 @@
-//! Names the slow peers that a network's senders are held for.
+//! Formats the slow peers that apply backpressure to a network's senders.
 
 use std::collections::BTreeMap;
 

@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn each_t_shows_more() {
+    fn more_t_flags_add_detail() {
         let zone = zone("CEST-2");
         let shown = |count| local(AT, &zone, Detail::from_count(count));
         assert_eq!(shown(0), "");
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn summer_time_begins_and_ends() {
+    fn handles_daylight_saving_transitions() {
         let zone = zone("CET-1CEST,M3.5.0,M10.5.0/3");
         let shown = |unix: u64| local(Wall(unix * 1_000_000_000), &zone, Detail::DateFirst);
         assert_eq!(shown(1_774_745_999), "2026-03-29 01:59:59 +01:00");
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn west_of_greenwich_the_offset_is_negative() {
+    fn formats_negative_utc_offsets() {
         let shown = |posix, detail| local(AT, &zone(posix), detail);
         assert_eq!(shown("NST3:30", Detail::DateFirst), "2026-07-31 08:33:22 -03:30");
         assert_eq!(local(AT, &TimeZone::UTC, Detail::DateFirst), "2026-07-31 12:03:22 +00:00");
@@ -148,14 +148,14 @@ mod tests {
     }
 
     #[test]
-    fn programs_get_utc_with_nanoseconds() {
+    fn rfc3339_is_utc_with_nanoseconds() {
         assert_eq!(rfc3339(AT), "2026-07-31T12:03:22.000000412Z");
         assert_eq!(rfc3339(Wall(0)), "1970-01-01T00:00:00.000000000Z");
         assert_eq!(rfc3339(Wall(u64::MAX)), "2554-07-21T23:34:33.709551615Z");
     }
 
     #[test]
-    fn spans_have_the_unit_that_fits() {
+    fn durations_use_a_suitable_unit() {
         let shown = |us| span(Duration::from_micros(us));
         assert_eq!(shown(0), "0 µs");
         assert_eq!(shown(412), "412 µs");

@@ -318,7 +318,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_ring_is_shown_whole() {
+    fn renders_a_ring_trace() {
         let shown = text(&[trace(ring(8))], &view(80));
         let [full, five] = ["█", "▅"].map(|bar| move |times| bar.repeat(times));
         let curve = [
@@ -362,7 +362,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn without_repair_a_message_is_not_on_its_way() {
+    fn missed_message_is_not_pending_without_repair() {
         let mut said = ring(8);
         said[4].holding = Some(Holding::Unknown);
         let spreading = Spreading { repair: false, ..Spreading::default() };
@@ -373,7 +373,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn coverage_is_that_of_the_nodes_asked() {
+    fn coverage_counts_only_queried_nodes() {
         let row = |said| {
             let shown = text(&[trace(said)], &view(80));
             let row = shown.lines().find_map(|line| line.strip_prefix("coverage  ")).unwrap();
@@ -394,7 +394,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn programs_get_everything() {
+    fn json_is_complete() {
         let document = json!(document("default", &[trace(ring(8))], &Faults::default()));
         let trace = &document["traces"][0];
         assert_eq!((&trace["id"], &trace["origin"]), (&json!("1.1"), &json!(1)));

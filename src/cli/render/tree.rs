@@ -217,7 +217,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_long_run_is_cut_to_the_width() {
+    fn long_chain_is_truncated_to_the_width() {
         let shown = text(&trace(ring(256)), &view(80));
         assert_eq!(
             shown,
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_have_their_names() {
+    fn shows_node_names() {
         let labels = Labels(vec!["Vienna".into(), "Graz".into()]);
         let shown = text(&trace(binary(3)), &View { labels, ..view(80) });
         assert_eq!(shown, "1 Vienna\n└─ 2 Graz +100 µs, 3 +100 µs\n");
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn a_large_tree_is_summed_up_below_some_depth() {
+    fn deep_subtrees_are_summarised() {
         for nodes in [255, 256, 1_000] {
             let shown = text(&trace(binary(nodes)), &view(80));
             let lines = shown.lines().count();
@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hub_is_cut_to_so_many_lines() {
+    fn hub_is_truncated_to_the_line_limit() {
         let mut said = vec![held(&[1], &[])];
         for node in 2..=100 {
             said.push(held(&[1, node], &[]));

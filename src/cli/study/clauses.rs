@@ -1,4 +1,4 @@
-//! Words each condition of a case, as it was run.
+//! Describes each condition of a case, as it was run, in a clause of text.
 //!
 //! The scenario and its parts are destructured without `..`, so that a new field does not compile
 //! until it is described here.
@@ -13,7 +13,7 @@ use super::incidents;
 use super::workload::{self, range};
 use crate::cli::Error;
 use crate::cli::args::{node_options, strategy_options};
-use crate::cli::limit_options::{hyphened, shown};
+use crate::cli::limit_options::{kebab_case, shown};
 use crate::cli::render::count;
 use crate::cli::render::faults::{effect_text, percent};
 use crate::cli::render::time::{exact, unrounded};
@@ -320,7 +320,11 @@ impl Writer<'_> {
         }
         for (option, fields) in [("limit", changed(limits)), ("timing", changed(timing))] {
             for (name, value) in fields {
-                self.add(Place::Network, option, format!("{}={}", hyphened(&name), shown(&value)));
+                self.add(
+                    Place::Network,
+                    option,
+                    format!("{}={}", kebab_case(&name), shown(&value)),
+                );
             }
         }
         self.transfer(size.unwrap_or(TEXT_BYTES), limits.short_text_bytes_max);

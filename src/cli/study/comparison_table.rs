@@ -70,7 +70,7 @@ impl Comparison<'_> {
         pairs
     }
 
-    /// The tables that have something to say.
+    /// The tables that apply to this comparison.
     pub(crate) fn sections(&self) -> impl Iterator<Item = &'static Section> {
         let occurs = |column: &Column| {
             let mut means = (0..self.cases.len()).filter_map(|it| self.summary(it, column.metric));

@@ -78,7 +78,7 @@ pub(super) fn attributed(axes: &[String], cases: &[Case], texts: &[Vec<String>])
     lines
 }
 
-/// Names the cases with these ascending indices by the axes that tell them from the others:
+/// Names the cases with these ascending indices by the axes that distinguish them from the others:
 /// `with size 50kB and 1MB`.
 fn selection(axes: &[String], cases: &[Case], chosen: &[usize]) -> String {
     let values = |axis: usize, indices: &mut dyn Iterator<Item = usize>| {

@@ -1,4 +1,4 @@
-//! Words the experiment engine's errors, and the failures of runs.
+//! Formats the experiment engine's errors, and the failures of runs.
 
 use gossip_sim::analysis::run_metrics::metrics;
 use gossip_sim::simulator::Violation;
@@ -104,7 +104,7 @@ impl From<experiment::Error> for Error {
             ),
             E::Violation { seed, violation } => invariant_violated(seed, &violation),
             E::Thread(error) => Self::no_thread("cannot start the simulation", &error),
-            E::Executable(error) => Self::no_proc("cannot start the nodes", &error),
+            E::Executable(error) => Self::no_process_info("cannot start the nodes", &error),
             E::Network(error) => error.into(),
             E::Query(error) => error.into(),
             E::Trace(error) => error.into(),

@@ -1,4 +1,4 @@
-//! Words the errors of results folders and of their tables.
+//! Formats the errors of results folders and of their tables.
 
 use std::path::Path;
 

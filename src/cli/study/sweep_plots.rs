@@ -185,7 +185,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_that_differ_in_one_number_are_a_scale() {
+    fn values_differing_in_one_number_form_an_axis() {
         let is_scale = |texts: &[&str]| scale(texts.iter().copied()).is_some();
         assert!(is_scale(&["0%", "10%", "20%"]));
         assert!(is_scale(&["random 3", "random 4", "random 10"]));

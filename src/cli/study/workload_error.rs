@@ -1,4 +1,4 @@
-//! Words the errors of a workload.
+//! Formats the errors of a workload.
 
 use std::path::Path;
 

@@ -158,8 +158,9 @@ impl Convergence {
 
     /// The number of rounds until agreement, or all rounds if there is none.
     fn rounds_taken(&self) -> usize {
-        let last_apart = self.rounds.iter().rposition(|estimates| !self.are_close(estimates));
-        last_apart.map_or(0, |at| at + 1).min(self.rounds.len().saturating_sub(1))
+        let last_disagreement =
+            self.rounds.iter().rposition(|estimates| !self.are_close(estimates));
+        last_disagreement.map_or(0, |at| at + 1).min(self.rounds.len().saturating_sub(1))
     }
 
     /// Whether missing mass can be determined.

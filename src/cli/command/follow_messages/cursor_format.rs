@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 pub(super) const BYTES_MAX: usize = 16 << 20;
 
 const FORMAT: u64 = 1;
-/// Tells a cursor from other JSON documents, including those of `--json`.
+/// Distinguishes a cursor from other JSON documents, including those of `--json`.
 const KIND: &str = "gossip-cursor";
 
 /// Why a file is not a usable cursor.

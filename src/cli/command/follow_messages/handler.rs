@@ -20,9 +20,9 @@ use crate::platform;
 const RETRY_MIN: Duration = Duration::from_millis(100);
 const RETRY_MAX: Duration = Duration::from_secs(30);
 /// How long a run may go on once the command should stop.
-const FINISH_WITHIN: Duration = Duration::from_secs(2);
+const FINISH_TIMEOUT: Duration = Duration::from_secs(2);
 /// The time between SIGTERM and SIGKILL.
-const TERM_WITHIN: Duration = Duration::from_secs(1);
+const TERM_TIMEOUT: Duration = Duration::from_secs(1);
 /// The bounds of the time between two checks for the handler's exit.
 const POLL_MIN: Duration = Duration::from_micros(200);
 const POLL_MAX: Duration = Duration::from_millis(20);
@@ -78,11 +78,11 @@ impl Handler<'_> {
         let pid = Pid::from_child(&child);
         let deadline = clock::monotonic() + self.timeout;
         let has_exited = exits(pid, deadline, &|| stop.is_requested())
-            || exits(pid, deadline.min(clock::monotonic() + FINISH_WITHIN), &|| false);
+            || exits(pid, deadline.min(clock::monotonic() + FINISH_TIMEOUT), &|| false);
         if !has_exited {
             // The child has not been reaped, so the group's id cannot have been reused.
             let _ = kill_process_group(pid, Signal::TERM);
-            exits(pid, clock::monotonic() + TERM_WITHIN, &|| false);
+            exits(pid, clock::monotonic() + TERM_TIMEOUT, &|| false);
             let _ = kill_process_group(pid, Signal::KILL);
             // It may have left its group.
             let _ = child.kill();

@@ -85,7 +85,8 @@ impl<'a> Source<'a> {
         Ok(())
     }
 
-    /// Looks the node up anew: it may have another port, key or, unless chosen by it, number.
+    /// Resolves the node again. Its port and key may have changed, and so may its number unless it
+    /// was selected by number.
     fn find_again(&self, start: &StartAt) -> Result<Option<(NodeId, Option<Follower>)>, Error> {
         let Some(record) = StateDir::from_env()?.peek(&self.global.network)? else {
             return Ok(None);

@@ -13,7 +13,7 @@ const LINES_MIN: usize = 256;
 const LINES_MAX: usize = 16_384;
 const BYTES_MIN: usize = 256 << 10;
 const BYTES_MAX: usize = FRAME_BYTES_MAX as usize - 1_024;
-/// An upper bound on the encoded length of a text's length.
+/// An upper bound on the size of a text's length prefix.
 const PREFIX_BYTES: usize = 9;
 
 #[derive(Debug)]

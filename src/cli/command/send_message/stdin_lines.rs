@@ -104,7 +104,7 @@ pub(super) fn run(global: &Global, node: NodeId, options: &Options) -> Result<()
     let rate = count as f64 / seconds.max(1e-6);
     let messages = render::count(count, "message");
     output::note(&format!("{messages} accepted in {}: {rate:.0} per second", time::span(took)));
-    if result.as_ref().is_err_and(Error::is_reader_left) {
+    if result.as_ref().is_err_and(Error::is_stdout_closed) {
         output::note("stdout was closed, so the rest of stdin was not sent");
     } else if global.json {
         output::json(&api::LinesSent {
@@ -296,7 +296,8 @@ fn read_stdin(line_bytes_max: usize) -> Result<Receiver<Batch>, Error> {
         while let Some(batch) = next_batch(&mut stdin, &mut number, line_bytes_max) {
             let is_last = batch.bad.is_some();
             let bytes: usize = batch.lines.iter().map(|(_, text)| text.len()).sum();
-            // Empty batches stand for the size of this one, so that the queue is bounded in bytes.
+            // Pad the queue with empty batches in proportion to this one's size, so that the
+            // channel's capacity bounds bytes.
             let padding = (0..bytes / QUEUED_BATCH_BYTES).map(|_| Batch::default());
             if [batch].into_iter().chain(padding).any(|it| put.send(it).is_err()) || is_last {
                 return;
@@ -329,8 +330,8 @@ fn next_batch(
                 return Some(batch);
             }
         }
-        let more_is_there = input.buffer().contains(&b'\n');
-        if !more_is_there || batch.lines.len() >= TEXTS_MAX || bytes >= BYTES_MAX {
+        let has_buffered_line = input.buffer().contains(&b'\n');
+        if !has_buffered_line || batch.lines.len() >= TEXTS_MAX || bytes >= BYTES_MAX {
             return Some(batch);
         }
     }
@@ -352,7 +353,7 @@ fn next_line(
         if read.map_err(|error| LineError::Unreadable(reason(&error)))? == 0 {
             return Ok(None);
         }
-        // Some editors begin a file with a byte order mark, which is no part of its text.
+        // Some editors begin a file with a byte order mark, which is not part of the text.
         let mark = if *number == 1 { "\u{feff}" } else { "" };
         let start = if line.starts_with(mark.as_bytes()) { mark.len() } else { 0 };
         let text = line[start..].strip_suffix(b"\n").unwrap_or(&line[start..]);
@@ -417,10 +418,10 @@ mod tests {
         Batch { lines, bad }
     }
 
-    /// Gives out one piece at a time, as a pipe does.
-    struct Pieces(Vec<&'static [u8]>);
+    /// A reader that returns one chunk per call, as a pipe does.
+    struct ChunkedReader(Vec<&'static [u8]>);
 
-    impl Read for Pieces {
+    impl Read for ChunkedReader {
         fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
             if self.0.is_empty() {
                 return Ok(0);
@@ -433,7 +434,7 @@ mod tests {
 
     #[test]
     fn batches_available_lines_without_waiting() {
-        let pieces = Pieces(vec![b"apple\npear\nplu", b"m\r\n", b"\n\nfig"]);
+        let pieces = ChunkedReader(vec![b"apple\npear\nplu", b"m\r\n", b"\n\nfig"]);
         let expected = [
             batch(&["apple", "pear"], &[1, 2], None),
             batch(&["plum"], &[3], None),
@@ -445,7 +446,7 @@ mod tests {
     }
 
     #[test]
-    fn a_byte_order_mark_at_the_start_is_no_text() {
+    fn strips_a_leading_byte_order_mark() {
         let marked = "\u{feff}apple\n\u{feff}pear\n".as_bytes();
         assert_eq!(batches(marked), [batch(&["apple", "\u{feff}pear"], &[1, 2], None)]);
         assert_eq!(batches("\u{feff}\n".as_bytes()), []);

@@ -24,7 +24,7 @@ pub(super) fn are_listed(outcome: &Outcome) -> bool {
 }
 
 pub(super) fn json(node: &NodeResult) -> api::NodeResult {
-    let fates = || node.deliveries.iter();
+    let outcomes = || node.deliveries.iter();
     api::NodeResult {
         node: NodeId(node.node),
         label: node.label.map(String::from),
@@ -33,8 +33,8 @@ pub(super) fn json(node: &NodeResult) -> api::NodeResult {
         downlink_bits_per_second: node.downlink,
         relaying: node.is_relaying,
         alive: node.is_alive,
-        delivery_us: fates().map(|fate| fate.ok().map(|it| micros(it.after))).collect(),
-        causes: fates().map(|fate| fate.err().map(|cause| cause.name())).collect(),
+        delivery_us: outcomes().map(|outcome| outcome.ok().map(|it| micros(it.after))).collect(),
+        causes: outcomes().map(|outcome| outcome.err().map(|cause| cause.name())).collect(),
     }
 }
 

@@ -339,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_are_told_apart_and_conditions_named() {
+    fn lists_each_message_and_the_conditions() {
         let effect = Effect { loss: 0.1, jitter: Duration::from_millis(2), ..Effect::default() };
         let experiment = Experiment { messages: 25, effect, ..Experiment::default() };
         let (text, json) = run(&experiment, 16);
@@ -356,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn each_message_has_its_times_counted_from_its_own_sending() {
+    fn times_are_relative_to_each_send() {
         let late = Duration::from_secs(1);
         let experiment =
             Experiment { messages: 3, from: Some(5), interval: late, ..Experiment::default() };
@@ -370,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_that_is_cut_short_says_so() {
+    fn reports_an_incomplete_run() {
         let short = Experiment { within: Duration::from_millis(3), ..Experiment::default() };
         let (text, json) = run(&short, 1_000);
         assert!(text.ends_with("not every node has every message\n"), "{text}");
@@ -380,7 +380,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_until_covered_ends_earlier_and_says_so() {
+    fn until_covered_ends_the_run_earlier() {
         let until = Until::Covered;
         let (text, covered) = run(&Experiment { until, ..Experiment::default() }, 64);
         let end = " ms, with copies still in flight\n";
