@@ -81,6 +81,18 @@ fn repair_off_waits_for_a_handshake() {
 }
 
 #[test]
+fn repair_off_waits_for_a_distant_peer() {
+    // After its restart, node 2 has measured only node 1, which is 150 times closer than node 3.
+    let lab = Lab::new();
+    std::fs::write(lab.directory().join("r.csv"), ",a,b\na,1,150\nb,150,1\n").unwrap();
+    let line = "simulate line -n 4 --from 1 --regions r.csv --placement a:1-2,b -m 2 --seed 1 \
+                --interval 50ms --kill 2 --at 5ms --start 2 --at 20ms --repair off";
+    for size in ["", "--size 5kB"] {
+        assert_eq!(causes(&lab.json(&format!("{line} {size}")), 1), "- - - -", "{size}");
+    }
+}
+
+#[test]
 fn coverage_is_unknown_without_survivors() {
     let lab = Lab::new();
     let line = "simulate random 4 -n 20 --seed 1 --kill 1-20";

@@ -136,6 +136,8 @@ struct HandshakeState {
     /// The earliest time for the next hello to an unverified source address.
     next_address_probe: Monotonic,
     waiting: Waiting,
+    /// With repair off, the peer's latest incarnation that announced its start, and when.
+    start: Option<(Incarnation, Monotonic)>,
     /// Since when the peer's frames have been refused for being in clear text.
     clear_since: Option<Monotonic>,
     /// The sessions that key changes have recently ended.

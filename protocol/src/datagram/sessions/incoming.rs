@@ -195,7 +195,7 @@ impl<'a> Incoming<'a, '_> {
             .ok_or(Dropped::Tag)
     }
 
-    /// Handles a hello. It may be a replay, so nothing is stored except the reply.
+    /// Handles a hello. It may be a replay, so it adds nothing to the table.
     pub(super) fn on_hello(
         &mut self,
         sender: Origin,
@@ -232,6 +232,8 @@ impl<'a> Incoming<'a, '_> {
             // The peer knows a later incarnation of this node. That cannot become false again, so
             // acting on a replayed hello is harmless.
             return Err(Dropped::Outdated(known));
+        } else if known == 0 && !config.spreading.repair {
+            self.sessions.on_first_hello(now, sender);
         }
         let entry =
             self.sessions.index_of(sender.node).ok().map(|index| &self.sessions.peers[index]);

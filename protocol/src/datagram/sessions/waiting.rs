@@ -10,7 +10,7 @@ use super::{Entry, Sessions};
 use crate::config::Config;
 use crate::datagram::outbox::{Encoded, FRAME_BYTES_MAX};
 use crate::datagram::purpose::Purpose;
-use crate::ids::NodeId;
+use crate::ids::{NodeId, Origin};
 use crate::time::Monotonic;
 
 /// How long frames may wait. Older ones are dropped, because they have been retransmitted or will
@@ -20,7 +20,7 @@ const TIME_MAX: Duration = Duration::from_secs(4);
 /// A handshake and a key exchange take one RTT each. The third allows for variation.
 const HANDSHAKE_RTTS: u32 = 3;
 const HANDSHAKE_MARGIN: Duration = Duration::from_millis(10);
-/// How long a handshake may take before any RTT is known: the initial timeout of RFC 6298.
+/// How long a handshake may take before the RTT is known: the initial timeout of RFC 6298.
 const HANDSHAKE_TIME_INITIAL: Duration = Duration::from_secs(1);
 
 /// The frames to one peer.
@@ -71,6 +71,11 @@ impl Entry {
         (waiting.purpose != Purpose::Idle && waiting.is_fresh(now))
             .then_some(waiting.messages_since)
     }
+
+    /// Returns whether a handshake with this peer takes less than `waited`.
+    fn outlasts_handshake(&self, waited: Duration) -> bool {
+        waited > handshake_time(self.rtt.smoothed())
+    }
 }
 
 impl Sessions {
@@ -78,7 +83,8 @@ impl Sessions {
     pub(super) fn drop_late_frames(&mut self, config: &Config, now: Monotonic, index: usize) {
         if !config.spreading.repair
             && let Some(since) = self.peers[index].messages_waiting_since(now)
-            && self.outlasts_handshake(now.since(since))
+            && (self.peers[index].outlasts_handshake(now.since(since))
+                || self.started_after(index, since))
         {
             let waiting = &mut self.peers[index].handshake_state().waiting;
             *waiting = Waiting { summary: waiting.summary, ..Waiting::default() };
@@ -94,9 +100,12 @@ impl Sessions {
         to: NodeId,
         since: Monotonic,
     ) -> bool {
-        let session = self.index_of(to).ok().and_then(|index| self.peers[index].heard());
-        session.is_none_or(|session| now.since(session.heard) >= config.timing.suspect_after)
-            && self.outlasts_handshake(now.since(since))
+        let Ok(index) = self.index_of(to) else { return now.since(since) > HANDSHAKE_TIME_INITIAL };
+        let entry = &self.peers[index];
+        let is_silent =
+            entry.heard().is_none_or(|it| now.since(it.heard) >= config.timing.suspect_after);
+        (is_silent && entry.outlasts_handshake(now.since(since)))
+            || self.started_after(index, since)
     }
 
     /// Returns whether frames about messages wait for any peer.
@@ -105,13 +114,26 @@ impl Sessions {
         self.peers.iter().any(|entry| entry.messages_waiting_since(now).is_some())
     }
 
-    /// Returns whether a handshake with even the slowest peer takes less than `waited`. The RTT of
-    /// the peer in question is often unknown.
-    fn outlasts_handshake(&self, waited: Duration) -> bool {
-        if waited <= HANDSHAKE_MARGIN {
-            return false;
+    /// Records the first hello of a peer that has just started, which shows that it was down.
+    pub(super) fn on_first_hello(&mut self, now: Monotonic, peer: Origin) {
+        let Ok(index) = self.index_of(peer.node) else { return };
+        let entry = &mut self.peers[index];
+        let announced = entry.handshake_state().start.map_or(0, |(incarnation, _)| incarnation);
+        if peer.incarnation > entry.incarnation().max(announced) {
+            entry.handshake_state().start = Some((peer.incarnation, now));
         }
-        let slowest = self.peers.iter().filter_map(|entry| entry.rtt.smoothed()).max();
-        waited > slowest.map_or(HANDSHAKE_TIME_INITIAL, |it| it * HANDSHAKE_RTTS + HANDSHAKE_MARGIN)
     }
+
+    /// Returns whether the peer was still down for a whole handshake after `since`. Its own RTT is
+    /// often unknown, so this assumes the longest of any peer.
+    fn started_after(&self, index: usize, since: Monotonic) -> bool {
+        let start = self.peers[index].handshake_state.as_ref().and_then(|state| state.start);
+        let Some(down_for) = start.map(|(_, at)| at.since(since)) else { return false };
+        let slowest = || self.peers.iter().filter_map(|entry| entry.rtt.smoothed()).max();
+        down_for > HANDSHAKE_MARGIN && down_for > handshake_time(slowest())
+    }
+}
+
+fn handshake_time(rtt: Option<Duration>) -> Duration {
+    rtt.map_or(HANDSHAKE_TIME_INITIAL, |rtt| rtt * HANDSHAKE_RTTS + HANDSHAKE_MARGIN)
 }
