@@ -258,7 +258,7 @@ impl Node {
         let link = self.broadcast.links.to(peer)?.link.id;
         let all = &self.broadcast.store.messages;
         let held = (all.first..all.end).filter_map(|index| all.get(Slot(index)));
-        held.filter(|message| message.acknowledges(link)).map(|message| message.copied).min()
+        held.filter(|message| message.awaits_ack_from(link)).map(|message| message.copied).min()
     }
 
     /// Returns the time of a stored message's order stamp.

@@ -197,7 +197,7 @@ impl Broadcast {
         }
         let rest = (*own_settled_before..store.messages.end).filter_map(|at| store.at(Slot(at)));
         let unsettled = rest.take_while(|record| record.arrived < before).filter(is_unsettled);
-        let unsettled = unsettled.filter(|record| !record.acknowledges(from.link));
+        let unsettled = unsettled.filter(|record| !record.awaits_ack_from(from.link));
         let ids: Vec<MessageId> =
             unsettled.take(receipts::IDS_MAX).map(|record| record.id).collect();
         if !ids.is_empty() {

@@ -106,7 +106,7 @@ impl FlowControl {
         while self.is_lagging(limits, store, backlog)
             && let Some(record) = store.at(Slot(backlog.first))
         {
-            let lagging = links.extract_if(.., |link| record.acknowledges(link.link.id));
+            let lagging = links.extract_if(.., |link| record.awaits_ack_from(link.link.id));
             nodes.extend(lagging.map(|link| link.link.node));
             backlog = store.suffix_from(backlog, backlog.first + 1);
         }

@@ -7,7 +7,7 @@ use std::mem::take;
 use std::ops::Range;
 use std::time::Duration;
 
-use copier::{Components, Copier, Tally};
+use copier::{Components, Copier, SendStats};
 use run::{RUN_MAX, Run};
 use smallvec::SmallVec;
 
@@ -66,14 +66,14 @@ impl Broadcast {
         for (n, payload) in (1..most.min(RUN_MAX as u64)).zip(more) {
             let id = MessageId { sequence: id.sequence + n, ..id };
             let next = Rumor { id, payload, ..first };
-            if !self.treats_alike(fx, &run[run.len() - 1], &next) {
+            if !self.extends_run(fx, &run[run.len() - 1], &next) {
                 break;
             }
             run.push(next);
         }
         // Copies go into the outbox first; the records then note the links that they took.
-        let (copies, tally) = self.relay_first(fx, self.unknown_part(&run), None, false);
-        let run = &run[..tally.messages()];
+        let (copies, stats) = self.relay_first(fx, self.new_prefix(&run), None, false);
+        let run = &run[..stats.messages()];
         self.sequence += run.len() as u64 - 1;
         fx.counters.accepted += run.len() as u64;
         for &Rumor { id, payload, .. } in run {
@@ -84,19 +84,19 @@ impl Broadcast {
                 fx.events.push(Event::Accepted { id, payload: payload.into() });
             }
         }
-        self.record(fx, run, copies, &tally);
+        self.record(fx, run, copies, &stats);
         self.anti_entropy.on_relayed(fx, &self.links, &self.strategy, run::ids(run));
         self.evict(fx);
         run::ids(run)
     }
 
     /// Returns whether `next` may follow `last` in a run.
-    fn treats_alike(&self, fx: &Effects, last: &Rumor<'_>, next: &Rumor<'_>) -> bool {
+    fn extends_run(&self, fx: &Effects, last: &Rumor<'_>, next: &Rumor<'_>) -> bool {
         self.strategy.takes_runs && run::continues(last, next, &fx.config.limits)
     }
 
     /// Returns the part of a run before its first known id, which is not the first id.
-    fn unknown_part<'r, 'a>(&self, run: &'r [Rumor<'a>]) -> &'r [Rumor<'a>] {
+    fn new_prefix<'r, 'a>(&self, run: &'r [Rumor<'a>]) -> &'r [Rumor<'a>] {
         let [first, _, ..] = run else { return run };
         let known = self.store.known().common_with(run::ids(run)).next();
         known.map_or(run, |known| &run[..(known.first - first.id.sequence) as usize])
@@ -117,7 +117,7 @@ impl Broadcast {
     /// Handles the copies that a peer has sent one after the other.
     pub(crate) fn on_rumors(&mut self, fx: &mut Effects, from: Sender, mut rumors: &[Rumor<'_>]) {
         while !rumors.is_empty() {
-            let alike = rumors.windows(2).take_while(|two| self.treats_alike(fx, &two[0], &two[1]));
+            let alike = rumors.windows(2).take_while(|two| self.extends_run(fx, &two[0], &two[1]));
             let (mut run, later) = rumors.split_at(1 + alike.count());
             while !run.is_empty() {
                 run = &run[self.on_run(fx, from, run, None)..];
@@ -212,21 +212,21 @@ impl Broadcast {
         {
             // The next messages pass the other checks too: they extend the same range of ids, are
             // small, and state the same age.
-            let is_plain = |next: &&Rumor<'_>| {
+            let continues_run = |next: &&Rumor<'_>| {
                 asked.is_none()
                     && !next.repaired
                     && !self.recovery.repair.wanted.contains_key(&next.id)
                     && !self.store.is_behind_horizon(next.id.origin, next.stamp())
             };
-            let run = self.unknown_part(run);
-            let run = &run[..=run[1..].iter().take_while(is_plain).count()];
-            let (copies, tally) = self.relay_first(fx, run, Some(link), catching_up);
+            let run = self.new_prefix(run);
+            let run = &run[..=run[1..].iter().take_while(continues_run).count()];
+            let (copies, stats) = self.relay_first(fx, run, Some(link), catching_up);
             if let Some(send_now) = send_now {
                 send_now(fx);
             }
-            count = tally.messages();
+            count = stats.messages();
             run[1..count].iter().for_each(|next| self.cancel_download(next.id));
-            self.record(fx, &run[..count], copies, &tally);
+            self.record(fx, &run[..count], copies, &stats);
             self.deliver(fx, from.node, &run[..count], catching_up);
         }
         // Request more only once the message is stored, or it might be requested again.
@@ -300,11 +300,17 @@ impl Broadcast {
     }
 
     /// Stores a run with the state of the copies already sent.
-    fn record(&mut self, fx: &mut Effects, run: &[Rumor<'_>], mut copies: Copies, tally: &Tally) {
+    fn record(
+        &mut self,
+        fx: &mut Effects,
+        run: &[Rumor<'_>],
+        mut copies: Copies,
+        stats: &SendStats,
+    ) {
         let (received_at, arrived, newest_link) = (fx.wall, fx.now, self.links.newest);
         let slots = self.store.insert_run(run.iter().enumerate().map(|(at, rumor)| {
             let copies = if at + 1 < run.len() { copies.clone() } else { take(&mut copies) };
-            let sent = SentCopies { copies, sent: tally.sent, bytes: tally.bytes[at] };
+            let sent = SentCopies { copies, sent: stats.sent, bytes: stats.bytes[at] };
             (Arrival { rumor: *rumor, received_at, arrived, newest_link }, sent)
         }));
         if let Some(pool) = &mut fx.payloads {
@@ -326,7 +332,7 @@ impl Broadcast {
         run: &[Rumor<'_>],
         from: Option<LinkId>,
         catching_up: bool,
-    ) -> (Copies, Tally) {
+    ) -> (Copies, SendStats) {
         let Self { store, links, strategy, signals, transport, recovery, .. } = self;
         let (rumor, mut copies, mut output) = (&run[0], Copies::default(), Output::default());
         // One allocation at most, however many links there are.
@@ -336,7 +342,7 @@ impl Broadcast {
         }
         // A node that is catching up relays nothing. Its neighbours rely on summaries instead.
         if catching_up || !fx.may_forward(rumor.id) {
-            return (copies, Tally::none(run.len()));
+            return (copies, SendStats::none(run.len()));
         }
         let content = (rumor.id, rumor.payload.len(), rumor.relays);
         let message =
@@ -349,11 +355,11 @@ impl Broadcast {
         output.remove_repeats();
         let components = Components { links, transport, signals, acks: &mut recovery.acks };
         let acts = output.subject.iter().copied();
-        let tally = Copier::execute(fx, run, components, acts, &mut copies, |_| ());
+        let stats = Copier::execute(fx, run, components, acts, &mut copies, |_| ());
         if !output.is_only_about_subject() {
             self.execute(fx, Cause::Initiative, &mut output);
         }
-        (copies, tally)
+        (copies, stats)
     }
 
     /// Records the duplicates at the start of a run, and relays them if the strategy decides to.
@@ -384,12 +390,12 @@ impl Broadcast {
         strategy.handlers.on_copy(cx, &message, from, kind);
         output.remove_repeats();
 
-        let is_acknowledged = record.acknowledges(from);
+        let is_acknowledged = record.awaits_ack_from(from);
         // A transfer's time, even for one chunk, does not predict the RTT of short messages.
         let is_short = record.payload().len() <= CHUNK_BYTES && !store.is_arriving(rumor.id);
         let is_timed = is_short && record.is_timing_sample(from, rumor.repaired);
         let since = is_timed.then_some(record.arrived);
-        let run = &run[..=alike_after(store, slot, run)];
+        let run = &run[..=followers_in_same_state(store, slot, run)];
 
         // The state that all their records have afterwards.
         let copies = store.update_at(slot, |record| {
@@ -397,8 +403,8 @@ impl Broadcast {
             take(&mut record.copies)
         });
         let (mut copies, mut first) = (copies.unwrap_or_default(), SmallVec::<[LinkId; 4]>::new());
-        let tally = if output.subject.is_empty() {
-            Tally::none(run.len())
+        let stats = if output.subject.is_empty() {
+            SendStats::none(run.len())
         } else {
             let mut whole = Run::new();
             for (rumor, record) in run.iter().zip(store.messages.iter_from(slot)) {
@@ -418,8 +424,8 @@ impl Broadcast {
         };
         // In a flood, every link has now reached the relay limit, so later duplicates can skip the
         // scan of links. That matters for a hub, which gets one from each neighbour.
-        let is_exhausted = within_limit && tally.sent == 0 && is_full;
-        let (count, paths_max, mut bytes) = (tally.messages(), fx.config.limits.paths_max, 0);
+        let is_exhausted = within_limit && stats.sent == 0 && is_full;
+        let (count, paths_max, mut bytes) = (stats.messages(), fx.config.limits.paths_max, 0);
         for at in (0..count).rev() {
             store.update_at(Slot(slot.0 + at as u64), |record| {
                 match at {
@@ -432,8 +438,8 @@ impl Broadcast {
                 if !first.is_empty() {
                     record.copied = fx.now;
                 }
-                record.copies_sent = record.copies_sent.saturating_add(tally.sent);
-                record.bytes_sent += tally.bytes[at];
+                record.copies_sent = record.copies_sent.saturating_add(stats.sent);
+                record.bytes_sent += stats.bytes[at];
                 let is_kept = record.on_duplicate(within_limit, rumor.hops, rumor.path, paths_max);
                 fx.counters.limit_paths_dropped += u64::from(!is_kept);
                 bytes += record.in_flight_bytes();
@@ -479,7 +485,7 @@ impl Broadcast {
 }
 
 /// Returns how many messages of a run follow its first one in the store, in the same state.
-fn alike_after(store: &Store, slot: Slot, run: &[Rumor<'_>]) -> usize {
+fn followers_in_same_state(store: &Store, slot: Slot, run: &[Rumor<'_>]) -> usize {
     let [_, later @ ..] = run else { return 0 };
     let first = store.at(slot).filter(|it| it.copies.iter().len() <= COMPARED_LINKS_MAX);
     let Some(first) = first.filter(|_| !later.is_empty()) else { return 0 };

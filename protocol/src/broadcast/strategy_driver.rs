@@ -169,14 +169,14 @@ impl Broadcast {
             rumor.annotation = aged.as_deref().unwrap_or(rumor.annotation);
             let components = Components { links, transport, signals, acks: &mut recovery.acks };
             let on_first = |link| first.push(link);
-            let tally = Copier::execute(fx, &[rumor], components, copies, on_links, on_first);
-            record.copies_sent = record.copies_sent.saturating_add(tally.sent);
-            record.bytes_sent += tally.bytes[0];
+            let stats = Copier::execute(fx, &[rumor], components, copies, on_links, on_first);
+            record.copies_sent = record.copies_sent.saturating_add(stats.sent);
+            record.bytes_sent += stats.bytes[0];
             if !first.is_empty() {
                 record.copied = fx.now;
             }
         });
-        self.on_first_copies(fx, slot.alone(), &mut first);
+        self.on_first_copies(fx, slot.as_range(), &mut first);
         // The per-link state may have grown the store.
         self.evict(fx);
     }

@@ -47,7 +47,7 @@ pub fn datagram(data: &[u8]) {
         assert_eq!(Discovery::open(&discovery.seal(&KEY), [&KEY]), Ok(discovery));
     }
     if let [kind, body @ ..] = data {
-        extension(NodeId(ME), u32::from(kind % 14), body);
+        extension(NodeId(ME), u32::from(kind % 18), body);
     }
     let Some((read, frames)) = inspect::parse(&sealed) else { return };
     header::write(&read, &mut encoded);

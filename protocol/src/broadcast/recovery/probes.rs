@@ -192,7 +192,7 @@ impl Probes {
         {
             pending.pop_front();
             let settled = store.update_at(slot, |record| {
-                if record.acknowledges(link) { record.settle(link) } else { None }
+                if record.awaits_ack_from(link) { record.settle(link) } else { None }
             });
             if let Some(Some(bytes)) = settled {
                 self.on_acked(links, link, 1, bytes);
@@ -314,7 +314,7 @@ pub(super) fn on_answer(fx: &Effects, store: &mut Store, links: &mut Links, from
 /// Returns when the oldest message in flight on `link` was sent, or `None` if it has been probed.
 fn oldest_unprobed(store: &Store, links: &Links, link: LinkId) -> Option<Monotonic> {
     let sent = Some(&links.get(link)?.in_flight).filter(|sent| sent.messages > 0)?;
-    let is_in_flight = |record: Option<&Record>| record.is_some_and(|it| it.acknowledges(link));
+    let is_in_flight = |record: Option<&Record>| record.is_some_and(|it| it.awaits_ack_from(link));
     let mut probed = sent.health.iter().flat_map(|health| health.probed());
     if probed.any(|id| is_in_flight(store.get(id))) {
         return None;

@@ -37,21 +37,21 @@ pub(in crate::broadcast) struct Copier<'a> {
     whole: Option<Frames>,
     plain: Option<Frames>,
     bare: Option<Frames>,
-    tally: Tally,
+    stats: SendStats,
 }
 
 /// The frames of a run, and the length of each.
 type Frames = (Encoded, SmallVec<[u32; 4]>);
 
 /// The send statistics of a run.
-pub(in crate::broadcast) struct Tally {
+pub(in crate::broadcast) struct SendStats {
     /// The copies of each message that were sent or queued.
     pub(in crate::broadcast) sent: u32,
     /// For each message, the bytes of the copies that were sent.
     pub(in crate::broadcast) bytes: SmallVec<[u64; 2]>,
 }
 
-impl Tally {
+impl SendStats {
     pub(super) fn none(messages: usize) -> Self {
         Self { sent: 0, bytes: smallvec![0; messages] }
     }
@@ -74,16 +74,16 @@ impl<'a> Copier<'a> {
         acts: impl Iterator<Item = Action> + Clone,
         copies: &mut Copies,
         on_first: impl FnMut(LinkId),
-    ) -> Tally {
+    ) -> SendStats {
         if run.len() > 1 && fx.config.spreading.repair {
             let nodes = acts.clone().filter_map(|act| components.links.node(act.copied_on()?));
             let room = nodes.map(|to| components.transport.run_bytes_max(fx, to)).min();
-            run = &run[..run::fitting(run, room.unwrap_or(usize::MAX))];
+            run = &run[..run::admitted_count(run, room.unwrap_or(usize::MAX))];
         }
-        let tally = Tally::none(run.len());
-        let mut copier = Self { run, components, whole: None, plain: None, bare: None, tally };
+        let stats = SendStats::none(run.len());
+        let mut copier = Self { run, components, whole: None, plain: None, bare: None, stats };
         copier.act(fx, acts, copies, on_first);
-        copier.tally
+        copier.stats
     }
 
     fn act(
@@ -130,7 +130,7 @@ impl<'a> Copier<'a> {
                 }
                 continue;
             }
-            self.tally.sent += 1;
+            self.stats.sent += 1;
             // A queued copy counts as bare until its payload is sent.
             on_link.sent_bare = on_link.sent_bare.saturating_add(u8::from(is_bare || !is_sent));
             if !is_sent {
@@ -160,7 +160,7 @@ impl<'a> Copier<'a> {
         to: NodeId,
         (is_first, is_bare, is_awaited): (bool, bool, bool),
     ) -> bool {
-        let Self { run, components: Components { transport, .. }, tally, .. } = self;
+        let Self { run, components: Components { transport, .. }, stats, .. } = self;
         let form = if is_bare { Some(Form::Bare) } else { Form::unchunked(fx, to, &run[0]) };
         let Some(form) = form else { return false };
         let frames = match form {
@@ -178,7 +178,7 @@ impl<'a> Copier<'a> {
         if is_awaited && !transport.try_send(fx, to, frames.len()) {
             return false;
         }
-        tally.bytes.iter_mut().zip(lengths).for_each(|(sum, length)| *sum += u64::from(*length));
+        stats.bytes.iter_mut().zip(lengths).for_each(|(sum, length)| *sum += u64::from(*length));
         fx.counters.rumors_sent += run.len() as u64;
         fx.counters.rumor_bytes_sent += frames.len() as u64;
         fx.counters.rumor_payloads_sent += if is_bare { 0 } else { run.len() as u64 };

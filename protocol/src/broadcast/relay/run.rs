@@ -45,7 +45,7 @@ pub(in crate::broadcast) fn ids(run: &[Rumor<'_>]) -> IdRange {
 
 /// Returns how many messages of a run a window with `room` bytes admits: at least one. As for a
 /// single message, the last may exceed the window.
-pub(in crate::broadcast) fn fitting(run: &[Rumor<'_>], room: usize) -> usize {
+pub(in crate::broadcast) fn admitted_count(run: &[Rumor<'_>], room: usize) -> usize {
     let mut bytes = 0;
     let leaves_room = |rumor: &&Rumor<'_>| {
         bytes += rumor.frame_bytes_max();

@@ -26,7 +26,7 @@ pub(crate) struct Slot(pub(crate) u64);
 
 impl Slot {
     /// Returns the range that contains only this slot.
-    pub(crate) fn alone(self) -> Range<u64> {
+    pub(crate) fn as_range(self) -> Range<u64> {
         self.0..self.0 + 1
     }
 }

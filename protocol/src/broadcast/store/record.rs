@@ -208,7 +208,7 @@ impl Record {
 
     /// Returns whether the message is in flight on this link, so that a copy received over it would
     /// be an acknowledgement.
-    pub(crate) fn acknowledges(&self, from: LinkId) -> bool {
+    pub(crate) fn awaits_ack_from(&self, from: LinkId) -> bool {
         self.copies.get(from).is_some_and(LinkCopies::is_in_flight)
     }
 
