@@ -155,10 +155,22 @@ fn peer_without_session_is_not_probed() {
 /// - 1798300500: senders were dropped from a full gap table.
 /// - 1798300728, 1798300841: no date was requested for a higher id of an awaited sender.
 /// - 1798400041: link requests on a long path timed out during the key exchange.
+/// - 1798500252: an agreed difference hid the messages of a sender that was listed again.
+/// - 1798500302, 1798500586: indirect probes went in clear text to a node that refuses it.
+/// - 1798500527: differences with shuffle partners kept the heartbeats fast.
 #[test]
 fn delivery_hazards_combine() {
     let seeds = [81, 131, 252, 2_937, 3_739, 10_168, 10_280, 30_484];
-    let large_seeds = [1_798_300_500, 1_798_300_728, 1_798_300_841, 1_798_400_041];
+    let large_seeds = [
+        1_798_300_500,
+        1_798_300_728,
+        1_798_300_841,
+        1_798_400_041,
+        1_798_500_252,
+        1_798_500_302,
+        1_798_500_527,
+        1_798_500_586,
+    ];
     for seed in seeds.into_iter().chain(large_seeds) {
         run(seed, &gossip_sim::hostile::plan::draw::hazards::ALL[..19]);
     }

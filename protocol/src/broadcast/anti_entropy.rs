@@ -54,6 +54,8 @@ pub(crate) struct AntiEntropy {
     comparisons: BTreeMap<NodeId, Comparison>,
     /// Set when either side lacked a message, so that the next heartbeat and summary come sooner.
     pub(crate) found_difference: bool,
+    /// The store's count of relisted senders when the last summary arrived.
+    relistings: u32,
     pub(super) dates: Dates,
 }
 
@@ -208,6 +210,11 @@ impl AntiEntropy {
         from: NodeId,
         summary: &Summary,
     ) -> Option<Monotonic> {
+        // A difference that was agreed while a sender was unlisted may hide its stored messages.
+        let relistings = cx.store.origins.relistings();
+        if std::mem::replace(&mut self.relistings, relistings) != relistings {
+            self.forget_agreements();
+        }
         let (difference, known_before) = self.difference(cx, summary);
         let agreed = self.comparisons.get(&from).map_or(Checksum::default(), |peer| peer.agreed);
         if let Some(peer) = self.comparisons.get_mut(&from)
@@ -312,8 +319,7 @@ impl AntiEntropy {
         // answered.
         let is_settled = gone.is_empty() && evicted_in(theirs).is_some();
         if wanting || !held.is_empty() {
-            // Heartbeats come sooner, so that the next summary checks the result soon.
-            self.found_difference = true;
+            self.on_difference(cx, from, wanting);
         } else if is_only_page(&theirs.page) && is_settled {
             self.accept_difference(cx, from, &theirs.summary);
         }
@@ -327,10 +333,11 @@ impl AntiEntropy {
 
     /// Handles the answer to a listing.
     pub(super) fn on_offer(&mut self, cx: &mut Context<'_>, from: NodeId, offer: &Offer) {
-        let found = cx.add_offers(from, &offer.held) || offer.wanting;
+        let wanting = cx.add_offers(from, &offer.held);
+        let found = wanting || offer.wanting;
         self.set_resume_point(cx, from, &offer.page, &offer.held);
         if found {
-            self.found_difference = true;
+            self.on_difference(cx, from, wanting);
         }
         // An unsolicited answer only adds offers.
         let listing = self.comparisons.get_mut(&from).filter(|peer| peer.listing_until.is_some());
@@ -347,6 +354,12 @@ impl AntiEntropy {
             }
         }
         cx.request(from);
+    }
+
+    /// Makes the next heartbeats come sooner, so that their summaries check the result of a repair.
+    /// Only neighbours get heartbeats, so what a shuffle partner lacks is no reason for that.
+    fn on_difference(&mut self, cx: &Context<'_>, peer: NodeId, is_missing_here: bool) {
+        self.found_difference |= is_missing_here || cx.links.to(peer).is_some();
     }
 
     /// Notes where to resume if not all offers of a page were recorded. That must be after the

@@ -136,6 +136,8 @@ struct HandshakeState {
     /// The earliest time for the next hello to an unverified source address.
     next_address_probe: Monotonic,
     waiting: Waiting,
+    /// In transitional mode, the frames that opened the session in clear text.
+    sent_clear: Option<Box<Waiting>>,
     /// With repair off, the peer's latest incarnation that announced its start, and when.
     start: Option<(Incarnation, Monotonic)>,
     /// Since when the peer's frames have been refused for being in clear text.
@@ -476,6 +478,7 @@ impl Sessions {
             let waited = std::mem::take(&mut self.peers[index].handshake_state().waiting);
             if waited.is_fresh(now) {
                 outbox.put_ahead(node, &waited.frames, waited.rumors, waited.purpose);
+                self.keep_if_clear(index, now, waited);
             }
         }
     }

@@ -80,6 +80,7 @@ pub(crate) struct Origins {
     listed_ranges: usize,
     /// The highest [`SenderInfo::recency`].
     recency: u64,
+    relistings: u32,
 }
 
 /// The result of looking up a message id.
@@ -137,6 +138,12 @@ impl Origins {
     /// Returns `None` for an unknown sender.
     pub(crate) fn listing(&self, origin: Origin) -> Option<Listing> {
         self.origins.get(origin).map(|entry| entry.listing)
+    }
+
+    /// Returns a wrapping count of the times that a new message made an unlisted sender's stored
+    /// messages available again.
+    pub(crate) fn relistings(&self) -> u32 {
+        self.relistings
     }
 
     pub(crate) fn set_listing(&mut self, origin: Origin, listing: Listing) {
@@ -239,8 +246,11 @@ impl Origins {
         let ranges = |entry: &OriginIndex| {
             [&entry.known, &entry.held, entry.listed()].map(|numbers| numbers.ranges().len())
         };
-        let before = ranges(entry);
+        let (before, was_offered) = (ranges(entry), entry.listing == Listing::Full);
         change(entry);
+        if !was_offered && entry.listing == Listing::Full && !entry.slots.is_empty() {
+            self.relistings = self.relistings.wrapping_add(1);
+        }
         let after = ranges(entry);
         self.known_ranges = self.known_ranges + after[0] - before[0];
         self.held_ranges = self.held_ranges + after[1] - before[1];

@@ -163,6 +163,9 @@ impl Sessions {
             let is_persistent = !could_encrypt && now.since(since) >= CLEAR_REPORTED_AFTER;
             return Err(Dropped::Clear { is_persistent });
         };
+        if !could_encrypt && matches!(step, Step::Initiation { is_required: true, .. }) {
+            entry.on_clear_text_refused(now);
+        }
         let session = entry.session(id).ok_or(Dropped::Session)?;
         if let Some(step) = session.on_step(now, step, ring) {
             self.steps.push(Unsent { to: entry.node, session: id, step });
@@ -176,7 +179,8 @@ impl Sessions {
     pub(super) fn on_keys(&mut self, index: usize, now: Monotonic, could_encrypt: bool) -> bool {
         let is_new = !could_encrypt && self.peers[index].can_encrypt();
         if is_new {
-            self.peers[index].handshake_state().clear_since = None;
+            let state = self.peers[index].handshake_state();
+            (state.clear_since, state.sent_clear) = (None, None);
             self.on_usable(index, now);
         }
         is_new

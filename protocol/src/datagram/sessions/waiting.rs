@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use super::{Entry, Sessions};
-use crate::config::Config;
+use crate::config::{Config, Encryption};
 use crate::datagram::outbox::{Encoded, FRAME_BYTES_MAX};
 use crate::datagram::purpose::Purpose;
 use crate::ids::{NodeId, Origin};
@@ -72,6 +72,16 @@ impl Entry {
             .then_some(waiting.messages_since)
     }
 
+    /// Queues the frames that were sent in clear text again, because the peer requires encryption.
+    pub(super) fn on_clear_text_refused(&mut self, now: Monotonic) {
+        let state = self.handshake_state();
+        if let Some(sent) = state.sent_clear.take().filter(|sent| sent.is_fresh(now))
+            && !state.waiting.is_fresh(now)
+        {
+            state.waiting = Waiting { since: now, summary: state.waiting.summary, ..*sent };
+        }
+    }
+
     /// Returns whether a handshake with this peer takes less than `waited`.
     fn outlasts_handshake(&self, waited: Duration) -> bool {
         waited > handshake_time(self.rtt.smoothed())
@@ -79,6 +89,15 @@ impl Entry {
 }
 
 impl Sessions {
+    /// Keeps the frames that open a session in clear text, in case the peer refuses them. For a
+    /// probe or a shuffle to a node that is no neighbour, these are all the frames there will be.
+    pub(super) fn keep_if_clear(&mut self, index: usize, now: Monotonic, sent: Waiting) {
+        if self.encryption() == Encryption::Transitional && !self.can_encrypt(index) {
+            let sent = Waiting { since: now, summary: false, ..sent };
+            self.peers[index].handshake_state().sent_clear = Some(Box::new(sent));
+        }
+    }
+
     /// With repair off, drops a peer's waiting frames if those about messages are too late.
     pub(super) fn drop_late_frames(&mut self, config: &Config, now: Monotonic, index: usize) {
         if !config.spreading.repair
