@@ -86,9 +86,27 @@ fn repair_off_waits_for_a_distant_peer() {
     let lab = Lab::new();
     std::fs::write(lab.directory().join("r.csv"), ",a,b\na,1,150\nb,150,1\n").unwrap();
     let line = "simulate line -n 4 --from 1 --regions r.csv --placement a:1-2,b -m 2 --seed 1 \
-                --interval 50ms --kill 2 --at 5ms --start 2 --at 20ms --repair off";
-    for size in ["", "--size 5kB"] {
-        assert_eq!(causes(&lab.json(&format!("{line} {size}")), 1), "- - - -", "{size}");
+                --interval 50ms --repair off";
+    for restarted in ["2", "2,3"] {
+        for size in ["", "--size 5kB"] {
+            let line =
+                format!("{line} --kill {restarted} --at 5ms --start {restarted} --at 20ms {size}");
+            assert_eq!(causes(&lab.json(&line), 1), "- - - -", "{line}");
+        }
+    }
+}
+
+#[test]
+fn repair_off_keeps_nothing_for_an_unmeasured_peer() {
+    let line = "simulate line -n 3 --from 1 -m 2 --seed 1 --interval 100ms --repair off";
+    for outage in [
+        "--kill 2 --at 5ms --start 2 --at 20ms --partition 3 --at 10ms --heal --at 600ms",
+        "--kill 2,3 --at 5ms --start 2 --at 20ms --start 3 --at 900ms",
+    ] {
+        for size in ["", "--size 5kB"] {
+            let causes = causes(&Lab::new().json(&format!("{line} {outage} {size}")), 1);
+            assert!(causes.starts_with("- - ") && causes != "- - -", "{outage} {size}: {causes}");
+        }
     }
 }
 
@@ -103,6 +121,9 @@ fn coverage_is_unknown_without_survivors() {
         assert!(json["coverage"].is_null() && json["everywhere_after_us"].is_null(), "{json}");
         assert_eq!(json["ended"], "quiet");
     }
+    let comparison =
+        "compare-strategies random 4 -n 20 --seeds 2 --repair off --kill 1-20 --at 1ms";
+    assert_eq!(lab.run(comparison).code, Some(1));
     let run = lab.run(&format!("{line} --at 1ms"));
     assert!(!run.stdout.contains("100 %"), "{run:?}");
     let run = lab.run(&format!("{line} --at 1ms --seeds 2 --repair off --json"));

@@ -132,7 +132,10 @@ impl AntiEntropy {
 
     /// Compares with all peers afresh, because a message that was expected will not arrive.
     pub(super) fn forget_agreements(&mut self) {
-        self.comparisons.values_mut().for_each(|peer| peer.agreed = Checksum::default());
+        for peer in self.comparisons.values_mut() {
+            // An outstanding listing is outdated, so its answer must not lead to an agreement.
+            (peer.agreed, peer.found) = (Checksum::default(), true);
+        }
         self.found_difference = true;
     }
 

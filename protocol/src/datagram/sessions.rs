@@ -138,8 +138,6 @@ struct HandshakeState {
     waiting: Waiting,
     /// In transitional mode, the frames that opened the session in clear text.
     sent_clear: Option<Box<Waiting>>,
-    /// With repair off, the peer's latest incarnation that announced its start, and when.
-    start: Option<(Incarnation, Monotonic)>,
     /// Since when the peer's frames have been refused for being in clear text.
     clear_since: Option<Monotonic>,
     /// The sessions that key changes have recently ended.

@@ -8,7 +8,7 @@ use crate::api;
 use crate::cli::args::strategy_options;
 use crate::cli::args::topology_choice::print_notes;
 use crate::cli::plot::{PlotFile, wrong_extension};
-use crate::cli::study::error::{interrupted, undelivered};
+use crate::cli::study::error::{check_survivors, interrupted, undelivered};
 use crate::cli::study::no_effect;
 use crate::cli::study::scenario_options::ScenarioOptions;
 use crate::cli::study::setup::Setup;
@@ -224,11 +224,12 @@ fn show(
     output::answer(global, &document, &format!("{}\n\n{}", setup.text(), comparison.text()))
 }
 
-/// Fails if runs are missing, or if a node lacks a message although repair is on.
+/// Fails if runs are missing, if no node is left, or if a node lacks a message although repair is on.
 fn verdict(cases: &[Case], runs: &[Run], planned: usize) -> Result<(), Error> {
     if runs.len() < planned {
         return Err(interrupted(&format!("after {} of {planned} runs", runs.len())));
     }
+    check_survivors(runs)?;
     for Run { planned, shortfall, .. } in runs {
         let case = &cases[planned.case];
         if let Some(shortfall) = shortfall.filter(|_| case.scenario.promises_delivery()) {

@@ -12,7 +12,7 @@ use crate::cli::args::strategy_options::Strategy;
 use crate::cli::args::topology_choice::print_notes;
 use crate::cli::plot::{Pictures, PlotFile, wrong_extension};
 use crate::cli::render::{count, graph, time};
-use crate::cli::study::error::{interrupted, undelivered};
+use crate::cli::study::error::{check_survivors, extinct, interrupted, undelivered};
 use crate::cli::study::no_effect;
 use crate::cli::study::scenario_options::ScenarioOptions;
 use crate::cli::study::setup::Setup;
@@ -281,26 +281,12 @@ fn run_seeds(
     if runs.len() < plan.len() {
         return Err(interrupted(&format!("after {} of {count} runs", runs.len())));
     }
-    // A run that sent a message lacks a coverage only if no node is left.
-    let is_extinct = |run: &&Run| {
-        !run.metrics.measured.messages.is_empty() && run.metrics.value("coverage").is_none()
-    };
-    if let Some(run) = runs.iter().find(is_extinct) {
-        return Err(extinct(&format!("with seed {}, ", run.planned.seed)));
-    }
+    check_survivors(&runs)?;
     let failed = runs.iter().find_map(|run| Some((run.planned.seed, run.shortfall?)));
     match failed.filter(|_| cases[0].scenario.promises_delivery()) {
         Some((seed, shortfall)) => Err(undelivered(&format!("with seed {seed}, "), shortfall)),
         None => Ok(()),
     }
-}
-
-fn extinct(context: &str) -> Error {
-    Error::failed(
-        "the coverage is unknown",
-        format!("{context}all nodes went down before they had every message"),
-        "kill fewer nodes, or kill them later",
-    )
 }
 
 /// Validates `--capture` and `--csv` before anything is simulated.

@@ -275,6 +275,24 @@ pub(crate) fn invariant_violated(seed: u64, violation: &Violation) -> Error {
     )
 }
 
+/// No node is left. `context` prefixes the reason.
+pub(crate) fn extinct(context: &str) -> Error {
+    Error::failed(
+        "the coverage is unknown",
+        format!("{context}all nodes went down before they had every message"),
+        "kill fewer nodes, or kill them later",
+    )
+}
+
+/// Fails if no node is left in one of the runs.
+pub(crate) fn check_survivors(runs: &[crate::experiment::Run]) -> Result<(), Error> {
+    // A run that sent a message lacks a coverage only if no node is left.
+    let run = runs.iter().find(|run| {
+        !run.metrics.measured.messages.is_empty() && run.metrics.value("coverage").is_none()
+    });
+    run.map_or(Ok(()), |run| Err(extinct(&format!("with seed {}, ", run.planned.seed))))
+}
+
 /// A message was not delivered although repair is on. `context` prefixes the reason.
 pub(crate) fn undelivered(context: &str, shortfall: Shortfall) -> Error {
     let (after, detail) = match shortfall {

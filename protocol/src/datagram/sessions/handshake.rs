@@ -7,6 +7,10 @@
 //!
 //! A node also sends hellos to its own number, to detect another node that uses it. Those nonces
 //! omit the address, so that it recognises its own hello from any source.
+//!
+//! With repair off, a nonce also encodes when it was created, so that every handshake gives the RTT
+//! (see `waiting`). Otherwise it does not: repeated hellos would get different welcomes, for each
+//! of which a node of an earlier release makes a new session.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -18,9 +22,12 @@ use crate::ids::{Incarnation, NodeId, Origin, PeerAddr};
 use crate::time::Monotonic;
 
 /// A nonce is valid in the epoch of its creation and in the next.
-const EPOCH: Duration = Duration::from_secs(4);
+const EPOCH_NANOS: u64 = 4_000_000_000;
 /// The maximum lifetime of a nonce.
 pub(super) const NONCE_LIFE_MAX: Duration = Duration::from_secs(8);
+
+/// The resolution of a nonce's creation time, which divides an epoch into 2^16 ticks or fewer.
+const TICK_NANOS: u64 = 62_500;
 
 const HELLO: &[u8] = b"gossip-network 2026 hello v2";
 const WELCOME: &[u8] = b"gossip-network 2026 welcome v2";
@@ -37,17 +44,18 @@ pub(super) struct Secret {
 
 /// Returns the nonce for a hello.
 pub(super) fn initiator_nonce(config: &Config, peer: PeerAddr, now: Monotonic) -> Nonce {
-    nonce(config, HELLO, &[], peer, epoch(now))
+    with_tick(config, nonce(config, HELLO, &[], peer, epoch(now)), tick(now))
 }
 
-/// Returns whether this is an unexpired hello nonce of this node for this peer and address.
-pub(super) fn is_our_hello(
+/// Verifies that this is an unexpired hello nonce of this node for this peer and address, and
+/// returns its age as [`verify`] does.
+pub(super) fn verify_hello(
     config: &Config,
     peer: PeerAddr,
     now: Monotonic,
     received: Nonce,
-) -> bool {
-    valid_epochs(now).any(|epoch| nonce(config, HELLO, &[], peer, epoch) == received)
+) -> Option<Duration> {
+    verify(config, now, received, |epoch| nonce(config, HELLO, &[], peer, epoch))
 }
 
 /// Returns the nonce for a welcome.
@@ -57,19 +65,42 @@ pub(super) fn responder_nonce(
     now: Monotonic,
     initiator: Nonce,
 ) -> Nonce {
-    nonce(config, WELCOME, &initiator.0, peer, epoch(now))
+    with_tick(config, nonce(config, WELCOME, &initiator.0, peer, epoch(now)), tick(now))
 }
 
-/// Returns whether this is an unexpired welcome nonce of this node for this peer and address.
-pub(super) fn is_our_welcome(
+/// Like [`verify_hello`], for a welcome nonce.
+pub(super) fn verify_welcome(
     config: &Config,
     peer: PeerAddr,
     now: Monotonic,
     received: Nonces,
-) -> bool {
-    valid_epochs(now).any(|epoch| {
-        nonce(config, WELCOME, &received.initiator.0, peer, epoch) == received.responder
+) -> Option<Duration> {
+    let Nonces { initiator, responder } = received;
+    verify(config, now, responder, |epoch| nonce(config, WELCOME, &initiator.0, peer, epoch))
+}
+
+/// Returns the age of a nonce if it is the `expected` one of a valid epoch. With repair on, the age
+/// counts from the start of that epoch.
+fn verify(
+    config: &Config,
+    now: Monotonic,
+    received: Nonce,
+    expected: impl Fn(u64) -> Nonce,
+) -> Option<Duration> {
+    valid_epochs(now).find_map(|epoch| {
+        let expected = expected(epoch);
+        let tick = u16::from_le_bytes([0, 1].map(|index| received.0[index] ^ expected.0[index]));
+        let created = Monotonic(epoch * EPOCH_NANOS + u64::from(tick) * TICK_NANOS);
+        (with_tick(config, expected, tick) == received).then(|| now.since(created))
     })
+}
+
+/// With repair off, XORs the tick into the first two bytes of a nonce.
+fn with_tick(config: &Config, mut nonce: Nonce, tick: u16) -> Nonce {
+    if !config.spreading.repair {
+        nonce.0.iter_mut().zip(tick.to_le_bytes()).for_each(|(byte, mask)| *byte ^= mask);
+    }
+    nonce
 }
 
 /// Derives a session's secret from the nonces. Both ends get the same result.
@@ -137,7 +168,12 @@ fn nonce(config: &Config, name: &[u8], about: &[u8], peer: PeerAddr, epoch: u64)
 }
 
 fn epoch(now: Monotonic) -> u64 {
-    now.since(Monotonic(0)).as_secs() / EPOCH.as_secs()
+    now.0 / EPOCH_NANOS
+}
+
+/// The time since the start of the current epoch, in ticks.
+fn tick(now: Monotonic) -> u16 {
+    (now.0 % EPOCH_NANOS / TICK_NANOS) as u16
 }
 
 /// The epochs whose nonces are still valid.
@@ -167,8 +203,8 @@ mod tests {
             Nonces { initiator: hello, responder: responder_nonce(&ours, remote, AT, hello) };
         let is_valid = |config: &Config, peer: PeerAddr, seconds: u64| {
             let now = AT + Duration::from_secs(seconds);
-            let welcome = is_our_welcome(config, peer, now, both);
-            assert_eq!(is_our_hello(config, peer, now, hello), welcome);
+            let welcome = verify_welcome(config, peer, now, both).is_some();
+            assert_eq!(verify_hello(config, peer, now, hello).is_some(), welcome);
             welcome
         };
         assert!(is_valid(&ours, remote, 0) && is_valid(&ours, remote, 4));
@@ -179,7 +215,17 @@ mod tests {
         assert!(!is_valid(&ours, peer(8, "127.0.0.1:7009"), 0));
         assert!(!is_valid(&ours, peer(8, "127.0.0.2:7008"), 0));
         let swapped = Nonces { initiator: both.responder, responder: both.initiator };
-        assert!(!is_our_welcome(&ours, remote, AT, swapped));
+        assert_eq!(verify_welcome(&ours, remote, AT, swapped), None);
+    }
+
+    #[test]
+    fn nonce_has_an_age_with_repair_off() {
+        let (mut ours, remote) = (settings(1), peer(8, "127.0.0.1:7008"));
+        std::sync::Arc::make_mut(&mut ours.spreading).repair = false;
+        let (created, age) = (AT + Duration::from_millis(3_900), Duration::from_millis(300));
+        let hello = initiator_nonce(&ours, remote, created);
+        assert_eq!(verify_hello(&ours, remote, created + age, hello), Some(age));
+        assert_eq!(verify_hello(&ours, peer(7, "127.0.0.1:7008"), created, hello), None);
     }
 
     /// Derives the keys independently, as the documentation specifies.

@@ -1,6 +1,7 @@
 //! Validates incoming datagrams of each form before any state is stored.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use smallvec::SmallVec;
 
@@ -161,15 +162,14 @@ impl<'a> Incoming<'a, '_> {
             return Ok((id, self.in_session(index, id, counter)?));
         }
         let remote = PeerAddr { node: sender.node, addr: from };
-        if !handshake::is_our_welcome(config, remote, now, nonces) {
-            return Err(Dropped::Session);
-        }
+        let age = handshake::verify_welcome(config, remote, now, nonces).ok_or(Dropped::Session)?;
         let secret = self.matching_secret(secrets)?;
         let id = secret.id;
         let mut session = Session::new(secret, sender.incarnation, from, None, now);
         let receipt = session.authenticate(now, from, counter, &datagram)?;
         let datagram = self.frames(sender, receipt, datagram.frames)?;
         self.add_session(sender, session)?;
+        self.on_nonce_returned(sender.node, age);
         Ok((id, datagram))
     }
 
@@ -195,7 +195,7 @@ impl<'a> Incoming<'a, '_> {
             .ok_or(Dropped::Tag)
     }
 
-    /// Handles a hello. It may be a replay, so it adds nothing to the table.
+    /// Handles a hello. It may be a replay, so nothing is stored except the reply.
     pub(super) fn on_hello(
         &mut self,
         sender: Origin,
@@ -211,7 +211,9 @@ impl<'a> Incoming<'a, '_> {
         let key = self.sessions.keys(config).find(|(_, key)| self.datagram.is_tagged(&key.0));
         let key = Wiped(*key.ok_or(Dropped::Key)?.1);
         let remote = PeerAddr { node: sender.node, addr: from };
-        if sender.node == config.node && handshake::is_our_hello(config, remote, now, initiator) {
+        if sender.node == config.node
+            && handshake::verify_hello(config, remote, now, initiator).is_some()
+        {
             return Err(Dropped::Own);
         }
         // The sender has a session with another node that has our number. Check whether that node
@@ -232,8 +234,6 @@ impl<'a> Incoming<'a, '_> {
             // The peer knows a later incarnation of this node. That cannot become false again, so
             // acting on a replayed hello is harmless.
             return Err(Dropped::Outdated(known));
-        } else if known == 0 && !config.spreading.repair {
-            self.sessions.on_first_hello(now, sender);
         }
         let entry =
             self.sessions.index_of(sender.node).ok().map(|index| &self.sessions.peers[index]);
@@ -269,11 +269,8 @@ impl<'a> Incoming<'a, '_> {
     ) -> Result<Option<Datagram<'a>>, Dropped> {
         let Self { config, now, from, .. } = *self;
         let remote = PeerAddr { node: sender.node, addr: from };
-        if receiver != config.node
-            || !handshake::is_our_hello(config, remote, now, nonces.initiator)
-        {
-            return Err(Dropped::Session);
-        }
+        let age = handshake::verify_hello(config, remote, now, nonces.initiator);
+        let age = age.filter(|_| receiver == config.node).ok_or(Dropped::Session)?;
         let secret = self.matching_secret(self.secrets(me(config), sender, nonces))?;
         if sender.node == config.node {
             return Err(Dropped::NumberTaken);
@@ -306,8 +303,16 @@ impl<'a> Incoming<'a, '_> {
         {
             self.sessions.on_rtt_sample(sender.node, now.since(sent));
         }
+        self.on_nonce_returned(sender.node, age);
         let (sender, incarnation) = (remote, sender.incarnation);
         Ok(Some(Datagram { sender, incarnation, is_newest: true, frames: Frames::new() }))
+    }
+
+    /// With repair off, takes the age of a returned nonce as a peer's first RTT sample.
+    fn on_nonce_returned(&mut self, peer: NodeId, age: Duration) {
+        if !self.config.spreading.repair && self.sessions.rtt(peer).smoothed().is_none() {
+            self.sessions.on_rtt_sample(peer, age);
+        }
     }
 
     /// Adds a new session to the table.

@@ -2,7 +2,8 @@
 //! peer.
 //!
 //! With repair off, frames about messages wait for one handshake only. Sending them to a peer that
-//! returns seconds later would be a repair.
+//! returns seconds later would be a repair. The handshake itself gives the RTT, so a distant peer
+//! is not mistaken for one that was down.
 
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use super::{Entry, Sessions};
 use crate::config::{Config, Encryption};
 use crate::datagram::outbox::{Encoded, FRAME_BYTES_MAX};
 use crate::datagram::purpose::Purpose;
-use crate::ids::{NodeId, Origin};
+use crate::ids::NodeId;
 use crate::time::Monotonic;
 
 /// How long frames may wait. Older ones are dropped, because they have been retransmitted or will
@@ -35,8 +36,8 @@ pub(super) struct Waiting {
     pub(super) summary: bool,
     /// When the first frame was queued.
     since: Monotonic,
-    /// When the first frame about a message was queued. Valid unless `purpose` is idle.
-    messages_since: Monotonic,
+    /// When each frame about a message was queued, and its offset in `frames`.
+    messages: Vec<(Monotonic, usize)>,
 }
 
 impl Waiting {
@@ -48,8 +49,8 @@ impl Waiting {
         // The queued frames leave as one datagram, which has to fit any path.
         let fits = self.frames.len() + frame.len() <= FRAME_BYTES_MAX;
         if fits {
-            if self.purpose == Purpose::Idle {
-                self.messages_since = now;
+            if frame.purpose != Purpose::Idle {
+                self.messages.push((now, self.frames.len()));
             }
             self.frames.extend_from_slice(frame.bytes(buffer));
             self.rumors |= frame.rumor;
@@ -62,16 +63,25 @@ impl Waiting {
     pub(super) fn is_fresh(&self, now: Monotonic) -> bool {
         !self.frames.is_empty() && now.since(self.since) < TIME_MAX
     }
+
+    /// Drops the frames about messages that have waited longer than `limit`, and the frames before
+    /// the next such frame.
+    fn drop_messages_older_than(&mut self, limit: Duration, now: Monotonic) {
+        let late = self.messages.partition_point(|(queued, _)| now.since(*queued) > limit);
+        if late == 0 {
+            return;
+        }
+        self.messages.drain(..late);
+        let Some(&(_, start)) = self.messages.first() else {
+            *self = Self { summary: self.summary, ..Self::default() };
+            return;
+        };
+        self.frames.drain(..start);
+        self.messages.iter_mut().for_each(|(_, offset)| *offset -= start);
+    }
 }
 
 impl Entry {
-    /// Returns since when frames about messages have been waiting, if any are.
-    fn messages_waiting_since(&self, now: Monotonic) -> Option<Monotonic> {
-        let waiting = &self.handshake_state.as_ref()?.waiting;
-        (waiting.purpose != Purpose::Idle && waiting.is_fresh(now))
-            .then_some(waiting.messages_since)
-    }
-
     /// Queues the frames that were sent in clear text again, because the peer requires encryption.
     pub(super) fn on_clear_text_refused(&mut self, now: Monotonic) {
         let state = self.handshake_state();
@@ -82,9 +92,10 @@ impl Entry {
         }
     }
 
-    /// Returns whether a handshake with this peer takes less than `waited`.
-    fn outlasts_handshake(&self, waited: Duration) -> bool {
-        waited > handshake_time(self.rtt.smoothed())
+    /// Returns how long a handshake with this peer may take.
+    fn handshake_time(&self) -> Duration {
+        let rtt = self.rtt.smoothed();
+        rtt.map_or(HANDSHAKE_TIME_INITIAL, |rtt| rtt * HANDSHAKE_RTTS + HANDSHAKE_MARGIN)
     }
 }
 
@@ -98,20 +109,17 @@ impl Sessions {
         }
     }
 
-    /// With repair off, drops a peer's waiting frames if those about messages are too late.
+    /// With repair off, drops a peer's waiting frames about messages if they are too late.
     pub(super) fn drop_late_frames(&mut self, config: &Config, now: Monotonic, index: usize) {
-        if !config.spreading.repair
-            && let Some(since) = self.peers[index].messages_waiting_since(now)
-            && (self.peers[index].outlasts_handshake(now.since(since))
-                || self.started_after(index, since))
-        {
-            let waiting = &mut self.peers[index].handshake_state().waiting;
-            *waiting = Waiting { summary: waiting.summary, ..Waiting::default() };
+        if !config.spreading.repair {
+            let entry = &mut self.peers[index];
+            let limit = entry.handshake_time();
+            entry.handshake_state().waiting.drop_messages_older_than(limit, now);
         }
     }
 
-    /// Returns whether a copy that was queued at `since` waits for a peer that is down or cut off,
-    /// rather than for a handshake or the congestion window.
+    /// Returns whether a copy that was queued at `since` has waited for a peer that is down or cut
+    /// off, rather than for a handshake or the congestion window.
     pub(crate) fn is_wait_futile(
         &self,
         config: &Config,
@@ -121,38 +129,20 @@ impl Sessions {
     ) -> bool {
         let Ok(index) = self.index_of(to) else { return now.since(since) > HANDSHAKE_TIME_INITIAL };
         let entry = &self.peers[index];
-        let is_silent =
-            entry.heard().is_none_or(|it| now.since(it.heard) >= config.timing.suspect_after);
-        (is_silent && entry.outlasts_handshake(now.since(since)))
-            || self.started_after(index, since)
+        let unreachable_until = match entry.heard() {
+            Some(session) if now.since(session.heard) < config.timing.suspect_after => {
+                // Only the first session with an incarnation ends an outage.
+                if entry.previous.is_none() { session.created_at } else { since }
+            }
+            _ => now,
+        };
+        unreachable_until.since(since) > entry.handshake_time()
     }
 
     /// Returns whether frames about messages wait for any peer.
     #[cfg(any(test, feature = "inspect"))]
     pub(crate) fn has_waiting_messages(&self, now: Monotonic) -> bool {
-        self.peers.iter().any(|entry| entry.messages_waiting_since(now).is_some())
+        let states = self.peers.iter().filter_map(|entry| entry.handshake_state.as_ref());
+        states.map(|state| &state.waiting).any(|it| !it.messages.is_empty() && it.is_fresh(now))
     }
-
-    /// Records the first hello of a peer that has just started, which shows that it was down.
-    pub(super) fn on_first_hello(&mut self, now: Monotonic, peer: Origin) {
-        let Ok(index) = self.index_of(peer.node) else { return };
-        let entry = &mut self.peers[index];
-        let announced = entry.handshake_state().start.map_or(0, |(incarnation, _)| incarnation);
-        if peer.incarnation > entry.incarnation().max(announced) {
-            entry.handshake_state().start = Some((peer.incarnation, now));
-        }
-    }
-
-    /// Returns whether the peer was still down for a whole handshake after `since`. Its own RTT is
-    /// often unknown, so this assumes the longest of any peer.
-    fn started_after(&self, index: usize, since: Monotonic) -> bool {
-        let start = self.peers[index].handshake_state.as_ref().and_then(|state| state.start);
-        let Some(down_for) = start.map(|(_, at)| at.since(since)) else { return false };
-        let slowest = || self.peers.iter().filter_map(|entry| entry.rtt.smoothed()).max();
-        down_for > HANDSHAKE_MARGIN && down_for > handshake_time(slowest())
-    }
-}
-
-fn handshake_time(rtt: Option<Duration>) -> Duration {
-    rtt.map_or(HANDSHAKE_TIME_INITIAL, |rtt| rtt * HANDSHAKE_RTTS + HANDSHAKE_MARGIN)
 }
