@@ -102,8 +102,10 @@ impl Entry {
 impl Sessions {
     /// Keeps the frames that open a session in clear text, in case the peer refuses them. For a
     /// probe or a shuffle to a node that is no neighbour, these are all the frames there will be.
+    /// Frames about messages are left to recovery, which counts their copies.
     pub(super) fn keep_if_clear(&mut self, index: usize, now: Monotonic, sent: Waiting) {
-        if self.encryption() == Encryption::Transitional && !self.can_encrypt(index) {
+        let is_clear = self.encryption() == Encryption::Transitional && !self.can_encrypt(index);
+        if is_clear && sent.purpose == Purpose::Idle {
             let sent = Waiting { since: now, summary: false, ..sent };
             self.peers[index].handshake_state().sent_clear = Some(Box::new(sent));
         }
