@@ -317,15 +317,17 @@ impl Builder {
 
     /// Fills in the defaults and validates the result.
     fn resolve_options(&self) -> Result<(Options, ClusterConfig), SpawnError> {
-        let seed = self.rng_seed.map_or_else(|| random().map(u64::from_le_bytes), Ok)?;
-        let node = self.number.or(self.first_number).unwrap_or_else(|| runtime::draw_number(seed));
+        let rng_seed = self.rng_seed.map_or_else(|| random().map(u64::from_le_bytes), Ok)?;
+        let node =
+            self.number.or(self.first_number).unwrap_or_else(|| runtime::draw_number(rng_seed));
         let nonce = random()?;
         let start = Start { incarnation: self.incarnation_after(0, &nonce), nonce };
-        let config = Config { node, start, seed, key: *self.keys.first(), ..self.config.clone() };
+        let config =
+            Config { node, start, seed: rng_seed, key: *self.keys.first(), ..self.config.clone() };
         config.validate()?;
         self.security.validate()?;
 
-        let parse = |seed: &String| seed.parse().map_err(|why| SpawnError::Seed(seed.clone(), why));
+        let parse = |text: &String| text.parse().map_err(|why| SpawnError::Seed(text.clone(), why));
         let seeds = self.seeds.iter().map(parse).collect::<Result<_, _>>()?;
         let mut options = self.cluster.clone();
         if self.number.is_none() || !self.seeds.is_empty() {
@@ -350,17 +352,17 @@ impl Builder {
         let bind = || Runtime::in_cluster(options, cluster.clone(), self.clock);
         let mut runtime = bind()?;
         #[cfg(feature = "control")]
-        for attempt in (1..=PORT_ATTEMPTS).filter(|_| self.has_control_port) {
-            match runtime.open_control_port(&options.config) {
-                Err(runtime::Error::ControlPortTaken(_))
-                    if options.listen.port() == 0 && attempt < PORT_ATTEMPTS =>
-                {
-                    runtime = bind()?;
+        if self.has_control_port {
+            let mut attempts = 1;
+            while let Err(error) = runtime.open_control_port(&options.config) {
+                let may_try_another_port = options.listen.port() == 0 && attempts < PORT_ATTEMPTS;
+                match error {
+                    runtime::Error::ControlPortTaken(_) if may_try_another_port => {
+                        runtime = bind()?
+                    }
+                    error => return Err(error.into()),
                 }
-                opened => {
-                    opened?;
-                    break;
-                }
+                attempts += 1;
             }
         }
         #[cfg(feature = "metrics")]

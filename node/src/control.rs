@@ -56,7 +56,7 @@ pub const FRAME_BYTES_MAX: u32 = 1 << 20;
 #[cfg(feature = "control")]
 const RESPONSE_BYTES_MAX: u32 = FRAME_BYTES_MAX + gossip_protocol::MESSAGE_BYTES_MAX as u32;
 
-/// The control protocol version. Client and node must use the same one.
+/// The version in a [`Hello`] that selects [`Request`] and [`Response`].
 pub const VERSION: u32 = 11;
 
 /// Authenticates a control client. It is derived from the network key but cannot sign datagrams.

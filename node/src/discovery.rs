@@ -68,6 +68,7 @@ impl FromStr for Seed {
     type Err = ParseSeedError;
 
     fn from_str(text: &str) -> Result<Self, ParseSeedError> {
+        // Try an IP address first: with a port, without one, and as IPv6 without brackets.
         let with_port = [format!("{text}:{DEFAULT_PORT}"), format!("[{text}]:{DEFAULT_PORT}")];
         if let Some(addr) =
             [text, &with_port[0], &with_port[1]].iter().find_map(|it| it.parse().ok())
@@ -75,6 +76,7 @@ impl FromStr for Seed {
             return Self::of_addr(crate::addresses::canonical(addr));
         }
         let (name, port) = match text.rsplit_once(':') {
+            // In a URL, `NODE@ADDRESS` or a malformed IPv6 address, the port is not what is wrong.
             Some((name, _)) if name.contains(['/', '@']) => return Err(ParseSeedError::Host),
             Some((_, port)) if port.contains(['/', ']']) => return Err(ParseSeedError::Host),
             Some((name, port)) => (name, parse_port(port)?),
@@ -168,9 +170,10 @@ mod tests {
     #[test]
     fn invalid_seeds_are_refused_with_the_reason() {
         use ParseSeedError::{Host, NotUnicast, Port};
-        let (label, name) = ("x".repeat(64), "x.".repeat(127) + "x");
+        let (long_label, long_name) = ("x".repeat(64), "x.".repeat(127) + "x");
         let hosts = ["", ":7000", "7000", "10.1", "1.2.3.256", "a..b", "-a", "a b", "ä", "a\0"];
-        let others = ["2@192.0.2.1:7000", "udp://node", "[node]:1", "[::g]", &label, &name];
+        let others =
+            ["2@192.0.2.1:7000", "udp://node", "[node]:1", "[::g]", &long_label, &long_name];
         for (texts, error) in [
             (&hosts[..], Host),
             (&others, Host),

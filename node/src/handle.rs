@@ -25,6 +25,8 @@ const MEMBER_TIMEOUT: Duration = Duration::from_secs(3);
 /// The most messages and bytes that [`Handle::send_all`] copies for one request.
 const BATCH_MESSAGES: usize = 4_096;
 const BATCH_BYTES: usize = 1 << 20;
+/// The message limit of its first request, and the lowest of any later one.
+const BATCH_MESSAGES_MIN: usize = BATCH_MESSAGES / 16;
 /// The copies that a node may send per link. One is enough for delivery.
 const RELAYS: u8 = 1;
 
@@ -103,7 +105,8 @@ impl Runtime {
         let (queue, stopper, addr) = (Arc::clone(&self.queue), self.stopper(), self.local_addr());
         #[cfg(feature = "metrics")]
         let metrics_addr = self.metrics_addr();
-        let (result, (running, ended)) = (Arc::new(OnceLock::new()), bounded(0));
+        let result = Arc::new(OnceLock::new());
+        let (running, ended) = bounded(0);
         let run = {
             let result = Arc::clone(&result);
             move || {
@@ -160,11 +163,9 @@ impl Handle {
         let until = clock::monotonic() + timeout;
         loop {
             let left = until.since(clock::monotonic());
-            match self.send_one(
-                topic,
-                payload.as_ref(),
-                WaitPolicy::Timeout(left.min(ADMISSION_TIMEOUT)),
-            ) {
+            // One request waits at most `ADMISSION_TIMEOUT`, so a longer timeout takes several.
+            let policy = WaitPolicy::Timeout(left.min(ADMISSION_TIMEOUT));
+            match self.send_one(topic, payload.as_ref(), policy) {
                 Err(Error::Refused(Refused::Full)) if left > ADMISSION_TIMEOUT => {}
                 result => return result,
             }
@@ -215,8 +216,9 @@ impl Handle {
         mut payloads: &[impl AsRef<[u8]>],
         ids: &mut Vec<MessageId>,
     ) -> Result<(), Error> {
-        let mut count = BATCH_MESSAGES / 16;
+        let mut count = BATCH_MESSAGES_MIN;
         while !payloads.is_empty() {
+            // The payload that crosses the byte limit is included, so a batch is never empty.
             let mut bytes = 0;
             let batch = payloads.iter().map(AsRef::as_ref).take(count).take_while(|payload| {
                 let before = bytes;
@@ -227,7 +229,7 @@ impl Handle {
             let (accepted, refused) = self.0.queue.admit(texts)??;
             // Make the next batch twice what the node accepted. Payloads that it does not accept
             // have to be copied again.
-            count = (2 * accepted.len()).clamp(BATCH_MESSAGES / 16, BATCH_MESSAGES);
+            count = (2 * accepted.len()).clamp(BATCH_MESSAGES_MIN, BATCH_MESSAGES);
             payloads = &payloads[accepted.len()..];
             ids.extend(accepted);
             if let Some(refused) = refused.filter(|refused| *refused != Refused::Full) {

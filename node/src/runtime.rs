@@ -154,8 +154,9 @@ pub struct Runtime {
     log: EventLog,
     /// The deadline from [`Options::confirm_within`], until the startup is confirmed.
     confirm_by: Option<Monotonic>,
-    /// The socket's current read timeout, and whether the last wait hit it.
+    /// The socket's current read timeout.
     read_timeout: Duration,
+    /// Whether the last wait ended by that timeout.
     timed_out: bool,
     /// Blocking receives since the last check for a backlog.
     blocking_receives: u8,
@@ -390,7 +391,7 @@ impl Runtime {
         while self.state != State::Ended {
             self.node.tell_messages(!self.subscribers.is_empty());
             now = self.receive(now, &mut buffer, &mut out);
-            if self.serve() {
+            if self.serve_commands() {
                 now = self.clock.now();
             }
             self.admission.admit_waiting(now, &mut self.node);
@@ -513,12 +514,15 @@ impl Runtime {
                 return now;
             }
         }
-        let waited = self.wait(before.monotonic);
-        let flags = waited.unwrap_or(RecvFlags::DONTWAIT);
         // Relay at once only if the loop was idle. Otherwise more work is due, so batch the output
         // with the rest of this iteration.
-        let arrived_at = self.recv_one(flags, buffer, waited.map(|_| out));
-        self.timed_out = arrived_at.is_none() && flags.is_empty();
+        let (flags, early_out) = match self.prepare_wait(before.monotonic) {
+            Some(flags) => (flags, Some(out)),
+            None => (RecvFlags::DONTWAIT, None),
+        };
+        let arrived_at = self.recv_one(flags, buffer, early_out);
+        let was_blocking = flags.is_empty();
+        self.timed_out = was_blocking && arrived_at.is_none();
         self.blocking_receives = if arrived_at.is_none() {
             0
         } else {
@@ -538,6 +542,7 @@ impl Runtime {
         match self.socket.receive(buffer, flags) {
             Ok(Arrival { bytes, from, at }) => {
                 let now = self.clock.now();
+                // An empty datagram from this socket itself is only a wake-up.
                 if let Some(from) = from.filter(|from| bytes > 0 || !self.queue.is_self(*from)) {
                     let bytes = &buffer[..bytes];
                     match early_out {
@@ -553,7 +558,8 @@ impl Runtime {
             }
             Err(Errno::AGAIN | Errno::TIMEDOUT | Errno::INTR) => None,
             Err(_) => {
-                self.node.count_socket_errors(0, 1);
+                let (send_errors, receive_errors) = (0, 1);
+                self.node.count_socket_errors(send_errors, receive_errors);
                 thread::park_timeout(ERROR_BACKOFF);
                 None
             }
@@ -563,15 +569,15 @@ impl Runtime {
     /// Handles a datagram that has no backlog behind it. A new message is relayed before it is
     /// stored.
     fn on_single_datagram(&mut self, now: Now, from: SocketAddr, bytes: &[u8], out: &mut Outputs) {
-        let (mut fault_counts, mut refused) = (FaultCounts::default(), 0);
+        let (mut fault_counts, mut send_errors) = (FaultCounts::default(), 0);
         let Self { node, socket, faults, fanned_out, .. } = self;
         node.receive_alone(now, from, bytes, out, &mut |out| {
             fault_counts = faults.treat(now.monotonic, out);
             *fanned_out = out.datagrams().count() > 1;
-            refused = socket.send(now.monotonic, out);
+            send_errors = socket.send(now.monotonic, out);
         });
         node.count_faults(fault_counts);
-        node.count_socket_errors(refused, 0);
+        node.count_socket_errors(send_errors, 0);
     }
 
     /// Flushes the node, applies injected faults and sends the result.
@@ -579,8 +585,8 @@ impl Runtime {
         self.node.flush(out);
         let counts = self.faults.treat(now.monotonic, out);
         self.node.count_faults(counts);
-        let refused = self.socket.send(now.monotonic, out);
-        self.node.count_socket_errors(refused, 0);
+        let send_errors = self.socket.send(now.monotonic, out);
+        self.node.count_socket_errors(send_errors, 0);
         if let Some(sources) = self.socket.sources() {
             sources.on_flushed();
         }
@@ -591,7 +597,7 @@ impl Runtime {
     ///
     /// The read timeout is only as precise as the kernel tick: 1 ms can take 12. `poll` is precise
     /// but costs about 10 % of throughput, so it is used only while datagrams are lost or delayed.
-    fn wait(&mut self, now: Monotonic) -> Option<RecvFlags> {
+    fn prepare_wait(&mut self, now: Monotonic) -> Option<RecvFlags> {
         let (node, faults) = (self.node.deadline(), self.faults.deadline());
         let due = Monotonic::earliest([node, faults, self.own_deadline()]);
         let time = due.map_or(WAIT_MAX, |due| due.since(now)).min(WAIT_MAX);
@@ -617,7 +623,7 @@ impl Runtime {
 
     /// Serves a bounded number of commands, so that the socket is not starved. Returns whether any
     /// were pending.
-    fn serve(&mut self) -> bool {
+    fn serve_commands(&mut self) -> bool {
         if !self.queue.take_waiting() {
             return false;
         }

@@ -47,6 +47,7 @@ const COMMITS_PER_OPEN: u32 = 10_000;
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub(crate) struct Contents {
     pub(crate) identity: Option<Vec<u8>>,
+    /// The record of the evicted messages, from `Node::save_evicted`.
     pub(crate) evicted: Option<Vec<u8>>,
     /// The index of `messages[0]`, or of the next message if there are none.
     pub(crate) first: u64,
@@ -136,7 +137,8 @@ impl DataDir {
                 State::Complete => {
                     let contents = verify(&device)?;
                     let owner = contents.identity.as_deref().and_then(Identity::decode);
-                    if let Some(owner) = owner.filter(|it| node.is_some_and(|node| node != it.node))
+                    if let (Some(owner), Some(node)) = (owner, node)
+                        && owner.node != node
                     {
                         return Err(ErrorCause::OtherNode(owner.node));
                     }

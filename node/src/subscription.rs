@@ -42,13 +42,15 @@ pub struct Subscription {
 
 impl Subscription {
     pub(crate) fn new(reader: Reader) -> io::Result<Self> {
-        let ((sender, items), (_alive, alive)) = (bounded(ITEMS_MAX), bounded(0));
+        let (sender, items) = bounded(ITEMS_MAX);
+        let (_alive, alive) = bounded(0);
         let forward = move || forward(reader, &sender, &alive);
         thread::Builder::new().name("subscription".into()).spawn(forward)?;
         Ok(Self { items, _alive })
     }
 }
 
+/// Moves items from `reader` to the channel, until the node stops or the subscription is dropped.
 fn forward(mut reader: Reader, items: &Sender<Item>, alive: &Receiver<Infallible>) {
     let mut queued = Queued::default();
     while queued.wait_for_room(items, alive)
@@ -80,7 +82,8 @@ impl Queued {
         self.bytes += size;
     }
 
-    /// Returns false if the subscription has been dropped.
+    /// Waits until the channel is within [`BYTES_MAX`]. Returns false if the subscription has
+    /// been dropped.
     fn wait_for_room(&mut self, items: &Sender<Item>, alive: &Receiver<Infallible>) -> bool {
         let mut pause = PAUSE_MIN;
         loop {

@@ -34,7 +34,13 @@ fn shutdown_and_drop_release_everything() {
         assert!(scrape_metrics(metrics).starts_with("HTTP/1.1 200"));
 
         // A handle and subscriptions that outlive the node must not keep its ports or its lock.
-        let kept = (!is_dropped).then_some(node).inspect(|node| node.shutdown().unwrap());
+        let kept = if is_dropped {
+            drop(node);
+            None
+        } else {
+            node.shutdown().unwrap();
+            Some(node)
+        };
         assert_eq!(count("fd"), descriptors);
         drop(subscriptions);
         // A thread stays listed for a moment after it has been joined.

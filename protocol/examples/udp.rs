@@ -31,7 +31,9 @@ fn run(config: &Config, socket: &UdpSocket, message: Option<&[u8]>, lines: &Send
     if let Some(message) = message {
         // The send window starts open. A real driver retries `Refused::Full` after each datagram
         // and tick.
-        node.send(now(), message, 1).expect("a short message, and an open send window");
+        let copies_per_link = 1;
+        node.send(now(), message, copies_per_link)
+            .expect("a short message, and an open send window");
     }
     while !node.has_left(now()) {
         // 1. Wait for a datagram until the next deadline.
@@ -42,7 +44,7 @@ fn run(config: &Config, socket: &UdpSocket, message: Option<&[u8]>, lines: &Send
         match socket.recv_from(&mut buffer) {
             Ok((bytes, from)) => node.receive(now(), from, &buffer[..bytes]),
             Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {}
-            Err(_) => node.count_socket_errors(0, 1),
+            Err(_) => node.count_socket_errors(/* sending */ 0, /* receiving */ 1),
         }
         // 3. Run expired timers.
         if node.deadline().is_some_and(|due| due <= now().monotonic) {
@@ -52,7 +54,7 @@ fn run(config: &Config, socket: &UdpSocket, message: Option<&[u8]>, lines: &Send
         node.flush(&mut out);
         for (to, bytes) in out.datagrams() {
             if socket.send_to(bytes, to).is_err() {
-                node.count_socket_errors(1, 0);
+                node.count_socket_errors(/* sending */ 1, /* receiving */ 0);
             }
         }
         // 5. Handle events.
@@ -83,18 +85,19 @@ fn fresh_start() -> Start {
 fn main() {
     let sockets: Vec<UdpSocket> =
         (0..3).map(|_| UdpSocket::bind("127.0.0.1:0").expect("a free port")).collect();
-    let peer = |at: usize| PeerAddr {
-        node: NodeId(at as u32 + 1),
-        addr: sockets[at].local_addr().expect("it is bound"),
+    let peer = |index: usize| PeerAddr {
+        node: NodeId(index as u32 + 1),
+        addr: sockets[index].local_addr().expect("it is bound"),
     };
     let (sender, lines) = channel();
     thread::scope(|scope| {
-        for (at, socket) in sockets.iter().enumerate() {
+        for (index, socket) in sockets.iter().enumerate() {
             let sender = sender.clone();
-            let mut config = Config::new(peer(at).node, fresh_start(), Key([7; 32]), at as u64);
-            config.neighbours = (0..3).filter(|other| *other != at).map(peer).collect();
+            let rng_seed = index as u64;
+            let mut config = Config::new(peer(index).node, fresh_start(), Key([7; 32]), rng_seed);
+            config.neighbours = (0..3).filter(|other| *other != index).map(peer).collect();
             config.validate().expect("the defaults are valid");
-            let message = (at == 0).then_some(&b"banana"[..]);
+            let message = (index == 0).then_some(&b"banana"[..]);
             scope.spawn(move || run(&config, socket, message, &sender));
         }
         drop(sender);

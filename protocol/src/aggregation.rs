@@ -60,7 +60,8 @@ impl Aggregation {
         task: AggregationTask,
     ) -> Option<AggregationId> {
         let id = AggregationId { starter: fx.me(), number: self.started + 1 };
-        if !task.is_sound() || !self.join(fx, peers, id, task, 0) {
+        let first_round = 0;
+        if !task.is_sound() || !self.join(fx, peers, id, task, first_round) {
             return None;
         }
         self.started += 1;
@@ -99,7 +100,7 @@ impl Aggregation {
             fx.counters.limit_aggregations_refused += 1;
             return false;
         }
-        let participant = Participant::new(fx, (id, task), self.value, round);
+        let participant = Participant::new(fx, id, task, self.value, round);
         let start = Frame::Share(participant.share(Step::Start));
         for neighbour in peers.neighbours() {
             fx.send(neighbour, &start);
@@ -120,8 +121,11 @@ impl Aggregation {
         let is_new = !self.participants.contains_key(&share.id);
         // A node that was paused past the end of an aggregation must not restart it here.
         let may_join = share.round < share.task.rounds && share.step != Step::Answer;
-        if is_new && !(may_join && self.join(fx, peers, share.id, share.task, share.round)) {
-            return;
+        if is_new {
+            let has_joined = may_join && self.join(fx, peers, share.id, share.task, share.round);
+            if !has_joined {
+                return;
+            }
         }
         if let Some(participant) = self
             .participants
@@ -182,6 +186,7 @@ mod tests {
             let count = network.node(node).aggregation(id).unwrap().holds.estimate().unwrap();
             assert!((count - 5.0).abs() < 0.1, "{count}");
         }
+        // The result is kept for ten seconds.
         network.run(Duration::from_secs(11));
         for node in 1..=5 {
             assert_eq!(network.node(node).aggregation(id), None);
@@ -214,6 +219,7 @@ mod tests {
         network.node(1).set_value(f64::MAX);
         let id =
             start(&mut network, AggregationTask { aggregate: Aggregate::Sum, ..COUNT }).unwrap();
+        // Node 1 already holds the largest value, so adding any of these halves would overflow.
         let mass = Mass { value: f64::MAX, weight: 0.0 };
         let task = AggregationTask { aggregate: Aggregate::Sum, ..COUNT };
         for given_in in 0..9 {

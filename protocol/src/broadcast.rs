@@ -150,20 +150,20 @@ impl Broadcast {
         let Recovery { probes, repair, replies, .. } = recovery;
         // Count down the recent-loss state on heartbeats too, so that it ends after about 30 s on a
         // node that sends no copies.
-        links.watched = links.watched.saturating_sub(membership_ticked.into());
+        links.watched = links.watched.saturating_sub(u8::from(membership_ticked));
         probes.discount_local_pause(fx, links);
-        // These two timers fire together, and each component then sets its own again.
-        let is_due =
+        // The repair and flow control timers fire together, and each is then set again.
+        let is_repair_or_flow_due =
             repair.timer.take_if_due(fx.now) || flow.deadline().is_some_and(|at| at <= fx.now);
-        if is_due {
+        if is_repair_or_flow_due {
             repair.timer = Default::default();
         }
-        if probes.take_timeout(fx.now) || is_due || membership_ticked {
+        if probes.take_timeout(fx.now) || is_repair_or_flow_due || membership_ticked {
             let is_congested = |node| transport.has_backlog(node) || replies.is_pending_for(node);
             probes.send_overdue(fx, store, links, is_congested);
             flow.check_lag(fx, store, links);
         }
-        if is_due {
+        if is_repair_or_flow_due {
             repair.retry(fx, store, links);
             flow.reset_timers(fx.now);
         }
@@ -210,8 +210,8 @@ impl Broadcast {
         repair.missing().saturating_add(unrequested.count() as u64)
     }
 
-    /// Returns whether a new large message has to wait: after back-pressure, or while so many are
-    /// being downloaded that another could evict one from the store too early.
+    /// Returns whether a new large message has to wait: after back-pressure, or while downloads
+    /// take a quarter of the store, so that another could evict one of them too early.
     pub(crate) fn holds_large_messages(&self, fx: &Effects) -> bool {
         let arriving = self.downloads.as_ref().map_or(0, |downloads| downloads.used.bytes);
         self.flow.holds_large_messages(fx.now)

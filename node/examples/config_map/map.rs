@@ -32,6 +32,7 @@ pub(crate) struct ConfigMap {
     updates: Subscription,
     entries: BTreeMap<String, (Stamp, String)>,
     ask_timer: crossbeam_channel::Receiver<std::time::Instant>,
+    /// The current delay between requests, or `Duration::MAX` before the first gap.
     ask_interval: Duration,
 }
 
@@ -56,6 +57,7 @@ impl ConfigMap {
             select! {
                 recv(self.updates) -> item => match item.map_err(|_| Error::Stopped)? {
                     Item::Message(message) => self.on_message(&message)?,
+                    // Restart the backoff, unless that would postpone a request that is due soon.
                     Item::Gap(_) if self.ask_interval > ASK_INTERVAL_MIN => {
                         self.ask_after(ASK_INTERVAL_MIN);
                     }
@@ -78,7 +80,7 @@ impl ConfigMap {
             Ok(Update::Ask(theirs)) if !message.replayed => {
                 let mut newer = Vec::new();
                 for (key, (stamp, value)) in &self.entries {
-                    if theirs.get(key) < Some(stamp) {
+                    if theirs.get(key).is_none_or(|their_stamp| their_stamp < stamp) {
                         newer.push((key.clone(), *stamp, value.clone()));
                     }
                 }

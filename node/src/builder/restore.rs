@@ -16,7 +16,7 @@ impl Builder {
         let corrupt = |detail: String| StorageError::Corrupt { path: path.to_owned(), detail };
         let (mut directory, contents) = DataDir::open_for(path, self.number)?;
         let config = &mut options.config;
-        let (mut peers, mut clock) = (Vec::new(), Vec::new());
+        let (mut peers, mut stamp_clock) = (Vec::new(), Vec::new());
         if let Some(bytes) = &contents.identity {
             let stored = Identity::decode(bytes);
             let stored = stored.ok_or_else(|| corrupt("the node's identity is invalid".into()))?;
@@ -25,17 +25,23 @@ impl Builder {
             }
             config.start.incarnation =
                 self.incarnation_after(stored.incarnation, &config.start.nonce);
-            clock = stored.clock;
+            stamp_clock = stored.clock;
             // Keep the stored number. A collision then means that the directory was copied, so the
             // node fails instead of drawing a new number.
-            (config.node, cluster.redraw_number, peers) = (stored.node, false, stored.peers);
+            config.node = stored.node;
+            cluster.redraw_number = false;
+            peers = stored.peers;
             if cluster.options.links.is_some() {
                 config.sample = peers.iter().copied().take(config.limits.sample_max).collect();
             }
             config.validate()?;
         }
-        let identity =
-            Identity { node: config.node, incarnation: config.start.incarnation, peers, clock };
+        let identity = Identity {
+            node: config.node,
+            incarnation: config.start.incarnation,
+            peers,
+            clock: stamp_clock,
+        };
 
         let mut runtime = self.bind_ports(&options, &cluster)?;
         runtime.poll_former_peers();

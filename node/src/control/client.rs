@@ -115,12 +115,13 @@ impl Client {
         timeout: Duration,
     ) -> Result<Self, Error> {
         let hello = Hello { version, token: *token };
-        let (deadline, mut closed) = (after(timeout), 0);
+        let deadline = after(timeout);
+        let mut closed_attempts = 0;
         loop {
             let result = Self::handshake(addr, &hello, timeout);
-            closed += u32::from(matches!(result, Err(Error::Closed(_))));
+            closed_attempts += u32::from(matches!(result, Err(Error::Closed(_))));
             match result {
-                Err(Error::Closed(_)) if closed >= CLOSED_ATTEMPTS_MAX => {
+                Err(Error::Closed(_)) if closed_attempts >= CLOSED_ATTEMPTS_MAX => {
                     return Err(Error::NotLetIn(addr));
                 }
                 Err(Error::Busy(_) | Error::Closed(_)) if deadline.try_recv().is_err() => {
@@ -133,7 +134,7 @@ impl Client {
     }
 
     fn handshake(addr: SocketAddr, hello: &Hello, timeout: Duration) -> Result<Self, Error> {
-        let connect = || {
+        let open_stream = || {
             let stream = TcpStream::connect_timeout(&addr, timeout)?;
             stream.set_nodelay(true)?;
             stream.set_read_timeout(Some(timeout))?;
@@ -141,9 +142,10 @@ impl Client {
             Ok(stream)
         };
         let connect =
-            || Ok(Self { stream: connect().map_err(failed(addr, timeout))?, addr, timeout });
+            || Ok(Self { stream: open_stream().map_err(failed(addr, timeout))?, addr, timeout });
         let mut client = connect()?;
         if !client.prove(hello)? {
+            // An older node has refused the handshake, so reconnect and send the token itself.
             drop(client);
             client = connect()?;
             client.write(hello)?;

@@ -17,6 +17,7 @@ pub(crate) struct Fields(Vec<(String, Vec<u8>)>);
 
 impl Fields {
     pub(crate) fn of(value: &impl Serialize) -> Self {
+        // `Fields` is its own serializer, which fails for anything but a struct.
         let unnamed = |_| Self(vec![(String::new(), codec::encode(value))]);
         value.serialize(Self::default()).unwrap_or_else(unnamed)
     }
@@ -26,8 +27,9 @@ impl Fields {
     pub(crate) fn decode<T: Default + Serialize + DeserializeOwned>(&self) -> Option<T> {
         // A struct's positional encoding is that of its fields, one after the other.
         let mut bytes = Vec::new();
-        for default in &Self::of(&T::default()).0 {
-            let (_, value) = self.0.iter().find(|(name, _)| *name == default.0).unwrap_or(default);
+        for (name, default) in &Self::of(&T::default()).0 {
+            let received = self.0.iter().find(|(other, _)| other == name);
+            let value = received.map_or(default, |(_, value)| value);
             bytes.extend_from_slice(value);
         }
         codec::decode(&bytes).ok()
@@ -132,6 +134,7 @@ mod tests {
 
     #[test]
     fn a_malformed_field_is_rejected() {
+        // The string claims a length of 9, but no bytes follow.
         assert_eq!(Fields(vec![("name".into(), vec![9])]).decode::<Earlier>(), None);
     }
 }

@@ -10,6 +10,8 @@ use serde::de::DeserializeOwned;
 
 use super::FRAME_BYTES_MAX;
 
+/// The size of the length prefix, a little-endian `u32`.
+const PREFIX_BYTES: usize = 4;
 /// A frame's buffer grows by at most this much before the data has arrived.
 const READ_BYTES_MAX: usize = 128 << 10;
 
@@ -37,7 +39,7 @@ pub fn read_up_to<T: DeserializeOwned>(from: &mut impl Read, bytes_max: u32) -> 
 pub(super) fn read_bytes(from: &mut impl Read, bytes_max: u32) -> io::Result<Vec<u8>> {
     // `read_to_end` retries after a signal, so suspending the process (Ctrl-Z) loses nothing.
     let mut bytes = Vec::new();
-    from.take(4).read_to_end(&mut bytes)?;
+    from.take(PREFIX_BYTES as u64).read_to_end(&mut bytes)?;
     let length = match bytes.first_chunk() {
         Some(length) => u32::from_le_bytes(*length),
         None if bytes.is_empty() => return Err(ErrorKind::UnexpectedEof.into()),
@@ -85,10 +87,10 @@ pub(super) fn write_up_to<T: Serialize>(
     let mut bytes = Vec::new();
     for value in values {
         let start = bytes.len();
-        bytes.extend_from_slice(&[0; 4]);
+        bytes.extend_from_slice(&[0; PREFIX_BYTES]);
         codec::encode_into(value, &mut bytes);
-        let prefix = length_prefix(bytes.len() - start - 4, bytes_max)?;
-        bytes[start..start + 4].copy_from_slice(&prefix);
+        let prefix = length_prefix(bytes.len() - start - PREFIX_BYTES, bytes_max)?;
+        bytes[start..start + PREFIX_BYTES].copy_from_slice(&prefix);
     }
     to.write_all(&bytes)
 }
@@ -96,10 +98,11 @@ pub(super) fn write_up_to<T: Serialize>(
 /// Like [`write_up_to`], for one frame whose encoding is given in parts.
 pub(super) fn write_parts(to: &mut impl Write, parts: &[&[u8]], bytes_max: u32) -> io::Result<()> {
     let prefix = length_prefix(parts.iter().map(|part| part.len()).sum(), bytes_max)?;
-    to.write_all(&[&[&prefix[..]], parts].concat().concat())
+    let prefixed_parts = [&[&prefix[..]], parts].concat();
+    to.write_all(&prefixed_parts.concat())
 }
 
-fn length_prefix(length: usize, bytes_max: u32) -> io::Result<[u8; 4]> {
+fn length_prefix(length: usize, bytes_max: u32) -> io::Result<[u8; PREFIX_BYTES]> {
     match u32::try_from(length) {
         Ok(length) if length <= bytes_max => Ok(length.to_le_bytes()),
         _ => Err(io::Error::new(ErrorKind::InvalidInput, "frame too long")),
@@ -133,12 +136,19 @@ mod tests {
     }
 
     /// A stream in which every other read is interrupted.
-    struct Interrupted<'a>(&'a [u8], bool);
+    struct Interrupted<'a> {
+        bytes: &'a [u8],
+        was_interrupted: bool,
+    }
 
     impl Read for Interrupted<'_> {
         fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-            self.1 = !self.1;
-            if self.1 { Err(ErrorKind::Interrupted.into()) } else { self.0.read(buffer) }
+            self.was_interrupted = !self.was_interrupted;
+            if self.was_interrupted {
+                Err(ErrorKind::Interrupted.into())
+            } else {
+                self.bytes.read(buffer)
+            }
         }
     }
 
@@ -146,7 +156,8 @@ mod tests {
     fn retries_interrupted_reads() {
         let mut bytes = Vec::new();
         write(&mut bytes, &"banana".to_string()).unwrap();
-        assert_eq!(read::<String>(&mut Interrupted(&bytes, false)).unwrap(), "banana");
+        let mut stream = Interrupted { bytes: &bytes, was_interrupted: false };
+        assert_eq!(read::<String>(&mut stream).unwrap(), "banana");
     }
 
     #[test]

@@ -36,12 +36,13 @@ const CLIENT_PROOF: &str = "gossip-network 2026 control client v1";
 
 const NONCE_BYTES: usize = 16;
 type Nonce = [u8; NONCE_BYTES];
-/// The node's nonce and proof.
+/// The node's nonce and proof, or `None` if it lacks the client's token.
 pub(super) type Challenge = Option<(Nonce, [u8; 32])>;
 
 /// One bit for each port on which a node has proved itself to this process. It is global so that it
 /// covers every reconnection of every client.
-static PROVEN: [AtomicU64; 1 << 10] = [const { AtomicU64::new(0) }; 1 << 10];
+static PROVEN: [AtomicU64; PROVEN_WORDS] = [const { AtomicU64::new(0) }; PROVEN_WORDS];
+const PROVEN_WORDS: usize = (u16::MAX as usize + 1) / 64;
 
 /// Whether a node has ever proved itself to this process on this port.
 pub fn is_proven(port: u16) -> bool {
@@ -93,11 +94,12 @@ impl Transcript {
         hasher.finalize().into()
     }
 
-    /// The client's nonce, followed by a tag.
+    /// The client's nonce, followed by the tag: the first half of a keyed hash.
     fn opening(&self) -> Token {
-        let mut opening = self.hash(OPENING, &[]);
-        opening.copy_within(..NONCE_BYTES, NONCE_BYTES);
+        let hash = self.hash(OPENING, &[]);
+        let mut opening = [0; 32];
         opening[..NONCE_BYTES].copy_from_slice(&self.client_nonce);
+        opening[NONCE_BYTES..].copy_from_slice(&hash[..NONCE_BYTES]);
         Token(opening)
     }
 
@@ -133,6 +135,7 @@ impl Opening {
             return Ok(if is_valid { Self::Token(version) } else { Self::WrongToken });
         }
         let (client, node) = (stream.peer_addr()?, stream.local_addr()?);
+        // The nonce is the first half of the opening; see `Transcript::opening`.
         let client_nonce = std::array::from_fn(|index| given[index]);
         let mut all = tokens.iter().map(|&token| Transcript { token, client, node, client_nonce });
         Ok(all.find(|it| is_given(&it.opening())).map_or(Self::WrongTag, Self::Tag))

@@ -81,18 +81,26 @@ pub(crate) fn spawn_services(
     new_tokens: Receiver<Tokens>,
     services: Services,
 ) -> io::Result<Accepting> {
-    let (mut pending, open, authenticated) = (VecDeque::new(), Arc::new(()), Arc::new(()));
+    let mut pending = VecDeque::new();
+    // These are counters: each connection holds a reference while it is open, or authenticated.
+    let (open, authenticated) = (Arc::new(()), Arc::new(()));
     // The factor of two leaves room for the threads of evicted connections, which are about to
     // exit.
     let threads_max = services.node.connections_max() + 2 * STRANGERS_MAX;
     let on_connection = move |stream| {
-        new_tokens.try_iter().for_each(|new| tokens = new);
+        if let Some(latest) = new_tokens.try_iter().last() {
+            tokens = latest;
+        }
         // Beyond the thread limit, drop the new connection. Evicted threads exit soon, and the
         // client retries.
         if Arc::strong_count(&open) <= threads_max {
             make_room(&mut pending);
             let authenticated = Arc::downgrade(&authenticated);
-            pending.extend(connection(stream, tokens.clone(), &services, &open, &authenticated));
+            let spawned =
+                spawn_connection(stream, tokens.clone(), &services, &open, &authenticated);
+            if let Ok(connection) = spawned {
+                pending.push_back(connection);
+            }
         }
     };
     Ok(Accepting { _listening: listen("control", listener, on_connection)? })
@@ -126,7 +134,7 @@ fn make_room(pending: &mut VecDeque<Unauthenticated>) {
 
 /// Spawns a connection's thread. The reference counts of `open` and `authenticated` track all connections
 /// and the authenticated ones.
-fn connection(
+fn spawn_connection(
     mut stream: TcpStream,
     tokens: Tokens,
     services: &Services,
@@ -221,16 +229,19 @@ mod tests {
 
     const CONNECTIONS_MAX: usize = 20;
 
+    /// Answers `Done` to every request except `Stop`, which closes the connection.
     #[derive(Default)]
-    struct Echo(AtomicUsize);
+    struct Stub {
+        refused: AtomicUsize,
+    }
 
-    impl Service for Echo {
+    impl Service for Stub {
         fn connections_max(&self) -> usize {
             CONNECTIONS_MAX
         }
 
         fn refused(&self) {
-            self.0.fetch_add(1, Ordering::Relaxed);
+            self.refused.fetch_add(1, Ordering::Relaxed);
         }
 
         fn answer(&self, request: Request) -> Option<Response> {
@@ -251,7 +262,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let addr = listener.local_addr().unwrap();
         let token = Token::of(&Key([1; 32]));
-        (spawn(listener, token, Arc::new(Echo::default())).unwrap(), addr, token)
+        (spawn(listener, token, Arc::new(Stub::default())).unwrap(), addr, token)
     }
 
     #[test]
@@ -294,6 +305,7 @@ mod tests {
         let (_guard, addr, _) = start();
         let mut stream = TcpStream::connect(addr).unwrap();
         stream.set_nodelay(true).unwrap();
+        // Announce a frame of 100 bytes.
         stream.write_all(&100u32.to_le_bytes()).unwrap();
         stream.set_read_timeout(Some(Duration::from_millis(50))).unwrap();
         // Send one byte at a time. The server must disconnect before the last.
@@ -315,12 +327,16 @@ mod tests {
                 client
             })
             .collect();
+
+        // One more client retries until its timeout, and does not disturb the others.
         let extra = || Client::connect(addr, &token, Duration::from_millis(100));
         let since = crate::runtime::clock::monotonic();
         assert!(matches!(extra(), Err(Error::Busy(_))));
         let tried_for = crate::runtime::clock::monotonic().since(since);
         assert!(tried_for >= Duration::from_millis(100), "{tried_for:?}");
         assert_eq!(clients[0].ask(&Request::Peers).unwrap(), Response::Done);
+
+        // A client that is retrying gets in once another disconnects.
         thread::scope(|scope| {
             let waiting = scope.spawn(|| Client::connect(addr, &token, TIMEOUT).map(drop));
             clients.pop();

@@ -35,12 +35,13 @@ pub(crate) struct Resolved {
 pub(crate) struct Resolver {
     /// The addresses of each seed; empty until it has one that the socket can use.
     addrs: Vec<Vec<SocketAddr>>,
+    /// Dropping this disconnects the channel on which the threads wait between lookups.
     _running: Sender<Infallible>,
 }
 
 impl Resolver {
     /// Starts resolving for a socket bound to `local`. The threads pass each change to `report`,
-    /// which must forward it to [`Resolver::on_resolved`].
+    /// which must forward it to [`Resolver::on_resolved`] and return whether it could.
     pub(crate) fn start(
         seeds: &[Seed],
         local: SocketAddr,
@@ -181,13 +182,14 @@ mod tests {
             "hangs" => Err(io::Error::other(hang.recv().unwrap_err())),
             _ => answers.recv().map_err(io::Error::other)?,
         };
-        let (report, reports) = unbounded();
+        let (report_sender, reports) = unbounded();
         let seeds = ["hangs", "works", "127.0.0.9"].map(|seed| seed.parse().unwrap());
-        let report = move |resolved| report.send(resolved).is_ok();
+        let report = move |resolved| report_sender.send(resolved).is_ok();
         let local = "0.0.0.0:7000".parse().unwrap();
         let mut resolver = Resolver::start_with(&seeds, local, lookup, report).unwrap();
         assert_eq!(resolver.addrs(), addrs(&["127.0.0.9:7000"]));
 
+        // Only the two successful lookups are reported, while the other name still hangs.
         let failure = Err(io::Error::other("no server"));
         for result in [Ok(addrs(&["127.0.0.1:7000"])), failure, Ok(addrs(&["127.0.0.2:7000"]))] {
             answer.send_timeout(result, TEST_TIMEOUT).unwrap();

@@ -90,7 +90,7 @@ struct QueuedRequest {
 }
 
 impl QueuedRequest {
-    /// Submits as many messages as the send window allows, and at least one.
+    /// Submits as many messages as the send window allows, and at least one. Returns any refusal.
     fn accept(&mut self, now: Now, node: &mut Node) -> Option<Refused> {
         let mut is_first = true;
         while let Some(payload) = self.texts.first() {
@@ -98,12 +98,15 @@ impl QueuedRequest {
             let sent = if std::mem::take(&mut is_first) {
                 node.send_anyway_on(now, topic, payload, *relays).map(|id| (id, 1))
             } else {
-                let more = payloads.as_slices().0.get(1..).unwrap_or_default();
+                let (contiguous, _) = payloads.as_slices();
+                let more = contiguous.get(1..).unwrap_or_default();
                 node.send_run(now, topic, (payload, more), *relays)
             };
             let (first, count) = match sent {
                 Ok(run) => run,
-                Err(why) => return Some(why).filter(|why| *why != Refused::Full),
+                // The window has closed, which is no refusal: the rest can be sent later.
+                Err(Refused::Full) => return None,
+                Err(why) => return Some(why),
             };
             let sequences = (0..count as u64).map(|n| first.sequence + n);
             self.ids.extend(sequences.map(|sequence| MessageId { sequence, ..first }));
@@ -188,6 +191,7 @@ impl Admission {
             let refused = if self.is_leaving || node.is_leaving() {
                 Some(Refused::Leaving)
             } else if self.storage_error.is_some() {
+                // The reply below carries the error.
                 None
             } else if is_blocked && !has_timed_out {
                 index += 1;
@@ -198,22 +202,27 @@ impl Admission {
                 // Wait for room for a batch: fewer, larger replies are cheaper.
                 let enough = request.texts.payloads.len().min(node.send_window_size() / 4).max(1);
                 if window < enough && !has_timed_out {
-                    if !std::mem::replace(&mut request.held_up, true) {
+                    if !request.held_up {
+                        request.held_up = true;
                         node.count_held_up();
                     }
-                    is_blocked = window > 0 || node.send_window_for(now, 1) == 0;
+                    // Later requests may overtake only if the window is closed for this message
+                    // but open for a one-byte one.
+                    let may_overtake = window == 0 && node.send_window_for(now, 1) > 0;
+                    is_blocked = !may_overtake;
                     index += 1;
                     continue;
                 }
-                let is_first = request.ids.is_empty();
+                let is_first_window = request.ids.is_empty();
                 let refused =
                     if window == 0 { request.expire(now, node) } else { request.accept(now, node) };
+                // Group commit: keep a partly accepted request queued for further send windows.
                 if self.is_durable
                     && refused.is_none()
                     && !has_timed_out
                     && request.texts.first().is_some()
                 {
-                    if is_first {
+                    if is_first_window {
                         request.until = request.until.min(now.monotonic + GROUP_COMMIT_TIME);
                     }
                     continue;
@@ -285,6 +294,7 @@ mod tests {
         assert_eq!(node.peers()[0].state, gossip_protocol::PeerState::Alive);
     }
 
+    /// Queues a request, and returns the channel of its reply.
     fn put(
         admission: &mut Admission,
         node: &Node,
@@ -298,13 +308,14 @@ mod tests {
         answer
     }
 
-    fn submit(
+    /// Like `put`, for `count` short texts from an old client.
+    fn put_short(
         admission: &mut Admission,
         node: &Node,
-        texts: usize,
+        count: usize,
         now: Now,
     ) -> Receiver<Admitted> {
-        put(admission, node, &vec!["banana"; texts], WaitPolicy::OldClient, now)
+        put(admission, node, &vec!["banana"; count], WaitPolicy::OldClient, now)
     }
 
     fn admit_and_reply(admission: &mut Admission, node: &mut Node, now: Now) {
@@ -315,6 +326,7 @@ mod tests {
         }
     }
 
+    /// How many messages were accepted, or `None` if there is no reply yet. Panics on a refusal.
     fn accepted(answer: &Receiver<Admitted>) -> Option<usize> {
         match answer.try_recv() {
             Ok(Ok((ids, None))) => Some(ids.len()),
@@ -326,8 +338,8 @@ mod tests {
     #[test]
     fn timeout_applies_behind_other_requests() {
         let (mut node, mut admission) = (node(), Admission::default());
-        drop(submit(&mut admission, &node, 4, at(1)));
-        let no_timeout = submit(&mut admission, &node, 1, at(1));
+        drop(put_short(&mut admission, &node, 4, at(1)));
+        let no_timeout = put_short(&mut admission, &node, 1, at(1));
         let [at_once, timed] = [0, 50].map(|millis| {
             let policy = WaitPolicy::Timeout(Duration::from_millis(millis));
             put(&mut admission, &node, &["pear"], policy, at(1))
@@ -344,7 +356,7 @@ mod tests {
     #[test]
     fn durable_request_waits_for_more_windows() {
         let (mut node, mut admission) = (node(), Admission { is_durable: true, ..<_>::default() });
-        let answer = submit(&mut admission, &node, 10, at(1));
+        let answer = put_short(&mut admission, &node, 10, at(1));
         admit_and_reply(&mut admission, &mut node, at(1));
         assert_eq!(accepted(&answer), None);
         admit_and_reply(&mut admission, &mut node, at(101));
@@ -355,7 +367,7 @@ mod tests {
     fn nothing_is_accepted_while_the_disk_fails() {
         let storage_error = Some("full".to_owned());
         let (mut node, mut admission) = (node(), Admission { storage_error, ..<_>::default() });
-        let answer = submit(&mut admission, &node, 1, at(1));
+        let answer = put_short(&mut admission, &node, 1, at(1));
         admit_and_reply(&mut admission, &mut node, at(1));
         assert!(answer.try_recv().unwrap().is_err_and(|failure| !failure.was_relayed));
         assert_eq!(node.status().counters.accepted, 0);
@@ -364,8 +376,8 @@ mod tests {
     #[test]
     fn excess_messages_wait_and_are_counted_once() {
         let (mut node, mut admission) = (node(), Admission::default());
-        let first = submit(&mut admission, &node, 10, at(1));
-        let second = submit(&mut admission, &node, 1, at(1));
+        let first = put_short(&mut admission, &node, 10, at(1));
+        let second = put_short(&mut admission, &node, 1, at(1));
         admit_and_reply(&mut admission, &mut node, at(1));
         assert_eq!((accepted(&first), accepted(&second)), (Some(4), None));
         admit_and_reply(&mut admission, &mut node, at(2));
@@ -377,8 +389,8 @@ mod tests {
     #[test]
     fn accepts_one_message_after_the_timeout() {
         let (mut node, mut admission) = (node(), Admission::default());
-        let first = submit(&mut admission, &node, 4, at(1));
-        let second = submit(&mut admission, &node, 3, at(1));
+        let first = put_short(&mut admission, &node, 4, at(1));
+        let second = put_short(&mut admission, &node, 3, at(1));
         admit_and_reply(&mut admission, &mut node, at(1));
         assert_eq!((accepted(&first), accepted(&second)), (Some(4), None));
         admit_and_reply(&mut admission, &mut node, at(2_001));
@@ -389,13 +401,14 @@ mod tests {
     #[test]
     fn back_pressure_admits_only_short_texts_of_old_clients() {
         let (mut node, mut admission) = (node(), Admission::default());
+        // So many unacknowledged messages make the neighbour a slow peer.
         for _ in 0..20 {
             node.send_anyway(at(1), b"apple", 1).unwrap();
         }
         let refusable = put(&mut admission, &node, &["banana"], WaitPolicy::RefuseIfHeld, at(1));
         let text = "x".repeat(SHORT_BYTES_MAX + 1);
         let large = put(&mut admission, &node, &[&text], WaitPolicy::OldClient, at(1));
-        let short = submit(&mut admission, &node, 2, at(1));
+        let short = put_short(&mut admission, &node, 2, at(1));
         admit_and_reply(&mut admission, &mut node, at(2_001));
         let full = Ok((Vec::new(), Some(Refused::Full)));
         assert_eq!(refusable.try_recv().unwrap(), full);
@@ -405,7 +418,7 @@ mod tests {
     #[test]
     fn invalid_text_ends_its_request() {
         let (mut node, mut admission) = (node(), Admission::default());
-        let answer = submit(&mut admission, &node, 1, at(1));
+        let answer = put_short(&mut admission, &node, 1, at(1));
         let several =
             put(&mut admission, &node, &["pear", "", "plum"], WaitPolicy::OldClient, at(1));
         admit_and_reply(&mut admission, &mut node, at(1));
@@ -417,15 +430,18 @@ mod tests {
     #[test]
     fn truncates_long_requests() {
         let (mut node, mut admission) = (node(), Admission::default());
-        drop(submit(&mut admission, &node, 1_000_000, at(1)));
+        drop(put_short(&mut admission, &node, 1_000_000, at(1)));
+        // The queue keeps only one send window of the request.
         let payloads = &admission.waiting[0].texts.payloads;
         assert_eq!((payloads.len(), payloads.capacity()), (4, 4));
+
+        // With an unlimited window, the fixed limit applies.
         let mut config =
             Config::new(NodeId(1), gossip_protocol::testing::start(1), Key([1; 32]), 1);
         config.limits_mut().in_flight_max = usize::MAX;
         config.limits_mut().messages_max = usize::MAX;
         node = Node::new(&config, at(0));
-        let answer = submit(&mut admission, &node, 100_000, at(1));
+        let answer = put_short(&mut admission, &node, 100_000, at(1));
         admit_and_reply(&mut admission, &mut node, at(1));
         assert_eq!(accepted(&answer), Some(WINDOW_TEXTS_MAX));
     }
@@ -434,7 +450,7 @@ mod tests {
     fn byte_limit_narrows_the_window() {
         let (mut node, mut admission) =
             (node_with(|limits| limits.retained_bytes_max = 1), Admission::default());
-        let first = submit(&mut admission, &node, 4, at(1));
+        let first = put_short(&mut admission, &node, 4, at(1));
         admit_and_reply(&mut admission, &mut node, at(1));
         assert_eq!(accepted(&first), Some(1));
     }
@@ -442,11 +458,12 @@ mod tests {
     #[test]
     fn serves_clients_in_order_despite_a_disconnect() {
         let (mut node, mut admission) = (node(), Admission::default());
-        let first = submit(&mut admission, &node, 4, at(1));
-        drop(submit(&mut admission, &node, 1, at(2)));
-        let third = submit(&mut admission, &node, 2, at(3));
+        let first = put_short(&mut admission, &node, 4, at(1));
+        drop(put_short(&mut admission, &node, 1, at(2)));
+        let third = put_short(&mut admission, &node, 2, at(3));
         admit_and_reply(&mut admission, &mut node, at(4));
         assert_eq!((accepted(&first), accepted(&third)), (Some(4), None));
+        // The disconnected client's request times out first, and the third a millisecond later.
         admit_and_reply(&mut admission, &mut node, at(2_002));
         assert_eq!((admission.waiting.len(), accepted(&third)), (1, None));
         admit_and_reply(&mut admission, &mut node, at(2_003));
@@ -456,9 +473,9 @@ mod tests {
     #[test]
     fn queued_invalid_text_is_refused_in_order() {
         let (mut node, mut admission) = (node(), Admission::default());
-        drop(submit(&mut admission, &node, 4, at(1)));
+        drop(put_short(&mut admission, &node, 4, at(1)));
         let bad = put(&mut admission, &node, &[""], WaitPolicy::OldClient, at(1));
-        let last = submit(&mut admission, &node, 1, at(1_000));
+        let last = put_short(&mut admission, &node, 1, at(1_000));
         admit_and_reply(&mut admission, &mut node, at(1));
         assert!(bad.try_recv().is_err());
         admit_and_reply(&mut admission, &mut node, at(2_001));
@@ -470,10 +487,10 @@ mod tests {
     #[test]
     fn leaving_refuses_queued_requests() {
         let (mut node, mut admission) = (node(), Admission::default());
-        drop(submit(&mut admission, &node, 4, at(1)));
+        drop(put_short(&mut admission, &node, 4, at(1)));
         admit_and_reply(&mut admission, &mut node, at(1));
-        let several = submit(&mut admission, &node, 2, at(2));
-        let single = submit(&mut admission, &node, 1, at(2));
+        let several = put_short(&mut admission, &node, 2, at(2));
+        let single = put_short(&mut admission, &node, 1, at(2));
         node.leave(at(3));
         admit_and_reply(&mut admission, &mut node, at(3));
         let refused = Ok((Vec::new(), Some(Refused::Leaving)));

@@ -164,7 +164,9 @@ impl Runtime {
             && cluster.former_peers.take_if(|(_, until)| *until <= now.monotonic).is_some()
         {
             if cluster.resolver.is_none() {
-                self.node.set_seeds(now, &[], false);
+                // `update_seeds` does nothing without a resolver or former peers.
+                let has_unresolved = false;
+                self.node.set_seeds(now, &[], has_unresolved);
             }
             self.update_seeds();
         }
@@ -225,6 +227,7 @@ impl Runtime {
         config.launch = None;
         warn!(before = self.number.0, node = config.node.0, "continuing with a new node number");
 
+        // Build the new node with the settings of the old one.
         let mut node = Node::with_cluster(config, &cluster.settings.options, now);
         if self.security_state.apply(now, &mut node).is_err() {
             return false;
@@ -233,8 +236,8 @@ impl Runtime {
             node.report_key_error(error);
         }
         // Subscriptions and the data directory expect indexes to keep rising.
-        let none = std::iter::empty::<(&[u8], bool)>();
-        node.restore(now, None, self.node.stored().end, none).expect("a new node is empty");
+        let no_messages = std::iter::empty::<(&[u8], bool)>();
+        node.restore(now, None, self.node.stored().end, no_messages).expect("a new node is empty");
         node.restore_clock(now, &self.node.save_clock());
         node.set_options(self.node.options().clone());
         #[cfg(feature = "storage")]
@@ -242,6 +245,8 @@ impl Runtime {
             journal.on_node_replaced(&mut node);
             journal.update_identity(&node);
         }
+
+        // Switch over, and update everything that depends on the number.
         let old = std::mem::replace(&mut self.node, node);
         self.node.tell_messages(!self.subscribers.is_empty());
         resend_untransmitted(now, &old, &mut self.node);
@@ -324,11 +329,14 @@ mod tests {
     const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
     /// A node on loopback that runs until it is dropped.
-    struct Running(SocketAddr, Stopper);
+    struct Running {
+        addr: SocketAddr,
+        stopper: Stopper,
+    }
 
     impl Drop for Running {
         fn drop(&mut self) {
-            self.1.stop();
+            self.stopper.stop();
         }
     }
 
@@ -352,19 +360,19 @@ mod tests {
         cluster.options.name = Some(format!("name{}", config.node));
         cluster.seeds.extend(seed.map(|seed| seed.to_string().parse().unwrap()));
         let runtime = bind(config, &cluster).unwrap();
-        let running = Running(runtime.local_addr(), runtime.stopper());
+        let running = Running { addr: runtime.local_addr(), stopper: runtime.stopper() };
         thread::Builder::new().spawn(move || runtime.run(&mut |_, _| {})).unwrap();
         running
     }
 
     fn connect(node: &Running) -> ClusterClient {
-        ClusterClient::connect(node.0, &Token::of(&KEY), TEST_TIMEOUT).unwrap().unwrap()
+        ClusterClient::connect(node.addr, &Token::of(&KEY), TEST_TIMEOUT).unwrap().unwrap()
     }
 
     #[test]
     fn member_serves_surveys_and_old_clients() {
         let seed = run(&config(1), None);
-        let others = [2, 3].map(|number| run(&config(number), Some(seed.0)));
+        let others = [2, 3].map(|number| run(&config(number), Some(seed.addr)));
         let mut client = connect(&others[1]);
         assert_eq!(client.member().unwrap().name.as_deref(), Some("name3"));
         let expired = crossbeam_channel::after(TEST_TIMEOUT);
@@ -375,15 +383,16 @@ mod tests {
             }
             assert!(expired.try_recv().is_err(), "{survey:?}");
         }
-        let mut older = Client::connect(seed.0, &Token::of(&KEY), TEST_TIMEOUT).unwrap();
+        let mut older = Client::connect(seed.addr, &Token::of(&KEY), TEST_TIMEOUT).unwrap();
         assert!(matches!(older.ask(&Request::Peers), Ok(Response::Peers(_))));
     }
 
     #[test]
     fn one_client_makes_requests_of_every_protocol() {
         let seed = run(&config(1), None);
-        let joiner = run(&config(2), Some(seed.0));
-        let mut client = PayloadClient::connect(joiner.0, &Token::of(&KEY), TEST_TIMEOUT).unwrap();
+        let joiner = run(&config(2), Some(seed.addr));
+        let mut client =
+            PayloadClient::connect(joiner.addr, &Token::of(&KEY), TEST_TIMEOUT).unwrap();
         let expired = crossbeam_channel::after(TEST_TIMEOUT);
         let remote = loop {
             let survey = client.survey(Query::Statistics, Duration::from_secs(5)).unwrap().unwrap();
@@ -409,6 +418,7 @@ mod tests {
         config.neighbours.push(PeerAddr { node: NodeId(2), addr: silent.local_addr().unwrap() });
         let node = run(&config, None);
         thread::scope(|scope| {
+            // A node runs at most eight surveys at once, and each waits for the silent peer.
             for _ in 0..12 {
                 scope.spawn(|| {
                     let survey = connect(&node).survey(Query::Members, Duration::from_millis(500));

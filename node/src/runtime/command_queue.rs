@@ -31,7 +31,7 @@ pub(crate) struct CommandQueue {
     commands: Sender<Command>,
     receiver: Receiver<Command>,
     /// A clone of the node's socket, until the loop stops.
-    wake: Weak<UdpSocket>,
+    socket: Weak<UdpSocket>,
     /// The socket loop's own address.
     addr: SocketAddr,
     /// Whether a wake-up is already pending.
@@ -56,24 +56,25 @@ impl std::fmt::Debug for CommandQueue {
 #[derive(Debug)]
 pub(super) struct Commands {
     queue: Arc<CommandQueue>,
-    _wake: Arc<UdpSocket>,
+    /// Keeps the queue's weak reference to the socket alive.
+    _socket: Arc<UdpSocket>,
 }
 
 impl CommandQueue {
-    pub(super) fn new(wake: UdpSocket, addr: SocketAddr) -> (Arc<Self>, Commands) {
+    pub(super) fn new(socket: UdpSocket, addr: SocketAddr) -> (Arc<Self>, Commands) {
         let (commands, receiver) = bounded(COMMANDS_MAX);
-        let wake = Arc::new(wake);
+        let socket = Arc::new(socket);
         let queue = Arc::new(Self {
             commands,
             receiver,
-            wake: Arc::downgrade(&wake),
+            socket: Arc::downgrade(&socket),
             addr,
             waiting: AtomicBool::new(false),
             is_stopped: AtomicBool::new(false),
             stopped_node: bounded(1),
             has_stopped_node: AtomicBool::new(false),
         });
-        (Arc::clone(&queue), Commands { queue, _wake: wake })
+        (Arc::clone(&queue), Commands { queue, _socket: socket })
     }
 
     /// Whether this is the socket loop's own address.
@@ -100,7 +101,7 @@ impl CommandQueue {
     /// Makes the loop run one iteration.
     pub(super) fn wake(&self) {
         if !self.waiting.swap(true, Ordering::AcqRel) {
-            self.wake_loop();
+            self.send_wake_up();
         }
     }
 
@@ -156,11 +157,12 @@ impl CommandQueue {
         loop {
             let step = if self.has_waiting() { WAKE_RETRY_INTERVAL } else { STOP_CHECK_INTERVAL };
             let was_stopped = self.is_stopped();
-            match answer.recv_timeout(if was_stopped { Duration::ZERO } else { step.min(timeout) })
-            {
+            // A stopped loop sends nothing more, but it may have replied before it stopped.
+            let wait = if was_stopped { Duration::ZERO } else { step.min(timeout) };
+            match answer.recv_timeout(wait) {
                 Err(RecvTimeoutError::Timeout) if was_stopped => return Err(Unanswered::Closed),
                 // The wake-up datagram may have been lost.
-                Err(RecvTimeoutError::Timeout) if self.has_waiting() => self.wake_loop(),
+                Err(RecvTimeoutError::Timeout) if self.has_waiting() => self.send_wake_up(),
                 Err(RecvTimeoutError::Timeout) => {}
                 result => return result.map_err(|_| Unanswered::Closed),
             }
@@ -188,7 +190,7 @@ impl CommandQueue {
         self.request(move |runtime, reply| runtime.on_survey(query, timeout, reply))
     }
 
-    /// Calls `read` with the node once the loop has stopped. Returns `None` if it panicked.
+    /// Calls `read` with the node once the loop has stopped. Returns `None` if the loop panicked.
     pub(crate) fn with_stopped_node<T>(&self, read: impl FnOnce(&Node) -> T) -> Option<T> {
         let (return_to, take) = &self.stopped_node;
         let has_node = self.has_stopped_node.load(Ordering::SeqCst);
@@ -201,8 +203,8 @@ impl CommandQueue {
 
     /// Wakes the loop without blocking. If the send buffer is full, [`Self::wait`] tries again, and
     /// the loop wakes at its next deadline anyway.
-    fn wake_loop(&self) {
-        if let Some(socket) = self.wake.upgrade() {
+    fn send_wake_up(&self) {
+        if let Some(socket) = self.socket.upgrade() {
             let _ = sendto(&*socket, &[], SendFlags::DONTWAIT, &self.addr);
         }
     }

@@ -86,7 +86,8 @@ impl Runtime {
             cluster: Some(Arc::clone(&port) as _),
             payloads: Some(port),
         };
-        let (tokens, (replace, new_tokens)) = ([Token::of(&config.key)].into(), unbounded());
+        let tokens = [Token::of(&config.key)].into();
+        let (replace, new_tokens) = unbounded();
         let accepting = server::spawn_services(listener, tokens, new_tokens, services);
         let _accepting = accepting.map_err(|error| Error::Io("start the control thread", error))?;
         self.control = Some(OpenPort { _accepting, replace });
@@ -231,6 +232,7 @@ impl Service for ControlPort {
                 }
                 let permit = self.downloads.take(ANSWER_TIMEOUT);
                 responses.push(self.complete(excerpt.response, permit.as_ref()));
+                // Send it while the permit is held.
                 send(&std::mem::take(&mut responses))?;
             }
             send(&responses)
@@ -285,7 +287,8 @@ impl PayloadService for ControlPort {
         // Return the first batch without waiting, because the client needs it to save its position.
         let read = move || {
             let start = reader.take_start().map(Into::into);
-            start.or_else(|| reader.read_raw(READ_WAIT, true)).ok_or(Unanswered::Closed)
+            let encodes = true;
+            start.or_else(|| reader.read_raw(READ_WAIT, encodes)).ok_or(Unanswered::Closed)
         };
         Ok(Box::new(read))
     }
@@ -324,7 +327,7 @@ impl PayloadService for ControlPort {
             while bytes < BATCH_BYTES_MAX
                 && let Some(queued) = events.take_queued()
             {
-                bytes += queued.notification.text_bytes() + EVENT_BYTES;
+                bytes += queued.notification.payload_bytes() + EVENT_BYTES;
                 batch.push(to_excerpt(queued));
             }
             if send(batch).is_err() {

@@ -42,6 +42,8 @@ const BATCH_BYTES: usize = 4 << 20;
 const WRITE_TIMEOUT: Duration = Duration::from_secs(8);
 /// How long a stopping node may take to save its backlog and close the database.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(20);
+/// A deadline that has always passed.
+const AT_ONCE: Monotonic = Monotonic(0);
 
 /// The loop's side of the data directory.
 #[derive(Debug)]
@@ -98,7 +100,7 @@ impl Runtime {
 }
 
 /// The worker thread.
-fn write(
+fn commit_batches(
     mut directory: DataDir,
     batches: &Receiver<Batch>,
     results: &Sender<Result<(), StorageError>>,
@@ -120,14 +122,15 @@ impl Journal {
         saved: Range<u64>,
         queue: Weak<CommandQueue>,
     ) -> io::Result<Self> {
-        let ((batches, to_write), (written, results)) = (bounded(1), bounded(1));
+        let (batches, to_write) = bounded(1);
+        let (written, results) = bounded(1);
         let path = directory.path().to_owned();
-        let write = move || write(directory, &to_write, &written, &queue);
+        let run = move || commit_batches(directory, &to_write, &written, &queue);
         Ok(Self {
             path,
             batches,
             results,
-            worker: thread::Builder::new().name("storage".into()).spawn(write)?,
+            worker: thread::Builder::new().name("storage".into()).spawn(run)?,
             saved,
             writing: None,
             written_at: Monotonic(0),
@@ -219,17 +222,18 @@ impl Journal {
     fn next_write(&self, node: &Node) -> Option<Monotonic> {
         let stored = node.stored();
         let backlog = stored.end - self.saved.end;
-        match () {
-            () if self.writing.is_some() => None,
-            () if self.error.is_some() => Some(self.written_at + SLOW_INTERVAL),
-            () if !self.replies.is_empty() || backlog >= BATCH_MESSAGES as u64 => {
-                Some(Monotonic(0))
-            }
-            // Writing at once would compete for the processor with the message that is being relayed.
-            () if self.has_unsaved(node) => {
-                Some(self.unsaved_since.unwrap_or_default() + LAZY_INTERVAL)
-            }
-            () => (stored.start > self.saved.start).then(|| self.pruned_at + SLOW_INTERVAL),
+        if self.writing.is_some() {
+            None
+        } else if self.error.is_some() {
+            Some(self.written_at + SLOW_INTERVAL)
+        } else if !self.replies.is_empty() || backlog >= BATCH_MESSAGES as u64 {
+            Some(AT_ONCE)
+        } else if self.has_unsaved(node) {
+            // Writing at once would compete for the processor with the message being relayed.
+            Some(self.unsaved_since.unwrap_or_default() + LAZY_INTERVAL)
+        } else {
+            let has_evicted = stored.start > self.saved.start;
+            has_evicted.then(|| self.pruned_at + SLOW_INTERVAL)
         }
     }
 
@@ -257,16 +261,20 @@ impl Journal {
             && bytes < BATCH_BYTES
             && let Some(message) = node.save_message(saved.end)
         {
-            (bytes, saved.end) = (bytes + message.len(), saved.end + 1);
+            bytes += message.len();
+            saved.end += 1;
             batch.messages.push(message);
         }
+        // The marks of messages that are not saved yet wait for a later transaction.
         let later = self.read.split_off(&saved.end);
         batch.read = std::mem::replace(&mut self.read, later).into_iter().collect();
         if !std::mem::replace(&mut self.is_identity_saved, true) {
             batch.identity = Some(self.identity.encode());
         }
         // A backlog that did not fit is written next, without another wait.
-        self.unsaved_since.take_if(|_| saved.end == stored.end);
+        if saved.end == stored.end {
+            self.unsaved_since = None;
+        }
         (self.writing, self.written_at) = (Some((saved, batch.read.clone())), now);
         if self.batches.try_send(batch).is_err() {
             self.on_written(Err("the storage thread has stopped".into()));

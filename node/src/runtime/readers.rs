@@ -56,6 +56,7 @@ impl From<Batch> for RawBatch {
 #[derive(Debug)]
 struct Loan {
     subscription: Subscription,
+    /// Whether the loop returns the items already encoded.
     encodes: bool,
     raw: RawBatch,
     return_to: Sender<(Subscription, RawBatch)>,
@@ -135,6 +136,7 @@ impl Reader {
         if !raw.is_empty() || !self.queue.is_stopped() {
             return Some(raw);
         }
+        // The loop has stopped, so read what is left directly from its node.
         let read = |node: &Node| node.read(END_OF_TIME, subscription);
         self.queue.with_stopped_node(read).filter(|batch| !batch.is_empty()).map(RawBatch::from)
     }
@@ -154,6 +156,7 @@ impl Readers {
             } else {
                 node.read(now, &mut loan.subscription).into()
             };
+            // Keep the loan while its reader still waits. Dropping it delivers the batch.
             loan.raw.is_empty() && loan.reader.strong_count() > 0
         });
     }

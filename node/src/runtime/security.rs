@@ -108,7 +108,8 @@ impl Runtime {
         let io = |error| Error::Io("watch the key file", error);
         let (path, keys) =
             (std::path::absolute(path).map_err(io)?, self.security_state.keys.clone());
-        let (queue, (reloading, stopped)) = (Arc::downgrade(&self.queue), bounded(0));
+        let queue = Arc::downgrade(&self.queue);
+        let (reloading, stopped) = bounded(0);
         let reload = move || reload(&path, keys, &queue, &stopped);
         thread::Builder::new().name("keys".into()).spawn(reload).map_err(io)?;
         self.security_state.reloading = Some(reloading);
@@ -127,11 +128,13 @@ fn reload(
     while stopped.recv_timeout(RELOAD_INTERVAL) == Err(RecvTimeoutError::Timeout) {
         let read = reread_keys(path).map_err(|error| error.to_string());
         // A file that is being written may look valid with a key missing, so wait until it is stable.
-        let is_stable = last_read.replace(read.clone()).as_ref() == Some(&read);
+        let is_stable = last_read.as_ref() == Some(&read);
+        last_read = Some(read.clone());
         if !is_stable || applied.as_ref() == Some(&read) {
             continue;
         }
-        let (Some(queue), change) = (queue.upgrade(), read.clone()) else { return };
+        let Some(queue) = queue.upgrade() else { return };
+        let change = read.clone();
         let submitted = queue.submit(|runtime| match change {
             Ok(keys) => runtime.set_keys(keys),
             Err(error) => {

@@ -55,6 +55,7 @@ impl From<Error> for ShutdownError {
     fn from(error: Error) -> Self {
         match error {
             Error::NumberTaken(addr) => Self::NumberTaken(addr),
+            // `Runtime::run` wraps a `ShutdownError` in an I/O error, so unwrap it.
             Error::Io(_, error) if error.get_ref().is_some_and(|it| it.is::<Self>()) => {
                 error.downcast().unwrap_or_else(|error| Self::Failed(error.to_string()))
             }

@@ -51,7 +51,8 @@ impl Sources {
         in_session: bool,
     ) {
         if !in_session {
-            return self.unproven.push((from, at));
+            self.unproven.push((from, at));
+            return;
         }
         if self.proven.insert(from, (at, now)).is_none() && self.proven.len() > PEERS_MAX {
             self.proven.retain(|_, (_, heard)| now.since(*heard) < EXPIRE_AFTER);
@@ -70,9 +71,11 @@ impl Sources {
     /// The source for a datagram to `to`, or `None` to let the system choose.
     pub(super) fn get(&self, now: Monotonic, to: SocketAddr) -> Option<Source> {
         let proven = self.proven.get(&to);
-        let within = |time| proven.filter(|(_, heard)| now.since(*heard) < time).map(|it| it.0);
+        let proven_within =
+            |time| proven.filter(|(_, heard)| now.since(*heard) < time).map(|it| it.0);
         let unproven = || self.unproven.iter().rfind(|(from, _)| *from == to).map(|it| it.1);
-        within(self.fresh_for).or_else(unproven).or_else(|| within(EXPIRE_AFTER))
+        // A fresh proven source wins, then an unproven one, then an older proven one.
+        proven_within(self.fresh_for).or_else(unproven).or_else(|| proven_within(EXPIRE_AFTER))
     }
 
     /// Forgets a peer's source address, after sending from it has failed.
@@ -88,6 +91,8 @@ mod tests {
 
     const FRESH: Duration = Duration::from_secs(2);
     const START: Monotonic = Monotonic(0);
+    const IN_SESSION: bool = true;
+    const OUTSIDE_SESSION: bool = false;
 
     fn peer(port: u16) -> SocketAddr {
         ([192, 0, 2, 9], port).into()
@@ -100,7 +105,7 @@ mod tests {
     #[test]
     fn unproven_source_applies_only_to_immediate_reply() {
         let mut sources = Sources::new(FRESH);
-        sources.on_datagram(START, peer(1), local(1), false);
+        sources.on_datagram(START, peer(1), local(1), OUTSIDE_SESSION);
         assert_eq!([1, 2].map(|port| sources.get(START, peer(port))), [Some(local(1)), None]);
         sources.on_flushed();
         assert_eq!(sources.get(START, peer(1)), None);
@@ -109,8 +114,8 @@ mod tests {
     #[test]
     fn proven_source_is_preferred_while_fresh_then_expires() {
         let mut sources = Sources::new(FRESH);
-        sources.on_datagram(START, peer(1), local(1), true);
-        sources.on_datagram(START, peer(1), local(2), false);
+        sources.on_datagram(START, peer(1), local(1), IN_SESSION);
+        sources.on_datagram(START, peer(1), local(2), OUTSIDE_SESSION);
         assert_eq!(sources.get(START, peer(1)), Some(local(1)));
         assert_eq!(sources.get(START + FRESH, peer(1)), Some(local(2)));
         sources.on_flushed();
@@ -122,7 +127,7 @@ mod tests {
     fn at_the_limit_the_oldest_peer_is_forgotten() {
         let mut sources = Sources::new(FRESH);
         for port in 0..=u16::try_from(PEERS_MAX).unwrap() {
-            sources.on_datagram(Monotonic(port.into()), peer(port), local(1), true);
+            sources.on_datagram(Monotonic(port.into()), peer(port), local(1), IN_SESSION);
         }
         assert_eq!(sources.proven.len(), PEERS_MAX);
         assert_eq!([0, 1].map(|port| sources.get(START, peer(port))), [None, Some(local(1))]);

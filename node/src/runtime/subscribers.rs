@@ -121,13 +121,13 @@ impl Events {
     }
 
     fn on_dequeued(&self, notification: &Told) {
-        let bytes = notification.text_bytes();
+        let bytes = notification.payload_bytes();
         self.queued_bytes[class_of(bytes)].fetch_sub(bytes, Ordering::Relaxed);
     }
 }
 
 impl Told {
-    pub(super) fn text_bytes(&self) -> usize {
+    pub(super) fn payload_bytes(&self) -> usize {
         self.event.as_ref().map_or(0, |event| event.payload().len())
     }
 }
@@ -171,7 +171,7 @@ impl Subscriber {
         let is_truncated = self.truncates && full_bytes > SHORT_BYTES_MAX;
         let event = event.map(|event| if is_truncated { cut(&event) } else { event.into_owned() });
         let notification = Told { at, event, lost: self.lost };
-        let bytes = notification.text_bytes();
+        let bytes = notification.payload_bytes();
         let queued_bytes = &self.queued_bytes[class_of(bytes)];
         let has_room =
             queued_bytes.fetch_add(bytes, Ordering::Relaxed) <= BYTES_MAX[class_of(bytes)];
@@ -182,12 +182,16 @@ impl Subscriber {
             Err(TrySendError::Full(queued))
         };
         match sent {
-            Ok(()) => return self.lost = 0,
+            Ok(()) => {
+                self.lost = 0;
+                return;
+            }
             Err(TrySendError::Full(queued)) => {
                 self.lost += u64::from(queued.notification.event.is_some() || gap.is_some());
             }
             Err(TrySendError::Disconnected(_)) => self.is_gone = true,
         }
+        // Nothing was queued, so undo the addition above.
         queued_bytes.fetch_sub(bytes, Ordering::Relaxed);
     }
 }
@@ -281,8 +285,12 @@ mod tests {
         subscribers.notify(Wall(1), &mut burst);
         let drain = || std::iter::from_fn(|| events.take());
         assert_eq!(drain().filter(|notification| notification.lost == 0).count(), EVENTS_MAX);
+
+        // The next event carries the count.
         subscribers.notify(Wall(2), &mut vec![dead()]);
         assert_eq!(events.take().map(|notification| notification.lost), Some(3));
+
+        // A subscriber that has gone is removed.
         drop(events);
         subscribers.notify(Wall(3), &mut vec![dead()]);
         assert!(subscribers.is_empty());
@@ -325,6 +333,7 @@ mod tests {
         let (subscriber, events) = Subscriber::new();
         subscribers.add(subscriber);
         let id = MessageId::new(1, 1, 1);
+        // A payload is queued until the limit (4 MiB or 32 MiB) is exceeded, so one extra fits.
         for (bytes, fitting) in [(64 << 10, 65), (1 << 20, 33)] {
             let long = || Event::Accepted { id, payload: vec![0; bytes] };
             subscribers.notify(Wall(1), &mut (0..100).map(|_| long()).collect());
@@ -347,7 +356,7 @@ mod tests {
         for (events, kept) in [(whole, bytes), (cut, SHORT_BYTES_MAX)] {
             let all = std::iter::from_fn(|| events.take_queued());
             let lengths: Vec<_> =
-                all.map(|it| (it.notification.text_bytes(), it.full_bytes)).collect();
+                all.map(|it| (it.notification.payload_bytes(), it.full_bytes)).collect();
             assert_eq!(lengths, [(kept, bytes), (kept, bytes), (0, 0)]);
         }
     }

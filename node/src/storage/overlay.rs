@@ -18,7 +18,13 @@ pub(super) struct Overlay {
 
 /// A list that grows through a shared reference, which is all that redb gives a backend.
 #[derive(Debug, Default)]
-struct Log(OnceLock<Box<(Change, Log)>>);
+struct Log(OnceLock<Box<Entry>>);
+
+#[derive(Debug)]
+struct Entry {
+    change: Change,
+    rest: Log,
+}
 
 #[derive(Debug)]
 enum Change {
@@ -28,15 +34,17 @@ enum Change {
 
 impl Log {
     fn push(&self, change: Change) {
-        let (mut log, mut entry) = (self, Box::new((change, Self::default())));
+        let mut entry = Box::new(Entry { change, rest: Self::default() });
+        let mut log = self;
+        // Walk to the first empty link. A link that is taken hands the entry back.
         while let Err(returned) = log.0.set(entry) {
-            (log, entry) = (&log.0.wait().1, returned);
+            (log, entry) = (&log.0.wait().rest, returned);
         }
     }
 
     /// Returns the changes, oldest first.
     fn iter(&self) -> impl Iterator<Item = &Change> {
-        iter::successors(self.0.get(), |entry| entry.1.0.get()).map(|entry| &entry.0)
+        iter::successors(self.0.get(), |entry| entry.rest.0.get()).map(|entry| &entry.change)
     }
 }
 
@@ -67,6 +75,7 @@ impl StorageBackend for Overlay {
                 // Space that is cut off and grows again reads as zeros.
                 Change::SetLen(len) => out[bytes_below(*len, offset, wanted)..].fill(0),
                 Change::Write { offset: start, data } => {
+                    // Copy the part of this write that overlaps the range being read.
                     let from = &data[bytes_below(offset, *start, data.len())..];
                     let skipped = bytes_below(*start, offset, wanted);
                     let shared = from.len().min(wanted - skipped);

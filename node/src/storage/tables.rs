@@ -49,12 +49,13 @@ pub(super) fn load(transaction: &ReadTransaction) -> Result<Contents, ErrorCause
         // The row should supply the indexes `next..end`. Any further messages at its start have
         // been pruned, which is valid only in the first row.
         let pruned = end.checked_sub(next).and_then(|kept| (packed.len() as u64).checked_sub(kept));
-        let pruned = pruned.filter(|&count| count == 0 || messages.is_empty()).ok_or_else(gap)?;
+        let pruned =
+            pruned.filter(|&count| count == 0 || messages.is_empty()).ok_or_else(not_contiguous)?;
         messages.extend(packed[pruned as usize..].iter().map(|bytes| (bytes.to_vec(), false)));
         next = end;
     }
     if next != bounds.end {
-        return Err(gap());
+        return Err(not_contiguous());
     }
 
     let marks = transaction.open_table(MARKS)?;
@@ -133,18 +134,21 @@ impl Log<'_> {
 
     /// Deletes messages and marks from `end` on, which must be within the bounds.
     fn truncate(&mut self, end: u64) -> Result<(), ErrorCause> {
+        // Find the row that holds message `end`. It is keyed by the index after its last message.
         let after = (Bound::Excluded(end), Bound::Unbounded);
         let split = self.messages.range::<u64>(after)?.next().transpose()?.map(|row| row.0.value());
         let Some(split_end) = split else { return Ok(()) };
-        let body = row::get(&self.messages, split_end)?.ok_or_else(gap)?;
+        let body = row::get(&self.messages, split_end)?.ok_or_else(not_contiguous)?;
         let packed = row::unpack(&body)?;
         let start = split_end.checked_sub(packed.len() as u64).filter(|&start| start <= end);
-        let start = start.ok_or_else(gap)?;
+        let start = start.ok_or_else(not_contiguous)?;
 
+        // Delete it and all later rows, then put back its messages before `end`.
         remove(&mut self.messages, after)?;
         self.bounds.end = start.max(self.bounds.start);
         self.append(&packed[(self.bounds.end - start) as usize..(end - start) as usize])?;
 
+        // Likewise for the marks.
         let key = end / MARKS_PER_ROW;
         let mut bitmap = get_bitmap(&self.marks, key)?;
         for (byte, mask) in (end % MARKS_PER_ROW..MARKS_PER_ROW).map(bit) {
@@ -202,6 +206,6 @@ fn bit(index: u64) -> (usize, u8) {
     ((index % MARKS_PER_ROW / 8) as usize, 1 << (index % 8))
 }
 
-fn gap() -> ErrorCause {
+fn not_contiguous() -> ErrorCause {
     ErrorCause::corrupt("the message indexes are not contiguous")
 }

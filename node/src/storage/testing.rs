@@ -17,6 +17,9 @@ use rustix::io::Errno;
 
 use super::{Batch, Contents, DataDir, StorageError};
 
+const SECTOR_BYTES: usize = 512;
+
+/// The name and content of each file in a directory.
 pub(super) type Files = BTreeMap<OsString, Vec<u8>>;
 
 /// An empty directory that is removed when dropped.
@@ -73,12 +76,15 @@ struct DiskState {
 
 /// A queue of channels. The next sync blocks until each of them is disconnected.
 #[derive(Debug)]
-struct Hangs(Sender<Receiver<()>>, Receiver<Receiver<()>>);
+struct Hangs {
+    sender: Sender<Receiver<()>>,
+    receiver: Receiver<Receiver<()>>,
+}
 
 impl Default for Hangs {
     fn default() -> Self {
         let (sender, receiver) = unbounded();
-        Self(sender, receiver)
+        Self { sender, receiver }
     }
 }
 
@@ -96,7 +102,7 @@ impl Disk {
     /// Makes the next sync hang until the returned sender is dropped.
     pub(crate) fn hang(&self) -> Sender<()> {
         let (sender, receiver) = bounded(0);
-        self.0.hangs.0.send(receiver).unwrap();
+        self.0.hangs.sender.send(receiver).unwrap();
         sender
     }
 
@@ -148,15 +154,19 @@ impl StorageBackend for FaultyFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.disk.0.hangs.1.try_iter().flatten().for_each(drop);
+        for hang in self.disk.0.hangs.receiver.try_iter() {
+            // Nothing is ever sent, so this blocks until the sender is dropped.
+            let _ = hang.recv();
+        }
         self.disk.0.syncs.fetch_add(1, Relaxed);
         self.disk.on_operation()
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
         let result = self.disk.on_operation();
-        // A failed write is torn at a sector boundary.
-        let len = if result.is_ok() { data.len() } else { data.len() / 1024 * 512 };
+        // A failed write is torn: it stores its first half, rounded down to whole sectors.
+        let len =
+            if result.is_ok() { data.len() } else { data.len() / 2 / SECTOR_BYTES * SECTOR_BYTES };
         self.file.write(offset, &data[..len])?;
         result
     }

@@ -27,7 +27,9 @@ fn files(entries: &[(&str, &[u8])]) -> Files {
 /// A directory after several commits.
 struct Sample {
     contents: Contents,
+    /// Its files while it was still open, as a crash would leave them.
     crashed: Files,
+    /// Its files after a clean close.
     closed: Files,
 }
 
@@ -93,6 +95,7 @@ fn random_batches_match_the_model() {
         for step in 0..40 {
             let count = [0, 1, 5, 200, 1100][rng.random_range(0..5)];
             let mut batch = appending(&mut rng, &model, count);
+            // Prune some, nearly all, all, or beyond the end.
             if rng.random_ratio(1, 3) {
                 let end = model.end();
                 let below = [rng.random_range(0..=end), end.saturating_sub(9), end, end + 1500];
@@ -100,12 +103,15 @@ fn random_batches_match_the_model() {
                 batch.prune = Some((below, bytes(&mut rng, 9000)));
                 batch.first = batch.first.max(below);
             }
+            // Overwrite stored messages, as the retry of a failed commit does.
             if rng.random_ratio(1, 3) {
                 batch.first = batch.first.saturating_sub(rng.random_range(0..count + 300));
             }
+            // Add a message that needs a row of its own.
             if rng.random_ratio(1, 8) {
                 batch.messages.push(bytes(&mut rng, 70_000));
             }
+            // Marks for indexes that are not stored must be ignored.
             batch.read.extend([0, batch.first + batch.messages.len() as u64, u64::MAX]);
             data.commit(&batch).unwrap();
             model.apply(&batch);
@@ -193,10 +199,10 @@ fn is_refused(
     files: &Files,
     contents: &Contents,
     case: &str,
-    f: impl FnOnce(&mut Vec<u8>),
+    damage: impl FnOnce(&mut Vec<u8>),
 ) -> bool {
     let mut files = files.clone();
-    f(files.get_mut(Path::new(DATABASE).as_os_str()).unwrap());
+    damage(files.get_mut(Path::new(DATABASE).as_os_str()).unwrap());
     let dir = TempDir::with(&files);
     match dir.open() {
         Ok((mut data, found)) => {
@@ -376,6 +382,7 @@ fn steady_load_keeps_file_size_bounded_and_syncs_twice_per_commit() {
         }
         peaks.push(peak);
     }
+    // The store is full from the second round on, and the file then stops growing.
     assert!(peaks[9] <= peaks[1].max(peaks[2]), "{peaks:?}");
     assert_eq!(u64::from(disk.take_syncs()), 2 * RETAINED / BATCH);
 }

@@ -66,6 +66,7 @@ fn maps_converge_under_faults() {
     let mut members = vec![Member::start(builder(), 1)];
     let joining = builder().join([members[0].node.local_addr()]);
     let directory = TempDir::new();
+    // Only node 3 has a data directory.
     let start = |number| match number {
         3 => Member::start(joining.clone().data_dir(directory.path()), number),
         _ => Member::start(joining.clone(), number),
@@ -81,13 +82,15 @@ fn maps_converge_under_faults() {
         let other_side = if index < 5 { (6, NODES) } else { (1, 5) };
         member.node.set_faults(vec![loss(LOSS, &[]), loss(1.0, &[other_side])]).unwrap();
     }
-    // Each side writes, and evicts its writes before the partition heals.
+    // One node on each side writes. A slice of one member waits only for that member's own map.
     set_everywhere(&mut members[1..2], 0, "left", "set");
     set_everywhere(&mut members[7..8], 0, "right", "set");
+    // Every node writes the same key.
     for (index, member) in members.chunks_mut(1).enumerate() {
         member[0].map.set("contested", &index.to_string()).unwrap();
         converge(member, &["contested"]);
     }
+    // Messages on another topic evict the writes.
     std::thread::scope(|scope| {
         for Member { node, .. } in &members {
             scope.spawn(move || {
@@ -95,6 +98,7 @@ fn maps_converge_under_faults() {
             });
         }
     });
+    // Heal the partition.
     for member in &members {
         member.node.set_faults(vec![loss(LOSS, &[])]).unwrap();
     }

@@ -42,6 +42,7 @@ fn full_window_applies_backpressure() {
     let subscription = peer.subscribe("t").unwrap();
     mute(&node);
 
+    // `try_send` fails as soon as the window is full.
     let mut ids = Vec::new();
     let error = loop {
         match node.try_send("t", "fits") {
@@ -52,11 +53,13 @@ fn full_window_applies_backpressure() {
     };
     assert!(matches!(error, Error::Refused(Refused::Full)), "{error}");
 
+    // `send_timeout` fails after its timeout.
     let start = clock::monotonic();
     let error = node.send_timeout("t", "refused", SHORT_WAIT).unwrap_err();
     assert!(matches!(error, Error::Refused(Refused::Full)), "{error}");
     assert!(clock::monotonic().since(start) >= SHORT_WAIT);
 
+    // `send` blocks until the window opens again.
     let blocked_sends = || node.status().unwrap().counters.limit_in_flight_held_up;
     let before = blocked_sends();
     thread::scope(|scope| {
@@ -131,10 +134,10 @@ fn all_payload_sizes_keep_topic() {
 #[test]
 fn confirmation_counts_distant_nodes() {
     let nodes = line(4);
-    for (count, replicas) in (1..).zip([1, 3]) {
+    for (messages_sent, replicas) in [(1, 1), (2, 3)] {
         nodes[0].send_confirmed("t", "x", replicas, TIMEOUT).unwrap();
         for holder in &nodes[1..=replicas] {
-            assert_eq!(holder.status().unwrap().messages, count);
+            assert_eq!(holder.status().unwrap().messages, messages_sent);
         }
     }
 }

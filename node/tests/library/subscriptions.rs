@@ -16,13 +16,16 @@ fn filters_topic_and_marks_history() {
         let message = next_message(subscription);
         (message.id, message.replayed)
     };
-    assert_eq!(next(&from_start), (old, true));
+    let (replayed, live) = (true, false);
+    assert_eq!(next(&from_start), (old, replayed));
 
+    // Each subscription gets only its topic. The empty topic is a topic like any other.
     let [other, plain, own] = ["b", "", "a"].map(|topic| node.send(topic, "new").unwrap());
-    assert_eq!([next(&from_start), next(&from_now)], [(own, false); 2]);
+    assert_eq!([next(&from_start), next(&from_now)], [(own, live); 2]);
     assert_eq!([(); 3].map(|()| next(&all).0), [other, plain, own]);
-    assert_eq!(next(&node.subscribe("").unwrap()), (plain, true));
+    assert_eq!(next(&node.subscribe("").unwrap()), (plain, replayed));
 
+    // A peer's messages arrive in the same way.
     let remote = peer.send("a", "remote").unwrap();
     assert_eq!([next(&from_start).0, next(&from_now).0], [remote; 2]);
 }
@@ -146,6 +149,7 @@ fn cursor_resumes_after_restart() {
     assert_eq!(read_to(&mut reader, &mut cursor, others[89]), [handled]);
     let saved = serde_json::to_string(&cursor).unwrap();
 
+    // These evict most of what was read, which must not appear as a gap after the restart.
     let mut unhandled = Vec::new();
     node.send_all("t", &numbered(95), &mut unhandled).unwrap();
     node.shutdown().unwrap();

@@ -80,8 +80,8 @@ fn combine(aggregate: Aggregate, a: Mass, b: Mass) -> Mass {
             return Mass { value: a.value + b.value, weight: a.weight + b.weight };
         }
         // A mass with zero weight has no value.
-        Aggregate::Min => b.weight == 0.0 || a.weight > 0.0 && a.value <= b.value,
-        Aggregate::Max => b.weight == 0.0 || a.weight > 0.0 && a.value >= b.value,
+        Aggregate::Min => b.weight == 0.0 || (a.weight > 0.0 && a.value <= b.value),
+        Aggregate::Max => b.weight == 0.0 || (a.weight > 0.0 && a.value >= b.value),
     };
     if keeps_a { a } else { b }
 }
@@ -90,7 +90,8 @@ impl Participant {
     /// Joins the aggregation at `round` with the node's value.
     pub(super) fn new(
         fx: &mut Effects,
-        (id, task): (AggregationId, AggregationTask),
+        id: AggregationId,
+        task: AggregationTask,
         value: f64,
         round: u32,
     ) -> Self {
@@ -216,6 +217,7 @@ impl Participant {
         let is_push_pull = self.task.mixing == Mixing::PushPull;
         let answer = if is_push_pull { self.halve() } else { Mass::default() };
         if !self.add(share.mass) {
+            // Undo the exchange: take back this node's half, and return the sender's.
             self.add(answer);
             return share.mass;
         }
@@ -233,7 +235,8 @@ impl Participant {
             self.sent.insert(self.round, sent);
         }
         let interval = self.task.answered_within() / ATTEMPTS_MAX;
-        let (mut reclaimed, half) = (Vec::new(), self.share(Step::Half));
+        let template = self.share(Step::Half);
+        let mut reclaimed = Vec::new();
         self.sent.retain(|given_in, sent| {
             if sent.retry_at > fx.now {
                 return true;
@@ -244,7 +247,7 @@ impl Participant {
             }
             sent.tries += 1;
             sent.retry_at = fx.now + interval;
-            let half = Share { given_in: *given_in, mass: sent.half, ..half };
+            let half = Share { given_in: *given_in, mass: sent.half, ..template };
             fx.send(sent.to, &Frame::Share(half));
             true
         });

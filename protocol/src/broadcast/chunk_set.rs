@@ -28,15 +28,17 @@ impl ChunkSet {
     }
 
     pub(super) fn contains(&self, index: u32) -> bool {
-        self.words.get(index as usize / 64).is_some_and(|word| word >> (index % 64) & 1 == 1)
+        self.words.get(index as usize / 64).is_some_and(|word| (word >> (index % 64)) & 1 == 1)
     }
 
     pub(super) fn insert_range(&mut self, ChunkRange { first, count }: ChunkRange) {
         let (mut index, end) = (first, first.saturating_add(count).min(self.total));
         while index < end {
-            let bits = (end - index).min(64 - index % 64);
-            let (mask, word) =
-                ((u64::MAX >> (64 - bits)) << (index % 64), &mut self.words[index as usize / 64]);
+            // Set the part of the range that lies in this word.
+            let offset = index % 64;
+            let bits = (end - index).min(64 - offset);
+            let mask = (u64::MAX >> (64 - bits)) << offset;
+            let word = &mut self.words[index as usize / 64];
             self.len += (mask & !*word).count_ones();
             *word |= mask;
             index += bits;

@@ -37,15 +37,16 @@ impl Dates {
         store: &Store,
         links: &Links,
         to: NodeId,
-        gone: Vec<IdRange>,
+        evicted: Vec<IdRange>,
     ) {
         match fx.sessions.supports(to, DATES) {
-            Some(true) => send_dates(fx, to, &dates_of(store, &gone)),
-            None if !gone.is_empty() => {
+            Some(true) => send_dates(fx, to, &dates_of(store, &evicted)),
+            // The peer's features are not known yet.
+            None if !evicted.is_empty() => {
                 if self.0.len() == WAITING_MAX {
                     self.0.remove(0);
                 }
-                self.0.push((to, dates_of(store, &gone)));
+                self.0.push((to, dates_of(store, &evicted)));
                 if links.to(to).is_some() {
                     fx.send(to, &fx.capability_probe());
                 }
@@ -55,12 +56,12 @@ impl Dates {
     }
 }
 
-fn dates_of(store: &Store, gone: &[IdRange]) -> Vec<(Origin, Date)> {
+fn dates_of(store: &Store, evicted: &[IdRange]) -> Vec<(Origin, Date)> {
     let date = |range: &IdRange| {
         let origin = range.origin;
         Some((origin, store.date_near(MessageId { origin, sequence: range.last()? })?))
     };
-    gone.iter().filter_map(date).collect()
+    evicted.iter().filter_map(date).collect()
 }
 
 fn send_dates(fx: &mut Effects, to: NodeId, dates: &[(Origin, Date)]) {
@@ -80,8 +81,9 @@ impl Broadcast {
     /// Records the ids that a peer reports as evicted. If they reveal a new gap and the peer is not
     /// a neighbour, sends it a capability probe, which prompts it to send their dates.
     pub(super) fn expect_evicted(&mut self, fx: &mut Effects, from: NodeId, ranges: &[IdRange]) {
-        let highest =
-            |it: &Self, origin| it.delivery.as_ref().map_or(0, |it| it.gaps.highest(origin));
+        let highest = |broadcast: &Self, origin| {
+            broadcast.delivery.as_ref().map_or(0, |delivery| delivery.gaps.highest(origin))
+        };
         let mut has_new_gap = false;
         for range in ranges {
             // A date covers only earlier messages, so a higher id of an awaited sender also counts
@@ -98,9 +100,10 @@ impl Broadcast {
     /// Sends the dates of the requested messages that were evicted after they had been offered.
     pub(super) fn date_evicted(&self, fx: &mut Effects, to: NodeId, wanted: &[IdRange]) {
         if fx.sessions.supports(to, DATES) == Some(true) {
-            let gone = wanted.iter().flat_map(|range| self.store.held().missing_in(*range));
-            let gone: Vec<IdRange> = gone.take(fx.config.limits.wanted_per_peer_max).collect();
-            send_dates(fx, to, &dates_of(&self.store, &gone));
+            let evicted = wanted.iter().flat_map(|range| self.store.held().missing_in(*range));
+            let evicted: Vec<IdRange> =
+                evicted.take(fx.config.limits.wanted_per_peer_max).collect();
+            send_dates(fx, to, &dates_of(&self.store, &evicted));
         }
     }
 

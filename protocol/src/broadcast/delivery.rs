@@ -100,7 +100,7 @@ impl Broadcast {
         }
     }
 
-    /// Updates gap detection for a message that was just stored.
+    /// Updates gap detection for the messages that were just stored.
     pub(super) fn check_order(&mut self, fx: &Effects, ids: IdRange) {
         if let Some(delivery) = &mut self.delivery {
             delivery.gaps.on_stored(ids);
@@ -293,7 +293,7 @@ impl Broadcast {
             return;
         };
         // A missing message may still arrive if it is being fetched, or if there is no live
-        // neighbour to ask yet.
+        // neighbour to ask yet. This returns the first such sequence number in a range.
         let first_awaited = |range: IdRange| {
             if links.alive().next().is_none() {
                 return Some(range.first);
@@ -314,7 +314,12 @@ impl Broadcast {
         if let Some(handover) = &mut delivery.handover {
             handover.tick(fx, store, links);
         }
-        delivery.receipts.take_if(|receipts| !receipts.tick(fx, store, links));
+        if let Some(receipts) = &mut delivery.receipts {
+            let is_active = receipts.tick(fx, store, links);
+            if !is_active {
+                delivery.receipts = None;
+            }
+        }
         if delivery.expiry.take_if_due(fx.now)
             && let Some(age) = delivery.options.retention_age
         {

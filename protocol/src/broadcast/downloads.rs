@@ -164,17 +164,19 @@ impl Downloads {
         }
         let bytes_max = reassembly_bytes_max(&fx.config.limits);
         // Each peer's downloads start in order, or small ones would starve a large one.
-        let mut full: Vec<NodeId> = Vec::new();
+        let mut blocked_owners: Vec<NodeId> = Vec::new();
         let index = self.waiting.iter().position(|id| {
             let Download { owner, manifest, .. } = &self.all[id];
-            if full.contains(owner) {
+            if blocked_owners.contains(owner) {
                 return false;
             }
             let (theirs, length) = (self.peers[owner].used, manifest.length as usize);
             let fits = theirs.active < ACTIVE_MAX / 2
                 && theirs.bytes + length <= bytes_max / 2
                 && self.used.bytes + length <= bytes_max;
-            full.extend((!fits).then_some(*owner));
+            if !fits {
+                blocked_owners.push(*owner);
+            }
             fits
         })?;
         let id = self.waiting.remove(index)?;
@@ -204,9 +206,11 @@ impl Downloads {
         now: Monotonic,
         is_overtaken: impl Fn(MessageId) -> bool,
     ) -> Vec<(MessageId, Manifest, Vec<NodeId>)> {
-        let (mut due, mut origin) = (Vec::new(), None);
+        let (mut due, mut previous_origin) = (Vec::new(), None);
         for (id, download) in self.all.iter_mut().filter(|(_, it)| it.body.is_some()) {
-            if origin.replace(id.origin) != Some(id.origin)
+            let is_first_of_sender = previous_origin != Some(id.origin);
+            previous_origin = Some(id.origin);
+            if is_first_of_sender
                 && download.progress_at > download.reminded_at
                 && now.since(download.reminded_at) >= REMINDER_INTERVAL
                 && is_overtaken(*id)
@@ -223,6 +227,7 @@ impl Downloads {
     /// The complete source with the highest rate, other than `except`. One that was never measured
     /// counts as the fastest.
     fn fastest_source(&self, id: MessageId, except: Option<NodeId>) -> Option<NodeId> {
+        // `max_by_key` returns the last of equals, so reversing prefers the earliest source.
         let sources = self.all.get(&id)?.sources.iter().rev();
         let complete = sources.filter(|it| it.is_complete && Some(it.node) != except);
         complete.map(|source| source.node).max_by_key(|node| self.rate(*node))
@@ -249,6 +254,7 @@ impl Downloads {
         let Some(body) = &download.body else { return };
         let before = download.request.take();
         if let Some(other) = before.as_ref().filter(|before| before.node != node) {
+            // A request for no chunks cancels the previous one.
             fx.send_transfer(other.node, &TransferFrame::Fetch { id, chunks: Vec::new() });
         }
         let mut request = before.filter(|before| before.node == node).unwrap_or_else(|| Request {
@@ -303,7 +309,10 @@ impl Downloads {
             (supplier.supplied_at, download.progress_at) = (now, now);
         }
         let request = download.request.as_mut().filter(|request| request.node == from);
-        (stored, request.map(|request| request.attempts = 0).is_some())
+        let Some(request) = request else { return (stored, false) };
+        // A chunk from the current source confirms the request.
+        request.attempts = 0;
+        (stored, true)
     }
 
     /// Takes a download that has all its chunks and a copy, if its hash is right. The copy from the
@@ -426,7 +435,8 @@ impl Downloads {
         // A source that is busy with other messages will get to this one.
         let alive_at = download.progress_at.max(source.map_or(Monotonic(0), |it| it.supplied_at));
         let blocks_others = !self.waiting.is_empty() && !download.has_complete_source();
-        if fx.now.since(alive_at) > if blocks_others { DISPLACED_AFTER } else { ABANDON_AFTER } {
+        let stall_timeout = if blocks_others { DISPLACED_AFTER } else { ABANDON_AFTER };
+        if fx.now.since(alive_at) > stall_timeout {
             return self.abandon(fx, id);
         }
         let missing = download.body.as_ref().map_or(0, |body| body.missing.len());
@@ -441,12 +451,15 @@ impl Downloads {
         if request.attempts > 0 && !should_repeat {
             self.timer.at(retry_at(request, timeout).max(fx.now + GRANULARITY));
         }
+
+        // At the end of each period, measure the source's rate and consider another source.
         let period = fx.now.since(request.period_began);
         if period >= PERIOD_MIN.max(timeout * 2) {
             let supplier = self.peers.entry(node).or_default();
             let supplied = supplier.supplied.saturating_sub(request.supplied_before);
             let rate = (supplied as f64 / period.as_secs_f64()) as u64;
-            // Whether, at this rate, the download ends within two more periods.
+            // Whether, at this rate, the download ends within two more periods. That is
+            // `missing <= 2 * (missing_before - missing)`, rearranged.
             let ends_soon = 2 * request.missing_before >= 3 * missing;
             // A rate that has grown by more than a quarter may still be in slow start.
             let is_rising =

@@ -36,7 +36,7 @@ fn connect(listener: &TcpListener, token: Token, serve: impl FnOnce()) -> Result
 }
 
 /// Serves one connection as this release does, and returns the version if it is accepted.
-fn node(listener: &TcpListener, tokens: &[Token]) -> Option<u32> {
+fn serve_as_current_node(listener: &TcpListener, tokens: &[Token]) -> Option<u32> {
     let mut stream = accept(listener);
     let version = Opening::read(&mut stream, tokens).unwrap().answer(&mut stream).unwrap();
     version.inspect(|_| frame::write(&mut stream, &Response::Done).unwrap())
@@ -63,7 +63,12 @@ fn dial(listener: &TcpListener) -> (TcpStream, Transcript) {
 fn accepts_any_token_of_the_node() {
     let listener = listener();
     for token in [TOKEN, OTHER] {
-        let serve = || assert_eq!(node(&listener, &[TOKEN, OTHER]), Some(crate::control::VERSION));
+        let serve = || {
+            assert_eq!(
+                serve_as_current_node(&listener, &[TOKEN, OTHER]),
+                Some(crate::control::VERSION)
+            )
+        };
         connect(&listener, token, serve).unwrap();
     }
 }
@@ -71,7 +76,8 @@ fn accepts_any_token_of_the_node() {
 #[test]
 fn wrong_key_causes_no_fallback() {
     let listener = listener();
-    let result = connect(&listener, TOKEN, || assert_eq!(node(&listener, &[OTHER]), None));
+    let result =
+        connect(&listener, TOKEN, || assert_eq!(serve_as_current_node(&listener, &[OTHER]), None));
     assert!(matches!(result, Err(Error::NotAllowed(_))), "{result:?}");
 }
 
@@ -81,7 +87,7 @@ fn serves_old_clients() {
     for (token, version) in [(TOKEN, Some(13)), (OTHER, None)] {
         let (mut stream, _) = dial(&listener);
         frame::write(&mut stream, &Hello { version: 13, token }).unwrap();
-        assert_eq!(node(&listener, &[TOKEN]), version);
+        assert_eq!(serve_as_current_node(&listener, &[TOKEN]), version);
         let expected = version.map_or(Response::NotAllowed, |_| Response::Done);
         assert_eq!(frame::read::<Response>(&mut stream).unwrap(), expected);
     }
@@ -90,12 +96,16 @@ fn serves_old_clients() {
 #[test]
 fn falls_back_until_a_node_proves_itself() {
     let listener = listener();
+    // The client falls back every time, as long as only old nodes have answered.
     for _ in 0..2 {
-        let serve =
-            || assert_eq!([(); 2].map(|()| serve_as_old_node(&listener) == TOKEN), [false, true]);
+        let serve = || {
+            assert_ne!(serve_as_old_node(&listener), TOKEN, "the client tries the handshake first");
+            assert_eq!(serve_as_old_node(&listener), TOKEN, "it then sends the token itself");
+        };
         connect(&listener, TOKEN, serve).unwrap();
     }
-    connect(&listener, TOKEN, || assert!(node(&listener, &[TOKEN]).is_some())).unwrap();
+    connect(&listener, TOKEN, || assert!(serve_as_current_node(&listener, &[TOKEN]).is_some()))
+        .unwrap();
     // A node has now proved itself on this port, so the client sends no token there, even one of
     // another key.
     for token in [TOKEN, OTHER] {
@@ -124,7 +134,7 @@ fn opening_is_bound_to_its_connection() {
     for version in [VERSION, crate::control::VERSION] {
         let (mut stream, _) = dial(&second);
         frame::write(&mut stream, &Hello { version, token: opening }).unwrap();
-        assert_eq!(node(&second, &[TOKEN]), None);
+        assert_eq!(serve_as_current_node(&second, &[TOKEN]), None);
     }
 }
 
@@ -133,9 +143,10 @@ fn opening_without_proof_is_rejected() {
     let listener = listener();
     let (mut stream, transcript) = dial(&listener);
     let opening = Hello { version: VERSION, token: transcript.opening() };
+    // This proof is for a nonce that the node did not choose.
     let stale = Hello { version: 13, token: transcript.client_proof(&[0; 16], 13) };
     frame::write_all(&mut stream, &[opening, stale]).unwrap();
-    assert_eq!(node(&listener, &[TOKEN]), None);
+    assert_eq!(serve_as_current_node(&listener, &[TOKEN]), None);
 }
 
 /// Computes the tag and both proofs independently, as the documentation specifies.

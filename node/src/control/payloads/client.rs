@@ -151,6 +151,7 @@ impl PayloadClient {
                 _ => Err(self.unexpected_response().into()),
             };
         }
+        // This tuple encodes like `PayloadRequest::SendTexts`, without copying the texts.
         match self.exchange(&(super::SEND_TEXTS, texts, relays, self.topic.clone()))? {
             PayloadResponse::SentTexts { ids, refused } => Ok((ids, refused)),
             PayloadResponse::StorageFailed(failure) => Err(self.with_ids(failure)),
@@ -269,16 +270,17 @@ impl PayloadClient {
         keep_waiting: &mut dyn FnMut() -> bool,
     ) -> Result<MessageId, SendError> {
         self.client.raise_timeout(SEND_TIMEOUT_MIN)?;
+        // A short text fits in one request, which every release understands.
         if payload.len() <= EXCERPT_BYTES_MAX
             && let Ok(text) = std::str::from_utf8(payload)
         {
             loop {
-                return match self.send_texts(vec![text.into()], relays)? {
-                    (ids, _) if !ids.is_empty() => Ok(ids[0]),
-                    (_, Some(Refused::Full)) if keep_waiting() => continue,
-                    (_, Some(refused)) => Err(refused.into()),
-                    _ => Err(self.unexpected_response().into()),
-                };
+                match self.send_texts(vec![text.into()], relays)? {
+                    (ids, _) if !ids.is_empty() => return Ok(ids[0]),
+                    (_, Some(Refused::Full)) if keep_waiting() => {}
+                    (_, Some(refused)) => return Err(refused.into()),
+                    _ => return Err(self.unexpected_response().into()),
+                }
             }
         }
         if self.is_old {
@@ -296,6 +298,7 @@ impl PayloadClient {
                     stream.write_all(payload).map_err(failed(*addr, *timeout))?;
                     self.read()?
                 }
+                // The node asks whether to keep waiting, and the reply is a bare `bool`.
                 PayloadResponse::Held => self.exchange(&keep_waiting())?,
                 PayloadResponse::Sent(id) => return Ok(id),
                 PayloadResponse::StorageFailed(failure) => return Err(self.with_ids(failure)),
@@ -403,6 +406,7 @@ impl PayloadClient {
         if let Some(statistics) = self.ask_named("statistics", &())? {
             return Ok(statistics);
         }
+        // An older node has no such request, so assemble them from its separate reports.
         let Response::Status(status) = self.ask(Request::Status)?.response else {
             return Err(self.unexpected_response());
         };
@@ -586,10 +590,10 @@ mod tests {
     /// How the control port of another release treats a named request.
     #[derive(Clone, Copy, PartialEq)]
     enum Release {
-        /// Release 0.1.0 has only protocol 11, and so no named requests.
-        Of577b404,
+        /// Release 0.1.0 (577b404) has only protocol 11, and so no named requests.
+        V0_1_0,
         /// Release 0.1.1 closes the connection.
-        OfDc9e2ea,
+        V0_1_1,
         /// A later release replies that it does not know the name.
         Later,
     }
@@ -606,12 +610,12 @@ mod tests {
         if hello.token != Token::of(&KEY) {
             return frame::write(&mut stream, &Response::NotAllowed);
         }
-        if release == Release::Of577b404 && hello.version != control::VERSION {
+        if release == Release::V0_1_0 && hello.version != control::VERSION {
             return frame::write(&mut stream, &Response::OtherVersion(control::VERSION));
         }
         frame::write(&mut stream, &Response::Done)?;
         let status = || Response::Status(Box::new(node.status()));
-        if release == Release::Of577b404 {
+        if release == Release::V0_1_0 {
             assert_eq!(frame::read::<Request>(&mut stream)?, Request::Status);
             return frame::write(&mut stream, &status());
         }
@@ -652,7 +656,8 @@ mod tests {
 
     #[test]
     fn statistics_fall_back_to_older_requests() {
-        for (release, connections) in [(Release::OfDc9e2ea, 2), (Release::Later, 1)] {
+        // Release 0.1.1 closes the first connection, so the client needs a second.
+        for (release, connections) in [(Release::V0_1_1, 2), (Release::Later, 1)] {
             let statistics = statistics_of(release, connections).unwrap();
             assert_eq!(statistics.get("accepted"), Some(1));
             for name in ["chunk_bytes_sent", "traffic_idle_bytes", "gaps", "key_exchanges"] {
@@ -663,13 +668,13 @@ mod tests {
 
     #[test]
     fn omits_statistics_that_577b404_lacks() {
-        let statistics = statistics_of(Release::Of577b404, 2).unwrap();
+        let statistics = statistics_of(Release::V0_1_0, 2).unwrap();
         let values = ["accepted", "retained_messages", "gaps"].map(|name| statistics.get(name));
         assert_eq!(values, [Some(1), Some(1), None]);
     }
 
     #[test]
     fn fails_if_node_stops_during_fallback() {
-        assert!(statistics_of(Release::OfDc9e2ea, 1).is_err());
+        assert!(statistics_of(Release::V0_1_1, 1).is_err());
     }
 }

@@ -10,7 +10,10 @@ const PERMITS: usize = 4;
 
 /// A counting semaphore: each item in the channel is a permit that is taken.
 #[derive(Debug)]
-pub(crate) struct Permits(Sender<()>, Receiver<()>);
+pub(crate) struct Permits {
+    acquire: Sender<()>,
+    release: Receiver<()>,
+}
 
 /// The right to hold one large payload, until it is dropped.
 #[derive(Debug)]
@@ -19,14 +22,14 @@ pub(crate) struct Permit(Receiver<()>);
 impl Default for Permits {
     fn default() -> Self {
         let (acquire, release) = bounded(PERMITS);
-        Self(acquire, release)
+        Self { acquire, release }
     }
 }
 
 impl Permits {
     /// Waits up to `timeout` for a permit.
     pub(crate) fn take(&self, timeout: Duration) -> Option<Permit> {
-        self.0.send_timeout((), timeout).ok().map(|()| Permit(self.1.clone()))
+        self.acquire.send_timeout((), timeout).ok().map(|()| Permit(self.release.clone()))
     }
 }
 

@@ -84,6 +84,7 @@ pub(crate) trait PayloadService: Service {
 /// Serves requests until the connection closes or sends an invalid frame.
 pub(super) fn serve(stream: &mut TcpStream, service: &dyn PayloadService) -> io::Result<()> {
     let (mut cursor, mut options) = (Cursor::default(), FollowOptions::default());
+    // The ids in the previous response, if that was a storage failure; see `UNSAVED`.
     let mut unsaved: Vec<MessageId> = Vec::new();
     loop {
         let answered = match frame::read(stream)? {
@@ -99,6 +100,7 @@ pub(super) fn serve(stream: &mut TcpStream, service: &dyn PayloadService) -> io:
                     Err(unanswered) => Err(unanswered),
                 }
             }
+            // The cursor is too large, or no subscription has begun.
             PayloadRequest::Seek(_) | PayloadRequest::Read => {
                 return Err(io::ErrorKind::InvalidData.into());
             }
@@ -183,10 +185,12 @@ fn follow(
     frame::write(stream, &PayloadResponse::Proceed)?;
     while frame::read::<PayloadRequest>(stream)? == PayloadRequest::Read {
         let Ok(RawBatch { encoded_items, mut batch }) = read() else { break };
+        // Sequence number 0 removes a sender from the cursor, which not every client understands.
         batch.skipped.retain(|position| options.prunes_cursor || position.id.sequence > 0);
         if encoded_items.is_empty() {
             frame::write_up_to(stream, &[PayloadResponse::Batch(batch)], RESPONSE_BYTES_MAX)?;
         } else {
+            // The same `PayloadResponse::Batch`, built around the items that are already encoded.
             let parts = [&[BATCH], &encoded_items[..], &codec::encode(&batch.skipped)];
             frame::write_parts(stream, &parts, RESPONSE_BYTES_MAX)?;
         }

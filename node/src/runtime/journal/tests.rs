@@ -102,10 +102,12 @@ fn stall_reports_relayed_ids_and_refuses_new_messages() {
     assert!(fixture.is_failing());
     assert_eq!(fixture.journal.deadline(&fixture.node), None, "the loop must not spin");
 
+    // During the stall, new messages are refused.
     let failure = fixture.send(&["plum"]).try_recv().unwrap().unwrap_err();
     assert!(!failure.was_relayed && failure.ids.is_empty());
     assert_eq!(fixture.node.status().counters.accepted, 2);
 
+    // Once the write returns, the node accepts messages again.
     drop(hang);
     fixture.serve_after_write();
     assert!(!fixture.is_failing());
@@ -147,6 +149,7 @@ fn stall_is_reported_without_a_sender() {
     let (mut fixture, _hang) = Fixture::hanging();
     fixture.node.send(fixture.now, b"apple", 1).unwrap();
     fixture.serve();
+    // The write begins at the first deadline, and counts as stalled at the second.
     fixture.serve_at_deadline();
     assert!(!fixture.is_failing());
     fixture.serve_at_deadline();

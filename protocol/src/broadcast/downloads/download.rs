@@ -138,9 +138,10 @@ impl Download {
             known.is_complete |= is_complete;
         } else if self.sources.len() < SOURCES_MAX {
             self.sources.push(source);
-        } else if let Some(spare) =
-            self.sources.iter_mut().find(|it| is_complete && !it.is_complete && !it.was_asked)
+        } else if is_complete
+            && let Some(spare) = self.sources.iter_mut().find(|it| !it.is_complete && !it.was_asked)
         {
+            // The list is full, but a complete source is worth more than an unused incomplete one.
             *spare = source;
         }
     }
