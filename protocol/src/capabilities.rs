@@ -64,7 +64,9 @@ impl Capabilities {
     fn queue(&mut self, fx: &mut Effects, to: PeerAddr, feature: u8, extension: Extension) {
         if self.peers.len() >= PEERS_MAX && !self.peers.contains_key(&to.node) {
             let oldest = self.peers.iter().min_by_key(|(_, peer)| peer.probed_at);
-            oldest.map(|(node, _)| *node).and_then(|node| self.peers.remove(&node));
+            if let Some(node) = oldest.map(|(node, _)| *node) {
+                self.peers.remove(&node);
+            }
         }
         let peer = self.peers.entry(to.node).or_default();
         if peer.probed_at.is_none_or(|at| fx.now.since(at) >= PROBE_INTERVAL) {

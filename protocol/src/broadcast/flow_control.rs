@@ -33,14 +33,14 @@ pub(crate) struct FlowControl {
 }
 
 impl FlowControl {
-    /// Returns how many more messages this node may originate now. `next` holds the id of the last
-    /// message that it sent, and whether the next one is short.
+    /// Returns how many more messages this node may originate now. `last_sent` is its latest
+    /// message, and `is_short` describes the next one.
     pub(super) fn available(
         &mut self,
         fx: &Effects,
         store: &mut Store,
         links: &Links,
-        next: (MessageId, bool),
+        (last_sent, is_short): (MessageId, bool),
     ) -> usize {
         let limits = &fx.config.limits;
         self.window.on_poll(fx.now, window_max(limits));
@@ -49,7 +49,7 @@ impl FlowControl {
         if self.back_pressure.is_active(fx.now) || self.must_pause_all(limits, store, backlog) {
             return 0;
         }
-        self.window.available(fx, store, links, backlog, next)
+        self.window.available(fx, store, links, backlog, last_sent, is_short)
     }
 
     /// Returns whether senders have to wait for a neighbour that lacks `backlog`.
@@ -64,7 +64,7 @@ impl FlowControl {
         let nearly_all = limits.retained_bytes_max as u64 / LAG_DIVISOR * (LAG_DIVISOR - 1);
         self.is_lagging(limits, store, backlog)
             && (self.is_lagging(limits, store, store.without_large(backlog))
-                || store.since(backlog).1 > nearly_all)
+                || store.bytes_since(backlog) > nearly_all)
     }
 
     /// Returns whether a neighbour of this node lags, counting messages of all sizes.
@@ -73,7 +73,7 @@ impl FlowControl {
         self.is_lagging(limits, store, backlog)
     }
 
-    /// Returns whether any node has recently asked senders to pause.
+    /// Returns whether large messages must wait, because a node has recently asked for a pause.
     pub(super) fn holds_large_messages(&self, now: Monotonic) -> bool {
         self.states().any(|state| state.holds_large_messages(now))
     }
@@ -189,7 +189,7 @@ impl FlowControl {
     /// Evicts the oldest messages until the store is within its limits, and pauses this node if one
     /// of them was still in flight.
     pub(super) fn evict(&mut self, fx: &mut Effects, store: &mut Store, links: &mut Links) {
-        let mut early = 0;
+        let mut evicted_in_flight = 0;
         store.evict(&fx.config.limits, &mut fx.counters, |record| {
             let mut too_early = false;
             for copies in record.copies.iter().filter(|copies| copies.is_in_flight()) {
@@ -197,11 +197,11 @@ impl FlowControl {
                 let link = links.on_acked(copies.link, 1, record.in_flight_bytes());
                 too_early |= link.is_some_and(|link| link.is_retained_for());
             }
-            early += u64::from(too_early);
+            evicted_in_flight += u64::from(too_early);
         });
         // A neighbour could not keep up, and may now miss these messages permanently.
-        fx.counters.limit_in_flight_evicted += early;
-        if early > 0 && self.slow_peers == SlowPeers::Wait {
+        fx.counters.limit_in_flight_evicted += evicted_in_flight;
+        if evicted_in_flight > 0 && self.slow_peers == SlowPeers::Wait {
             self.pause(fx.now);
         }
     }
@@ -455,9 +455,11 @@ mod tests {
             }
             backlog(&mut broadcast.store, &broadcast.links)
         };
-        assert_eq!(backlog_in_state(LinkState::Suspected, false), mark);
-        assert_ne!(backlog_in_state(LinkState::Suspected, true), mark);
-        assert_eq!(backlog_in_state(LinkState::Alive, true), mark);
+        // A neighbour is vouched for if another node has just heard from it.
+        let (vouched_for, not_vouched_for) = (true, false);
+        assert_eq!(backlog_in_state(LinkState::Suspected, not_vouched_for), mark);
+        assert_ne!(backlog_in_state(LinkState::Suspected, vouched_for), mark);
+        assert_eq!(backlog_in_state(LinkState::Alive, vouched_for), mark);
     }
 
     #[test]
@@ -497,9 +499,13 @@ mod tests {
         let now = network.now();
         assert_eq!(network.node(1).status().counters.limit_in_flight_evicted, 2);
         assert_eq!(network.node(1).send_window(now), 0);
+
+        // The window stays closed during the pause, although everything is acknowledged.
         network.run(BACK_PRESSURE_FOR / 2);
         let now = network.now();
         assert_eq!((network.node(1).in_flight(), network.node(1).send_window(now)), (0, 0));
+
+        // The pause ends.
         network.run(BACK_PRESSURE_FOR);
         let now = network.now();
         assert_eq!(network.node(1).send_window(now), 1, "the window is halved");
@@ -556,9 +562,12 @@ mod tests {
     fn new_link_starts_with_empty_flight() {
         let mut network = TestNetwork::ring(3);
         network.run(SECOND);
+        // Node 2 is away for long enough to lose its links, with a message in flight to it.
         let away = network.nodes[1].take();
         network.send(1, "apple");
         network.run(SECOND * 8);
+
+        // It returns, but the copies that node 1 sends it are lost.
         network.nodes[1] = away;
         network.filter = Box::new(|from, to, frames| {
             let is_rumor = frames.iter().any(|frame| matches!(frame, Frame::Rumor(_)));

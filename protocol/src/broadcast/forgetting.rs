@@ -72,9 +72,8 @@ impl Broadcast {
         let target = (limit - limit / 4).saturating_sub(self.step());
         // The latest arrivals stay listed even if their stamps are low, as from a clock that is
         // behind. A peer that was briefly cut off would otherwise never learn of them.
-        let mut arrivals: Vec<u64> = senders.iter().map(|sender| sender.recency).collect();
-        let Some(rank) = arrivals.len().checked_sub(1) else { return };
-        let cutoff = *arrivals.select_nth_unstable(rank.saturating_sub(self.step())).1;
+        let arrivals: Vec<u64> = senders.iter().map(|sender| sender.recency).collect();
+        let Some(cutoff) = highest_after_skipping(arrivals, self.step()) else { return };
         let (origins, mut last) = (&mut self.store.origins, None);
         let listed = senders.iter().filter(|sender| sender.listing != Listing::None);
         for sender in listed.filter(|sender| sender.recency <= cutoff) {
@@ -95,9 +94,8 @@ impl Broadcast {
         // The highest incarnations are forgotten last. Incarnations come from the wall clock, and
         // the horizon (`store::horizon`) covers the whole range of forgotten ones. One from a clock
         // that was ahead would extend it over all senders that start before that time.
-        let mut incarnations: Vec<_> = senders.iter().map(|it| it.origin.incarnation).collect();
-        let Some(rank) = incarnations.len().checked_sub(1) else { return false };
-        let cutoff = *incarnations.select_nth_unstable(rank.saturating_sub(self.step())).1;
+        let incarnations: Vec<_> = senders.iter().map(|it| it.origin.incarnation).collect();
+        let Some(cutoff) = highest_after_skipping(incarnations, self.step()) else { return false };
         let low = senders.iter().filter(|sender| sender.origin.incarnation <= cutoff);
         let high = senders.iter().filter(|sender| sender.origin.incarnation > cutoff);
         let finished = low.chain(high).filter(|sender| self.is_finished(fx, sender.origin));
@@ -135,4 +133,11 @@ impl Broadcast {
             self.delivery.as_ref().is_some_and(|it| it.gaps.awaits(&self.store, origin));
         origin != fx.me() && !is_neighbour && !is_awaited
     }
+}
+
+/// Returns the highest value apart from the top `skipped`, or the lowest if that leaves none.
+fn highest_after_skipping<T: Copy + Ord>(mut values: Vec<T>, skipped: usize) -> Option<T> {
+    let last = values.len().checked_sub(1)?;
+    let (_, value, _) = values.select_nth_unstable(last.saturating_sub(skipped));
+    Some(*value)
 }

@@ -39,11 +39,14 @@ impl Form {
     /// whole even if it exceeds one packet.
     fn unchunked_if(fx: &Effects, to: NodeId, rumor: &Rumor<'_>, pushes: bool) -> Option<Self> {
         let is_pushed = pushes && rumor.payload.len() <= WHOLE_BYTES_MAX;
-        match () {
-            () if !is_pushed && fx.needs_chunks(to, rumor) => None,
-            () if rumor.annotation.is_empty() || fx.takes_annotations(to)? => Some(Self::Whole),
-            () => rumor.topic().is_empty().then_some(Self::Plain),
+        if !is_pushed && fx.needs_chunks(to, rumor) {
+            return None;
         }
+        if rumor.annotation.is_empty() || fx.takes_annotations(to)? {
+            return Some(Self::Whole);
+        }
+        // The annotation may be left out only if it has no topic.
+        rumor.topic().is_empty().then_some(Self::Plain)
     }
 
     /// Returns the form for a peer that lacks the payload, or `None` until its features are known.

@@ -85,9 +85,10 @@ impl Gaps {
         due: Monotonic,
         senders_max: usize,
     ) {
-        if self.senders.len() >= senders_max
-            && !self.senders.contains_key(&id.origin)
-            && !self.drop_oldest(store, due)
+        let needs_room =
+            self.senders.len() >= senders_max && !self.senders.contains_key(&id.origin);
+        let is_still_full = needs_room && !self.drop_oldest(store, due);
+        if is_still_full
             && store.origins.listing(id.origin).is_none()
             && self.senders.len() >= AWAITED_ROOM_MIN
         {
@@ -203,10 +204,12 @@ impl Gaps {
         while let Some(&(_, origin)) = self.timers.first().filter(|(due, _)| *due <= now) {
             self.timers.pop_first();
             let Some(mut sender) = self.senders.remove(&origin) else { continue };
+            // Count the timeouts for which the same message has been the first one missing.
             let missing = || unknown(store, origin, sender.given_up, sender.timed);
             let first = missing().next().map_or(0, |range| range.first);
             sender.timeouts = if first == sender.first { sender.timeouts + 1 } else { 1 };
             sender.first = first;
+            // Give up on the messages below the first one that may still arrive.
             let awaited =
                 missing().find_map(&first_awaited).filter(|_| sender.timeouts < TIMEOUTS_MAX);
             let last = awaited.map_or(sender.timed, |awaited| awaited - 1);
@@ -215,6 +218,7 @@ impl Gaps {
                 self.report(Gap::new(origin, range.first, sender.given_up));
                 with_gap.push(origin);
             }
+            // Restart the timer if any are left. Otherwise remember only what was given up.
             if unknown(store, origin, sender.given_up, sender.highest).next().is_some() {
                 (sender.timed, sender.due) = (sender.highest, now + timeout);
                 self.timers.insert((sender.due, origin));

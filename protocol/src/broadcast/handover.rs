@@ -89,6 +89,7 @@ pub(super) struct Handover {
     peers: BTreeMap<NodeId, Peer>,
     /// When the handover began or a link was last requested.
     joining_since: Monotonic,
+    /// When to probe next; `None` once the node has left.
     probe_at: Option<Monotonic>,
     interval: Duration,
     /// The total number of ranges in the peers' answers as of the last probe.
@@ -97,15 +98,15 @@ pub(super) struct Handover {
 
 impl Handover {
     pub(super) fn new(fx: &Effects, store: &Store, links: &Links, lost: &[Evidence]) -> Self {
-        let peer = |it: Evidence, is_lost| {
-            (it.node, Peer { link: it.link, known: it.known(store), is_lost, ..Peer::default() })
-        };
-        let linked = links.iter().map(|record| peer(Evidence::of(record), false));
+        let peer =
+            |it: &Evidence| Peer { link: it.link, known: it.known(store), ..Peer::default() };
+        let linked = links.iter().map(Evidence::of).map(|it| (it.node, peer(&it)));
+        let lost = lost.iter().map(|it| (it.node, Peer { is_lost: true, ..peer(it) }));
         Self {
             covered: store.held().iter().filter(|it| fx.may_forward(it.first_id())).collect(),
             own: receipts::unshared(store).map(IdRange::one).collect(),
             own_stored: IdSet::default(),
-            peers: linked.chain(lost.iter().map(|it| peer(*it, true))).collect(),
+            peers: linked.chain(lost).collect(),
             joining_since: fx.now,
             probe_at: Some(fx.now),
             interval: PROBE_INTERVAL_MIN,
@@ -129,7 +130,9 @@ impl Handover {
             self.peers.insert(link.node, Peer { link: link.id, ..Peer::default() });
             self.joining_since = now;
         }
-        self.probe_at = self.probe_at.map(|_| now);
+        if self.probe_at.is_some() {
+            self.probe_at = Some(now);
+        }
         self.interval = PROBE_INTERVAL_MIN;
     }
 

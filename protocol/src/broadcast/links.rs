@@ -173,15 +173,16 @@ impl Links {
         Some(fx.now + wait)
     }
 
-    /// Puts offered messages of `bytes` in total in flight.
+    /// Puts messages of `bytes` in total in flight that were offered: probed for without a copy.
     pub(crate) fn on_offered(&mut self, fx: &Effects, id: LinkId, ids: &[MessageId], bytes: u64) {
         let Ok(at) = self.search(id) else { return };
         let node = self.list[at].link.node;
         let timeout = self.answer_timeout(fx, node);
-        let sent = &mut self.list[at].in_flight;
-        sent.on_probe_sent(fx, node, ids, false, timeout);
-        sent.messages += ids.len() as u32;
-        sent.bytes += bytes;
+        let in_flight = &mut self.list[at].in_flight;
+        let is_retry = false;
+        in_flight.on_probe_sent(fx, node, ids, is_retry, timeout);
+        in_flight.messages += ids.len() as u32;
+        in_flight.bytes += bytes;
         self.in_flight += ids.len() as u64;
     }
 
@@ -386,7 +387,8 @@ impl Links {
     /// Returns how long to put off a scan of all links, so that one scan serves the many links of
     /// a hub that come up together. It is 1 µs per link, and zero for fewer than 64.
     pub(crate) fn scan_delay(&self) -> Duration {
-        Duration::from_micros(self.list.len() as u64 / 64 * 64)
+        const LINKS_PER_STEP: u64 = 64;
+        Duration::from_micros(self.list.len() as u64 / LINKS_PER_STEP * LINKS_PER_STEP)
     }
 
     /// Reserves memory for this many more links.

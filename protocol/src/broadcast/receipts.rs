@@ -79,7 +79,7 @@ impl Receipts {
 
     /// Counts a peer as a holder of the watched messages that it acknowledges.
     pub(super) fn on_got(&mut self, fx: &Effects, store: &Store, from: NodeId, ranges: &[IdRange]) {
-        let is_exact = fx.sessions.supports(from, RECEIPTS) == Some(true);
+        let acks_only_stored = fx.sessions.supports(from, RECEIPTS) == Some(true);
         for range in ranges.iter().take(IDS_MAX) {
             let Some(sequence) = range.last() else { continue };
             let last = MessageId { origin: range.origin, sequence };
@@ -87,7 +87,7 @@ impl Receipts {
                 // An earlier release also acknowledges a message that it refuses as too large.
                 let is_short =
                     store.get(*id).is_some_and(|it| it.payload().len() <= WHOLE_BYTES_MAX);
-                if (is_exact || is_short) && watch.holders.len() < watch.wanted {
+                if (acks_only_stored || is_short) && watch.holders.len() < watch.wanted {
                     watch.holders.insert(from);
                 }
             }
@@ -105,6 +105,7 @@ impl Receipts {
         }
         self.watched.retain(|_, watch| watch.until > fx.now);
         let mut interval = self.interval;
+        // With repair off, no neighbour is probed.
         for link in links.alive().filter(|_| fx.config.spreading.repair).collect::<Vec<_>>() {
             let needs_probe = |(id, watch): &(&MessageId, &Watch)| {
                 watch.holders.len() < watch.wanted

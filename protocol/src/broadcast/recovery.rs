@@ -115,7 +115,8 @@ impl Recovery {
         });
         let got: Vec<IdRange> = got.take(IDS_PER_FRAME_MAX).collect();
         let lacks_any = self.repair.add_offers(fx, store, from.node, ranges);
-        self.probes.on_losses(links, fx.now, lacks_any.into());
+        // A probe for a message that has not arrived counts as one loss.
+        self.probes.on_losses(links, fx.now, u64::from(lacks_any));
         let knows_any = !got.is_empty();
         acks::send(fx, store, from.node, got);
         flow.repeat(fx, from.node);

@@ -59,11 +59,11 @@ impl Broadcast {
         let annotation = &Annotation { lead_ns, topic }.encode();
         let first = Rumor { id, sent_at, relays, repaired, hops, path: &[], payload, annotation };
         let limits = &fx.config.limits;
-        let most = limits.retained_bytes_max as u64
+        let own_run_max = limits.retained_bytes_max as u64
             / (OWN_RUN_DIVISOR * store::in_flight_bytes(FRAME_BYTES_MAX));
         let mut run = Run::new();
         run.push(first);
-        for (n, payload) in (1..most.min(RUN_MAX as u64)).zip(more) {
+        for (n, payload) in (1..own_run_max.min(RUN_MAX as u64)).zip(more) {
             let id = MessageId { sequence: id.sequence + n, ..id };
             let next = Rumor { id, payload, ..first };
             if !self.extends_run(fx, &run[run.len() - 1], &next) {
@@ -72,8 +72,10 @@ impl Broadcast {
             run.push(next);
         }
         // Copies go into the outbox first; the records then note the links that they took.
-        let (copies, stats) = self.relay_first(fx, self.new_prefix(&run), None, false);
+        let (from, catching_up) = (None, false);
+        let (copies, stats) = self.relay_first(fx, self.new_prefix(&run), from, catching_up);
         let run = &run[..stats.messages()];
+        // `next_id` has counted the first message.
         self.sequence += run.len() as u64 - 1;
         fx.counters.accepted += run.len() as u64;
         for &Rumor { id, payload, .. } in run {
@@ -95,7 +97,7 @@ impl Broadcast {
         self.strategy.takes_runs && run::continues(last, next, &fx.config.limits)
     }
 
-    /// Returns the part of a run before its first known id, which is not the first id.
+    /// Cuts a run off before its first known id. The run must begin with an unknown one.
     fn new_prefix<'r, 'a>(&self, run: &'r [Rumor<'a>]) -> &'r [Rumor<'a>] {
         let [first, _, ..] = run else { return run };
         let known = self.store.known().common_with(run::ids(run)).next();
@@ -120,7 +122,8 @@ impl Broadcast {
             let alike = rumors.windows(2).take_while(|two| self.extends_run(fx, &two[0], &two[1]));
             let (mut run, later) = rumors.split_at(1 + alike.count());
             while !run.is_empty() {
-                run = &run[self.on_run(fx, from, run, None)..];
+                let handled = self.on_run(fx, from, run, None);
+                run = &run[handled..];
             }
             rumors = later;
         }
@@ -219,7 +222,8 @@ impl Broadcast {
                     && !self.store.is_behind_horizon(next.id.origin, next.stamp())
             };
             let run = self.new_prefix(run);
-            let run = &run[..=run[1..].iter().take_while(continues_run).count()];
+            let followers = run[1..].iter().take_while(continues_run).count();
+            let run = &run[..=followers];
             let (copies, stats) = self.relay_first(fx, run, Some(link), catching_up);
             if let Some(send_now) = send_now {
                 send_now(fx);
@@ -402,7 +406,9 @@ impl Broadcast {
             record.copies.on(from).on_received(record.relays);
             take(&mut record.copies)
         });
-        let (mut copies, mut first) = (copies.unwrap_or_default(), SmallVec::<[LinkId; 4]>::new());
+        let mut copies = copies.unwrap_or_default();
+        // The links that get their first copy of these messages.
+        let mut first = SmallVec::<[LinkId; 4]>::new();
         let stats = if output.subject.is_empty() {
             SendStats::none(run.len())
         } else {
@@ -426,6 +432,7 @@ impl Broadcast {
         // scan of links. That matters for a hub, which gets one from each neighbour.
         let is_exhausted = within_limit && stats.sent == 0 && is_full;
         let (count, paths_max, mut bytes) = (stats.messages(), fx.config.limits.paths_max, 0);
+        // Go backwards, so that the first record can take `copies` once the others have cloned it.
         for at in (0..count).rev() {
             store.update_at(Slot(slot.0 + at as u64), |record| {
                 match at {
@@ -486,9 +493,10 @@ impl Broadcast {
 
 /// Returns how many messages of a run follow its first one in the store, in the same state.
 fn followers_in_same_state(store: &Store, slot: Slot, run: &[Rumor<'_>]) -> usize {
-    let [_, later @ ..] = run else { return 0 };
-    let first = store.at(slot).filter(|it| it.copies.iter().len() <= COMPARED_LINKS_MAX);
-    let Some(first) = first.filter(|_| !later.is_empty()) else { return 0 };
+    let ([_, later @ ..], Some(first)) = (run, store.at(slot)) else { return 0 };
+    if later.is_empty() || first.copies.iter().len() > COMPARED_LINKS_MAX {
+        return 0;
+    }
     let is_alike = |(rumor, record): &(&Rumor<'_>, &Record)| {
         record.id == rumor.id
             && (record.relays, record.newest_link) == (first.relays, first.newest_link)
@@ -509,7 +517,6 @@ mod tests {
     use crate::ids::link::COMPARISONS;
     use crate::inspect;
     use crate::testing::network::{TestNetwork, addr, number_of};
-    use crate::time::Now;
     use crate::{MessageQuery, Outputs, Refused, Wall, Which};
 
     const SHORT_WAIT: Duration = Duration::from_millis(100);
@@ -687,11 +694,13 @@ mod tests {
         network.send(1, &"x".repeat(60_000));
         network.run(SHORT_WAIT);
         assert_eq!((network.stored_count(2), network.stored_count(3)), (1, 1));
+
+        // A path of 1,024 hops, each node 65,536 in its five-byte encoding.
         let path: Vec<u8> = std::iter::repeat_n([252, 0, 0, 1, 0], 1_024).flatten().collect();
         let text = "x".repeat(60_000);
         let rumor = Rumor {
             id: MessageId::new(65_536, 1, 1),
-            sent_at: now_at(&network).wall,
+            sent_at: network.now().wall,
             relays: 1,
             repaired: false,
             hops: 1_024,
@@ -699,7 +708,7 @@ mod tests {
             payload: text.as_bytes(),
             annotation: &[],
         };
-        network.feed(2, 65_536 % 3 + 2, &[]);
+        network.feed(2, 3, &[]);
         let mut path = path.clone();
         crate::datagram::path::push(&mut path, NodeId(3));
         network.feed(2, 3, &[Frame::Rumor(Rumor { hops: 1_025, path: &path, ..rumor })]);
@@ -707,10 +716,6 @@ mod tests {
         assert_eq!(network.stored_count(1), 2);
         assert_eq!(network.node(1).status().counters.send_errors, 0);
         assert!(network.count(|c| c.limit_paths_cut) > 0);
-    }
-
-    fn now_at(network: &TestNetwork) -> Now {
-        network.now()
     }
 
     #[test]

@@ -66,6 +66,7 @@ impl Signals {
         }
         let sender = self.sender.get_or_insert_default();
         self.queued.sort_unstable();
+        // Group the signals by receiver and kind.
         for same in self.queued.chunk_by(|a, b| (a.0, a.1) == (b.0, b.1)) {
             let (to, kind, _) = same[0];
             for batch in same.chunks(ABOUT_MAX) {
@@ -102,7 +103,7 @@ impl Signals {
 #[derive(Debug, Default)]
 struct SignalSender {
     custom: CustomSignals,
-    /// The latest signals about single messages.
+    /// The time, message, receiver and kind of the latest signals.
     history: VecDeque<(Monotonic, MessageId, NodeId, What)>,
     /// The time of the newest entry that was dropped from the history.
     forgotten: Option<Monotonic>,
@@ -142,12 +143,14 @@ impl SignalSender {
     fn record(&mut self, now: Monotonic, to: NodeId, what: Option<What>, about: &[About]) {
         let Some(what) = what else { return };
         self.history.extend(about.iter().map(|about| (now, about.id, to, what)));
-        let spare = self.history.len().saturating_sub(HISTORY_MAX);
-        let dropped = self.history.drain(..spare).next_back();
-        self.forgotten = dropped.map(|(at, ..)| at).or(self.forgotten);
+        let excess = self.history.len().saturating_sub(HISTORY_MAX);
+        if let Some((at, ..)) = self.history.drain(..excess).next_back() {
+            self.forgotten = Some(at);
+        }
     }
 }
 
+/// Returns how traces show a standard signal, if at all.
 fn traced(signal: Signal) -> Option<What> {
     match signal {
         Signal::Announce => Some(What::Announcement),

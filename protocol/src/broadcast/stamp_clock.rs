@@ -36,7 +36,8 @@ pub(crate) fn advance_in(elapsed: Duration) -> u64 {
 impl StampClock {
     /// Returns the stamp for a new message of this node.
     pub(crate) fn next(&mut self, now: Now) -> u64 {
-        let time = self.lead(now).map_or(now.wall.0, |_| self.extrapolate(now.monotonic));
+        let is_ahead = self.lead(now).is_some();
+        let time = if is_ahead { self.extrapolate(now.monotonic) } else { now.wall.0 };
         self.floor = self.floor.max(time);
         self.advance_to(now.monotonic, self.floor);
         self.floor
@@ -82,6 +83,7 @@ mod tests {
     fn lead_decays_to_wall_clock() {
         let at = |secs: u64| Now { monotonic: Monotonic(secs * SECOND), wall: Wall(secs * SECOND) };
         let mut clock = StampClock::default();
+        // A lead of two seconds, which loses one second in every 1,024.
         clock.observe(at(0).monotonic, 2 * SECOND);
         assert_eq!(clock.next(at(1_024)), 1_025 * SECOND);
         assert_eq!(clock.next(at(2_000)), 2_000 * SECOND);
@@ -93,6 +95,7 @@ mod tests {
             let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
             let (mut clock, mut monotonic, mut least) = (StampClock::default(), Monotonic(0), 0);
             for _ in 0..100 {
+                // The shift spreads the steps over all scales, from nanoseconds to a second.
                 monotonic.0 += rng.random_range(0..SECOND) >> rng.random_range(0..32);
                 let time = monotonic.0 + rng.random_range(0..SECOND);
                 if rng.random() {

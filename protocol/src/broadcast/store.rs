@@ -197,6 +197,12 @@ impl Store {
         (self.messages.end - mark.first, bytes)
     }
 
+    /// Returns an estimate of the bytes of the messages from the start of `mark` on.
+    pub(crate) fn bytes_since(&self, mark: Mark) -> u64 {
+        let (_, bytes) = self.since(mark);
+        bytes
+    }
+
     /// Returns whether the messages since `mark` take more than 1/`divisor` of a retention limit.
     pub(crate) fn exceeds_fraction(&self, limits: &Limits, mark: Mark, divisor: u64) -> bool {
         let (messages, bytes) = self.since(mark);
@@ -464,6 +470,7 @@ mod tests {
         MessageQuery { which, last, after: None }
     }
 
+    /// Returns the sequence numbers on the first page, and marks those messages as read.
     fn shown(store: &mut Store, which: Which, last: Option<u64>) -> Vec<u64> {
         let page = store.page(&query(which, last), NodeId(2));
         if which != Which::Read {
@@ -511,6 +518,8 @@ mod tests {
         let (messages, bytes) = since(&mut store, 101);
         assert_eq!(messages, 4);
         assert!(bytes.abs_diff(all - small) < all / 50, "{bytes}");
+
+        // The estimate holds after an eviction, which leaves messages 103 and 104.
         let limits = Limits { messages_max: 2, ..Limits::default() };
         evict(&mut store, &limits);
         assert_eq!(since(&mut store, 103), (2, store.bytes as u64));

@@ -123,7 +123,8 @@ impl Broadcast {
             }
             let before = fx.counters.rumor_bytes_sent;
             self.send_copies(fx, of_message);
-            *self.budget(fx, cause).0 += fx.counters.rumor_bytes_sent - before;
+            let (spent, _) = self.budget(fx, cause);
+            *spent += fx.counters.rumor_bytes_sent - before;
         }
         for &(id, action) in &output.stored {
             if let Action::Signal(link, kind, value) = action
@@ -250,6 +251,8 @@ mod tests {
         signals.send(&mut node.fx, &*strategy.handlers, to, others, Vec::new());
         let expected = [(one, What::Eager, 1), (three, What::Text, 1)];
         assert_eq!(sent(&mut network, 2, first), Sent { list: expected.into(), is_all: false });
+
+        // Copies on a link that has gone down are no longer listed.
         network.kill(3);
         network.run(Duration::from_secs(30));
         let expected = [(one, What::Eager, 1)];

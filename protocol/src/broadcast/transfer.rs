@@ -62,12 +62,16 @@ impl Broadcast {
                 }
             }
             TransferFrame::Chunk(ref chunk) => self.on_chunk(fx, from, chunk),
-            TransferFrame::Ping { packet } => self.transport.on_packet(fx, from.node, packet, true),
+            TransferFrame::Ping { packet } => {
+                let ack_now = true;
+                self.transport.on_packet(fx, from.node, packet, ack_now);
+            }
             TransferFrame::Ack(ack) => self.transport.on_ack(fx, from.node, ack),
         }
         self.release_orphans();
     }
 
+    /// Handles a manifest that came with a `copy`, or alone as an announcement.
     fn on_manifest(
         &mut self,
         fx: &mut Effects,
@@ -96,6 +100,7 @@ impl Broadcast {
     }
 
     fn on_fetch(&mut self, fx: &mut Effects, from: Sender, id: MessageId, ranges: &[ChunkRange]) {
+        // A fetch of no chunks is a cancellation.
         if ranges.is_empty() {
             return self.transport.on_cancel(from.node, id);
         }
@@ -138,16 +143,16 @@ impl Broadcast {
     fn on_chunk(&mut self, fx: &mut Effects, from: Sender, chunk: &Chunk<'_>) {
         self.transport.on_packet(fx, from.node, chunk.packet, chunk.ack_now);
         let downloads = self.downloads.as_mut();
-        let (stored, wants_more) =
+        let (stored_bytes, wants_more) =
             downloads.map_or((0, false), |all| all.on_chunk(fx.now, from.node, chunk));
         let counters = fx.transport_counters();
         counters.chunk_bytes_received += chunk.bytes.len() as u64;
-        counters.chunk_bytes_dropped += (chunk.bytes.len() - stored) as u64;
+        counters.chunk_bytes_dropped += (chunk.bytes.len() - stored_bytes) as u64;
         // Cancel the fetch again, because the earlier cancellation may have been lost.
         if !wants_more && chunk.ack_now {
             fx.send_transfer(from.node, &TransferFrame::Fetch { id: chunk.id, chunks: Vec::new() });
         }
-        if stored > 0 {
+        if stored_bytes > 0 {
             self.transport.on_payload_changed(chunk.id);
             self.deliver_if_complete(fx, chunk.id);
         }

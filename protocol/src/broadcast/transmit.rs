@@ -80,6 +80,7 @@ impl Broadcast {
         let repair = fx.config.spreading.repair;
         let is_awaited = repair && copy.link.virtual_peer().is_none();
         let is_late = is_awaited && fx.now.since(copy.since) > LATE_AFTER;
+        // A late copy is still worth sending only if it is the first on its link.
         if is_late && on_link.ack != Ack::Queued {
             return Some(1);
         }
@@ -93,9 +94,11 @@ impl Broadcast {
         }
         let annotation = &self.store.annotation_at(slot, fx.now);
         let rumor = Rumor { annotation, ..record.first_copy() };
-        let form = match () {
-            () if copy.is_bare || on_link.peer_has_payload(repair) => Some(Form::Bare),
-            () => Form::for_channel(fx, channel, &rumor, false),
+        let is_repair = false;
+        let form = if copy.is_bare || on_link.peer_has_payload(repair) {
+            Some(Form::Bare)
+        } else {
+            Form::for_channel(fx, channel, &rumor, is_repair)
         };
         let form = match form {
             None => return None,
@@ -122,7 +125,7 @@ impl Broadcast {
             fx.encode_onward(run.iter().map(|rumor| form.of(rumor)), |length| lengths.push(length))
         });
         drop(run);
-        let frames = frames.or_else(|| encode(fx, &mut self.store, slot, form, false));
+        let frames = frames.or_else(|| encode(fx, &mut self.store, slot, form, is_repair));
         let Some(frames) = frames else { return Some(1) };
         fx.outbox.put_first(to, frames);
         channel.on_sent(fx.now, frames.len());
@@ -133,7 +136,7 @@ impl Broadcast {
         let (is_first, slots) = (on_link.ack == Ack::Queued, slot.0..slot.0 + count as u64);
         for (at, slot) in slots.clone().enumerate() {
             self.store.update_at(Slot(slot), |record| {
-                // `encode` has counted a single frame.
+                // `lengths` is empty for a single frame, whose bytes `encode` has counted.
                 record.bytes_sent += lengths.get(at).map_or(0, |length| *length as u64);
                 let on_link = record.copies.on(copy.link);
                 on_link.sent_bare = on_link.sent_bare.saturating_sub(form.has_payload().into());

@@ -210,7 +210,7 @@ impl Transport {
 
     pub(super) fn on_ack(&mut self, fx: &mut Effects, from: NodeId, ack: PacketAck) {
         if let Some(Channel { flight, uploads, .. }) = self.get_mut(from) {
-            flight.on_ack(fx, from, ack, |chunks| uploads.on_resolved(chunks, false));
+            flight.on_ack(fx, from, ack, |chunks| uploads.on_acked(chunks));
         }
     }
 
@@ -333,15 +333,16 @@ impl Channel {
         let mut is_blocked = std::mem::take(&mut self.is_blocked);
         flight.close_batch_if_due(fx, *node, is_blocked);
         flight.detect_losses(fx.now, |chunks| {
-            let bytes = u64::from(chunks.1.count) * CHUNK_BYTES as u64;
+            let (_, range) = &chunks;
+            let bytes = u64::from(range.count) * CHUNK_BYTES as u64;
             fx.transport_counters().chunk_bytes_lost += bytes;
-            uploads.on_resolved(chunks, true);
+            uploads.on_lost(chunks);
         });
         if !uploads.is_empty() {
             self.used_at = fx.now;
             if uploads.send(fx, *node, flight, payloads) {
                 is_blocked = true;
-                flight.close_batch_if_due(fx, *node, true);
+                flight.close_batch_if_due(fx, *node, is_blocked);
             }
         }
         // Do not probe: membership already retries the handshake with a neighbour, and each probe

@@ -51,7 +51,8 @@ impl BackPressureState {
     }
 
     pub(super) fn holds_large_messages(&self, now: Monotonic) -> bool {
-        self.until > Monotonic(0) && now < self.until + LARGE_MESSAGES_WAIT
+        let has_ever_paused = self.until > Monotonic(0);
+        has_ever_paused && now < self.until + LARGE_MESSAGES_WAIT
     }
 
     /// Returns whether the pause is over, or so near its end that a new wave is worth sending.
@@ -101,12 +102,16 @@ impl BackPressureState {
     /// Sends the current wave to a peer, unless it is for large messages and the peer lacks that
     /// feature.
     pub(super) fn send(&self, fx: &mut Effects, to: NodeId) {
-        match self.is_for_large.then(|| fx.sessions.supports(to, RECEIPTS)) {
-            None => fx.send(to, &Frame::BackPressure(BackPressure { wave: self.wave })),
-            Some(Some(true)) => fx.send_signal(to, &Extension::LargeBackPressure(self.wave)),
-            Some(Some(false)) => return,
-            // The peer's features are unknown. Ask for them, so that it gets the next wave.
-            Some(None) => return fx.send(to, &fx.capability_probe()),
+        if self.is_for_large {
+            // Large waves are part of the `RECEIPTS` feature.
+            match fx.sessions.supports(to, RECEIPTS) {
+                Some(true) => fx.send_signal(to, &Extension::LargeBackPressure(self.wave)),
+                Some(false) => return,
+                // The peer's features are unknown. Ask for them, so that it gets the next wave.
+                None => return fx.send(to, &fx.capability_probe()),
+            }
+        } else {
+            fx.send(to, &Frame::BackPressure(BackPressure { wave: self.wave }));
         }
         fx.counters.back_pressure_sent += 1;
     }
@@ -186,14 +191,19 @@ mod tests {
         for node in [2, 3] {
             network.node(node).broadcast.flow.back_pressure.wave = 1_000;
         }
+        // Node 1 counts from 1, as after a restart. The replies give it the current number.
         let now = network.now();
         start_wave_at(network.node(1), now, 1);
         network.run(BACK_PRESSURE_FOR * 2);
+
+        // Its next wave is obeyed.
         let now = network.now();
         let wave = network.node(1).broadcast.flow.back_pressure.wave;
         start_wave_at(network.node(1), now, wave + 1);
         network.run(Duration::from_millis(10));
         assert_eq!(windows_open(&mut network), [false; 3]);
+
+        // A peer uses up the wave numbers.
         network.feed(1, 2, &[Frame::BackPressure(BackPressure { wave: u64::MAX })]);
         network.run(BACK_PRESSURE_FOR);
         let now = network.now();

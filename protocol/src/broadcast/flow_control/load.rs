@@ -21,8 +21,9 @@ pub(super) struct LoadMeter(Vec<Sample>);
 struct Sample {
     link: LinkId,
     began: Monotonic,
-    /// The link's count of settled messages at the start, and the messages in flight then.
+    /// How many messages the link had settled (acknowledged or evicted) at the start.
     settled: u32,
+    /// How many were in flight at the start.
     messages: u32,
     /// Whether the previous sample was slow.
     was_slow: bool,
@@ -38,8 +39,8 @@ impl LoadMeter {
         for record in links.awaited() {
             let (messages, bytes) = (record.in_flight.messages as usize, record.in_flight.bytes);
             if self.is_slow(now, record) {
-                let other = lowest.map_or((messages, bytes), |it| (it.messages, it.bytes));
-                let (messages, bytes) = (messages.min(other.0), bytes.min(other.1));
+                let other = lowest.unwrap_or(Load { messages, bytes, is_slow: true });
+                let (messages, bytes) = (messages.min(other.messages), bytes.min(other.bytes));
                 lowest = Some(Load { messages, bytes, is_slow: true });
             } else {
                 let other = highest.unwrap_or_default();
@@ -67,6 +68,6 @@ impl LoadMeter {
         if settled.wrapping_sub(sample.settled) >= sample.messages {
             *sample = Sample { was_slow: is_late && messages > 0, ..next };
         }
-        is_late && messages > 0 || sample.was_slow
+        (is_late && messages > 0) || sample.was_slow
     }
 }

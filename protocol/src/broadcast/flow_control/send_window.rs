@@ -42,6 +42,7 @@ pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The size of the send window, and how much of it is used.
 #[derive(Debug, Default)]
 pub(crate) struct SendWindow {
+    /// The window is its maximum size, halved this many times.
     halved: u32,
     /// What was accepted since the window was last reset.
     accepted: Accepted,
@@ -123,7 +124,8 @@ impl SendWindow {
         store: &Store,
         links: &Links,
         backlog: Mark,
-        (last_sent, is_short): (MessageId, bool),
+        last_sent: MessageId,
+        is_short: bool,
     ) -> usize {
         let limits = &fx.config.limits;
         // Only polling renews the window: a node that sends nothing needs none.
@@ -135,13 +137,16 @@ impl SendWindow {
         // An empty link takes any message, however large.
         let takes_bytes = load.bytes == 0 || load.bytes < bytes_max(limits);
         // On a long or narrow path, congestion control sets the pace and only retention is a limit.
-        let most = window_max(limits);
-        let most =
-            if load.is_slow { most.max(limits.messages_max / IN_FLIGHT_DIVISOR) } else { most };
-        let room = if takes_bytes && load.messages < most {
-            self.full_since = None;
-            (most - load.messages).min(window_max(limits))
+        let link_max = if load.is_slow {
+            window_max(limits).max(limits.messages_max / IN_FLIGHT_DIVISOR)
         } else {
+            window_max(limits)
+        };
+        let room = if takes_bytes && load.messages < link_max {
+            self.full_since = None;
+            (link_max - load.messages).min(window_max(limits))
+        } else {
+            // The link is full, but a starved node may still send one message.
             usize::from(self.is_starved(fx.now, store, links, last_sent))
         };
         room.min(self.remaining(limits, is_short))
@@ -195,7 +200,8 @@ impl SendWindow {
         // A few stragglers on a lossy link must not keep the window small.
         let few_are_left = load.messages * 4 <= most.messages && load.bytes * 4 <= most.bytes;
         let is_exhausted = is_short && messages >= most.messages;
-        if used.end <= backlog.first
+        let all_are_acked = used.end <= backlog.first;
+        if all_are_acked
             || few_are_left
             || (is_exhausted
                 && only_large_are_left(limits, store, backlog.first..used.end, messages))
@@ -204,7 +210,7 @@ impl SendWindow {
             let used =
                 if is_short { store.without_large(store.extend_to_newest(used)) } else { used };
             let has_headroom = !store.exceeds_fraction(limits, used, LAG_DIVISOR * 2);
-            self.reset(self.halved.saturating_sub(u32::from(has_headroom)));
+            self.reset(if has_headroom { self.halved.saturating_sub(1) } else { self.halved });
         } else if now.since(since) > timeout {
             self.reset(self.halved);
         }

@@ -51,6 +51,7 @@ mod tests {
             let (mut links, mut expected) = (Links::default(), BTreeMap::new());
             for (id, (node, kind)) in (1..).map(LinkId).zip(changes) {
                 let node = NodeId(node);
+                // One change in four takes the link down.
                 if kind == 0 {
                     links.down(node);
                     expected.remove(&node);

@@ -137,7 +137,8 @@ mod tests {
     #[test]
     fn excess_copy_is_not_counted() {
         let mut copies = Copies::default();
-        let within_limit = [0; 3].map(|_| copies.on(LinkId(1)).on_received(2));
+        let relays = 2;
+        let within_limit = [(); 3].map(|()| copies.on(LinkId(1)).on_received(relays));
         assert_eq!(within_limit, [true, true, false]);
         assert!(copies.get(LinkId(1)).is_some_and(|copies| copies.ack == Ack::Settled));
     }

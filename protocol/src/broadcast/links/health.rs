@@ -47,8 +47,9 @@ pub(super) fn default_ping_after(timing: &Timing) -> Duration {
 pub(crate) struct LinkHealth {
     /// The messages that were probed for, by the time of their retry.
     retries: BTreeSet<(Monotonic, MessageId)>,
-    /// When the outstanding probe was sent or last retried. `last_probe` covers all probes.
+    /// When the outstanding probe was sent or last retried.
     probed_at: Monotonic,
+    /// When any probe was last sent, even one for other messages.
     pub(crate) last_probe: Monotonic,
     is_probe_outstanding: bool,
     /// Whether a probe or ping has been echoed. Until then, the RTT may be out of date.

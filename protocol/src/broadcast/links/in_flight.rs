@@ -78,7 +78,9 @@ impl InFlight {
     pub(super) fn on_sent(&mut self, now: Monotonic, slots: Range<u64>) {
         let slot = Slot(slots.start);
         // Usually one message is in flight at a time, so start with room for one.
-        self.pending.reserve_exact(usize::from(self.pending.capacity() == 0));
+        if self.pending.capacity() == 0 {
+            self.pending.reserve_exact(1);
+        }
         self.pending.extend(slots.map(|slot| (now, Slot(slot))));
         // Replace the timed message after a while, because it may never be acknowledged.
         if self.timed.is_none_or(|timed| now.since(timed.since) > TIMED_FOR) {

@@ -30,7 +30,7 @@ pub(in crate::broadcast) struct Acks {
 /// Why a message is no longer waited for on a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Settled {
-    /// The peer has stored or refused it. It need not be a neighbour.
+    /// The peer has stored or refused it. `is_up` is false if there is no link to that peer.
     Answered { ack_level: AckLevel, is_up: bool },
     /// The neighbour cannot get it.
     GivenUp,
@@ -70,15 +70,18 @@ impl Acks {
             return;
         }
         // A joining neighbour counts, because a first message can overtake the heartbeats.
-        let alive = |link| {
+        let unsuspected_node = |link| {
             let link = links.get(link)?.link;
             (link.state != LinkState::Suspected).then_some(link.node)
         };
-        let waits = store.update_at(slot, |record| record.awaits_ack(|link| alive(link).is_some()));
+        let waits = store
+            .update_at(slot, |record| record.awaits_ack(|link| unsuspected_node(link).is_some()));
         let Some(record) = store.at(slot).filter(|_| waits == Some(false)) else { return };
         let upstream =
             record.copies.iter().filter(|copies| copies.received > 0 && copies.sent == 0);
-        self.queued.extend(upstream.filter_map(|copies| Some((alive(copies.link)?, record.id))));
+        self.queued.extend(
+            upstream.filter_map(|copies| Some((unsuspected_node(copies.link)?, record.id))),
+        );
     }
 
     /// Sends the queued acknowledgements.
@@ -141,8 +144,9 @@ impl Acks {
         id: MessageId,
     ) -> bool {
         let Lookup::Held(slot) = store.find(id) else { return false };
-        let is_timed = |record: &Record| record.awaits_ack_from(link) && record.repairs_sent == 0;
-        let is_timed = store.at(slot).is_some_and(is_timed);
+        let is_timed = store.at(slot).is_some_and(|record: &Record| {
+            record.awaits_ack_from(link) && record.repairs_sent == 0
+        });
         // A large message's transfer time does not predict the RTT of short messages.
         let is_large = store.at(slot).is_some_and(|record| record.payload().len() > CHUNK_BYTES);
         // After a loss, early probes get an acknowledgement before the flood returns a copy.
@@ -171,7 +175,8 @@ impl Acks {
         let acknowledged = store.update_at(slot, |record| {
             record.ack_level = record.ack_level.max(ack_level);
             // Only record links that a copy took or may take: forged senders must cost no memory.
-            if record.copies.get(link).is_none() && !(is_up && link <= record.newest_link) {
+            let may_take_link = is_up && link <= record.newest_link;
+            if record.copies.get(link).is_none() && !may_take_link {
                 return None;
             }
             record.settle(link)

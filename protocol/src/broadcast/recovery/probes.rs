@@ -172,9 +172,12 @@ impl Probes {
             let pause = last.map(|last| last + CONGESTED_INTERVAL).filter(|until| *until > fx.now);
             if let Some(until) = pause.filter(|_| is_congested(link.node)) {
                 self.timer.at(until);
-            } else if let ids @ [_, ..] = &self.take_overdue(fx, store, links, link)[..] {
-                fx.counters.haves_sent += 1;
-                fx.send_timed(link.node, Frame::Have, ids.to_vec());
+            } else {
+                let ids = self.take_overdue(fx, store, links, link);
+                if !ids.is_empty() {
+                    fx.counters.haves_sent += 1;
+                    fx.send_timed(link.node, Frame::Have, ids);
+                }
             }
             self.check_health(fx, links, link, first_sent);
         }
@@ -262,7 +265,7 @@ impl Probes {
         };
         let (link, sent) = (link.id, &mut record.in_flight);
         // Entries of acknowledged or evicted messages are removed lazily, here.
-        let in_flight = |record: Option<&Record>| {
+        let id_if_in_flight = |record: Option<&Record>| {
             let record = record?;
             record.copies.get(link).is_some_and(LinkCopies::is_in_flight).then_some(record.id)
         };
@@ -273,10 +276,10 @@ impl Probes {
         while ids.len() < IDS_PER_FRAME_MAX {
             // Retries first, as they have waited longest; then first probes, in send order.
             let (overdue, is_retry) = if let Some(id) = sent.take_retry(retries_until) {
-                (in_flight(store.get(id)), true)
+                (id_if_in_flight(store.get(id)), true)
             } else if sent.pending.front().is_some_and(|(at, _)| *at + timeout <= now) {
                 let Some((_, slot)) = sent.pending.pop_front() else { break };
-                (in_flight(store.at(slot)), false)
+                (id_if_in_flight(store.at(slot)), false)
             } else {
                 break;
             };
@@ -290,7 +293,11 @@ impl Probes {
             sent.on_probe_sent(fx, node, &ids, has_retry, timeout);
         }
         // Drop acknowledged messages from the front, so that they do not set the timer.
-        while sent.pending.front().is_some_and(|(_, slot)| in_flight(store.at(*slot)).is_none()) {
+        while sent
+            .pending
+            .front()
+            .is_some_and(|(_, slot)| id_if_in_flight(store.at(*slot)).is_none())
+        {
             sent.pending.pop_front();
         }
         let first = sent.pending.front().map(|(at, _)| *at + timeout);

@@ -56,10 +56,13 @@ pub(crate) struct Repair {
 /// An outstanding request for one message.
 #[derive(Debug)]
 pub(crate) struct Wanted {
+    /// The peer that got the latest request, or [`NO_SOURCE`].
     asked: NodeId,
-    /// The times of the first request, the latest request and the next retry.
+    /// When it was first requested.
     since: Monotonic,
+    /// When it was last requested.
     at: Monotonic,
+    /// When the request times out and is retried.
     until: Monotonic,
     attempts: u8,
     /// Whether the peer has answered a later request, which shows that this one was lost.
@@ -72,10 +75,10 @@ impl Repair {
     /// Returns how many messages are known to exist but have not arrived.
     pub(crate) fn missing(&self) -> u64 {
         // Saturate, because a hostile member can offer enough ids to overflow the sum.
-        let offered = |range: u64, more: u64| range.saturating_add(more).saturating_add(1);
+        let add_range = |sum: u64, range: IdRange| sum.saturating_add(range.more).saturating_add(1);
         // Peers mostly offer the same messages, so the longest offer counts, not their sum.
         let offers = self.sources.values().map(|peer| peer.offers.ids().iter());
-        let offers = offers.map(|ranges| ranges.fold(0, |sum, range| offered(sum, range.more)));
+        let offers = offers.map(|ranges| ranges.fold(0, add_range));
         offers.max().unwrap_or(0).saturating_add(self.wanted.len() as u64)
     }
 
@@ -156,8 +159,8 @@ impl Repair {
         }
         let wait = want_wait(fx, links, from);
         // On a lossy network, a repeated offer more likely indicates loss than a long RTT.
-        let unknown = if links.has_recent_loss() { Duration::ZERO } else { wait / 2 };
-        let rtt = fx.sessions.rtt(from).latest().unwrap_or(unknown);
+        let presumed_rtt = if links.has_recent_loss() { Duration::ZERO } else { wait / 2 };
+        let rtt = fx.sessions.rtt(from).latest().unwrap_or(presumed_rtt);
         let (at, until) = (fx.now, fx.now + wait);
         let mut requests = Vec::new();
         // Also bound the total, because requests can outlive the sources that they were sent to.
@@ -450,6 +453,7 @@ mod tests {
             let mut network = TestNetwork::with_links(3, &[(1, 2), (1, 3)]);
             network.run(SECOND);
             let ids = IdRange { more: offered - 1, ..IdRange::one(MessageId::new(9, 1, 1)) };
+            // Node 2 offers all of `ids` but has none. Node 3 has the last 100.
             let held = IdRange { first: offered - 99, more: 99, ..ids };
             network.filter = Box::new(|_, _, _| false);
             network.preload(3, held);

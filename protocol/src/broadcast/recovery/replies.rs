@@ -73,9 +73,9 @@ impl Replies {
         let ids = ranges.iter().flat_map(|range| held.known_in(*range)).take(IDS_PER_FRAME_MAX);
         let mut lost = 0;
         let is_needed = |id: &MessageId| {
-            let is_lost = is_lost(fx, store, links, from, *id);
-            lost += u64::from(is_lost == Some(true));
-            is_lost != Some(false)
+            let fate = fate_of_copy(fx, store, links, from, *id);
+            lost += u64::from(fate == Some(Fate::Lost));
+            fate != Some(Fate::InTransit)
         };
         let is_declined = |id: &MessageId| {
             !fx.may_forward(*id) || may_arrive_otherwise(fx, propagation, from, *id)
@@ -131,7 +131,9 @@ impl Replies {
         transport: &mut Transport,
     ) -> Vec<(NodeId, MessageId, Failure)> {
         let mut failures = Vec::new();
+        let is_repair = true;
         let Self { queues, queued, stuck } = self;
+        // A queue is kept only if its next reply has to wait.
         queues.retain_mut(|(to, ids)| {
             let channel = transport.channel(fx, *to);
             while let Some(&id) = ids.front() {
@@ -142,13 +144,13 @@ impl Replies {
                     let annotation = &store.annotation_at(slot, fx.now);
                     let rumor = Rumor { annotation, ..record.first_copy() };
                     let may_send = channel.may_send(fx.now);
-                    let form = may_send.then(|| Form::for_channel(fx, channel, &rumor, true));
+                    let form = may_send.then(|| Form::for_channel(fx, channel, &rumor, is_repair));
                     let Some(form) = form.flatten() else { return true };
                     let was_sent = record.repairs_sent > 0;
                     if form == Form::Unsupported {
                         fx.send(*to, &Frame::Lacks(vec![IdRange::one(id)]));
                         failures.push((*to, id, Failure::Unsupported));
-                    } else if let Some(frame) = transmit::encode(fx, store, slot, form, true) {
+                    } else if let Some(frame) = transmit::encode(fx, store, slot, form, is_repair) {
                         store.update_at(slot, |it| {
                             it.repairs_sent = it.repairs_sent.saturating_add(1)
                         });
@@ -172,30 +174,38 @@ impl Replies {
     }
 }
 
-/// Returns `Some(true)` if the copy sent to `peer` is lost, and `Some(false)` if it may still
-/// arrive. Returns `None` if no payload was sent, or if the peer had the message but has forgotten
-/// it.
-fn is_lost(
+/// What became of a copy whose receiver now requests the message.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Fate {
+    Lost,
+    /// It may have crossed the request.
+    InTransit,
+}
+
+/// Returns what became of the copy sent to `peer`, or `None` if no payload was sent, or if the peer
+/// had the message but has forgotten it.
+fn fate_of_copy(
     fx: &Effects,
     store: &Store,
     links: &Links,
     peer: Sender,
     id: MessageId,
-) -> Option<bool> {
+) -> Option<Fate> {
     let record = store.get(id)?;
     let copies =
         record.copies.get(peer.link).filter(|copies| copies.sent > 0 || copies.received > 0)?;
     // The peer has sent a copy. Either that overtook its request, or the peer has since forgotten
     // the sender and needs the message's stamp to refuse it.
     if copies.received > 0 {
-        return (fx.now.since(record.copied) < TRANSIT_TIME_MAX).then_some(false);
+        return (fx.now.since(record.copied) < TRANSIT_TIME_MAX).then_some(Fate::InTransit);
     }
     // The copy is still queued, or only announced the message.
     if copies.sent_bare >= copies.sent {
         return None;
     }
     let (age, rtt) = (fx.now.since(record.copied), fx.sessions.likely_rtt(peer.node));
-    Some(!links.get(peer.link)?.in_flight.may_be_in_transit(rtt, age))
+    let may_be_in_transit = links.get(peer.link)?.in_flight.may_be_in_transit(rtt, age);
+    Some(if may_be_in_transit { Fate::InTransit } else { Fate::Lost })
 }
 
 /// Returns whether a message is recent enough to reach `peer` by another path. This applies to a
@@ -260,6 +270,8 @@ mod tests {
         network.run(SECOND);
         let ids = IdRange { more: 3_999, ..IdRange::one(MessageId::new(9, 1, 1)) };
         network.preload(1, ids);
+
+        // Node 2's request for messages 1 to 10 queues behind its 3,000 earlier ones.
         for first in [1_000, 2_000, 3_000] {
             network.feed(1, 2, &[Frame::Want(vec![IdRange { first, more: 999, ..ids }])]);
         }
@@ -267,6 +279,8 @@ mod tests {
         let (to, queue) = &network.node(1).broadcast.recovery.replies.queues[0];
         let last = queue.back().map(|id| id.sequence);
         assert_eq!((*to, last, queue.len() > 100), (NodeId(2), Some(10), true));
+
+        // Node 3 does not wait for that queue.
         network.feed(1, 3, &[Frame::Want(vec![IdRange::one(ids.first_id())])]);
         network.run(SECOND / 1_000);
         assert_eq!(network.stored_count(3), 1);
@@ -288,6 +302,7 @@ mod tests {
         network.feed(1, 2, &[Frame::Want(vec![all; 50])]);
         network.run(Duration::ZERO);
         let bytes: usize = network.sent.iter().map(|(_, _, bytes)| bytes).sum();
+        // One initial window on loopback is 32 KiB.
         assert!((32_000..36_000).contains(&bytes), "{bytes}");
         network.run(SECOND);
         assert_eq!(network.node(1).status().counters.repairs_sent, 200, "each once, paced");

@@ -43,6 +43,16 @@ pub(in crate::broadcast) struct Copier<'a> {
 /// The frames of a run, and the length of each.
 type Frames = (Encoded, SmallVec<[u32; 4]>);
 
+/// How a run is copied on one link.
+struct CopyFlags {
+    /// It is the first copy on the link, and the peer is not known to have the message.
+    is_first: bool,
+    /// It goes without the payload.
+    is_bare: bool,
+    /// It is subject to acknowledgements and congestion control.
+    is_awaited: bool,
+}
+
 /// The send statistics of a run.
 pub(in crate::broadcast) struct SendStats {
     /// The copies of each message that were sent or queued.
@@ -118,7 +128,7 @@ impl<'a> Copier<'a> {
             let is_bare = on_link.peer_has_payload(repair);
             // Without acknowledgements there is no congestion control either.
             let is_awaited = repair && link.virtual_peer().is_none();
-            let is_sent = self.try_send(fx, to, (is_first, is_bare, is_awaited));
+            let is_sent = self.try_send(fx, to, CopyFlags { is_first, is_bare, is_awaited });
             // Nothing is queued for an unreachable peer, or every neighbour would later send it the
             // whole history. It fetches each message once instead.
             let is_unreachable =
@@ -158,7 +168,7 @@ impl<'a> Copier<'a> {
         &mut self,
         fx: &mut Effects,
         to: NodeId,
-        (is_first, is_bare, is_awaited): (bool, bool, bool),
+        CopyFlags { is_first, is_bare, is_awaited }: CopyFlags,
     ) -> bool {
         let Self { run, components: Components { transport, .. }, stats, .. } = self;
         let form = if is_bare { Some(Form::Bare) } else { Form::unchunked(fx, to, &run[0]) };

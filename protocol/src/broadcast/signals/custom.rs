@@ -65,8 +65,13 @@ impl CustomSignals {
     /// Sends the waiting signals whose receivers have replied.
     pub(super) fn flush(&mut self, fx: &mut Effects) {
         let Self { waiting, probed, too_old } = self;
-        waiting
-            .retain(|it| fx.now.since(it.since) < WAIT_MAX && it.try_send(fx, too_old).is_none());
+        waiting.retain(|signal| {
+            if fx.now.since(signal.since) >= WAIT_MAX {
+                return false;
+            }
+            // Keep it while the receiver's features are unknown.
+            signal.try_send(fx, too_old).is_none()
+        });
         probed.retain(|_, at| fx.now.since(*at) < PROBE_INTERVAL);
     }
 }

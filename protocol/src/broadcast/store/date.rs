@@ -45,7 +45,9 @@ impl Date {
 
     /// Keeps the date of the later message, or the earlier of two dates of one message.
     pub(crate) fn update(&mut self, other: Self) {
-        if (other.sequence, self.moment) > (self.sequence, other.moment) {
+        let is_later_message = other.sequence > self.sequence;
+        let is_earlier_date = other.sequence == self.sequence && other.moment < self.moment;
+        if is_later_message || is_earlier_date {
             *self = other;
         }
     }

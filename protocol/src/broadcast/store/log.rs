@@ -67,7 +67,9 @@ impl Log {
             // few.
             let is_first = self.chunks.is_empty();
             let capacity = if is_first { 1 } else { CHUNK };
-            self.chunks.reserve_exact(usize::from(is_first));
+            if is_first {
+                self.chunks.reserve_exact(1);
+            }
             self.chunks.push_back(VecDeque::with_capacity(usize::try_from(capacity).unwrap_or(0)));
         }
         let slot = Slot(self.end);

@@ -43,6 +43,7 @@ pub(crate) struct Record {
     pub(crate) repaired: bool,
     pub(crate) read: bool,
     pub(crate) ack_level: AckLevel,
+    /// The number of paths in `body`.
     paths: u16,
     annotation_bytes: u16,
     payload_bytes: u32,
@@ -202,7 +203,8 @@ impl Record {
         let (content, paths) = self.body.split_at(self.paths_start());
         let (payload, annotation) = content.split_at(self.annotation_start());
         let payload = self.shared.as_deref().map_or(payload, Vec::as_slice);
-        let (hops, path) = StoredPath::read(paths).map_or((0, &[][..]), |(t, _)| (t.hops, t.nodes));
+        let (hops, path) =
+            StoredPath::read(paths).map_or((0, &[][..]), |(first, _)| (first.hops, first.nodes));
         (Rumor { id, sent_at, relays, repaired, hops, path, payload, annotation }, &mut self.copies)
     }
 
@@ -290,7 +292,7 @@ impl Record {
         victim.map(|(at, _)| at)
     }
 
-    /// The path of the first copy, without this node, and its hops.
+    /// The hop count of the first copy, and its path without this node.
     pub(crate) fn first_path(&self) -> (u32, &[u8]) {
         self.stored_paths().next().map_or((0, &[]), |stored| (stored.hops, stored.nodes))
     }
@@ -396,6 +398,9 @@ mod tests {
         "äpples, bananas, cherries, dates, elderberries, figs, grapes, and whatever else is in season",
     ];
 
+    /// A limit on paths that these tests do not reach.
+    const PATHS_MAX: usize = 16;
+
     fn record(text: &str, hops: u32, path: &[u8], spare_bytes: usize) -> Record {
         let arrival = Arrival::of(MessageId::new(1, 1, 1), text.as_bytes(), hops, path);
         Record::new(&arrival, SentCopies::default(), spare_bytes)
@@ -410,8 +415,8 @@ mod tests {
         for (text, spilled) in TEXTS.into_iter().zip([false, true]) {
             let mut record = record(text, 2, &[1, 7], 2 * (PATH_HEADER_BYTES + 2));
             let (capacity, bytes) = (record.body.capacity(), record.bytes());
-            record.keep_path(StoredPath { hops: 2, nodes: &[1, 8] }, 16);
-            record.keep_path(StoredPath { hops: 2, nodes: &[1, 9] }, 16);
+            record.keep_path(StoredPath { hops: 2, nodes: &[1, 8] }, PATHS_MAX);
+            record.keep_path(StoredPath { hops: 2, nodes: &[1, 9] }, PATHS_MAX);
             assert_eq!((record.body.capacity(), record.bytes()), (capacity, bytes));
             assert_eq!(record.body.spilled(), spilled);
             assert_eq!(record.payload(), text.as_bytes());
@@ -428,7 +433,7 @@ mod tests {
         let mut kept = 1;
         while !record.body.spilled() {
             assert_eq!(record.bytes(), inside);
-            record.keep_path(StoredPath { hops: 1, nodes: &[1] }, 16);
+            record.keep_path(StoredPath { hops: 1, nodes: &[1] }, PATHS_MAX);
             kept += 1;
         }
         assert_eq!(record.body.len(), TEXTS[0].len() + kept * (PATH_HEADER_BYTES + 1));
@@ -440,9 +445,10 @@ mod tests {
     fn keeps_first_shortest_and_longest_paths() {
         for text in TEXTS {
             let mut record = record(text, 5, &[1; 5], 0);
+            let paths_max = 3;
             for hops in [6, 7, 9, 3, 12, 4, 2, 5, 40, 1] {
                 let nodes = vec![1; hops as usize];
-                record.keep_path(StoredPath { hops, nodes: &nodes }, 3);
+                record.keep_path(StoredPath { hops, nodes: &nodes }, paths_max);
             }
             let hops = hops(&record);
             assert_eq!(hops.len(), 3);

@@ -53,12 +53,13 @@ impl Store {
 
     pub(crate) fn save_evicted(&self, now: Monotonic, stamp_floor: u64) -> Vec<u8> {
         let gone = self.known().iter().flat_map(|range| self.held().missing_in(range));
-        let evicted: Evicted = (stamp_floor, self.evicted_checksum, gone.collect());
+        let ranges: Vec<IdRange> = gone.collect();
         let sender = |range: &IdRange| {
             let date = self.origins.date(range.origin).unwrap_or_default();
             (self.origins.stamp(range.origin), date.sequence, date.sent_at, date.age_ms(now))
         };
-        let senders = evicted.2.iter().map(sender).collect();
+        let senders = ranges.iter().map(sender).collect();
+        let evicted: Evicted = (stamp_floor, self.evicted_checksum, ranges);
         let senders: Senders = (self.horizon.as_deref().copied().unwrap_or_default(), senders);
         codec::encode(&(evicted, senders))
     }
@@ -114,11 +115,14 @@ impl Store {
 
 fn decode_evicted(bytes: &[u8]) -> Option<(Evicted, Senders)> {
     let (evicted, used): (Evicted, _) = codec::decode_prefix(bytes).ok()?;
-    let senders: Senders = match &bytes[used..] {
-        [] => (Horizon::unstamped(evicted.0), vec![SavedSender::default(); evicted.2.len()]),
+    let (stamp_floor, _, ranges) = &evicted;
+    let range_count = ranges.len();
+    let (horizon, senders): Senders = match &bytes[used..] {
+        // Saved before release 0.1.2.
+        [] => (Horizon::unstamped(*stamp_floor), vec![SavedSender::default(); range_count]),
         rest => codec::decode_prefix(rest).ok()?.0,
     };
-    (senders.1.len() == evicted.2.len()).then_some((evicted, senders))
+    (senders.len() == range_count).then_some((evicted, (horizon, senders)))
 }
 
 fn decode_message(me: NodeId, now: Monotonic, bytes: &[u8]) -> Option<Arrival<'_>> {
@@ -132,8 +136,8 @@ fn decode_message(me: NodeId, now: Monotonic, bytes: &[u8]) -> Option<Arrival<'_
         && rumor.id.origin.node == me
         && (1..=RELAYS_MAX).contains(&rumor.relays);
     let is_relayed = || path::check(rumor.path).is_some_and(|path| rumor.is_valid(path.last));
-    let has_id = IdRange::one(rumor.id).last().is_some();
-    let is_valid = length > 0 && has_id && rumor.path.len() <= u16::MAX.into();
+    let has_valid_id = IdRange::one(rumor.id).last().is_some();
+    let is_valid = length > 0 && has_valid_id && rumor.path.len() <= u16::MAX.into();
     // No link gets a copy: peers learn of it from summaries.
     (is_valid && (is_own || is_relayed())).then_some(Arrival {
         rumor,

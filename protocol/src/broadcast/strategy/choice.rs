@@ -67,9 +67,11 @@ impl StrategyChoice {
             let is_plausible = text.len() <= TEXT_BYTES_MAX
                 && registry::is_name(text.split(':').next().unwrap_or_default())
                 && text.chars().all(|c| c.is_ascii_alphanumeric() || ":,=.-".contains(c));
+            if !is_plausible {
+                return Err(error);
+            }
             let mut values = [0; PARAMETERS_MAX];
-            values[0] =
-                is_plausible.then(|| registry::keep_unavailable(text)).flatten().ok_or(error)?;
+            values[0] = registry::keep_unavailable(text).ok_or(error)?;
             Ok(Self { strategy: UNAVAILABLE, values })
         })
     }

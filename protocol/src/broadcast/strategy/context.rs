@@ -119,7 +119,10 @@ impl<'a> Context<'a> {
     ///
     /// A list of more than [`ABOUT_MAX`] is split, and arrives as several signals.
     pub fn signal_list(&mut self, link: LinkId, kind: SignalKind, about: &[About]) {
-        for part in about.chunks(ABOUT_MAX).chain(about.is_empty().then_some(about)) {
+        if about.is_empty() {
+            self.push_frame(link, kind, &[], &[]);
+        }
+        for part in about.chunks(ABOUT_MAX) {
             self.push_frame(link, kind, part, &[]);
         }
     }
@@ -156,6 +159,7 @@ impl<'a> Context<'a> {
     #[inline]
     fn admit(&mut self) -> bool {
         let count = self.output.requested;
+        // The first test is a shortcut that avoids the dynamic call.
         let fits = count < ACTIONS_MAX || count < ACTIONS_MAX + 2 * self.peers.count();
         self.output.requested += usize::from(fits);
         self.output.dropped += u64::from(!fits);

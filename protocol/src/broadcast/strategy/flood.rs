@@ -58,7 +58,8 @@ mod tests {
     /// Returns the maximum and minimum copies that any link carried in one direction.
     fn carried(neighbours: &[Vec<u32>], relays: u8) -> (u32, u32) {
         let mut network = IdealNetwork::new("flood", neighbours, 1);
-        network.spread(0, relays);
+        let origin = 0;
+        network.spread(origin, relays);
         let links = || network.carried.values().copied();
         assert_eq!(links().count(), neighbours.iter().map(Vec::len).sum::<usize>());
         (links().max().unwrap(), links().min().unwrap())
@@ -111,7 +112,9 @@ mod tests {
     #[test]
     fn leaf_sends_nothing_back() {
         let mut line = IdealNetwork::new("flood", &[vec![1], vec![0, 2], vec![1]], 1);
-        line.spread(0, 3);
+        let (origin, relays) = (0, 3);
+        line.spread(origin, relays);
+        // One copy from node 0 to 1, and one from 1 to 2.
         assert_eq!(line.carried.into_iter().collect::<Vec<_>>(), [((0, 1), 1), ((1, 2), 1)]);
     }
 }

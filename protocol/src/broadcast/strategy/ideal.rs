@@ -167,7 +167,7 @@ impl IdealNetwork {
         *sent += 1;
         let id = MessageId::new(origin + 1, 1, *sent);
         let before: u32 = self.carried.values().sum();
-        self.copy(None, origin, id, 0);
+        self.receive_copy(None, origin, id, 0);
         while self.is_spreading() {
             let round = self.now + ROUND;
             assert!(round < began + ROUNDS_MAX * ROUND, "spreading did not stop");
@@ -200,7 +200,7 @@ impl IdealNetwork {
         let Some(Reverse((at, _, node, input))) = self.events.pop() else { return false };
         self.now = at;
         match input {
-            Input::Copy { from, id, hops } => self.copy(Some(LinkId(from)), node, id, hops),
+            Input::Copy { from, id, hops } => self.receive_copy(Some(LinkId(from)), node, id, hops),
             Input::Signal { from, signal, about } => self.run_strategy(node, |strategy, cx| {
                 strategy.on_signal(cx, LinkId(from), &Signal::new(signal, &about, &[]));
             }),
@@ -215,7 +215,7 @@ impl IdealNetwork {
     }
 
     /// Handles a received copy, or a new message if `from` is `None`.
-    fn copy(&mut self, from: Option<LinkId>, node: u32, id: MessageId, hops: u32) {
+    fn receive_copy(&mut self, from: Option<LinkId>, node: u32, id: MessageId, hops: u32) {
         let (now, relays) = (self.now(), self.relays);
         let Self { nodes, rng, .. } = self;
         let IdealNode { strategy, links, held, .. } = &mut nodes[node as usize];
@@ -225,7 +225,9 @@ impl IdealNetwork {
         let within_limit = from.is_none_or(|from| copies.on(from).on_received(relays));
         let (first, _, copies) = &held.0[&id];
         let age = now.monotonic.since(Monotonic(*first));
-        let message = Message::new((id, 1, relays), (hops, age), copies, (links, LinkId(u32::MAX)));
+        let (payload_bytes, newest_link) = (1, LinkId(u32::MAX));
+        let message =
+            Message::new((id, payload_bytes, relays), (hops, age), copies, (links, newest_link));
         let mut output = Output::default();
         let cx =
             &mut Context::new((NodeId(node + 1), now), (links, held), rng, Some(id), &mut output);

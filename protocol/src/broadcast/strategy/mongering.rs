@@ -33,7 +33,7 @@ pub(super) fn factory() -> Factory {
         let modes = [("push", (true, false)), ("pull", (false, true)), ("push-pull", (true, true))];
         let (pushes, pulls) = settings.choice("mode", modes);
         // A pulling node starts its rounds even without a message.
-        let rounds = if pulls { Rounds::starting_at_once } else { Rounds::new };
+        let new_rounds = if pulls { Rounds::starting_at_once } else { Rounds::new };
         Mongering {
             pushes,
             pulls,
@@ -41,7 +41,7 @@ pub(super) fn factory() -> Factory {
             feedback: settings.boolean("feedback", true),
             digest: settings.boolean("digest", false),
             k: settings.integer("k", 1, 1..=1_000),
-            rounds: rounds(
+            rounds: new_rounds(
                 settings.duration("round", ms(100), ms(1)..=ms(60_000)),
                 settings.round_phase(),
             ),
@@ -97,7 +97,8 @@ impl Mongering {
         self.rounds.wake(cx);
     }
 
-    /// Applies the stop rule at the end of a round. Returns whether to keep spreading.
+    /// Applies the stop rule at the end of a round. Returns whether to keep spreading; with
+    /// `stop=coin`, that has probability 1 − 1/`k` after a counted round.
     fn end_round(&self, state: &mut RumorState, rng: &mut Rng<'_>) -> bool {
         state.is_fresh = false;
         state.rounds += 1;

@@ -61,6 +61,8 @@ const TREES_MAX: usize = 1_024;
 /// The maximum number of announced messages that are awaited. Further announcements are ignored,
 /// and their messages are left to repair.
 const ANNOUNCED_MAX: usize = 10_000;
+/// The value of a graft signal that also requests the message.
+const GRAFT_AND_REQUEST: u32 = 1;
 
 #[derive(Debug)]
 struct PlumTree {
@@ -214,8 +216,7 @@ impl Strategy for PlumTree {
                 }
                 SignalKind::GRAFT => {
                     self.tree(about.id).lazy.remove(&from);
-                    // A value of 1 also requests the message.
-                    if about.value == 1 {
+                    if about.value == GRAFT_AND_REQUEST {
                         self.timeouts.on_relayed_late(about.id);
                         cx.send_copy(from, about.id);
                     }
@@ -247,7 +248,7 @@ impl Strategy for PlumTree {
             }
             let (link, _) = announced.by.remove(0);
             self.tree(*id).lazy.remove(&link);
-            cx.signal(link, SignalKind::GRAFT, About { id: *id, value: 1 });
+            cx.signal(link, SignalKind::GRAFT, About { id: *id, value: GRAFT_AND_REQUEST });
             self.timeouts.on_graft_sent(*id, link, now);
             announced.due = now + self.timeouts.retry();
             self.due.at(announced.due);

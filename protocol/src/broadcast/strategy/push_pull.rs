@@ -85,6 +85,7 @@ impl PushPull {
             counter.count += 1;
         }
         counter.rounds += 1;
+        // The final rounds take the count from `count_max + 1` to twice `count_max`.
         counter.count <= 2 * self.count_max && counter.rounds < ROUNDS_MAX
     }
 

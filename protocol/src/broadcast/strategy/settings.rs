@@ -148,6 +148,7 @@ impl<'a> Settings<'a> {
     ) -> u32 {
         let stored = match &mut self.mode {
             Mode::Declaring(declared) => {
+                // An empty list of names accepts no value, so the default is found invalid.
                 let values = default.and(values()).unwrap_or(Values::Names(Vec::new()));
                 declared.push(Parameter { name, default: default.unwrap_or(0), values });
                 None
@@ -210,7 +211,10 @@ impl Values {
         match *self {
             Self::Integers(min, max) => within(text.parse().ok()?, min, max),
             Self::Fractions => {
-                let (number, unit) = text.strip_suffix('%').map_or((text, ONE), |it| (it, 1e4));
+                let (number, unit) = match text.strip_suffix('%') {
+                    Some(percent) => (percent, ONE / 100.0),
+                    None => (text, ONE),
+                };
                 let value = number.parse::<f64>().ok()? * unit;
                 let is_exact = (value - value.round()).abs() < 1e-6;
                 (is_exact && (0.0..=ONE).contains(&value)).then(|| value.round() as u32)

@@ -95,7 +95,11 @@ struct Flow {
 
 impl Flow {
     fn gossip(active_ms: Range<u64>) -> Self {
-        Self::new(Algorithm::Gossip(Box::new(Controller::new(Monotonic(0), false))), active_ms)
+        let is_loopback = false;
+        Self::new(
+            Algorithm::Gossip(Box::new(Controller::new(Monotonic(0), is_loopback))),
+            active_ms,
+        )
     }
 
     fn cubic(active_ms: Range<u64>) -> Self {
@@ -113,6 +117,7 @@ impl Flow {
         }
     }
 
+    /// Handles the acknowledgements that are due. Each resolves all packets up to its request.
     fn receive(&mut self, now: Monotonic) {
         let is_due = |packet: &&Packet| packet.due <= now;
         let is_ack = |packet: &Packet| packet.asks_for_ack && !packet.is_lost;
@@ -120,7 +125,7 @@ impl Flow {
         // If every request was lost, a probe gets the answer.
         let is_silent = self.flight.back().is_some_and(|packet| packet.due + QUEUE_MAX <= now);
         let Some(last) = last.or(is_silent.then(|| self.flight.len() - 1)) else { return };
-        if let (Algorithm::Gossip(controller), false) = (&mut self.sender, is_silent) {
+        if !is_silent && let Algorithm::Gossip(controller) = &mut self.sender {
             let (sent_at, mut rtt) = (self.flight[last].sent.at, controller.rtt);
             rtt.measure_path(now.since(sent_at));
             controller.on_rtt(now, sent_at, rtt);
@@ -131,7 +136,9 @@ impl Flow {
                 Algorithm::Gossip(it) => it.on_acked(now, packet.sent),
                 Algorithm::Cubic(it) => it.on_packet(now, &packet),
             }
-            if let (Some(share), false) = (self.shares.last_mut(), packet.is_lost) {
+            if !packet.is_lost
+                && let Some(share) = self.shares.last_mut()
+            {
                 *share += packet.sent.bytes as f64 / BYTES_PER_SECOND;
             }
         }
@@ -153,15 +160,14 @@ impl Flow {
             if let Algorithm::Gossip(controller) = &mut self.sender {
                 controller.on_sent(now, bytes);
             }
-            self.packets_since_ack_request = if self.packets_since_ack_request + 1 < packets_per_ack
-            {
-                self.packets_since_ack_request + 1
-            } else {
-                0
-            };
+            self.packets_since_ack_request += 1;
+            let asks_for_ack = self.packets_since_ack_request >= packets_per_ack;
+            if asks_for_ack {
+                self.packets_since_ack_request = 0;
+            }
             let was_limited = (self.flight.len() + 1) * bytes * 2 >= window;
             let sent = Sent { at: now, bytes, was_limited, window };
-            self.flight.push_back(link.send(sent, self.packets_since_ack_request == 0));
+            self.flight.push_back(link.send(sent, asks_for_ack));
         }
     }
 }

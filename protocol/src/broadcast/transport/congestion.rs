@@ -115,7 +115,11 @@ impl Controller {
     /// Returns how many bytes of short messages are sent between timestamps. Batches are larger on
     /// loopback, where each echo costs as much CPU time as dozens of copies.
     pub(super) fn batch_bytes(&self) -> usize {
-        self.window / if self.floor == WINDOW_LOOPBACK { 2 } else { 4 }
+        if self.is_loopback() { self.window / 2 } else { self.window / 4 }
+    }
+
+    fn is_loopback(&self) -> bool {
+        self.floor == WINDOW_LOOPBACK
     }
 
     /// Handles the delay of a packet that was sent at `sent_at`. `rtt` already includes the sample.
@@ -123,7 +127,7 @@ impl Controller {
         let sample = now.since(sent_at);
         self.rtt = rtt;
         self.delay.on_sample(sample, sent_at >= self.reduced_at);
-        self.has_queued |= self.floor < WINDOW_LOOPBACK && self.delay.load(sample) > 0.5;
+        self.has_queued |= !self.is_loopback() && self.delay.load(sample) > 0.5;
         let Some(rtt) = self.delay.current() else { return };
         let (is_checking, is_over_target) =
             (self.delay.is_checking(now), self.delay.load(rtt) > 1.0);
@@ -133,6 +137,7 @@ impl Controller {
             self.delay.rebase(now, rtt);
             self.is_slow_start |= is_checking || self.delay.is_competing();
         } else if is_checking {
+            // Drop straight to the floor. A factor of 1 only records the reduction.
             self.window = self.floor;
             self.reduce(now, 1.0, self.floor);
         } else if is_over_target {
@@ -144,7 +149,8 @@ impl Controller {
     /// Grows the window: quickly while the queue is short, but by one packet per RTT near the delay
     /// target, or after slow start while competing with other flows.
     pub(super) fn on_acked(&mut self, now: Monotonic, sent: Sent) {
-        if !self.record_outcome(now, sent, false) {
+        let is_lost = false;
+        if !self.record_outcome(now, sent, is_lost) {
             return;
         }
         // `load` is the queueing delay as a multiple of its target.
@@ -168,7 +174,8 @@ impl Controller {
     }
 
     pub(super) fn on_lost(&mut self, now: Monotonic, sent: Sent) {
-        if self.record_outcome(now, sent, true) {
+        let is_lost = true;
+        if self.record_outcome(now, sent, is_lost) {
             self.loss.lost += 1;
             self.end_round_if_due(now, sent);
         }

@@ -73,6 +73,7 @@ impl Delay {
     /// Takes an RTT sample. It `is_current` if its packet was sent after the last reduction.
     pub(super) fn on_sample(&mut self, sample: Duration, is_current: bool) {
         if self.base.is_some() {
+            // A moving average that gives the new difference a weight of 1/8.
             self.jitter = (self.jitter * 7 + sample.abs_diff(self.latest)) / 8;
         }
         self.latest = sample;
@@ -102,6 +103,7 @@ impl Delay {
     pub(super) fn rebase(&mut self, now: Monotonic, rtt: Duration) {
         self.base = Some(rtt);
         let highest = self.recent.into_iter().fold(rtt, Duration::max) + TARGET_MIN;
+        // The RTT is unchanged if `rtt..highest` overlaps the range of the last check.
         let is_unchanged = rtt < self.checked.end && self.checked.start < highest;
         if self.is_checking(now) || self.checked.is_empty() {
             self.checked = rtt..highest;

@@ -26,6 +26,8 @@ const ACK_DELAY: Duration = Duration::from_millis(2);
 const REORDERING_MIN: Duration = Duration::from_millis(1);
 /// Silence for this long, and for four probe timeouts, is an outage.
 const OUTAGE_AFTER: Duration = Duration::from_secs(1);
+/// An outage also takes at least this many unanswered probes.
+const OUTAGE_PROBES: u8 = 3;
 /// The most batches that wait for an echo. Beyond that, the oldest two are merged.
 const BATCHES_MAX: usize = 1_024;
 
@@ -49,8 +51,10 @@ pub(super) struct Flight {
     /// The bytes of short messages that no timestamp has followed yet, and when the first was sent.
     open_batch_bytes: usize,
     open_batch_since: Monotonic,
+    /// The closed batches that wait for an echo, and their total bytes.
     batches: VecDeque<Sent>,
     batch_bytes: usize,
+    /// The chunk frames and pings that wait for an acknowledgement, and their total bytes.
     packets: VecDeque<Packet>,
     packet_bytes: usize,
     /// Packets that a later one has overtaken, and since when. They are no longer in flight.
@@ -146,8 +150,9 @@ impl Flight {
 
     /// Ends the current batch if it is large enough, or if something waits for the window.
     pub(super) fn close_batch_if_due(&mut self, fx: &mut Effects, to: NodeId, is_blocked: bool) {
-        let enough = if is_blocked { 1 } else { self.controller.batch_bytes().max(LIGHT_BYTES) };
-        if self.open_batch_bytes >= enough {
+        let is_large_enough =
+            self.open_batch_bytes >= self.controller.batch_bytes().max(LIGHT_BYTES);
+        if is_large_enough || (is_blocked && self.open_batch_bytes > 0) {
             self.close_batch(fx, to);
         }
     }
@@ -238,10 +243,11 @@ impl Flight {
             return;
         }
         if let Some(last) = self.last_ack {
-            // A packet that was reported missing has arrived after all.
+            // Align the last bitmap with this one, to find packets that arrived after all.
             let step = ack.largest.checked_sub(last.largest).and_then(|it| it.try_into().ok());
             let was_missing = step.and_then(|step| last.missing.checked_shl(step)).unwrap_or(0);
-            self.reorders |= was_missing & !ack.missing != 0 || ack.largest < last.largest;
+            let has_late_arrival = (was_missing & !ack.missing) != 0;
+            self.reorders |= has_late_arrival || ack.largest < last.largest;
         }
         self.last_ack = Some(ack);
 
@@ -309,10 +315,11 @@ impl Flight {
         let measured = self.controller.rtt.timeout(margin);
         let timeout = measured.unwrap_or_else(|| initial_timeout(fx).max(margin));
         if self.probe_at(timeout) <= now {
-            if self.probes >= 3 && self.silence(now) > OUTAGE_AFTER.max(timeout * 4) {
+            if self.probes >= OUTAGE_PROBES && self.silence(now) > OUTAGE_AFTER.max(timeout * 4) {
                 self.controller.on_outage();
             }
             self.probes = self.probes.saturating_add(1);
+            // Probe for chunks with a ping, and for batches with a timestamp.
             if !self.packets.is_empty() {
                 if self.probes > PINGS_MAX
                     && let Some(oldest) = self.packets.iter().position(|it| it.chunks.is_none())

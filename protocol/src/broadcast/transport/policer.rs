@@ -22,10 +22,12 @@ const STREAK_TO_END: u32 = 8;
 
 #[derive(Debug, Default)]
 pub(super) struct Policer {
+    /// The start of the current sample, which the next three fields count.
     began: Option<Monotonic>,
     packets: u32,
     lost: u32,
     delivered_bytes: usize,
+    /// How many packets in a row have arrived.
     streak: u32,
     /// Bytes per second, and until when.
     limit: Option<(f64, Monotonic)>,

@@ -1,4 +1,7 @@
 //! The packet numbers that have arrived from one peer.
+//!
+//! A [`PacketAck`] holds the largest number and a bitmap of the 128 before it: bit `n` of `missing`
+//! is set if packet `largest - 1 - n` has not arrived.
 
 use crate::datagram::transfer::PacketAck;
 
@@ -24,7 +27,8 @@ impl Received {
 
     /// Returns the acknowledgement to send, if one is due.
     pub(super) fn take_ack(&mut self) -> Option<PacketAck> {
-        self.ack.filter(|_| std::mem::take(&mut self.is_ack_due))
+        let ack = self.ack?;
+        std::mem::take(&mut self.is_ack_due).then_some(ack)
     }
 }
 
@@ -32,11 +36,12 @@ impl Received {
 pub(super) fn is_acked(ack: PacketAck, packet: u64) -> bool {
     match ack.largest.checked_sub(packet) {
         Some(0) => true,
-        Some(age) => !ack.missing & shift_left(1, age - 1) != 0,
+        Some(age) => (!ack.missing & shift_left(1, age - 1)) != 0,
         None => false,
     }
 }
 
+/// Like `<<`, but returns 0 if all bits are shifted out.
 fn shift_left(bits: u128, by: u64) -> u128 {
     u32::try_from(by).ok().and_then(|by| bits.checked_shl(by)).unwrap_or(0)
 }

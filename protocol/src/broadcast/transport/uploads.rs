@@ -35,6 +35,7 @@ pub(in crate::broadcast) trait Payloads {
 #[derive(Debug)]
 struct Upload {
     id: MessageId,
+    /// The sort key; see [`DELAY_PER_CHUNK`].
     order: Monotonic,
     unsent: ChunkSet,
     /// The number of its packets that are neither acknowledged nor lost.
@@ -73,12 +74,20 @@ impl Uploads {
         self.0.retain(|upload| upload.id != id);
     }
 
-    /// Records that a packet was acknowledged or lost. Lost chunks are sent again.
-    pub(super) fn on_resolved(&mut self, (id, range): Chunks, is_lost: bool) {
+    pub(super) fn on_acked(&mut self, (id, _): Chunks) {
+        self.on_resolved(id, None);
+    }
+
+    pub(super) fn on_lost(&mut self, (id, range): Chunks) {
+        self.on_resolved(id, Some(range));
+    }
+
+    /// Takes one packet of a message out of flight, and queues its `lost` chunks again.
+    fn on_resolved(&mut self, id: MessageId, lost: Option<ChunkRange>) {
         let Some(index) = self.0.iter().position(|upload| upload.id == id) else { return };
         let upload = &mut self.0[index];
         upload.packets = upload.packets.saturating_sub(1);
-        if is_lost {
+        if let Some(range) = lost {
             upload.unsent.insert_range(range);
         }
         if upload.packets == 0 && upload.unsent.is_empty() {
@@ -127,6 +136,7 @@ impl Upload {
     ) -> u64 {
         let most = chunks_per_frame(fx, to, flight.controller.window());
         let has_arrived = |index| missing.is_none_or(|missing| !missing.contains(index));
+        // Take consecutive chunks out of `unsent`, up to the first that cannot be sent.
         let run =
             (first..first + most).take_while(|it| has_arrived(*it) && self.unsent.remove(*it));
         let count = run.count() as u32;

@@ -17,7 +17,7 @@ pub(crate) struct Source {
 }
 
 impl Source {
-    /// Returns whether at least `messages` are on offer, in at most that many steps.
+    /// Returns whether at least `messages` are on offer. Examines no more than that many ranges.
     pub(crate) fn offers_at_least(&self, messages: usize) -> bool {
         let ranges = self.offers.ids().iter().take(messages);
         let offered =

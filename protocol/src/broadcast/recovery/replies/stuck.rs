@@ -12,6 +12,8 @@ const STUCK_FROM: u8 = 8;
 /// The delay between retransmissions of a stuck message doubles from the minimum to the maximum.
 const STUCK_WAIT_MIN: Duration = Duration::from_secs(1);
 const STUCK_WAIT_MAX: Duration = Duration::from_secs(30);
+/// Enough to reach the maximum. The cap keeps the shift from overflowing.
+const DOUBLINGS_MAX: u8 = 5;
 /// The most entries, and the age at which one may be dropped. A peer that still lacks the message
 /// requests it again sooner than that.
 const TRACKED_MAX: usize = 1_024;
@@ -31,11 +33,10 @@ struct Sent {
 impl StuckMessages {
     /// Returns whether the backoff allows sending a message to a peer now.
     pub(super) fn may_send(&self, now: Monotonic, to: NodeId, id: MessageId) -> bool {
-        self.0.get(&(to, id)).is_none_or(|sent| {
-            let doublings = sent.times.checked_sub(STUCK_FROM).map(u32::from);
-            let wait = doublings.map_or(Duration::ZERO, |n| STUCK_WAIT_MIN * (1 << n.min(5)));
-            now.since(sent.last) >= wait.min(STUCK_WAIT_MAX)
-        })
+        let Some(sent) = self.0.get(&(to, id)) else { return true };
+        let Some(doublings) = sent.times.checked_sub(STUCK_FROM) else { return true };
+        let wait = STUCK_WAIT_MIN * (1_u32 << doublings.min(DOUBLINGS_MAX));
+        now.since(sent.last) >= wait.min(STUCK_WAIT_MAX)
     }
 
     /// Forgets a peer. After a restart it requests messages again that did get through.
@@ -73,7 +74,7 @@ mod tests {
             }
             waits.push(now.since(began).as_secs());
             let is_stuck = messages.on_sent(now, to, id);
-            assert_eq!(is_stuck, waits.len() == 8, "reported once");
+            assert_eq!(is_stuck, waits.len() == usize::from(STUCK_FROM), "reported once");
         }
         assert_eq!(waits, [0, 0, 0, 0, 0, 0, 0, 0, 1, 2, 4, 8, 16, 30, 30, 30]);
         assert!(messages.may_send(now, NodeId(3), id), "the backoff is per peer");

@@ -16,8 +16,10 @@ const DECLINES_MAX: usize = 65_536;
 
 #[derive(Debug, Default)]
 pub(super) struct Declines {
-    /// The declines received since the last heartbeat, and in the interval before it.
-    declined: [BTreeSet<(MessageId, LinkId)>; 2],
+    /// The declines received since the last heartbeat.
+    current: BTreeSet<(MessageId, LinkId)>,
+    /// Those received in the interval before it.
+    previous: BTreeSet<(MessageId, LinkId)>,
     /// The delayed copies, which are sent at `due`.
     waiting: Vec<(MessageId, LinkId)>,
     due: Option<Monotonic>,
@@ -39,8 +41,8 @@ impl Declines {
     }
 
     pub(super) fn on_declined(&mut self, id: MessageId, link: LinkId) {
-        if self.declined[0].len() < DECLINES_MAX {
-            self.declined[0].insert((id, link));
+        if self.current.len() < DECLINES_MAX {
+            self.current.insert((id, link));
         }
     }
 
@@ -50,14 +52,14 @@ impl Declines {
             return;
         }
         for (id, link) in self.waiting.drain(..) {
-            if !self.declined.iter().any(|declined| declined.contains(&(id, link))) {
+            if !self.current.contains(&(id, link)) && !self.previous.contains(&(id, link)) {
                 cx.send_copy(link, id);
             }
         }
     }
 
     pub(super) fn on_heartbeat(&mut self) {
-        self.declined[1] = std::mem::take(&mut self.declined[0]);
+        self.previous = std::mem::take(&mut self.current);
     }
 
     pub(super) fn deadline(&self) -> Option<Monotonic> {

@@ -136,6 +136,7 @@ mod tests {
         MessageId::new(1, 1, sequence.into())
     }
 
+    /// Returns the first and the retry timeout after one RTT sample, given their settings.
     fn after_a_prune(
         first: Option<Duration>,
         retry: Option<Duration>,
@@ -181,6 +182,7 @@ mod tests {
         (0..60_000).for_each(|ms| timeouts.on_relayed(id(ms), at(ms)));
         // One entry per `SAMPLE_INTERVAL`, over `SAMPLE_MAX`.
         assert!(timeouts.relayed.len() <= 41);
+        // A message from three seconds ago is still being timed.
         timeouts.on_prune(id(57_000), at(60_000));
         assert_eq!([timeouts.first(), timeouts.retry()], [FIRST_MAX, MS * 6_000]);
     }
