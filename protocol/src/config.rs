@@ -193,11 +193,11 @@ impl Config {
     }
 }
 
-/// Declares a struct of options, each with its default and optionally its own maximum. Options
-/// after `and` have a different type and are not validated.
+/// Declares a struct of options, each with its default and optionally its own maximum, which
+/// replaces `$default_most`. Options after `and` have a different type and are not validated.
 macro_rules! table {
     (
-        $(#[$about:meta])+ $table:ident: $kind:ty, at most $mostly:expr;
+        $(#[$about:meta])+ $table:ident: $kind:ty, at most $default_most:expr;
         $($(#[$doc:meta])+ $name:ident = $default:expr $(, at most $most:expr)?;)*
         $(and $(#[$other_doc:meta])+ $other:ident: $other_kind:ty = $other_default:expr;)*
     ) => {
@@ -220,8 +220,8 @@ macro_rules! table {
         impl $table {
             /// Returns the name, value and maximum of each option.
             fn list(&self) -> Vec<(&'static str, $kind, $kind)> {
-                // The option's own maximum, if given, takes precedence.
-                vec![$((stringify!($name), self.$name, [$($most,)? $mostly][0]),)*]
+                // `[…][0]` is the option's own maximum if it has one, and otherwise the default.
+                vec![$((stringify!($name), self.$name, [$($most,)? $default_most][0]),)*]
             }
         }
     };
@@ -390,8 +390,9 @@ pub(crate) const WHOLE_BYTES_MAX: usize = 60_000;
 /// Minimum retention per node in the network, in messages and in maximum-size payloads. With these,
 /// `tests/sim/send_window.rs` loses nothing when all nodes start sending at once under 40 % loss.
 const MESSAGES_PER_NODE_MIN: usize = 16;
-const TEXTS_PER_NODE_MIN: usize = 3;
-const TEXTS_MIN: usize = 16;
+const PAYLOADS_PER_NODE_MIN: usize = 3;
+/// Minimum retention in maximum-size payloads, however small the network is.
+const PAYLOADS_MIN: usize = 16;
 /// The approximate memory used by a message apart from its payload.
 const MESSAGE_OVERHEAD_BYTES: usize = 1_000;
 
@@ -408,7 +409,7 @@ impl Limits {
     /// retained for that.
     #[must_use]
     pub fn message_bytes_max(&self) -> usize {
-        self.text_bytes_max.min((self.retained_bytes_max / TEXTS_MIN).max(WHOLE_BYTES_MAX))
+        self.text_bytes_max.min((self.retained_bytes_max / PAYLOADS_MIN).max(WHOLE_BYTES_MAX))
     }
 
     /// The most messages to request at once: no more than a peer with the same limits would queue.
@@ -442,17 +443,18 @@ impl Limits {
             }
         }
         let (nodes, defaults) = (nodes as usize, Self::default());
-        let texts = nodes.saturating_mul(TEXTS_PER_NODE_MIN).max(TEXTS_MIN);
-        let bytes =
-            texts.saturating_mul(self.text_bytes_max.min(WHOLE_BYTES_MAX) + MESSAGE_OVERHEAD_BYTES);
-        let messages = nodes.saturating_mul(MESSAGES_PER_NODE_MIN);
-        // The defaults are accepted at any size: in a very large network, all nodes rarely start
-        // sending at once.
-        let bytes = bytes.min(defaults.retained_bytes_max);
-        // Up to the default, low retention lowers the message limit instead.
-        let is_raised = self.text_bytes_max > defaults.text_bytes_max;
-        let bytes = if is_raised { self.text_bytes_max * TEXTS_MIN } else { bytes };
-        let messages = messages.min(defaults.messages_max);
+        // Both minimums are capped at the defaults, which are therefore accepted at any size: in a
+        // very large network, all nodes rarely start sending at once.
+        let messages = nodes.saturating_mul(MESSAGES_PER_NODE_MIN).min(defaults.messages_max);
+        let bytes = if self.text_bytes_max > defaults.text_bytes_max {
+            // A raised payload limit needs retention to match. Up to the default, low retention
+            // lowers `message_bytes_max` instead.
+            self.text_bytes_max * PAYLOADS_MIN
+        } else {
+            let payloads = nodes.saturating_mul(PAYLOADS_PER_NODE_MIN).max(PAYLOADS_MIN);
+            let bytes_each = self.text_bytes_max.min(WHOLE_BYTES_MAX) + MESSAGE_OVERHEAD_BYTES;
+            payloads.saturating_mul(bytes_each).min(defaults.retained_bytes_max)
+        };
         let (lost, slow) = ("messages in flight could be lost", "repair could take minutes");
         for (limit, value, least, harm) in [
             ("messages_max", self.messages_max, messages, lost),
@@ -650,8 +652,10 @@ impl Timing {
         }
         for &(least, low, _) in &all {
             let Some(stem) = least.strip_suffix("_min") else { continue };
-            let most = all.iter().find(|(name, ..)| name.strip_suffix("_max") == Some(stem));
-            if let Some(&(most, high, _)) = most.filter(|(_, high, _)| low > *high) {
+            let counterpart = all.iter().find(|(name, ..)| name.strip_suffix("_max") == Some(stem));
+            if let Some(&(most, high, _)) = counterpart
+                && low > high
+            {
                 return Err(ConfigError::Order { least, low, most, high });
             }
         }

@@ -201,6 +201,7 @@ impl Effects {
                 |node| packing::room(sessions.addr_of(node).is_some_and(is_loopback), config);
             let slack = config.timing.suspect_after / HEARTBEAT_SLACK_DIVISOR;
             batches.exchange(*now, outbox, slack, room);
+            // If the batches took every frame, packing is skipped and cannot reset the outbox.
             if outbox.is_empty() {
                 outbox.reset();
             }

@@ -52,13 +52,16 @@ pub fn incarnation_at(start: Wall) -> Incarnation {
 pub fn fresh_incarnation(start: Wall, stored: Incarnation, nonce: &[u8; 16]) -> Incarnation {
     let micros = incarnation_at(start);
     if micros > stored && PLAUSIBLE_CLOCKS.contains(&micros) {
-        // Add up to 2¹² µs, about 4 ms.
-        return micros + hash_nonce(nonce) % (1 << 12);
+        return micros + hash_nonce(nonce) % JITTER_MICROS;
     }
     let floor = stored.max(micros.min(PLAUSIBLE_CLOCKS.end));
     incarnation_after(floor, nonce).unwrap_or(Incarnation::MAX)
 }
 
+/// The range of the random offset that is added to the clock: about 4 ms.
+const JITTER_MICROS: u64 = 1 << 12;
+/// The largest random step from one incarnation to the next.
+const STEP_MAX: u64 = 1 << 30;
 /// Incarnations stay below this, so that JSON parsers that use doubles read them exactly.
 const INCARNATION_END: Incarnation = 1 << 53;
 /// The years 2020 to 2246, in microseconds. A host without a clock starts in 1970 every time.
@@ -67,8 +70,9 @@ const PLAUSIBLE_CLOCKS: std::ops::Range<u64> = 1_577_836_800_000_000..INCARNATIO
 /// Returns a random incarnation above `known`. The steps shrink near the end of the range, which a
 /// long crash loop would otherwise reach.
 pub(crate) fn incarnation_after(known: Incarnation, nonce: &[u8; 16]) -> Option<Incarnation> {
-    let choices = INCARNATION_END.checked_sub(known).map_or(u64::MAX, |left| left >> 16);
-    known.checked_add(1 + hash_nonce(nonce) % choices.clamp(1, 1 << 30))
+    // A step uses at most 1/65,536 of the remaining range.
+    let step_max = INCARNATION_END.checked_sub(known).map_or(STEP_MAX, |left| left >> 16);
+    known.checked_add(1 + hash_nonce(nonce) % step_max.clamp(1, STEP_MAX))
 }
 
 /// Derives a random number from the nonce. It is hashed, because an incarnation is public.
@@ -192,9 +196,9 @@ mod tests {
             let fresh = |it: u8| fresh_incarnation(Wall(clock * 1_000), stored, &[it; 16]);
             let all: std::collections::BTreeSet<_> = (0..8).map(fresh).collect();
             assert_eq!(all.len(), 8, "{clock}, {stored}");
-            assert!(all.iter().all(|it| (stored + 1..1 << 53).contains(it)), "{all:?}");
+            assert!(all.iter().all(|it| (stored + 1..INCARNATION_END).contains(it)), "{all:?}");
         }
-        assert_eq!(incarnation_after((1 << 53) - 2, &[0; 16]), Some((1 << 53) - 1));
+        assert_eq!(incarnation_after(INCARNATION_END - 2, &[0; 16]), Some(INCARNATION_END - 1));
         assert_eq!(incarnation_after(u64::MAX, &[0; 16]), None);
     }
 

@@ -83,32 +83,34 @@ pub fn answers(bytes: &[u8]) -> bool {
 pub fn rumors(bytes: &[u8], mut visit: impl FnMut(RumorSeen)) {
     let Some((header, frames)) = parse(bytes) else { return };
     for frame in &frames {
-        if let (Frame::Rumor(rumor), _)
-        | (_, Some(TransferFrame::Copy { rumor, .. } | TransferFrame::Annotated(rumor))) =
-            (frame, &transfer_in(&header, frame))
-        {
-            visit(RumorSeen { id: rumor.id, repaired: rumor.repaired });
-        }
+        let rumor = match (frame, transfer_in(&header, frame)) {
+            (Frame::Rumor(rumor), _) => *rumor,
+            (_, Some(TransferFrame::Copy { rumor, .. } | TransferFrame::Annotated(rumor))) => rumor,
+            _ => continue,
+        };
+        visit(RumorSeen { id: rumor.id, repaired: rumor.repaired });
     }
 }
 
 /// Calls `visit` for each message that a datagram carries, offers or requests, with whether it is a
 /// request. Repair's listings and requests are left out.
 pub fn messages(bytes: &[u8], mut visit: impl FnMut(MessageId, bool)) {
+    const REQUESTED: bool = true;
+    const SUPPLIED: bool = false;
     let Some((header, frames)) = parse(bytes) else { return };
     for frame in &frames {
         match (frame, &transfer_in(&header, frame)) {
             (Frame::Rumor(rumor), _)
             | (_, Some(TransferFrame::Copy { rumor, .. } | TransferFrame::Annotated(rumor))) => {
-                visit(rumor.id, false);
+                visit(rumor.id, SUPPLIED);
             }
-            (_, Some(TransferFrame::Chunk(chunk))) => visit(chunk.id, false),
-            (_, Some(TransferFrame::Fetch { id, .. })) => visit(*id, true),
+            (_, Some(TransferFrame::Chunk(chunk))) => visit(chunk.id, SUPPLIED),
+            (_, Some(TransferFrame::Fetch { id, .. })) => visit(*id, REQUESTED),
             (Frame::Signal { signal: Signal::Announce, about }, _) => {
-                about.iter().for_each(|about| visit(about.id, false));
+                about.iter().for_each(|about| visit(about.id, SUPPLIED));
             }
             (Frame::Signal { signal: Signal::Ask | Signal::Graft, about }, _) => {
-                about.iter().for_each(|about| visit(about.id, true));
+                about.iter().for_each(|about| visit(about.id, REQUESTED));
             }
             _ => {}
         }
@@ -298,6 +300,7 @@ impl Node {
     pub fn is_blocked_by_holes(&self, id: MessageId) -> bool {
         let store = &self.broadcast.store;
         store.would_exceed_range_limit(id, self.fx.me(), &self.fx.config.limits)
+            // Each sender takes one range, and each hole another.
             && store.known().ranges() > 2 * store.origins.len()
     }
 
@@ -387,14 +390,14 @@ impl Node {
         let link = |peer: &Peer| {
             Some(Link { id: peer.link, node: peer.addr.node, state: peer.link_state()? })
         };
-        let pushed: Vec<Link> = self.membership.peers.iter().filter_map(link).collect();
-        let known = self.broadcast.links.iter().map(|record| record.link);
-        let mut known: Vec<Link> = known.collect();
-        known.sort_unstable_by_key(|link| link.node);
-        if pushed == known {
+        let in_membership: Vec<Link> = self.membership.peers.iter().filter_map(link).collect();
+        let mut in_broadcast: Vec<Link> =
+            self.broadcast.links.iter().map(|record| record.link).collect();
+        in_broadcast.sort_unstable_by_key(|link| link.node);
+        if in_membership == in_broadcast {
             return Ok(());
         }
-        Err(format!("membership has the links {pushed:?}, and broadcast {known:?}"))
+        Err(format!("membership has the links {in_membership:?}, and broadcast {in_broadcast:?}"))
     }
 
     /// Checks the in-flight counts against the stored messages. Scans all messages.

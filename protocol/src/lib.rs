@@ -150,9 +150,10 @@
 //! # Internals
 //!
 //! `datagram` authenticates, decodes and packs datagrams, and `node` dispatches their frames to
-//! three state machines. `membership` manages links and knows no messages. `broadcast` spreads
+//! four state machines. `membership` manages links and knows no messages. `broadcast` spreads
 //! messages and knows no addresses; each file in `broadcast/strategy` is one way to choose
-//! recipients. `aggregation` computes functions over all nodes' values.
+//! recipients. `aggregation` computes functions over all nodes' values. `survey` collects an
+//! answer to a query from every member.
 //!
 //! No node has a view of the whole network. It knows its neighbours, their neighbours and a small
 //! random sample.

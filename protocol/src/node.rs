@@ -69,6 +69,13 @@ pub struct Node {
     last_was_in_session: bool,
 }
 
+/// Why summaries are sent. Only periodic ones are exempt from the limit on control bytes per flush.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum SummaryCause {
+    Periodic,
+    Reply,
+}
+
 /// The buffer and the callback for transmitting copies of a message before it is stored.
 type EarlySend<'a> = (&'a mut Outputs, &'a mut dyn FnMut(&mut Outputs));
 
@@ -82,16 +89,15 @@ impl Node {
         let membership = Membership::new(config, &mut fx);
         let broadcast = Broadcast::new(config);
         fx.pushes_payloads = broadcast.strategy.handlers.pushes_payloads();
-        let (aggregation, report_once) = <(Aggregation, ReportOnce)>::default();
         let mut node = Self {
             fx,
             membership,
             broadcast,
-            aggregation,
+            aggregation: Aggregation::default(),
             surveys: None,
             options: None,
             clocks: None,
-            report_once,
+            report_once: ReportOnce::default(),
             last_was_in_session: false,
         };
         node.sync_layers();
@@ -178,7 +184,7 @@ impl Node {
             return self.on_discovery(from, bytes);
         }
         let Effects { sessions, config, counters, .. } = &mut self.fx;
-        let (lost, late) = (counters.datagrams_lost, counters.datagrams_late);
+        let (lost_before, late_before) = (counters.datagrams_lost, counters.datagrams_late);
         let datagram = match sessions.open(config, now.monotonic, from, bytes, plaintext, counters)
         {
             Ok(Some(datagram)) => datagram,
@@ -190,8 +196,8 @@ impl Node {
             Err(reason) => return self.on_dropped(reason, from, bytes),
         };
         self.last_was_in_session = true;
-        self.broadcast.on_losses(now.monotonic, self.fx.counters.datagrams_lost - lost);
-        if self.fx.counters.datagrams_late > late {
+        self.broadcast.on_losses(now.monotonic, self.fx.counters.datagrams_lost - lost_before);
+        if self.fx.counters.datagrams_late > late_before {
             self.broadcast.on_reordering();
         }
         // The session proves that this incarnation of the sender is alive at this address.
@@ -216,7 +222,9 @@ impl Node {
         }
         let summaries_owed = std::mem::take(&mut self.fx.sessions.summaries_owed);
         if !summaries_owed.is_empty() {
-            self.broadcast.send_summaries(&mut self.fx, &summaries_owed, true);
+            // These had to wait for a session. Like periodic ones, they bypass the control limit.
+            let is_periodic = true;
+            self.broadcast.send_summaries(&mut self.fx, &summaries_owed, is_periodic);
         }
         // A single rumor is the usual datagram, and the only one whose copies may go out at once.
         if let [frame] = &datagram.frames[..]
@@ -226,7 +234,7 @@ impl Node {
         } else {
             self.on_frames(sender.node, &datagram.frames, datagram.is_newest);
         }
-        self.send_summaries(false);
+        self.send_summaries(SummaryCause::Reply);
     }
 
     /// Switches to an incarnation above `known`, the one that peers remember. This is needed if the
@@ -234,9 +242,9 @@ impl Node {
     /// ids.
     fn raise_incarnation(&mut self, known: Incarnation) {
         // Skip ahead at random: another start, unknown here, may have used the next number.
-        let Some(now) = incarnation_after(known, &self.fx.config.start.nonce) else { return };
-        let before = std::mem::replace(&mut self.fx.config.start.incarnation, now);
-        self.fx.events.push(Event::IncarnationRaised { before, known, now });
+        let Some(raised) = incarnation_after(known, &self.fx.config.start.nonce) else { return };
+        let before = std::mem::replace(&mut self.fx.config.start.incarnation, raised);
+        self.fx.events.push(Event::IncarnationRaised { before, known, now: raised });
         self.fx.sessions.on_new_incarnation();
         self.membership.on_new_incarnation(&mut self.fx);
         self.broadcast.sequence = 0;
@@ -257,13 +265,15 @@ impl Node {
                 self.on_frame(sender, frame, frames);
             }
             self.sync_layers();
+            // Skip the run, or the one other frame.
             rest = &rest[rumors.len().max(1)..];
         }
     }
 
     /// Dispatches one of a datagram's `frames` to its handler.
     fn on_frame(&mut self, sender: Sender, frame: &Frame<'_>, frames: &[Frame<'_>]) {
-        let (from, Self { fx, membership, broadcast, .. }) = (sender.node, &mut *self);
+        let from = sender.node;
+        let Self { fx, membership, broadcast, .. } = &mut *self;
         if frame.is_repair() && !fx.config.spreading.repair {
             return;
         }
@@ -348,9 +358,9 @@ impl Node {
         }
     }
 
-    /// Sends a summary to each peer that membership just sent a heartbeat. Only periodic summaries
-    /// are exempt from the limit on control bytes per flush.
-    fn send_summaries(&mut self, is_periodic: bool) {
+    /// Sends a summary to each peer that membership just sent a heartbeat.
+    fn send_summaries(&mut self, cause: SummaryCause) {
+        let is_periodic = cause == SummaryCause::Periodic;
         let needs_summary = std::mem::take(&mut self.membership.needs_summary);
         if !needs_summary.is_empty() {
             self.broadcast.send_summaries(&mut self.fx, &needs_summary, is_periodic);
@@ -366,7 +376,7 @@ impl Node {
             self.fx.sessions.expire_keys(now.monotonic);
         }
         self.sync_layers();
-        self.send_summaries(true);
+        self.send_summaries(SummaryCause::Periodic);
         self.broadcast.tick(&mut self.fx, membership_ticked);
         self.aggregation.tick(&mut self.fx, &self.broadcast.links);
         self.sync_layers();

@@ -20,6 +20,7 @@ impl Drop for Wiped {
 /// Runs `work`, then zeroes `BYTES` of the stack that it used. Moves and third-party code leave
 /// copies of keys there that no destructor reaches. The result must hold its secrets on the heap.
 pub(crate) fn scrubbed<const BYTES: usize, T>(work: impl FnOnce() -> T) -> T {
+    // A separate frame puts everything that `work` uses in the part of the stack that is zeroed.
     #[inline(never)]
     fn call<T>(work: impl FnOnce() -> T) -> T {
         work()
@@ -80,11 +81,13 @@ impl Keys {
         let mut all = Vec::with_capacity(Self::MAX);
         for key in keys {
             let key = Wiped(key?);
-            match () {
-                () if all.contains(&key) => {}
-                () if all.len() == Self::MAX => return Err(ParseKeysError::TooMany),
-                () => all.push(key),
+            if all.contains(&key) {
+                continue;
             }
+            if all.len() == Self::MAX {
+                return Err(ParseKeysError::TooMany);
+            }
+            all.push(key);
         }
         if all.is_empty() { Err(ParseKeysError::Empty) } else { Ok(Self(all)) }
     }
@@ -113,9 +116,11 @@ impl FromStr for Keys {
     fn from_str(text: &str) -> Result<Self, ParseKeysError> {
         // Some editors begin a file with a byte order mark.
         let text = text.trim_start_matches('\u{feff}');
-        let lines = text.split(if text.contains('\n') { '\n' } else { '\r' }).zip(1..);
+        let line_end = if text.contains('\n') { '\n' } else { '\r' };
+        let lines = text.split(line_end).zip(1..);
         Self::collect(lines.filter_map(|(line, number)| {
             let digits = line.split('#').next().map(str::trim).filter(|it| !it.is_empty())?;
+            // Nothing is hashed: `Hash` only serves as a parser of 64 hexadecimal digits.
             let key = blake3::Hash::from_hex(digits).map(|hash| Key(hash.into()));
             Some(key.map_err(|_| ParseKeysError::Line(number)))
         }))
@@ -135,7 +140,8 @@ mod tests {
 
     use super::*;
 
-    /// Draws from few enough distinct keys to cause repetitions, but enough to exceed the limit.
+    /// Generates the lines of a key file, each with the key that it contains, if any. There are few
+    /// enough distinct keys to cause repetitions, but enough to exceed the limit.
     fn lines() -> impl Strategy<Value = Vec<(Option<Key>, String)>> {
         let key = prop::option::weighted(0.8, (0..24u8).prop_map(|n| Key([n * 11; 32])));
         let line = (key, any::<bool>(), "[ \\t]{0,2}", "( ?#[^\\n]{0,70})?\\r?");
@@ -178,6 +184,7 @@ mod tests {
         #[test]
         fn invalid_line_is_reported_by_number_only(
             lines in lines(),
+            // Too short, too long, with a wrong character, or 64 bytes that are not all ASCII.
             bad in "[0-9a-f]{1,63}|[0-9a-f]{65,130}|[0-9a-f]{31}[g-z+ ][0-9a-f]{32}|[0-9a-f]{62}ä",
         ) {
             let before = &lines[..lines.len().min(Keys::MAX)];

@@ -50,6 +50,7 @@ impl<'a> Annotation<'a> {
     #[inline]
     pub(crate) fn lead_ns(bytes: &[u8]) -> u64 {
         match bytes {
+            // The lead is the first field, so a leading zero byte means that there is none.
             [] | [0, ..] => 0,
             _ => Annotation::of(bytes).lead_ns,
         }
@@ -61,7 +62,9 @@ impl<'a> Annotation<'a> {
         if bytes.is_empty() {
             return Duration::ZERO;
         }
-        Duration::from_millis(Annotation::split(bytes).map_or(0, |(_, rest)| split_age(rest).0))
+        let Some((_, rest)) = Annotation::split(bytes) else { return Duration::ZERO };
+        let (age_ms, _) = split_age(rest);
+        Duration::from_millis(age_ms)
     }
 
     /// Returns `bytes` with another age, or `None` if that would exceed the size limit.
@@ -69,7 +72,8 @@ impl<'a> Annotation<'a> {
         let (Annotation { lead_ns, topic }, rest) = Annotation::split(bytes)?;
         let age_ms = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
         let mut aged = codec::encode(&(lead_ns, topic, age_ms));
-        aged.extend_from_slice(split_age(rest).1);
+        let (_, later_fields) = split_age(rest);
+        aged.extend_from_slice(later_fields);
         (aged.len() <= ANNOTATION_BYTES_MAX).then_some(aged)
     }
 
@@ -108,12 +112,15 @@ mod tests {
             let annotation = Annotation { lead_ns, topic: &topic };
             assert_eq!(Annotation::parse(&annotation.encode()), Some(annotation));
 
+            // Random bytes parse only if the topic is valid. Small values for the lead and the
+            // topic's length make that likely enough.
             let mut bytes = vec![0; rng.random_range(0..12)];
             rng.fill_bytes(&mut bytes);
             bytes.iter_mut().take(2).for_each(|byte| *byte %= 8);
             let parsed = Annotation::parse(&bytes);
             assert!(parsed.is_none_or(|it| it.topic.parse::<Topic>().is_ok()), "{bytes:?}");
 
+            // Setting the age changes no other field.
             let age = Duration::from_millis(rng.random::<u64>() >> rng.random_range(0..64));
             for bytes in [annotation.encode()].into_iter().chain(parsed.map(|_| bytes.clone())) {
                 let aged = Annotation::with_age(&bytes, age).unwrap();
@@ -129,6 +136,7 @@ mod tests {
         let mut bytes = annotation.encode();
         bytes.resize(ANNOTATION_BYTES_MAX, 9);
         assert_eq!(Annotation::parse(&bytes), Some(annotation));
+        // The padding reads as an age of 9 ms. An age of 1,000 ms takes two more bytes.
         let aged = |millis| Annotation::with_age(&bytes, Duration::from_millis(millis));
         assert_eq!([aged(9), aged(1_000)], [Some(bytes.clone()), None]);
         bytes.push(9);

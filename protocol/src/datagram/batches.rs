@@ -40,52 +40,77 @@ impl Batches {
         slack: Duration,
         room: impl Fn(NodeId) -> usize,
     ) {
-        let is_due = |since: Monotonic| since + self.time <= now;
+        let time = self.time;
+        let is_due = |since: Monotonic| since + time <= now;
         if outbox.is_empty() && !self.oldest.is_some_and(is_due) {
             return;
         }
         let new = outbox.take_items();
         for items in new.chunk_by(|a, b| a.receiver() == b.receiver()) {
-            // `named` is an explicit destination address. Such frames are never batched.
-            let (to, named) = items[0].receiver();
-            let bytes: usize = items.iter().map(|item| item.frame.len()).sum();
-            let is_urgent = items.iter().any(|item| item.frame.batching() == Batching::Flush);
-            let may_wait = named.is_none() && !is_urgent && bytes <= room(to);
-            let is_full = |batch: &Batch| batch.bytes.len() + bytes > room(to);
-            if named.is_none()
-                && (!may_wait || self.held.get(&to).is_some_and(is_full))
-                && let Some(batch) = self.held.remove(&to)
-            {
-                outbox.put_back(&batch.items, &batch.bytes);
-            }
-            if !may_wait {
-                outbox.keep(items);
-                continue;
-            }
-            let waits = |item: &Item| item.frame.batching() == Batching::Wait;
-            if items.iter().any(waits) {
-                self.held.entry(to).or_insert_with(|| Batch { since: now, ..Batch::default() });
-            }
-            let Some(batch) = self.held.get_mut(&to) else {
-                outbox.keep(items);
-                continue;
-            };
-            let leaves_soon = batch.since + self.time <= now + slack;
-            for item in items {
-                if leaves_soon || waits(item) {
-                    batch.items.push(outbox.copy_to(item, &mut batch.bytes));
-                } else {
-                    outbox.keep(&[*item]);
-                }
-            }
+            self.hold_or_send(now, items, outbox, slack, &room);
         }
         self.held.retain(|_, batch| {
             if is_due(batch.since) {
-                outbox.put_back(&batch.items, &batch.bytes);
+                outbox.send_now_from(&batch.items, &batch.bytes);
             }
             !is_due(batch.since)
         });
         self.oldest = self.held.values().map(|batch| batch.since).min();
+    }
+
+    /// Decides for the new frames to one receiver which join its batch and which leave now.
+    fn hold_or_send(
+        &mut self,
+        now: Monotonic,
+        items: &[Item],
+        outbox: &mut Outbox,
+        slack: Duration,
+        room: impl Fn(NodeId) -> usize,
+    ) {
+        let (to, explicit_addr) = items[0].receiver();
+        // A batch goes to the session's address, so frames for another one bypass it.
+        if explicit_addr.is_some() {
+            outbox.send_now(items);
+            return;
+        }
+
+        let bytes: usize = items.iter().map(|item| item.frame.len()).sum();
+        let is_urgent = items.iter().any(|item| item.frame.batching() == Batching::Flush);
+        if is_urgent || bytes > room(to) {
+            self.send_batch(to, outbox);
+            outbox.send_now(items);
+            return;
+        }
+
+        let would_overflow = |batch: &Batch| batch.bytes.len() + bytes > room(to);
+        if self.held.get(&to).is_some_and(would_overflow) {
+            self.send_batch(to, outbox);
+        }
+
+        // Only a `Wait` frame starts a batch. A `Join` frame enters one only if it leaves soon.
+        let waits = |item: &Item| item.frame.batching() == Batching::Wait;
+        if items.iter().any(waits) {
+            self.held.entry(to).or_insert_with(|| Batch { since: now, ..Batch::default() });
+        }
+        let Some(batch) = self.held.get_mut(&to) else {
+            outbox.send_now(items);
+            return;
+        };
+        let leaves_soon = batch.since + self.time <= now + slack;
+        for item in items {
+            if leaves_soon || waits(item) {
+                batch.items.push(outbox.copy_to(item, &mut batch.bytes));
+            } else {
+                outbox.send_now(&[*item]);
+            }
+        }
+    }
+
+    /// Moves the batch for `to`, if there is one, into `outbox`.
+    fn send_batch(&mut self, to: NodeId, outbox: &mut Outbox) {
+        if let Some(batch) = self.held.remove(&to) {
+            outbox.send_now_from(&batch.items, &batch.bytes);
+        }
     }
 
     /// Returns when the next batch is due, or `None` if nothing is held.

@@ -14,6 +14,11 @@ use crate::ids::MessageId;
 /// a control response with a payload of 16 MiB.
 const DECODED_BYTES_MAX: usize = 24 << 20;
 
+/// The first byte of a varint whose value follows in 2, 4 or 8 bytes.
+const U16_MARKER: u8 = 251;
+const U32_MARKER: u8 = 252;
+const U64_MARKER: u8 = 253;
+
 const FORMAT: bincode::config::Configuration<
     bincode::config::LittleEndian,
     bincode::config::Varint,
@@ -77,9 +82,11 @@ pub fn decode_number(bytes: &[u8]) -> Result<(u32, usize), DecodeError> {
 pub(crate) fn take_u64(rest: &mut &[u8]) -> Option<u64> {
     let (number, later) = match **rest {
         [byte @ 0..=250, ref later @ ..] => (byte.into(), later),
-        [251, a, b, ref later @ ..] => (u16::from_le_bytes([a, b]).into(), later),
-        [252, a, b, c, d, ref later @ ..] => (u32::from_le_bytes([a, b, c, d]).into(), later),
-        [253, a, b, c, d, e, f, g, h, ref later @ ..] => {
+        [U16_MARKER, a, b, ref later @ ..] => (u16::from_le_bytes([a, b]).into(), later),
+        [U32_MARKER, a, b, c, d, ref later @ ..] => {
+            (u32::from_le_bytes([a, b, c, d]).into(), later)
+        }
+        [U64_MARKER, a, b, c, d, e, f, g, h, ref later @ ..] => {
             (u64::from_le_bytes([a, b, c, d, e, f, g, h]), later)
         }
         _ => return None,
@@ -91,7 +98,7 @@ pub(crate) fn take_u64(rest: &mut &[u8]) -> Option<u64> {
 #[inline]
 pub(crate) fn take_u32(rest: &mut &[u8]) -> Option<u32> {
     // As in bincode, the marker of an eight-byte integer is invalid for a `u32`.
-    if rest.first() == Some(&253) { None } else { take_u64(rest)?.try_into().ok() }
+    if rest.first() == Some(&U64_MARKER) { None } else { take_u64(rest)?.try_into().ok() }
 }
 
 #[inline(always)]
@@ -105,9 +112,9 @@ pub(crate) fn put_u64(number: u64, to: &mut Vec<u8>) {
     let [a, b, c, d, e, f, g, h] = number.to_le_bytes();
     match number {
         0..=250 => to.push(a),
-        251..=0xffff => to.extend_from_slice(&[251, a, b]),
-        0x1_0000..=0xffff_ffff => to.extend_from_slice(&[252, a, b, c, d]),
-        _ => to.extend_from_slice(&[253, a, b, c, d, e, f, g, h]),
+        251..=0xffff => to.extend_from_slice(&[U16_MARKER, a, b]),
+        0x1_0000..=0xffff_ffff => to.extend_from_slice(&[U32_MARKER, a, b, c, d]),
+        _ => to.extend_from_slice(&[U64_MARKER, a, b, c, d, e, f, g, h]),
     }
 }
 
@@ -161,7 +168,7 @@ mod tests {
 
     #[test]
     fn rejects_huge_length_prefix() {
-        let mut claim = vec![253];
+        let mut claim = vec![U64_MARKER];
         claim.extend_from_slice(&(1u64 << 60).to_le_bytes());
         assert_eq!(decode::<Vec<u64>>(&claim), Err(DecodeError::Malformed));
         assert_eq!(decode::<String>(&claim), Err(DecodeError::Malformed));

@@ -91,6 +91,7 @@ impl Discovery {
         let discovery = Self::parse(bytes).ok_or(Dropped::Malformed)?;
         match discovery {
             _ if keys.into_iter().any(|key| header::has_valid_tag(bytes, &key.0)) => Ok(discovery),
+            // Like a hello, a discover with a wrong tag is reported as a node with another key.
             Self::Discover(_) => Err(Dropped::Key),
             Self::Identity(_) => Err(Dropped::Tag),
         }

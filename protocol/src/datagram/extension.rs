@@ -45,10 +45,15 @@ pub(crate) const DATES_MAX: usize = 24;
 /// The first bytes of the BLAKE3 hash of a strategy's name.
 pub(crate) type StrategyTag = [u8; 4];
 
-/// The kind of [`Extension::Signal`].
+// The kinds of `Extension`. Kinds 3 to 10 are in `transfer`, and 11 and 12 in `sessions::exchange`.
+const CAPABILITIES: u32 = 0;
+const REQUEST: u32 = 1;
+const RESPONSE: u32 = 2;
 pub(crate) const CUSTOM_SIGNAL: u32 = 13;
-/// The kind of [`Extension::Clock`].
-const CLOCK: u32 = 14;
+const CLOCK_READING: u32 = 14;
+const RECEIPT: u32 = 15;
+const LARGE_BACK_PRESSURE: u32 = 16;
+const EVICTED_DATES: u32 = 17;
 
 /// A decoded extension frame. The numbers are extension kinds.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -166,14 +171,14 @@ impl Extension {
     /// Returns the kind and the body.
     pub(crate) fn encode(&self) -> (u32, Vec<u8>) {
         match self {
-            Self::Capabilities(features) => (0, codec::encode(features)),
-            Self::Request(request) => (1, codec::encode(request)),
-            Self::Response(response) => (2, codec::encode(response)),
+            Self::Capabilities(features) => (CAPABILITIES, codec::encode(features)),
+            Self::Request(request) => (REQUEST, codec::encode(request)),
+            Self::Response(response) => (RESPONSE, codec::encode(response)),
             Self::Signal(signal) => (CUSTOM_SIGNAL, codec::encode(signal)),
-            Self::Clock(reading) => (CLOCK, codec::encode(reading)),
-            Self::Receipt(verdict, ids) => (15, codec::encode(&(verdict, ids))),
-            Self::LargeBackPressure(wave) => (16, codec::encode(wave)),
-            Self::Dates(dates) => (17, codec::encode(dates)),
+            Self::Clock(reading) => (CLOCK_READING, codec::encode(reading)),
+            Self::Receipt(verdict, ids) => (RECEIPT, codec::encode(&(verdict, ids))),
+            Self::LargeBackPressure(wave) => (LARGE_BACK_PRESSURE, codec::encode(wave)),
+            Self::Dates(dates) => (EVICTED_DATES, codec::encode(dates)),
         }
     }
 
@@ -183,36 +188,43 @@ impl Extension {
             codec::decode_prefix(body).ok().map(|(value, _)| value)
         }
         let extension = match kind {
-            0 => Self::Capabilities(prefix(body)?),
-            1 => Self::Request(prefix(body)?),
-            2 => Self::Response(prefix(body)?),
+            CAPABILITIES => Self::Capabilities(prefix(body)?),
+            REQUEST => Self::Request(prefix(body)?),
+            RESPONSE => Self::Response(prefix(body)?),
             CUSTOM_SIGNAL => Self::Signal(prefix(body)?),
-            CLOCK => Self::Clock(prefix(body)?),
-            15 => prefix(body).map(|(verdict, ids)| Self::Receipt(verdict, ids))?,
-            16 => Self::LargeBackPressure(prefix(body)?),
-            17 => Self::Dates(prefix(body)?),
+            CLOCK_READING => Self::Clock(prefix(body)?),
+            RECEIPT => prefix(body).map(|(verdict, ids)| Self::Receipt(verdict, ids))?,
+            LARGE_BACK_PRESSURE => Self::LargeBackPressure(prefix(body)?),
+            EVICTED_DATES => Self::Dates(prefix(body)?),
             _ => return None,
         };
         extension.is_valid().then_some(extension)
     }
 
     fn is_valid(&self) -> bool {
-        let (envelope, fits) = match self {
-            Self::Capabilities(_) | Self::Clock(_) | Self::LargeBackPressure(_) => return true,
-            Self::Receipt(_, ids) => return ids.iter().all(|range| range.last().is_some()),
+        match self {
+            Self::Capabilities(_) | Self::Clock(_) | Self::LargeBackPressure(_) => true,
+            Self::Receipt(_, ids) => ids.iter().all(|range| range.last().is_some()),
             Self::Signal(CustomSignal { about, data, .. }) => {
-                return about.len() <= ABOUT_MAX && data.len() <= SIGNAL_DATA_BYTES_MAX;
+                about.len() <= ABOUT_MAX && data.len() <= SIGNAL_DATA_BYTES_MAX
             }
-            Self::Dates(dates) => return dates.len() <= DATES_MAX,
-            Self::Request(request) => (&request.envelope, request.query.len() <= QUERY_BYTES_MAX),
+            Self::Dates(dates) => dates.len() <= DATES_MAX,
+            Self::Request(Request { envelope, query, .. }) => {
+                query.len() <= QUERY_BYTES_MAX && envelope.has_valid_route()
+            }
             Self::Response(Response { envelope, outcome: Outcome::Page(page) }) => {
-                (envelope, (1..=PAGE_BYTES).contains(&page.bytes.len()))
+                (1..=PAGE_BYTES).contains(&page.bytes.len()) && envelope.has_valid_route()
             }
-            Self::Response(response) => (&response.envelope, true),
-        };
-        let route = &envelope.route;
+            Self::Response(response) => response.envelope.has_valid_route(),
+        }
+    }
+}
+
+impl Envelope {
+    fn has_valid_route(&self) -> bool {
+        let route = &self.route;
         // Without repeated nodes, no route can loop.
-        fits && (2..=ROUTE_NODES_MAX).contains(&route.len())
+        (2..=ROUTE_NODES_MAX).contains(&route.len())
             && route.iter().enumerate().all(|(index, node)| !route[..index].contains(node))
     }
 }
@@ -270,7 +282,8 @@ mod tests {
 
     #[test]
     fn skips_unknown_kinds_and_fields() {
-        assert_eq!(Extension::decode(0, &[1, 9, 9]), Some(Extension::Capabilities(1)));
+        assert_eq!(Extension::decode(CAPABILITIES, &[1, 9, 9]), Some(Extension::Capabilities(1)));
+        // Kind 3 is a transfer frame, which this decoder does not know.
         assert_eq!(Extension::decode(3, &[1]), None);
     }
 

@@ -66,10 +66,12 @@ impl LinkQueue {
     /// Enqueues a datagram and returns the time until its last bit is sent, or `None` if the queue
     /// is full and it is dropped.
     pub fn add(&mut self, now: Monotonic, bytes: usize, bandwidth: NonZeroU64) -> Option<Duration> {
-        let queue_delay =
-            Some(self.empty_at.since(now)).filter(|queue_delay| *queue_delay <= QUEUED_MAX)?;
-        let send_time =
-            Duration::from_nanos((bytes as u64).saturating_mul(8_000_000_000) / bandwidth);
+        let queue_delay = self.empty_at.since(now);
+        if queue_delay > QUEUED_MAX {
+            return None;
+        }
+        let bits = (bytes as u64).saturating_mul(8);
+        let send_time = Duration::from_nanos(bits.saturating_mul(1_000_000_000) / bandwidth);
         self.empty_at = now + queue_delay + send_time;
         Some(queue_delay + send_time)
     }
@@ -122,13 +124,15 @@ pub fn decide(
             return None;
         }
         decided.bandwidth = decided.bandwidth.into_iter().chain(bandwidth).min();
-        // Delays of several rules add up, and a datagram is duplicated only once.
+        // The delays of several rules add up.
         let more = delay.saturating_add(timers::between(rng, Duration::ZERO, jitter));
         decided.delay = decided.delay.saturating_add(more);
         if happens(reorder, rng) {
             decided.delay = decided.delay.saturating_add(REORDER_HOLD);
         }
-        decided.copies += u8::from(decided.copies == 1 && happens(duplicate, rng));
+        if decided.copies == 1 && happens(duplicate, rng) {
+            decided.copies = 2;
+        }
         if happens(corrupt, rng) && !bytes.is_empty() {
             let changed = decided.changed.get_or_insert_with(|| bytes.to_vec());
             let index = timers::below(rng, changed.len());
@@ -252,16 +256,18 @@ impl Faults {
         }
         counts.applied += u64::from(copies > 1 || !delay.is_zero() || changed.is_some());
         for _ in 0..copies {
-            match &changed {
-                // A delayed datagram outlives the buffer of this flush, so it is copied.
-                _ if !delay.is_zero() && self.held.len() >= self.held_max => counts.overflowed += 1,
-                _ if !delay.is_zero() => {
-                    self.count += 1;
-                    let bytes = changed.clone().unwrap_or_else(|| out.bytes[range.clone()].into());
-                    self.held.insert((now + delay, self.count), (to, bytes));
+            if delay.is_zero() {
+                match &changed {
+                    Some(changed) => out.push(to, changed),
+                    None => out.datagrams.push((to, range.clone())),
                 }
-                Some(changed) => out.push(to, changed),
-                None => out.datagrams.push((to, range.clone())),
+            } else if self.held.len() >= self.held_max {
+                counts.overflowed += 1;
+            } else {
+                self.count += 1;
+                // A delayed datagram outlives the buffer of this flush, so it is copied.
+                let bytes = changed.clone().unwrap_or_else(|| out.bytes[range.clone()].into());
+                self.held.insert((now + delay, self.count), (to, bytes));
             }
         }
     }
@@ -276,23 +282,28 @@ fn happens(probability: f64, rng: &mut impl Rng) -> bool {
 mod tests {
     use super::*;
 
+    /// An injector for node 1 that has no rules and can delay three datagrams.
     fn empty() -> Faults {
         let mut config = Config::new(NodeId(1), crate::testing::start(1), crate::Key([7; 32]), 1);
         config.limits_mut().delayed_datagrams_max = 3;
         Faults::new(&config)
     }
 
+    /// An injector that applies `effect` to datagrams for nodes 2 to 4.
     fn injector(effect: Effect) -> Faults {
         let mut injector = empty();
         injector.set(&[FaultRule { from: vec![], to: vec![(2, 4)], effect }]);
         injector
     }
 
-    /// Passes one datagram for node `to` (none if 0) through the injector, and returns the output.
+    /// As the receiver in [`treat`]: adds no datagram, so only delayed ones come out.
+    const NO_DATAGRAM: u32 = 0;
+
+    /// Passes one datagram for node `to` through the injector, and returns the output.
     fn treat(injector: &mut Faults, to: u32, now: Monotonic) -> (Vec<Vec<u8>>, FaultCounts) {
         let mut out = Outputs::default();
         let addr = ([127, 0, 0, 1], 7000).into();
-        if to > 0 {
+        if to != NO_DATAGRAM {
             out.push(PeerAddr { node: NodeId(to), addr }, b"datagram");
         }
         let counts = injector.treat(now, &mut out);
@@ -332,8 +343,12 @@ mod tests {
         assert_eq!(treat(&mut injector, 2, START).1.overflowed, 1);
         assert_eq!(injector.deadline(), Some(START + delay));
         injector.set(&[]);
-        assert_eq!(treat(&mut injector, 0, START).0.len(), 0, "clearing rules keeps delays");
-        assert_eq!(treat(&mut injector, 0, START + delay).0.len(), 3);
+        assert_eq!(
+            treat(&mut injector, NO_DATAGRAM, START).0.len(),
+            0,
+            "clearing rules keeps delays"
+        );
+        assert_eq!(treat(&mut injector, NO_DATAGRAM, START + delay).0.len(), 3);
         assert!(!injector.holds_any());
     }
 
@@ -349,7 +364,8 @@ mod tests {
 
     #[test]
     fn rate_limit_queues_then_drops() {
-        // Eight bytes take 200 ms.
+        // Eight bytes take 200 ms, so the third datagram for node 2 finds 400 ms queued and is
+        // dropped. Node 3 has its own queue.
         let mut injector =
             injector(Effect { bandwidth: NonZeroU64::new(320), ..Effect::default() });
         for to in [2, 2, 2, 3] {
@@ -358,8 +374,9 @@ mod tests {
                 FaultCounts { applied: 1, overflowed: 0 }
             );
         }
-        let sent_at =
-            |millis| treat(&mut injector, 0, START + Duration::from_millis(millis)).0.len();
+        let sent_at = |millis| {
+            treat(&mut injector, NO_DATAGRAM, START + Duration::from_millis(millis)).0.len()
+        };
         assert_eq!([199, 200, 399, 400, 1_000].map(sent_at), [0, 2, 0, 1, 0]);
     }
 }

@@ -367,7 +367,7 @@ impl Frame<'_> {
                 on_behalf_of.is_none_or(|peer| valid_peers(&[peer]))
             }
             Self::Vouch { node } => *node != NodeId(0),
-            Self::Component(root) => root.root.node != NodeId(0),
+            Self::Component(component) => component.root.node != NodeId(0),
             Self::Signal { about, .. } => about.len() <= ABOUT_MAX,
             Self::Share(share) => share.is_valid(),
             Self::Beat(_) | Self::Unlink | Self::Leave | Self::BackPressure(_) => true,
@@ -448,7 +448,8 @@ impl<'a> Rumor<'a> {
 
     /// The maximum bytes that the annotation adds to a frame, including the extension's overhead.
     pub(crate) fn annotation_cost(&self) -> usize {
-        if self.annotation.is_empty() { 0 } else { self.annotation.len() + 8 }
+        const OVERHEAD_BYTES_MAX: usize = 8;
+        if self.annotation.is_empty() { 0 } else { self.annotation.len() + OVERHEAD_BYTES_MAX }
     }
 
     /// Returns whether the fields are in range, and the path leads from the origin to `sender` in
@@ -517,7 +518,15 @@ mod tests {
     fn rumor_golden_bytes() {
         let bytes = encoded(&[Frame::Rumor(rumor(&[8, 9], "banana"))]);
         let hex: String = bytes.iter().map(|b| format!("{b:02x}")).collect();
-        assert_eq!(hex, "00080101fd15cd853dfe9c97170300020208090662616e616e61");
+        let fields = [
+            "00",                 // kind
+            "080101",             // id: node, incarnation, sequence
+            "fd15cd853dfe9c9717", // time
+            "030002",             // relays, repaired, hops
+            "020809",             // path
+            "0662616e616e61",     // payload
+        ];
+        assert_eq!(hex, fields.concat());
     }
 
     #[test]
@@ -626,6 +635,7 @@ mod tests {
             payload in prop::collection::vec(any::<u8>(), 0..300),
             (index, byte) in (1..48usize, prop_oneof![0u8..3, 250u8..]),
         ) {
+            // Random shifts give numbers of every encoded width.
             let [node, incarnation, sequence, time, hops] = numbers.map(|(n, by)| n >> (by % 64));
             let id = MessageId::new(node as u32, incarnation, sequence);
             let (sent_at, hops, payload) = (Wall(time), hops as u32, &payload[..]);
@@ -636,6 +646,8 @@ mod tests {
             frame.encode_into(&mut bytes);
             prop_assert_eq!(&bytes, &codec::encode(&frame));
             prop_assert_eq!(decode_frame(&bytes), Some((frame, bytes.len())));
+
+            // Both decoders also agree on corrupted and on truncated input.
             let index = index.min(bytes.len() - 1);
             bytes[index] = byte;
             for bytes in [&bytes[..], &bytes[..index]] {
@@ -654,13 +666,14 @@ mod tests {
         fn truncated_frames_are_refused(
             frames in prop::collection::vec(frame(), 1..5), by in 1usize..9,
         ) {
-            let last = encoded(&frames[frames.len() - 1..]).len();
+            let last_length = encoded(&frames[frames.len() - 1..]).len();
             let mut bytes = encoded(&frames);
-            // Truncate only the last frame.
-            bytes.truncate(bytes.len() - by.min(last - 1).max(usize::from(last == 1)));
-            // A one-byte frame disappears entirely, which leaves the earlier frames valid.
-            let whole = last == 1 && frames.len() > 1;
-            prop_assert_eq!(parse(NodeId(9), &bytes).is_some(), whole);
+            // Truncate only the last frame. A one-byte frame disappears entirely, which leaves the
+            // earlier frames valid.
+            let removed = if last_length == 1 { 1 } else { by.min(last_length - 1) };
+            bytes.truncate(bytes.len() - removed);
+            let stays_valid = last_length == 1 && frames.len() > 1;
+            prop_assert_eq!(parse(NodeId(9), &bytes).is_some(), stays_valid);
         }
 
         #[test]

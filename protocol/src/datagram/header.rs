@@ -49,6 +49,13 @@ const ENCRYPTED_FIXED_BYTES: usize = 10;
 /// The longest datagram that is parsed. UDP cannot carry more, but other drivers might.
 const DATAGRAM_BYTES_MAX: usize = u16::MAX as usize;
 
+// The form byte of each `Header` variant. Forms 4 and 5 are in `discovery`.
+const HELLO: u8 = 0;
+const WELCOME: u8 = 1;
+const OPENING: u8 = 2;
+const SESSION: u8 = 3;
+const ENCRYPTED: u8 = 6;
+
 /// A handshake nonce, bound to one peer and address. Its creator can verify it without state.
 #[derive(Clone, Copy, Debug, Eq)]
 pub(crate) struct Nonce(pub(crate) [u8; 16]);
@@ -243,9 +250,12 @@ pub(crate) fn read(bytes: &[u8]) -> Result<Sealed<'_>, Dropped> {
     let mut rest = Reader(&signed[MAGIC.len() + 1..]);
     let header = rest.header().ok_or(Dropped::Malformed)?;
     let frames = rest.0;
-    let is_encrypted = matches!(header, Header::Encrypted { .. });
-    // A handshake datagram must have no frames, and a clear-text session datagram at least one.
-    if !is_encrypted && header.receiver().is_none() == frames.is_empty() {
+    let frames_fit_form = match header {
+        Header::Hello { .. } | Header::Welcome { .. } => frames.is_empty(),
+        Header::Opening { .. } | Header::Session { .. } => !frames.is_empty(),
+        Header::Encrypted { .. } => true,
+    };
+    if !frames_fit_form {
         return Err(Dropped::Malformed);
     }
     Ok(Sealed { header, frames, signed, tag })
@@ -258,29 +268,29 @@ impl Reader<'_> {
     fn header(&mut self) -> Option<Header> {
         let [form] = self.raw()?;
         Some(match form {
-            0 => Header::Hello {
+            HELLO => Header::Hello {
                 sender: self.origin()?,
                 receiver: self.node()?,
                 known: self.value()?,
                 elsewhere: self.value()?,
                 initiator: self.nonce()?,
             },
-            1 => Header::Welcome {
+            WELCOME => Header::Welcome {
                 sender: self.origin()?,
                 receiver: self.node()?,
                 nonces: self.nonces()?,
             },
-            2 => Header::Opening {
+            OPENING => Header::Opening {
                 sender: self.origin()?,
                 nonces: self.nonces()?,
                 counter: self.value()?,
             },
-            3 => Header::Session {
+            SESSION => Header::Session {
                 sender: self.node()?,
                 session: SessionId(self.raw()?),
                 counter: self.value()?,
             },
-            6 => Header::Encrypted {
+            ENCRYPTED => Header::Encrypted {
                 sender: self.node()?,
                 session: SessionId(self.raw()?),
                 key: KeyId(self.raw()?),
@@ -330,31 +340,31 @@ pub(crate) fn write(header: &Header, to: &mut Vec<u8>) {
     to.push(VERSION);
     match header {
         Header::Hello { sender, receiver, known, elsewhere, initiator } => {
-            to.push(0);
+            to.push(HELLO);
             codec::encode_into(&(sender, receiver, known, elsewhere), to);
             to.extend_from_slice(&initiator.0);
         }
         Header::Welcome { sender, receiver, nonces } => {
-            to.push(1);
+            to.push(WELCOME);
             codec::encode_into(&(sender, receiver), to);
             to.extend_from_slice(&nonces.initiator.0);
             to.extend_from_slice(&nonces.responder.0);
         }
         Header::Opening { sender, nonces, counter } => {
-            to.push(2);
+            to.push(OPENING);
             codec::encode_into(sender, to);
             to.extend_from_slice(&nonces.initiator.0);
             to.extend_from_slice(&nonces.responder.0);
             codec::encode_into(counter, to);
         }
         Header::Session { sender, session, counter } => {
-            to.push(3);
+            to.push(SESSION);
             codec::encode_into(sender, to);
             to.extend_from_slice(&session.0);
             codec::encode_into(counter, to);
         }
         Header::Encrypted { sender, session, key, counter } => {
-            to.push(6);
+            to.push(ENCRYPTED);
             codec::encode_into(sender, to);
             to.extend_from_slice(&session.0);
             to.extend_from_slice(&key.0);
@@ -421,6 +431,7 @@ mod tests {
             Header::Session { sender: NodeId(9), session: SessionId([1, 2, 3, 4]), counter: 300 };
         let bytes = sealed(&header, &[9]);
         let (body, tag) = bytes.split_at(bytes.len() - TAG_BYTES);
+        // Magic (2 bytes), version, form, sender, session (4), counter (3), and the frame.
         assert_eq!(body, [0x67, 0xc5, 2, 3, 9, 1, 2, 3, 4, 0xfb, 0x2c, 1, 9]);
         assert_eq!(tag, &blake3::keyed_hash(&KEY, body).as_bytes()[..16]);
     }

@@ -127,11 +127,14 @@ impl Encoded {
         is_empty: bool,
     ) -> &'a [u8] {
         let bytes = self.bytes(buffer);
-        let length = match () {
-            () if bytes.len() <= room => bytes.len(),
-            () if self.is_run => frame::leading_frames_len(bytes, room, is_empty),
-            () if is_empty => bytes.len(),
-            () => 0,
+        let length = if bytes.len() <= room {
+            bytes.len()
+        } else if self.is_run {
+            frame::leading_frames_len(bytes, room, is_empty)
+        } else if is_empty {
+            bytes.len()
+        } else {
+            0
         };
         self.start += length;
         &bytes[..length]
@@ -140,8 +143,10 @@ impl Encoded {
     /// Removes and returns the first frame, if any is left.
     pub(super) fn take_first(&mut self, buffer: &[u8]) -> Option<Self> {
         let start = self.start;
-        let is_empty = self.take_front(buffer, 0, true).is_empty();
-        (!is_empty).then_some(Self { start, end: self.start, is_run: false, ..*self })
+        // An empty datagram without room takes exactly one frame.
+        let (room, is_empty) = (0, true);
+        let frame = self.take_front(buffer, room, is_empty);
+        (!frame.is_empty()).then_some(Self { start, end: self.start, is_run: false, ..*self })
     }
 }
 
@@ -151,7 +156,7 @@ pub(super) struct Item {
     to: NodeId,
     /// An explicit destination address, such as one that a peer reported. With `None`, the frame
     /// goes to the address of the receiver's session.
-    named: Option<SocketAddr>,
+    explicit_addr: Option<SocketAddr>,
     pub(super) frame: Encoded,
     /// Whether the frame is a message that the receiver is not known to have.
     is_first: bool,
@@ -159,12 +164,12 @@ pub(super) struct Item {
 
 impl Item {
     pub(super) fn receiver(&self) -> (NodeId, Option<SocketAddr>) {
-        (self.to, self.named)
+        (self.to, self.explicit_addr)
     }
 
     /// Orders items by [`Item::receiver`], without copying the addresses.
     fn by_receiver(&self, other: &Self) -> Ordering {
-        self.to.cmp(&other.to).then_with(|| self.named.cmp(&other.named))
+        self.to.cmp(&other.to).then_with(|| self.explicit_addr.cmp(&other.explicit_addr))
     }
 
     /// Returns the item with its bytes moved to `start` of another buffer.
@@ -289,12 +294,12 @@ impl Outbox {
 
     /// Queues an encoded frame for one receiver.
     pub(crate) fn put(&mut self, to: NodeId, frame: Encoded) {
-        self.items.push(Item { to, named: None, frame, is_first: false });
+        self.items.push(Item { to, explicit_addr: None, frame, is_first: false });
     }
 
     /// Queues an encoded message for one receiver that is not known to have it.
     pub(crate) fn put_first(&mut self, to: NodeId, frame: Encoded) {
-        self.items.push(Item { to, named: None, frame, is_first: true });
+        self.items.push(Item { to, explicit_addr: None, frame, is_first: true });
     }
 
     /// Queues already encoded frames for one receiver, ahead of all other frames.
@@ -304,19 +309,19 @@ impl Outbox {
         let end = self.bytes.len();
         let (summary, batching) = (false, Batching::Flush);
         let frame = Encoded { start, end, rumor, summary, purpose, batching, is_run: false };
-        self.items.insert(0, Item { to, named: None, frame, is_first: rumor });
+        self.items.insert(0, Item { to, explicit_addr: None, frame, is_first: rumor });
     }
 
-    /// Queues a control frame, for the `named` address if given. Frames beyond
+    /// Queues a control frame, for `explicit_addr` if given. Frames beyond
     /// [`CONTROL_BYTES_MAX`] are dropped and counted, which limits amplification.
     pub(crate) fn send(
         &mut self,
         to: NodeId,
-        named: Option<SocketAddr>,
+        explicit_addr: Option<SocketAddr>,
         frame: &Frame<'_>,
         counters: &mut Recorded,
     ) {
-        self.send_for(Purpose::of(frame), to, named, frame, counters);
+        self.send_for(Purpose::of(frame), to, explicit_addr, frame, counters);
     }
 
     /// Like [`Outbox::send`], for a frame whose purpose depends on its context.
@@ -324,7 +329,7 @@ impl Outbox {
         &mut self,
         purpose: Purpose,
         to: NodeId,
-        named: Option<SocketAddr>,
+        explicit_addr: Option<SocketAddr>,
         frame: &Frame<'_>,
         counters: &mut Recorded,
     ) {
@@ -334,7 +339,7 @@ impl Outbox {
         }
         let frame = self.encode(frame).with_purpose(purpose);
         self.control_bytes += frame.len();
-        self.items.push(Item { to, named, frame, is_first: false });
+        self.items.push(Item { to, explicit_addr, frame, is_first: false });
     }
 
     /// Takes all items, grouped by receiver and otherwise in order. Their bytes stay here.
@@ -343,8 +348,8 @@ impl Outbox {
         std::mem::take(&mut self.items)
     }
 
-    /// Requeues items that [`Outbox::take_items`] returned.
-    pub(super) fn keep(&mut self, items: &[Item]) {
+    /// Queues items from [`Outbox::take_items`] again, so that this flush sends them.
+    pub(super) fn send_now(&mut self, items: &[Item]) {
         self.items.extend_from_slice(items);
     }
 
@@ -355,8 +360,8 @@ impl Outbox {
         moved
     }
 
-    /// Queues items that were copied to `buffer`.
-    pub(super) fn put_back(&mut self, items: &[Item], buffer: &[u8]) {
+    /// Like [`Outbox::send_now`], for items whose bytes [`Outbox::copy_to`] copied to `buffer`.
+    pub(super) fn send_now_from(&mut self, items: &[Item], buffer: &[u8]) {
         let offset = self.bytes.len();
         self.bytes.extend_from_slice(buffer);
         self.items.extend(items.iter().map(|item| item.moved_to(offset + item.frame.start)));
@@ -375,10 +380,10 @@ impl Outbox {
         // acknowledgement.
         for first_copies in [true, false] {
             let receivers = self.items.chunk_by(|a, b| a.by_receiver(b).is_eq());
-            for items in receivers.filter(|items| items.iter().any(|i| i.is_first) == first_copies)
-            {
+            let has_first_copy = |items: &[Item]| items.iter().any(|item| item.is_first);
+            for items in receivers.filter(|items| has_first_copy(items) == first_copies) {
                 let node = items[0].to;
-                let Some(addr) = items[0].named.or_else(|| addr_of(node)) else { continue };
+                let Some(addr) = items[0].explicit_addr.or_else(|| addr_of(node)) else { continue };
                 send(PeerAddr { node, addr }, items, &self.bytes);
             }
         }

@@ -64,12 +64,12 @@ pub(crate) fn cut(path: &mut Vec<u8>, nodes_max: usize, bytes_max: usize) -> boo
     // Each number takes at most five bytes, and the marker takes one.
     let keep = nodes_max.min(bytes_max.saturating_sub(1) / 5).max(2);
     // A path has at most one marker, so the head stops at an existing one and the tail omits it.
-    let head =
-        all.iter().take_while(|number| **number != TRUNCATION_MARK).count().min(keep / 2).max(1);
-    let tail = (keep - head).min(all.len() - head);
+    let before_mark = all.iter().take_while(|number| **number != TRUNCATION_MARK).count();
+    let head_len = before_mark.min(keep / 2).max(1);
+    let tail_len = (keep - head_len).min(all.len() - head_len);
     path.clear();
-    let tail = all[all.len() - tail..].iter().filter(|number| **number != TRUNCATION_MARK);
-    for number in all[..head].iter().chain([&TRUNCATION_MARK]).chain(tail) {
+    let tail = all[all.len() - tail_len..].iter().filter(|number| **number != TRUNCATION_MARK);
+    for number in all[..head_len].iter().chain([&TRUNCATION_MARK]).chain(tail) {
         codec::encode_into(number, path);
     }
     true
@@ -116,22 +116,22 @@ mod tests {
     #[test]
     fn rejects_malformed_paths() {
         assert_eq!(check(&[]), None);
-        assert_eq!(check(&[0]), None);
-        assert_eq!(check(&[1, 0, 0, 2]), None);
-        assert_eq!(check(&[1, 251, 7]), None);
+        assert_eq!(check(&[0]), None, "only a marker");
+        assert_eq!(check(&[1, 0, 0, 2]), None, "two markers");
+        assert_eq!(check(&[1, 251, 7]), None, "a truncated varint");
     }
 
     #[test]
     fn cut_removes_middle_repeatedly() {
         let mut path = path(&[1, 2, 3, 4, 5, 6, 7]);
         assert!(cut(&mut path, 4, 1_000));
-        let shown = |nodes: &[u32]| -> Path {
+        let with_zero_as_cut = |nodes: &[u32]| -> Path {
             nodes.iter().map(|n| (*n != 0).then_some(NodeId(*n))).collect()
         };
-        assert_eq!(decode(&path), shown(&[1, 2, 0, 6, 7]));
+        assert_eq!(decode(&path), with_zero_as_cut(&[1, 2, 0, 6, 7]));
         push(&mut path, NodeId(8));
         assert!(cut(&mut path, 4, 1_000));
-        assert_eq!(decode(&path), shown(&[1, 2, 0, 7, 8]));
+        assert_eq!(decode(&path), with_zero_as_cut(&[1, 2, 0, 7, 8]));
         assert!(check(&path).unwrap().cut);
         assert!(!cut(&mut path, 4, 1_000));
     }

@@ -9,9 +9,13 @@ use crate::report::traffic::{TrafficCounters, Volume};
 /// declared first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Purpose {
+    /// Carries a message's payload.
     Payload,
+    /// Finds or retransmits missing messages.
     Repair,
+    /// Is about a message but has no payload, such as an acknowledgement.
     Signal,
+    /// Is sent with or without messages, such as a heartbeat.
     #[default]
     Idle,
 }
@@ -70,6 +74,7 @@ pub(crate) struct MessageTraffic([Volume; Purpose::Idle as usize]);
 impl MessageTraffic {
     /// Counts one datagram.
     pub(crate) fn count(&mut self, purpose: Purpose, bytes: usize) {
+        // `Idle` is past the end of the array.
         if let Some(volume) = self.0.get_mut(purpose as usize) {
             volume.datagrams += 1;
             volume.bytes += bytes as u64;

@@ -11,8 +11,16 @@ use crate::datagram::codec;
 use crate::datagram::frame::Rumor;
 use crate::ids::{MessageId, NodeId};
 
-/// The kind of [`TransferFrame::Annotated`].
+// The extension kind of each `TransferFrame` variant.
+const COPY: u32 = 3;
+const ANNOUNCE: u32 = 4;
+const FETCH: u32 = 5;
+const FETCH_REPLY: u32 = 6;
+const CHUNK: u32 = 7;
+const PING: u32 = 8;
+const ACK: u32 = 9;
 pub(crate) const ANNOTATED: u32 = 10;
+
 /// The size of every chunk of a message but the last.
 pub(crate) const CHUNK_BYTES: usize = 1_024;
 /// The most bytes that a chunk frame takes apart from its data.
@@ -102,29 +110,45 @@ pub(crate) enum TransferFrame<'a> {
 impl<'a> TransferFrame<'a> {
     /// Appends the body to `to`, and returns the kind.
     pub(crate) fn encode_into(&self, to: &mut Vec<u8>) -> u32 {
-        let (kind, ()) = match self {
+        match self {
             Self::Copy { rumor, manifest } => {
                 codec::encode_into(&(rumor.plain(), manifest), to);
                 if !rumor.annotation.is_empty() {
                     codec::encode_into(&rumor.annotation, to);
                 }
-                (3, ())
+                COPY
             }
             Self::Annotated(rumor) => {
-                (ANNOTATED, codec::encode_into(&(rumor.plain(), rumor.annotation), to))
+                codec::encode_into(&(rumor.plain(), rumor.annotation), to);
+                ANNOTATED
             }
-            Self::Announce { id, manifest } => (4, codec::encode_into(&(id, manifest), to)),
-            Self::Fetch { id, chunks } => (5, codec::encode_into(&(id, chunks), to)),
-            Self::FetchReply { id, accepted } => (6, codec::encode_into(&(id, accepted), to)),
+            Self::Announce { id, manifest } => {
+                codec::encode_into(&(id, manifest), to);
+                ANNOUNCE
+            }
+            Self::Fetch { id, chunks } => {
+                codec::encode_into(&(id, chunks), to);
+                FETCH
+            }
+            Self::FetchReply { id, accepted } => {
+                codec::encode_into(&(id, accepted), to);
+                FETCH_REPLY
+            }
             Self::Chunk(Chunk { packet, ack_now, id, index, bytes }) => {
                 // serde would write the data byte by byte.
                 codec::encode_into(&(packet, ack_now, id, index, bytes.len()), to);
-                (7, to.extend_from_slice(bytes))
+                to.extend_from_slice(bytes);
+                CHUNK
             }
-            Self::Ping { packet } => (8, codec::encode_into(packet, to)),
-            Self::Ack(ack) => (9, codec::encode_into(ack, to)),
-        };
-        kind
+            Self::Ping { packet } => {
+                codec::encode_into(packet, to);
+                PING
+            }
+            Self::Ack(ack) => {
+                codec::encode_into(ack, to);
+                ACK
+            }
+        }
     }
 
     /// Decodes an extension from `sender`. Returns `None` for another kind or an invalid body.
@@ -133,18 +157,18 @@ impl<'a> TransferFrame<'a> {
             codec::decode_prefix(body).ok().map(|(value, _)| value)
         }
         let frame = match kind {
-            3 => {
+            COPY => {
                 let ((rumor, manifest), used): ((Rumor<'_>, _), _) =
                     codec::decode_prefix(body).ok()?;
                 let annotation = if used < body.len() { prefix(&body[used..])? } else { &[][..] };
                 Some(Self::Copy { rumor: rumor.annotated(annotation)?, manifest })
             }
-            4 => prefix(body).map(|(id, manifest)| Self::Announce { id, manifest }),
-            5 => prefix(body).map(|(id, chunks)| Self::Fetch { id, chunks }),
-            6 => prefix(body).map(|(id, accepted)| Self::FetchReply { id, accepted }),
-            7 => prefix(body).map(Self::Chunk),
-            8 => prefix(body).map(|packet| Self::Ping { packet }),
-            9 => prefix(body).map(Self::Ack),
+            ANNOUNCE => prefix(body).map(|(id, manifest)| Self::Announce { id, manifest }),
+            FETCH => prefix(body).map(|(id, chunks)| Self::Fetch { id, chunks }),
+            FETCH_REPLY => prefix(body).map(|(id, accepted)| Self::FetchReply { id, accepted }),
+            CHUNK => prefix(body).map(Self::Chunk),
+            PING => prefix(body).map(|packet| Self::Ping { packet }),
+            ACK => prefix(body).map(Self::Ack),
             ANNOTATED => {
                 let (rumor, annotation): (Rumor<'_>, _) = prefix(body)?;
                 rumor.annotated(annotation).map(Self::Annotated)
@@ -212,7 +236,8 @@ mod tests {
         Manifest { length: length as u32, hash: [255; 32] }
     }
 
-    /// A cut path of this many bytes, at least 11, that starts and ends at the sender.
+    /// A cut path of this many bytes, at least 11: the sender (5 bytes), the cut marker, node 1 as
+    /// padding, and the sender again.
     fn cut_path(bytes: usize) -> Vec<u8> {
         let mut encoded = Vec::new();
         path::push(&mut encoded, SENDER);

@@ -18,6 +18,7 @@ pub(crate) type SharedPayload = Arc<Vec<u8>>;
 #[derive(Debug, Default)]
 pub(crate) struct PayloadPool {
     payloads: BTreeMap<MessageId, Weak<Vec<u8>>>,
+    /// The number of entries at which those of freed payloads are next removed.
     sweep_at: usize,
 }
 

@@ -52,6 +52,7 @@ impl<T> ByOrigin<T> {
 
     /// The entries from this origin on, in order.
     pub(crate) fn iter_from(&self, from: Origin) -> impl Iterator<Item = (Origin, &T)> {
+        // One of the two is empty. Chaining them gives both variants the same iterator type.
         let (list, tree) = match self {
             Self::Few(list) => (&list[search(list, from).unwrap_or_else(|index| index)..], None),
             Self::Many(tree) => (&[][..], Some(tree.range(from..))),
@@ -75,7 +76,9 @@ impl<T: Default> ByOrigin<T> {
             Self::Few(list) => {
                 let index = search(list, origin).unwrap_or_else(|index| {
                     // Allocate only one slot for the first entry, since it may be the only one.
-                    list.reserve_exact(usize::from(list.capacity() == 0));
+                    if list.capacity() == 0 {
+                        list.reserve_exact(1);
+                    }
                     list.insert(index, (origin, T::default()));
                     index
                 });

@@ -47,7 +47,9 @@ impl Numbers {
     /// Adds all numbers from `first` to `last`.
     pub(crate) fn insert_range(&mut self, first: u64, last: u64) {
         // Fast path: new numbers usually extend the last range.
-        if let Some((_, end)) = self.0.last_mut().filter(|it| it.1.checked_add(1) == Some(first)) {
+        if let Some((_, end)) = self.0.last_mut()
+            && end.checked_add(1) == Some(first)
+        {
             *end = last;
             return;
         }
@@ -75,7 +77,8 @@ impl Numbers {
             return;
         };
         // Keep what remains of their range on either side.
-        match (range.0 < first, last < range.1) {
+        let (keeps_below, keeps_above) = (range.0 < first, last < range.1);
+        match (keeps_below, keeps_above) {
             (false, false) => drop(self.0.remove(at)),
             (false, true) => self.0[at].0 = last + 1,
             (true, false) => self.0[at].1 = first - 1,

@@ -168,8 +168,11 @@ impl IdSet {
 
     /// Removes one id.
     pub(crate) fn remove(&mut self, id: MessageId) {
-        if self.ids().contains(id) && self.change(id.origin, |numbers| numbers.remove(id.sequence))
-        {
+        if !self.ids().contains(id) {
+            return;
+        }
+        let is_origin_empty = self.change(id.origin, |numbers| numbers.remove(id.sequence));
+        if is_origin_empty {
             self.origins.remove(id.origin);
         }
     }
@@ -271,11 +274,10 @@ impl<'a, T> Ids<'a, T> {
             if range.origin == first.origin && range.first < first.sequence {
                 range.first = first.sequence;
             }
-            match end {
-                Some(end) if range.origin == end.origin => {
-                    last = last.min(end.sequence.checked_sub(1)?);
-                }
-                _ => {}
+            if let Some(end) = end
+                && range.origin == end.origin
+            {
+                last = last.min(end.sequence.checked_sub(1)?);
             }
             range.more = last.checked_sub(range.first)?;
             Some(range)
@@ -392,8 +394,11 @@ mod tests {
                 prop_assert_eq!(set.ranges(), set.ids().iter().count());
             }
             prop_assert_eq!(&members(&set), &model);
+            // Adjacent ranges must have been merged.
             let touching = set.ids().iter().zip(set.ids().iter().skip(1)).any(|(a, b)| a.first + a.more + 1 >= b.first);
             prop_assert!(!touching);
+
+            // Each range query agrees with the model.
             let missing: BTreeSet<u64> =
                 set.ids().missing_in(range(5, 30)).flat_map(|r| r.first..=r.first + r.more).collect();
             let expected: BTreeSet<u64> = (5..=30).filter(|s| !model.contains(s)).collect();

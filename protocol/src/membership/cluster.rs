@@ -32,6 +32,8 @@ use crate::time::Monotonic;
 const WALK_STEPS: u8 = 16;
 /// The number of shuffles before a walk's first link request.
 const WALK_WARM_UP: u8 = 2;
+/// In this many final steps of a walk, each step requests a link.
+const WALK_FINAL_STEPS: u8 = 4;
 /// The time between the shuffles of a walk.
 const WALK_INTERVAL: Duration = Duration::from_millis(100);
 /// How long to wait before requesting a link again from a node that refused or dropped one.
@@ -93,9 +95,11 @@ impl Membership {
         let seeds = self.cluster.as_ref().map(|cluster| &cluster.seeds);
         let states = || self.peers.iter().filter_map(Peer::state);
         if self.is_ready(fx) {
+            // A seed that has never had a neighbour may not have been found by its cluster yet.
             let age = Duration::from_millis(fx.sessions.age_in_millis(fx.now));
             states().next().is_none() && seeds.is_some_and(|seeds| seeds.may_be_unpolled(age))
         } else {
+            // The node has yet to join, or has lost neighbours that did not announce leaving.
             seeds.is_some_and(Seeds::has_others) || states().any(|it| it != PeerState::Removed)
         }
     }
@@ -232,7 +236,8 @@ impl Membership {
         true
     }
 
-    /// Links to another component. Such a link is never shed, since it may be the only one.
+    /// Links to another component. Such a link is never dropped as surplus, since it may be the
+    /// only one.
     fn bridge(&mut self, fx: &mut Effects, contacts: &[PeerAddr]) {
         let candidates: Vec<&PeerAddr> =
             contacts.iter().filter(|contact| self.is_candidate(fx, contact.node)).collect();
@@ -263,11 +268,11 @@ impl Membership {
         cluster.next_step = fx.now + WALK_INTERVAL;
         self.due.at(cluster.next_step);
         // Request the link before shuffling, because a shuffle removes its partner from the sample
-        // until it answers. Until the last four steps, request only one link: the sample still
-        // holds mostly nodes near the seed, so nodes that join together would form dense groups,
-        // which lengthens paths.
-        let (is_warmed_up, is_ending) =
-            (cluster.walk_steps_left < WALK_STEPS - WALK_WARM_UP, cluster.walk_steps_left < 4);
+        // until it answers. Before the final steps, request only one link: the sample still holds
+        // mostly nodes near the seed, so nodes that join together would form dense groups, which
+        // lengthens paths.
+        let is_warmed_up = cluster.walk_steps_left < WALK_STEPS - WALK_WARM_UP;
+        let is_ending = cluster.walk_steps_left < WALK_FINAL_STEPS;
         if is_ending || (is_warmed_up && self.peers.linked().next().is_none()) {
             self.request_link(fx);
         }

@@ -28,6 +28,13 @@ use crate::time::Monotonic;
 
 mod lost;
 
+/// What stopped working when a neighbour is lost.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Failure {
+    Node,
+    Link,
+}
+
 impl Membership {
     /// Records a datagram from a peer. Returns false if it is from an earlier incarnation.
     pub(crate) fn on_heard(
@@ -261,7 +268,7 @@ impl Membership {
         }
     }
 
-    /// Probes a suspect, directly and through one other neighbour.
+    /// Probes a suspect, directly and through one other neighbour. It has had `probes` so far.
     fn probe(&mut self, fx: &mut Effects, node: NodeId, probes: u32) {
         let Some(peer) = self.peers.get_mut(node) else { return };
         let timing = &fx.config.timing;
@@ -302,7 +309,7 @@ impl Membership {
     fn declare_dead(&mut self, fx: &mut Effects, node: NodeId) {
         fx.counters.peers_dead += 1;
         fx.events.push(Event::PeerDead { node });
-        self.mark_lost(fx, node, true);
+        self.mark_lost(fx, node, Failure::Node);
         self.link_around_lost(fx, node);
         self.reset_trickle(fx);
     }
@@ -312,11 +319,12 @@ impl Membership {
     fn mark_link_cut(&mut self, fx: &mut Effects, node: NodeId) {
         fx.counters.links_broken += 1;
         fx.events.push(Event::LinkBroken { node });
-        self.mark_lost(fx, node, false);
+        self.mark_lost(fx, node, Failure::Link);
         self.reset_trickle(fx);
     }
 
-    fn mark_lost(&mut self, fx: &mut Effects, node: NodeId, dead: bool) {
+    fn mark_lost(&mut self, fx: &mut Effects, node: NodeId, failure: Failure) {
+        let dead = failure == Failure::Node;
         self.set_status(fx, node, PeerStatus::Lost { dead, since: fx.now, probed: fx.now });
         self.due.at(fx.now + fx.config.timing.dead_probe_interval_min);
     }
@@ -343,10 +351,10 @@ impl Membership {
             // Remove the unresponsive stand-in from the dead peer's neighbour list, or a long run
             // of dead nodes would be asked in an endless cycle. If the dead peer returns, it sends
             // its list again.
-            if let Some(dead) = self.peers.get_mut(dead) {
-                dead.reported_neighbours.get_or_insert_with(|| Box::new(dead.neighbours.clone()));
-                dead.neighbours = dead.neighbours.iter().filter(|it| it.node != node).collect();
-                dead.neighbours_version = 0;
+            if let Some(peer) = self.peers.get_mut(dead) {
+                peer.reported_neighbours.get_or_insert_with(|| Box::new(peer.neighbours.clone()));
+                peer.neighbours = peer.neighbours.iter().filter(|it| it.node != node).collect();
+                peer.neighbours_version = 0;
             }
             self.link_around_lost(fx, dead);
         }
@@ -525,6 +533,7 @@ mod tests {
         network.run(SECOND * 60);
         let probes = network.sent.iter().filter(|(from, ..)| *from == 1).count();
         assert!((1..=3).contains(&probes), "{probes} in a minute");
+        // The next probe, at most 30 s away, restores the link.
         network.filter = Box::new(|_, _, _| true);
         network.run(SECOND * 31);
         assert_eq!(network.neighbours(1), vec![2]);
@@ -543,7 +552,8 @@ mod tests {
         network.run(SECOND * 5);
         for node in 1..=8u32 {
             assert_eq!(network.stored_count(node), 2, "node {node}");
-            let mut ring = vec![(node + 6) % 8 + 1, node % 8 + 1];
+            let (previous, next) = ((node + 6) % 8 + 1, node % 8 + 1);
+            let mut ring = vec![previous, next];
             ring.sort_unstable();
             assert_eq!(network.neighbours(node), ring, "node {node}");
         }
@@ -555,7 +565,8 @@ mod tests {
         network.run(SECOND);
         network.kill(2);
         network.addresses[1] = ([127, 0, 0, 2], network.addresses[1].port()).into();
-        network.start(2, 2, &[1]);
+        let incarnation = 2;
+        network.start(2, incarnation, &[1]);
         // Node 1 sends its welcomes to the old address until that has been silent for two seconds.
         network.run(SECOND * 3);
         network.send(1, "banana");
@@ -567,6 +578,7 @@ mod tests {
     fn waits_for_late_neighbour() {
         let mut network = TestNetwork::with_links(2, &[(1, 2)]);
         let late = network.nodes[1].take();
+        // `first_contact_timeout` is 30 s.
         network.run(SECOND * 29);
         assert_eq!(deaths(&network), 0);
         network.run(SECOND * 3);

@@ -92,7 +92,9 @@ impl Membership {
         let is_surplus = self.peers.linked().count() > self.overlay.configured_degree;
         let Some(peer) = self.peers.get_mut(node) else { return };
         peer.history = LinkHistory { unlinked_at: Some(fx.now), ..LinkHistory::default() };
-        peer.configured &= is_surplus;
+        if !is_surplus {
+            peer.configured = false;
+        }
         fx.counters.links_dropped += 1;
         fx.events.push(Event::LinkDropped { node });
         self.set_status(fx, node, PeerStatus::Contact);
@@ -103,12 +105,11 @@ impl Membership {
     pub(super) fn link_around_lost(&mut self, fx: &mut Effects, lost: NodeId) {
         let Some(peer) = self.peers.get(lost) else { return };
         let chain = peer.neighbours.to_vec();
-        let me = chain.iter().position(|it| it.node == fx.config.node);
-        if let Some(me) = me {
+        if let Some(own_index) = chain.iter().position(|it| it.node == fx.config.node) {
             // Pick one node on each side. Those nodes apply the same rule, so both ends request the
             // same link.
-            let before = chain[..me].iter().rev().find(|it| self.may_answer(fx, it.node));
-            let after = chain[me + 1..].iter().find(|it| self.may_answer(fx, it.node));
+            let before = chain[..own_index].iter().rev().find(|it| self.may_answer(fx, it.node));
+            let after = chain[own_index + 1..].iter().find(|it| self.may_answer(fx, it.node));
             for next in before.into_iter().chain(after) {
                 self.request_stand_in(fx, *next, lost);
             }
@@ -424,7 +425,8 @@ mod tests {
         network.send(1, "meanwhile");
         network.run(SECOND);
         assert_eq!(network.neighbours(2), vec![1, 4]);
-        network.start(3, 2, &[2, 4]);
+        let incarnation = 2;
+        network.start(3, incarnation, &[2, 4]);
         network.run(SECOND * 5);
         assert_eq!(network.stored_count(3), 2);
         assert_eq!(network.neighbours(2), vec![1, 3]);
@@ -483,6 +485,7 @@ mod tests {
         }
         let now = network.now();
         network.node(1).link(now, &[addr(3)]);
+        // `link` raised the degree. Lower it again, so that every node has a link to spare.
         network.node(1).membership.overlay.configured_degree = 1;
         network.run(SECOND * 10);
         let links: usize = (1..=3).map(|node| network.neighbours(node).len()).sum();

@@ -218,7 +218,7 @@ impl Membership {
 
     /// The node that reported a different root, if it is time to ask it again.
     pub(super) fn next_to_compare(&mut self, now: Monotonic) -> Option<PeerAddr> {
-        // Give up on a node that has not answered after twice the waiting time.
+        // Give up on a node that has not answered within twice `SPLIT_AFTER`.
         self.partition.suspected_split.take_if(|(_, since)| now.since(*since) > SPLIT_AFTER * 2);
         let suspected_split =
             self.partition.suspected_split.filter(|(_, since)| now.since(*since) >= SPLIT_AFTER);
@@ -235,7 +235,9 @@ impl Membership {
         // On a large ring, a lost root's last beat may still be spreading after this node has timed
         // the root out. That does not indicate another component.
         if theirs.root.node == mine.root.node || self.partition.is_stale(theirs) {
-            self.partition.suspected_split.take_if(|_| earlier_mismatch.is_some());
+            if earlier_mismatch.is_some() {
+                self.partition.suspected_split = None;
+            }
             return;
         }
         // Roots are still changing while a network starts or heals, so compare again later.

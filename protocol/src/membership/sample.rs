@@ -100,6 +100,7 @@ impl Membership {
         self.forget_contacts(fx);
         self.shuffle_with_one(fx);
         let lost = self.sample.lost.to_vec();
+        // An index past the end means that no lost node is retried this time.
         let index = timers::below(&mut fx.rng, lost.len().max(LOST_RETRY_SHUFFLES));
         if let Some(peer) = to_compare.or(lost.get(index).copied()) {
             self.send_shuffle(fx, peer, Vec::new());
@@ -194,7 +195,9 @@ impl Membership {
         self.sample.shuffled = entries.iter().map(|entry| entry.node).collect();
         // Put this node's advertised address first, if it has one. The partner would otherwise pass
         // on the source address of the datagram.
-        entries.splice(..0, self.advertised(fx));
+        if let Some(me) = self.advertised(fx) {
+            entries.insert(0, me);
+        }
         entries
     }
 
@@ -258,6 +261,7 @@ impl Membership {
             .filter(|peer| peer.status == PeerStatus::Contact && !peer.configured)
             .filter(|peer| fx.now.since(peer.silent_since) > memory)
             .filter(|peer| peer.history.unlinked_at.is_none_or(|at| fx.now.since(at) > memory))
+            // `send_shuffle` set `silent_since`, so a peer not heard since then did not answer.
             .map(|peer| (peer.addr, peer.last_heard < Some(peer.silent_since)))
             .collect();
         for (peer, is_lost) in idle {
@@ -341,6 +345,7 @@ mod tests {
             membership.sample.mark_lost(fx, addr(node));
         }
         let lost = &membership.sample.lost;
+        // The list holds `sample_max` nodes. Evicting the oldest would have left only 17 to 32.
         assert_eq!(lost.len(), 16);
         assert!(lost.iter().any(|peer| peer.node.0 <= 16), "{lost:?}");
     }
@@ -353,6 +358,7 @@ mod tests {
         for contact in 100..200 {
             network.feed(1, contact, &[super::Frame::Probe { on_behalf_of: None }]);
         }
+        // Five contacts and the neighbour.
         assert!(network.node(1).membership.peers.iter().count() <= 6);
         assert_eq!(network.neighbours(1), vec![2]);
     }

@@ -81,6 +81,7 @@ impl Seeds {
     /// Whether this node is a seed that started too recently for a running cluster to have polled
     /// it.
     pub(super) fn may_be_unpolled(&self, age: Duration) -> bool {
+        // The margin covers the jitter of the other nodes' poll interval.
         self.list.iter().any(|seed| seed.is_self) && age < INTERVAL * 3 / 2
     }
 
@@ -104,10 +105,12 @@ impl Seeds {
         if !is_isolated {
             self.isolated_polls = 0;
         }
-        if fx.now < self.next_poll && !(is_isolated && self.isolated_polls == 0) {
+        let is_newly_isolated = is_isolated && self.isolated_polls == 0;
+        if fx.now < self.next_poll && !is_newly_isolated {
             return Some(self.next_poll);
         }
         let (interval, count) = if is_isolated {
+            // The exponent is capped only to prevent overflow.
             let interval = ISOLATED_INTERVAL_MIN * (1 << self.isolated_polls.min(8));
             self.isolated_polls = self.isolated_polls.saturating_add(1);
             (interval.min(ISOLATED_INTERVAL_MAX), ISOLATED_PER_POLL)
@@ -126,7 +129,11 @@ impl Seeds {
             // The first unpromising address (this node's own, or one that has not answered) does
             // not count towards `count`.
             let is_unpromising = seed.is_self || seed.pending.is_some();
-            polled += usize::from(!(is_unpromising && std::mem::take(&mut has_free_poll)));
+            if is_unpromising && has_free_poll {
+                has_free_poll = false;
+            } else {
+                polled += 1;
+            }
             // A nonce is reused until it is answered, so that a slow answer still counts.
             let (nonce, _) = *seed.pending.get_or_insert_with(|| {
                 self.nonces += 1;
@@ -134,6 +141,7 @@ impl Seeds {
             });
             fx.send_discovery(seed.addr, &Discovery::Discover(Discover { sender: fx.me(), nonce }));
         }
+        // The next poll continues after the last seed visited.
         self.list.rotate_left(visited);
         self.next_poll = fx.now + timers::between(&mut fx.rng, interval * 3 / 4, interval * 5 / 4);
         Some(self.next_poll)

@@ -65,6 +65,7 @@ impl Sample {
     /// it is behind. Of the offsets that the round trip allows, this is the one nearest to zero, so
     /// that delay never looks like a wrong clock.
     fn offset(self, now: Now) -> i128 {
+        // The peer's wall clock now, supposing that the peer read it at `at`.
         let peer = |at| i128::from(self.wall.0) + now.monotonic.since(at).as_nanos() as i128;
         let own = i128::from(now.wall.0);
         own - own.clamp(peer(self.replied_at), peer(self.asked_at))
@@ -246,6 +247,7 @@ mod tests {
         let now = Now::default();
         let (asked_at, replied_at) = (now.monotonic, now.monotonic);
         let sample = Some(Sample { wall: Wall(5_000), asked_at, replied_at });
+        // The sample says that this node is 5,000 ns behind. Only node 1 has replied so far.
         let peers = [(1, sample), (2, None), (3, None)]
             .map(|(node, sample)| (NodeId(node), PeerClock { sample, ..PeerClock::default() }));
         let mut clocks = Clocks { peers: peers.into(), ..Clocks::default() };

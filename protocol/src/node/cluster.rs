@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::Node;
+use super::{Node, SummaryCause};
 use crate::broadcast::strategy::is_registered_tag;
 use crate::config::{ClusterOptions, Config};
 use crate::datagram::discovery::Discovery;
@@ -130,7 +130,7 @@ impl Node {
                     self.on_dropped(Dropped::Replayed, from, bytes);
                 }
                 self.sync_layers();
-                self.send_summaries(false);
+                self.send_summaries(SummaryCause::Reply);
             }
             Err(reason) => self.on_dropped(reason, from, bytes),
         }
@@ -160,7 +160,9 @@ impl Node {
     /// Handles a peer that answered a capability probe as an ordinary probe, which shows that it
     /// supports no extensions.
     pub(super) fn on_old_peer(&mut self, from: NodeId) {
-        self.on_features(from, 0);
+        let no_features = 0;
+        self.on_features(from, no_features);
+        // The notice is about queries, so it matters only to a node that takes part in surveys.
         if let (Some(from), Some(_)) = (self.peer_addr(from), &self.surveys) {
             self.report_once.on_old_peer(from.addr);
         }

@@ -40,6 +40,7 @@ impl Node {
         self.fx.set_time(now);
         // Validate first, so that an invalid message gets its own error and not `Refused::Full`.
         self.check(payload, relays)?;
+        // `payload` takes one slot of the window, and the rest is room for `more`.
         let Some(room) = self.broadcast.send_window(&self.fx, payload.len()).checked_sub(1) else {
             if self.broadcast.flow.window.on_refused() {
                 self.count_held_up();
@@ -172,10 +173,11 @@ impl Node {
         self.fx.config.spreading.repair && !is_alone
     }
 
-    /// Returns whether a neighbour that was lost still counts as dead for the handover. It does
-    /// unless it has announced that it left, or only its link is broken. Joining and suspected
-    /// peers count, because an isolated node tries to rejoin dead ones. So do live peers, which
-    /// stay lost until their new link is confirmed.
+    /// Returns whether the handover still treats a neighbour that was once lost as dead.
+    ///
+    /// Only a peer that left, or is alive behind a cut link, is cleared. A joining or suspected one
+    /// may be a dead peer that an isolated node tries to rejoin, and a live one stays lost until
+    /// its new link is confirmed.
     fn is_dead(&self, node: NodeId) -> bool {
         let state = self.membership.peers.get(node).and_then(|peer| peer.state());
         state.is_some_and(|state| !matches!(state, PeerState::Cut | PeerState::Removed))

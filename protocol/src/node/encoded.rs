@@ -45,6 +45,7 @@ impl Subscription {
                     let (copy, to) = (record.first_copy(), &mut bytes);
                     to.push(MESSAGE);
                     put_id(copy.id, to);
+                    // A `Stamp` is a time and the id again.
                     put_u64(copy.stamp(), to);
                     put_id(copy.id, to);
                     put_bytes(copy.topic().as_bytes(), to);
@@ -95,7 +96,11 @@ fn take_message(rest: &mut &[u8]) -> Option<Message> {
     };
     let payload = take_bytes(rest)?.to_vec();
     let (sent_at, received_at) = (Wall(take_u64(rest)?), Wall(take_u64(rest)?));
-    let replayed = *rest.split_off_first().filter(|byte| **byte <= 1)? == 1;
+    let replayed = match *rest.split_off_first()? {
+        0 => false,
+        1 => true,
+        _ => return None,
+    };
     Some(Message { id, stamp, topic, payload, sent_at, received_at, replayed })
 }
 
@@ -129,6 +134,8 @@ mod tests {
 
             let mut bytes = codec::encode(&batch);
             prop_assert_eq!(Batch::decode(&bytes), Some(batch));
+
+            // Both decoders also agree on corrupted and on truncated input.
             let at = at % bytes.len();
             bytes[at] = byte;
             for bytes in [&bytes[..], &bytes[..at]] {

@@ -42,7 +42,8 @@ impl Node {
         self.fx.set_time(now);
         let ring = self.keyring();
         ring.key_error = None;
-        let has_configured_key = ring.has(KeySerial::default());
+        let configured_key_serial = KeySerial::default();
+        let has_configured_key = ring.has(configured_key_serial);
         let Effects { config, sessions, counters, .. } = &mut self.fx;
         if has_configured_key && !keys.iter().any(|key| *key == config.key) {
             // From here on, the configured key only serves to make the node's nonces unpredictable.

@@ -41,6 +41,7 @@ const GENERATIONS_MAX: usize = 4;
 pub(crate) enum Step {
     Initiation {
         message: Message,
+        /// Whether the initiator requires encryption.
         is_required: bool,
     },
     Response(Message),
@@ -176,6 +177,7 @@ impl Exchange {
         }
         self.last_initiation_at = Some(now);
         if self.sending_generation().is_none() {
+            // After the pause that follows the last attempt, the count starts again at 1.
             self.attempts = self.attempts % TRANSITION_ATTEMPTS + 1;
         }
         // A retry resends the same message, so a late response to an earlier attempt is valid.
@@ -198,8 +200,11 @@ impl Exchange {
     ) -> Option<Step> {
         match step {
             Step::Initiation { message, .. } => {
+                // A retransmitted initiation gets the same response, until the keys are confirmed.
                 for earlier in &mut self.generations {
-                    if let Some((_, response)) = earlier.messages.filter(|it| it.0 == message) {
+                    if let Some((initiation, response)) = earlier.messages
+                        && initiation == message
+                    {
                         earlier.used = now;
                         return (!earlier.is_confirmed).then_some(Step::Response(response));
                     }
@@ -226,6 +231,7 @@ impl Exchange {
         }
     }
 
+    /// Adds a generation. At the limit, it replaces the oldest that neither end sends with.
     fn add(&mut self, now: Monotonic, ciphers: Box<Ciphers>, messages: Option<(Message, Message)>) {
         let current = [self.sending, self.receiving];
         if self.generations.len() >= GENERATIONS_MAX
@@ -298,21 +304,25 @@ mod tests {
     const KEY: Wiped = Wiped(Key([1; 32]));
 
     /// One end of a session in transitional mode.
-    struct End(Exchange, Keyring);
+    struct End {
+        exchange: Exchange,
+        ring: Keyring,
+    }
 
     impl End {
         fn new(entropy: u8) -> Self {
             let security = Security { encryption: Encryption::Transitional, ..Security::default() };
-            Self(Exchange::default(), Keyring::new(&security, &KEY.0, Wiped(Key([entropy; 32]))))
+            let ring = Keyring::new(&security, &KEY.0, Wiped(Key([entropy; 32])));
+            Self { exchange: Exchange::default(), ring }
         }
 
         fn poll(&mut self, second: u64) -> Option<Step> {
-            self.0.expire(at(second), self.1.security.rekey_after);
-            self.0.poll(at(second), &KEY, &mut self.1)
+            self.exchange.expire(at(second), self.ring.security.rekey_after);
+            self.exchange.poll(at(second), &KEY, &mut self.ring)
         }
 
         fn on_step(&mut self, second: u64, step: Option<Step>) -> Option<Step> {
-            self.0.on_step(at(second), step.unwrap(), &KEY, &mut self.1)
+            self.exchange.on_step(at(second), step.unwrap(), &KEY, &mut self.ring)
         }
     }
 
@@ -325,6 +335,7 @@ mod tests {
         let (mut ours, mut theirs) = (End::new(2), End::new(3));
         let first = ours.poll(0);
         assert_eq!(ours.poll(29), first);
+        // After `UNUSED_KEPT`, a new initiation replaces it, and only that one can complete.
         let second = ours.poll(30);
         assert_ne!(second, first);
         assert_eq!(ours.on_step(30, theirs.on_step(30, first)), None);
@@ -336,14 +347,17 @@ mod tests {
     fn expired_keys_get_all_attempts() {
         for (is_initiator, rekeyings) in [(true, 0), (false, 0), (true, 1), (true, 2), (true, 3)] {
             let (mut ours, mut theirs) = (End::new(2), End::new(3));
+            // The first exchange succeeds only after three attempts.
             let [.., third] = [0, 1, 2].map(|second| ours.poll(second));
             if is_initiator {
                 ours.on_step(2, theirs.on_step(2, third));
             } else {
                 ours.on_step(2, theirs.poll(2));
-                ours.0.on_received(at(2), 1, true);
+                let (generation, is_newest) = (1, true);
+                ours.exchange.on_received(at(2), generation, is_newest);
             }
-            assert!(ours.0.ciphers().is_some());
+            assert!(ours.exchange.ciphers().is_some());
+            // Attempts to replace the keys go unanswered.
             assert!((0..rekeyings).all(|attempt| ours.poll(170 + attempt).is_some()));
             // The keys were made at second 2, and expire after `rekey_after` plus `EXPIRY_MARGIN`.
             let attempts = (182..190).filter_map(|second| ours.poll(second)).count();

@@ -150,9 +150,10 @@ pub(super) fn same_addr(a: SocketAddr, b: SocketAddr) -> bool {
     a == b || (a.ip().to_canonical(), a.port()) == (b.ip().to_canonical(), b.port())
 }
 
-fn nonce(config: &Config, name: &[u8], about: &[u8], peer: PeerAddr, epoch: u64) -> Nonce {
+/// `label` separates hellos from welcomes. `answered` is the nonce that a welcome replies to.
+fn nonce(config: &Config, label: &[u8], answered: &[u8], peer: PeerAddr, epoch: u64) -> Nonce {
     let mut hasher = blake3::Hasher::new_keyed(&config.key.0);
-    hasher.update(name).update(&config.start.nonce).update(about);
+    hasher.update(label).update(&config.start.nonce).update(answered);
     let ip = match peer.addr.ip().to_canonical() {
         std::net::IpAddr::V4(ip) => ip.to_ipv6_mapped(),
         std::net::IpAddr::V6(ip) => ip,
@@ -185,7 +186,8 @@ fn valid_epochs(now: Monotonic) -> impl Iterator<Item = u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    fn settings(nonce: u64) -> Config {
+
+    fn config_with_start(nonce: u64) -> Config {
         Config::new(NodeId(9), crate::testing::start(nonce), Key([7; 32]), 1)
     }
 
@@ -197,7 +199,7 @@ mod tests {
 
     #[test]
     fn nonce_binds_start_peer_address_time() {
-        let (ours, remote) = (settings(1), peer(8, "127.0.0.1:7008"));
+        let (ours, remote) = (config_with_start(1), peer(8, "127.0.0.1:7008"));
         let hello = initiator_nonce(&ours, remote, AT);
         let both =
             Nonces { initiator: hello, responder: responder_nonce(&ours, remote, AT, hello) };
@@ -210,7 +212,7 @@ mod tests {
         assert!(is_valid(&ours, remote, 0) && is_valid(&ours, remote, 4));
         assert!(is_valid(&ours, peer(8, "[::ffff:127.0.0.1]:7008"), 0), "IPv4-mapped address");
         assert!(!is_valid(&ours, remote, 8));
-        assert!(!is_valid(&settings(2), remote, 0));
+        assert!(!is_valid(&config_with_start(2), remote, 0));
         assert!(!is_valid(&ours, peer(7, "127.0.0.1:7008"), 0));
         assert!(!is_valid(&ours, peer(8, "127.0.0.1:7009"), 0));
         assert!(!is_valid(&ours, peer(8, "127.0.0.2:7008"), 0));
@@ -236,15 +238,20 @@ mod tests {
         let nonces = Nonces { initiator: Nonce([1; 16]), responder: Nonce([2; 16]) };
         let secret = session_secret(&key, origin(9, 1), origin(8, 3), nonces);
         let mut input = b"gossip-network 2026 session v2".to_vec();
-        input.extend([9, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 8, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0]);
+        // Each end's number (4 bytes) and incarnation (8), then both nonces.
+        input.extend([9, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0]);
+        input.extend([8, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0]);
         input.extend([1; 16]);
         input.extend([2; 16]);
         let mut bytes = [0; 36];
         blake3::Hasher::new_keyed(&key.0).update(&input).finalize_xof().fill(&mut bytes);
         assert_eq!((&secret.key.0.0[..], &secret.id.0[..]), bytes.split_at(32));
+
+        // Nodes launched together get the same secret, whichever of them derives it.
         let launch = |a, b| launched(&key, &[5; 16], (NodeId(a), NodeId(b)), 1);
         let mut input = b"gossip-network 2026 launch v2".to_vec();
         input.extend([5; 16]);
+        // The lower number, the higher number, and the incarnation.
         input.extend([8, 0, 0, 0, 9, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0]);
         blake3::Hasher::new_keyed(&key.0).update(&input).finalize_xof().fill(&mut bytes);
         for secret in [launch(8, 9), launch(9, 8)] {

@@ -21,8 +21,11 @@ pub(crate) struct Keyring {
     last_serial: KeySerial,
     /// The secret state from which [`Keyring::draw_secret`] derives ephemeral keys.
     entropy: Wiped,
+    /// Why the driver could not load new keys.
     pub(crate) key_error: Option<String>,
+    /// The number of completed key exchanges.
     pub(crate) key_exchanges: u64,
+    /// The number of datagrams dropped for being in clear text.
     pub(crate) dropped_clear: u64,
 }
 
@@ -56,10 +59,10 @@ impl Keyring {
     }
 
     fn bind(&self, key: &Key, serial: KeySerial) -> NetworkKey {
-        let with = |label: &str| {
+        let mix_in = |label: &str| {
             derive("gossip-network 2026 cluster label v1", &[&key.0, label.as_bytes()])
         };
-        let bound = self.security.label.as_deref().map_or_else(|| Wiped(*key), with);
+        let bound = self.security.label.as_deref().map_or_else(|| Wiped(*key), mix_in);
         NetworkKey { serial, fingerprint: key.fingerprint(), bound }
     }
 

@@ -161,6 +161,7 @@ impl CryptoResolver for Primitives {
     }
 }
 
+/// The cipher that `snow` uses during the handshake, with its key.
 struct ChaChaPoly(Wiped);
 
 /// `snow` checks that the output buffers are long enough.
@@ -283,8 +284,11 @@ mod tests {
     }
 
     pub(super) fn record(secret: &[u8; 32]) {
-        SECRETS
-            .with_borrow_mut(|all| all.iter_mut().for_each(|all| all.push(secret.map(|it| !it))));
+        SECRETS.with_borrow_mut(|secrets| {
+            if let Some(secrets) = secrets {
+                secrets.push(secret.map(|byte| !byte));
+            }
+        });
     }
 
     fn hex(digits: &str) -> Vec<u8> {
@@ -327,6 +331,7 @@ mod tests {
         ]
         .map(|(payload, ciphertext)| (hex(payload), hex(ciphertext)));
 
+        // The first two messages are the handshake.
         let mut ends = [initiator.build_initiator().unwrap(), responder.build_responder().unwrap()];
         for (from, (payload, ciphertext)) in messages[..2].iter().enumerate() {
             let mut buffer = [0; 64];
@@ -337,6 +342,7 @@ mod tests {
         }
         assert!(ends.iter().all(|end| end.get_handshake_hash() == hash));
 
+        // The rest are transport messages, which go through our own ciphers.
         let ends = ends.map(|mut end| Ciphers::of(&mut end).unwrap());
         for (index, (payload, ciphertext)) in messages[2..].iter().enumerate() {
             let (from, counter, mut text) = (index % 2, index as u64 / 2, payload.clone());

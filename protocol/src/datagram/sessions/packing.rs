@@ -51,7 +51,7 @@ impl Packing<'_> {
             }
             return;
         };
-        // The datagrams go to the session's address, which need not be the one that was named.
+        // The datagrams go to the session's address, which need not be `to.addr`.
         let addr = sessions.addr_of(to.node).unwrap_or(to.addr);
         let room = room(is_loopback(addr), config);
         let mut frames = items.iter().map(|item| item.frame).peekable();
@@ -60,16 +60,19 @@ impl Packing<'_> {
             let length = sessions.seal(session, config, out, |datagram| {
                 let mut used = 0;
                 while let Some(frame) = frames.peek_mut() {
-                    let bytes = frame.take_front(buffer, room.saturating_sub(used), used == 0);
+                    let is_empty = used == 0;
+                    let bytes = frame.take_front(buffer, room.saturating_sub(used), is_empty);
                     if !bytes.is_empty() {
                         datagram.extend_from_slice(bytes);
                         used += bytes.len();
-                        (has_rumors, purpose) =
-                            (has_rumors | frame.rumor, purpose.min(frame.purpose));
+                        has_rumors |= frame.rumor;
+                        purpose = purpose.min(frame.purpose);
                     }
-                    if frames.next_if(|frame| frame.len() == 0).is_none() {
+                    // Whatever did not fit begins the next datagram.
+                    if frame.len() > 0 {
                         break;
                     }
+                    frames.next();
                 }
             });
             count(has_rumors, length, counters);
@@ -97,8 +100,12 @@ mod tests {
 
     const NOW: Monotonic = Monotonic(1_000_000_000);
 
-    fn peer(node: u32) -> NodeId {
-        NodeId(node)
+    /// A datagram as its receiver sees it.
+    struct Received {
+        receiver: u32,
+        /// The `Debug` form of its frames.
+        frames: String,
+        length: usize,
     }
 
     fn addr(node: NodeId) -> SocketAddr {
@@ -114,13 +121,12 @@ mod tests {
         config
     }
 
-    /// Packs the outbox. Returns each datagram's receiver, decoded frames and length, and the
-    /// counters.
-    fn pack(outbox: &mut Outbox, config: &Config) -> (Vec<(u32, String, usize)>, Recorded) {
+    /// Packs the outbox. Returns the datagrams and the sender's counters.
+    fn pack(outbox: &mut Outbox, config: &Config) -> (Vec<Received>, Recorded) {
         let (mut out, mut counters) = (Outputs::default(), Recorded::default());
-        let (mut sessions, settings) = (Sessions::new(config, NOW), config.clone());
+        let mut sessions = Sessions::new(config, NOW);
         let packing = &mut Packing {
-            config: &settings,
+            config,
             now: NOW,
             sessions: &mut sessions,
             out: &mut out,
@@ -128,28 +134,28 @@ mod tests {
             traffic: &mut MessageTraffic::default(),
         };
         packing.pack(outbox, |node| Some(addr(node)));
-        let seen = |(to, range): &(PeerAddr, Range<usize>)| {
+        let receive = |(to, range): &(PeerAddr, Range<usize>)| {
             let mut theirs = config.clone();
             theirs.node = to.node;
             theirs.neighbours = vec![PeerAddr { node: NodeId(1), addr: addr(NodeId(1)) }];
             let mut sessions = Sessions::new(&theirs, NOW);
-            let (settings, mut counters) = (theirs.clone(), Recorded::default());
+            let mut counters = Recorded::default();
             let bytes = &out.bytes[range.clone()];
             let plaintext = &mut Vec::new();
             let opened =
-                sessions.open(&settings, NOW, addr(NodeId(1)), bytes, plaintext, &mut counters);
+                sessions.open(&theirs, NOW, addr(NodeId(1)), bytes, plaintext, &mut counters);
             let frames = opened.unwrap().unwrap().frames;
-            (to.node.0, format!("{frames:?}"), bytes.len())
+            Received { receiver: to.node.0, frames: format!("{frames:?}"), length: bytes.len() }
         };
-        (out.datagrams.iter().map(seen).collect(), counters)
+        (out.datagrams.iter().map(receive).collect(), counters)
     }
 
     fn send(outbox: &mut Outbox, to: u32, frame: &Frame<'_>) {
         outbox.send(NodeId(to), None, frame, &mut Recorded::default());
     }
 
-    fn receivers(datagrams: &[(u32, String, usize)]) -> Vec<u32> {
-        datagrams.iter().map(|datagram| datagram.0).collect()
+    fn receivers(datagrams: &[Received]) -> Vec<u32> {
+        datagrams.iter().map(|datagram| datagram.receiver).collect()
     }
 
     #[test]
@@ -160,7 +166,7 @@ mod tests {
         send(&mut outbox, 3, &Frame::Unlink);
         let (datagrams, counters) = pack(&mut outbox, &config());
         assert_eq!(receivers(&datagrams), vec![2, 3]);
-        assert_eq!(datagrams[1].1, "[Leave, Unlink]");
+        assert_eq!(datagrams[1].frames, "[Leave, Unlink]");
         assert_eq!(counters.control_datagrams_sent, 2);
         assert!(outbox.is_empty());
     }
@@ -171,12 +177,12 @@ mod tests {
             let mut outbox = Outbox::default();
             for frame in 1..=20 {
                 let frame = outbox.encode(&Frame::Vouch { node: NodeId(frame) });
-                (2..2 + receivers).rev().for_each(|to| outbox.put(peer(to), frame));
+                (2..2 + receivers).rev().for_each(|to| outbox.put(NodeId(to), frame));
             }
             let (datagrams, _) = pack(&mut outbox, &config());
             assert_eq!(self::receivers(&datagrams), (2..2 + receivers).collect::<Vec<_>>());
             let all: Vec<_> = (1..=20).map(|node| Frame::Vouch { node: NodeId(node) }).collect();
-            assert!(datagrams.iter().all(|datagram| datagram.1 == format!("{all:?}")));
+            assert!(datagrams.iter().all(|datagram| datagram.frames == format!("{all:?}")));
         }
     }
 
@@ -184,10 +190,10 @@ mod tests {
     fn first_copies_precede_acknowledgements() {
         let mut outbox = Outbox::default();
         let frame = outbox.encode(&Frame::Leave);
-        outbox.put(peer(2), frame);
-        outbox.put_first(peer(4), frame);
-        outbox.put(peer(3), frame);
-        outbox.put_first(peer(5), frame);
+        outbox.put(NodeId(2), frame);
+        outbox.put_first(NodeId(4), frame);
+        outbox.put(NodeId(3), frame);
+        outbox.put_first(NodeId(5), frame);
         let (datagrams, _) = pack(&mut outbox, &config());
         assert_eq!(receivers(&datagrams), vec![4, 5, 2, 3]);
     }
@@ -212,8 +218,8 @@ mod tests {
             let mut config = config();
             config.neighbours[0].addr = addr;
             let mut sessions = Sessions::new(&config, NOW);
-            // Packing must use the session's address, not the one named here.
-            let named = self::addr(NodeId(2));
+            // Packing must use the session's address, not this one.
+            let loopback = self::addr(NodeId(2));
             Packing {
                 config: &config,
                 now: NOW,
@@ -222,13 +228,14 @@ mod tests {
                 counters: &mut counters,
                 traffic: &mut MessageTraffic::default(),
             }
-            .pack(&mut outbox, |_| Some(named));
+            .pack(&mut outbox, |_| Some(loopback));
             let mut lengths: Vec<usize> = out.datagrams().map(|(_, bytes)| bytes.len()).collect();
-            let have = lengths.pop().unwrap();
+            let have_length = lengths.pop().unwrap();
             let longest = lengths.into_iter().max().unwrap();
-            // The longest header takes 49 bytes more than this one.
+            // Packing leaves room for the longest header, which takes 49 bytes more than this one,
+            // and the last few bytes may not hold another frame.
             assert!(
-                have > 8_000 && (bytes_max - 60..=bytes_max).contains(&longest),
+                have_length > 8_000 && (bytes_max - 60..=bytes_max).contains(&longest),
                 "{ip}: {longest}"
             );
         }
@@ -244,8 +251,8 @@ mod tests {
         }
         let (datagrams, _) = pack(&mut outbox, &config);
         assert!(datagrams.len() > 1);
-        assert!(datagrams.iter().all(|datagram| datagram.2 <= 150));
-        let frames = |d: &(u32, String, usize)| d.1.matches("Vouch").count();
-        assert_eq!(datagrams.iter().map(frames).sum::<usize>(), 30);
+        assert!(datagrams.iter().all(|datagram| datagram.length <= 150));
+        let vouches = |datagram: &Received| datagram.frames.matches("Vouch").count();
+        assert_eq!(datagrams.iter().map(vouches).sum::<usize>(), 30);
     }
 }

@@ -72,9 +72,9 @@ impl ReplayWindow {
             // `top` could not represent the successor of `u64::MAX`.
             return counter != u64::MAX;
         }
-        let is_open =
+        let is_awaited =
             |gaps: &Gaps| counter >= gaps.floor_at(now, self.top) && gaps.is_missing(counter);
-        self.top - counter <= COUNTERS && self.gaps.as_deref().is_some_and(is_open)
+        self.top - counter <= COUNTERS && self.gaps.as_deref().is_some_and(is_awaited)
     }
 
     /// Records a counter that [`ReplayWindow::admits`].
@@ -131,6 +131,7 @@ impl Gaps {
             let period_start = if now.since(ended) < FLOOR_PERIOD { ended } else { now };
             (self.floor, self.next_floor, self.period_start) =
                 (self.floor_at(now, top), top, period_start);
+            // Let the loss threshold decay, in case the path has stopped reordering.
             self.reordering -= self.reordering / 8;
         }
         let is_newest = counter >= top;
@@ -146,7 +147,10 @@ impl Gaps {
             self.reordering = self.reordering.max(reordering as u16);
         }
         self.seen[Self::word(counter)] |= Self::bit(counter);
-        let (top, was_lost) = (top.max(counter + 1), counter < self.checked_below);
+        let was_lost = counter < self.checked_below;
+
+        // Declare lost the gaps that are now more than `reordering` below the highest counter.
+        let top = top.max(counter + 1);
         let from = self.checked_below.max(top.saturating_sub(COUNTERS));
         self.checked_below = from.max((top - 1).saturating_sub(self.reordering.into()));
         let lost =
@@ -173,6 +177,7 @@ mod tests {
 
     const START: Monotonic = Monotonic(5_000_000_000);
 
+    /// Offers a counter `ms` milliseconds after the start, and returns whether it was accepted.
     fn arrives(window: &mut ReplayWindow, counter: u64, ms: u64) -> bool {
         let now = START + Duration::from_millis(ms);
         let admitted = window.admits(counter, now);
@@ -203,6 +208,7 @@ mod tests {
         assert_eq!([12, 14].map(&mut lost), [2, 1]);
         // 13 and 15 are only late, and 17 is lost.
         assert_eq!([13, 16, 18, 19, 15].map(&mut lost), [0; 5]);
+        // 15 came five counters late, so 17 counts as lost only after 4 × 5 later ones.
         assert_eq!((20..=37).map(&mut lost).sum::<u64>(), 0);
         assert_eq!([38, 39].map(&mut lost), [1, 0]);
         assert!(lost(1_000_020) <= COUNTERS, "bounded by the ring size");
@@ -233,9 +239,10 @@ mod tests {
         for step in 1..=60 {
             assert!(arrives(&mut window, step * 10, step * 100));
         }
+        // It is now 6 s. Counter 410 arrived at 4.1 s, and counter 200 at 2 s.
         let now = 60 * 100;
-        assert!(arrives(&mut window, 60 * 10 - 19 * 10 - 5, now), "overtaken 2 s ago");
-        assert!(!arrives(&mut window, 60 * 10 - 40 * 10 - 5, now), "overtaken 4 s ago");
+        assert!(arrives(&mut window, 405, now), "overtaken 2 s ago");
+        assert!(!arrives(&mut window, 195, now), "overtaken 4 s ago");
     }
 
     #[test]
@@ -275,9 +282,10 @@ mod tests {
             for (direction, by) in steps {
                 let top = seen.last().map_or(0, |last| last + 1);
                 let counter = if direction == 0 { top + by } else { top.saturating_sub(1 + by) };
-                let near = seen.last().is_none_or(|last| counter + COUNTERS > *last);
-                prop_assert_eq!(arrives(&mut window, counter, 0), near && !seen.contains(&counter));
-                if near {
+                let is_in_ring = seen.last().is_none_or(|last| counter + COUNTERS > *last);
+                let is_acceptable = is_in_ring && !seen.contains(&counter);
+                prop_assert_eq!(arrives(&mut window, counter, 0), is_acceptable);
+                if is_in_ring {
                     seen.insert(counter);
                 }
             }

@@ -28,12 +28,14 @@ impl Membership {
         // A cut peer that was not heard or vouched for recently may have died. Probe it indirectly,
         // at the shortest interval.
         let may_have_died = !dead && fx.now.since(last_seen) >= timing.dead_probe_interval_max;
+        // Restarting the backoff from the last probe yields that interval.
         let backoff_since = if may_have_died { probed } else { since };
         let next = probe_lost_at(timing, backoff_since, probed);
         if next > fx.now {
             self.due.at(next);
             return;
         }
+        // A cut peer counts as dead once a full series of those probes has gone unanswered.
         let probes = timing.probes.saturating_mul(LINK_PROBES_FACTOR);
         let probing_time = timing.dead_probe_interval_min.saturating_mul(probes);
         let dead_after = timing.dead_probe_interval_max.saturating_add(probing_time);
@@ -69,9 +71,9 @@ impl Membership {
     /// a node that was started with the wrong number for a while, and the number's real owner is
     /// elsewhere.
     fn is_replaced(&self, peer: &Peer) -> bool {
-        let has_same_address =
+        let is_successor =
             |other: &Peer| other.addr.addr == peer.addr.addr && other.last_heard > peer.last_heard;
-        self.peers.iter().any(has_same_address)
+        self.peers.iter().any(is_successor)
     }
 
     /// Probes a lost peer at one of its possible addresses, and returns that address.

@@ -122,7 +122,8 @@ impl Membership {
                 fx.send(node, &fx.capability_probe());
             }
             // On loopback, a first timestamp is repeated with every heartbeat: it was probably lost.
-            if (needs_rtt && (rtt.latest().is_some() || !is_loopback)) || needs_features {
+            let repeats_at_once = is_loopback && rtt.latest().is_none();
+            if (needs_rtt && !repeats_at_once) || needs_features {
                 peer.rtt_schedule.on_measurement_sent(fx.now, rtt, &fx.config.timing);
             }
         }
@@ -287,15 +288,16 @@ impl Membership {
         let Some(peer) = self.peers.get(node) else { return false };
         let memory = fx.config.timing.unlinked_memory;
         // A heartbeat that was in flight when the link was dropped must not restore it.
-        let unlinked = peer.history.unlinked_at.is_some_and(|at| fx.now.since(at) < memory);
+        let was_just_dropped = peer.history.unlinked_at.is_some_and(|at| fx.now.since(at) < memory);
         // On a long path, the answer to a request for a link may come after its timeout.
-        let unlinked = unlinked && !(peer.history.unanswered && self.random_links().is_some());
+        let is_late_answer = peer.history.unanswered && self.random_links().is_some();
+        let is_stale = was_just_dropped && !is_late_answer && !asking;
         let full = self.peers.linked().count() >= fx.config.limits.neighbours_max;
         if full {
             fx.counters.limit_neighbours_refused += 1;
         }
         let saturated = self.is_saturated() && !self.is_fixed(node);
-        if full || saturated || (unlinked && !asking) {
+        if full || saturated || is_stale {
             fx.send(peer.addr.node, &Frame::Unlink);
             return false;
         }
@@ -354,10 +356,14 @@ mod tests {
         assert_eq!(network.count_events(|node, event| node == 1 && dead(event)), 1);
         assert_eq!(network.count(|counters| counters.limit_control_dropped), 0);
         // Only datagrams with the hub's neighbour list are this long.
-        let links = network.sent.iter().filter(|(from, _, bytes)| *from == 1 && *bytes > 4_096);
-        let bytes: usize = links.map(|(.., bytes)| bytes).sum();
+        let lists = network.sent.iter().filter(|(from, _, bytes)| *from == 1 && *bytes > 4_096);
+        let bytes: usize = lists.map(|(.., bytes)| bytes).sum();
         // Rounds are at least half a second apart, except for a few after the death.
-        assert!((1 << 20..70 * LIST_BYTES_PER_ROUND).contains(&bytes), "{bytes} bytes of links");
+        let (mebibyte, rounds_max) = (1 << 20, 70);
+        assert!(
+            (mebibyte..rounds_max * LIST_BYTES_PER_ROUND).contains(&bytes),
+            "{bytes} bytes of lists"
+        );
     }
 
     #[test]

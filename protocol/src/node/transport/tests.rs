@@ -22,14 +22,17 @@ fn batching_pair() -> TestNetwork {
 #[test]
 fn batched_messages_share_datagram_and_ack() {
     let mut network = batching_pair();
+    // Five messages in 95 ms all wait in one batch.
     for _ in 0..5 {
         network.send(1, "banana");
         network.run(19 * MS);
     }
     assert_eq!(network.stored_count(2), 0);
     assert!(network.node(1).owes_copies());
+    // It leaves after 100 ms.
     network.run(7 * MS);
     assert_eq!(network.stored_count(2), 5);
+    // The acknowledgements share a datagram too.
     network.run(1_000 * MS);
     assert_eq!(network.node(1).in_flight(), 0);
     assert_eq!(network.node(1).traffic().for_messages().datagrams, 1);
@@ -60,8 +63,10 @@ fn a_full_batch_and_a_large_message_do_not_wait() {
         network.flush_all();
     }
     network.run(2 * MS);
+    // Seven of them fill a datagram of 8,192 bytes.
     assert!(network.stored_count(2) >= 7);
 
+    // A large message travels in chunks, which are never batched.
     let mut network = batching_pair();
     network.send(1, &"x".repeat(100_000));
     network.run(50 * MS);
@@ -115,6 +120,7 @@ fn free_rider_supplies_only_its_own_messages() {
     for strategy in STRATEGIES {
         for text in ["banana".to_owned(), "x".repeat(20_000)] {
             let mut network = with_free_rider(4, &[(1, 2), (2, 3), (3, 4), (4, 1)], strategy);
+            // Node 1's message goes around node 2, which acknowledges it but sends no copy.
             network.send(1, &text);
             network.run(20_000 * MS);
             assert!((1..=4).all(|node| network.stored_count(node) == 1), "{strategy}");
@@ -122,6 +128,7 @@ fn free_rider_supplies_only_its_own_messages() {
             assert_eq!(counters.rumors_sent + counters.repairs_sent, 0, "{strategy}");
             assert!((1..=4).all(|node| network.node(node).in_flight() == 0), "{strategy}");
 
+            // Node 2's own message reaches every node.
             network.send(2, &text);
             network.run(20_000 * MS);
             assert!((1..=4).all(|node| network.stored_count(node) == 2), "{strategy}");
@@ -145,6 +152,7 @@ fn node_behind_free_rider_stops_requesting() {
 #[test]
 fn shared_buffers_deduplicate_payloads() {
     let (mut network, text) = (TestNetwork::with_links(2, &[(1, 2)]), "x".repeat(1_000));
+    // A control network, in which the nodes share no buffers.
     let mut alone = TestNetwork::with_links(2, &[(1, 2)]);
     let id = alone.send(1, &text);
 
