@@ -221,6 +221,7 @@ impl Subscription {
         };
         if let Some((from, _)) = self.seen.replace((end, gap_count)).filter(is_incremental) {
             let arrived = (from..end).filter_map(|index| Some(store.at(Slot(index))?.id.origin));
+            // Insert a run of messages from one sender only once.
             let mut last = None;
             self.pending.extend(arrived.filter(|origin| last.replace(*origin) != Some(*origin)));
         } else {
@@ -262,11 +263,11 @@ impl Subscription {
                         bytes += record.payload().len();
                         entries.push(Entry::Message(record, Slot(slot)));
                     }
-                    let is_first = |next: &Stamp| {
+                    let sorts_first = |next: &Stamp| {
                         let next = Next::Message { stamp: *next, slot: slot + 1 };
                         heads.peek().is_none_or(|Reverse(other)| next < *other)
                     };
-                    match self.successor(now, store, stamp.id, Slot(slot + 1)).filter(is_first) {
+                    match self.successor(now, store, stamp.id, Slot(slot + 1)).filter(sorts_first) {
                         Some(next) if steps < STEPS_MAX && bytes < BATCH_BYTES => {
                             (stamp, slot, steps) = (next, slot + 1, steps + 1);
                         }

@@ -95,9 +95,13 @@ impl Surveys {
         request: &Request,
     ) -> Option<Query> {
         let route = &request.envelope.route;
-        let index = route.windows(2).position(|hop| hop == [from.node, fx.config.node])? + 1;
-        let failure = match route.get(index + 1) {
-            Some(&next) => self.forward(fx, next, request).err()?,
+        let own_index = route.windows(2).position(|hop| hop == [from.node, fx.config.node])? + 1;
+        let failure = match route.get(own_index + 1) {
+            Some(&next) => match self.forward(fx, next, request) {
+                Ok(()) => return None,
+                Err(outcome) => outcome,
+            },
+            // The route ends here, so this node answers.
             None if self.responder.respond_from_cache(fx, from, request) => return None,
             None => match codec::decode(&request.query) {
                 Ok(query) => return Some(query),

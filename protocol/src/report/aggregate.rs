@@ -30,11 +30,11 @@ impl Aggregate {
     /// if only the starter has one.
     #[must_use]
     pub fn mass(self, value: f64, is_starter: bool) -> Mass {
-        let at_starter = f64::from(u8::from(is_starter));
+        let starter_only = if is_starter { 1.0 } else { 0.0 };
         match self {
             Self::Average | Self::Min | Self::Max => Mass { value, weight: 1.0 },
-            Self::Sum => Mass { value, weight: at_starter },
-            Self::Count => Mass { value: 1.0, weight: at_starter },
+            Self::Sum => Mass { value, weight: starter_only },
+            Self::Count => Mass { value: 1.0, weight: starter_only },
         }
     }
 }

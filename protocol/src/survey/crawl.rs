@@ -46,7 +46,7 @@ pub(super) struct Crawl {
     queued: VecDeque<Transfer>,
     in_flight: Vec<Transfer>,
     /// The number of members contacted directly so far.
-    direct: usize,
+    direct_count: usize,
     /// The total size of the answers received so far.
     bytes: usize,
     /// Whether a limit cut the survey short.
@@ -68,7 +68,7 @@ struct Transfer {
     snapshot: u64,
     received: Vec<u8>,
     /// The byte offset at which the requested burst of pages ends.
-    requested: usize,
+    burst_end: usize,
     /// The lowest RTT so far, and the clock offset measured with it.
     timing: Option<(Duration, i64)>,
 }
@@ -87,7 +87,7 @@ impl Crawl {
             latest: BTreeMap::new(),
             queued: VecDeque::new(),
             in_flight: Vec::new(),
-            direct: 0,
+            direct_count: 0,
             bytes: 0,
             truncated: false,
         };
@@ -146,7 +146,7 @@ impl Crawl {
         }
         let transfer = &mut self.in_flight[index];
         transfer.send_at = fx.now + self.timeout / ATTEMPTS;
-        transfer.requested = transfer.received.len() + BURST_PAGES * PAGE_BYTES;
+        transfer.burst_end = transfer.received.len() + BURST_PAGES * PAGE_BYTES;
         let first_hop = match transfer.route[1] {
             node if node == transfer.target.node => transfer.target,
             node => match fx.sessions.addr_of(node) {
@@ -168,8 +168,8 @@ impl Crawl {
     /// Replaces a transfer's route with a direct one, if the limit allows.
     fn go_direct(&mut self, index: usize) {
         let transfer = &mut self.in_flight[index];
-        if transfer.route.len() > 2 && self.direct < DIRECT_MAX {
-            self.direct += 1;
+        if transfer.route.len() > 2 && self.direct_count < DIRECT_MAX {
+            self.direct_count += 1;
             transfer.route = vec![self.me, transfer.target.node];
         }
     }
@@ -207,7 +207,7 @@ impl Crawl {
         if page.offset == 0 && page.snapshot > transfer.snapshot {
             transfer.snapshot = page.snapshot;
             self.bytes -= std::mem::take(&mut transfer.received).len();
-            transfer.requested = BURST_PAGES * PAGE_BYTES;
+            transfer.burst_end = BURST_PAGES * PAGE_BYTES;
         }
         let length = page.length as usize;
         if page.snapshot != transfer.snapshot
@@ -226,7 +226,7 @@ impl Crawl {
         let timing = transfer.timing.map_or((rtt, offset), |best| best.min((rtt, offset)));
         transfer.timing = Some(timing);
         if transfer.received.len() < length {
-            if transfer.received.len() >= transfer.requested {
+            if transfer.received.len() >= transfer.burst_end {
                 transfer.send_at = fx.now;
             }
             return;
@@ -241,11 +241,17 @@ impl Crawl {
     }
 
     /// Records the answer of the last node of `route`, and queues its neighbours.
-    fn on_answer(&mut self, route: &[NodeId], (info, result): Body, timing: (Duration, i64)) {
+    fn on_answer(
+        &mut self,
+        route: &[NodeId],
+        (info, result): Body,
+        (rtt, clock_offset_ns): (Duration, i64),
+    ) {
         let via = self.members.get(&info.node).and_then(|member| member.addr);
         for (peer, incarnation) in info.peers.iter().zip(&info.peer_incarnations) {
             if self.latest.len() < 2 * MEMBERS_MAX || self.latest.contains_key(&peer.node) {
                 let latest = self.latest.entry(peer.node).or_default();
+                // A later incarnation wins. For the same one, a report that it has left wins.
                 *latest = (*incarnation, peer.state == PeerState::Removed).max(*latest);
             }
             let target = PeerAddr { node: peer.node, addr: peer.addr }.reported_by(via);
@@ -272,7 +278,7 @@ impl Crawl {
         if let Some(member) = self.members.get_mut(&info.node) {
             member.addr = info.advertised.or(member.addr);
             member.state = MemberState::Alive;
-            member.answer = Some(Answer { info, result, rtt: timing.0, clock_offset_ns: timing.1 });
+            member.answer = Some(Answer { info, result, rtt, clock_offset_ns });
         }
     }
 
@@ -283,11 +289,14 @@ impl Crawl {
         }
         let route = match route.filter(|route| route.len() < ROUTE_NODES_MAX) {
             Some(route) => [route, &[target.node]].concat(),
-            None if self.direct < DIRECT_MAX => {
-                self.direct += 1;
+            None if self.direct_count < DIRECT_MAX => {
+                self.direct_count += 1;
                 vec![self.me, target.node]
             }
-            None => return self.truncated = true,
+            None => {
+                self.truncated = true;
+                return;
+            }
         };
         self.queued.push_back(Transfer {
             target,
@@ -297,7 +306,7 @@ impl Crawl {
             send_at: Monotonic::default(),
             snapshot: 0,
             received: Vec::new(),
-            requested: 0,
+            burst_end: 0,
             timing: None,
         });
     }

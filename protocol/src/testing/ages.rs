@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::testing::network::TestNetwork;
+use crate::testing::network::{TestNetwork, UNREAD};
 use crate::{MessageId, NodeOptions, Now, Wall};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -25,7 +25,8 @@ fn rolling_restarts_do_not_renew_age() {
         network.run(SECOND * 4);
         // Restart the nodes in turn, four seconds apart. Each fetches the message from the other.
         for (incarnation, node) in (2..).zip([1, 2, 1]) {
-            network.start(node, incarnation, &[3 - node]);
+            let other = if node == 1 { 2 } else { 1 };
+            network.start(node, incarnation, &[other]);
             retain_for(&mut network, node, 18);
             network.run(SECOND * 4);
             assert_eq!(age_secs(&mut network, node, id), incarnation * 4);
@@ -64,7 +65,7 @@ fn saved_message_keeps_its_age() {
         network.run(SECOND * 5);
         network.start(2, incarnation, &[]);
         let now = network.now();
-        network.node(2).restore(now, None, 0, [(saved, false)]).unwrap();
+        network.node(2).restore(now, None, 0, [(saved, UNREAD)]).unwrap();
         assert_eq!(age_secs(&mut network, 2, id), age);
     }
 }

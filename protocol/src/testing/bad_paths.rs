@@ -46,8 +46,19 @@ fn catch_up(mut network: TestNetwork, bytes: usize) -> (Duration, f64) {
             network.stored_count(2)
         );
     }
-    let sent: usize = network.sent.iter().filter(|sent| sent.0 == 1).map(|sent| sent.2).sum();
+    let sent: usize =
+        network.sent.iter().filter(|(from, ..)| *from == 1).map(|(.., length)| *length).sum();
     (network.now.since(began), sent as f64 / (messages as f64 * bytes as f64))
+}
+
+/// Sends up to 100 messages from node 1, and stops at the first that is refused.
+fn send_until_refused(network: &mut TestNetwork, payload: &[u8]) {
+    let now = network.now();
+    for _ in 0..100 {
+        if network.node(1).send(now, payload, 1).is_err() {
+            break;
+        }
+    }
 }
 
 /// Regression: replies kept their full rate while the path dropped most of them. Long messages cost
@@ -159,19 +170,19 @@ fn stuck_message_backs_off_without_blocking() {
     for node in [1, 3] {
         network.node(node).fx.sessions.set_features(crate::NodeId(2), 0);
     }
-    let sent = Rc::new(Cell::new(0));
-    let seen = Rc::clone(&sent);
+    let long_copies = Rc::new(Cell::new(0));
+    let counter = Rc::clone(&long_copies);
     network.filter = Box::new(move |_, to, frames| {
         let is_long =
             |frame: &Frame<'_>| matches!(frame, Frame::Rumor(rumor) if rumor.payload.len() > 1_200);
         let long = to == 2 && frames.iter().any(is_long);
-        sent.set(sent.get() + u32::from(long));
+        counter.set(counter.get() + u32::from(long));
         !long
     });
     let stuck = network.send(1, &"x".repeat(59_000));
     let (mut sent_per_minute, mut accepted) = (Vec::new(), 0);
     for _ in 0..4 {
-        let before = seen.get();
+        let before = long_copies.get();
         // One minute of short messages, few enough that the long message is not evicted.
         for _ in 0..6_000 {
             let now = network.now();
@@ -181,7 +192,7 @@ fn stuck_message_backs_off_without_blocking() {
             }
             network.run(SECOND / 100);
         }
-        sent_per_minute.push(seen.get() - before);
+        sent_per_minute.push(long_copies.get() - before);
     }
     assert!(accepted > 23_500, "{accepted}: the stuck message blocks others");
     // The counts cover both neighbours of node 2, since both have the stuck message.
@@ -216,7 +227,7 @@ fn repair_works_without_fragments() {
     network.sent.clear();
     network.run(SECOND * 10);
     assert_eq!(network.stored_count(2), 300);
-    let longest = network.sent.iter().map(|sent| sent.2).max();
+    let longest = network.sent.iter().map(|(.., length)| *length).max();
     assert!(longest <= Some(1_200), "{longest:?}");
 }
 
@@ -232,9 +243,7 @@ fn deep_queue_causes_no_suspicion() {
                 let narrow = |from| ((from, 2), NarrowPath::new(20, SECOND * 10, 0.0));
                 network.narrow_paths.extend([1, 3].map(narrow));
             }
-            let now = network.now();
-            let _ =
-                (0..100).try_for_each(|_| network.node(1).send(now, &[b'x'; 1_000], 1).map(drop));
+            send_until_refused(&mut network, &[b'x'; 1_000]);
             network.run(STEP);
         }
         // Back-pressure keeps the lag within a quarter of `messages_max`.
@@ -255,11 +264,15 @@ fn probes_leave_room_on_policed_path() {
     network.filter = Box::new(move |from, _, frames| {
         // The 54 bytes account for all headers.
         let bytes = encoded(frames).len() + 54;
-        from == 2 || left.get().checked_sub(bytes).map(|rest| left.set(rest)).is_some()
+        if from == 2 {
+            return true;
+        }
+        let Some(rest) = left.get().checked_sub(bytes) else { return false };
+        left.set(rest);
+        true
     });
     for _ in 0..6_000 {
-        let now = network.now();
-        let _ = (0..100).try_for_each(|_| network.node(1).send(now, &[b'x'; 500], 1).map(drop));
+        send_until_refused(&mut network, &[b'x'; 500]);
         tokens.set((tokens.get() + 150).min(30_000));
         network.run(STEP);
     }

@@ -44,12 +44,21 @@ fn deaths(network: &TestNetwork) -> usize {
     network.count_events(|_, event| matches!(event, Event::PeerDead { .. }))
 }
 
+/// The directions in which a link fails.
+#[derive(Clone, Copy)]
+enum Failure {
+    OneWay,
+    BothWays,
+}
+
 /// Breaks the link from 1 to 2, in one or both directions, and checks that `sender` is blocked only
 /// briefly and that the link recovers.
-fn check_broken_link(mut network: TestNetwork, both_ways: bool, sender: u32) {
+fn check_broken_link(mut network: TestNetwork, failure: Failure, sender: u32) {
     network.run(SECOND * 5);
-    network.filter =
-        Box::new(move |from, to, _| (from, to) != (1, 2) && !(both_ways && (from, to) == (2, 1)));
+    network.filter = Box::new(move |from, to, _| match failure {
+        Failure::OneWay => (from, to) != (1, 2),
+        Failure::BothWays => !matches!((from, to), (1, 2) | (2, 1)),
+    });
     let accepted = count_accepted(&mut network, sender, |_| ());
     assert!(accepted > ACCEPTED_MIN, "node {sender} accepted {accepted} messages in ten seconds");
     network.run(SECOND * 5);
@@ -66,21 +75,21 @@ fn check_broken_link(mut network: TestNetwork, both_ways: bool, sender: u32) {
 
 #[test]
 fn two_way_failure_blocks_briefly() {
-    check_broken_link(TestNetwork::with_links(4, &COMPLETE_4), true, 1);
+    check_broken_link(TestNetwork::with_links(4, &COMPLETE_4), Failure::BothWays, 1);
 }
 
 #[test]
 fn one_way_failure_blocks_briefly() {
-    check_broken_link(TestNetwork::with_links(4, &COMPLETE_4), false, 1);
-    check_broken_link(TestNetwork::with_links(4, &COMPLETE_4), false, 2);
+    check_broken_link(TestNetwork::with_links(4, &COMPLETE_4), Failure::OneWay, 1);
+    check_broken_link(TestNetwork::with_links(4, &COMPLETE_4), Failure::OneWay, 2);
 }
 
 #[test]
 fn broken_link_spares_distant_senders() {
     let links = [&COMPLETE_4[..], &[(3, 5), (4, 5)]].concat();
-    for both_ways in [true, false] {
+    for failure in [Failure::BothWays, Failure::OneWay] {
         let small_store = |config: &mut Config| config.limits_mut().messages_max = 2_000;
-        check_broken_link(TestNetwork::with(5, &links, small_store), both_ways, 5);
+        check_broken_link(TestNetwork::with(5, &links, small_store), failure, 5);
     }
 }
 
@@ -179,8 +188,8 @@ fn broken_link_costs_little_traffic() {
     network.run(SECOND * 300);
     network.sent.clear();
     network.run(SECOND * 60);
-    let across = |(from, to, _): &&(u32, u32, usize)| [(1, 2), (2, 1)].contains(&(*from, *to));
-    let across = network.sent.iter().filter(across).count();
+    let is_across = |(from, to, _): &&(u32, u32, usize)| [(1, 2), (2, 1)].contains(&(*from, *to));
+    let across = network.sent.iter().filter(is_across).count();
     assert!((1..=20).contains(&across), "{across} datagrams in a minute");
     // Each of the five working links may carry two datagrams a second.
     let all = network.sent.len();

@@ -85,12 +85,18 @@ fn registered(name: &'static str, script: Script) -> StrategyChoice {
     strategy::register(Factory::new(name, "a test", move |_| script)).unwrap()
 }
 
-/// A line of nodes.
-fn line(nodes: u32, strategy: StrategyChoice, repair: bool) -> TestNetwork {
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Repair {
+    Off,
+    On,
+}
+
+/// A line of nodes that has run for a second.
+fn line(nodes: u32, strategy: StrategyChoice, repair: Repair) -> TestNetwork {
     let links: Vec<(u32, u32)> = (1..nodes).map(|node| (node, node + 1)).collect();
     let mut network = TestNetwork::with(nodes, &links, |config| {
         let spreading = Arc::make_mut(&mut config.spreading);
-        (spreading.strategy, spreading.repair) = (strategy, repair);
+        (spreading.strategy, spreading.repair) = (strategy, repair == Repair::On);
     });
     network.run(SECOND);
     network
@@ -105,7 +111,7 @@ fn reached(network: &mut TestNetwork) -> u64 {
 fn repair_covers_silent_strategy() {
     let silent = registered("silent", SILENT);
     for strategy in [silent, StrategyChoice::from_stored("missing").unwrap()] {
-        for (repair, expected) in [(false, 1), (true, 4)] {
+        for (repair, expected) in [(Repair::Off, 1), (Repair::On, 4)] {
             let mut network = line(4, strategy, repair);
             network.send(1, "banana");
             network.run(10 * SECOND);
@@ -116,7 +122,7 @@ fn repair_covers_silent_strategy() {
 
 #[test]
 fn custom_signals_are_delivered_and_traced() {
-    let mut network = line(3, registered("offering", OFFERING), false);
+    let mut network = line(3, registered("offering", OFFERING), Repair::Off);
     let id = network.send(1, "banana");
     network.run(SECOND);
     assert_eq!((reached(&mut network), network.count(|it| it.rumors_sent)), (3, 2));
@@ -134,6 +140,7 @@ fn signal_data_is_bounded() {
         on_message: |cx, _| {
             for link in cx.links() {
                 cx.signal_data(link, OFFER, &[9; 1_024]);
+                // These two are dropped: the data is too long, or the signal is not custom.
                 cx.signal_data(link, OFFER, &[9; 1_025]);
                 cx.signal_data(link, SignalKind::GRAFT, &[9]);
             }
@@ -145,7 +152,7 @@ fn signal_data_is_bounded() {
         },
         ..SILENT
     };
-    let mut network = line(2, registered("with-data", script), false);
+    let mut network = line(2, registered("with-data", script), Repair::Off);
     network.send(1, "banana");
     network.run(SECOND);
     assert_eq!(
@@ -157,7 +164,7 @@ fn signal_data_is_bounded() {
 #[test]
 fn signals_are_scoped_to_strategy() {
     let [one, other] = ["twin-a", "twin-b"].map(|name| registered(name, OFFERING));
-    let mut network = line(2, one, false);
+    let mut network = line(2, one, Repair::Off);
     let now = network.now();
     network.node(2).set_strategy(now, other);
     network.send(1, "banana");
@@ -177,7 +184,7 @@ fn signals_are_scoped_to_strategy() {
 
 #[test]
 fn unknown_strategy_is_reported_once() {
-    let mut network = line(2, StrategyChoice::default(), true);
+    let mut network = line(2, StrategyChoice::default(), Repair::On);
     for _ in 0..2 {
         // A custom signal (kind 13) with a strategy tag, 1 2 3 4, that is not registered.
         network.feed(2, 1, &[Frame::Extension { kind: 13, body: &[1, 2, 3, 4, 0, 0, 0] }]);
@@ -188,7 +195,7 @@ fn unknown_strategy_is_reported_once() {
 
 #[test]
 fn old_peer_gets_no_custom_signals() {
-    let mut network = line(2, registered("too-new", OFFERING), true);
+    let mut network = line(2, registered("too-new", OFFERING), Repair::On);
     network.node(1).fx.sessions.set_features(NodeId(2), 0);
     network.filter = Box::new(|from, _, frames| {
         assert!(from == 2 || !frames.iter().any(|it| matches!(it, Frame::Extension { .. })));
@@ -200,13 +207,14 @@ fn old_peer_gets_no_custom_signals() {
     }
     assert_eq!(network.stored_count(2), 2);
     let notice = Notice::SignalsUnsupported { addr: addr(2).addr };
-    assert_eq!([(); 2].map(|()| network.node(1).next_notice()), [Some(notice), None]);
+    assert_eq!(network.node(1).next_notice(), Some(notice));
+    assert_eq!(network.node(1).next_notice(), None);
 }
 
 #[test]
 fn signal_waits_for_capabilities() {
     let offering = registered("probing", OFFERING);
-    let mut network = line(2, offering, false);
+    let mut network = line(2, offering, Repair::Off);
     network.kill(2);
     network.start(2, 2, &[1]);
     let now = network.now();
@@ -230,7 +238,7 @@ fn invalid_actions_are_ignored() {
         },
         ..SILENT
     };
-    let mut network = line(3, registered("careless", script), false);
+    let mut network = line(3, registered("careless", script), Repair::Off);
     network.send(1, "banana");
     network.run(SECOND);
     assert_eq!((reached(&mut network), network.count(|it| it.rumors_sent)), (3, 4));
@@ -250,10 +258,11 @@ fn relaying_every_duplicate_terminates() {
         }
     }
     let echo = strategy::register(Factory::new("echo", "a test", |_| Echo)).unwrap();
-    for repair in [false, true] {
+    for repair in [Repair::Off, Repair::On] {
         let mut network = line(4, echo, repair);
         network.send(1, "banana");
         network.run(10 * SECOND);
+        // At most 255 copies in each direction of the three links.
         assert!((255..=6 * 255).contains(&network.count(|it| it.rumors_sent)));
         assert!(network.count(|it| it.limit_repair_replies_cut) > 0);
     }
@@ -270,7 +279,7 @@ fn excess_actions_are_dropped() {
         },
         ..SILENT
     };
-    let mut network = line(2, registered("verbose", script), false);
+    let mut network = line(2, registered("verbose", script), Repair::Off);
     network.send(1, "banana");
     network.run(SECOND);
     let counters = network.node(1).status().counters;
@@ -288,7 +297,7 @@ fn timer_is_rate_limited() {
     let past = Script { on_timer: |cx| Some(call(cx) - SECOND), ..SILENT };
     let soon = Script { on_timer: |cx| Some(call(cx) + Duration::from_nanos(1)), ..SILENT };
     for (name, script) in [("stuck", past), ("hasty", soon)] {
-        let mut network = line(2, registered(name, script), true);
+        let mut network = line(2, registered(name, script), Repair::On);
         // `line` has run for a second, and the timer fires about once per millisecond at most.
         let calls = network.node(1).status().counters.signals_sent;
         assert!((990..=1_101).contains(&calls), "{name}: {calls}");
@@ -331,7 +340,10 @@ fn invalid_factory_is_not_registered() {
     use RegisterError as E;
     const MS: Duration = Duration::from_millis(1);
     fn refused<T: 'static>(name: &'static str, read: fn(&mut Settings<'_>) -> T) -> E {
-        let build = move |settings: &mut Settings<'_>| (read(settings), SILENT).1;
+        let build = move |settings: &mut Settings<'_>| {
+            read(settings);
+            SILENT
+        };
         strategy::register(Factory::new(name, "a test", build)).unwrap_err()
     }
     for name in ["", "Flood", "a:b", "a,b", "a b", "9", "ä", "a23456789-123456789-123456789-123"] {

@@ -63,18 +63,17 @@ fn encrypts_everything_and_rekeys_without_loss() {
     launched.recorded = Some(Vec::new());
     for mut network in [launched, line(&[Encryption::Required; 3])] {
         let mut sent = stream(&mut network, SECOND);
-        let (exchanges, lost) =
-            (network.node(1).security_status().key_exchanges, network.count(|c| c.dropped_tag));
+        let exchanges = network.node(1).security_status().key_exchanges;
+        assert_eq!(network.count(|c| c.dropped_tag), 0);
+        // Long enough to rekey three times.
         sent += stream(&mut network, SECOND * 16);
         network.run(SECOND);
         assert!((1..=3).all(
             |node| network.stored_count(node) == sent && !is_readable(&network, node, "banana")
         ));
         assert!(network.node(1).security_status().key_exchanges >= exchanges + 3);
-        assert_eq!(
-            (lost, network.count(|c| c.dropped_tag + c.datagrams_lost), suspicions(&network)),
-            (0, 0, 0)
-        );
+        assert_eq!(network.count(|c| c.dropped_tag + c.datagrams_lost), 0);
+        assert_eq!(suspicions(&network), 0);
     }
 }
 
@@ -130,6 +129,7 @@ fn rotation_is_lossless_and_revokes_key() {
     for mode in MODES {
         let mut network = line(&[mode; 4]);
         let mut sent = stream(&mut network, SECOND * 8);
+        // Add the new key, make it the one in use, then remove the old one.
         for keys in [&[KEY, NEW_KEY][..], &[NEW_KEY, KEY], &[NEW_KEY]] {
             for node in 1..=4 {
                 set_keys(&mut network, node, keys);
@@ -140,6 +140,7 @@ fn rotation_is_lossless_and_revokes_key() {
         assert!((1..=4).all(|node| network.stored_count(node) == sent), "{mode:?}");
         assert_eq!(suspicions(&network), 0, "{mode:?}");
 
+        // A node that goes back to the old key is locked out.
         set_keys(&mut network, 4, &[KEY]);
         network.send(4, "stale");
         network.run(SECOND * 5);

@@ -9,7 +9,7 @@ use std::time::Duration;
 use crate::datagram::frame::{Frame, Rumor};
 use crate::datagram::{codec, path};
 use crate::ids::set::{Checksum, IdRange};
-use crate::testing::network::TestNetwork;
+use crate::testing::network::{TestNetwork, UNREAD};
 use crate::{Cursor, Item, MessageId, NodeId, StartAt, Subscription, Wall};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -78,6 +78,7 @@ fn default_limits_outlast_300_000_senders() {
     let mut network = TestNetwork::with_links(1, &[]);
     network.node(1).tell_messages(false);
     let mut subscription = network.node(1).subscribe(None, StartAt::Beginning);
+    // `peaks` has the most known senders and cursor positions in each third of the run.
     let (mut cursor, mut peaks) = (Cursor::default(), [(0, 0); 3]);
     for first in (0..300_000).step_by(500) {
         (first + 1..=first + 500).for_each(|it| feed_message(&mut network, 1, id(it), it.into()));
@@ -88,7 +89,10 @@ fn default_limits_outlast_300_000_senders() {
         *senders = network.node(1).broadcast.store.origins.len().max(*senders);
         *positions = cursor.positions().len().max(*positions);
     }
-    assert!(peaks.iter().all(|peak| peak.0 <= 100_000 && peak.1 <= 110_000), "{peaks:?}");
+    assert!(
+        peaks.iter().all(|&(senders, positions)| senders <= 100_000 && positions <= 110_000),
+        "{peaks:?}"
+    );
     assert_eq!(gaps(&mut network, 1), 0);
 }
 
@@ -99,6 +103,8 @@ fn equal_limits_cause_no_gaps() {
     network.send(2, "banana");
     for round in 0..10 {
         churn(&mut network, round * 47 + 1..=round * 47 + 46);
+        // Lose the last message of the round, and forget that it is in flight, so that only
+        // anti-entropy can repair it.
         network.filter = Box::new(|_, _, _| false);
         churn(&mut network, round * 47 + 47..=round * 47 + 47);
         let links = network.node(1).broadcast.links.iter_mut();
@@ -145,7 +151,7 @@ fn message_behind_horizon_is_a_gap_even_after_restore() {
     let node = network.node(1);
     let (evicted, first) = (node.save_evicted(), node.stored().start);
     let saved: Vec<_> =
-        node.stored().map(|index| (node.save_message(index).unwrap(), false)).collect();
+        node.stored().map(|index| (node.save_message(index).unwrap(), UNREAD)).collect();
     let mut restored = line(&[20]);
     let now = restored.now();
     restored.node(1).restore(now, Some(&evicted), first, saved).unwrap();

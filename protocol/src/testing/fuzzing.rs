@@ -47,13 +47,13 @@ pub fn datagram(data: &[u8]) {
         assert_eq!(Discovery::open(&discovery.seal(&KEY), [&KEY]), Ok(discovery));
     }
     if let [kind, body @ ..] = data {
-        extension(NodeId(ME), u32::from(kind % 18), body);
+        check_extension(NodeId(ME), u32::from(kind % 18), body);
     }
     let Some((read, frames)) = inspect::parse(&sealed) else { return };
     header::write(&read, &mut encoded);
     for frame in &frames {
         if let Frame::Extension { kind, body } = frame {
-            extension(read.sender(), *kind, body);
+            check_extension(read.sender(), *kind, body);
         }
         codec::encode_into(frame, &mut encoded);
     }
@@ -64,7 +64,7 @@ pub fn datagram(data: &[u8]) {
 }
 
 /// Checks that an extension is either skipped or survives an encoding round trip.
-fn extension(sender: NodeId, kind: u32, body: &[u8]) {
+fn check_extension(sender: NodeId, kind: u32, body: &[u8]) {
     if let Some(read) = Extension::decode(kind, body) {
         let (kind, encoded) = read.encode();
         assert_eq!(Extension::decode(kind, &encoded), Some(read));
@@ -172,7 +172,7 @@ struct Harness {
     out: Outputs,
     delivered: BTreeSet<MessageId>,
     /// The simulated peers, by number and incarnation.
-    others: BTreeMap<(u32, Incarnation), SessionPeer>,
+    peers: BTreeMap<(u32, Incarnation), SessionPeer>,
     /// Recent datagrams, kept for replay.
     recorded: Vec<Vec<u8>>,
     /// The nonces of the node's latest seed polls.
@@ -222,7 +222,7 @@ impl Harness {
         node.tell_messages(true);
         let (out, delivered) = <(Outputs, BTreeSet<MessageId>)>::default();
         let faults = Faults::new(&config);
-        let (others, recorded) = <(BTreeMap<_, _>, Vec<_>)>::default();
+        let (peers, recorded) = <(BTreeMap<_, _>, Vec<_>)>::default();
         let (polls, surveys) = <(Vec<_>, BTreeMap<_, _>)>::default();
         let transfers = TransferPeers::default();
         Self {
@@ -231,7 +231,7 @@ impl Harness {
             now,
             out,
             delivered,
-            others,
+            peers,
             recorded,
             polls,
             surveys,
@@ -244,12 +244,12 @@ impl Harness {
     fn step(&mut self, input: &mut Input<'_>) {
         match input.byte() {
             0..40 => self.wait(input),
-            40..125 => self.frames(input, put_frames),
+            40..125 => self.send_frames(input, put_frames),
             125..140 => self.transfer_frame(input),
             140..160 => self.answer(input),
             160..180 => {
                 let surveys: Vec<u64> = self.surveys.keys().copied().collect();
-                self.frames(input, |input, sender, to| {
+                self.send_frames(input, |input, sender, to| {
                     input.put_extension(NodeId(sender), &surveys, to)
                 });
             }
@@ -263,7 +263,7 @@ impl Harness {
                 let bytes = sealed(input.bytes(length));
                 self.receive(addr(input.below(NODES)), &bytes);
                 // Also send arbitrary bytes inside an existing session.
-                if let Some(bytes) = self.in_session(input.sender(), input.bytes(length)) {
+                if let Some(bytes) = self.seal_in_session(input.sender(), input.bytes(length)) {
                     self.receive(addr(input.below(NODES)), &bytes);
                 }
             }
@@ -293,7 +293,8 @@ impl Harness {
             220..=254 => Duration::from_secs(input.byte().into()),
             byte => Duration::from_millis(byte.into()),
         };
-        if let (false, Some(deadline)) = (input.flag(), self.node.deadline()) {
+        let jumps_to_deadline = !input.flag();
+        if jumps_to_deadline && let Some(deadline) = self.node.deadline() {
             self.now.monotonic = self.now.monotonic.max(deadline);
         } else {
             self.now.monotonic = self.now.monotonic + time;
@@ -349,7 +350,7 @@ impl Harness {
     }
 
     /// Sends plausible frames in a session of their sender.
-    fn frames(
+    fn send_frames(
         &mut self,
         input: &mut Input<'_>,
         put: impl FnOnce(&mut Input<'_>, u32, &mut Vec<u8>),
@@ -359,10 +360,10 @@ impl Harness {
         put(input, sender.0, &mut frames);
         // Perform a handshake if a trial frame (9 is `Unlink`) cannot be sealed for lack of a
         // session, and occasionally anyway.
-        if input.byte() < 8 || self.in_session(sender, &[9]).is_none() {
+        if input.byte() < 8 || self.seal_in_session(sender, &[9]).is_none() {
             self.handshake(sender);
         }
-        let Some(bytes) = self.in_session(sender, &frames) else { return };
+        let Some(bytes) = self.seal_in_session(sender, &frames) else { return };
         // Occasionally use the address of node 13, which belongs to no peer.
         let from = if input.byte() < 250 { u8::try_from(sender.0).unwrap_or(0) } else { 13 };
         self.receive(addr(from), &bytes);
@@ -392,12 +393,12 @@ impl Harness {
 
     /// Sends frames from a peer's latest incarnation, which the node does not drop as stale.
     fn send_from(&mut self, peer: NodeId, frames: &[u8]) {
-        let latest = self.others.range((peer.0, 0)..=(peer.0, Incarnation::MAX)).next_back();
+        let latest = self.peers.range((peer.0, 0)..=(peer.0, Incarnation::MAX)).next_back();
         let sender = latest.map_or((peer.0, 1), |(sender, _)| *sender);
         let from = addr(u8::try_from(peer.0).unwrap_or(0));
         // The second attempt has a new session, in case the node has ended the earlier one.
         for _ in 0..2 {
-            if let Some(bytes) = self.in_session(sender, frames) {
+            if let Some(bytes) = self.seal_in_session(sender, frames) {
                 self.receive(from, &bytes);
                 if self.node.last_datagram_was_in_session() {
                     return;
@@ -423,8 +424,8 @@ impl Harness {
     }
 
     /// Seals frames in the sender's session with the node. Returns `None` if there is no session.
-    fn in_session(&mut self, sender: (u32, Incarnation), frames: &[u8]) -> Option<Vec<u8>> {
-        self.others.get_mut(&sender)?.seal(NodeId(ME), frames)
+    fn seal_in_session(&mut self, sender: (u32, Incarnation), frames: &[u8]) -> Option<Vec<u8>> {
+        self.peers.get_mut(&sender)?.seal(NodeId(ME), frames)
     }
 
     /// Performs a handshake from one of the peers.
@@ -432,7 +433,7 @@ impl Harness {
         let (node, incarnation) = sender;
         let now = self.now.monotonic;
         let from = addr(u8::try_from(node).unwrap_or(0));
-        let other = self.others.entry(sender).or_insert_with(|| {
+        let other = self.peers.entry(sender).or_insert_with(|| {
             let nonce = (u128::from(node) << 64 | u128::from(incarnation)).to_le_bytes();
             let start = Start { incarnation, nonce };
             SessionPeer::new(&Config::new(NodeId(node), start, KEY, 1), from, now)
@@ -451,7 +452,7 @@ impl Harness {
             self.out.datagrams().skip(before).map(|(to, bytes)| (to, bytes.to_vec())).collect();
         let mut answers = Vec::new();
         for (to, bytes) in sent {
-            for other in self.others.values_mut().filter(|other| other.addr == to) {
+            for other in self.peers.values_mut().filter(|other| other.addr == to) {
                 let replies = other.receive(self.now.monotonic, addr(1), &bytes);
                 answers.extend(replies.into_iter().map(|bytes| (to, bytes)));
             }

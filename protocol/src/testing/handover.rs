@@ -19,10 +19,23 @@ fn hand_over(network: &mut TestNetwork, node: u32) {
     network.node(node).hand_over(now);
 }
 
-/// Returns whether a node's handover is complete, and the messages that it reports as at risk.
-fn outcome(network: &mut TestNetwork, node: u32) -> (bool, Vec<MessageId>) {
+/// The state of a node's handover.
+#[derive(Debug, PartialEq, Eq)]
+struct Outcome {
+    is_complete: bool,
+    /// The messages that the node reports might not survive it.
+    at_risk: Vec<MessageId>,
+}
+
+const COMPLETE: Outcome = Outcome { is_complete: true, at_risk: Vec::new() };
+
+fn incomplete(at_risk: &[MessageId]) -> Outcome {
+    Outcome { is_complete: false, at_risk: at_risk.to_vec() }
+}
+
+fn outcome(network: &mut TestNetwork, node: u32) -> Outcome {
     let (now, node) = (network.now(), network.node(node));
-    (node.is_handed_over(now), node.unshared().collect())
+    Outcome { is_complete: node.is_handed_over(now), at_risk: node.unshared().collect() }
 }
 
 fn leave(network: &mut TestNetwork, node: u32) {
@@ -84,9 +97,9 @@ fn answered_probes_do_not_back_off() {
     let links = network.node(1).broadcast.links.iter_mut();
     links.for_each(|record| record.known_before = Monotonic(0));
     hand_over(&mut network, 1);
-    assert!(!outcome(&mut network, 1).0);
+    assert!(!outcome(&mut network, 1).is_complete);
     network.run(SECOND / 2);
-    assert_eq!(outcome(&mut network, 1), (true, vec![]));
+    assert_eq!(outcome(&mut network, 1), COMPLETE);
 }
 
 #[test]
@@ -102,7 +115,7 @@ fn refused_message_has_no_holder() {
         assert_eq!([short, long].map(|id| replicas(&mut network, id)), [1, 0]);
         hand_over(&mut network, 1);
         network.run(SECOND);
-        assert_eq!(outcome(&mut network, 1), (false, vec![long]));
+        assert_eq!(outcome(&mut network, 1), incomplete(&[long]));
     }
 }
 
@@ -127,7 +140,7 @@ fn fetched_message_counts_as_shared() {
     network.run(SECOND * 10);
     leave(&mut network, 2);
     hand_over(&mut network, 1);
-    assert_eq!(outcome(&mut network, 1), (true, vec![]));
+    assert_eq!(outcome(&mut network, 1), COMPLETE);
 }
 
 #[test]
@@ -136,10 +149,10 @@ fn serves_messages_of_others() {
     network.kill(1);
     hand_over(&mut network, 2);
     network.run(SECOND * 8);
-    assert_eq!(outcome(&mut network, 2), (false, vec![id]));
+    assert_eq!(outcome(&mut network, 2), incomplete(&[id]));
     network.filter = Box::new(|_, _, _| true);
     network.run(SECOND);
-    assert_eq!((outcome(&mut network, 2), network.stored_count(3)), ((true, vec![]), 1));
+    assert_eq!((outcome(&mut network, 2), network.stored_count(3)), (COMPLETE, 1));
 }
 
 #[test]
@@ -147,10 +160,12 @@ fn stopping_neighbour_does_not_take_over_messages() {
     let (mut network, id) = with_slow_node();
     hand_over(&mut network, 1);
     network.run(SECOND);
-    assert_eq!(outcome(&mut network, 1), (false, vec![]), "node 2 keeps it");
+    assert_eq!(outcome(&mut network, 1), incomplete(&[]), "node 2 keeps it");
     hand_over(&mut network, 2);
     network.run(SECOND);
-    assert_eq!([1, 2].map(|node| outcome(&mut network, node)), [(); 2].map(|()| (false, vec![id])));
+    for node in [1, 2] {
+        assert_eq!(outcome(&mut network, node), incomplete(&[id]));
+    }
 }
 
 #[test]
@@ -164,12 +179,12 @@ fn last_holder_reports_messages_that_dead_peer_lacks() {
     let id = network.send(1, "during the partition");
     hand_over(&mut network, 1);
     network.run(SECOND / 10);
-    assert_eq!(outcome(&mut network, 1), (true, vec![]));
+    assert_eq!(outcome(&mut network, 1), COMPLETE);
     leave(&mut network, 1);
     hand_over(&mut network, 2);
     for _ in 0..8 {
         network.run(SECOND);
-        assert_eq!(outcome(&mut network, 2), (false, vec![id]));
+        assert_eq!(outcome(&mut network, 2), incomplete(&[id]));
     }
 }
 
@@ -192,10 +207,10 @@ fn dropped_copy_is_handed_over() {
     assert_eq!(network.node(2).broadcast.links.alive().map(|it| it.id).collect::<Vec<_>>(), [link]);
     hand_over(&mut network, 2);
     network.run(SECOND);
-    assert_eq!(outcome(&mut network, 2), (false, vec![id]));
+    assert_eq!(outcome(&mut network, 2), incomplete(&[id]));
     network.filter = Box::new(|_, _, _| true);
     network.run(SECOND * 5);
-    assert_eq!((outcome(&mut network, 2), network.stored_count(3)), ((true, vec![]), 1));
+    assert_eq!((outcome(&mut network, 2), network.stored_count(3)), (COMPLETE, 1));
 }
 
 #[test]
@@ -209,7 +224,7 @@ fn stream_does_not_prolong_handover() {
             hand_over(&mut network, 2);
         }
     }
-    assert_eq!(outcome(&mut network, 2), (true, vec![]));
+    assert_eq!(outcome(&mut network, 2), COMPLETE);
 }
 
 #[test]
@@ -227,7 +242,7 @@ fn old_peer_gets_no_receipts() {
     network.send(1, "banana");
     hand_over(&mut network, 1);
     network.run(SHORT_WAIT);
-    assert_eq!(outcome(&mut network, 1), (true, vec![]));
+    assert_eq!(outcome(&mut network, 1), COMPLETE);
 }
 
 #[test]
@@ -236,7 +251,7 @@ fn message_acked_by_old_peer_is_not_at_risk() {
     treat_as_old_peer(&mut network, 1, 2);
     hand_over(&mut network, 1);
     network.run(SECOND);
-    assert_eq!(outcome(&mut network, 1), (false, vec![]));
+    assert_eq!(outcome(&mut network, 1), incomplete(&[]));
 }
 
 /// A line of four nodes that retain 2 MB. Node 4 gets no payloads, and lags by `messages` of `bytes`.
@@ -257,31 +272,48 @@ fn with_lag(messages: usize, bytes: usize, change: impl Fn(&mut TestNetwork)) ->
     network
 }
 
-/// Returns whether a node accepts a short message, and whether it accepts a large one.
-fn accepts(network: &mut TestNetwork, node: u32) -> [bool; 2] {
+/// Whether a node's send window is open for each size of message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Accepts {
+    short: bool,
+    large: bool,
+}
+
+fn accepts(network: &mut TestNetwork, node: u32) -> Accepts {
     let now = network.now();
-    [10, 100_000].map(|bytes| network.node(node).send_window_for(now, bytes) > 0)
+    let [short, large] =
+        [10, 100_000].map(|bytes| network.node(node).send_window_for(now, bytes) > 0);
+    Accepts { short, large }
 }
 
 #[test]
 fn lag_of_large_messages_holds_only_large_messages() {
     let mut network = with_lag(6, 100_000, |_| ());
-    assert_eq!([1, 3].map(|node| accepts(&mut network, node)), [[true, false]; 2]);
+    assert_eq!(
+        [1, 3].map(|node| accepts(&mut network, node)),
+        [Accepts { short: true, large: false }; 2]
+    );
     network.filter = Box::new(|_, _, _| true);
     network.run(SECOND * 10);
-    assert_eq!([1, 3].map(|node| accepts(&mut network, node)), [[true, true]; 2]);
+    assert_eq!(
+        [1, 3].map(|node| accepts(&mut network, node)),
+        [Accepts { short: true, large: true }; 2]
+    );
 }
 
 #[test]
 fn lag_of_short_messages_or_full_store_holds_all_messages() {
     // Messages that are not large, and large ones that nearly fill the store.
     for (messages, bytes) in [(12, 50_000), (16, 100_000)] {
-        assert_eq!(accepts(&mut with_lag(messages, bytes, |_| ()), 1), [false, false]);
+        assert_eq!(
+            accepts(&mut with_lag(messages, bytes, |_| ()), 1),
+            Accepts { short: false, large: false }
+        );
     }
 }
 
 #[test]
 fn lag_of_large_messages_holds_all_messages_of_old_peer() {
     let mut network = with_lag(6, 100_000, |network| treat_as_old_peer(network, 2, 1));
-    assert_eq!(accepts(&mut network, 1), [false, false]);
+    assert_eq!(accepts(&mut network, 1), Accepts { short: false, large: false });
 }

@@ -61,14 +61,15 @@ impl Attack {
         let kind = frame.encode_into(&mut body);
         self.network.feed(TARGET, HOSTILE, &[Frame::Extension { kind, body: &body }]);
         self.frames += 1;
-        self.run(Duration::from_millis(self.frames.is_multiple_of(10).into()));
+        let millis = if self.frames.is_multiple_of(10) { 1 } else { 0 };
+        self.run(Duration::from_millis(millis));
     }
 
     fn announce(&mut self, id: MessageId, manifest: Manifest) {
         self.send(&TransferFrame::Announce { id, manifest });
     }
 
-    fn copy(&mut self, id: MessageId, manifest: Manifest) {
+    fn send_copy(&mut self, id: MessageId, manifest: Manifest) {
         let (path, sent_at) = ([id.origin.node.0 as u8, HOSTILE as u8], Wall(1));
         let rumor = Rumor {
             id,
@@ -83,7 +84,7 @@ impl Attack {
         self.send(&TransferFrame::Copy { rumor, manifest });
     }
 
-    fn chunk(&mut self, id: MessageId, index: u32, bytes: &[u8]) {
+    fn send_chunk(&mut self, id: MessageId, index: u32, bytes: &[u8]) {
         let (packet, ack_now) = (self.frames, self.rng.random());
         self.send(&TransferFrame::Chunk(Chunk { packet, ack_now, id, index, bytes }));
     }
@@ -169,11 +170,11 @@ impl Attack {
         for sequence in 1..=3_000 {
             let (id, manifest) = (forged_id(sequence), self.false_manifest(length));
             if self.rng.random() {
-                self.copy(id, manifest);
+                self.send_copy(id, manifest);
             } else {
                 self.announce(id, manifest);
             }
-            self.chunk(id, 0, &[7; CHUNK_BYTES]);
+            self.send_chunk(id, 0, &[7; CHUNK_BYTES]);
         }
     }
 }
@@ -220,8 +221,8 @@ fn oversized_messages_reserve_nothing() {
         for number in 1..=250 {
             let (id, manifest) = (forged_id(number), attack.false_manifest(length));
             attack.announce(id, manifest);
-            attack.copy(id, manifest);
-            attack.chunk(id, 0, &[7; CHUNK_BYTES]);
+            attack.send_copy(id, manifest);
+            attack.send_chunk(id, 0, &[7; CHUNK_BYTES]);
             assert_eq!(attack.status(TARGET).incomplete_messages, 0);
         }
     }
@@ -239,16 +240,16 @@ fn contradictory_chunks_deliver_nothing() {
         match attack.rng.random_range(0..10) {
             0 => {
                 let manifest = attack.false_manifest(length);
-                attack.copy(id, manifest);
+                attack.send_copy(id, manifest);
             }
             1 => {
                 let manifest = attack.false_manifest(length);
                 attack.announce(id, manifest);
             }
-            2 => attack.chunk(id, u32::MAX - round % 3, &[7; 60 * CHUNK_BYTES]),
+            2 => attack.send_chunk(id, u32::MAX - round % 3, &[7; 60 * CHUNK_BYTES]),
             _ => {
                 let (index, bytes) = (attack.rng.random_range(0..4), attack.random_bytes(length));
-                attack.chunk(id, index, &bytes);
+                attack.send_chunk(id, index, &bytes);
             }
         }
         if round == 2_500 {
@@ -264,9 +265,9 @@ fn first_version_of_chunk_wins() {
     let mut attack = Attack::new();
     let (id, payload) = (forged_id(1), attack.random_bytes(3 * CHUNK_BYTES));
     attack.honest.insert(id, payload.clone());
-    attack.copy(id, Manifest::of(&payload));
-    attack.chunk(id, 0, &payload[..CHUNK_BYTES]);
-    attack.chunk(id, 0, &[&[0; CHUNK_BYTES], &payload[CHUNK_BYTES..]].concat());
+    attack.send_copy(id, Manifest::of(&payload));
+    attack.send_chunk(id, 0, &payload[..CHUNK_BYTES]);
+    attack.send_chunk(id, 0, &[&[0; CHUNK_BYTES], &payload[CHUNK_BYTES..]].concat());
     attack.assert_arrives(id, Duration::from_secs(1));
 }
 
@@ -275,7 +276,7 @@ fn announced_payload_is_not_delivered() {
     let mut attack = Attack::new();
     let (id, forged) = (attack.next_honest_id(), attack.random_bytes(3 * CHUNK_BYTES));
     attack.announce(id, Manifest::of(&forged));
-    attack.chunk(id, 0, &forged);
+    attack.send_chunk(id, 0, &forged);
     attack.run(Duration::from_secs(1));
     assert_eq!(attack.status(TARGET).counters.chunk_bytes_dropped, 0);
     attack.assert_a_new_message_arrives();
@@ -290,7 +291,7 @@ fn unsolicited_chunks_are_ignored() {
     attack.run(Duration::from_millis(2));
     assert_eq!(attack.status(TARGET).incomplete_messages, 1);
     for index in (0..1_024).rev().cycle().take(3_000) {
-        attack.chunk(id, index, &[7; CHUNK_BYTES]);
+        attack.send_chunk(id, index, &[7; CHUNK_BYTES]);
     }
     attack.assert_arrives(id, Duration::from_secs(1));
     assert_eq!(attack.status(TARGET).counters.hash_mismatches, 0);
@@ -300,10 +301,10 @@ fn unsolicited_chunks_are_ignored() {
 fn corrupt_source_is_replaced() {
     let mut attack = Attack::new();
     let (id, payload) = (attack.next_honest_id(), attack.random_bytes(HONEST_BYTES));
-    attack.copy(id, Manifest::of(&payload));
+    attack.send_copy(id, Manifest::of(&payload));
     attack.send_honest(payload);
     for (index, bytes) in (0..).zip(attack.random_bytes(HONEST_BYTES).chunks(CHUNK_BYTES)) {
-        attack.chunk(id, index, bytes);
+        attack.send_chunk(id, index, bytes);
     }
     attack.assert_arrives(id, Duration::from_secs(5));
     assert!(attack.status(TARGET).counters.hash_mismatches > 0);
@@ -314,7 +315,7 @@ fn corrupt_source_is_replaced() {
 fn forged_copy_only_delays_message() {
     let mut attack = Attack::new();
     let (id, manifest) = (attack.next_honest_id(), attack.false_manifest(HONEST_BYTES));
-    attack.copy(id, manifest);
+    attack.send_copy(id, manifest);
     let payload = attack.random_bytes(HONEST_BYTES);
     attack.send_honest(payload);
     attack.assert_arrives(id, FORGOTTEN_AFTER);
@@ -344,16 +345,16 @@ fn hostile_fetches_spare_other_peers() {
     assert!(status.counters.transfers_refused > 0);
     attack.assert_a_new_message_arrives();
 
-    for largest in 0..3_000 {
+    // Then send random fetches, replies, pings and acknowledgements.
+    for round in 0..3_000 {
         let rng = &mut attack.rng;
-        let id = if rng.random() { ids[rng.random_range(0..300)] } else { forged_id(largest + 1) };
-        let range =
-            ChunkRange { first: rng.random::<u32>() >> (largest % 32), count: rng.random() };
+        let id = if rng.random() { ids[rng.random_range(0..300)] } else { forged_id(round + 1) };
+        let range = ChunkRange { first: rng.random::<u32>() >> (round % 32), count: rng.random() };
         let frame = match rng.random_range(0..4) {
             0 => TransferFrame::Fetch { id, chunks: vec![range; rng.random_range(0..3)] },
             1 => TransferFrame::FetchReply { id, accepted: rng.random() },
             2 => TransferFrame::Ping { packet: rng.random() },
-            _ => TransferFrame::Ack(PacketAck { largest: largest / 4, missing: rng.random() }),
+            _ => TransferFrame::Ack(PacketAck { largest: round / 4, missing: rng.random() }),
         };
         attack.send(&frame);
     }

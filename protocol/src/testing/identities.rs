@@ -32,9 +32,10 @@ fn deliveries(network: &TestNetwork, node: u32, id: MessageId) -> usize {
 
 /// The `IncarnationRaised` events, which must all be node 3's.
 fn raised(network: &TestNetwork) -> Vec<Event> {
-    let raised = |event: &Event| matches!(event, Event::IncarnationRaised { .. });
-    let events = network.events.iter().filter(|(_, event)| raised(event));
-    events.map(|(node, event)| (*node == 3).then(|| event.clone()).unwrap()).collect()
+    let is_raised = |event: &Event| matches!(event, Event::IncarnationRaised { .. });
+    let events = network.events.iter().filter(|(_, event)| is_raised(event));
+    assert!(events.clone().all(|(node, _)| *node == 3));
+    events.map(|(_, event)| event.clone()).collect()
 }
 
 /// Regression: the node was excluded for as long as its neighbours ran, while it kept accepting

@@ -37,6 +37,8 @@ pub(crate) mod narrow_path;
 pub(crate) const KEY: Key = Key([7; 32]);
 /// The modes in which tests of sessions run.
 pub(crate) const MODES: [Encryption; 2] = [Encryption::Off, Encryption::Required];
+/// Tells `Node::restore` that a saved message was not marked as read.
+pub(crate) const UNREAD: bool = false;
 const LATENCY: Duration = Duration::from_millis(1);
 
 /// A node's initial address.
@@ -102,7 +104,7 @@ impl TestNetwork {
             config.neighbours = links
                 .iter()
                 .filter(|(a, b)| *a == number || *b == number)
-                .map(|(a, b)| addr(a + b - number))
+                .map(|&(a, b)| addr(if a == number { b } else { a }))
                 .collect();
             change(&mut config);
             Some(Node::new(&config, at(now)))
@@ -172,8 +174,8 @@ impl TestNetwork {
 
     /// Stops a node without notifying its peers.
     pub(crate) fn kill(&mut self, node: u32) {
-        let node = (node, self.nodes[node as usize - 1].take().unwrap());
-        self.killed.extend([node]);
+        let stopped = self.nodes[node as usize - 1].take().unwrap();
+        self.killed.insert(node, stopped);
     }
 
     /// Starts or restarts a node with the default configuration. It has no sessions yet.
@@ -239,9 +241,9 @@ impl TestNetwork {
         let end = self.now + time;
         loop {
             self.flush_all();
-            let datagram = self.in_flight.front().map(|(at, ..)| *at);
+            let arrival = self.in_flight.front().map(|(at, ..)| *at);
             let tick = self.nodes.iter().flatten().filter_map(Node::deadline).min();
-            let Some(next) = datagram.into_iter().chain(tick).min().filter(|next| *next <= end)
+            let Some(next) = arrival.into_iter().chain(tick).min().filter(|next| *next <= end)
             else {
                 break;
             };
@@ -280,11 +282,14 @@ impl TestNetwork {
                 if let Some(recorded) = &mut self.recorded {
                     recorded.push((number, to, bytes.to_vec()));
                 }
-                // Datagrams to an address that is no longer in use are dropped.
                 let is_discovery = discovery::matches(bytes);
-                let frames =
-                    if is_discovery { <_>::default() } else { inspect::parse(bytes).unwrap().1 };
+                let frames = if is_discovery {
+                    Default::default()
+                } else {
+                    inspect::parse(bytes).unwrap().1
+                };
                 let frames: Vec<_> = frames.into_iter().map(|it| without_age(number, it)).collect();
+                // Datagrams to an address that is no longer in use are dropped too.
                 if !(self.filter)(number, to, &frames) || receiver.is_none() {
                     continue;
                 }

@@ -12,26 +12,37 @@ use crate::{Item, Message, NodeId, Notice, Now, StartAt, Wall};
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// A triangle in which node 2 supports no extensions. Also returns two counts: the extension frames
-/// sent to node 2, and the `Want` and `Ranges` frames that it sends.
-fn with_an_old_node() -> (TestNetwork, Rc<Cell<(u32, u32)>>) {
+/// The frames that the old node has exchanged.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct FrameCounts {
+    /// Extension frames sent to it.
+    extensions: u32,
+    /// `Want` and `Ranges` frames that it sent.
+    requests: u32,
+}
+
+/// A triangle in which node 2 is old, and the running counts of its frames.
+fn with_an_old_node() -> (TestNetwork, Rc<Cell<FrameCounts>>) {
     with_node_2_old(TestNetwork::ring(3))
 }
 
 /// Like [`with_an_old_node`], for any network of three nodes.
-fn with_node_2_old(mut network: TestNetwork) -> (TestNetwork, Rc<Cell<(u32, u32)>>) {
+fn with_node_2_old(mut network: TestNetwork) -> (TestNetwork, Rc<Cell<FrameCounts>>) {
     network.run(SECOND * 3);
     for (node, peer) in [(1, 2), (3, 2), (2, 1), (2, 3)] {
         network.node(node).fx.sessions.set_features(NodeId(peer), 0);
     }
-    let counts = Rc::new(Cell::new((0, 0)));
+    let counts = Rc::new(Cell::new(FrameCounts::default()));
     let seen = Rc::clone(&counts);
     network.filter = Box::new(move |from, to, frames| {
         for frame in frames {
-            let (extensions, requests) = seen.get();
+            let FrameCounts { extensions, requests } = seen.get();
             let is_extension = to == 2 && matches!(frame, Frame::Extension { .. });
             let is_request = from == 2 && matches!(frame, Frame::Want(_) | Frame::Ranges(_));
-            seen.set((extensions + u32::from(is_extension), requests + u32::from(is_request)));
+            seen.set(FrameCounts {
+                extensions: extensions + u32::from(is_extension),
+                requests: requests + u32::from(is_request),
+            });
         }
         true
     });
@@ -46,7 +57,7 @@ fn datagram_sized_messages_travel_whole() {
     }
     network.run(SECOND);
     assert_eq!([1, 2, 3].map(|node| network.stored_count(node)), [3; 3]);
-    assert_eq!((counts.get().0, network.node(1).next_notice()), (0, None));
+    assert_eq!((counts.get().extensions, network.node(1).next_notice()), (0, None));
 }
 
 #[test]
@@ -58,13 +69,15 @@ fn oversized_message_is_reported_once() {
     network.run(SECOND * 10);
     assert_eq!([1, 2, 3].map(|node| network.stored_count(node)), [3, 1, 3]);
     let notice = Notice::LargeMessagesUnsupported { addr: addr(2).addr };
-    assert_eq!([(); 2].map(|()| network.node(1).next_notice()), [Some(notice), None]);
+    assert_eq!(network.node(1).next_notice(), Some(notice));
+    assert_eq!(network.node(1).next_notice(), None);
     assert_eq!(network.node(1).in_flight(), 0);
 
-    let (extensions, requests) = counts.get();
+    let FrameCounts { extensions, requests } = counts.get();
     network.send(3, "cherry");
     network.run(SECOND * 60);
-    assert_eq!((network.stored_count(2), extensions, counts.get()), (2, 0, (0, requests)));
+    assert_eq!((network.stored_count(2), extensions), (2, 0));
+    assert_eq!(counts.get(), FrameCounts { extensions: 0, requests });
 }
 
 fn messages(network: &mut TestNetwork, node: u32) -> Vec<Message> {
@@ -102,7 +115,7 @@ fn stamp_lead_survives_old_relay() {
     let [Notice::ClocksUnsupported { .. }, Notice::StampsAhead { .. }] = notices[..] else {
         panic!("{notices:?}")
     };
-    assert_eq!(counts.get().0, 0);
+    assert_eq!(counts.get().extensions, 0);
 }
 
 #[test]
@@ -114,12 +127,14 @@ fn withheld_topic_is_reported_once() {
     network.run(SECOND * 10);
     assert_eq!([1, 2, 3].map(|node| network.stored_count(node)), [3, 1, 3]);
     let notice = Notice::TopicsUnsupported { addr: addr(2).addr };
-    assert_eq!([(); 2].map(|()| network.node(1).next_notice()), [Some(notice), None]);
+    assert_eq!(network.node(1).next_notice(), Some(notice));
+    assert_eq!(network.node(1).next_notice(), None);
     assert_eq!(network.node(1).in_flight(), 0);
 
-    let (extensions, requests) = counts.get();
+    let FrameCounts { extensions, requests } = counts.get();
     network.run(SECOND * 60);
-    assert_eq!((extensions, counts.get()), (0, (0, requests)));
+    assert_eq!(extensions, 0);
+    assert_eq!(counts.get(), FrameCounts { extensions: 0, requests });
 }
 
 #[test]
@@ -129,11 +144,11 @@ fn old_peer_cannot_replicate_topics() {
     network.run(SECOND * 10);
     let id = network.send_on(1, "cache", "banana");
     network.run(SECOND * 10);
-    let (now, requests) = (network.now(), counts.get().1);
+    let (now, requests) = (network.now(), counts.get().requests);
     network.node(1).replicas(now, id, 1);
     network.node(1).hand_over(now);
     network.run(SECOND);
     let now = network.now();
-    assert_eq!((network.node(1).replicas(now, id, 1), counts.get().1), (0, requests));
+    assert_eq!((network.node(1).replicas(now, id, 1), counts.get().requests), (0, requests));
     assert_eq!(network.node(1).unshared().collect::<Vec<_>>(), [id]);
 }

@@ -116,6 +116,7 @@ fn resumed_node_does_not_undo_rewiring() {
 fn summary_replies_are_bounded() {
     let mut network = TestNetwork::ring(3);
     network.run(SECOND);
+    // Give node 1 messages of 300 origins, so that a list of its ids is long.
     for origin in 100..400u32 {
         let rumor = Rumor {
             id: MessageId::new(origin, 1, 1),
@@ -134,6 +135,7 @@ fn summary_replies_are_bounded() {
     }
     network.run(SECOND * 5);
     network.sent.clear();
+    // Send 4,000 empty listings in one datagram. Each invites an offer of all those ids.
     let start = MessageId::new(0, 0, 0);
     let ranges = Frame::Ranges(Box::new(Ranges {
         summary: Summary { checksum: Checksum::default(), recent: vec![] },
@@ -144,7 +146,7 @@ fn summary_replies_are_bounded() {
     let frames: Vec<Frame<'_>> = (0..4000).map(|_| ranges.clone()).collect();
     network.feed(1, 2, &frames);
     network.run(SECOND / 1000);
-    let bytes: usize = network.sent.iter().map(|s| s.2).sum();
+    let listing_bytes: usize = network.sent.iter().map(|(.., length)| *length).sum();
     network.sent.clear();
     // Send each heartbeat in a datagram of its own, all before the next flush.
     for _ in 0..12_000 {
@@ -155,8 +157,11 @@ fn summary_replies_are_bounded() {
         );
     }
     network.run(SECOND / 1000);
-    let heartbeat_bytes: usize = network.sent.iter().map(|s| s.2).sum();
-    assert!(bytes < 200_000 && heartbeat_bytes < 200_000, "{bytes} {heartbeat_bytes}");
+    let heartbeat_bytes: usize = network.sent.iter().map(|(.., length)| *length).sum();
+    assert!(
+        listing_bytes < 200_000 && heartbeat_bytes < 200_000,
+        "{listing_bytes} {heartbeat_bytes}"
+    );
 }
 
 #[test]
@@ -213,7 +218,7 @@ fn bytes_limit_holds_after_duplicates() {
 
 #[test]
 fn missing_count_saturates() {
-    let mut network = TestNetwork::with(2, &[(1, 2)], |_| {});
+    let mut network = TestNetwork::with_links(2, &[(1, 2)]);
     network.run(SECOND);
     let offer = |incarnation, more| -> Vec<IdRange> {
         let origin = |node| Origin { node: NodeId(node), incarnation };
@@ -335,7 +340,7 @@ fn a_listing_fits_a_datagram() {
     }
     network.sent.clear();
     network.run(SECOND * 5);
-    let largest = network.sent.iter().map(|s| s.2).max().unwrap();
+    let largest = network.sent.iter().map(|(.., length)| *length).max().unwrap();
     assert!(largest <= UDP_PAYLOAD_BYTES_MAX, "{largest}");
 }
 
@@ -390,7 +395,7 @@ fn a_lossy_ring_stays_a_ring() {
 /// A *contact* is a known peer that is not a neighbour.
 #[test]
 fn offer_from_contact_makes_no_link() {
-    let mut network = TestNetwork::with(9, &[(1, 2), (2, 3), (3, 1)], |_| {});
+    let mut network = TestNetwork::with_links(9, &[(1, 2), (2, 3), (3, 1)]);
     network.run(SECOND * 5);
     for round in 1..=2u64 {
         // A contact offers a message, and a neighbour pushes the same one a moment later.
@@ -408,7 +413,7 @@ fn offer_from_contact_makes_no_link() {
 /// same id, but with its in-flight count reset.
 #[test]
 fn link_id_is_never_reused() {
-    let mut network = TestNetwork::with(3, &[(1, 2)], |_| {});
+    let mut network = TestNetwork::with_links(3, &[(1, 2)]);
     network.run(SECOND);
     network.filter = Box::new(|from, to, _| from != 3 && to != 3);
     let now = network.now();
@@ -430,7 +435,7 @@ fn link_id_is_never_reused() {
 /// Regression: a neighbour was probed for earlier messages only a second after its first answer.
 #[test]
 fn late_neighbour_is_probed_at_once() {
-    let mut network = TestNetwork::with(2, &[(1, 2)], |_| {});
+    let mut network = TestNetwork::with_links(2, &[(1, 2)]);
     network.kill(2);
     for _ in 0..20 {
         network.send(1, "banana");
@@ -503,12 +508,12 @@ fn retrying_dead_nodes_keeps_link_idle() {
     network.run(SECOND * 5);
     (3..=12).for_each(|node| network.kill(node));
     network.run(SECOND * 20);
-    let asked = network.count(|counters| counters.links_made);
+    let links_before = network.count(|counters| counters.links_made);
     for _ in 0..10 {
         network.sent.clear();
         network.run(SECOND * 20);
         let datagrams = network.sent.iter().filter(|(_, to, _)| *to <= 2).count();
         assert!((20..=2 * 20).contains(&datagrams), "{datagrams} datagrams in 20 s");
     }
-    assert!(network.count(|counters| counters.links_made) > asked);
+    assert!(network.count(|counters| counters.links_made) > links_before);
 }

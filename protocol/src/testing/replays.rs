@@ -50,8 +50,12 @@ fn replayed_first_datagram_does_not_divert_traffic() {
         network.sent.clear();
         network.inject(2, EAVESDROPPER, &first);
         network.run(MS * 10);
-        let to_eavesdropper: usize =
-            network.sent.iter().filter(|sent| sent.1 == EAVESDROPPER).map(|sent| sent.2).sum();
+        let to_eavesdropper: usize = network
+            .sent
+            .iter()
+            .filter(|(_, to, _)| *to == EAVESDROPPER)
+            .map(|(.., length)| *length)
+            .sum();
         // The replay may cause a reply, but of at most three times its size.
         assert!(to_eavesdropper <= 3 * first.len(), "{to_eavesdropper} bytes for {}", first.len());
         network.filter = Box::new(|_, _, _| true);
@@ -86,8 +90,8 @@ fn replays_do_not_keep_dead_node_alive() {
 #[test]
 fn replays_of_lost_datagrams_barely_delay_failure_detection() {
     for mode in MODES {
-        let baseline = steps_until_dead(mode, false);
-        let delay = steps_until_dead(mode, true) - baseline;
+        let [baseline, with_replays] = [false, true].map(|replays| steps_until_dead(mode, replays));
+        let delay = with_replays - baseline;
         assert!(delay <= 8, "{delay} half seconds later");
     }
 }
@@ -98,7 +102,8 @@ fn reordered_answer_clears_no_suspicion() {
         let mut network = recorded_ring(mode);
         // All gaps in the replay window expire together, on a two-second cycle that starts with the
         // first gap. Opening a gap beforehand keeps the answer's gap open for four seconds.
-        let [_, first] = [0; 2].map(|_| network.sealed(2, 3, &[Frame::Have(vec![])]));
+        let _skipped = network.sealed(2, 3, &[Frame::Have(vec![])]);
+        let first = network.sealed(2, 3, &[Frame::Have(vec![])]);
         network.inject(2, 3, &first);
         let [answer, later] = [Frame::Answer { on_behalf_of: None }, Frame::Have(vec![])]
             .map(|frame| network.sealed(2, 3, &[frame]));
@@ -117,6 +122,7 @@ fn reordered_answer_clears_no_suspicion() {
 fn steps_until_dead(mode: Encryption, replays: bool) -> usize {
     let mut network = TestNetwork::ring(3).secured(mode);
     network.recorded = Some(Vec::new());
+    // Lose every second datagram from node 3 to node 2.
     let mut turn = 0;
     network.filter = Box::new(move |from, to, _| {
         turn += u32::from((from, to) == (3, 2));
@@ -136,8 +142,8 @@ fn steps_until_dead(mode: Encryption, replays: bool) -> usize {
         steps += 1;
         network.run(SECOND / 2);
     }
-    let counted = steps as u64 - (network.count(|c| c.dropped_replayed) - replayed);
-    assert!(!replays || counted > 0, "some replays were accepted");
+    let accepted = steps as u64 - (network.count(|c| c.dropped_replayed) - replayed);
+    assert!(!replays || accepted > 0, "some replays were accepted");
     steps
 }
 
@@ -195,11 +201,11 @@ fn old_session_datagram_is_dropped() {
         network.filter = Box::new(|_, _, _| true);
         network.run(SECOND * 600);
         assert!(network.count(|c| c.sessions_made) > 0, "another session");
-        let received = network.node(1).counters().dropped_session;
+        let dropped_before = network.node(1).counters().dropped_session;
         for bytes in &unseen {
             network.inject(1, 2, bytes);
         }
-        let dropped = network.node(1).counters().dropped_session - received;
+        let dropped = network.node(1).counters().dropped_session - dropped_before;
         assert_eq!(dropped, unseen.iter().filter(|bytes| has_frames(bytes)).count() as u64);
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
-use crate::testing::network::TestNetwork;
+use crate::testing::network::{TestNetwork, UNREAD};
 use crate::{Item, Now, RestoreError, StartAt, Wall};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -28,7 +28,7 @@ impl Saved {
     /// Restarts node 1 of a pair with these bytes.
     fn restore(&self, network: &mut TestNetwork) -> Result<(), RestoreError> {
         network.start(1, 2, &[2]);
-        let (now, messages) = (network.now(), self.messages.iter().map(|bytes| (bytes, false)));
+        let (now, messages) = (network.now(), self.messages.iter().map(|bytes| (bytes, UNREAD)));
         network.node(1).restore(now, Some(&self.evicted), self.first, messages)
     }
 }
@@ -71,7 +71,7 @@ fn restore_preserves_items_and_clock() {
             (0, 0)
         );
         let now = network.now();
-        let again = network.node(1).restore(now, None, 0, [(&saved.messages[0], false)]);
+        let again = network.node(1).restore(now, None, 0, [(&saved.messages[0], UNREAD)]);
         assert_eq!(again, Err(RestoreError::NotEmpty));
     }
 }
@@ -79,14 +79,14 @@ fn restore_preserves_items_and_clock() {
 #[test]
 fn damaged_state_is_refused_or_harmless() {
     let intact = Saved::of(&mut pair_with_history());
-    // How many damaged states were refused, and how many were restored.
-    let mut outcomes = [0, 0];
+    let (mut refused, mut restored) = (0, 0);
     for seed in 0..1_500 {
         let (mut rng, mut saved) = (Xoshiro256PlusPlus::seed_from_u64(seed), intact.clone());
         if rng.random_bool(0.2) {
             saved.first = rng.random::<u64>() >> rng.random_range(0..64);
         }
         for _ in 0..rng.random_range(1..4) {
+            // Indices beyond the four messages select the eviction record.
             let bytes = saved.messages.get_mut(rng.random_range(0..6));
             let bytes = bytes.unwrap_or(&mut saved.evicted);
             // Damage the first 48 bytes, because the header fields precede the payload.
@@ -102,9 +102,10 @@ fn damaged_state_is_refused_or_harmless() {
             }
         }
         let mut network = TestNetwork::with_links(2, &[(1, 2)]);
-        let is_restored = saved.restore(&mut network).is_ok();
-        outcomes[usize::from(is_restored)] += 1;
-        if is_restored {
+        if saved.restore(&mut network).is_err() {
+            refused += 1;
+        } else {
+            restored += 1;
             let id = network.send(1, "later");
             network.run(SECOND * 12);
             assert!(network.node(2).holds(id), "seed {seed}");
@@ -114,5 +115,5 @@ fn damaged_state_is_refused_or_harmless() {
             assert_eq!(network.node(1).audit(), Ok(()), "seed {seed}");
         }
     }
-    assert!(outcomes.iter().all(|count| *count > 100), "{outcomes:?}");
+    assert!(refused > 100 && restored > 100, "{refused} refused, {restored} restored");
 }

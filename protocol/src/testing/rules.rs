@@ -55,14 +55,16 @@ struct Fixture {
 
 impl Fixture {
     /// A node that has not heard from its neighbours yet.
-    fn started(neighbours: &[u32], change: impl Fn(&mut Config)) -> Self {
+    fn before_join(neighbours: &[u32], change: impl Fn(&mut Config)) -> Self {
         let links: Vec<(u32, u32)> = neighbours.iter().map(|node| (1, *node)).collect();
         let mut network = TestNetwork::with(9, &links, |config| {
+            // So long that no periodic shuffle happens during a test.
             config.timing_mut().shuffle_interval = Duration::from_secs(1 << 20);
             change(config);
         });
         for node in 2..=9 {
             network.kill(node);
+            // Sealing a datagram creates the session. The datagram is not delivered.
             network.sealed(1, node, &[PROBE]);
         }
         let mut fixture = Self { network, beating: Vec::new() };
@@ -72,7 +74,7 @@ impl Fixture {
 
     /// A node whose neighbours have joined.
     fn with(neighbours: &[u32], change: impl Fn(&mut Config)) -> Self {
-        let mut fixture = Self::started(neighbours, change);
+        let mut fixture = Self::before_join(neighbours, change);
         fixture.beating = neighbours.to_vec();
         fixture.wait(0);
         fixture
@@ -101,9 +103,17 @@ impl Fixture {
         self.take_sent()
     }
 
-    /// Delivers a copy of node 9's message `sequence`, and returns what the node sends. `repaired`
-    /// marks the copy as the reply to a request.
-    fn copy(&mut self, from: u32, sequence: u64, repaired: bool, text: &str) -> Sent {
+    /// Delivers a relayed copy of node 9's message `sequence`, and returns what the node sends.
+    fn receive_copy(&mut self, from: u32, sequence: u64, text: &str) -> Sent {
+        self.receive_rumor(from, sequence, text, false)
+    }
+
+    /// Like [`Fixture::receive_copy`], but marks the copy as the reply to a request.
+    fn receive_repair(&mut self, from: u32, sequence: u64, text: &str) -> Sent {
+        self.receive_rumor(from, sequence, text, true)
+    }
+
+    fn receive_rumor(&mut self, from: u32, sequence: u64, text: &str, repaired: bool) -> Sent {
         let (id, path, payload) = (id(sequence), &[9, from as u8], text.as_bytes());
         let rumor = Rumor {
             id,
@@ -118,6 +128,11 @@ impl Fixture {
         self.receive(from, Frame::Rumor(rumor))
     }
 
+    /// Makes the node believe that `peer` supports no extensions, and therefore no chunks.
+    fn treat_as_old_peer(&mut self, peer: u32) {
+        self.node().fx.sessions.set_features(NodeId(peer), 0);
+    }
+
     /// Gives the node an RTT sample for a neighbour.
     fn learn_round_trip(&mut self, from: u32, millis: u32) {
         let stamp = crate::time::round_trip::timestamp(self.network.now - MS * millis);
@@ -128,7 +143,7 @@ impl Fixture {
     fn wait(&mut self, mut millis: u32) -> Sent {
         loop {
             for node in &self.beating {
-                self.network.feed(1, *node, &[heartbeat(false, Some(0))]);
+                self.network.feed(1, *node, &[heartbeat(Some(0))]);
             }
             let step = millis.min(500);
             self.network.run(MS * step);
@@ -157,20 +172,30 @@ fn ids(numbers: RangeInclusive<u64>) -> Vec<IdRange> {
     vec![IdRange { more: numbers.end() - numbers.start(), ..IdRange::one(id(*numbers.start())) }]
 }
 
-/// A heartbeat. `asking` requests a link, and `heard` is how many milliseconds ago the sender last
-/// heard the node under test.
-fn heartbeat(asking: bool, heard: Option<u32>) -> Frame<'static> {
-    Frame::Beat(Heartbeat { asking, version: 0, seen: 0, heard })
+/// A heartbeat whose sender last heard the node under test `heard` milliseconds ago.
+fn heartbeat(heard: Option<u32>) -> Frame<'static> {
+    Frame::Beat(Heartbeat { asking: false, version: 0, seen: 0, heard })
 }
 
-/// A neighbour list. `spare` says that the sender has a link to spare.
-fn links(nodes: &[u32], spare: bool) -> Frame<'static> {
+/// A [`heartbeat`] that also requests a link.
+fn link_request(heard: Option<u32>) -> Frame<'static> {
+    Frame::Beat(Heartbeat { asking: true, version: 0, seen: 0, heard })
+}
+
+/// The neighbour list of a peer that needs all its links.
+fn neighbour_list(nodes: &[u32]) -> Frame<'static> {
     let list = nodes.iter().copied().map(addr).collect();
-    Frame::Neighbours(Neighbours { version: 1, spare, list })
+    Frame::Neighbours(Neighbours { version: 1, spare: false, list })
+}
+
+/// The neighbour list of a peer that has a link to spare.
+fn neighbour_list_with_spare(nodes: &[u32]) -> Frame<'static> {
+    let list = nodes.iter().copied().map(addr).collect();
+    Frame::Neighbours(Neighbours { version: 1, spare: true, list })
 }
 
 /// The summary of a node that knows one message.
-fn knows(sequence: u64) -> Summary {
+fn summary_of(sequence: u64) -> Summary {
     Summary { checksum: Checksum::of(id(sequence)), recent: Vec::new() }
 }
 
@@ -181,7 +206,7 @@ fn all_ids() -> Page {
 
 /// An anti-entropy offer of the messages in `held`.
 fn offer(held: Vec<IdRange>) -> Frame<'static> {
-    Frame::Offer(Box::new(Offer { summary: knows(1), page: all_ids(), wanting: false, held }))
+    Frame::Offer(Box::new(Offer { summary: summary_of(1), page: all_ids(), wanting: false, held }))
 }
 
 /// The messages that the node asked for, each with the peer that it asked.

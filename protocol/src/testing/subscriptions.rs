@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::datagram::frame::{Frame, Page, Ranges, Summary};
 use crate::ids::set::{Checksum, IdRange};
-use crate::testing::network::TestNetwork;
+use crate::testing::network::{TestNetwork, UNREAD};
 use crate::{Cursor, DeliveryOptions, Item, MessageId, Now, StartAt, Wall};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -19,7 +19,7 @@ fn pair(messages_max: usize) -> TestNetwork {
 }
 
 /// The payloads, and the sequence numbers of the gaps.
-fn shown(items: &[Item]) -> Vec<String> {
+fn describe(items: &[Item]) -> Vec<String> {
     let show = |item: &Item| match item {
         Item::Message(message) => String::from_utf8(message.payload.clone()).unwrap(),
         Item::Gap(gap) => format!("{}..={}", gap.first.sequence, gap.last.sequence),
@@ -39,8 +39,9 @@ fn stale_cursor_skips_nothing() {
     let old_ids = ["a", "b", "c"].map(|text| earlier.send(1, text));
     let cursor = cursor_after(&earlier.read(1, StartAt::Beginning));
     earlier.send(1, "d");
-    assert_eq!(shown(&earlier.read(1, StartAt::Cursor(cursor.clone()))), ["d"]);
+    assert_eq!(describe(&earlier.read(1, StartAt::Cursor(cursor.clone()))), ["d"]);
 
+    // A recreated network reuses the ids, with later stamps.
     let mut later = pair(100);
     later.run(SECOND);
     let mut subscription = later.node(2).subscribe(None, StartAt::Cursor(cursor));
@@ -48,7 +49,7 @@ fn stale_cursor_skips_nothing() {
         assert_eq!(later.send(1, text), old_id);
         later.run(SECOND);
         let now = later.now();
-        assert_eq!(shown(&later.node(2).read(now, &mut subscription).items), [text]);
+        assert_eq!(describe(&later.node(2).read(now, &mut subscription).items), [text]);
     }
 }
 
@@ -60,13 +61,14 @@ fn start_now_yields_only_later_messages() {
     }
     let (mut subscription, now) = (network.node(1).subscribe(None, StartAt::Now), network.now());
     network.send(1, "d");
+    // The first batch only reports the skipped positions.
     let first = network.node(1).read(now, &mut subscription);
     assert_eq!(first.items, []);
     let second = network.node(1).read(now, &mut subscription);
     assert!(matches!(&second.items[..], [Item::Message(it)] if it.payload == b"d" && !it.replayed));
     assert!(network.node(1).read(now, &mut subscription).is_empty());
-    assert_eq!(shown(&network.read(1, StartAt::Cursor(first.skipped.into()))), ["d"]);
-    assert_eq!(shown(&network.read(1, StartAt::Beginning)), ["1..=2", "c", "d"]);
+    assert_eq!(describe(&network.read(1, StartAt::Cursor(first.skipped.into()))), ["d"]);
+    assert_eq!(describe(&network.read(1, StartAt::Beginning)), ["1..=2", "c", "d"]);
 }
 
 #[test]
@@ -76,16 +78,19 @@ fn skipped_positions_prevent_false_gaps() {
         .map(|(topic, text)| network.send_on(1, topic, text));
     let (now, node) = (network.now(), network.node(1));
     let batch = node.read(now, &mut node.subscribe("cache".parse().ok(), StartAt::Beginning));
-    assert_eq!(shown(&batch.items), ["b"]);
+    assert_eq!(describe(&batch.items), ["b"]);
     assert_eq!(batch.skipped.iter().map(|it| it.id).collect::<Vec<_>>(), [ids[2]]);
 
     for text in ["d", "e", "f"] {
         network.send_on(1, "cache", text);
     }
     let mut cursor = cursor_after(&batch.items);
-    assert_eq!(shown(&network.read(1, StartAt::Cursor(cursor.clone()))), ["3..=3", "d", "e", "f"]);
+    assert_eq!(
+        describe(&network.read(1, StartAt::Cursor(cursor.clone()))),
+        ["3..=3", "d", "e", "f"]
+    );
     cursor.extend(batch.skipped);
-    assert_eq!(shown(&network.read(1, StartAt::Cursor(cursor))), ["d", "e", "f"]);
+    assert_eq!(describe(&network.read(1, StartAt::Cursor(cursor))), ["d", "e", "f"]);
 }
 
 /// Feeds node 1 a listing that names node 9's first message as evicted, and returns the number of
@@ -139,7 +144,7 @@ fn read_with_late_network(network: &mut TestNetwork) -> Vec<String> {
         let now = network.now();
         items.extend(network.node(2).read(now, &mut subscription).items);
     }
-    shown(&items)
+    describe(&items)
 }
 
 #[test]
@@ -169,7 +174,7 @@ fn start_now_skips_earlier_gaps() {
         if is_restored {
             let node = network.node(1);
             let (evicted, first) = (node.save_evicted(), node.stored().start);
-            let saved = [(node.save_message(first).unwrap(), false)];
+            let saved = [(node.save_message(first).unwrap(), UNREAD)];
             network.start(1, 2, &[2]);
             let now = network.now();
             network.node(1).restore(now, Some(&evicted), first, saved).unwrap();
@@ -191,7 +196,7 @@ fn start_now_reports_later_gaps() {
     network.filter = Box::new(|_, _, _| true);
     network.run(SECOND * 20);
     let now = network.now();
-    assert_eq!(shown(&network.node(2).read(now, &mut subscription).items), ["1..=1", "b"]);
+    assert_eq!(describe(&network.node(2).read(now, &mut subscription).items), ["1..=1", "b"]);
 }
 
 #[test]
@@ -199,11 +204,11 @@ fn clock_jump_during_restart_skips_nothing() {
     let mut network = pair(100);
     let mut subscription = network.node(2).subscribe(None, StartAt::Now);
     network.send(1, "new");
-    let saved = [(network.node(1).save_message(0).unwrap(), false)];
+    let saved = [(network.node(1).save_message(0).unwrap(), UNREAD)];
     network.start(1, 2, &[2]);
     let ahead = Now { wall: Wall(1 << 60), ..network.now() };
     network.node(1).restore(ahead, None, 0, saved).unwrap();
     network.run(SECOND * 10);
     let now = network.now();
-    assert_eq!(shown(&network.node(2).read(now, &mut subscription).items), ["new"]);
+    assert_eq!(describe(&network.node(2).read(now, &mut subscription).items), ["new"]);
 }

@@ -47,7 +47,8 @@ impl Input<'_> {
             }
             9 | 10 => {
                 (path, bytes) = (Vec::new(), self.annotation());
-                let payload = &[b'y'; 1_100][..[0, 1, 700, 1_100][usize::from(self.below(4))]];
+                let length: usize = [0, 1, 700, 1_100][usize::from(self.below(4))];
+                let payload = &[b'y'; 1_100][..length];
                 let fields = self.rumor(id, sender, &mut path);
                 TransferFrame::Annotated(Rumor { payload, annotation: &bytes, ..fields })
             }

@@ -191,6 +191,7 @@ impl TransferPeers {
             *next_packet += 1;
             let frame = encoded(&TransferFrame::Chunk(chunk));
             match if is_faulty { input.below(8) } else { 0 } {
+                // The chunk is lost, repeated, or overtakes all others.
                 5 => {}
                 6 => datagrams.extend([frame.clone(), frame]),
                 7 => datagrams.insert(0, frame),

@@ -36,8 +36,10 @@ pub(crate) struct RoundTrip {
 impl RoundTrip {
     /// Adds a sample.
     pub(crate) fn measure(&mut self, sample: Duration) {
+        // At least 1, because 0 stands for no sample.
         let sample = u32::try_from(sample.as_micros()).unwrap_or(u32::MAX).max(1);
-        (self.has_jumped, self.latest) = (self.latest == 0 || sample / 2 > self.latest, sample);
+        self.has_jumped = self.latest == 0 || sample / 2 > self.latest;
+        self.latest = sample;
         if self.smoothed == 0 || self.is_provisional {
             (self.smoothed, self.variation, self.is_provisional) = (sample, sample / 2, false);
             return;

@@ -37,15 +37,16 @@ impl Scale {
     #[must_use]
     pub fn of(groups: &[Vec<&Measured>]) -> Self {
         let sorted_rises = |runs: &Vec<&Measured>| -> Vec<Duration> {
-            let times = runs.iter().flat_map(|run| step_times(run)).filter(|time| !time.is_zero());
+            let times = runs.iter().flat_map(|run| rise_times(run)).filter(|time| !time.is_zero());
             times.collect::<BTreeSet<_>>().into_iter().collect()
         };
-        let step_times: Vec<Vec<Duration>> = groups.iter().map(sorted_rises).collect();
+        let rises: Vec<Vec<Duration>> = groups.iter().map(sorted_rises).collect();
         let last_rises =
-            || step_times.iter().filter_map(|times| times.last()).map(Duration::as_secs_f64);
+            || rises.iter().filter_map(|times| times.last()).map(Duration::as_secs_f64);
         let end = last_rises().fold(0.0, f64::max);
-        let is_log = end > last_rises().fold(end, f64::min) * LINEAR_RATIO_MAX;
-        let first_rises = || step_times.iter().filter_map(|times| times.first().copied());
+        let earliest_end = last_rises().fold(end, f64::min);
+        let is_log = end > earliest_end * LINEAR_RATIO_MAX;
+        let first_rises = || rises.iter().filter_map(|times| times.first().copied());
         let start =
             if is_log { first_rises().min().unwrap_or_default() / 2 } else { Duration::ZERO };
         // The time at a fraction of the axis's length.
@@ -59,7 +60,7 @@ impl Scale {
         };
         let mut moments: BTreeSet<Duration> =
             first_rises().chain([start, time_at(1.0 + TAIL)]).collect();
-        let mut all_rises: Vec<Duration> = step_times.concat();
+        let mut all_rises: Vec<Duration> = rises.concat();
         all_rises.sort_unstable();
         moments.extend(all_rises.last());
         // Sampling at the last rise in each interval puts the steps where they happened.
@@ -83,14 +84,14 @@ pub fn curve(runs: &[&Measured], moments: &[Duration]) -> Vec<Point> {
             };
             run.messages.iter().map(coverage_of).sum::<f64>() / run.messages.len().max(1) as f64
         };
-        let runs: Vec<f64> = runs.iter().map(mean).collect();
-        Some((*after, Estimate::of(&runs)?))
+        let means: Vec<f64> = runs.iter().map(mean).collect();
+        Some((*after, Estimate::of(&means)?))
     };
     moments.iter().filter_map(point_at).collect()
 }
 
 /// The times at which the curve of a run rises, in no order.
-fn step_times(run: &Measured) -> impl Iterator<Item = Duration> {
+fn rise_times(run: &Measured) -> impl Iterator<Item = Duration> {
     let levels = run.messages.iter().flat_map(|message| message.reached_after.iter().flatten());
     levels.copied().chain(last_delivery(run))
 }

@@ -241,8 +241,7 @@ mod tests {
         assert!((three.margin.unwrap() - 4.302_652_73 / 3f64.sqrt()).abs() < 1e-7);
         assert_eq!(Estimate::of(&[2.0; 40]).unwrap().margin, Some(0.0));
         // 60 zeros, a one and 60 twos: s² = 1, and t = 1.980.
-        let many: Vec<f64> =
-            (0..121).map(|index| f64::from((index > 60) as u8 + (index >= 60) as u8)).collect();
+        let many: Vec<f64> = [vec![0.0; 60], vec![1.0], vec![2.0; 60]].concat();
         assert!((Estimate::of(&many).unwrap().margin.unwrap() - 1.980 / 11.0).abs() < 1e-4);
     }
 }

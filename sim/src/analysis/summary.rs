@@ -126,8 +126,8 @@ impl Measured {
         let copies = cost.copies as f64;
         let control = counters.control_bytes_sent as f64;
         let value = |name: &str| match name {
-            "coverage" => per_message(message_count).map(|_| spread.coverage()),
-            "residue" => per_message(message_count).map(|_| 1.0 - spread.coverage()),
+            "coverage" => (!messages.is_empty()).then(|| spread.coverage()),
+            "residue" => (!messages.is_empty()).then(|| 1.0 - spread.coverage()),
             "atomic_share" => per_message(
                 messages.iter().filter(|message| message.reached == message.nodes).count() as f64,
             ),

@@ -85,6 +85,7 @@ pub struct DieOut {
 /// out early, and its coverage otherwise. Returns `None` if no such model applies.
 #[must_use]
 pub fn die_out(experiment: &Experiment, shape: &Shape) -> Option<DieOut> {
+    // The model applies only if there is a prediction for the coverage.
     laws(experiment, shape).into_iter().find(|prediction| prediction.figure == "coverage")?;
     let (strategy_text, loss) = (experiment.spreading.strategy.to_string(), experiment.effect.loss);
     match strategy_text.split(':').next()? {
@@ -119,8 +120,9 @@ impl DieOut {
 #[must_use]
 pub fn coverage_bound(experiment: &Experiment, shape: &Shape) -> Option<Vec<(Duration, f64)>> {
     let (nodes, degree) = (u64::from(shape.nodes), shape.degree_min as u64);
+    let is_regular = nodes * degree == 2 * shape.links as u64;
     let applies = degree >= 2
-        && nodes * degree == 2 * shape.links as u64
+        && is_regular
         && experiment.spreading.partners == PartnerChoice::Neighbours
         && experiment.incidents.is_empty()
         && experiment.links.is_empty()
@@ -353,7 +355,7 @@ mod tests {
             let spread = Experiment::default().run(&graph).unwrap().spread;
             for (time, bound) in coverage_bound(&Experiment::default(), &shape).unwrap() {
                 let coverage = spread.coverage_after(time);
-                assert!(coverage == bound || degree > 2 && coverage < bound, "{kind}, {time:?}");
+                assert!(coverage == bound || (degree > 2 && coverage < bound), "{kind}, {time:?}");
             }
         }
         assert_eq!(

@@ -28,7 +28,7 @@ mod tree;
 
 pub use faults::{Away, Faults, Past, Period, Span};
 pub use metrics::{Coverage, Figure, Figures, Point, Times};
-use node::lacks;
+use node::why_lacking;
 pub use node::{Has, Lacks, PassedOn, Receipt, TraceNode};
 pub use observation::{NodeState, Said};
 pub use overlay::{Link, LinkState, Overlay};
@@ -146,15 +146,14 @@ impl Trace {
         let node = |(index, reply): (usize, &Said)| {
             let receipt = held_message(reply).map(|info| Receipt::of(info, sent_at));
             let is_cut = |holder: &NodeId| faults.cut(reply.node.0, holder.0);
-            let reachability = || {
-                (
-                    holder_distances[index].is_some(),
-                    reachable_without_cuts[index] || holders.iter().any(is_cut),
-                )
-            };
-            let lacks = receipt.is_none().then(|| lacks(reply, reachability()));
+            let lacks = receipt.is_none().then(|| {
+                let is_reachable = holder_distances[index].is_some();
+                let is_reachable_without_faults =
+                    reachable_without_cuts[index] || holders.iter().any(is_cut);
+                why_lacking(reply, is_reachable, is_reachable_without_faults)
+            });
             let (node, state, distance) = (reply.node, reply.state, distances[index]);
-            let away = faults.past.away((node, state), sent_at);
+            let away = faults.past.away(node, state, sent_at);
             // `infer_delivery` fills these in below.
             let (has, passed_on) = (Has::Unknown, None);
             TraceNode { node, state, away, distance, has, receipt, passed_on, lacks }
@@ -165,14 +164,12 @@ impl Trace {
         // Deliveries inferred from first copies have an arrival time, so they take precedence.
         passed_on.extend(Tree::of(origin, &nodes).passed_on());
         for (node, reply) in nodes.iter_mut().zip(&replies) {
-            node.infer_delivery(
-                passed_on.remove(&node.node),
-                reply.holding == Some(Holding::Unknown),
-            );
+            let never_seen = reply.holding == Some(Holding::Unknown);
+            node.infer_delivery(passed_on.remove(&node.node), never_seen);
         }
         let paths: Vec<&Path> = paths().map(|kept| &kept.path).collect();
-        let copies = (relays, message.copy_bytes_min());
-        let figures = metrics::compute(id, copies, &nodes, &paths, &overlay);
+        let figures =
+            metrics::compute(id, relays, message.copy_bytes_min(), &nodes, &paths, &overlay);
         // Links to nodes that were not observed are omitted.
         let is_observed =
             |node| nodes.binary_search_by_key(&node, |node: &TraceNode| node.node).is_ok();

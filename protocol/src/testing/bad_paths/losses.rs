@@ -34,7 +34,9 @@ fn delivery_times(network: &mut TestNetwork, loss: f64, messages: u32) -> Vec<u1
     for count in 0..messages {
         let id = network.send(count * 7 % nodes + 1, "banana");
         spreads.insert(id, (network.now, 1, network.now));
-        for _ in 0..if count + 1 < messages { 100 } else { 2_000 } {
+        let is_last = count + 1 == messages;
+        let wait_ms = if is_last { 2_000 } else { 100 };
+        for _ in 0..wait_ms {
             network.run(MS);
             for (_, event) in network.events.drain(..) {
                 if let Event::Delivered { id, .. } = event {
@@ -59,7 +61,8 @@ fn losses_cost_a_few_rtts() {
     for (loss, median_max, time_max) in [(0.2, 20, 100), (0.4, 40, 400)] {
         let mut network = TestNetwork::with_links(100, &random_links(100, 1));
         let times = delivery_times(&mut network, loss, 60);
-        assert!(times[30] <= median_max && times[59] <= time_max, "{loss} lost: {times:?} ms");
+        let (median, longest) = (times[30], times[59]);
+        assert!(median <= median_max && longest <= time_max, "{loss} lost: {times:?} ms");
     }
 }
 
@@ -85,11 +88,12 @@ fn single_loss_causes_few_retransmissions() {
         }
     };
     stream(&mut network, 200);
-    let mut drops_left = 1;
+    // Drop only the next datagram from node 1 to node 2.
+    let mut has_dropped = false;
     network.filter = Box::new(move |from, to, _| {
-        let passes = (from, to) != (1, 2) || drops_left == 0;
-        drops_left -= u32::from(!passes);
-        passes
+        let drops = (from, to) == (1, 2) && !has_dropped;
+        has_dropped |= drops;
+        !drops
     });
     stream(&mut network, 400);
     network.run(MS * 2_000);

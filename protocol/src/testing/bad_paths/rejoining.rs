@@ -31,23 +31,29 @@ fn empty_sample_still_heals_overlay() {
     }
 }
 
-/// A complete graph in which nodes 1 and 2 cannot hear each other. Indirect probes are dropped too,
-/// unless `indirect_probes` is set.
-fn with_cut_link(nodes: u32, indirect_probes: bool) -> TestNetwork {
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum IndirectProbes {
+    Delivered,
+    Dropped,
+}
+
+/// A complete graph in which nodes 1 and 2 cannot hear each other.
+fn with_cut_link(nodes: u32, indirect_probes: IndirectProbes) -> TestNetwork {
     let links: Vec<(u32, u32)> =
         (1..nodes).flat_map(|a| (a + 1..=nodes).map(move |b| (a, b))).collect();
     let mut network = TestNetwork::with_links(nodes, &links);
     network.run(SECOND * 5);
     network.filter = Box::new(move |from, to, frames| {
         let is_indirect = frames.iter().any(|frame| matches!(frame, Frame::ProbeFor { .. }));
-        !matches!((from, to), (1, 2) | (2, 1)) && (indirect_probes || !is_indirect)
+        !matches!((from, to), (1, 2) | (2, 1))
+            && (indirect_probes == IndirectProbes::Delivered || !is_indirect)
     });
     network
 }
 
 #[test]
 fn dead_peer_becomes_cut_when_others_hear_it() {
-    let mut network = with_cut_link(4, false);
+    let mut network = with_cut_link(4, IndirectProbes::Dropped);
     network.run(SECOND * 10);
     assert_eq!([(1, 2), (2, 1)].map(|(a, b)| state(&mut network, a, b)), [PeerState::Dead; 2]);
     network.filter = Box::new(|from, to, _| !matches!((from, to), (1, 2) | (2, 1)));
@@ -61,7 +67,7 @@ fn dead_peer_becomes_cut_when_others_hear_it() {
 
 #[test]
 fn cut_peer_is_eventually_declared_dead() {
-    let mut network = with_cut_link(4, true);
+    let mut network = with_cut_link(4, IndirectProbes::Delivered);
     network.run(SECOND * 300);
     assert_eq!(state(&mut network, 1, 2), PeerState::Cut);
     network.kill(2);
@@ -78,7 +84,8 @@ fn neighbours_reconnect_after_both_move() {
     }
     network.run(SECOND * 10);
     for node in 1..=6u32 {
-        let mut ring = vec![(node + 4) % 6 + 1, node % 6 + 1];
+        let (previous, next) = ((node + 4) % 6 + 1, node % 6 + 1);
+        let mut ring = vec![previous, next];
         ring.sort_unstable();
         assert_eq!(network.neighbours(node), ring, "node {node}");
     }
@@ -118,7 +125,8 @@ fn ring_is_restored_after_links_recover() {
         network.filter = Box::new(|_, _, _| true);
         network.run(SECOND * 60);
         for node in 1..=12u32 {
-            let mut expected = vec![(node + 10) % 12 + 1, node % 12 + 1];
+            let (previous, next) = ((node + 10) % 12 + 1, node % 12 + 1);
+            let mut expected = vec![previous, next];
             expected.sort_unstable();
             assert_eq!(network.neighbours(node), expected, "node {node}, seed {seed}, {broken:?}");
         }

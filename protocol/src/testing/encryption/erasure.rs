@@ -24,7 +24,8 @@ mod tests {
             let fields: Vec<&str> = line.split_whitespace().collect();
             let (start, end) = fields[0].split_once('-').unwrap();
             let [start, end] = [start, end].map(|digits| u64::from_str_radix(digits, 16).unwrap());
-            (fields[1] == "rw-p" && fields[4] == "0").then_some(start..end)
+            let (permissions, inode) = (fields[1], fields[4]);
+            (permissions == "rw-p" && inode == "0").then_some(start..end)
         };
         fs::read_to_string("/proc/self/maps").unwrap().lines().filter_map(range).collect()
     }
@@ -82,8 +83,8 @@ mod tests {
         let security = Security { encryption: Encryption::Required, label, ..Security::default() };
         let entropy = |node: u32| [200 + node as u8; 32];
         let nonce = network.node(1).fx.config.start.nonce;
-        let seed = |node| seed_entropy(&mut entropy(node), &nonce).0.0.map(|byte| !byte);
-        SECRETS.set(Some(scrubbed::<STACK_BYTES, _>(|| vec![seed(1), seed(2)])));
+        let inverted_seed = |node| seed_entropy(&mut entropy(node), &nonce).0.0.map(|byte| !byte);
+        SECRETS.set(Some(scrubbed::<STACK_BYTES, _>(|| vec![inverted_seed(1), inverted_seed(2)])));
         for node in [1, 2] {
             assert_no_secret_left(|| network.node(node).secure(&security, entropy(node)).unwrap());
         }
@@ -95,6 +96,7 @@ mod tests {
         assert_eq!(network.stored_count(2), 1);
         assert!(copies(mappings()) > 0, "the search finds the keys in use");
 
+        // Drop node 2. `kill` would keep it in memory, with its keys.
         network.nodes[1] = None;
         // Unreplaced keys expire after 180 s: the rekeying interval plus one minute.
         for _ in 0..182 {

@@ -32,14 +32,17 @@ fn rekeys_after_simultaneous_hellos() {
 fn keys_expire_without_key_exchange() {
     let mut network = line(&[Encryption::Required; 2]);
     network.run(SECOND);
+    // Drop all key exchange messages. The keys stay usable for a minute after rekeying is due.
     network.filter = Box::new(|_, _, frames| Step::of(frames).is_none());
     network.run(SECOND * 60);
     assert_eq!(suspicions(&network), 0);
+    // Once they have expired, the node sends neither encrypted datagrams nor clear text.
     network.run(SECOND * 7);
     network.recorded = Some(Vec::new());
     network.send(1, "banana");
     network.run(SECOND);
     assert!(key_ids(&network, 1).is_empty() && !is_readable(&network, 1, "banana"));
+    // The message arrives after the next key exchange.
     network.filter = Box::new(|_, _, _| true);
     network.run(SECOND * 10);
     assert_eq!(network.stored_count(2), 1);
@@ -49,7 +52,8 @@ fn keys_expire_without_key_exchange() {
 fn unused_session_keys_are_erased() {
     let mut network = line(&[Encryption::Required; 2]);
     stream(&mut network, SECOND);
-    let sent = network.recorded.iter().flatten().rfind(|(from, ..)| *from == 1).unwrap().2.clone();
+    let (.., sent) =
+        network.recorded.iter().flatten().rfind(|(from, ..)| *from == 1).unwrap().clone();
     network.kill(2);
     assert!(network.node(1).reveal(NodeId(2), &sent).is_some());
     network.run(SECOND * 70);

@@ -31,7 +31,8 @@ fn restored_key_revives_no_session() {
         stream(&mut network, SECOND / 10);
         set_keys(&mut network, 2, &[KEY]);
         set_keys(&mut network, 2, &[NEW_KEY, KEY]);
-        for (_, _, bytes) in network.recorded.take().unwrap().iter().filter(|sent| sent.0 == 1) {
+        for (_, _, bytes) in network.recorded.take().unwrap().iter().filter(|(from, ..)| *from == 1)
+        {
             network.inject(2, 1, bytes);
             assert!(!network.node(2).last_datagram_was_in_session(), "{mode:?}");
         }

@@ -56,6 +56,7 @@ type Datagram = (usize, Vec<u8>);
 
 /// The two nodes and the network between them.
 struct Pair {
+    /// The peer of the end at `index` is at `1 - index`.
     ends: [End; 2],
     now: Now,
     /// The highest incarnation that either node has used.
@@ -161,7 +162,9 @@ impl Pair {
             header::seal(&mut bytes, 0, &KEYS[usize::from(input.flag())].0);
         }
         let to = if input.below(8) == 7 { 1 - to } else { to };
-        self.receive(to, peer(if input.below(8) == 7 { 2 } else { 1 - to }), &bytes);
+        // Index 2 is a third address, which belongs to neither end.
+        let from = if input.below(8) == 7 { 2 } else { 1 - to };
+        self.receive(to, peer(from), &bytes);
     }
 
     /// Sends a recorded or invented step of a key exchange with a valid tag and a fresh counter.
@@ -176,7 +179,8 @@ impl Pair {
         let recorded = steps.rev().nth(input.below(4).into());
         let (kind, mut body) = recorded.unwrap_or_else(|| (INITIATION, input.bytes(49).to_vec()));
         mutate(input, &mut body);
-        let kind = if input.below(8) == 7 { INITIATION + RESPONSE - kind } else { kind };
+        let other_kind = if kind == INITIATION { RESPONSE } else { INITIATION };
+        let kind = if input.below(8) == 7 { other_kind } else { kind };
         let mut frames = codec::encode(&Frame::Extension { kind, body: &body });
         if input.below(8) == 7 {
             codec::encode_into(&Frame::Probe { on_behalf_of: None }, &mut frames);

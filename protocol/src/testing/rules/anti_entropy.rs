@@ -14,7 +14,7 @@ fn sends_listing(fixture: &mut Fixture, summary: Summary) -> bool {
 
 /// The listing of a node that has evicted its only message.
 fn evicted_listing(page: Page) -> Frame<'static> {
-    Frame::Ranges(Box::new(Ranges { summary: knows(1), page, held: vec![], gone: ids(1..=1) }))
+    Frame::Ranges(Box::new(Ranges { summary: summary_of(1), page, held: vec![], gone: ids(1..=1) }))
 }
 
 /// How many ids the node's summary lists as recent.
@@ -22,7 +22,7 @@ fn recent_count(fixture: &mut Fixture) -> u64 {
     let listed =
         |(_, frame)| if let Frame::Summary(summary) = frame { summary.recent } else { vec![] };
     fixture
-        .receive(2, heartbeat(true, Some(0)))
+        .receive(2, link_request(Some(0)))
         .into_iter()
         .flat_map(listed)
         .map(|range| range.more + 1)
@@ -35,11 +35,12 @@ fn no_listing_while_listing_or_fetching() {
     // Listings to one peer are at least 500 ms apart.
     for (after, expected) in [(0, true), (499, false), (1, true)] {
         fixture.wait(after);
-        assert_eq!(sends_listing(&mut fixture, knows(1)), expected, "{after} ms later");
+        assert_eq!(sends_listing(&mut fixture, summary_of(1)), expected, "{after} ms later");
     }
     fixture.wait(500);
+    // The node now fetches the message, and sends no listing meanwhile.
     fixture.receive(2, Frame::Have(ids(1..=1)));
-    assert!(!sends_listing(&mut fixture, knows(1)));
+    assert!(!sends_listing(&mut fixture, summary_of(1)));
     assert_eq!(fixture.counters().summaries_differing, 4);
 }
 
@@ -47,37 +48,40 @@ fn no_listing_while_listing_or_fetching() {
 fn agreement_lasts_until_sets_match() {
     let mut fixture = Fixture::new(&[2]);
     fixture.receive(2, evicted_listing(all_ids()));
-    assert!(sends_listing(&mut fixture, knows(2)));
+    // The agreement covers only the difference in message 1.
+    assert!(sends_listing(&mut fixture, summary_of(2)));
     fixture.wait(500);
-    assert!(!sends_listing(&mut fixture, knows(1)));
-    assert!(!sends_listing(
-        &mut fixture,
-        Summary { checksum: Checksum::default(), recent: vec![] }
-    ));
-    assert!(sends_listing(&mut fixture, knows(1)));
+    assert!(!sends_listing(&mut fixture, summary_of(1)));
+    // An empty summary matches the node's own, which ends the agreement.
+    let empty = Summary { checksum: Checksum::default(), recent: vec![] };
+    assert!(!sends_listing(&mut fixture, empty));
+    assert!(sends_listing(&mut fixture, summary_of(1)));
 }
 
 #[test]
 fn agreement_needs_complete_listing_with_nothing_to_exchange() {
+    // The listing is incomplete.
     let mut fixture = Fixture::new(&[2]);
     fixture.receive(2, evicted_listing(Page { end: Some(id(5)), ..all_ids() }));
-    assert!(sends_listing(&mut fixture, knows(1)));
+    assert!(sends_listing(&mut fixture, summary_of(1)));
+
+    // The listing is complete, but the node has a message that the peer lacks.
     let mut fixture = Fixture::new(&[2]);
     fixture.network.preload(1, IdRange::one(id(7)));
     fixture.receive(2, evicted_listing(all_ids()));
-    assert!(sends_listing(&mut fixture, knows(1)));
+    assert!(sends_listing(&mut fixture, summary_of(1)));
 }
 
 #[test]
 fn difference_is_agreed_if_peer_wants_nothing() {
     for wanting in [false, true] {
         let mut fixture = Fixture::new(&[2]);
-        assert!(sends_listing(&mut fixture, knows(1)));
+        assert!(sends_listing(&mut fixture, summary_of(1)));
         // A page that makes no progress is the last.
         let page = Page { first: id(1), end: Some(id(1)) };
-        let answer = Offer { summary: knows(1), page, wanting, held: vec![] };
+        let answer = Offer { summary: summary_of(1), page, wanting, held: vec![] };
         assert_eq!(fixture.receive(2, Frame::Offer(Box::new(answer))), []);
-        assert_eq!(sends_listing(&mut fixture, knows(1)), wanting);
+        assert_eq!(sends_listing(&mut fixture, summary_of(1)), wanting);
     }
 }
 
@@ -85,7 +89,7 @@ fn difference_is_agreed_if_peer_wants_nothing() {
 fn a_page_has_a_thousand_ranges() {
     let mut fixture = Fixture::new(&[2]);
     (1..=1_100).for_each(|number| fixture.network.preload(1, IdRange::one(id(2 * number))));
-    let sent = fixture.receive(2, Frame::Summary(knows(1)));
+    let sent = fixture.receive(2, Frame::Summary(summary_of(1)));
     let [(2, Frame::Ranges(listed))] = &sent[..] else { panic!("{sent:?}") };
     assert_eq!((listed.held.len(), listed.page.end), (1_000, Some(id(2_002))));
 }
@@ -94,19 +98,19 @@ fn a_page_has_a_thousand_ranges() {
 fn recent_period_follows_latency_and_loss() {
     // A summary lists a new message as recent for at least 500 ms. Each row gives the strategy, the
     // acknowledgement time, the datagrams lost, and the ids still listed after 600 ms.
-    for (strategy, rtt_ms, lost, listed) in
+    for (strategy, ack_time_ms, lost, listed) in
         [("flood", 1, 0, 0), ("tree", 1, 0, 1), ("flood", 400, 0, 1), ("flood", 400, 1, 0)]
     {
         let mut fixture = Fixture::with(&[2], spread_by(strategy));
         fixture.learn_round_trip(2, 1);
         let now = fixture.network.now;
-        fixture.node().broadcast.links.ack_time.measure(MS * rtt_ms);
+        fixture.node().broadcast.links.ack_time.measure(MS * ack_time_ms);
         fixture.node().broadcast.on_losses(now, lost);
-        fixture.copy(2, 1, false, "banana");
+        fixture.receive_copy(2, 1, "banana");
         fixture.wait(500);
         assert_eq!(recent_count(&mut fixture), 1);
         fixture.wait(100);
-        assert_eq!(recent_count(&mut fixture), listed, "{strategy}, {rtt_ms} ms, {lost} lost");
+        assert_eq!(recent_count(&mut fixture), listed, "{strategy}, {ack_time_ms} ms, {lost} lost");
     }
 }
 
@@ -121,10 +125,11 @@ fn recent_messages_are_bounded() {
 
 #[test]
 fn repair_from_contact_triggers_shuffles() {
+    // Node 2 is a neighbour. Node 3 is a *contact*: a known peer that is not a neighbour.
     for (from, shuffles) in [(2, 0), (3, 8)] {
         let mut fixture = Fixture::with(&[2], |config| config.sample = vec![addr(4)]);
         fixture.receive(from, offer(ids(1..=1)));
-        fixture.copy(from, 1, true, "rare");
+        fixture.receive_repair(from, 1, "rare");
         let mut asked = 0;
         for _ in 0..1_500 {
             for partner in receivers!(fixture.wait(10), Frame::Shuffle { .. }) {

@@ -3,9 +3,9 @@
 use super::*;
 
 /// Whether the node relays a message that a peer offers and then sends.
-fn relays(fixture: &mut Fixture, from: u32, number: u64) -> bool {
+fn relays_fetched(fixture: &mut Fixture, from: u32, number: u64) -> bool {
     fixture.receive(from, offer(ids(number..=number)));
-    !receivers!(fixture.copy(from, number, true, "banana"), Frame::Rumor(_)).is_empty()
+    !receivers!(fixture.receive_repair(from, number, "banana"), Frame::Rumor(_)).is_empty()
 }
 
 #[test]
@@ -18,8 +18,10 @@ fn requests_more_once_a_quarter_is_answered() {
         "the request replaces the acknowledgement"
     );
     assert_eq!(wanted(sent).len(), 16);
-    let asked = [1, 2, 3, 4, 5].map(|number| wanted(fixture.copy(2, number, true, "banana")).len());
-    assert_eq!((asked, fixture.counters().repairs_received), ([0, 0, 0, 4, 0], 5));
+    let requests_after_reply =
+        [1, 2, 3, 4, 5].map(|number| wanted(fixture.receive_repair(2, number, "banana")).len());
+    assert_eq!(requests_after_reply, [0, 0, 0, 4, 0]);
+    assert_eq!(fixture.counters().repairs_received, 5);
 }
 
 #[test]
@@ -38,6 +40,7 @@ fn retry_skips_peer_at_its_request_limit() {
     fixture.receive(2, offer(ids(1..=1)));
     fixture.wait(50);
     assert_eq!(wanted(fixture.receive(3, offer(ids(1..=9)))).len(), 4);
+    // The request for message 1 times out. Node 3 is at its limit, so node 2 is asked again.
     assert_eq!(wanted(fixture.wait(55)), [(2, 1)]);
 }
 
@@ -79,7 +82,8 @@ fn later_answer_reveals_lost_request() {
     fixture.wait(10);
     fixture.receive(2, offer(ids(2..=3)));
     fixture.wait(16);
-    fixture.copy(2, 2, true, "banana");
+    // Node 2 answers the later request, but not the one for message 1.
+    fixture.receive_repair(2, 2, "banana");
     assert_eq!(wanted(fixture.wait(0)), [], "it may have been reordered");
     assert_eq!(wanted(fixture.wait(2)), [(2, 1)]);
 }
@@ -90,9 +94,12 @@ fn catch_up_lasts_until_last_message() {
     let mut fixture = Fixture::with(&[2, 3], |config| config.limits_mut().wanted_per_peer_max = 1);
     fixture.receive(2, offer(ids(1..=300)));
     for number in 1..=300 {
-        assert_eq!(receivers!(fixture.copy(2, number, true, "banana"), Frame::Rumor(_)), NO_PEERS);
+        assert_eq!(
+            receivers!(fixture.receive_repair(2, number, "banana"), Frame::Rumor(_)),
+            NO_PEERS
+        );
     }
-    assert!(relays(&mut fixture, 2, 400));
+    assert!(relays_fetched(&mut fixture, 2, 400));
 }
 
 #[test]
@@ -101,7 +108,7 @@ fn catch_up_ends_when_source_leaves() {
     fixture.receive(2, offer(ids(1..=300)));
     fixture.receive(2, Frame::Leave);
     fixture.wait(1);
-    assert!(relays(&mut fixture, 3, 400));
+    assert!(relays_fetched(&mut fixture, 3, 400));
 }
 
 #[test]
@@ -113,9 +120,9 @@ fn refused_ranges_are_counted() {
     fixture.receive(2, offer(ids(1..=5)));
     fixture.receive(2, offer(ids(7..=7)));
     assert_eq!(fixture.counters().limit_ranges_refused, 1);
-    fixture.copy(2, 1, true, "banana");
+    fixture.receive_repair(2, 1, "banana");
     fixture.receive(2, offer(ids(9..=9)));
-    fixture.copy(2, 11, false, "banana");
+    fixture.receive_copy(2, 11, "banana");
     assert_eq!(fixture.counters().limit_ranges_refused, 3);
 }
 
@@ -126,6 +133,6 @@ fn reply_to_retried_request_marks_no_other_as_lost() {
         fixture.receive(2, offer(ids(number..=number)));
         fixture.wait(55);
     }
-    fixture.copy(2, 1, true, "banana");
+    fixture.receive_repair(2, 1, "banana");
     assert_eq!(wanted(fixture.wait(20)), []);
 }

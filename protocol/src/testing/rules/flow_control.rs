@@ -1,4 +1,7 @@
 //! Tests of flow control: the send window, back-pressure, and links that stop acknowledging.
+//!
+//! A *ping* is a `Timestamp` frame. A link that answers none is *skipped*: its messages no longer
+//! count as in flight.
 
 use super::*;
 use crate::Refused;
@@ -11,15 +14,22 @@ fn retaining_2_mib(in_flight_max: usize) -> Fixture {
         let limits = config.limits_mut();
         (limits.retained_bytes_max, limits.in_flight_max) = (2 << 20, in_flight_max);
     });
-    window(&mut fixture);
+    poll_window(&mut fixture);
     fixture
 }
 
-/// Polls the send window, which also updates it. Returns the room left and the window's size, both
-/// in messages.
-fn window(fixture: &mut Fixture) -> (usize, usize) {
+/// The send window, in messages.
+#[derive(Debug, PartialEq, Eq)]
+struct Window {
+    /// How many more messages the node accepts.
+    room: usize,
+    size: usize,
+}
+
+/// Polls the send window, which also updates it.
+fn poll_window(fixture: &mut Fixture) -> Window {
     let now = fixture.network.now();
-    (fixture.node().send_window(now), fixture.node().send_window_size())
+    Window { room: fixture.node().send_window(now), size: fixture.node().send_window_size() }
 }
 
 /// Sends a message, and returns the frame that would acknowledge it.
@@ -38,37 +48,37 @@ fn long_message_closes_window_briefly() {
     assert_eq!(fixture.counters().limit_in_flight_held_up, 1);
     for (after, left) in [(1_000, 0), (1, 8)] {
         fixture.wait(after);
-        assert_eq!(window(&mut fixture), (left, 8));
+        assert_eq!(poll_window(&mut fixture), Window { room: left, size: 8 });
     }
 }
 
 #[test]
 fn window_doubles_when_half_acknowledged() {
     let mut fixture = retaining_2_mib(256);
-    let got = send(&mut fixture, 2_100);
-    assert_eq!(window(&mut fixture), (7, 8));
-    fixture.receive(2, got);
-    assert_eq!(window(&mut fixture), (16, 16));
+    let ack = send(&mut fixture, 2_100);
+    assert_eq!(poll_window(&mut fixture), Window { room: 7, size: 8 });
+    fixture.receive(2, ack);
+    assert_eq!(poll_window(&mut fixture), Window { room: 16, size: 16 });
 }
 
 #[test]
 fn window_does_not_grow_under_relay_load() {
     let mut fixture = Fixture::with(&[2], |config| config.limits_mut().messages_max = 256);
-    window(&mut fixture);
-    let got = [6; 4].map(|bytes| send(&mut fixture, bytes));
-    window(&mut fixture);
-    (1..=35).for_each(|number| drop(fixture.copy(2, number, false, "banana")));
-    fixture.network.feed(1, 2, &got);
-    assert_eq!(window(&mut fixture), (8, 8));
+    poll_window(&mut fixture);
+    let acks = [6; 4].map(|bytes| send(&mut fixture, bytes));
+    poll_window(&mut fixture);
+    (1..=35).for_each(|number| drop(fixture.receive_copy(2, number, "banana")));
+    fixture.network.feed(1, 2, &acks);
+    assert_eq!(poll_window(&mut fixture), Window { room: 8, size: 8 });
 }
 
 #[test]
 fn largest_window_counts_only_bytes() {
     let mut fixture = retaining_2_mib(8);
-    let got = [50_000; 3].map(|bytes| send(&mut fixture, bytes));
-    assert_eq!(window(&mut fixture).0, 0);
-    fixture.network.feed(1, 2, &got[..1]);
-    assert_eq!(window(&mut fixture).0, 6);
+    let acks = [50_000; 3].map(|bytes| send(&mut fixture, bytes));
+    assert_eq!(poll_window(&mut fixture).room, 0);
+    fixture.network.feed(1, 2, &acks[..1]);
+    assert_eq!(poll_window(&mut fixture).room, 6);
 }
 
 #[test]
@@ -77,7 +87,7 @@ fn lagging_neighbour_triggers_back_pressure() {
     send(&mut fixture, 6);
     // Back-pressure starts at a lag of a quarter of the 2 MiB, which the eleventh message exceeds.
     let sends_back_pressure = |number: &u64| {
-        let sent = fixture.copy(2, *number, false, &"x".repeat(50_000));
+        let sent = fixture.receive_copy(2, *number, &"x".repeat(50_000));
         !receivers!(sent, Frame::BackPressure(_)).is_empty()
     };
     assert_eq!((1..20).find(sends_back_pressure), Some(11));
@@ -85,10 +95,10 @@ fn lagging_neighbour_triggers_back_pressure() {
 
 #[test]
 fn joining_neighbour_causes_no_back_pressure() {
-    let mut fixture = Fixture::started(&[2], |config| config.limits_mut().messages_max = 16);
-    fixture.receive(3, heartbeat(true, Some(0)));
+    let mut fixture = Fixture::before_join(&[2], |config| config.limits_mut().messages_max = 16);
+    fixture.receive(3, link_request(Some(0)));
     for number in 1..=8 {
-        fixture.copy(3, number, false, "banana");
+        fixture.receive_copy(3, number, "banana");
     }
     assert_eq!(fixture.counters().back_pressure_sent, 0);
 }
@@ -99,59 +109,59 @@ fn back_pressure_halves_window_and_propagates() {
     for wave in 1..=3 {
         fixture.receive(2, Frame::BackPressure(BackPressure { wave }));
     }
-    assert_eq!(window(&mut fixture), (0, 4));
-    assert_eq!(receivers!(fixture.copy(2, 1, false, "banana"), Frame::BackPressure(_)), [2]);
+    assert_eq!(poll_window(&mut fixture), Window { room: 0, size: 4 });
+    assert_eq!(receivers!(fixture.receive_copy(2, 1, "banana"), Frame::BackPressure(_)), [2]);
     assert_eq!(
         receivers!(fixture.receive(2, Frame::Have(ids(1..=1))), Frame::BackPressure(_)),
         [2]
     );
     fixture.wait(100);
-    assert_eq!(receivers!(fixture.copy(2, 2, false, "banana"), Frame::BackPressure(_)), NO_PEERS);
+    assert_eq!(receivers!(fixture.receive_copy(2, 2, "banana"), Frame::BackPressure(_)), NO_PEERS);
 }
 
 #[test]
 fn full_links_admit_one_message() {
     let mut fixture = Fixture::with(&[2, 3], |config| config.limits_mut().messages_max = 128);
-    (1..=16).for_each(|number| drop(fixture.copy(2 + number as u32 % 2, number, false, "banana")));
+    (1..=16).for_each(|number| drop(fixture.receive_copy(2 + number as u32 % 2, number, "banana")));
     // Waits for this many tenths of a second, and returns the room left in the window.
     let room_after = |fixture: &mut Fixture, tenths| {
         for _ in 0..tenths {
-            window(fixture);
+            poll_window(fixture);
             fixture.wait(100);
             // The neighbours answer, so their links count as slow rather than broken.
             fixture.receive(2, Frame::Got(Vec::new()));
             fixture.receive(3, Frame::Got(Vec::new()));
         }
-        window(fixture).0
+        poll_window(fixture).room
     };
     assert_eq!([room_after(&mut fixture, 10), room_after(&mut fixture, 1)], [0, 1]);
-    let got = [send(&mut fixture, 6)];
+    let acks = [send(&mut fixture, 6)];
     assert_eq!(room_after(&mut fixture, 15), 0);
-    fixture.network.feed(1, 2, &got);
-    fixture.network.feed(1, 3, &got);
-    assert_eq!(window(&mut fixture).0, 1);
+    fixture.network.feed(1, 2, &acks);
+    fixture.network.feed(1, 3, &acks);
+    assert_eq!(poll_window(&mut fixture).room, 1);
 }
 
 #[test]
 fn link_byte_limit_is_exact() {
     let overhead = crate::broadcast::store::in_flight_bytes(0) as usize;
     // Four messages fill the link's 128 KiB exactly, or leave one byte free.
-    for (shortfall, left) in [(0, 0), (1, 4)] {
+    for (free_bytes, left) in [(0, 0), (1, 4)] {
         let mut fixture = retaining_2_mib(8);
-        for shortfall in [0, 0, 0, shortfall] {
+        for shortfall in [0, 0, 0, free_bytes] {
             send(&mut fixture, (32 << 10) - overhead - shortfall);
         }
-        assert_eq!(window(&mut fixture).0, left);
+        assert_eq!(poll_window(&mut fixture).room, left);
     }
 }
 
 #[test]
 fn window_grows_despite_one_straggler() {
     let mut fixture = retaining_2_mib(256);
-    let got = [6; 4].map(|bytes| send(&mut fixture, bytes));
-    window(&mut fixture);
-    fixture.network.feed(1, 2, &got[1..]);
-    assert_eq!(window(&mut fixture).1, 16);
+    let acks = [6; 4].map(|bytes| send(&mut fixture, bytes));
+    poll_window(&mut fixture);
+    fixture.network.feed(1, 2, &acks[1..]);
+    assert_eq!(poll_window(&mut fixture).size, 16);
 }
 
 /// A message is in flight to a neighbour that sends heartbeats. The first probe is due after two
@@ -186,12 +196,12 @@ fn silent_link_is_pinged_then_skipped() {
 fn echo_counts_from_its_send_time() {
     // Each row: the echo's RTT, the time until the next ping, and the time until the link times
     // out.
-    for (round_trip, pinged, left) in [(100, 900, 1_900), (900, 100, 1_500)] {
+    for (round_trip, ping_after, timeout_after) in [(100, 900, 1_900), (900, 100, 1_500)] {
         let mut fixture = with_slow_probes();
         fixture.wait(1_000);
         (0..2).for_each(|_| fixture.learn_round_trip(2, round_trip));
-        assert_eq!(receivers!(fixture.wait(pinged - 1), Frame::Timestamp(_)), NO_PEERS);
-        fixture.wait(left - pinged);
+        assert_eq!(receivers!(fixture.wait(ping_after - 1), Frame::Timestamp(_)), NO_PEERS);
+        fixture.wait(timeout_after - ping_after);
         assert_eq!(fixture.node().in_flight(), 1);
         fixture.wait(1);
         assert_eq!(fixture.node().in_flight(), 0);
@@ -235,12 +245,17 @@ fn skipped_neighbours_get_offers() {
         fixture.wait(3_000);
         let half = threshold / 2;
         for number in 1..=threshold + half {
-            let mut sent = fixture.copy(2, number, false, &"x".repeat(bytes));
+            let mut sent = fixture.receive_copy(2, number, &"x".repeat(bytes));
             sent.retain(|(_, frame)| matches!(frame, Frame::Have(_)));
-            let offered = [(threshold, 1), (threshold + half, half + 1)]
-                .into_iter()
-                .find(|it| it.0 == number);
-            let offer = offered.map(|(_, first)| (3, Frame::Have(ids(first..=first + half - 1))));
+            // Each offer names the oldest `half` messages that have not been offered yet.
+            let offered = if number == threshold {
+                Some(1..=half)
+            } else if number == threshold + half {
+                Some(half + 1..=2 * half)
+            } else {
+                None
+            };
+            let offer = offered.map(|numbers| (3, Frame::Have(ids(numbers))));
             assert_eq!(sent, Vec::from_iter(offer), "message {number} of {bytes} bytes");
         }
         assert_eq!(fixture.node().in_flight(), 2 * half);
@@ -252,16 +267,16 @@ fn skipped_neighbours_get_offers() {
 #[test]
 fn offer_is_bounded_and_omits_flooded_messages() {
     let mut fixture = Fixture::with(&[2, 3], |config| config.limits_mut().in_flight_max = 40);
-    (1..=100).for_each(|number| drop(fixture.copy(2, number, false, "banana")));
+    (1..=100).for_each(|number| drop(fixture.receive_copy(2, number, "banana")));
     let now = fixture.network.now();
     fixture.node().set_strategy(now, "mongering".parse().unwrap());
-    let sent = (101..=882).flat_map(|number| fixture.copy(2, number, false, "banana"));
+    let sent = (101..=882).flat_map(|number| fixture.receive_copy(2, number, "banana"));
     let offers: Sent = sent.filter(|(_, frame)| matches!(frame, Frame::Have(_))).collect();
     assert_eq!(offers, [(3, Frame::Have(ids(101..=110)))]);
     assert_eq!(fixture.counters().haves_sent, 1);
     // Switching back to the flood offers all remaining messages.
     fixture.node().set_strategy(now, "flood".parse().unwrap());
-    fixture.copy(2, 883, false, "banana");
+    fixture.receive_copy(2, 883, "banana");
     assert_eq!(fixture.node().in_flight(), 883);
     assert_eq!(fixture.node().audit_in_flight(), Ok(()));
 }
@@ -270,9 +285,9 @@ fn offer_is_bounded_and_omits_flooded_messages() {
 fn returned_copy_extends_link_timeout() {
     let mut fixture =
         Fixture::with(&[2, 3], |config| config.timing_mut().ack_timeout_initial = MS * 2_000);
-    (1..=2).for_each(|number| drop(fixture.copy(3, number, false, "banana")));
+    (1..=2).for_each(|number| drop(fixture.receive_copy(3, number, "banana")));
     fixture.wait(1_500);
-    fixture.copy(2, 2, false, "banana");
+    fixture.receive_copy(2, 2, "banana");
     fixture.wait(1_000);
     assert_eq!(fixture.node().in_flight(), 1);
 }

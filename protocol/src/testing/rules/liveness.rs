@@ -41,22 +41,23 @@ fn any_datagram_clears_suspicion() {
 fn deaf_neighbour_needs_confirmation() {
     let (mut fixture, _) = silent_for(0);
     let indirect = Frame::ProbeFor { target: addr(2) };
-    assert_eq!(fixture.receive(2, heartbeat(false, Some(2_000))), [(2, PROBE), (4, indirect)]);
+    assert_eq!(fixture.receive(2, heartbeat(Some(2_000))), [(2, PROBE), (4, indirect)]);
     assert_eq!(fixture.counters().probes_sent, 2);
     fixture.wait(100);
     // Node 2 last heard node 1 200 ms ago, which is before the link became unconfirmed.
-    fixture.receive(2, heartbeat(false, Some(200)));
+    fixture.receive(2, heartbeat(Some(200)));
     fixture.wait(1_900);
     assert_eq!(fixture.state(2), Some(Suspected));
     fixture.receive(2, PROBE);
     assert_eq!(fixture.state(2), Some(Suspected));
+    // Unlike its probe, its answer shows that it hears node 1.
     fixture.receive(2, ANSWER);
     assert_eq!(fixture.state(2), Some(Alive));
 }
 
 #[test]
 fn senders_wait_two_seconds_for_join() {
-    let mut fixture = Fixture::started(&[2], |_| ());
+    let mut fixture = Fixture::before_join(&[2], |_| ());
     fixture.network.send(1, "banana");
     for (after, in_flight) in [(1_999, 1), (1, 0)] {
         fixture.wait(after);
@@ -69,10 +70,11 @@ fn senders_wait_two_seconds_for_join() {
 #[test]
 fn dead_peer_returns_after_confirmation() {
     let (mut fixture, _) = silent_for(4_500);
-    assert_eq!(fixture.receive(2, heartbeat(true, None)), [(2, PROBE)]);
-    assert_eq!(fixture.receive(2, heartbeat(true, None)), []);
+    // Node 2 has not heard node 1 yet, so it is probed once and stays dead.
+    assert_eq!(fixture.receive(2, link_request(None)), [(2, PROBE)]);
+    assert_eq!(fixture.receive(2, link_request(None)), []);
     assert_eq!((fixture.state(2), fixture.counters().probes_sent), (Some(Dead), 25));
-    fixture.receive(2, heartbeat(false, Some(0)));
+    fixture.receive(2, heartbeat(Some(0)));
     assert_eq!((fixture.state(2), fixture.counters().peers_returned), (Some(Alive), 1));
 }
 
@@ -83,6 +85,7 @@ fn only_restart_clears_in_flight() {
     fixture.receive(2, PROBE);
     assert_eq!(fixture.node().peers()[0].in_flight, 1);
     let (now, node) = (fixture.network.now(), fixture.node());
+    // Node 2 is heard with incarnation 2, so it has restarted.
     node.membership.on_heard(&mut node.fx, addr(2), 2);
     node.tick(now);
     assert_eq!(node.peers()[0].in_flight, 0);
@@ -90,11 +93,12 @@ fn only_restart_clears_in_flight() {
 
 #[test]
 fn pause_restarts_peer_timeouts() {
-    let mut fixture = Fixture::started(&[2, 3, 4], |_| ());
-    fixture.receive(2, heartbeat(false, Some(0)));
+    let mut fixture = Fixture::before_join(&[2, 3, 4], |_| ());
+    fixture.receive(2, heartbeat(Some(0)));
     fixture.wait(2_100);
-    fixture.network.feed(1, 4, &[links(&[1, 5], false), Frame::Leave]);
+    fixture.network.feed(1, 4, &[neighbour_list(&[1, 5]), Frame::Leave]);
     assert_eq!([2, 3, 5].map(|node| fixture.state(node)), [Suspected, Joining, Joining].map(Some));
+    // The node is paused for a minute: the clock advances, but no timers run.
     fixture.network.now = fixture.network.now + MS * 60_000;
     fixture.wait(1);
     assert_eq!([2, 3, 5].map(|node| fixture.state(node)), [Some(Alive), Some(Joining), None]);
@@ -104,8 +108,10 @@ fn pause_restarts_peer_timeouts() {
 fn indirect_probe_vouches_or_forwards() {
     let (mut fixture, _) = silent_for(100);
     let ask = || Frame::ProbeFor { target: addr(2) };
+    // Node 2 was heard recently, so the node vouches for it.
     assert_eq!(fixture.receive(3, ask()), [(3, Frame::Vouch { node: NodeId(2) })]);
     fixture.wait(500);
+    // Now that is too long ago, so the node forwards the probe.
     assert_eq!(fixture.receive(3, ask()), [(2, Frame::Probe { on_behalf_of: Some(addr(3)) })]);
     assert_eq!(fixture.counters().probes_sent, 1);
 }
@@ -117,7 +123,7 @@ fn other_links_do_not_clear_suspicion() {
     fixture.wait(2_500);
     let now = fixture.network.now();
     fixture.node().link(now, &[addr(5)]);
-    fixture.receive(4, heartbeat(true, None));
+    fixture.receive(4, link_request(None));
     fixture.wait(1);
     assert_eq!([2, 3].map(|node| fixture.state(node)), [Dead, Suspected].map(Some));
 }

@@ -12,16 +12,16 @@ fn joining(fixture: &mut Fixture) -> Vec<u32> {
     (2..=9).filter(|node| fixture.state(*node) == Some(Joining)).collect()
 }
 
-/// Makes the neighbour `node` leave. `theirs` are its own neighbours.
-fn leave(fixture: &mut Fixture, node: u32, theirs: &[u32]) -> Sent {
-    fixture.receive(node, links(theirs, false));
+/// Makes the neighbour `node` leave. It first sends its neighbour list.
+fn leave(fixture: &mut Fixture, node: u32, its_neighbours: &[u32]) -> Sent {
+    fixture.receive(node, neighbour_list(its_neighbours));
     fixture.receive(node, Frame::Leave)
 }
 
 #[test]
 fn new_neighbour_gets_list_until_acknowledged() {
     let mut fixture = Fixture::new(&[2]);
-    let sent = fixture.receive(3, heartbeat(false, Some(0)));
+    let sent = fixture.receive(3, heartbeat(Some(0)));
     let [
         (3, Frame::Beat(Heartbeat { version, .. })),
         (3, Frame::Neighbours(_)),
@@ -32,26 +32,29 @@ fn new_neighbour_gets_list_until_acknowledged() {
         panic!("{sent:?}")
     };
     assert_eq!(fixture.counters().links_made, 1);
-    let again = Heartbeat { asking: true, version: 0, seen: version, heard: Some(0) };
-    assert_eq!(fixture.receive(3, Frame::Beat(again)).len(), 3);
+    // Once node 3 has seen that version, the reply omits the list.
+    let acknowledging = Heartbeat { asking: true, version: 0, seen: version, heard: Some(0) };
+    assert_eq!(fixture.receive(3, Frame::Beat(acknowledging)).len(), 3);
 }
 
 #[test]
 fn late_heartbeat_restores_no_link() {
     let mut fixture = Fixture::new(&[2, 3]);
     fixture.receive(2, Frame::Unlink);
-    assert_eq!(fixture.receive(2, heartbeat(false, Some(0))), [(2, Frame::Unlink)]);
+    assert_eq!(fixture.receive(2, heartbeat(Some(0))), [(2, Frame::Unlink)]);
     fixture.receive(3, Frame::Leave);
-    assert_eq!(fixture.receive(3, heartbeat(true, Some(0))), []);
+    assert_eq!(fixture.receive(3, link_request(Some(0))), []);
 }
 
 #[test]
 fn healing_skips_gone_nodes() {
     let mut fixture = Fixture::new(&[2, 3, 4]);
     leave(&mut fixture, 2, &[]);
+    // Of node 3's other neighbours, node 2 is gone, so node 5 is asked.
     let sent = leave(&mut fixture, 3, &[1, 2, 5, 6]);
     assert_eq!(receivers!(sent, Frame::Beat(Heartbeat { asking: true, .. })), [5]);
     assert_eq!(fixture.counters().links_made, 1);
+    // Node 5 does not answer. Node 6 is asked instead, and node 5 is skipped from now on.
     fixture.wait(1_500);
     assert_eq!(joining(&mut fixture), [6]);
     leave(&mut fixture, 4, &[1, 5, 7]);
@@ -67,7 +70,7 @@ fn existing_neighbour_does_not_become_stand_in() {
 
 #[test]
 fn first_contact_restarts_stand_in_timeout() {
-    let mut fixture = Fixture::started(&[2, 3], |_| ());
+    let mut fixture = Fixture::before_join(&[2, 3], |_| ());
     fixture.receive(3, PROBE);
     leave(&mut fixture, 2, &[1, 5]);
     for expected in [&[3, 5][..], &[3, 5], &[3]] {
@@ -81,7 +84,7 @@ fn first_contact_restarts_stand_in_timeout() {
 fn asks_two_nodes_per_missing_link() {
     let sample = |config: &mut Config| config.sample = (4..=9).map(addr).collect();
     assert_eq!(
-        joining(&mut Fixture::started(&[2, 3], sample)),
+        joining(&mut Fixture::before_join(&[2, 3], sample)),
         [2, 3],
         "configured neighbours get time to join"
     );
@@ -95,6 +98,7 @@ fn asks_two_nodes_per_missing_link() {
 fn explicit_link_is_not_spare() {
     let mut fixture = Fixture::new(&[2]);
     let now = fixture.network.now();
+    // Number 0 and the node's own number are ignored.
     fixture.node().link(now, &[addr(0), addr(1), addr(3)]);
     let sent = fixture.wait(1_000);
     assert_eq!((joining(&mut fixture), fixture.node().peers().len()), (vec![3], 2));
@@ -115,7 +119,7 @@ fn link_added_during_rewiring_stays() {
 fn surplus_link_is_retried_then_forgotten() {
     let mut fixture = Fixture::new(&[2]);
     fixture.beating.clear();
-    fixture.receive(3, heartbeat(true, Some(0)));
+    fixture.receive(3, link_request(Some(0)));
     fixture.receive(2, Frame::Unlink);
     leave(&mut fixture, 3, &[]);
     fixture.wait(1_000);
@@ -127,10 +131,10 @@ fn surplus_link_is_retried_then_forgotten() {
 #[test]
 fn needed_stand_in_is_kept() {
     let mut fixture = Fixture::new(&[2, 3]);
-    fixture.receive(2, links(&[1, 5], false));
+    fixture.receive(2, neighbour_list(&[1, 5]));
     fixture.beating = vec![3];
     fixture.wait(4_500);
-    fixture.receive(5, heartbeat(false, Some(0)));
+    fixture.receive(5, heartbeat(Some(0)));
     leave(&mut fixture, 3, &[]);
     fixture.receive(2, ANSWER);
     assert_eq!(fixture.network.neighbours(1), [2, 5]);
@@ -142,19 +146,20 @@ fn triangle_drops_at_most_one_link() {
     // `third`, whose neighbours are `of_third`.
     let drops = |spare: u32, third: u32, of_third: &[u32]| {
         let mut fixture = Fixture::new(&[third]);
-        fixture.receive(spare, heartbeat(true, Some(0)));
-        fixture.receive(spare, links(&[1, third], true));
-        fixture.receive(third, links(of_third, false));
+        fixture.receive(spare, link_request(Some(0)));
+        fixture.receive(spare, neighbour_list_with_spare(&[1, third]));
+        fixture.receive(third, neighbour_list(of_third));
         receivers!(fixture.wait(500), Frame::Unlink).len()
     };
-    let mut all = 0;
+    let mut total_dropped = 0;
     for (a, b) in (2..=7).flat_map(|a| (2..a).map(move |b| (a, b))) {
+        // No link is dropped unless the third node confirms the triangle.
         assert_eq!(drops(a, b, &[1]) + drops(b, a, &[1]), 0);
         let dropped = drops(a, b, &[1, a]) + drops(b, a, &[1, b]);
         assert!(dropped <= 1, "1, {a} and {b}");
-        all += dropped;
+        total_dropped += dropped;
     }
-    assert!(all > 0);
+    assert!(total_dropped > 0);
 }
 
 #[test]
@@ -162,12 +167,12 @@ fn stand_in_is_dropped_when_neighbour_returns() {
     let mut fixture = Fixture::with(&[2, 3], |config| config.sample = vec![addr(4)]);
     fixture.beating = vec![2];
     fixture.wait(4_500);
-    fixture.receive(4, heartbeat(false, Some(0)));
+    fixture.receive(4, heartbeat(Some(0)));
     // Every new link makes the node look for stand-ins to drop.
     let now = fixture.network.now();
-    fixture.receive(6, heartbeat(true, Some(0)));
+    fixture.receive(6, link_request(Some(0)));
     fixture.node().link(now, &[addr(5)]);
-    fixture.receive(5, heartbeat(false, Some(0)));
+    fixture.receive(5, heartbeat(Some(0)));
     assert_eq!(fixture.network.neighbours(1), [2, 4, 5, 6]);
     fixture.receive(3, ANSWER);
     assert_eq!(fixture.network.neighbours(1), [2, 3, 5, 6]);
@@ -177,7 +182,7 @@ fn stand_in_is_dropped_when_neighbour_returns() {
 fn leaving_node_requests_no_links() {
     for is_leaving in [false, true] {
         let mut fixture = Fixture::new(&[2]);
-        fixture.receive(2, links(&[1, 3], false));
+        fixture.receive(2, neighbour_list(&[1, 3]));
         if is_leaving {
             let now = fixture.network.now();
             fixture.node().leave(now);

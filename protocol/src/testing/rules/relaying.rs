@@ -10,7 +10,7 @@ fn id_acknowledgements_require_repair() {
                 spread_by(strategy)(config);
                 std::sync::Arc::make_mut(&mut config.spreading).repair = repair;
             });
-            let acknowledged = receivers!(fixture.copy(2, 1, false, "banana"), Frame::Got(_));
+            let acknowledged = receivers!(fixture.receive_copy(2, 1, "banana"), Frame::Got(_));
             assert_eq!(acknowledged.len(), usize::from(repair), "{strategy}");
         }
     }
@@ -20,10 +20,10 @@ fn id_acknowledgements_require_repair() {
 fn bare_copy_relays_fetched_payload() {
     let mut fixture = Fixture::new(&[2, 3, 4]);
     fixture.receive(2, offer(ids(1..=300)));
-    fixture.copy(2, 1, true, "banana");
+    fixture.receive_repair(2, 1, "banana");
     fixture.learn_round_trip(4, 10);
     fixture.wait(30);
-    let sent = fixture.copy(3, 1, false, "");
+    let sent = fixture.receive_copy(3, 1, "");
     assert_eq!(receivers!(sent, Frame::Rumor(Rumor { payload: b"banana", .. })), [4]);
     assert_eq!(receivers!(sent, Frame::Rumor(Rumor { payload: b"", .. })), [2]);
     assert_eq!(fixture.node().in_flight(), 1);
@@ -39,19 +39,21 @@ fn exceeded_limits_are_counted() {
     });
     fixture.network.send(1, "apple");
     for from in 2..=6 {
-        fixture.copy(from, 1, false, "banana");
-        fixture.copy(from, 2, false, "pineapple");
+        fixture.receive_copy(from, 1, "banana");
+        fixture.receive_copy(from, 2, "pineapple");
     }
-    let c = fixture.counters();
-    assert_eq!(
-        (c.accepted, c.dropped_oversize, c.rumors_duplicate, c.limit_paths_dropped),
-        (1, 1, 8, 1)
-    );
+    let counters = fixture.counters();
+    assert_eq!(counters.accepted, 1);
+    assert_eq!(counters.dropped_oversize, 1, "message 2 is too long");
+    assert_eq!(counters.rumors_duplicate, 8, "four for each message");
+    assert_eq!(counters.limit_paths_dropped, 1, "the fifth path of message 1");
 }
 
 #[test]
 fn incoming_link_is_served_last() {
     let mut fixture = Fixture::new(&[2, 3, 4]);
+    // Each row: the sender of a copy, and the peers that it is relayed to. With `relays: 2`, each
+    // link carries at most two copies.
     for (from, to) in [(2, &[3, 4][..]), (2, &[3, 4]), (3, &[2]), (4, &[2]), (4, &[])] {
         let (id, path, payload) = (id(1), &[9, from as u8], b"banana");
         let rumor = Rumor {
@@ -72,29 +74,33 @@ fn incoming_link_is_served_last() {
 fn only_unchunked_peers_get_whole_payload() {
     let mut fixture =
         Fixture::with(&[2, 3, 4], |config| config.limits_mut().short_text_bytes_max = 5);
-    fixture.node().fx.sessions.set_features(NodeId(4), 0);
+    fixture.treat_as_old_peer(4);
     let payload_lengths = |sent: Sent| -> Vec<(u32, Option<usize>)> {
-        let text = |frame| if let Frame::Rumor(it) = frame { Some(it.payload.len()) } else { None };
-        sent.into_iter().map(|(to, frame)| (to, text(frame))).collect()
+        let length =
+            |frame| if let Frame::Rumor(it) = frame { Some(it.payload.len()) } else { None };
+        sent.into_iter().map(|(to, frame)| (to, length(frame))).collect()
     };
-    let sent = fixture.copy(2, 1, false, "banana");
+    let sent = fixture.receive_copy(2, 1, "banana");
     // Kind 3 is a copy with a manifest in place of the payload.
     assert_eq!(receivers!(sent, Frame::Extension { kind: 3, .. }), [3]);
     assert_eq!(receivers!(sent, Frame::Got(_)), [2], "the sender does not wait for a transfer");
     assert_eq!(payload_lengths(sent), [(3, None), (4, Some(6)), (2, None)]);
-    assert_eq!(payload_lengths(fixture.copy(3, 1, false, "banana")), [(2, Some(0))]);
-    assert_eq!(payload_lengths(fixture.copy(2, 2, false, "apple")), [(3, Some(5)), (4, Some(5))]);
+    assert_eq!(payload_lengths(fixture.receive_copy(3, 1, "banana")), [(2, Some(0))]);
+    assert_eq!(payload_lengths(fixture.receive_copy(2, 2, "apple")), [(3, Some(5)), (4, Some(5))]);
 }
 
 #[test]
 fn first_message_uses_shared_tree() {
     let mut fixture = Fixture::with(&[2, 3], spread_by("tree:roots=per-source"));
     for (from, number) in [(2, 1), (2, 2), (3, 2)] {
-        fixture.copy(from, number, false, "banana");
+        fixture.receive_copy(from, number, "banana");
     }
-    for (number, links) in [(1, 2), (2, 1)] {
+    for (number, eager_links) in [(1, 2), (2, 1)] {
         let sent = fixture.node().broadcast.sent(id(number)).list;
-        assert_eq!(sent.iter().filter(|(_, what, _)| *what == crate::What::Eager).count(), links);
+        assert_eq!(
+            sent.iter().filter(|(_, what, _)| *what == crate::What::Eager).count(),
+            eager_links
+        );
     }
 }
 

@@ -1,4 +1,7 @@
 //! Tests of replying to peers' requests for messages.
+//!
+//! A message is *stuck* if it is too long for one packet, must be sent whole because the peer does
+//! not support chunks, and repeatedly fails to arrive. Further replies with it are then delayed.
 
 use super::*;
 
@@ -11,28 +14,36 @@ fn answers(fixture: &mut Fixture, from: u32) -> bool {
 fn copy_is_lost_after_two_rtts() {
     let mut fixture = Fixture::new(&[2, 3]);
     fixture.learn_round_trip(3, 10);
-    fixture.copy(2, 1, false, "banana");
-    // The probe timeout is 16 RTTs at first, and the RTT's own timeout after the loss.
-    for (after, is_lost, timeout_us) in [(19, false, 160_000), (1, true, 30_000)] {
-        fixture.wait(after);
-        assert_eq!(answers(&mut fixture, 3), is_lost);
-        assert_eq!(fixture.node().peers()[1].ack_timeout_us, timeout_us);
-    }
-    assert!(!answers(&mut fixture, 2), "it sent the message itself");
-    assert!(fixture.counters().repair_bytes_sent > 6);
+    fixture.receive_copy(2, 1, "banana");
+    let probe_timeout_us = |fixture: &mut Fixture| fixture.node().peers()[1].ack_timeout_us;
+
+    // Just before two RTTs, the copy to node 3 may still arrive. The probe timeout is 16 RTTs.
+    fixture.wait(19);
+    assert!(!answers(&mut fixture, 3));
+    assert_eq!(probe_timeout_us(&mut fixture), 160_000);
+
+    // Now the request shows that the copy was lost. After a loss, the probe timeout is the RTT of
+    // 10 ms plus four times its variation of 5 ms.
+    fixture.wait(1);
+    assert!(answers(&mut fixture, 3));
+    assert_eq!(probe_timeout_us(&mut fixture), 30_000);
+
+    assert!(!answers(&mut fixture, 2), "node 2 sent the message itself");
+    assert!(fixture.counters().repair_bytes_sent > "banana".len() as u64);
 }
 
 #[test]
 fn request_is_refused_during_spreading() {
     // Node 3 becomes a neighbour after the message arrives, and node 4 never does.
     // A message counts as in transit for 32 RTTs to a non-neighbour, and 8 to a neighbour.
-    for (strategy, peer, wait) in [("flood", 4, 640), ("tree", 3, 160), ("flood", 3, 0)] {
+    // The exception is a neighbour that the flood has missed, which is answered at once.
+    for (strategy, peer, refused_for_ms) in [("flood", 4, 640), ("tree", 3, 160), ("flood", 3, 0)] {
         let mut fixture = Fixture::with(&[2], spread_by(strategy));
         fixture.learn_round_trip(2, 20);
-        fixture.copy(2, 1, false, "banana");
-        fixture.receive(3, heartbeat(true, Some(0)));
-        if wait > 0 {
-            fixture.wait(wait - 1);
+        fixture.receive_copy(2, 1, "banana");
+        fixture.receive(3, link_request(Some(0)));
+        if refused_for_ms > 0 {
+            fixture.wait(refused_for_ms - 1);
             assert_eq!(
                 fixture.receive(peer, Frame::Want(ids(1..=1))),
                 [(peer, Frame::Lacks(ids(1..=1)))]
@@ -45,31 +56,40 @@ fn request_is_refused_during_spreading() {
 
 #[test]
 fn reply_queue_is_windowed_and_bounded() {
-    let mut fixture = Fixture::with(&[2, 3], |config| config.limits_mut().repair_replies_max = 40);
+    /// How many replies of 1 KiB fit in a peer's initial congestion window.
+    const WINDOW: usize = 32;
+    const QUEUE_MAX: usize = 40;
+    let mut fixture =
+        Fixture::with(&[2, 3], |config| config.limits_mut().repair_replies_max = QUEUE_MAX);
     for number in 1..=80 {
         let mut arrival = crate::broadcast::store::Arrival::of(id(number), &[7; 1_024], 1, &[9]);
         arrival.arrived = fixture.network.now;
         fixture.node().broadcast.store.insert(&arrival, Default::default());
     }
     let replies = |sent: Sent| receivers!(sent, Frame::Rumor(_)).len();
-    assert_eq!(replies(fixture.receive(2, Frame::Want(ids(1..=80)))), 32);
-    assert_eq!(
-        replies(fixture.receive(2, Frame::Want(ids(41..=72)))) + replies(fixture.wait(50)),
-        0
-    );
+
+    // Node 2 requests more than the queue holds, and gets one window of replies.
+    assert_eq!(replies(fixture.receive(2, Frame::Want(ids(1..=80)))), WINDOW);
+    // It acknowledges nothing, so its next request only fills the queue again.
+    assert_eq!(replies(fixture.receive(2, Frame::Want(ids(41..=72)))), 0);
+    assert_eq!(replies(fixture.wait(50)), 0);
+
+    // When node 2 leaves, the whole queue is free for node 3.
     fixture.receive(2, Frame::Leave);
-    assert_eq!(replies(fixture.receive(3, Frame::Want(ids(1..=40)))), 32);
+    assert_eq!(replies(fixture.receive(3, Frame::Want(ids(1..=40)))), WINDOW);
+
+    // An echo of the send time acknowledges those replies, which releases the rest.
     let stamp = crate::time::round_trip::timestamp(fixture.network.now);
     assert_eq!(replies(fixture.wait(5)), 0);
-    assert_eq!(replies(fixture.receive(3, Frame::Echo(stamp))), 8);
-    assert_eq!(fixture.counters().limit_repair_replies_cut, 1);
+    assert_eq!(replies(fixture.receive(3, Frame::Echo(stamp))), QUEUE_MAX - WINDOW);
+    assert_eq!(fixture.counters().limit_repair_replies_cut, 1, "only the first request was cut");
 }
 
 #[test]
 fn unchunked_message_is_stuck_after_nine_replies() {
     let mut fixture = Fixture::new(&[2, 3]);
-    fixture.node().fx.sessions.set_features(NodeId(3), 0);
-    fixture.copy(2, 1, false, &"x".repeat(2_000));
+    fixture.treat_as_old_peer(3);
+    fixture.receive_copy(2, 1, &"x".repeat(2_000));
     assert_eq!((0..20).filter(|_| answers(&mut fixture, 3)).count(), 9);
 }
 

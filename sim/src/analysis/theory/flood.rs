@@ -9,6 +9,7 @@ use std::collections::VecDeque;
 /// Arrival order does not matter: the number of copies sent on a link is a monotonic function of
 /// the numbers received on the other links, so every order reaches the same fixed point.
 pub(in crate::analysis) fn flood_copies(adjacent: &[Vec<usize>], origin: usize, relays: u8) -> u64 {
+    // `sent[node][link]` counts the copies that `node` has sent to `adjacent[node][link]`.
     let mut sent: Vec<Vec<u8>> = adjacent.iter().map(|links| vec![0; links.len()]).collect();
     let mut in_flight: VecDeque<(usize, usize)> = VecDeque::new();
     for (link, count) in sent[origin].iter_mut().enumerate() {

@@ -23,16 +23,16 @@ pub struct Faults {
 impl Faults {
     /// Whether traffic between two nodes is blocked in both directions.
     pub fn cut(&self, a: u32, b: u32) -> bool {
-        let between = |groups: &Vec<NodeRanges>| {
+        let separates = |groups: &Vec<NodeRanges>| {
             // A partition does not affect nodes that are in none of its groups.
             matches!((group(groups, a), group(groups, b)), (Some(a), Some(b)) if a != b)
         };
         // Rules with total loss in both directions have the effect of a partition.
         let lost = |from, to| {
-            let lost = |rule: &FaultRule| rule.effect.loss >= 1.0 && applies(rule, from, to);
-            self.rules.iter().any(lost)
+            let drops_all = |rule: &FaultRule| rule.effect.loss >= 1.0 && applies(rule, from, to);
+            self.rules.iter().any(drops_all)
         };
-        self.partitions.iter().any(between) || (lost(a, b) && lost(b, a))
+        self.partitions.iter().any(separates) || (lost(a, b) && lost(b, a))
     }
 
     /// Whether any rule applies to traffic between two nodes, in either direction.
@@ -104,7 +104,7 @@ impl Past {
 
     /// A node's outages since `sent_at`. An outage recorded as ongoing is ignored if the node is
     /// up: the node was then restored without a command, so the end was not recorded.
-    pub(super) fn away(&self, (node, state_now): (NodeId, NodeState), sent_at: Wall) -> Vec<Away> {
+    pub(super) fn away(&self, node: NodeId, state_now: NodeState, sent_at: Wall) -> Vec<Away> {
         let is_valid = |period: &Period| period.until.is_some() || state_now != NodeState::Up;
         let outages =
             self.away.iter().filter(|(period, other, _)| *other == node && is_valid(period));

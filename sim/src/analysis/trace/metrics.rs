@@ -145,8 +145,7 @@ impl Figures {
 
 impl Figure {
     fn of(value: f64) -> Self {
-        let none = None;
-        Self { value, floor: none, theory: none, estimate: none, to_floor: none, to_theory: none }
+        Self { value, floor: None, theory: None, estimate: None, to_floor: None, to_theory: None }
     }
 
     /// Sets the lower bound, unless it exceeds the measured value, which means that the overlay has
@@ -170,7 +169,8 @@ impl Figure {
 /// stored paths.
 pub(super) fn compute(
     id: MessageId,
-    (relays, copy_bytes_min): (u8, u64),
+    relays: u8,
+    copy_bytes_min: u64,
     nodes: &[TraceNode],
     paths: &[&Path],
     overlay: &Overlay,
@@ -288,8 +288,10 @@ fn have_all_reported(
     // An exited node matters only if it relayed the message. It is then on some receiver's path,
     // possibly in the truncated part.
     let any_exited = nodes.iter().any(|node| !node.state.lives());
-    let has_reported =
-        |node: &Option<NodeId>| node.map_or(!any_exited, |node| receipts.contains_key(&node));
+    let has_reported = |node: &Option<NodeId>| match node {
+        Some(node) => receipts.contains_key(node),
+        None => !any_exited,
+    };
     paths.iter().flat_map(|path| path.iter()).all(has_reported)
 }
 

@@ -205,9 +205,10 @@ impl Receipt {
 
 /// Classifies a missing message, given whether a holder is reachable now and whether one would be
 /// without faults.
-pub(super) fn lacks(
+pub(super) fn why_lacking(
     reply: &NodeReply,
-    (is_reachable, is_reachable_without_faults): (bool, bool),
+    is_reachable: bool,
+    is_reachable_without_faults: bool,
 ) -> Lacks {
     match (reply.state, &reply.holding) {
         (NodeState::Removed, _) => Lacks::Removed,
