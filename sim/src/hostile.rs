@@ -38,7 +38,8 @@ pub fn check(
     seeds.into_iter().try_for_each(|seed| {
         let mut plan = Plan::random(seed, &draw::hazards::ALL);
         plan.options.spreading.strategy = strategy;
-        plan.run_traced().1.map(drop).map_err(|reason| ScenarioError { seed, strategy, reason })
+        let (_log, result) = plan.run_traced();
+        result.map(drop).map_err(|reason| ScenarioError { seed, strategy, reason })
     })
 }
 

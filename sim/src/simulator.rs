@@ -383,37 +383,38 @@ impl Simulation {
         let now = member.now(self.at);
         self.checker.check_waits(self.at, member);
         let Some(node) = member.node.as_mut() else { return };
-        let (sent, received) = (node.traffic().for_messages(), node.rumors_received());
-        let differing = node.summaries_differing();
+        let sent_before = node.traffic().for_messages();
+        let received_before = node.rumors_received();
+        let differing_before = node.summaries_differing();
         node.lend_buffers(std::mem::take(&mut self.buffers));
         act(node, now, &mut self.out);
         if let Some(applications) = &mut self.applications {
             member.leaving |= applications.drive(index, self.at, node, now);
         }
-        if node.rumors_received() > received {
+        if node.rumors_received() > received_before {
             self.last_arrival_at = Some(self.at);
         }
-        if node.summaries_differing() > differing {
+        if node.summaries_differing() > differing_before {
             self.last_difference_at = Some(self.at);
         }
         if node.deadline().is_some_and(|deadline| deadline <= now.monotonic) {
             node.tick(now);
         }
-        self.flush(index, now, sent);
+        self.flush(index, now, sent_before);
         if !self.feeds.is_empty() {
             self.offer(index);
         }
     }
 
-    /// Sends a node's output. `sent` is the node's message traffic before the current input, and is
-    /// used to detect activity.
-    fn flush(&mut self, index: usize, now: Now, sent: Volume) {
+    /// Sends a node's output. `sent_before` is the node's message traffic before the current input,
+    /// and is used to detect activity.
+    fn flush(&mut self, index: usize, now: Now, sent_before: Volume) {
         let Self { members, out, checker, trace, eavesdropper, at: time, buffers, .. } = self;
         let member = &mut members[index];
         let Some(node) = member.node.as_mut() else { return };
         node.flush(out);
         checker.on_flush(*time, member.id, node, out);
-        if node.traffic().for_messages() != sent {
+        if node.traffic().for_messages() != sent_before {
             self.last_activity_at = *time;
         }
         *buffers = node.take_buffers();
@@ -421,8 +422,9 @@ impl Simulation {
         // or its deadline for leaving has passed.
         let has_left = member.leaving && node.has_left(now);
         let is_overdue = node.leaves_by().is_some_and(|by| by <= now.monotonic);
-        let mut ended =
-            ((!member.apply_faults(now, out) || is_overdue) && has_left).then_some(Life::Left);
+        let has_delayed_datagrams = member.apply_faults(now, out);
+        let exits = has_left && (!has_delayed_datagrams || is_overdue);
+        let mut ended = exits.then_some(Life::Left);
         member.note_incarnation();
         for event in &out.events {
             log_event(trace, *time, || format!("{} {event:?}", members[index].id));

@@ -54,8 +54,8 @@ impl Bounds {
     /// Fills in missing bounds with defaults that suit a network of `nodes` nodes.
     #[must_use]
     pub fn given(min: Option<u32>, max: Option<u32>, nodes: u32) -> Self {
-        let highest = max.unwrap_or(u32::MAX).min(nodes.saturating_sub(1)).max(1);
-        let min = min.unwrap_or(DEGREE_MIN_DEFAULT.min(highest));
+        let min_ceiling = max.unwrap_or(u32::MAX).min(nodes.saturating_sub(1)).max(1);
+        let min = min.unwrap_or(DEGREE_MIN_DEFAULT.min(min_ceiling));
         Self { min, max: max.unwrap_or(min.saturating_add(DEGREE_RANGE_DEFAULT)) }
     }
 }
@@ -244,7 +244,9 @@ pub fn build(kind: Kind, nodes: u32, seed: u64) -> Result<(Graph, Vec<Adapted>),
         .map_err(|draws| Error::Apart { kind: kind.for_nodes(nodes), nodes, draws })?;
     let sides = deterministic::sides(kind, nodes).filter(|_| kind != Kind::Hypercube);
     adapted.extend(sides.map(|sides| Adapted::Sides { sides }));
-    adapted.extend((discarded > 0).then_some(Adapted::DrawnAnew { before: discarded }));
+    if discarded > 0 {
+        adapted.push(Adapted::DrawnAnew { before: discarded });
+    }
     Ok((graph(nodes, links), adapted))
 }
 

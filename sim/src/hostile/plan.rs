@@ -226,11 +226,11 @@ impl Plan {
     fn datagrams_at_rest(simulation: &mut Simulation) -> Result<u64, Box<dyn Error>> {
         let activity = |it: &Simulation| (it.counters().delivered, it.counters().peers_dead);
         for _ in 0..QUIESCENCE_TIMEOUT.as_secs() / QUIET_FOR.as_secs() {
-            let earlier = activity(simulation);
-            let before = simulation.traffic().datagrams;
+            let activity_before = activity(simulation);
+            let datagrams_before = simulation.traffic().datagrams;
             simulation.run_for(QUIET_FOR)?;
-            if activity(simulation) == earlier {
-                return Ok(simulation.traffic().datagrams - before);
+            if activity(simulation) == activity_before {
+                return Ok(simulation.traffic().datagrams - datagrams_before);
             }
         }
         Err("at rest, and messages are still delivered or peers declared dead".into())
@@ -243,16 +243,16 @@ impl Plan {
         let living = simulation.living();
         let links: usize = living.iter().map(|node| simulation.links(*node)).sum();
         // A strategy that polls when idle does so ten times a second, and each poll is answered.
-        let polls = if self.options.spreading.strategy.calls_at_rest() { 20.0 } else { 0.0 };
-        // The 1.5 covers shuffles and link requests. Each node shuffles every seven seconds on
-        // average, on either side of the exchange, and a node without neighbours asks for a link
-        // every second.
-        let node_rate = living.len() as f64 * (1.5 + polls);
+        let poll_rate = if self.options.spreading.strategy.calls_at_rest() { 20.0 } else { 0.0 };
+        // Each node shuffles every seven seconds on average, on either side of the exchange, and a
+        // node without neighbours asks for a link every second.
+        let shuffle_and_link_rate = 1.5;
+        let node_rate = living.len() as f64 * (shuffle_and_link_rate + poll_rate);
         // The heartbeat, the component name and the summary take three datagrams if they do not fit
         // into one.
         let is_packed = self.options.limits.packed_datagram_bytes_max >= 128;
-        let frames = if is_packed { 1.0 } else { 3.0 };
-        let limit = (links as f64 * IDLE_DATAGRAMS_PER_END + node_rate) * frames;
+        let datagrams_per_heartbeat = if is_packed { 1.0 } else { 3.0 };
+        let limit = (links as f64 * IDLE_DATAGRAMS_PER_END + node_rate) * datagrams_per_heartbeat;
         let rate = datagrams as f64 / QUIET_FOR.as_secs_f64();
         if rate > limit {
             return Err(format!(

@@ -189,16 +189,19 @@ impl Simulation {
         if self.members[index].is_alive() {
             return;
         }
-        let stored = self.open_disk(index);
+        let saved_incarnation = self.open_disk(index);
         let member = &mut self.members[index];
         // Each start draws a new seed, which also makes its nonce unique.
         let seed = self.rng.next_u64();
-        let nonce = (u128::from(seed) << 64 | u128::from(self.at)).to_le_bytes();
+        let nonce = ((u128::from(seed) << 64) | u128::from(self.at)).to_le_bytes();
         let wall = member.now(self.at).wall;
-        let incarnation = incarnation.unwrap_or_else(|| fresh_incarnation(wall, stored, &nonce));
+        let incarnation =
+            incarnation.unwrap_or_else(|| fresh_incarnation(wall, saved_incarnation, &nonce));
         let sample = topology::sample(nodes, node, SAMPLE_SIZE, member.sample_seed);
         (member.number, member.incarnation) = (number, incarnation);
-        self.numbers_taken.extend((number != member.id).then_some((member.id, number)));
+        if number != member.id {
+            self.numbers_taken.push((member.id, number));
+        }
         member.starts += 1;
         member.incarnations += 1;
         member.life = Life::Up;
@@ -394,8 +397,8 @@ impl Simulation {
     fn send_garbage(&mut self, node: u32, bytes: u16) {
         let mut garbage = vec![0; bytes.into()];
         self.rng.fill_bytes(&mut garbage);
-        let from = (node + self.nodes() - 2) % self.nodes();
-        self.arrive(from, node - 1, &garbage);
+        let preceding_index = (node + self.nodes() - 2) % self.nodes();
+        self.arrive(preceding_index, node - 1, &garbage);
     }
 
     /// Starts an eavesdropper that records all datagrams.
@@ -410,8 +413,8 @@ impl Simulation {
     }
 
     fn replay(&mut self, back: u32, from: Option<u32>, to: Option<u32>) {
-        let recorded = self.eavesdropper.as_ref();
-        let chosen = recorded.and_then(|recorded| recorded.recorded().nth(back as usize).cloned());
+        let eavesdropper = self.eavesdropper.as_ref();
+        let chosen = eavesdropper.and_then(|it| it.recorded().nth(back as usize).cloned());
         let Some((sender, receiver, bytes)) = chosen else { return };
         let index_of = |node: u32| node - 1;
         self.inject((from.map_or(sender, index_of), to.map_or(receiver, index_of), bytes));

@@ -70,6 +70,7 @@ pub(super) struct Running {
     replica_counts: Vec<(MessageId, usize)>,
     /// When the hand-over times out, if one is in progress.
     leaves_by: Option<u64>,
+    /// The record from which that hand-over is checked.
     drain: Option<Drain>,
     /// The peers that have been alive since the node started.
     peers_seen: BTreeSet<NodeId>,
@@ -107,14 +108,19 @@ impl Applications {
         unconfirmed.retain(|&(id, until)| {
             let count = node.replicas(now, id, behaviour.replicas);
             let is_waiting = count < behaviour.replicas && time < until;
-            replica_counts.extend((!is_waiting).then_some((id, count)));
+            if !is_waiting {
+                replica_counts.push((id, count));
+            }
             is_waiting
         });
-        let leaves = leaves_by.take_if(|by| *by <= time || node.is_handed_over(now));
-        if let Some(drain) = drain.as_mut().filter(|_| leaves.is_some()) {
-            drain.on_leave(node);
+        let leaves_now = leaves_by.take_if(|by| *by <= time || node.is_handed_over(now)).is_some();
+        if leaves_now {
+            if let Some(drain) = drain {
+                drain.on_leave(node);
+            }
+            node.leave(now);
         }
-        leaves.map(|_| node.leave(now)).is_some()
+        leaves_now
     }
 }
 
@@ -278,9 +284,8 @@ impl Simulation {
             drain.check(&all.holders, (members, index), &all.running[index].peers_seen)?;
         }
         // Only a late subscriber needs this, so skip the scan of all members otherwise.
-        let has_disks = || all.running.iter().any(|it| it.disk.is_used());
-        let has_disks =
-            all.running.get(index).is_some_and(|it| it.subscriber.is_late()) && has_disks();
+        let is_late = all.running.get(index).is_some_and(|it| it.subscriber.is_late());
+        let has_disks = is_late && all.running.iter().any(|it| it.disk.is_used());
         let Running { behaviour, subscriber, disk, audit_at, .. } = all.of(index);
         if behaviour.save_interval.is_some_and(|interval| disk.saved_at + nanos(interval) <= time)
             && member.number == member.id
@@ -293,7 +298,8 @@ impl Simulation {
         }
         subscriber.on_step(node, time, &checker.sent, &out.events);
         let elapsed = Duration::from_nanos(time);
-        if !behaviour.stalled.contains(&elapsed) && behaviour.subscribes_at <= Some(elapsed) {
+        let has_subscribed = behaviour.subscribes_at.is_none_or(|at| at <= elapsed);
+        if has_subscribed && !behaviour.stalled.contains(&elapsed) {
             if behaviour.subscribes_at.is_some() {
                 subscriber.update_late(time, member.now(time), behaviour.is_after_rest, has_disks);
             }

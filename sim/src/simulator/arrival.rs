@@ -19,42 +19,11 @@ impl Simulation {
         let ends = (NodeId(from + 1), NodeId(to + 1));
         let member = &mut self.members[to as usize];
         match member.life {
-            Life::Up if self.drain_after == 0 => {
-                let sender = NodeId(from + 1);
-                let from = self.addresses.of(sender).into();
-                let mut accepted = false;
-                let has_eavesdropper = self.eavesdropper.is_some();
-                let (requires_encryption, mut clear_text_check) =
-                    (self.checker.requires_encryption(member.id), Ok(()));
-                self.drive(to as usize, |node, now, out| {
-                    let mut receive =
-                        |node: &mut Node| node.receive_alone(now, from, bytes, out, &mut |_| ());
-                    if has_eavesdropper {
-                        accepted = eavesdropper::receive_checked(node, bytes, receive);
-                    } else {
-                        receive(node);
-                    }
-                    if requires_encryption {
-                        clear_text_check = secrecy::check_refused(node, bytes);
-                    }
-                });
-                clear_text_check
-                    .unwrap_or_else(|what| self.checker.violated(at, NodeId(to + 1), what));
-                self.checker.on_receive(at, sender, NodeId(to + 1), bytes);
-                if accepted {
-                    self.report_accepted(to as usize, bytes);
-                }
-                // A restarted node rejects datagrams from sessions that predate the restart.
-                // Attribute those to the outage.
-                let member = &self.members[to as usize];
-                let rejected = |node: &Node| !node.last_datagram_was_in_session();
-                if member.starts > 1 && member.node.as_deref().is_some_and(rejected) {
-                    self.on_drop(ends, bytes, Cause::Down);
-                }
-            }
+            Life::Up if self.drain_after == 0 => self.receive_unbuffered(from, to, bytes),
             Life::Up => {
                 member.buffer(from, bytes);
-                if !std::mem::replace(&mut member.drain_scheduled, true) {
+                if !member.drain_scheduled {
+                    member.drain_scheduled = true;
                     self.queue.schedule(at + self.drain_after, Some(to), Event::Drain);
                 }
             }
@@ -67,6 +36,44 @@ impl Simulation {
         }
     }
 
+    /// Passes one datagram straight to a running node, and checks how the node treats it.
+    #[inline]
+    fn receive_unbuffered(&mut self, from: u32, to: u32, bytes: &[u8]) {
+        let (at, index) = (self.at, to as usize);
+        let (sender, receiver) = (NodeId(from + 1), NodeId(to + 1));
+        let source = self.addresses.of(sender).into();
+        let has_eavesdropper = self.eavesdropper.is_some();
+        let requires_encryption = self.checker.requires_encryption(self.members[index].id);
+        let mut accepted = false;
+        let mut clear_text_check = Ok(());
+        self.drive(index, |node, now, out| {
+            let mut receive =
+                |node: &mut Node| node.receive_alone(now, source, bytes, out, &mut |_| ());
+            if has_eavesdropper {
+                accepted = eavesdropper::receive_checked(node, bytes, receive);
+            } else {
+                receive(node);
+            }
+            if requires_encryption {
+                clear_text_check = secrecy::check_refused(node, bytes);
+            }
+        });
+        if let Err(what) = clear_text_check {
+            self.checker.violated(at, receiver, what);
+        }
+        self.checker.on_receive(at, sender, receiver, bytes);
+        if accepted {
+            self.report_accepted(index, bytes);
+        }
+        // A restarted node rejects datagrams from sessions that predate the restart. Attribute
+        // those to the outage.
+        let member = &self.members[index];
+        let rejected = |node: &Node| !node.last_datagram_was_in_session();
+        if member.starts > 1 && member.node.as_deref().is_some_and(rejected) {
+            self.on_drop((sender, receiver), bytes, Cause::Down);
+        }
+    }
+
     /// Reads the receive buffer in bounded batches, ticking and flushing after each.
     pub(super) fn drain(&mut self, index: usize) {
         self.members[index].drain_scheduled = false;
@@ -76,8 +83,8 @@ impl Simulation {
             let (mut accepted, addresses) = (Vec::new(), self.addresses);
             let has_eavesdropper = self.eavesdropper.is_some();
             let id = member.id;
-            let (requires_encryption, mut clear_text_check) =
-                (self.checker.requires_encryption(id), Ok(()));
+            let requires_encryption = self.checker.requires_encryption(id);
+            let mut clear_text_check = Ok(());
             self.drive(index, |node, now, _| {
                 for (from, bytes) in &batch {
                     let from = addresses.of(NodeId(from + 1)).into();
@@ -92,7 +99,9 @@ impl Simulation {
                     }
                 }
             });
-            clear_text_check.unwrap_or_else(|what| self.checker.violated(self.at, id, what));
+            if let Err(what) = clear_text_check {
+                self.checker.violated(self.at, id, what);
+            }
             for (from, bytes) in &batch {
                 self.checker.on_receive(self.at, NodeId(from + 1), self.members[index].id, bytes);
             }

@@ -24,7 +24,8 @@ impl Cluster {
         let config = Config { launch: None, sample: Vec::new(), ..config };
         let mut node = Node::with_cluster(&config, &self.options, now);
         if let Some(seeds) = &self.seeds {
-            node.set_seeds(now, seeds, seeds.is_empty());
+            let is_unresolved = seeds.is_empty();
+            node.set_seeds(now, seeds, is_unresolved);
         }
         node
     }
@@ -71,7 +72,10 @@ impl Simulation {
             match self.members[index].node.as_mut().and_then(|node| node.next_survey()) {
                 Some((finished, survey)) if finished == id => {
                     self.checker.check_survey(self.at, &self.members[index], &survey);
-                    return self.checker.violation.clone().map_or(Ok(Some(survey)), Err);
+                    return match &self.checker.violation {
+                        Some(violation) => Err(violation.clone()),
+                        None => Ok(Some(survey)),
+                    };
                 }
                 _ => self.run_for(SURVEY_STEP)?,
             }

@@ -14,10 +14,10 @@ impl Simulation {
         for (to, bytes) in out.datagrams() {
             let Some(to) = node_at(to) else { continue };
             // Addresses beyond the last node belong to the eavesdropper.
-            if let (Some(eavesdropper), true) = (eavesdropper.as_mut(), to.0 > nodes) {
-                eavesdropper.on_receive(*time, from, to.0 - 1, bytes.len(), checker);
-            }
             if to.0 > nodes {
+                if let Some(eavesdropper) = eavesdropper.as_mut() {
+                    eavesdropper.on_receive(*time, from, to.0 - 1, bytes.len(), checker);
+                }
                 continue;
             }
             if let Some(eavesdropper) = eavesdropper {
@@ -38,7 +38,10 @@ impl Simulation {
                 capture.add(member::wall(*time), ends, bytes, failure.is_some());
             }
             // On hosts, `paths.send` has already scheduled the packets.
-            let (Ok(decision), None) = (decision, &self.paths) else { continue };
+            if self.paths.is_some() {
+                continue;
+            }
+            let Ok(decision) = decision else { continue };
             let bytes = decision.changed.as_deref().unwrap_or(bytes);
             for _ in 0..decision.copies {
                 let at = *time + nanos(decision.delay);

@@ -39,7 +39,8 @@ impl Disk {
 
     /// Loads the saved clock and messages into a node that has just started.
     pub(super) fn restore(&self, node: &mut Node, now: Now) -> Result<(), RestoreError> {
-        let messages = self.messages.iter().map(|bytes| (bytes, false));
+        let is_read = false;
+        let messages = self.messages.iter().map(|bytes| (bytes, is_read));
         node.restore_clock(now, &self.stamp_clock);
         node.restore(now, self.evicted.as_deref(), self.first, messages)
     }

@@ -70,16 +70,15 @@ impl Drain {
                 && member(*peer).life == Life::Up
         };
         let is_available = |id: NodeId| !self.unavailable.contains(&(id, member(id).starts));
-        for id in
-            self.held.iter().copied().filter(|id| node.offers(*id) && !reported_lost.contains(id))
-        {
+        let unreported =
+            self.held.iter().copied().filter(|id| node.offers(*id) && !reported_lost.contains(id));
+        for id in unreported {
+            let lacks_message = |peer: NodeId| !holders.has_seen(members, peer, id);
+            let mut running_peers =
+                self.peers.iter().filter(is_running_peer).map(|(peer, _)| *peer);
             if members[index].is_relaying
                 && !holders.storing(members, id).any(|(holder, _)| is_available(holder))
-                && let Some((peer, _)) = self
-                    .peers
-                    .iter()
-                    .filter(is_running_peer)
-                    .find(|(it, _)| !holders.has_seen(members, *it, id))
+                && let Some(peer) = running_peers.find(|peer| lacks_message(*peer))
             {
                 return Err(format!("stops without naming {id}, which node {peer} lacks"));
             }

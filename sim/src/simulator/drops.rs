@@ -22,9 +22,11 @@ impl Simulation {
         inspect::messages(bytes, |id, is_request| {
             // If a request fails, it is the requester that misses the message. `Cause::Down`
             // describes the receiver, so it is not recorded for the requester.
+            if is_request && cause == Cause::Down {
+                return;
+            }
             let node = if is_request { from } else { to };
-            let sent = self.checker.sent.get_mut(&id);
-            if let Some(sent) = sent.filter(|_| !is_request || cause != Cause::Down) {
+            if let Some(sent) = self.checker.sent.get_mut(&id) {
                 sent.on_failure(node.0 as usize - 1, cause);
             }
         });

@@ -33,10 +33,17 @@ pub(super) struct Eavesdropper {
     recent: VecDeque<Recorded>,
     sample: VecDeque<Recorded>,
     observed: u64,
-    /// The bytes sent and received at each address, by node index.
-    balance: BTreeMap<u32, (usize, usize)>,
+    /// The traffic at each of the eavesdropper's addresses, by node index.
+    balance: BTreeMap<u32, Balance>,
     /// The hashes of all datagrams that any node accepted.
     accepted: HashSet<blake3::Hash>,
+}
+
+/// The bytes that one address has sent and received.
+#[derive(Debug, Default)]
+struct Balance {
+    sent: usize,
+    received: usize,
 }
 
 impl Eavesdropper {
@@ -62,7 +69,7 @@ impl Eavesdropper {
 
     /// Records that the eavesdropper sent `bytes` from the address at index `from`.
     pub(super) fn on_send(&mut self, from: u32, bytes: usize) {
-        self.balance.entry(from).or_default().0 += bytes;
+        self.balance.entry(from).or_default().sent += bytes;
     }
 
     /// Records that a node sent `bytes` to one of the eavesdropper's addresses, and checks for
@@ -75,7 +82,7 @@ impl Eavesdropper {
         bytes: usize,
         checker: &mut Checker,
     ) {
-        let (sent, received) = self.balance.entry(to).or_default();
+        let Balance { sent, received } = self.balance.entry(to).or_default();
         *received += bytes;
         if *received > AMPLIFICATION_MAX * *sent {
             let what = format!("sent {received} bytes to an address that sent only {sent}");
@@ -95,7 +102,8 @@ impl Eavesdropper {
     /// Checks that all of a node's peer addresses belong to nodes.
     pub(super) fn check(at: u64, member: &Member, nodes: u32, checker: &mut Checker) {
         let Some(node) = &member.node else { return };
-        let foreign = node.addresses().find(|addr| node_at(*addr).is_none_or(|at| at.0 > nodes));
+        let foreign =
+            node.addresses().find(|addr| node_at(*addr).is_none_or(|owner| owner.0 > nodes));
         if let Some(addr) = foreign {
             checker.violated(
                 at,
@@ -114,9 +122,9 @@ pub(super) fn receive_checked(
 ) -> bool {
     let dropped = |node: &Node| {
         let counters = node.counters();
-        let dropped = |(name, _): &(&str, u64)| name.starts_with("dropped_");
-        let dropped = counters.list().into_iter().filter(dropped).map(|(_, count)| count);
-        dropped.sum::<u64>() + counters.limit_sessions_refused
+        let counts_drops = |(name, _): &(&str, u64)| name.starts_with("dropped_");
+        let drops = counters.list().into_iter().filter(counts_drops).map(|(_, count)| count);
+        drops.sum::<u64>() + counters.limit_sessions_refused
     };
     let before = dropped(node);
     receive(node);

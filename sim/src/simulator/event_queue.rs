@@ -49,7 +49,8 @@ impl Entry {
     fn order_in_bucket(&self) -> u128 {
         let rank = self.rank.map_or(0, |rank| u64::from(rank) + 1);
         // From the high bits down: the time within the bucket, 33 bits of rank, 64 of sequence.
-        u128::from((self.at % (1 << BUCKET_BITS)) << 33 | rank) << 64 | u128::from(self.sequence)
+        let time_and_rank = ((self.at % (1 << BUCKET_BITS)) << 33) | rank;
+        (u128::from(time_and_rank) << 64) | u128::from(self.sequence)
     }
 }
 
@@ -144,7 +145,9 @@ impl EventQueue {
             (self.current.entries.last(), self.added.peek().map(|Reverse(added)| added));
         let is_added = sorted.is_none_or(|sorted| added.is_some_and(|added| added < sorted));
         let next = if is_added { added } else { sorted };
-        next.filter(|next| next.at <= until)?;
+        if next?.at > until {
+            return None;
+        }
         let next = if is_added {
             self.added.pop().map(|Reverse(next)| next)
         } else {
@@ -189,14 +192,18 @@ mod tests {
     #[test]
     fn orders_by_time_then_node() {
         let mut queue = EventQueue::default();
+        // Events in the current bucket. The one at time 9 is not due yet.
         let soon = [(5, 2), (3, 2), (5, 1), (9, 5), (3, 1)];
         assert_eq!(schedule_and_drain(&mut queue, &soon, 5), [(3, 1), (3, 2), (5, 1), (5, 2)]);
+
+        // Events in later buckets. Those in bucket 7 are not due yet.
         let bucket = 1 << BUCKET_BITS;
         let later = [(3 * bucket, 1), (7 * bucket + 2, 4), (7 * bucket + 1, 9), (8, 6)];
         assert_eq!(
             schedule_and_drain(&mut queue, &later, 3 * bucket),
             [(8, 6), (9, 5), (3 * bucket, 1)]
         );
+
         // Add an event that precedes the others in its bucket, then add another after the bucket
         // has been sorted.
         assert_eq!(
@@ -234,6 +241,7 @@ mod tests {
     #[test]
     fn node_order_alternates() {
         let mut queue = EventQueue::default();
+        // Time 7 has an odd number of set bits, so `node_order` reverses its nodes.
         let all = schedule_and_drain(&mut queue, &[(6, 1), (6, 2), (7, 1), (7, 2)], 7);
         assert_eq!(all, [(6, 1), (6, 2), (7, 2), (7, 1)]);
     }

@@ -93,7 +93,8 @@ impl Simulation {
             if sent.is_err() {
                 return;
             }
-            (feed.texts, feed.since) = (feed.texts - 1, self.at);
+            feed.texts -= 1;
+            feed.since = self.at;
         }
         if feed.texts > 0 {
             self.feeds.insert(index, feed);

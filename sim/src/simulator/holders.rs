@@ -39,26 +39,26 @@ impl Holders {
     }
 
     /// Returns `(member ID, node number)` for each node that has stored or refused a message.
-    fn of(&self, members: &[Member], id: MessageId) -> impl Iterator<Item = (NodeId, NodeId)> {
+    fn knowing(&self, members: &[Member], id: MessageId) -> impl Iterator<Item = (NodeId, NodeId)> {
         let running = members.iter().filter(move |member| knows(member, id, &self.stamps));
         let ended = self.ended.get(&id).into_iter().flatten().copied();
         running.map(|member| (member.id, member.number)).chain(ended)
     }
 
-    /// Like [`Holders::of`], without those that refused it.
+    /// Like [`Holders::knowing`], without those that refused it.
     pub(super) fn storing(
         &self,
         members: &[Member],
         id: MessageId,
     ) -> impl Iterator<Item = (NodeId, NodeId)> {
         let bytes = self.bytes.get(&id).copied().unwrap_or(0);
-        self.of(members, id)
-            .filter(move |(it, _)| bytes <= members[it.0 as usize - 1].message_bytes_max)
+        self.knowing(members, id)
+            .filter(move |(member, _)| bytes <= members[member.0 as usize - 1].message_bytes_max)
     }
 
     /// Returns whether a node with this number has ever stored or refused a message.
     pub(super) fn has_seen(&self, members: &[Member], number: NodeId, id: MessageId) -> bool {
-        self.of(members, id).any(|(_, it)| it == number)
+        self.knowing(members, id).any(|(_, holder_number)| holder_number == number)
     }
 
     /// Checks that at least `count` other nodes stored a message.
@@ -69,7 +69,8 @@ impl Holders {
         id: MessageId,
         count: usize,
     ) -> Result<(), String> {
-        let mut numbers: BTreeSet<NodeId> = self.storing(members, id).map(|(_, it)| it).collect();
+        let mut numbers: BTreeSet<NodeId> =
+            self.storing(members, id).map(|(_, number)| number).collect();
         numbers.remove(&members[index].number);
         if count > numbers.len() {
             return Err(format!("counts {count} replicas of {id}, but {numbers:?} stored it"));

@@ -148,9 +148,10 @@ pub(super) struct Paths {
     /// Each host and its queues, indexed by node number. Grows when a node first sends or receives.
     ends: Vec<HostState>,
     intact: IntactDatagrams,
-    /// The longest delays so far, in nanoseconds. The first is uplink queueing plus both hosts'
-    /// `delay`; the second is downlink queueing.
-    longest_delays: (u64, u64),
+    /// The longest uplink queueing plus both hosts' `delay` so far, in nanoseconds.
+    longest_transit: u64,
+    /// The longest downlink queueing so far, in nanoseconds.
+    longest_downlink_wait: u64,
     rng: Xoshiro256PlusPlus,
 }
 
@@ -226,7 +227,8 @@ impl Paths {
             hosts: Hosts::default(),
             ends: Vec::new(),
             intact: IntactDatagrams::default(),
-            longest_delays: (0, 0),
+            longest_transit: 0,
+            longest_downlink_wait: 0,
             // Invert the seed, so that this stream differs from the simulation's own.
             rng: Xoshiro256PlusPlus::seed_from_u64(!seed),
         }
@@ -234,9 +236,10 @@ impl Paths {
 
     /// The largest delay that hosts have added to a path so far, in nanoseconds.
     pub(super) fn longest_delay(&self) -> u64 {
-        self.longest_delays.0 + self.longest_delays.1
+        self.longest_transit + self.longest_downlink_wait
     }
 
+    /// The state of a node's host, which is created on first use.
     fn end(&mut self, node: NodeId) -> &mut HostState {
         let new = self.ends.len() as u32..=node.0;
         self.ends.extend(
@@ -261,21 +264,21 @@ impl Paths {
         let count = sizes.len();
         let is_filtered = count > 1 && self.hosts.drop_fragments;
         let uplink = &mut self.ends[from.0 as usize].uplink;
-        let dropped = uplink.traffic.dropped_packets;
+        let dropped_before = uplink.traffic.dropped_packets;
         let survives = |size| {
             let departure = uplink.add(now, size, sender.uplink)?;
             let is_lost = is_filtered || self.rng.random_bool(self.hosts.packet_loss);
             (!is_lost).then_some((departure, size))
         };
         let survivors: Vec<_> = sizes.filter_map(survives).collect();
-        let overflow = (uplink.traffic.dropped_packets > dropped).then_some(Cause::Queue);
+        let overflow = (uplink.traffic.dropped_packets > dropped_before).then_some(Cause::Queue);
         let decision = match decision {
             Ok(decision) => decision,
             Err(cause) => return overflow.or(Some(*cause)),
         };
         let delay = nanos(decision.delay + sender.delay + receiver.delay);
         let queued = survivors.last().map_or(0, |(departure, _)| departure - now);
-        self.longest_delays.0 = self.longest_delays.0.max(queued + delay - nanos(decision.delay));
+        self.longest_transit = self.longest_transit.max(queued + delay - nanos(decision.delay));
         let is_intact = survivors.len() == count;
         for _ in 0..decision.copies {
             let bytes = decision.changed.as_deref().unwrap_or(bytes);
@@ -298,7 +301,8 @@ impl Paths {
     ) -> Option<(Option<u64>, NodeId, Vec<u8>)> {
         let HostState { host, downlink, .. } = self.end(to);
         let arrival = downlink.add(now, packet.bytes as usize, host.downlink);
-        self.longest_delays.1 = self.longest_delays.1.max(arrival.map_or(0, |at| at - now));
+        self.longest_downlink_wait =
+            self.longest_downlink_wait.max(arrival.map_or(0, |at| at - now));
         if arrival.is_some() && !packet.is_last {
             return None;
         }
@@ -377,7 +381,9 @@ mod tests {
     fn senders_share_only_the_downlink() {
         // A packet of 1,000 bytes takes 1 ms.
         let host = Host::behind(Shaper::new(8_000_000, 2_000));
-        let (times, paths) = arrivals(Hosts { host, ..Hosts::default() }, &[2, 3, 4], 972);
+        let bytes = 1_000 - IP_HEADER_BYTES - UDP_HEADER_BYTES;
+        let (times, paths) = arrivals(Hosts { host, ..Hosts::default() }, &[2, 3, 4], bytes);
+        // Uplink, path and downlink take 1 ms each. The downlink's queue holds only two packets.
         assert_eq!(times, [3_000, 4_000]);
         let received = paths.ends[1].downlink.traffic;
         assert_eq!((received.bytes, received.dropped_packets), (2_000, 1));
@@ -386,6 +392,7 @@ mod tests {
 
     #[test]
     fn queue_overflow_loses_datagram() {
+        // First the receiver's downlink is the narrow link, then the sender's uplink.
         for node in [1, 2] {
             let exceptions = [(node, Host::behind(Shaper::new(1_000_000, 15_000)))].into();
             let hosts = Hosts { exceptions, ..Hosts::default() };

@@ -294,16 +294,22 @@ impl Checker {
         }
     }
 
-    /// Checks that the first stored path agrees with `via`, the sender and hop count that the
-    /// delivery event reported.
-    fn check_first_path(&mut self, at: u64, member: &Member, id: MessageId, via: (NodeId, u32)) {
+    /// Checks that the first stored path agrees with the sender and hop count that the delivery
+    /// event reported.
+    fn check_first_path(
+        &mut self,
+        at: u64,
+        member: &Member,
+        id: MessageId,
+        (sender, hops): (NodeId, u32),
+    ) {
         // With very small limits, the message may already be evicted.
         let Some(info) = member.node.as_ref().and_then(|node| node.message(id)) else { return };
         let Some(first) = info.paths.first() else {
             return self.violated(at, member.id, format!("{id} has no path"));
         };
         let from = first.path.iter().rev().nth(1).copied().flatten();
-        if from != Some(via.0) || first.hops != via.1 {
+        if from != Some(sender) || first.hops != hops {
             self.violated(
                 at,
                 member.id,
@@ -339,7 +345,7 @@ impl Checker {
     ) {
         // A node that delays datagrams ticks for each of them, which is not a busy loop. Each
         // datagram sent therefore discounts two ticks.
-        members[from].ticks.1 = members[from].ticks.1.saturating_sub(2);
+        members[from].ticks = members[from].ticks.saturating_sub(2);
         if self.checks != Checks::All {
             return;
         }
@@ -354,7 +360,8 @@ impl Checker {
             return;
         }
         // A node that has not started yet counts as being in its first incarnation.
-        let (incarnations, from) = (members[to.0 as usize - 1].incarnations.max(1), &members[from]);
+        let receiver_incarnations = members[to.0 as usize - 1].incarnations.max(1);
+        let from = &members[from];
         let encrypted = self.secrecy.as_ref().and_then(|secrecy| secrecy.contents(bytes));
         let encrypted = encrypted.map(|contents| contents.rumors.clone());
         let check = |rumor: inspect::RumorSeen| {
@@ -374,7 +381,7 @@ impl Checker {
             let link = (from.id, from.starts, to.0);
             let copies = sent.copies.entry(link).or_default();
             *copies += 1;
-            if u32::from(*copies) > u32::from(sent.relays) * incarnations {
+            if u32::from(*copies) > u32::from(sent.relays) * receiver_incarnations {
                 let what = format!("sent copy {copies} of {} to node {to}", rumor.id);
                 self.violated(at, from.id, what);
             }
@@ -421,13 +428,14 @@ impl Checker {
                 .last_received_at
                 .get(&(me, other))
                 .min(self.last_received_at.get(&(other, me)));
-            let broken =
-                Duration::from_nanos(at - last_worked.max(self.resumed.get(&me)).unwrap_or(&0));
-            if broken <= timeout {
+            // Time that this member spent paused does not count.
+            let broken_since = last_worked.max(self.resumed.get(&me)).copied().unwrap_or(0);
+            let broken_for = Duration::from_nanos(at - broken_since);
+            if broken_for <= timeout {
                 continue;
             }
             let Some(since) = node.in_flight_since(peer.node) else { continue };
-            let waited = member.now(at).monotonic.since(since).min(broken);
+            let waited = member.now(at).monotonic.since(since).min(broken_for);
             if waited > timeout {
                 self.violated(at, me, format!("waited {waited:?} on the broken link to {other}"));
             }
@@ -476,11 +484,12 @@ impl Checker {
     /// Records that a node's timer fired, and checks that it is not busy-looping.
     pub(super) fn on_tick(&mut self, at: u64, member: &mut Member) {
         let second = at / 1_000_000_000;
-        if member.ticks.0 != second {
-            member.ticks = (second, 0);
+        if member.tick_second != second {
+            member.tick_second = second;
+            member.ticks = 0;
         }
-        member.ticks.1 += 1;
-        if member.ticks.1 > TICKS_PER_SECOND_MAX {
+        member.ticks += 1;
+        if member.ticks > TICKS_PER_SECOND_MAX {
             let what = format!("ticked {TICKS_PER_SECOND_MAX} times in a second");
             self.violated(at, member.id, what);
         }

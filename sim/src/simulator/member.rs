@@ -79,8 +79,10 @@ pub(super) struct Member {
     pub(super) buffer: VecDeque<(u32, Vec<u8>)>,
     pub(super) buffered_bytes: usize,
     pub(super) drain_scheduled: bool,
-    /// The current second of virtual time, and the number of ticks in it, to detect busy loops.
-    pub(super) ticks: (u64, u32),
+    /// The second of virtual time in which its timer last fired.
+    pub(super) tick_second: u64,
+    /// The number of ticks in that second, to detect busy loops.
+    pub(super) ticks: u32,
 }
 
 impl Member {
@@ -102,13 +104,15 @@ impl Member {
             neighbours: neighbours.into(),
             sample_seed: rng.next_u64(),
             leaving: false,
+            // 48 random bits: up to about three days.
             clock_offset_ns: rng.next_u64() >> 16,
             wall_error_ns: 0,
             timer_at: u64::MAX,
             buffer: VecDeque::new(),
             buffered_bytes: 0,
             drain_scheduled: false,
-            ticks: (0, 0),
+            tick_second: 0,
+            ticks: 0,
         }
     }
 

@@ -54,16 +54,16 @@ impl Capture {
         is_lost: bool,
     ) {
         let length = IP_HEADER_BYTES + UDP_HEADER_BYTES + datagram.len();
-        let [high, low] = [(at >> 32) as u32, at as u32].map(u32::to_le_bytes);
+        let [time_high, time_low] = [(at >> 32) as u32, at as u32].map(u32::to_le_bytes);
         let length_field = (length as u32).to_le_bytes();
         let padding = &[0; 3][..length.next_multiple_of(4) - length];
         let options: &[&[u8]] = if is_lost { &[&LOST, &END_OF_OPTIONS] } else { &[] };
         let packet: [&[u8]; 9] = [
             &[0; 4], // The interface.
-            &high,
-            &low,
-            &length_field,
-            &length_field,
+            &time_high,
+            &time_low,
+            &length_field, // The captured length.
+            &length_field, // The original length.
             &ip_header(*from.ip(), *to.ip(), length),
             &udp_header(from.port(), to.port(), datagram.len()),
             datagram,
@@ -74,7 +74,8 @@ impl Capture {
 
     /// Appends a block: its type, its length, its body, and its length again.
     fn block(&mut self, kind: u32, parts: &[&[u8]]) {
-        let length = 12 + parts.iter().map(|part| part.len()).sum::<usize>();
+        let framing_bytes = 3 * size_of::<u32>();
+        let length = framing_bytes + parts.iter().map(|part| part.len()).sum::<usize>();
         let length = (length as u32).to_le_bytes();
         self.bytes.extend_from_slice(&kind.to_le_bytes());
         self.bytes.extend_from_slice(&length);
@@ -94,6 +95,7 @@ fn ip_header(from: Ipv4Addr, to: Ipv4Addr, length: usize) -> [u8; IP_HEADER_BYTE
     let ([a, b, c, d], [e, f, g, h]) = (from.octets(), to.octets());
     // Version 4 with a 20-byte header, "don't fragment", and a TTL of 64.
     let mut header = [0x45, 0, high, low, 0, 0, 0x40, 0, 64, UDP, 0, 0, a, b, c, d, e, f, g, h];
+    // The checksum is the complement of the ones' complement sum of all 16-bit words (RFC 1071).
     let words = header.chunks_exact(2).map(|word| u32::from(word[0]) << 8 | u32::from(word[1]));
     let sum: u32 = words.sum();
     let folded = (sum & 0xffff) + (sum >> 16);

@@ -34,14 +34,14 @@ impl Simulation {
     pub fn lacking(&self) -> Option<String> {
         let has_message = |sent: &Sent, id, member: &Member| {
             let knows = || member.node.as_ref().is_some_and(|node| node.knows(id));
-            let is_refused = sent.bytes > member.message_bytes_max;
+            let is_too_long = sent.bytes > member.message_bytes_max;
             // A node may refuse a message that is as old as those it has forgotten, or one for
             // which it has no id range left. `undelivered` checks that it then reports a gap.
             let refuses = |node: &Node| {
                 node.is_behind_horizon(id, sent.stamp_time) || node.is_blocked_by_holes(id)
             };
             sent.is_received_by(member)
-                || (member.is_silent || is_refused) && knows()
+                || ((member.is_silent || is_too_long) && knows())
                 || member.node.as_deref().is_some_and(refuses)
         };
         self.checker.sent.iter().find_map(|(id, sent)| {
@@ -165,7 +165,10 @@ impl Simulation {
             self.checker.check_accepted_once(self.at, member);
             ids.iter().for_each(|id| self.checker.check_paths(self.at, member, *id));
         }
-        self.checker.violation.clone().map_or(Ok(()), Err)
+        match &self.checker.violation {
+            Some(violation) => Err(violation.clone()),
+            None => Ok(()),
+        }
     }
 }
 

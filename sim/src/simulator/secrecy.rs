@@ -102,7 +102,10 @@ mod tests {
             let revealed = inspect::Revealed { clear: Vec::new(), key: [key; 32], nonce };
             secrecy.on_encrypted(&[], &revealed).is_ok()
         };
-        assert_eq!([send(1, 0), send(1, 1), send(2, 0), send(1, 0)], [true, true, true, false]);
+        assert!(send(1, 0));
+        assert!(send(1, 1), "the same key with another nonce");
+        assert!(send(2, 0), "the same nonce with another key");
+        assert!(!send(1, 0), "the same key and nonce");
     }
 
     /// Triggers a violation by checking a node without encryption as if it required it.
@@ -112,9 +115,12 @@ mod tests {
         let mut simulation = Simulation::new(Options::new(&graph, 1));
         simulation.listen();
         simulation.run_for(Duration::from_secs(1)).unwrap();
-        let (_, to, bytes) = simulation.recorded().pop().unwrap();
-        assert!(check_refused(simulation.node(to + 1).unwrap(), &bytes).is_err());
 
+        // A node has accepted clear text.
+        let (_, to_index, bytes) = simulation.recorded().pop().unwrap();
+        assert!(check_refused(simulation.node(to_index + 1).unwrap(), &bytes).is_err());
+
+        // A node sends clear text.
         simulation.checker.on_start(NodeId(1), Encryption::Required);
         let violation = simulation.run_for(Duration::from_secs(3)).unwrap_err();
         assert!(violation.what.starts_with("sent clear text"), "{violation}");

@@ -219,7 +219,9 @@ impl Subscriber {
                 let is_new = self.late.is_some_and(|late| !late.has_subscribed);
                 let start = if is_new { StartAt::Now } else { StartAt::Cursor(cursor) };
                 let mut subscription = node.subscribe(filter.cloned(), start);
-                self.late.inspect(|late| subscription.skip_older_than(now, late.elapsed()));
+                if let Some(late) = self.late {
+                    subscription.skip_older_than(now, late.elapsed());
+                }
                 subscription
             });
             let batch = node.read(now, subscription);
@@ -248,6 +250,7 @@ impl Subscriber {
                     self.positions.remove(&position.id.origin);
                     continue;
                 }
+                // Nothing was read, so every id up to and including this one was skipped.
                 let next = MessageId { sequence: position.id.sequence + 1, ..position.id };
                 self.advance(next, position, filter, sent)?;
             }
@@ -273,13 +276,13 @@ impl Subscriber {
         let is_filtered = |id: &MessageId| {
             filter.zip(sent.get(id)).is_some_and(|(filter, sent)| sent.topic != *filter)
         };
-        let passed = self.position(origin) + 1..first.sequence;
-        let passed = passed.map(|sequence| MessageId { origin, sequence });
+        let skipped = self.position(origin) + 1..first.sequence;
+        let skipped = skipped.map(|sequence| MessageId { origin, sequence });
         // If a message predates a late subscription, so do all earlier ones from its sender.
         let is_old = |id: &MessageId| {
             self.late.zip(sent.get(id)).is_some_and(|(late, sent)| late.may_skip(sent))
         };
-        if let Some(id) = passed.rev().take_while(|id| !is_old(id)).find(|id| !is_filtered(id)) {
+        if let Some(id) = skipped.rev().take_while(|id| !is_old(id)).find(|id| !is_filtered(id)) {
             return Err(format!("skipped {id} without a gap"));
         }
         self.positions.insert(origin, position);

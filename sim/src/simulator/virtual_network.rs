@@ -62,10 +62,13 @@ pub(super) fn node_at(addr: SocketAddr) -> Option<NodeId> {
     if (1..HOSTS_MAX).contains(&host) {
         return (u32::from(addr.port()) == FIRST_PORT).then_some(NodeId(host));
     }
-    let ip = u32::from(*addr.ip()).checked_sub(u32::from(Ipv4Addr::LOCALHOST))?;
-    let port = u32::from(addr.port()).checked_sub(FIRST_PORT)?;
-    let earlier_nodes = ip.checked_mul(NODES_PER_ADDRESS)?;
-    (port < NODES_PER_ADDRESS).then(|| earlier_nodes.checked_add(port + 1).map(NodeId))?
+    let ip_offset = u32::from(*addr.ip()).checked_sub(u32::from(Ipv4Addr::LOCALHOST))?;
+    let port_offset = u32::from(addr.port()).checked_sub(FIRST_PORT)?;
+    let earlier_nodes = ip_offset.checked_mul(NODES_PER_ADDRESS)?;
+    if port_offset >= NODES_PER_ADDRESS {
+        return None;
+    }
+    earlier_nodes.checked_add(port_offset + 1).map(NodeId)
 }
 
 /// Whether exactly one of two nodes is among `nodes`, which are sorted.
@@ -261,13 +264,18 @@ mod tests {
             FaultRule { from: vec![from], to: vec![to], effect }
         };
         let mut network = Network::new(Duration::ZERO, &[], Xoshiro256PlusPlus::seed_from_u64(1));
+        // Nodes 1 and 2 are cut off from nodes 3 and 4 in both directions.
         network.rules = vec![cut((1, 2), (3, 4)), cut((3, 4), (1, 2))];
         let mut passes = |from, to| network.carry(0, NodeId(from), NodeId(to), b"x").is_ok();
         assert!(passes(1, 2) && passes(4, 3) && passes(5, 1));
         assert!(!passes(1, 3) && !passes(4, 2));
+
+        // Only the direction from node 1 to node 2 is cut.
         network.rules = vec![cut((1, 1), (2, 2))];
         let mut passes = |from, to| network.carry(0, NodeId(from), NodeId(to), b"x").is_ok();
         assert!(!passes(1, 2) && passes(2, 1));
+
+        // Lost datagrams count as traffic too.
         assert_eq!(network.traffic, Traffic { datagrams: 7, bytes: 7 });
     }
 
@@ -280,8 +288,11 @@ mod tests {
         network.partition(&vec![(2, 3), (7, 9)]);
         assert!(passes(&mut network, 3, 8) && passes(&mut network, 1, 5));
         assert!(!passes(&mut network, 3, 4) && !passes(&mut network, 10, 9));
+
+        // A second partition adds to the first.
         network.partition(&vec![(8, 9)]);
         assert!(!passes(&mut network, 3, 8) && passes(&mut network, 8, 9));
+
         network.heal();
         assert!(passes(&mut network, 3, 4));
     }
@@ -295,6 +306,7 @@ mod tests {
             let now = u64::from(micros) * 1_000;
             now + nanos(network.carry(now, NodeId(1), NodeId(to), &[]).unwrap().delay)
         };
+        // Datagrams to one node arrive in order, but those to different nodes need not.
         assert!((0..1_000).map(|micros| arrival(micros, 2)).is_sorted());
         assert!(!(1_000..2_000).map(|micros| arrival(micros, micros)).is_sorted());
     }

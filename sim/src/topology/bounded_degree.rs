@@ -35,6 +35,7 @@ fn tree(nodes: u32, max: u32, rng: &mut Generator) -> Vec<Link> {
     let mut order: Vec<u32> = (0..nodes).collect();
     order.shuffle(rng);
     let mut free_stubs = vec![max; nodes as usize];
+    // The nodes in the tree that can take another link.
     let mut open: Vec<u32> = Vec::new();
     let mut links = Vec::new();
     for node in order {
@@ -143,13 +144,13 @@ mod tests {
 
     #[test]
     fn seed_determines_graph() {
-        let links = |seed| built(50, 2, 4, seed).unwrap().edge_indices().count();
-        let edges = |seed| {
+        let link_count = |seed| built(50, 2, 4, seed).unwrap().edge_indices().count();
+        let adjacency = |seed| {
             let graph = built(50, 2, 4, seed).unwrap();
             (1..=50).map(|node| neighbours(&graph, node)).collect::<Vec<_>>()
         };
-        assert_eq!((edges(3), links(3)), (edges(3), links(3)));
-        assert_ne!(edges(3), edges(4));
+        assert_eq!((adjacency(3), link_count(3)), (adjacency(3), link_count(3)));
+        assert_ne!(adjacency(3), adjacency(4));
     }
 
     #[test]

@@ -14,10 +14,11 @@ pub(super) fn links(kind: Kind, nodes: u32) -> Option<Vec<Link>> {
         Kind::Star => after_first.map(|node| (0, node)).collect(),
         Kind::Tree { children } => after_first.map(|node| ((node - 1) / children, node)).collect(),
         Kind::Full => (0..nodes).flat_map(|a| (a + 1..nodes).map(move |b| (a, b))).collect(),
-        Kind::Grid { .. } | Kind::ImperfectGrid { .. } => grid(&sides(kind, nodes)?, false),
-        Kind::Torus { .. } => grid(&sides(kind, nodes)?, true),
         // A hypercube is a grid with two nodes along each dimension.
-        Kind::Hypercube => grid(&sides(kind, nodes)?, false),
+        Kind::Grid { .. } | Kind::ImperfectGrid { .. } | Kind::Hypercube | Kind::Torus { .. } => {
+            let wraps = matches!(kind, Kind::Torus { .. });
+            grid(&sides(kind, nodes)?, wraps)
+        }
         _ => return None,
     })
 }

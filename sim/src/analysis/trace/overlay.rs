@@ -138,7 +138,9 @@ impl Overlay {
         let suspected = used && any_reports(&[Suspected, Dead, Cut]);
         let faulty = faults.affect(u.0, v.0);
         self.links.push(Link { u, v, state, planned, used, suspected, faulty });
-        if let (true, (Some(u), Some(v))) = (state.is_in_use(), indices) {
+        if state.is_in_use()
+            && let (Some(u), Some(v)) = indices
+        {
             self.adjacent[u].push(v);
             self.adjacent[v].push(u);
         }
@@ -193,7 +195,8 @@ impl Overlay {
         for link in self.links.iter().filter(|link| link.state.is_in_use()) {
             let ends = (self.place(link.u).filter(is_up), self.place(link.v).filter(is_up));
             if let (Some(u), Some(v)) = ends {
-                components -= usize::from(joined.union(u, v));
+                let has_merged = joined.union(u, v);
+                components -= usize::from(has_merged);
             }
         }
         components
@@ -247,19 +250,19 @@ mod tests {
             to: Vec::new(),
             effect: Effect { loss, ..Effect::default() },
         };
-        let state = |rules: &[FaultRule]| {
+        let link_state = |rules: &[FaultRule]| {
             let replies = [reply(1, None, &[2]), reply(2, None, &[1])];
             let faults = Faults { rules: rules.to_vec(), ..Faults::default() };
             Overlay::of(&replies, &[], &faults).links[0].state
         };
-        assert_eq!(state(&[lose(1, 1.0), lose(2, 1.0)]), LinkState::Cut);
-        assert_eq!(state(&[lose(1, 1.0)]), LinkState::Alive, "the reverse direction works");
-        assert_eq!(state(&[lose(1, 0.9), lose(2, 1.0)]), LinkState::Alive);
+        assert_eq!(link_state(&[lose(1, 1.0), lose(2, 1.0)]), LinkState::Cut);
+        assert_eq!(link_state(&[lose(1, 1.0)]), LinkState::Alive, "the reverse direction works");
+        assert_eq!(link_state(&[lose(1, 0.9), lose(2, 1.0)]), LinkState::Alive);
     }
 
     #[test]
     fn cut_if_both_ends_report_it() {
-        let state = |states: [PeerState; 2]| {
+        let state_and_suspected = |states: [PeerState; 2]| {
             let mut nodes = [reply(1, None, &[2]), reply(2, None, &[1])];
             for (node, state) in nodes.iter_mut().zip(states) {
                 node.peers[0].state = state;
@@ -267,9 +270,12 @@ mod tests {
             let link = Overlay::of(&nodes, &[], &Faults::default()).links[0];
             (link.state, link.suspected)
         };
-        assert_eq!(state([PeerState::Cut, PeerState::Cut]), (LinkState::Cut, false));
+        assert_eq!(state_and_suspected([PeerState::Cut, PeerState::Cut]), (LinkState::Cut, false));
         // One end detects the cut before the other.
-        assert_eq!(state([PeerState::Cut, PeerState::Alive]), (LinkState::Alive, true));
+        assert_eq!(
+            state_and_suspected([PeerState::Cut, PeerState::Alive]),
+            (LinkState::Alive, true)
+        );
     }
 
     #[test]

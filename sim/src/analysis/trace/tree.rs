@@ -57,7 +57,7 @@ impl Tree {
     /// The inferred deliveries: nodes that relayed a first copy but do not report having received
     /// it. The earliest arrival among its descendants bounds the arrival time of each node.
     pub(super) fn passed_on(&self) -> BTreeMap<NodeId, PassedOn> {
-        let mut from = vec![None; self.branches.len()];
+        let mut parents = vec![None; self.branches.len()];
         let mut by_us: Vec<f64> =
             self.branches.iter().map(|branch| branch.after_us.unwrap_or(f64::INFINITY)).collect();
         by_us[0] = 0.0;
@@ -67,7 +67,7 @@ impl Tree {
             for child in &branch.children {
                 // After a truncated path, the real parent may be another node.
                 if self.branches[*child].hops == branch.hops + 1 {
-                    from[*child] = Some(branch.node);
+                    parents[*child] = Some(branch.node);
                 }
                 if branch.after_us.is_none() {
                     by_us[index] = by_us[index].min(by_us[*child]);
@@ -77,7 +77,7 @@ impl Tree {
         for (index, branch) in self.branches.iter().enumerate().rev() {
             if branch.after_us.is_none() {
                 let by_us = Some(by_us[index]);
-                let passed = PassedOn { by_us, from: from[index], hops: branch.hops };
+                let passed = PassedOn { by_us, from: parents[index], hops: branch.hops };
                 passed_on.insert(branch.node, passed);
             }
         }
@@ -213,6 +213,8 @@ mod tests {
         let mut nodes = ring(6, 1);
         nodes[1] = held(2, &[1, 2, 3, 4, 3, 2], 0, &[1, 3]);
         assert_eq!(render(&tree(nodes), 0), "1(6(5) 2?(3(4 2)))");
+
+        // The origin restarted, and got its own message back from node 2.
         let mut nodes = ring(4, 1);
         nodes[0] = held(1, &[1, 2, 3, 2, 1], 0, &[2, 4]);
         assert_eq!(render(&tree(nodes), 0), "1?(2(3 1) 4)");

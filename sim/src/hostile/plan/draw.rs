@@ -60,18 +60,18 @@ impl PlanBuilder {
             everywhere: Vec::new(),
             cuts: Vec::new(),
         };
-        builder.options = builder.options();
-        builder.messages();
-        builder.late_joiners();
-        builder.general_faults();
+        builder.options = builder.draw_options();
+        builder.draw_messages();
+        builder.draw_late_joiners();
+        builder.draw_general_faults();
         let faults = builder.rng.random_range(0..16);
         let mut times: Vec<Duration> = (0..faults).map(|_| builder.time()).collect();
         times.sort_unstable();
         for at in times {
-            builder.fault(at);
+            builder.draw_fault(at);
         }
         builder.end_faults();
-        builder.replays();
+        builder.draw_replays();
         hazards.iter().for_each(|hazard| hazard.draw(seed, &mut builder));
         // The sort is stable, so simultaneous actions keep their order.
         builder.actions.sort_by_key(|(at, _)| *at);
@@ -104,7 +104,7 @@ impl PlanBuilder {
         }
     }
 
-    fn options(&mut self) -> Options {
+    fn draw_options(&mut self) -> Options {
         let graph = self.graph();
         let mut options = Options::new(&graph, self.rng.random());
         options.latency = Duration::from_micros([50, 50, 1_000, 20_000][self.below(4)]);
@@ -169,7 +169,7 @@ impl PlanBuilder {
     }
 
     /// Schedules messages at random times and nodes. Most are short.
-    fn messages(&mut self) {
+    fn draw_messages(&mut self) {
         let max = [5, 40, 200][self.below(3)];
         for number in 0..self.rng.random_range(1..=max) {
             let at = self.time();
@@ -186,7 +186,7 @@ impl PlanBuilder {
     }
 
     /// Sometimes delays the start of up to a third of the nodes.
-    fn late_joiners(&mut self) {
+    fn draw_late_joiners(&mut self) {
         if self.rng.random_bool(0.3) {
             for _ in 0..self.rng.random_range(1..=self.nodes.div_ceil(3)) {
                 let node = self.node();
@@ -201,7 +201,7 @@ impl PlanBuilder {
 
     /// Usually applies a random effect to all datagrams from the start, either in the network or in
     /// the nodes' own fault injectors.
-    fn general_faults(&mut self) {
+    fn draw_general_faults(&mut self) {
         if self.rng.random_bool(0.2) {
             return;
         }
@@ -238,7 +238,7 @@ impl PlanBuilder {
     }
 
     /// Draws one fault. Calls must be in ascending order of `at`.
-    fn fault(&mut self, at: Duration) {
+    fn draw_fault(&mut self, at: Duration) {
         match self.below(12) {
             0 => self.crash_some(at),
             1 | 2 => {
@@ -253,10 +253,12 @@ impl PlanBuilder {
             }
             7 => self.cut_some(at),
             8 => {
+                // Heal all cuts.
                 self.cuts.clear();
                 self.update_faults(at);
             }
             9 => {
+                // Redraw the effect that applies to all datagrams.
                 if !self.everywhere.is_empty() {
                     self.everywhere[0].effect = self.effect();
                     self.update_faults(at);
@@ -294,10 +296,10 @@ impl PlanBuilder {
     /// Crashes up to half of all nodes at once, with consecutive or random numbers.
     fn crash_some(&mut self, at: Duration) {
         let count = self.below(self.nodes as usize / 2 + 1);
-        let adjacent = self.rng.random_bool(0.5).then(|| self.node());
+        let consecutive_after = self.rng.random_bool(0.5).then(|| self.node());
         for step in 0..count {
-            let node = match adjacent {
-                Some(first) => (first + u32::try_from(step).unwrap_or(0)) % self.nodes + 1,
+            let node = match consecutive_after {
+                Some(base) => (base + u32::try_from(step).unwrap_or(0)) % self.nodes + 1,
                 None => self.node(),
             };
             self.stop(at, node, Action::Crash);
@@ -338,14 +340,15 @@ impl PlanBuilder {
     }
 
     /// Draws an eavesdropper that replays datagrams until the faults end.
-    fn replays(&mut self) {
+    fn draw_replays(&mut self) {
         if self.rng.random_bool(0.66) {
             return;
         }
         for _ in 0..self.rng.random_range(5..=200) {
             let at = self.time();
-            let back = [8, 256, 512][self.below(3)];
-            let back = self.rng.random_range(0..back);
+            let back_limit = [8, 256, 512][self.below(3)];
+            let back = self.rng.random_range(0..back_limit);
+            // The source is the original one, a node, or one of the eavesdropper's addresses.
             let from = match self.below(3) {
                 0 => None,
                 1 => Some(self.node()),

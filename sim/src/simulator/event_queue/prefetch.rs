@@ -30,6 +30,7 @@ impl Simulation {
                 _ => {}
             }
         }
+        // The node of the event `by` positions ahead, unless the event before it has the same node.
         let node = |by| {
             let (index, previous) = (peek(by)?.0, peek(by - 1).map(|(index, _)| index));
             self.members[index as usize].node.as_deref().filter(|_| Some(index) != previous)

@@ -39,13 +39,16 @@ impl<'a> DeliveryReport<'a> {
         let mut last_node = simulation.initial_nodes;
         for (after, incident) in incidents {
             let at = began + nanos(*after);
-            let end = |period: &mut Range<u64>| period.end = period.end.min(at);
+            let end_now = |period: &mut Range<u64>| period.end = period.end.min(at);
             match incident {
                 Incident::Kill(nodes) | Incident::Pause(nodes) | Incident::Remove(nodes) => {
                     numbers(nodes).for_each(|it| outages.entry(it).or_default().push(at..ONGOING));
                 }
-                Incident::Start(nodes) | Incident::Resume(nodes) => numbers(nodes)
-                    .for_each(|it| outages.entry(it).or_default().iter_mut().for_each(end)),
+                Incident::Start(nodes) | Incident::Resume(nodes) => {
+                    for node in numbers(nodes) {
+                        outages.entry(node).or_default().iter_mut().for_each(end_now);
+                    }
+                }
                 Incident::Add(count) => {
                     for node in last_node + 1..=last_node + count {
                         outages.entry(node).or_default().push(0..at);
@@ -53,7 +56,7 @@ impl<'a> DeliveryReport<'a> {
                     last_node += count;
                 }
                 Incident::Partition(Chosen::Nodes(nodes)) => partitions.push((nodes, at..ONGOING)),
-                Incident::Heal => partitions.iter_mut().for_each(|(_, period)| end(period)),
+                Incident::Heal => partitions.iter_mut().for_each(|(_, period)| end_now(period)),
                 Incident::Partition(Chosen::Share(_))
                 | Incident::Links { .. }
                 | Incident::Rewire(_)

@@ -44,6 +44,7 @@ impl IdleWindow {
                 _ => {}
             }
         }
+        // Only a strategy that polls when idle has rounds that matter here.
         let round = strategy.round().filter(|_| strategy.calls_at_rest()).unwrap_or(max);
         let length = round * max.div_duration_f64(round).ceil() as u32;
         Self { settle: detection + back_off, length }

@@ -112,10 +112,9 @@ impl Plan {
         // Invert the seed, so that this stream differs from the simulation's, which uses it as is.
         let rng = Xoshiro256PlusPlus::seed_from_u64(!experiment.seeds.noise);
         let node_states = vec![Life::Up; nodes as usize];
-        let (actions, incidents) = (Vec::new(), Vec::new());
         let mut plan = Self {
-            actions,
-            incidents,
+            actions: Vec::new(),
+            incidents: Vec::new(),
             warm_up: Vec::new(),
             messages: 0,
             node_states,
@@ -187,13 +186,14 @@ impl Plan {
         use Life::{Crashed, Left, Paused, Up};
         self.churn_until(after);
         // A node that is killed or removed by name stays down, even if churn has just crashed it.
-        if let (
-            Some(churn),
-            Incident::Kill(Chosen::Nodes(named)) | Incident::Remove(Chosen::Nodes(named)),
-        ) = (&mut self.churn, &incident)
+        if let Incident::Kill(Chosen::Nodes(named)) | Incident::Remove(Chosen::Nodes(named)) =
+            &incident
+            && let Some(churn) = &mut self.churn
         {
-            let last = self.node_states.len() as u32;
-            named.iter().flat_map(|(a, b)| *a..=last.min(*b)).for_each(|node| churn.release(node));
+            let nodes = self.node_states.len() as u32;
+            for &(first, last) in named {
+                (first..=last.min(nodes)).for_each(|node| churn.release(node));
+            }
         }
         let incident = match incident {
             Incident::Kill(chosen) => Incident::Kill(self.transition(
@@ -247,7 +247,8 @@ impl Plan {
 
     /// Adds nodes one after another, so that later ones may link up with earlier ones.
     fn add(&mut self, after: Duration, count: u32) {
-        let mut up = self.choose(&Chosen::Nodes(vec![(1, u32::MAX)]), &[Life::Up]);
+        let all_nodes = Chosen::Nodes(vec![(1, u32::MAX)]);
+        let mut up = self.choose(&all_nodes, &[Life::Up]);
         for _ in 0..count {
             let drawn =
                 seq::index::sample(&mut self.rng, up.len(), ADDED_NODE_DEGREE.min(up.len()));

@@ -145,7 +145,8 @@ impl Outcome {
         ending: Ending,
     ) -> Self {
         let sent = simulation.sent_since(baseline.at);
-        let last = || sent.iter().map(|(_, sent)| sent.last_at).max().unwrap_or(baseline.at);
+        let last_delivery_at =
+            || sent.iter().map(|(_, sent)| sent.last_at).max().unwrap_or(baseline.at);
         let since = |at: u64| Duration::from_nanos(at.saturating_sub(baseline.at));
         let unsent = messages - u32::try_from(sent.len()).unwrap_or(messages);
         let mut counters = simulation.counters();
@@ -157,7 +158,7 @@ impl Outcome {
             spread: simulation.spread_of(sent.iter().map(|(_, sent)| *sent)),
             messages: simulation.message_results(&sent, baseline.at),
             unsent,
-            everywhere_after: is_fully_delivered.then(|| since(last())),
+            everywhere_after: is_fully_delivered.then(|| since(last_delivery_at())),
             last_copy_after: simulation.last_arrival_at.filter(|at| *at >= baseline.at).map(since),
             is_quiet: simulation.is_quiet(),
             incidents: incidents.to_vec(),
@@ -203,10 +204,10 @@ impl Simulation {
         let (mut origins, mut nodes, mut deliveries) = (0, 0, Vec::new());
         for sent in sent {
             for (member, receipt) in self.members.iter().zip(&sent.receipts) {
-                let has = receipt.has_arrived();
-                nodes += u64::from(has || self.counts_if_missed(member));
-                origins += u64::from(has && receipt.hops == 0);
-                if has && receipt.hops > 0 {
+                let has_arrived = receipt.has_arrived();
+                nodes += u64::from(has_arrived || self.counts_if_missed(member));
+                origins += u64::from(has_arrived && receipt.hops == 0);
+                if has_arrived && receipt.hops > 0 {
                     let after = Duration::from_nanos(receipt.at - sent.at);
                     deliveries.push(Delivery { after, hops: receipt.hops });
                 }

@@ -50,7 +50,7 @@ pub struct Running {
     relays: u8,
     /// The virtual time at which the run times out. The warm-up and the measurement each get the
     /// full time limit.
-    within: u64,
+    timeout_at: u64,
     /// When to check the stop condition next.
     check_at: u64,
     /// How many nodes have started.
@@ -73,12 +73,12 @@ impl Running {
             sends_warm_up: workload.sends_warm_up(experiment),
             skips_greetings: workload.skips_greetings(experiment),
             relays: experiment.relays,
-            within: nanos(experiment.within),
+            timeout_at: nanos(experiment.within),
             check_at: 0,
             started: 0,
         };
         if running.plan.warm_up.is_empty() {
-            running.begin();
+            running.start_measuring();
         }
         running
     }
@@ -103,8 +103,9 @@ impl Running {
                 None
             }
         };
-        self.check_at =
-            (self.check_at + CHECK_INTERVAL).min(self.within.max(self.simulation.at + 1));
+        // Check no later than the timeout, but always let time advance.
+        let latest_check_at = self.timeout_at.max(self.simulation.at + 1);
+        self.check_at = (self.check_at + CHECK_INTERVAL).min(latest_check_at);
         Ok(ending)
     }
 
@@ -113,29 +114,30 @@ impl Running {
     fn warm_up(&mut self) {
         if !self.sends_warm_up {
             if self.simulation.at >= SETTLED_AFTER {
-                self.begin();
+                self.start_measuring();
             }
             return;
         }
         let simulation = &mut self.simulation;
         let is_done = simulation.is_fully_delivered() || !self.repair;
         // If the warm-up times out, start measuring anyway.
-        let is_late = simulation.at >= self.within;
-        if simulation.sent() > 0 && !(is_done && simulation.is_quiet() || is_late) {
+        let is_late = simulation.at >= self.timeout_at;
+        let has_settled = || is_done && simulation.is_quiet();
+        if simulation.sent() > 0 && !has_settled() && !is_late {
             return;
         }
         if let Some(node) = self.plan.warm_up.pop().filter(|_| !is_late) {
             simulation.act(&Action::Send { node, text: "warm-up".into(), relays: self.relays });
             return;
         }
-        self.begin();
+        self.start_measuring();
     }
 
     /// Schedules the measured messages and the incidents.
-    fn begin(&mut self) {
+    fn start_measuring(&mut self) {
         let simulation = &mut self.simulation;
         self.baseline = Some(Baseline::of(simulation));
-        self.within += simulation.at;
+        self.timeout_at += simulation.at;
         for (after, action) in std::mem::take(&mut self.plan.actions) {
             simulation.schedule(after, action);
         }
@@ -157,12 +159,12 @@ impl Running {
     fn ending(&self) -> Option<Ending> {
         let simulation = &self.simulation;
         let is_fully_delivered = simulation.is_fully_delivered();
-        let is_done = is_fully_delivered || simulation.pending_actions == 0 && !self.repair;
+        let is_done = is_fully_delivered || (simulation.pending_actions == 0 && !self.repair);
         let is_extinct = || simulation.is_extinct(self.began());
         match self.until {
             Until::Covered if is_fully_delivered && !is_extinct() => Some(Ending::Covered),
             _ if is_done && simulation.is_quiet() => Some(Ending::Quiet),
-            _ if simulation.at >= self.within => Some(Ending::TimeLimit),
+            _ if simulation.at >= self.timeout_at => Some(Ending::TimeLimit),
             _ => None,
         }
     }

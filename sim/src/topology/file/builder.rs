@@ -77,7 +77,8 @@ impl Builder {
     /// Like [`node`](Self::node), for formats that list their nodes. Must precede all links.
     pub(super) fn declare(&mut self, id: &str) -> Result<u32, Limit> {
         let index = self.node(id)?;
-        if self.ids.len() == self.declared {
+        let was_known = self.ids.len() == self.declared;
+        if was_known {
             self.duplicate_id.get_or_insert(index);
         }
         self.declared = self.ids.len();
@@ -116,7 +117,9 @@ impl Builder {
         if matches!(meaning, Meaning::Property(it, unit) if it.is_bare_time(value, unit)) {
             self.warn(Warning::BareTimes);
         }
-        if let (Meaning::Related(name), false) = (meaning, is_missing(value)) {
+        if let Meaning::Related(name) = meaning
+            && !is_missing(value)
+        {
             self.unapplied(|| format!("`{}`", excerpt(name)));
         }
     }
@@ -192,12 +195,13 @@ impl Builder {
             self.warnings.extend(spelling::likely_mistake(&self.ids));
         }
         let order = self.order(kept);
-        let mut numbers = vec![None; self.ids.len()];
-        for (number, index) in (0..).zip(&order) {
-            numbers[*index as usize] = Some(number);
+        // Maps each old index to its position in `order`; `None` for a dropped node.
+        let mut new_indices = vec![None; self.ids.len()];
+        for (new_index, index) in (0..).zip(&order) {
+            new_indices[*index as usize] = Some(new_index);
         }
         self.links.retain_mut(|RawLink { ends, .. }| {
-            let renumbered = numbers[ends.0 as usize].zip(numbers[ends.1 as usize]);
+            let renumbered = new_indices[ends.0 as usize].zip(new_indices[ends.1 as usize]);
             *ends = renumbered.map_or(*ends, ordered);
             renumbered.is_some()
         });
@@ -276,11 +280,13 @@ impl Builder {
         let mut groups = 0;
         for group in self.groups.iter().map(|group| *group as usize) {
             if sizes[group] == 1 {
-                (sizes[group], groups) = (0, groups + 1);
+                sizes[group] = 0;
+                groups += 1;
             }
         }
         self.warnings.extend((groups > 0).then_some(Warning::Groups(groups)));
         let nodes = components.len() - groups;
+        // Unlike `max_by_key`, this picks the first of several equally large components.
         let largest = (0u32..).zip(&sizes).min_by_key(|(_, size)| Reverse(**size));
         let Some((largest, &taken)) = largest.filter(|_| nodes > 0) else {
             return Err(GraphError::Empty);

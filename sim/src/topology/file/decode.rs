@@ -106,9 +106,9 @@ impl Decoded<'_> {
         let Some(line) = self.guessed_at else { return Ok(None) };
         let is_garbled = |id: &str| {
             let is_high = |c: char| ('\u{80}'..='\u{ff}').contains(&c);
-            let longest = id.split(|c| !is_high(c)).map(|run| run.chars().count()).max();
-            longest > Some(2)
-                || longest > Some(0) && !id.contains(|c: char| c.is_ascii_alphabetic())
+            let runs = id.split(|c| !is_high(c)).map(|run| run.chars().count());
+            let longest_run = runs.max().unwrap_or(0);
+            longest_run > 2 || (longest_run > 0 && !id.contains(|c: char| c.is_ascii_alphabetic()))
         };
         if ids.any(is_garbled) {
             return Err(ImportError::Encoding { encoding: UTF_8.name(), line });
@@ -123,11 +123,11 @@ fn decompress(mut bytes: &[u8]) -> Result<Vec<u8>, ImportError> {
     let (mut plain, mut chunk) = (Vec::new(), vec![0; CHUNK_BYTES]);
     let mut member = Decompress::new_gzip(WINDOW_BITS);
     loop {
-        let before = (member.total_in(), member.total_out());
+        let (in_before, out_before) = (member.total_in(), member.total_out());
         let status = member.decompress(bytes, &mut chunk, FlushDecompress::None);
         let status = status.map_err(|error| ImportError::Gzip(error.to_string()))?;
-        let read = (member.total_in() - before.0) as usize;
-        let written = (member.total_out() - before.1) as usize;
+        let read = (member.total_in() - in_before) as usize;
+        let written = (member.total_out() - out_before) as usize;
         if plain.len() + written > STREAM_BYTES_MAX {
             return Err(Limit::StreamBytes.into());
         }
@@ -165,7 +165,13 @@ fn unmarked_utf16(bytes: &[u8]) -> Option<&'static encoding_rs::Encoding> {
         let has_controls = units().any(|unit| unit[1 - low] == 0 && unit[low] < b'\t');
         ascii * 8 > units().count() && !has_controls
     };
-    [UTF_16LE, UTF_16BE].into_iter().enumerate().find(|(low, _)| fits(*low)).map(|found| found.1)
+    if fits(0) {
+        Some(UTF_16LE)
+    } else if fits(1) {
+        Some(UTF_16BE)
+    } else {
+        None
+    }
 }
 
 /// The encoding in `<?xml … encoding="…"?>`. Ignores UTF-8 and UTF-16, which the bytes have already
@@ -198,7 +204,9 @@ fn transcode(
     let (mut text, mut chunk) = (String::new(), String::with_capacity(CHUNK_BYTES));
     loop {
         chunk.clear();
-        let (result, read) = decoder.decode_to_string_without_replacement(bytes, &mut chunk, true);
+        let is_last_input = true;
+        let (result, read) =
+            decoder.decode_to_string_without_replacement(bytes, &mut chunk, is_last_input);
         bytes = &bytes[read..];
         append(&mut text, &chunk)?;
         match result {

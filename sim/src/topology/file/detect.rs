@@ -83,7 +83,7 @@ fn unsupported(text: &str, head: &str, name: &str) -> Option<&'static str> {
         _ if is_dimacs(head) => "DIMACS",
         ["dl", ..] if head.contains("data:") || head.replace(' ', "").contains("n=") => "UCINET DL",
         ["graph" | "flowchart", "td" | "tb" | "bt" | "lr" | "rl" | "td;" | "lr;"]
-            if head.contains("--") && !head.contains('{') || words[0] == "flowchart" =>
+            if (head.contains("--") && !head.contains('{')) || words[0] == "flowchart" =>
         {
             "Mermaid"
         }
@@ -119,14 +119,15 @@ fn is_yaml(head: &str, has_extension: bool) -> bool {
     };
     let is_item = |line: &str| line.trim_start().starts_with("- ");
     let is_nested = |line: &str| {
-        line.starts_with(' ') && is_key(line)
-            || is_item(line) && line.contains([':', '['])
-            || is_key(line) && line.contains(": [")
+        (line.starts_with(' ') && is_key(line))
+            || (is_item(line) && line.contains([':', '[']))
+            || (is_key(line) && line.contains(": ["))
     };
     let lines = head.lines().filter(|it| !it.trim().is_empty() && !it.starts_with('#'));
     let fits = |line: &str| is_key(line) || is_item(line) || line.starts_with(' ');
     let has_structure = lines.clone().any(is_nested) && lines.take(YAML_LINES).all(fits);
-    head.starts_with("--- !") || (is_key(head) || is_item(head)) && (has_extension || has_structure)
+    let starts_like_yaml = is_key(head) || is_item(head);
+    head.starts_with("--- !") || (starts_like_yaml && (has_extension || has_structure))
 }
 
 fn is_dense_matrix_market(text: &str) -> bool {

@@ -61,6 +61,7 @@ pub(super) fn read(text: &str, builder: &mut Builder) -> Result<(), ReadError> {
 /// Counts `--` and `->`, to reject an oversized graph before parsing it. For speed, occurrences in
 /// strings and comments count too.
 fn count_edge_operators(text: &str) -> u64 {
+    // The byte before the operator must not be `-`, so that a run of hyphens counts once.
     let is_operator =
         |bytes: &&[u8]| bytes[1] == b'-' && bytes[0] != b'-' && matches!(bytes[2], b'-' | b'>');
     text.as_bytes().windows(3).filter(is_operator).take(LINKS_MAX as usize + 1).count() as u64
@@ -279,6 +280,7 @@ impl<'a> Parser<'a, '_> {
         Ok(node)
     }
 
+    /// Adds a node to a subgraph. The graph itself, at depth 0, needs no list of members.
     fn add_member(&mut self, scope: &mut Scope<'a>, node: u32, depth: usize) -> Result<(), Limit> {
         if depth > 0 && !scope.members.contains(&node) {
             self.count_entry()?;

@@ -58,11 +58,13 @@ pub(super) fn read(
     let (mut rows, mut row, mut index) = (Rows::new(text, start, separator), Row::default(), 0);
     while rows.next(&mut row)? {
         reader.banner.on_comments(&row);
-        if index >= layout.skipped && !(index == 0 && reader.banner.has_size_row) {
+        let is_size_row = index == 0 && reader.banner.has_size_row;
+        if index >= layout.skipped && !is_size_row {
             reader.on_row(&row)?;
         }
         index += 1;
     }
+    // After the last row, `row` holds only the comments at the end of the file.
     reader.has_comments |= row.comments().next().is_some();
     reader.finish(&sample.rows)?;
     Ok(Some(reader.table(separator)))
@@ -144,7 +146,7 @@ impl<'r> Reader<'r> {
         // A marker such as `NA` may be a node's name, so it counts as missing only next to a
         // number.
         let is_absent = |id: &str, other| {
-            id.is_empty() || line::is_spreadsheet_error(id) || is_missing(id) && is_number(other)
+            id.is_empty() || line::is_spreadsheet_error(id) || (is_missing(id) && is_number(other))
         };
         if is_absent(source, target) || is_absent(target, source) {
             let what = format!("expected two nodes, found `{}`", excerpt(row.line));
@@ -320,6 +322,7 @@ impl<'r> Reader<'r> {
     }
 }
 
+/// Whether a cell starts with a digit, as `7`, `4 ms` and `10.0.0.1` do.
 fn is_number_like(cell: &str) -> bool {
     cell.starts_with(|c: char| c.is_ascii_digit())
 }

@@ -38,7 +38,8 @@ pub(super) fn read(text: &str, builder: &mut Builder) -> Result<(), ReadError> {
     let mut parser = Parser { text, position: 0, depth: 0 };
     let mut has_graph = false;
     while let Some(entry) = parser.entry()? {
-        if entry.is_list("graph") && !std::mem::replace(&mut has_graph, true) {
+        if entry.is_list("graph") && !has_graph {
+            has_graph = true;
             let direction = read_nodes(&mut parser.clone(), builder)?;
             read_edges(&mut parser, direction, builder)?;
             continue;
@@ -183,13 +184,17 @@ impl<'a> Parser<'a> {
 
     /// Skips the contents of the entry just returned, if it is a list.
     fn skip(&mut self, entry: &Entry<'_>) -> Result<(), ReadError> {
-        let depth = self.depth;
-        while entry.value.is_none() && self.depth >= depth {
+        if entry.value.is_some() {
+            return Ok(());
+        }
+        let list_depth = self.depth;
+        while self.depth >= list_depth {
             self.entry()?;
         }
         Ok(())
     }
 
+    /// Consumes a string or a number, or enters a list and returns `None`.
     fn value(&mut self) -> Result<Option<&'a str>, ReadError> {
         let offset = self.skip_blanks();
         match self.text.as_bytes().get(offset) {

@@ -96,9 +96,9 @@ mod tests {
     fn each_spelling_has_one_index() {
         let mut ids = Ids::default();
         let all = ["7", "07", "x", "0", "", "12345678", "7x"];
-        for _ in 0..2 {
-            assert_eq!(all.map(|id| ids.insert(id).unwrap()), [0, 1, 2, 3, 4, 5, 6]);
-        }
+        let indices = [0, 1, 2, 3, 4, 5, 6];
+        assert_eq!(all.map(|id| ids.insert(id).unwrap()), indices);
+        assert_eq!(all.map(|id| ids.insert(id).unwrap()), indices, "known ids keep their index");
         assert!(ids.iter().eq(all));
         assert_eq!((ids.find("3"), ids.find("8")), (None, None));
     }

@@ -24,6 +24,15 @@ use events::{Event, Events};
 /// The keys of a link's nodes, unless the options name others.
 const ENDS: [&str; 2] = ["source", "target"];
 
+// Indices into `Item::fields`.
+const NODE_ID: usize = 0;
+const NODE_LABEL: usize = 1;
+const LINK_SOURCE: usize = 0;
+const LINK_TARGET: usize = 1;
+
+/// The offset of a syntax error until [`scan`] replaces it.
+const UNKNOWN_OFFSET: usize = 0;
+
 /// Reads the graph in `text`. `keys` replace `source` and `target`, and are in lower case.
 pub(super) fn read(
     text: &str,
@@ -122,7 +131,7 @@ impl<'a> Reader<'a, '_> {
             }
             ("graph", [name], _) => self.builder.foreign_attribute("graph", name),
             ("nodes", [list], Event::Value { text, .. }) if list == "[]" => {
-                self.item.fields[0] = Some(text);
+                self.item.fields[NODE_ID] = Some(text);
                 self.end_node()?;
             }
             ("nodes", [list], Event::EndOfObject) if list == "[]" => self.end_node()?,
@@ -131,8 +140,8 @@ impl<'a> Reader<'a, '_> {
             {
                 let field = match name.as_ref() {
                     // The nodes of a Lightning graph.
-                    "pub_key" if self.keys.is_some() => Some(0),
-                    "alias" if self.keys.is_some() => Some(1),
+                    "pub_key" if self.keys.is_some() => Some(NODE_ID),
+                    "alias" if self.keys.is_some() => Some(NODE_LABEL),
                     name => ["id", "label", "name"].iter().position(|field| name == *field),
                 };
                 match field {
@@ -153,7 +162,10 @@ impl<'a> Reader<'a, '_> {
         }
         *has_ids |= id.is_some();
         if *has_ids && (id.is_none() || !positions.is_empty()) {
-            return Err(ReadError::syntax(0, "some nodes have an `id` and others do not"));
+            return Err(ReadError::syntax(
+                UNKNOWN_OFFSET,
+                "some nodes have an `id` and others do not",
+            ));
         }
         let position = || positions.len().to_string().into();
         let node = self.builder.declare(&id.or(name.clone()).unwrap_or_else(position))?;
@@ -172,7 +184,12 @@ impl<'a> Reader<'a, '_> {
         }
         match (inner, event) {
             ([], Event::EndOfObject) => self.end_link()?,
-            ([], _) => return Err(ReadError::syntax(0, "expected a link with source and target")),
+            ([], _) => {
+                return Err(ReadError::syntax(
+                    UNKNOWN_OFFSET,
+                    "expected a link with source and target",
+                ));
+            }
             ([name, rest @ ..], Event::Value { text, is_number }) => {
                 let field = match self.keys {
                     Some(keys) => keys.iter().position(|key| name.to_lowercase() == *key),
@@ -198,7 +215,7 @@ impl<'a> Reader<'a, '_> {
     }
 
     fn end_link(&mut self) -> Result<(), ReadError> {
-        let ends = (self.endpoint(0)?, self.endpoint(1)?);
+        let ends = (self.endpoint(LINK_SOURCE)?, self.endpoint(LINK_TARGET)?);
         let mut link = std::mem::take(&mut self.item).link;
         if self.document.direction == Direction::Declared {
             link.direction = Direction::Declared;
@@ -209,7 +226,7 @@ impl<'a> Reader<'a, '_> {
     /// Resolves the link's source or target to a node.
     fn endpoint(&mut self, field: usize) -> Result<u32, ReadError> {
         let name = self.keys.unwrap_or(ENDS)[field];
-        let error = |what| ReadError::syntax(0, format!("the link has {what} {name}"));
+        let error = |what| ReadError::syntax(UNKNOWN_OFFSET, format!("the link has {what} {name}"));
         let id = self.item.fields[field].as_deref().ok_or_else(|| error("no"))?;
         let positions = &self.document.positions;
         let node = match id {

@@ -33,6 +33,7 @@ pub(super) fn excerpt(text: &str) -> String {
     if chars.next().is_some() { start + "…" } else { start }
 }
 
+/// The words of `text`, joined by single spaces. Control characters separate words too.
 fn one_line(text: &str) -> impl Iterator<Item = char> {
     let words = text.split(|c: char| c.is_whitespace() || c.is_control());
     words.filter(|word| !word.is_empty()).flat_map(|word| " ".chars().chain(word.chars())).skip(1)

@@ -155,6 +155,7 @@ impl Properties {
 
     /// Copies absent properties from `other`. Returns whether any property has conflicting values.
     pub(super) fn fill(&mut self, other: &Self) -> bool {
+        // `|` does not short-circuit, so every property is filled.
         self.latency.fill(other.latency)
             | self.jitter.fill(other.jitter)
             | self.loss.fill(other.loss)

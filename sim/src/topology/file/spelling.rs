@@ -21,6 +21,7 @@ pub(super) fn likely_mistake(ids: &Ids) -> Option<Warning> {
     let mut by_key: HashMap<String, &str> = HashMap::new();
     for id in ids.iter().filter(|id| id.len() <= TYPED_BYTES_MAX) {
         let Some(key) = key(id) else { continue };
+        // The key may itself be an id, or be the key of an earlier id, which `insert` returns.
         let similar = ids.find(&key).map(|other| ids.get(other)).or_else(|| by_key.insert(key, id));
         if let Some(other) = similar {
             return Some(Warning::SimilarIds(excerpt(id), excerpt(other)));
@@ -40,8 +41,8 @@ fn key(id: &str) -> Option<String> {
     if id.bytes().all(|byte| byte.is_ascii_digit()) && !id.starts_with('0') {
         return None;
     }
-    let lower =
-        if id.is_ascii() { id.into() } else { id.nfkc().collect::<String>() }.to_lowercase();
+    let composed: String = if id.is_ascii() { id.into() } else { id.nfkc().collect() };
+    let lower = composed.to_lowercase();
     let key = match lower.parse::<u64>() {
         Ok(number) => number.to_string(),
         Err(_) => lower.trim_end_matches('.').split_whitespace().collect::<Vec<_>>().join(" "),

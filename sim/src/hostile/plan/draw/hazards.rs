@@ -57,7 +57,7 @@ impl Hazard {
     pub(super) fn draw(&self, seed: u64, builder: &mut PlanBuilder) {
         let index = ALL.iter().position(|hazard| hazard.name == self.name);
         let index = 1 + index.expect("a hazard of the list") as u64;
-        builder.rng = Xoshiro256PlusPlus::seed_from_u64(seed ^ index << 56);
+        builder.rng = Xoshiro256PlusPlus::seed_from_u64(seed ^ (index << 56));
         if builder.below(self.one_in) == 0 {
             (self.draw)(builder);
         }
@@ -146,7 +146,11 @@ pub(super) fn minimum_of(limit: fn(&mut Limits) -> &mut usize, nodes: u32) -> us
     let (mut refused, mut allowed) = (0, *limit(&mut Limits::default()));
     while allowed - refused > 1 {
         let middle = refused + (allowed - refused) / 2;
-        *(if is_allowed(middle) { &mut allowed } else { &mut refused }) = middle;
+        if is_allowed(middle) {
+            allowed = middle;
+        } else {
+            refused = middle;
+        }
     }
     allowed
 }
@@ -204,6 +208,7 @@ fn feed(builder: &mut PlanBuilder) {
         let (at, node) = (builder.time(), builder.node());
         let texts = builder.rng.random_range(20..400);
         builder.at(at, Action::Feed { node, texts });
+        // Empty the queue when the faults end: `at` moves later times there.
         builder.at(Duration::MAX, Action::Feed { node, texts: 0 });
     }
     // Usually lower the in-flight limit, so that a few messages fill a link.

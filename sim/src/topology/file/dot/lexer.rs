@@ -86,9 +86,10 @@ impl<'a> Lexer<'a> {
         let rest = self.rest();
         // Read `10ms` or `a.b` as one token, as the author meant. Graphviz would split it and warn.
         let is_id_byte =
-            |byte: u8| byte.is_ascii_alphanumeric() || b"_.".contains(&byte) || byte > 127;
+            |byte: u8| byte.is_ascii_alphanumeric() || b"_.".contains(&byte) || !byte.is_ascii();
         let (token, length) = match *rest.as_bytes() {
             [] => (Token::End, 0),
+            // `concatenation` advances the position itself.
             [b'"', ..] => (Token::Quoted(self.concatenation()?), 0),
             [b'<', ..] => {
                 let length =
@@ -134,7 +135,7 @@ impl<'a> Lexer<'a> {
             self.position = self.text.len() - rest.len();
             let length = match rest.as_bytes() {
                 [b'#', ..] | [b'/', b'/', ..] => rest.find('\n'),
-                [b'/', b'*', ..] => rest[2..].find("*/").map(|offset| offset + 4),
+                [b'/', b'*', ..] => rest[2..].find("*/").map(|offset| offset + "/**/".len()),
                 _ => return,
             };
             self.position += length.unwrap_or(rest.len());

@@ -16,6 +16,7 @@ pub(super) struct Banner {
 impl Banner {
     /// Reads the comments above a row.
     pub(super) fn on_comments(&mut self, row: &Row<'_>) {
+        // For the first row, the text above it is everything before it.
         let is_first_row = row.offset == row.above.len();
         for (index, comment) in row.comments().enumerate() {
             let mut words = comment.split_whitespace();
@@ -35,7 +36,7 @@ impl Banner {
                 }
                 // SNAP writes `# Directed graph`.
                 _ if first_word.eq_ignore_ascii_case("directed") => {
-                    let noun = words.next().and_then(|word| word.get(..5));
+                    let noun = words.next().and_then(|word| word.get(.."graph".len()));
                     if noun.is_some_and(|noun| noun.eq_ignore_ascii_case("graph")) {
                         self.direction = Direction::Declared;
                     } else if self.direction == Direction::Undirected {

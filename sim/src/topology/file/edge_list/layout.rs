@@ -16,6 +16,8 @@ use crate::topology::file::options::{Column, ImportOptions, Separator};
 
 /// The maximum number of column names in an error.
 const LISTED_COLUMNS_MAX: usize = 8;
+/// The maximum number of columns that are examined to recognise a title or a header.
+const HEADING_COLUMNS_MAX: usize = 64;
 
 /// The positions of an edge list's preamble and columns.
 pub(super) struct Layout {
@@ -58,15 +60,15 @@ impl Layout {
         let has_arrows = body.first().is_some_and(is_arrow)
             && body.iter().all(|row| is_arrow(row) || row.width() < 2);
         let arrow = (has_arrows || separator == Separator::Arrow).then_some(1);
-        let named = names::ends(names.iter().map(String::as_str));
+        let named_ends = names::ends(names.iter().map(String::as_str));
         // `V1`, `V2` and the like also head the columns of a matrix.
         let is_matrix = |source: &str| {
             lookalike::is_labelled_matrix(&names, body)
-                || names::could_be_nodes(source)
+                || (names::could_be_nodes(source)
                     && !names::are_all_known(names.iter().map(String::as_str))
-                    && lookalike::is_matrix(body, 0, sample.is_complete)
+                    && lookalike::is_matrix(body, 0, sample.is_complete))
         };
-        let ends = match (&options.columns, named) {
+        let ends = match (&options.columns, named_ends) {
             (Some(columns), _) => {
                 let find = |column| column_index(column, &names, &rows[titles..]);
                 [find(&columns.0[0])?, find(&columns.0[1])?]
@@ -106,29 +108,30 @@ fn preamble<'r, 'a>(
 ) -> (usize, Option<&'r Row<'a>>) {
     let candidates = rows.len().min(PREAMBLE_ROWS_MAX + 1);
     // Prefer a header with requested or well-known names. All rows above it are titles.
-    let is_header = |index: &usize| {
+    let is_named_header_at = |index: &usize| {
         is_named_header(&rows[*index], &rows[index + 1..], separator, options)
             && !rows[..*index].iter().any(|title| resembles_link(title, &rows[index + 1..]))
     };
-    let named = (0..candidates).rev().find(is_header).filter(|_| options.header != Some(false));
+    let named =
+        (0..candidates).rev().find(is_named_header_at).filter(|_| options.header != Some(false));
     if let Some(index) = named {
         return (index, Some(&rows[index]));
     }
     // Otherwise skip the leading rows that are not links. The last of them may be the header.
     let is_preamble = |index: &usize| {
         let (row, below) = (&rows[*index], &rows[index + 1..]);
-        row.filled().count() < 2 && !resembles_link(row, below)
-            || options.header != Some(false) && is_heading(row, below)
+        (row.filled().count() < 2 && !resembles_link(row, below))
+            || (options.header != Some(false) && is_heading(row, below))
     };
     let preamble_len = (0..candidates.min(rows.len() - 1)).take_while(is_preamble).count();
-    let is_header = |header: &Row<'_>| {
+    let fits_as_header = |header: &Row<'_>| {
         // A header may be one cell short, because R omits the first column's name. A row with more
         // words than there are columns is a title.
         let width = rows[preamble_len..].iter().map(Row::width).max().unwrap_or(0);
         let is_too_wide = header.width() > width && separator.delimiter().is_none();
         header.filled().count() >= 2 && header.width() + 1 >= width && !is_too_wide
     };
-    match rows[..preamble_len].last().filter(|last| is_header(last)) {
+    match rows[..preamble_len].last().filter(|last| fits_as_header(last)) {
         Some(header) => (preamble_len - 1, Some(header)),
         None if options.header == Some(true) && preamble_len == 0 => (0, Some(&rows[0])),
         None if options.header == Some(true) && rows[preamble_len - 1].filled().count() < 2 => {
@@ -183,12 +186,13 @@ fn has_requested_names(row: &Row<'_>, options: &ImportOptions) -> Option<bool> {
 /// Whether `row` looks like a link and so must not be skipped: it starts with two numbers, or has
 /// a name that recurs in the `links` below it.
 fn resembles_link(row: &Row<'_>, links: &[Row<'_>]) -> bool {
+    // The nodes are within the first three cells, even with an arrow or a row number.
     let recurs = |name| links.iter().any(|link| link.cells().take(3).any(|cell| cell == name));
     let mut cells = row.filled();
     match (cells.next(), cells.next()) {
         (Some(one), Some(other)) if is_number(one) && is_number(other) => true,
         (Some(one), Some(other)) if !is_number(other) => {
-            recurs(one) || row.width() == 2 && recurs(other)
+            recurs(one) || (row.width() == 2 && recurs(other))
         }
         (Some(one), _) => recurs(one),
         (None, _) => false,
@@ -210,12 +214,12 @@ fn is_heading(row: &Row<'_>, below: &[Row<'_>]) -> bool {
     let words = row.filled().filter(|cell| is_word(cell) && !has_attributes(cell));
     let is_text = words.count() >= 2 && row.filled().next().is_some_and(is_word);
     let is_name = |(column, cell): (usize, &str)| {
-        is_word(cell) && !has_attributes(cell) && is_numeric(column)
-            || column >= 2 && names::is_attribute(cell) && !values(below, column).contains(cell)
+        (is_word(cell) && !has_attributes(cell) && is_numeric(column))
+            || (column >= 2 && names::is_attribute(cell) && !values(below, column).contains(cell))
     };
     is_text
         && row.tail.is_none()
-        && row.cells().take(64).enumerate().any(is_name)
+        && row.cells().take(HEADING_COLUMNS_MAX).enumerate().any(is_name)
         && !resembles_link(row, below)
 }
 
@@ -310,9 +314,9 @@ fn unnamed_ends(
     let ends: BTreeSet<&str> = &values(body, source) | &values(body, target);
     let could_be_nodes = |column: &usize| values(body, *column).iter().any(|it| ends.contains(it));
     let is_clear = others.is_empty()
-        || share_values(body, source, target)
+        || (share_values(body, source, target)
             && !counts_rows(body, source)
-            && !others.iter().any(could_be_nodes);
+            && !others.iter().any(could_be_nodes));
     let unclear = || (None, Ambiguity::Columns(quoted_names(names.iter().map(String::as_str))));
     if is_clear { Ok([source, target]) } else { Err(unclear()) }
 }

@@ -19,7 +19,7 @@ pub(super) fn first_line(text: &str) -> (&str, &str) {
 pub(super) fn has_content(line: &str) -> bool {
     let line = line.trim_start();
     let is_comment =
-        line.starts_with(['#', '%']) && !is_spreadsheet_error(line) || line.starts_with("//");
+        (line.starts_with(['#', '%']) && !is_spreadsheet_error(line)) || line.starts_with("//");
     !is_comment && !line.chars().all(|c| is_any_separator(c) || c == '"')
 }
 
@@ -47,7 +47,7 @@ pub(super) fn split_tail(line: &str) -> (&str, Option<&str>) {
             let rest = &line[offset + c.len_utf8()..];
             let is_attributes = match c {
                 '{' => rest.starts_with(['\'', '"', '}']),
-                '[' => trimmed.ends_with(']') && last_equals > Some(offset),
+                '[' => trimmed.ends_with(']') && last_equals.is_some_and(|at| at > offset),
                 _ => false,
             };
             if cells >= 2 && is_attributes {
@@ -77,7 +77,7 @@ pub(super) fn words(line: &str, is_separator: fn(char) -> bool) -> impl Iterator
     std::iter::from_fn(move || {
         rest = rest.trim_start_matches(is_separator);
         // After the two nodes, a `#` starts a comment.
-        if rest.is_empty() || word_count >= 2 && rest.starts_with('#') {
+        if rest.is_empty() || (word_count >= 2 && rest.starts_with('#')) {
             return None;
         }
         word_count += 1;
@@ -99,7 +99,8 @@ pub(super) fn words(line: &str, is_separator: fn(char) -> bool) -> impl Iterator
             let next = &rest[next_at..word_end(next_at)];
             let unit = next.trim_matches(['(', ')', '[', ']']);
             let is_after_number = rest[..end].ends_with(|c: char| c.is_ascii_digit());
-            if (is_after_number || unit != next) && (is_unit(unit) || unit == "%") {
+            let is_bracketed = unit != next;
+            if (is_after_number || is_bracketed) && (is_unit(unit) || unit == "%") {
                 end = next_at + next.len();
             }
         }
@@ -133,7 +134,9 @@ pub(super) fn split_at_arrow(line: &str) -> Option<[&str; 3]> {
         let found = arrows.filter_map(|arrow| Some((line.find(arrow)?, *arrow)));
         found.min_by_key(|(offset, _)| *offset).filter(|_| !line.contains(char::is_whitespace))
     };
-    let (offset, arrow) = spaced(false).or_else(|| spaced(true)).or_else(unspaced)?;
+    // A lone hyphen counts only if there is no other arrow between spaces.
+    let (spaced_arrow, spaced_hyphen) = (|| spaced(false), || spaced(true));
+    let (offset, arrow) = spaced_arrow().or_else(spaced_hyphen).or_else(unspaced)?;
     Some([line[..offset].trim(), arrow, line[offset + arrow.len()..].trim()])
 }
 

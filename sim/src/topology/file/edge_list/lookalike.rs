@@ -50,16 +50,17 @@ fn plain_cells<'r>(row: &'r Row<'_>) -> impl Iterator<Item = &'r str> {
 pub(super) fn is_matrix(rows: &[Row<'_>], labels: usize, is_complete: bool) -> bool {
     let width = rows.iter().map(Row::width).max().unwrap_or(0).saturating_sub(labels);
     let entries = || rows.iter().flat_map(|row| row.cells().skip(labels));
-    if width < 3 || rows.len() < 3 || !entries().all(|cell| value(cell).is_some()) {
+    if width < 3 || rows.len() < 3 || !entries().all(|cell| entry_value(cell).is_some()) {
         return false;
     }
-    let entry = |row: usize, column: usize| value(rows[row].cell(labels + column));
+    let entry = |row: usize, column: usize| entry_value(rows[row].cell(labels + column));
     let size = rows.len().min(width);
-    let is_binary = entries().all(|cell| matches!(value(cell), Some(0.0 | 1.0)));
+    let is_binary = entries().all(|cell| matches!(entry_value(cell), Some(0.0 | 1.0)));
     let has_zero_diagonal = (0..size).all(|index| entry(index, index) == Some(0.0));
     let is_symmetric = || (0..size).all(|a| (0..a).all(|b| entry(a, b) == entry(b, a)));
     let is_square = if is_complete { rows.len() == width } else { width >= MATRIX_WIDTH };
-    if is_binary && labels == 0 || is_square && (has_zero_diagonal || width > 3 && is_symmetric()) {
+    let has_matrix_pattern = || has_zero_diagonal || (width > 3 && is_symmetric());
+    if (is_binary && labels == 0) || (is_square && has_matrix_pattern()) {
         return true;
     }
     if !is_square || rows.len() > width {
@@ -77,15 +78,16 @@ pub(super) fn is_matrix(rows: &[Row<'_>], labels: usize, is_complete: bool) -> b
     // several components. Accept it if its ids are plausible and it lacks the marks of a distance
     // matrix: symmetry, or the minimum of each row on the diagonal.
     let has_lowest_diagonal = (0..size).all(|a| (0..size).all(|b| entry(a, a) <= entry(a, b)));
+    let has_small_ids = nodes.last().is_none_or(|highest| *highest <= 3 * rows.len() as u64);
     let is_small_list = width <= 4
-        && (could_be_connected || nodes.last() <= Some(&(3 * rows.len() as u64)))
+        && (could_be_connected || has_small_ids)
         && !has_lowest_diagonal
         && !is_symmetric();
-    !(is_simple && could_be_connected || is_small_list)
+    !((is_simple && could_be_connected) || is_small_list)
 }
 
 /// The value of a matrix's entry, which may be missing or a latency.
-fn value(cell: &str) -> Option<f64> {
+fn entry_value(cell: &str) -> Option<f64> {
     match cell {
         "-" | "." | "False" | "FALSE" => Some(0.0),
         "True" | "TRUE" => Some(1.0),
@@ -99,13 +101,13 @@ fn value(cell: &str) -> Option<f64> {
 
 /// Drops the last rows if they are only text.
 fn without_notes<'r, 'a>(rows: &'r [Row<'a>]) -> &'r [Row<'a>] {
-    let last = rows.iter().rposition(|row| row.filled().any(|cell| value(cell).is_some()));
+    let last = rows.iter().rposition(|row| row.filled().any(|cell| entry_value(cell).is_some()));
     &rows[..last.map_or(rows.len(), |last| last + 1)]
 }
 
 /// Whether the rows are a matrix whose row labels repeat the column `names` in the same order.
 pub(super) fn is_labelled_matrix(names: &[String], rows: &[Row<'_>]) -> bool {
-    let is_entry = |cell: &str| is_number(cell) || value(cell).is_some();
+    let is_entry = |cell: &str| is_number(cell) || entry_value(cell).is_some();
     let matches = |names: &[String]| {
         let is_square = rows.len() == names.len() || names.len() >= MATRIX_WIDTH;
         is_square
@@ -115,14 +117,14 @@ pub(super) fn is_labelled_matrix(names: &[String], rows: &[Row<'_>]) -> bool {
     // The corner above the row labels may be empty, have a name, or be left out.
     let has_corner = names.first().is_some_and(|corner| !is_number(corner));
     let is_wider = rows.iter().all(|row| row.width() == names.len() + 1);
-    (has_corner && matches(&names[1..]) || is_wider && matches(names))
+    ((has_corner && matches(&names[1..])) || (is_wider && matches(names)))
         && rows.iter().all(|row| row.cells().skip(1).all(is_entry))
 }
 
 /// LGL has a line `# source` for each node, then its neighbours with optional weights.
 fn is_lgl(rows: &[Row<'_>]) -> bool {
     let is_neighbour =
-        |row: &Row<'_>| row.width() == 1 || row.width() == 2 && is_number(row.cell(1));
+        |row: &Row<'_>| row.width() == 1 || (row.width() == 2 && is_number(row.cell(1)));
     let headings = || rows.iter().flat_map(Row::comments).map(str::trim);
     let neighbours = values(rows, 0);
     let is_node = |heading: &str| {
@@ -172,7 +174,7 @@ fn is_adjacency_list(rows: &[Row<'_>]) -> bool {
         return true;
     }
     let widths: BTreeSet<usize> = rows.iter().map(|row| plain_cells(row).count()).collect();
-    if widths.last() <= Some(&2) || rows.iter().any(|row| row.tail.is_some()) {
+    if widths.iter().all(|width| *width <= 2) || rows.iter().any(|row| row.tail.is_some()) {
         return false;
     }
     let lists: BTreeMap<&str, BTreeSet<&str>> =
@@ -207,7 +209,7 @@ fn is_sif(rows: &[Row<'_>]) -> bool {
         && rows.iter().all(is_triple)
         && !relations.iter().any(|relation| is_number(relation))
         && !share_values(rows, 0, 1)
-        && (is_known || share_values(rows, 0, 2) && values(rows, 2).len() > 1)
+        && (is_known || (share_values(rows, 0, 2) && values(rows, 2).len() > 1))
 }
 
 /// Whether the column `index` holds row numbers, and `source` and `target` look like the ends of
@@ -253,7 +255,7 @@ pub(super) fn has_row_numbers(rows: &[Row<'_>], [index, source, target]: [usize;
         && targets.len() > 1
         && (is_named
             || 3 * shared >= targets.len()
-            || has_loops && targets.iter().all(|it| it.parse::<u64>().is_ok()))
+            || (has_loops && targets.iter().all(|it| it.parse::<u64>().is_ok())))
 }
 
 /// In a space-separated file without a header, finds a row in which a name seems to have spaces.
@@ -271,7 +273,7 @@ pub(super) fn name_with_spaces(rows: &[Row<'_>]) -> Option<usize> {
         let mut extras = plain_cells(row).skip(2).peekable();
         // networkx writes exactly two nodes before its dictionary.
         let has_dictionary = row.tail.is_some_and(|tail| tail.starts_with('{'));
-        extras.peek().is_some_and(|extra| has_dictionary || has_two_words && is_word(extra))
+        extras.peek().is_some_and(|extra| has_dictionary || (has_two_words && is_word(extra)))
             || extras.any(|extra| is_word(extra) && nodes.contains(extra))
     })
 }

@@ -89,9 +89,9 @@ pub(super) fn ends<'n>(names: impl Iterator<Item = &'n str>) -> Option<[usize; 2
         let ends = [find(&[source])?, find(&[target])?];
         // One-character names may just as well be node ids, unless another column has a known name.
         let is_plausible = source.len() > 1
-            || !source.starts_with(char::is_numeric)
-                && (first > 0 || names.iter().skip(2).any(|name| is_attribute(name)));
-        (qualified(pair).is_some() || ends == [first, first + 1] && is_plausible).then_some(ends)
+            || (!source.starts_with(char::is_numeric)
+                && (first > 0 || names.iter().skip(2).any(|name| is_attribute(name))));
+        (qualified(pair).is_some() || (ends == [first, first + 1] && is_plausible)).then_some(ends)
     };
     // In `node1,node2,from,to`, the first pair holds the endpoints, and the second holds
     // attributes.
@@ -115,6 +115,7 @@ pub(super) fn could_be_nodes(source: &str) -> bool {
 
 pub(super) fn is_row_number(name: &str) -> bool {
     let normalised = normalise(name);
+    // A name that normalises to nothing counts if it is ASCII, such as `#`, but not otherwise.
     ROW_NUMBERS.contains(&normalised.as_str()) && (!normalised.is_empty() || name.is_ascii())
 }
 

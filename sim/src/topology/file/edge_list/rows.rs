@@ -73,6 +73,13 @@ pub(super) struct Rows<'a> {
     ends: Vec<usize>,
 }
 
+/// How much of [`Rows::record`] and [`Rows::ends`] the current CSV record uses.
+#[derive(Default)]
+struct Filled {
+    bytes: usize,
+    cells: usize,
+}
+
 impl<'a> Rows<'a> {
     /// Reads `text` from the offset `start`.
     pub(super) fn new(text: &'a str, start: usize, separator: Separator) -> Self {
@@ -118,7 +125,7 @@ impl<'a> Rows<'a> {
     /// Reads a CSV record that starts with `head`, and continues over more lines inside quotes.
     fn split_csv_row(&mut self, head: &str, row: &mut Row<'a>) -> Result<(), ReadError> {
         self.csv.reset();
-        let mut filled = (0, 0);
+        let mut filled = Filled::default();
         let mut line = head.trim_start_matches(' ');
         while !(self.feed(line, &mut filled)? || self.feed("\n", &mut filled)?) {
             if self.position == self.text.len() {
@@ -128,12 +135,13 @@ impl<'a> Rows<'a> {
             (line, after) = first_line(&self.text[self.position..]);
             self.position = self.text.len() - after.len();
         }
-        let record = str::from_utf8(&self.record[..filled.0]).expect("only ASCII was removed");
+        let record = str::from_utf8(&self.record[..filled.bytes]).expect("only ASCII was removed");
         let delimiter = self.separator.delimiter().unwrap_or(',');
         let mut start = 0;
-        let mut cells = self.ends[..filled.1]
+        let mut cells = self.ends[..filled.cells]
             .iter()
             .map(|end| &record[std::mem::replace(&mut start, *end)..*end]);
+        // Cleared once a closing character is missing, so that later cells do not search again.
         let mut may_join = true;
         while let Some(cell) = cells.next() {
             // The CSV parser wrongly splits the quoted cell in `a, "b, c"` and the tuples in
@@ -161,19 +169,19 @@ impl<'a> Rows<'a> {
         Ok(())
     }
 
-    /// Passes `input` to the CSV parser. Returns whether that completes the record. `filled` holds
-    /// the used lengths of `record` and `ends`.
-    fn feed(&mut self, input: &str, filled: &mut (usize, usize)) -> Result<bool, Limit> {
+    /// Passes `input` to the CSV parser. Returns whether that completes the record.
+    fn feed(&mut self, input: &str, filled: &mut Filled) -> Result<bool, Limit> {
         let mut input = input.as_bytes();
         // The parser would take empty input for the end of the file.
         while !input.is_empty() {
             let (result, read, written, ended) = self.csv.read_record(
                 input,
-                &mut self.record[filled.0..],
-                &mut self.ends[filled.1..],
+                &mut self.record[filled.bytes..],
+                &mut self.ends[filled.cells..],
             );
             input = &input[read..];
-            *filled = (filled.0 + written, filled.1 + ended);
+            filled.bytes += written;
+            filled.cells += ended;
             match result {
                 ReadRecordResult::Record | ReadRecordResult::End => return Ok(true),
                 ReadRecordResult::InputEmpty => {}
@@ -202,7 +210,7 @@ fn split_arrow_row(head: &str, row: &mut Row<'_>) {
         let is_value = index >= source_words && word.starts_with(|c: char| c.is_ascii_digit());
         is_value
             || line::has_attributes(word)
-            || line::arrow_direction(word).is_some() && *word != "-"
+            || (line::arrow_direction(word).is_some() && *word != "-")
     };
     let extra = rest.iter().enumerate().skip(1).find(|word| is_extra(*word));
     let (target, extra) = rest.split_at(extra.map_or(rest.len(), |(index, _)| index));

@@ -7,10 +7,14 @@ use crate::topology::file::error::ReadError;
 
 /// The maximum number of rows in a sample.
 pub(super) const SAMPLE_ROWS: usize = 1000;
-/// The size in bytes after which a sample ends, provided that it has a few rows.
+/// The size in bytes after which a sample ends, provided that it has [`SAMPLE_ROWS_MIN`] rows.
 pub(super) const SAMPLE_BYTES: usize = 256 << 10;
+/// The number of rows that a sample takes even if they exceed [`SAMPLE_BYTES`].
+const SAMPLE_ROWS_MIN: usize = 4;
 /// The maximum number of rows above the first link: titles and the header.
 pub(super) const PREAMBLE_ROWS_MAX: usize = 20;
+/// The maximum number of columns that are searched for values.
+const SEARCHED_COLUMNS_MAX: usize = 1000;
 /// The maximum number of columns that are compared with each other.
 pub(super) const COMPARED_COLUMNS_MAX: usize = 32;
 
@@ -24,10 +28,13 @@ impl<'a> Sample<'a> {
     pub(super) fn take(mut source: Rows<'a>) -> Result<Self, ReadError> {
         let (mut rows, mut row, mut bytes) = (Vec::new(), Row::default(), 0);
         while source.next(&mut row)? {
-            if rows.len() == SAMPLE_ROWS || bytes > SAMPLE_BYTES && rows.len() > 3 {
+            let is_large_enough = bytes > SAMPLE_BYTES && rows.len() >= SAMPLE_ROWS_MIN;
+            if rows.len() == SAMPLE_ROWS || is_large_enough {
                 return Ok(Self { rows, is_complete: false });
             }
-            bytes += row.width() + row.cells().map(str::len).sum::<usize>();
+            // Count one separator byte for each cell.
+            let separator_bytes = row.width();
+            bytes += separator_bytes + row.cells().map(str::len).sum::<usize>();
             rows.push(row.clone());
         }
         Ok(Self { rows, is_complete: true })
@@ -56,5 +63,5 @@ pub(super) fn counts_rows(rows: &[Row<'_>], column: usize) -> bool {
 pub(super) fn used_columns(rows: &[Row<'_>]) -> Vec<usize> {
     let width = rows.iter().map(Row::width).max().unwrap_or(0);
     let is_used = |column: &usize| rows.iter().any(|row| !row.cell(*column).is_empty());
-    (0..width.min(SAMPLE_ROWS)).filter(is_used).take(COMPARED_COLUMNS_MAX).collect()
+    (0..width.min(SEARCHED_COLUMNS_MAX)).filter(is_used).take(COMPARED_COLUMNS_MAX).collect()
 }

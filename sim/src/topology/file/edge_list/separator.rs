@@ -12,6 +12,9 @@ use crate::topology::file::error::Ambiguity;
 use crate::topology::file::limits::ROW_BYTES_MAX;
 use crate::topology::file::options::Separator;
 
+/// The maximum number of cells of a line that are examined.
+const CELLS_MAX: usize = 1024;
+
 const CSV_SEPARATORS: [Separator; 4] =
     [Separator::Tab, Separator::Semicolon, Separator::Comma, Separator::Pipe];
 
@@ -33,6 +36,7 @@ pub(super) fn detect(text: &str) -> Result<Separator, Ambiguity> {
             !source.contains(DELIMITERS) && !is_tabular && !target.is_empty()
         })
     };
+    // Arrows separate the nodes if all lines have one, apart from titles in the first half.
     let first_arrow = lines.iter().take(PREAMBLE_ROWS_MAX).position(is_arrow_row);
     if first_arrow
         .is_some_and(|index| 2 * index <= lines.len() && lines[index..].iter().all(is_arrow_row))
@@ -50,14 +54,14 @@ pub(super) fn detect(text: &str) -> Result<Separator, Ambiguity> {
         return Ok(without_delimiter(&lines, spaces));
     }
     // Apply each tie-breaker in turn, skipping any that would eliminate all candidates.
-    let tests: [fn(&Split<'_>) -> bool; 3] = [
+    let tie_breakers: [fn(&Split<'_>) -> bool; 3] = [
         |split| split.has_clean_ends(),
         |split| split.has_shared_nodes(),
         |split| split.separator == Separator::Tab,
     ];
-    for test in tests {
-        if candidates.iter().any(test) {
-            candidates.retain(test);
+    for prefers in tie_breakers {
+        if candidates.iter().any(prefers) {
+            candidates.retain(prefers);
         }
     }
     let plausible_spaces =
@@ -161,7 +165,7 @@ impl<'l> Split<'l> {
         spaces.has_clean_ends()
             && self.ends().any(|ends| ends.iter().any(|name| name.contains(' ')))
             && (spaces.ends().flatten().all(is_number)
-                || self.separator != Separator::Tab && self.lines.iter().all(has_only_values))
+                || (self.separator != Separator::Tab && self.lines.iter().all(has_only_values)))
     }
 }
 
@@ -172,7 +176,11 @@ fn cells(line: &str, separator: Separator) -> Vec<&str> {
         Separator::Mixed => is_any_separator(c),
         _ => Some(c) == separator.delimiter(),
     };
-    line.split(is_separator).map(str::trim).filter(|cell| !cell.is_empty()).take(1024).collect()
+    line.split(is_separator)
+        .map(str::trim)
+        .filter(|cell| !cell.is_empty())
+        .take(CELLS_MAX)
+        .collect()
 }
 
 /// The first rows of `text`, without their attribute lists, and with the separators inside quotes
@@ -186,6 +194,7 @@ fn masked_lines(mut text: &str) -> Vec<String> {
             break;
         } else if is_quoted {
             bytes += line.len();
+            // An odd number of quotes closes the open one.
             is_quoted = line.matches('"').count() % 2 == 0;
         } else if has_content(line) {
             bytes += line.len();
@@ -211,7 +220,7 @@ fn mask(line: &str) -> (String, bool) {
             _ if closing.is_some() && (is_any_separator(c) || "-<>".contains(c)) => return '_',
             _ if closing.is_some() || !starts_cell => {}
             '"' => closing = Some('"'),
-            '(' if last_parenthesis > Some(offset) => closing = Some(')'),
+            '(' if last_parenthesis.is_some_and(|at| at > offset) => closing = Some(')'),
             _ => {}
         }
         c

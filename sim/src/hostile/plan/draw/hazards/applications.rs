@@ -9,6 +9,7 @@ use rand::RngExt;
 use crate::hostile::plan::draw::PlanBuilder;
 use crate::simulator::Action;
 
+/// Draws the default topic, a short one or a very long one.
 fn topic(builder: &mut PlanBuilder) -> Topic {
     ["", "", "a", &"long".repeat(63)][builder.below(4)].parse().expect("a valid topic")
 }
@@ -20,7 +21,7 @@ pub(super) fn draw_subscribers(builder: &mut PlanBuilder) {
         let stalled = if builder.rng.random_bool(0.3) {
             builder.time()..builder.time()
         } else {
-            <_>::default()
+            Duration::ZERO..Duration::ZERO
         };
         let application = &mut builder.applications[index];
         (application.filter, application.stalled) = (filter, stalled);
@@ -30,14 +31,15 @@ pub(super) fn draw_subscribers(builder: &mut PlanBuilder) {
 
 /// Draws topics, durable nodes, confirmed sends, hand-overs, the gap timeout and retention by age.
 pub(super) fn draw(builder: &mut PlanBuilder) {
-    let durable = [0.0, 0.5, 1.0][builder.below(3)];
+    let durable_fraction = [0.0, 0.5, 1.0][builder.below(3)];
     for index in 0..builder.applications.len() {
         let sends_on = topic(builder);
         let save_interval = Duration::from_millis([0, 20, 2_000][builder.below(3)]);
         let (replicas, hand_over_ms) = (builder.below(4), [0, 300, 2_000][builder.below(3)]);
         let application = &mut builder.applications[index];
         application.sends_on = sends_on;
-        application.save_interval = builder.rng.random_bool(durable).then_some(save_interval);
+        application.save_interval =
+            builder.rng.random_bool(durable_fraction).then_some(save_interval);
         (application.replicas, application.hand_over_timeout) =
             (replicas, Duration::from_millis(hand_over_ms));
     }

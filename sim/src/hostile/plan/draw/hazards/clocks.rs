@@ -24,7 +24,8 @@ fn send(builder: &mut PlanBuilder, at: Duration, node: u32) {
 /// after each step.
 pub(super) fn step(builder: &mut PlanBuilder) {
     for _ in 0..=builder.below(4) {
-        let (node, by_ms) = (builder.node(), error_ms(builder) * [1, -1][builder.below(2)]);
+        let node = builder.node();
+        let by_ms = error_ms(builder) * [1, -1][builder.below(2)];
         let first = if builder.rng.random_bool(0.3) { Duration::ZERO } else { builder.time() };
         let mut steps = vec![(first, by_ms)];
         if builder.rng.random_bool(0.7) {
@@ -47,10 +48,11 @@ pub(super) fn restore_backup(builder: &mut PlanBuilder) {
     times.sort_unstable();
     let application = &mut builder.applications[node as usize - 1];
     application.save_interval.get_or_insert(Duration::from_millis(20));
+    // The first restart is normal. The backup is taken at the second, where the clock steps back.
     application.restores_backup = times[1]..Duration::MAX;
-    for (start, at) in times.into_iter().enumerate() {
+    for (restart, at) in times.into_iter().enumerate() {
         builder.at(at, Action::Crash(node));
-        if start == 1 {
+        if restart == 1 {
             let by_ms = -error_ms(builder);
             builder.at(at, Action::StepWall { node, by_ms });
         }

@@ -23,9 +23,10 @@ pub fn rotation_steps() -> [Keys; 3] {
 /// Draws the security options of each node, node 1 first. The modes of any two are compatible.
 pub fn security(rng: &mut Xoshiro256PlusPlus, nodes: u32) -> Vec<Security> {
     use Encryption::{Off, Required, Transitional};
-    let modes =
+    // Each node gets one mode of a pair, which is drawn for the whole network.
+    let compatible_pairs =
         [[Required; 2], [Required; 2], [Required, Transitional], [Transitional, Off], [Off; 2]];
-    let modes = modes[rng.random_range(0..modes.len())];
+    let modes = compatible_pairs[rng.random_range(0..compatible_pairs.len())];
     let mut security = Security::default();
     security.label = rng.random_bool(0.5).then(|| "drawn".into());
     // Shorter intervals would exceed the bound on idle traffic. They are tested in

@@ -42,20 +42,22 @@ pub(super) fn drain(builder: &mut PlanBuilder) {
         return;
     }
     // Consecutive numbers are neighbours in a ring.
-    let (first, count) = (builder.below(up.len()), 2 + builder.below((up.len() - 2).min(4)));
+    let first = builder.below(up.len());
+    // Two to five nodes leave, and at least one stays.
+    let count = 2 + builder.below((up.len() - 2).min(4));
     up.rotate_left(first);
-    up.truncate(count);
+    let leaving = &up[..count];
     let at = builder.time();
     if builder.rng.random_bool(0.6) {
         let cut_at = at.saturating_sub(Duration::from_millis([0, 500, 6_000][builder.below(3)]));
-        builder.at(cut_at, Action::Partition(up.iter().map(|node| (*node, *node)).collect()));
+        builder.at(cut_at, Action::Partition(leaving.iter().map(|node| (*node, *node)).collect()));
         let healed_at = at + Duration::from_millis(builder.rng.random_range(0..8_000));
         builder.at(healed_at, Action::Heal);
     }
     let bytes = [20, 20, 70_000][builder.below(3)];
-    send_confirmed(builder, at, up[0], bytes);
+    send_confirmed(builder, at, leaving[0], bytes);
     let spread_ms = [1, 50, 3_000][builder.below(3)];
-    for node in up {
+    for &node in leaving {
         let timeout = Duration::from_millis([300, 2_000][builder.below(2)]);
         builder.applications[node as usize - 1].hand_over_timeout = timeout;
         let leaves_at = at + Duration::from_millis(100 + builder.rng.random_range(0..spread_ms));

@@ -39,8 +39,8 @@ pub(super) fn draw(builder: &mut PlanBuilder) {
         let bytes_max = if builder.rng.random_bool(0.03) { 1_000_000 } else { 80_000 };
         let bytes = builder.rng.random_range(1_000..bytes_max);
         // Fill the text with numbers, so that no two chunks are equal.
-        let first: u32 = builder.rng.random();
-        let text = (0..bytes / 8).map(|word| format!("{:08x}", first ^ word)).collect();
+        let salt: u32 = builder.rng.random();
+        let text = (0..bytes / 8).map(|word| format!("{:08x}", salt ^ word)).collect();
         let (at, node, relays) = (builder.time(), builder.node(), builder.rng.random_range(1..=2));
         builder.at(at, Action::Send { node, text, relays });
     }
@@ -65,7 +65,7 @@ fn host(builder: &mut PlanBuilder, rates: [u64; 3]) -> Host {
 /// slowest link, and for a message to be fetched hop by hop over the longest path.
 pub(in crate::hostile) fn allowance(plan: &Plan) -> Duration {
     let Some(hosts) = &plan.hosts else { return Duration::ZERO };
-    let all = || hosts.exceptions.values().chain([&hosts.host]);
+    let all_hosts = || hosts.exceptions.values().chain([&hosts.host]);
     let bytes = plan.actions.iter().map(|(_, action)| match action {
         Action::Send { text, relays, .. } => {
             text.len() + MESSAGE_OVERHEAD_BYTES * usize::from(*relays)
@@ -76,10 +76,11 @@ pub(in crate::hostile) fn allowance(plan: &Plan) -> Duration {
     // A host sends a message once to each neighbour.
     let degree = plan.options.neighbours.iter().map(Vec::len).max().unwrap_or(0) + LINKS_GAINED;
     let bits = bytes.sum::<usize>() * degree * 8;
-    let shapers = all().flat_map(|host| [host.uplink, host.downlink]).flatten();
-    let rate = shapers.map(|shaper| shaper.bits_per_second).min().unwrap_or(u64::MAX);
-    let delay = all().map(|host| host.delay).max().unwrap_or_default();
+    let shapers = all_hosts().flat_map(|host| [host.uplink, host.downlink]).flatten();
+    let slowest_rate = shapers.map(|shaper| shaper.bits_per_second).min().unwrap_or(u64::MAX);
+    let delay = all_hosts().map(|host| host.delay).max().unwrap_or_default();
     let rtt = (plan.options.latency + delay * 2) * 2;
-    let hops = plan.options.neighbours.len() as u32;
-    Duration::from_secs_f64(bits as f64 / rate as f64) + rtt * (SETTLING_RTTS + hops)
+    // No path has more hops than there are nodes.
+    let hops_max = plan.options.neighbours.len() as u32;
+    Duration::from_secs_f64(bits as f64 / slowest_rate as f64) + rtt * (SETTLING_RTTS + hops_max)
 }
