@@ -31,6 +31,7 @@ fn addr(node: u32) -> SocketAddr {
 struct Network {
     nodes: Vec<Node>,
     outputs: Vec<Outputs>,
+    /// The sender, receiver and bytes of each datagram.
     in_flight: VecDeque<(u32, u32, Vec<u8>)>,
     now_ns: u64,
     relays: u8,
@@ -126,13 +127,22 @@ fn now(nanos: u64) -> Now {
     Now { monotonic: Monotonic(nanos), wall: Wall(nanos) }
 }
 
-/// Counts allocations over 1,000 messages at each of the two `store_sizes`. `links` is the degree
-/// of each node, `relays` (R) the number of times it forwards a message, and `new_max` bounds the
-/// total allocations for first copies.
+struct Case {
+    /// The degree of each node.
+    links: u32,
+    /// How often a node forwards a message (R).
+    relays: u8,
+    /// The numbers of stored messages at which a measurement starts.
+    store_sizes: [u64; 2],
+    /// The bound on the total allocations for first copies, in each measurement.
+    new_max: u64,
+}
+
+/// Counts allocations over 1,000 messages at each store size.
 ///
 /// The first 1,000 messages are not measured: they set up congestion control, whose timestamps and
 /// echoes would be counted as allocations for duplicates.
-fn assert_allocations(links: u32, relays: u8, store_sizes: [u64; 2], new_max: u64) {
+fn assert_allocations(Case { links, relays, store_sizes, new_max }: Case) {
     let mut network = Network::new(links + 1, relays, Encryption::Off);
     for store_size in store_sizes {
         let stored = network.nodes[MEASURED as usize - 1].status().messages;
@@ -153,27 +163,29 @@ fn assert_allocations(links: u32, relays: u8, store_sizes: [u64; 2], new_max: u6
 /// fits in inline storage, so only the store's growth allocates.
 #[test]
 fn few_links_rarely_allocate() {
-    assert_allocations(3, 1, [1_000, 10_000], 100);
+    assert_allocations(Case { links: 3, relays: 1, store_sizes: [1_000, 10_000], new_max: 100 });
 }
 
 /// Either the paths or the per-link counts outgrow their inline storage.
 #[test]
 fn more_relays_or_links_allocate_once() {
-    assert_allocations(3, 3, [1_000, 4_000], 1_100);
-    assert_allocations(5, 1, [1_000, 4_000], 1_100);
+    assert_allocations(Case { links: 3, relays: 3, store_sizes: [1_000, 4_000], new_max: 1_100 });
+    assert_allocations(Case { links: 5, relays: 1, store_sizes: [1_000, 4_000], new_max: 1_100 });
 }
 
 /// Paths and per-link counts take one allocation each. With the store's growth, the observed mean
 /// is 2.03 to 2.10.
 #[test]
 fn many_links_allocate_about_twice() {
-    assert_allocations(12, 1, [1_000, 2_000], 2_100);
+    assert_allocations(Case { links: 12, relays: 1, store_sizes: [1_000, 2_000], new_max: 2_100 });
 }
 
 #[test]
 fn encryption_adds_no_allocations() {
     let [clear, encrypted] = [Encryption::Off, Encryption::Required].map(|encryption| {
-        let mut network = Network::new(4, 1, encryption);
+        let (nodes, relays) = (4, 1);
+        let mut network = Network::new(nodes, relays, encryption);
+        // Warm up, as in `assert_allocations`.
         network.flood_many(1_000);
         network.flood_many(1_000)
     });

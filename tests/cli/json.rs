@@ -66,41 +66,59 @@ const SESSION: &str = "\
 
 const STUDY: &str = "num-nodes = 10\nseeds = 2\n[[expect]]\nfigure = \"coverage\"\nis = 1\n";
 
-/// A document's type name, the command that printed it, and the document.
-type Printed = (&'static str, &'static str, Value);
+/// A JSON document that a command printed.
+struct Printed {
+    type_name: &'static str,
+    command: &'static str,
+    json: Value,
+}
+
+impl Printed {
+    fn new(type_name: &'static str, command: &'static str, json: Value) -> Self {
+        Self { type_name, command, json }
+    }
+}
 
 /// Runs `SESSION` and the long-running commands, and returns every document that they print.
 fn session(lab: &Lab) -> Vec<Printed> {
     let read = |line: &str| serde_json::from_str::<Value>(line).unwrap();
     fs::write(lab.directory().join("study.toml"), STUDY).unwrap();
-    let mut all =
-        vec![("NetworkStarted", "start-network", read(&lab.start("circular -n 5 --json")))];
+    let mut all = vec![Printed::new(
+        "NetworkStarted",
+        "start-network",
+        read(&lab.start("circular -n 5 --json")),
+    )];
     let mut watch = lab.command("watch-network --json").spawn().unwrap();
     let mut stderr = Lines::of(watch.stderr.take().unwrap());
     stderr.next("watch-network's startup message");
     for (name, line) in SESSION.lines().filter_map(|line| line.trim().split_once(' ')) {
         let json = lab.json(line);
         fs::write(lab.directory().join(name), json.to_string()).unwrap();
-        all.push((name, line.split(' ').next().unwrap(), json));
+        all.push(Printed::new(name, line.split(' ').next().unwrap(), json));
     }
-    all.extend(finish(watch).stdout.lines().map(|line| ("Event", "watch-network", read(line))));
-    all.push(("Failure", "any", read(&lab.run("get-messages 1 --json").stderr)));
+    all.extend(
+        finish(watch).stdout.lines().map(|line| Printed::new("Event", "watch-network", read(line))),
+    );
+    all.push(Printed::new("Failure", "any", read(&lab.run("get-messages 1 --json").stderr)));
 
+    // `SESSION` has stopped its network. The remaining documents come from a single `run-node`.
     let port = lab.ports_origin() + 1;
     let line = format!("run-node 1 --listen 127.0.0.1:{port} --key-file my.key --json");
     let mut node = lab.command(&line).spawn().unwrap();
     Lines::of(node.stderr.take().unwrap()).next("the node to listen");
     lab.ok("send-message 1 pear");
-    all.push(("NetworkShown", "show-network", lab.json("show-network")));
-    all.push(("MemberList", "list-members", lab.json("list-members")));
+    all.push(Printed::new("NetworkShown", "show-network", lab.json("show-network")));
+    all.push(Printed::new("MemberList", "list-members", lab.json("list-members")));
     let line = format!("attach-node {port} --key-file my.key --network app --json");
     let mut attach = lab.command(&line).spawn().unwrap();
     let attached = Lines::of(attach.stdout.take().unwrap()).next("the node to be attached");
-    all.push(("NodeAttached", "attach-node", read(&attached)));
+    all.push(Printed::new("NodeAttached", "attach-node", read(&attached)));
     lab.ok("stop-network --network app");
     finish(attach).ok("attach-node");
     signal(node.id().try_into().unwrap(), Signal::INT);
-    all.extend(finish(node).stdout.lines().map(|line| ("Event", "run-node", read(line))));
+    all.extend(
+        finish(node).stdout.lines().map(|line| Printed::new("Event", "run-node", read(line))),
+    );
     all
 }
 
@@ -109,13 +127,13 @@ fn every_command_matches_its_schema() {
     let (lab, schema) = (Lab::new(), json_schema());
     let (printed, documents) = (session(&lab), schema["anyOf"].as_array().unwrap());
     for command in commands(&lab).iter().filter(|command| *command != "completions") {
-        assert!(printed.iter().any(|one| one.1 == command), "{command} is not covered");
+        assert!(printed.iter().any(|one| one.command == command), "{command} is not covered");
     }
-    let seen: BTreeSet<&str> = printed.iter().map(|one| one.0).collect();
+    let seen: BTreeSet<&str> = printed.iter().map(|one| one.type_name).collect();
     assert_eq!(seen, documents.iter().filter_map(ref_name).collect());
 
-    let schema_of = |(name, command, json): &Printed| {
-        let definition = documents.iter().find(|one| ref_name(one) == Some(name)).unwrap();
+    let schema_of = |Printed { type_name, command, json }: &Printed| {
+        let definition = documents.iter().find(|one| ref_name(one) == Some(type_name)).unwrap();
         assert!(definition["title"].as_str().unwrap().contains(command), "{command}: {definition}");
         assert_eq!(json["format"], 1, "{command}");
         definition
@@ -129,7 +147,7 @@ fn every_command_matches_its_schema() {
         fs::write(lab.directory().join("output"), json.to_string()).unwrap();
         finish(lab.tool("jsonschema").args(["-i", "output", "schema"]).spawn().unwrap())
     };
-    let mut json: Value = printed.into_iter().map(|one| one.2).collect();
+    let mut json: Value = printed.into_iter().map(|one| one.json).collect();
     validate(&json).ok("jsonschema, which scripts/test installs");
     json[0]["node_count"] = "five".into();
     assert_eq!(validate(&json).code, Some(1), "the validator must reject a wrong type");

@@ -41,6 +41,7 @@ fn dash_means_stdout() {
     assert_eq!(lab.ok("new-key -").trim_end().len(), 64);
     assert!(!lab.directory().join("-").exists());
 
+    // Two outputs cannot share a destination.
     for line in [
         "trace-message 1.1 --dot - --json",
         "trace-message 1.1 --html - --json",
@@ -197,6 +198,8 @@ fn corrupt_state_advice_finds_the_nodes() {
     let intact = fs::read_to_string(&path).unwrap();
     fs::write(&path, &intact[..20]).unwrap();
     let error = lab.fails("stop-network");
+    // The advice quotes a pattern. It must match the end of each node's command line, in which
+    // `/proc` terminates every argument with a NUL.
     let pattern = error.split('\'').nth(1).unwrap();
     assert_eq!(pattern, "run-node --launched --network default$");
     let wanted: String = pattern.trim_end_matches('$').replace(' ', "\0") + "\0";

@@ -295,7 +295,7 @@ fn non_regular_state_fails_immediately() {
     let lab = Lab::new();
     write_state(&lab, "");
     let path = lab.network_dir("default").join("network.json");
-    let refused = |why: &str| {
+    let assert_refused_then_remove = |why: &str| {
         for args in NEED_A_NETWORK {
             let error = lab.fails(args);
             assert!(error.contains(why), "{args}: {error}");
@@ -305,13 +305,15 @@ fn non_regular_state_fails_immediately() {
     };
     fs::remove_file(&path).unwrap();
     crate::harness::make_fifo(&path);
-    refused("not a regular file");
+    assert_refused_then_remove("not a regular file");
+
     fs::create_dir(&path).unwrap();
     assert!(lab.fails("show-network").contains("not a regular file"));
     assert!(lab.fails("stop-network").contains("not a regular file"));
     fs::remove_dir(&path).unwrap();
+
     std::os::unix::fs::symlink("/dev/zero", &path).unwrap();
-    refused("a symbolic link");
+    assert_refused_then_remove("a symbolic link");
 }
 
 #[test]
@@ -365,6 +367,10 @@ fn with_control_port(serve: impl FnOnce(TcpListener) + Send + 'static, test: imp
     // Dropping the lab stops the network, which ends the unrelated process recorded as its node.
 }
 
+fn close_port(listener: TcpListener) {
+    drop(listener);
+}
+
 const NODE_QUERIES: [&str; 3] = ["send-message 1 apple", "get-messages 1", "list-peers 1"];
 
 #[test]
@@ -415,7 +421,7 @@ fn silent_control_port_times_out() {
 
 #[test]
 fn refused_control_connection_is_reported() {
-    with_control_port(drop, |lab| {
+    with_control_port(close_port, |lab| {
         for args in NODE_QUERIES {
             let error = lab.fails(args);
             assert!(error.contains("not answer"), "{args}: {error}");
@@ -425,7 +431,7 @@ fn refused_control_connection_is_reported() {
 
 #[test]
 fn unknown_node_is_reported() {
-    with_control_port(drop, |lab| {
+    with_control_port(close_port, |lab| {
         for args in ["send-message 2 apple", "get-messages 99", "list-peers 2", "remove-node 2"] {
             let error = lab.fails(args);
             assert!(error.contains("no node"), "{args}: {error}");

@@ -24,6 +24,7 @@ fn format_1_opens_intact() {
     let builder = Builder::new(Key([1; 32])).listen(([127, 0, 0, 1], 0).into());
     let node = builder.number(NodeId(7)).data_dir(&path).spawn().unwrap();
     let status = node.status().unwrap();
+    // Of the 43 messages, the limit of 32 evicted the first 11. The last 3 are unread.
     assert_eq!((status.messages, status.unread, status.known_messages), (32, 3, 43));
 
     let mut reader = node.reader(None, StartAt::Beginning).unwrap();
@@ -43,5 +44,6 @@ fn format_1_opens_intact() {
     assert_eq!(large.payload, [0xff; 100_000]);
     assert_eq!((relayed.id.to_string(), &relayed.payload[..]), ("8.1@6".into(), &b"relayed"[..]));
     assert!(with_topic.stamp < large.stamp && large.stamp < relayed.stamp);
+    // The stored incarnation is 5, and a new start must use a higher one.
     assert!(node.send("", "next").unwrap().origin.incarnation > 5);
 }

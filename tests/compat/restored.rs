@@ -39,6 +39,7 @@ fn obsolete_settings_only_warn() {
     }
     run.ok("start-network");
     let settings = lab.record().settings;
+    // Values that are now too small were raised to their minimums.
     assert_eq!((settings.limits.messages_max, settings.limits.sample_max), (32, 8));
     assert_eq!(settings.timing.probe_interval, Duration::from_millis(1));
 }
@@ -117,12 +118,15 @@ fn lists_and_stops_old_network() {
 fn never_kills_unrelated_processes() {
     let lab = Lab::new();
     let (file, mut record) = start_old_network(&lab);
+
+    // A record from another boot must not be acted on.
     let mut other_boot = record.clone();
     other_boot["boot_id"] = json!("another");
     fs::write(&file, other_boot.to_string()).unwrap();
     lab.fails("stop-network");
     assert_eq!(lab.processes().len(), 4);
 
+    // A fifth node in the record points to a process that is not a node.
     let mut bystander = UnrelatedProcess::new();
     let mut extra = record["nodes"][0].clone();
     extra["node"] = json!(5);

@@ -38,20 +38,21 @@ fn describe_type(schema: &Value) -> String {
     if let Some(only) = schema.get("const") {
         return format!("`{only}`");
     }
-    let inner = |schema: &Value| match describe_type(schema) {
+    // Parentheses keep the alternatives of an item apart from those of its container.
+    let describe_nested = |schema: &Value| match describe_type(schema) {
         text if text.contains(" or ") && !text.starts_with("list of (") => {
             format!("({text})")
         }
         text => text,
     };
-    let one = |name: &str| match (name, schema.get("prefixItems")) {
-        ("array", Some(items)) => format!("pair of {}", inner(&items[0])),
-        ("array", None) => format!("list of {}", inner(&schema["items"])),
-        ("object", _) => format!("{} by name", inner(&schema["additionalProperties"])),
+    let describe_named = |name: &str| match (name, schema.get("prefixItems")) {
+        ("array", Some(items)) => format!("pair of {}", describe_nested(&items[0])),
+        ("array", None) => format!("list of {}", describe_nested(&schema["items"])),
+        ("object", _) => format!("{} by name", describe_nested(&schema["additionalProperties"])),
         _ => name.to_owned(),
     };
     types(schema)
-        .map(one)
+        .map(describe_named)
         .chain(alternatives(schema).map(describe_type))
         .collect::<Vec<_>>()
         .join(" or ")
@@ -73,14 +74,15 @@ fn description(schema: &Value) -> String {
 
 /// The Markdown section for one named type.
 fn section((name, schema): (&String, &Value)) -> String {
-    let field = |(name, field): (&String, &Value)| {
+    let field_row = |(name, field): (&String, &Value)| {
         let is_required =
             schema["required"].as_array().is_some_and(|all| all.iter().any(|it| it == name));
         let mark = if is_required || is_deprecated(field) { "" } else { " (optional)" };
         format!("| `{name}`{mark} | {} | {} |\n", describe_type(field), description(field))
     };
-    let choice = |choice: &Value| {
+    let choice_row = |choice: &Value| {
         let mut fields: Vec<_> = entries(&choice["properties"]).collect();
+        // List the tag, which is the constant field, first.
         fields.sort_by_key(|(_, field)| field.get("const").is_none());
         let fields = fields.iter().map(|(name, field)| {
             let note = match description(field).trim_end_matches('.') {
@@ -96,9 +98,9 @@ fn section((name, schema): (&String, &Value)) -> String {
     let tables: [(&str, String); 2] = [
         (
             "| Field | Type | Meaning |\n|---|---|---|",
-            entries(&schema["properties"]).map(field).collect(),
+            entries(&schema["properties"]).map(field_row).collect(),
         ),
-        ("| One of | Meaning |\n|---|---|", alternatives(schema).map(choice).collect()),
+        ("| One of | Meaning |\n|---|---|", alternatives(schema).map(choice_row).collect()),
     ];
     let tables = tables.iter().filter(|(_, rows)| !rows.is_empty());
     let tables: String = tables.map(|(head, rows)| format!("\n{head}\n{rows}")).collect();
@@ -127,12 +129,12 @@ fn json_docs_are_up_to_date() {
 }
 
 /// The JSON type of a field's non-null values.
-fn json_type<'a>(all: &'a Value, schema: &'a Value) -> &'a str {
+fn json_type<'a>(definitions: &'a Value, schema: &'a Value) -> &'a str {
     match (ref_name(schema), types(schema).next()) {
-        (Some(name), _) => json_type(all, &all[name]),
+        (Some(name), _) => json_type(definitions, &definitions[name]),
         (_, Some("integer")) => "number",
         (_, Some(name)) => name,
-        _ => json_type(all, alternatives(schema).next().unwrap()),
+        _ => json_type(definitions, alternatives(schema).next().unwrap()),
     }
 }
 

@@ -36,7 +36,7 @@ fn serves_metrics_that_pass_promtool() {
     }
     assert!(get(port + 3, "/metrics").1.contains("\ngossip_delivered_total{node=\"4\"} 1\n"));
     assert_eq!(lab.json("show-network")["nodes"][0]["metrics_addr"], format!("127.0.0.1:{port}"));
-    assert!(TcpStream::connect(("127.0.0.2", port)).is_err(), "it listens on all addresses");
+    assert!(TcpStream::connect(("127.0.0.2", port)).is_err(), "it must listen on 127.0.0.1 only");
 
     let (text, file) = (get(port, "/metrics").1, lab.directory().join("scraped"));
     assert!(text.contains("\ngossip_accepted_total{node=\"1\"} 1\n"), "{text}");
@@ -137,8 +137,10 @@ fn survives_invalid_and_idle_clients() {
     assert_eq!([get(port, "/").0, get(port, "/ready?verbose").0], [404, 200]);
     assert!(answer(b"POST /metrics HTTP/1.1\r\n\r\n").starts_with("HTTP/1.1 501 "));
     assert!(answer(b"HEAD /metrics HTTP/1.1\r\n\r\n").ends_with("close\r\n\r\n"));
+    // An oversized or malformed request gets no answer.
     assert_eq!([answer(&[b'x'; 20_000]), answer(b"\xff\r\n\r\n")], ["", ""]);
 
+    // Idle clients must neither block the node nor get a thread each.
     let _idle: Vec<TcpStream> = (0..64).map(|_| connect()).collect();
     lab.ok("send-message 1 apple");
     let threads = fs::read_dir(format!("/proc/{}/task", lab.record().nodes[0].process.pid));

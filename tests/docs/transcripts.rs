@@ -62,13 +62,17 @@ fn steps(document: &str) -> Vec<Step> {
 fn run(lab: &Lab, line: &str) -> Vec<String> {
     let origin = lab.ports_origin();
     // `hush` is the example program of the custom strategy tutorial.
-    let as_gossip = line.strip_prefix("hush ").map(|rest| format!("gossip {rest}"));
-    let line = as_gossip
-        .as_deref()
-        .unwrap_or(line)
+    let (line, is_hush) = match line.strip_prefix("hush ") {
+        Some(arguments) => (format!("gossip {arguments}"), true),
+        None => (line.to_owned(), false),
+    };
+    let line = line
         .replace("gossip start-network", &format!("gossip start-network --ports-origin {origin}"));
-    let program = as_gossip.map(|_| format!("'{}'", example("hush").display()));
-    let script = program.map_or(line.clone(), |program| line.replacen("gossip", &program, 1));
+    let script = if is_hush {
+        line.replacen("gossip", &format!("'{}'", example("hush").display()), 1)
+    } else {
+        line.clone()
+    };
     let mut shell = Command::new("sh");
     shell.args(["-c", &format!("exec 2>&1; {script}")]).current_dir(lab.directory());
     shell.env("PATH", path_to_program()).env("XDG_STATE_HOME", lab.state_home()).env("TZ", "UTC");
@@ -133,16 +137,16 @@ fn normalise(line: &str, is_seeded: bool) -> String {
     for word in line.split_whitespace() {
         let previous = words.last().map_or("", String::as_str);
         let plain = word.trim_end_matches(',');
-        let is_time =
-            word.len() > 5 && word.contains([':', '-']) && !word.contains(char::is_alphabetic);
-        let is_time = is_time && word.starts_with(|c: char| c.is_ascii_digit() || c == '+');
-        // Mask a seed, a pid after an address, a latency such as `+412` and its unit, and a date or
-        // time of day.
-        let varies = (previous == "seed" && digits(plain))
-            || (previous.starts_with("127.0.0.1:") && digits(word))
-            || (word.starts_with('+') && word[1..].parse::<f64>().is_ok())
-            || (previous == "#" && ["µs", "ms", "s"].contains(&word))
-            || (is_time && !word.starts_with("127."));
+        let is_seed = previous == "seed" && digits(plain);
+        let is_pid = previous.starts_with("127.0.0.1:") && digits(word);
+        let is_latency = word.starts_with('+') && word[1..].parse::<f64>().is_ok();
+        let is_latency_unit = previous == "#" && ["µs", "ms", "s"].contains(&word);
+        let is_date_or_time = word.len() > 5
+            && word.contains([':', '-'])
+            && !word.contains(char::is_alphabetic)
+            && word.starts_with(|c: char| c.is_ascii_digit() || c == '+')
+            && !word.starts_with("127.");
+        let varies = is_seed || is_pid || is_latency || is_latency_unit || is_date_or_time;
         words.push(if varies { "#".into() } else { word.into() });
     }
     words.join(" ")
@@ -220,9 +224,12 @@ fn check_transcripts(document: &str, commands_min: usize) {
             .iter()
             .any(|verb| command.contains(verb));
         needs_sleep |= DELAYED_EFFECT.iter().any(|verb| command.contains(verb));
-        if is_query && std::mem::take(&mut needs_sleep) {
+        if is_query && needs_sleep {
+            needs_sleep = false;
             assert!(command.starts_with("sleep "), "{document} has to wait before `{command}`");
         }
+        // A query for unread messages marks them as read, so it cannot be retried.
+        let may_retry = is_query && !command.contains("unread");
         let deadline = clock::now().monotonic + TEST_TIMEOUT / 3;
         loop {
             let actual = run(&lab, &command);
@@ -230,12 +237,13 @@ fn check_transcripts(document: &str, commands_min: usize) {
                 break;
             }
             assert!(
-                is_query && !command.contains("unread") && clock::now().monotonic < deadline,
+                may_retry && clock::now().monotonic < deadline,
                 "$ {command}\nprints\n{}\n\nand {document} says\n{}",
                 actual.join("\n"),
                 output.join("\n"),
             );
         }
+        // A successful send prints one line, its id. Under faults, some copies may never arrive.
         let faults = || lab.json("list-faults")["faults"].as_array().unwrap().len();
         if command.contains("send-message") && output.len() == 1 && faults() == 0 {
             await_all_copies(&lab);

@@ -180,12 +180,22 @@ impl Host<'_> {
         self.hosts.lab.directory().join(format!("host{}", self.number))
     }
 
-    /// The bytes that `eth0` has received and sent, including all headers.
-    pub(crate) fn traffic(&self) -> (u64, u64) {
+    /// The bytes that `eth0` has received, including all headers.
+    pub(crate) fn bytes_received(&self) -> u64 {
+        self.traffic_column(0)
+    }
+
+    /// The bytes that `eth0` has sent, including all headers.
+    pub(crate) fn bytes_sent(&self) -> u64 {
+        self.traffic_column(8)
+    }
+
+    /// A column of `eth0` in `/proc/net/dev`. The receive and transmit sections have eight columns
+    /// each, and start with the bytes.
+    fn traffic_column(&self, column: usize) -> u64 {
         let table = fs::read_to_string(format!("/proc/{}/net/dev", self.keeper.id())).unwrap();
         let counts: Vec<&str> = table.split_once("eth0:").unwrap().1.split_whitespace().collect();
-        // The receive and transmit sections have eight columns each, and start with the bytes.
-        (counts[0].parse().unwrap(), counts[8].parse().unwrap())
+        counts[column].parse().unwrap()
     }
 
     /// Connects to the control port of this host's node on port 7000. Unlike a command, a request

@@ -49,7 +49,8 @@ pub(crate) fn example(name: &str) -> PathBuf {
     // Cargo lists the sources of an executable in a `.d` file beside it.
     let sources = fs::read_to_string(path.with_extension("d")).unwrap_or_default();
     let sources = sources.split_whitespace().skip(1).map(Path::new);
-    if modified(&path).is_none() || sources.map(modified).max().flatten() > modified(&path) {
+    let (built_at, edited_at) = (modified(&path), sources.filter_map(modified).max());
+    if built_at.is_none() || edited_at > built_at {
         let mut cargo = Command::new(env!("CARGO"));
         cargo.args(["build", "--frozen", "--workspace", "--example", name]);
         let profile = program.parent().unwrap().file_name().unwrap();

@@ -58,10 +58,13 @@ fn inspects_embedded_node_across_restarts() {
         lines.next("the node to be attached");
         (child, lines)
     };
+
+    // Attaching needs a running node and its key.
     lab.fails(&line);
     let node = embed(&lab, 7);
     assert!(lab.fails(&line.replace("my.key", "other.key")).contains("--key-file"));
 
+    // Other commands work through the attachment.
     let (child, mut attached) = attach();
     assert_eq!(lab.json("status")["networks"][0]["up"], 1);
     assert_eq!(lab.record().nodes[0].process.pid, child.id());
@@ -69,6 +72,8 @@ fn inspects_embedded_node_across_restarts() {
     let mut lines = follower.lines();
     node.send("cache", "before").unwrap();
     assert_eq!(parse(&lines.next("a message"))["text"], "before");
+
+    // The attachment and the follower move on to the next node on the port.
     node.shutdown().unwrap();
     drop(node);
     let node = embed(&lab, 8);
@@ -77,6 +82,7 @@ fn inspects_embedded_node_across_restarts() {
     assert_eq!(parse(&lines.next("a message"))["text"], "after");
     follower.end(Signal::INT);
 
+    // Commands can detach the node, but never stop it.
     for command in ["kill-node 8", "pause-node 8"] {
         assert!(lab.fails(command).contains("another program"));
     }
@@ -149,13 +155,16 @@ fn explains_a_forwarded_port() {
     let (_node, port) = (embed(&lab, 7), lab.ports_origin() + 1);
     let listener = listen(port + 1);
     let line = format!("attach-node {} --key-file my.key", port + 1);
-    let (child, mut to_command) = (lab.command(&line).spawn().unwrap(), None);
+    let child = lab.command(&line).spawn().unwrap();
+
+    // Forward the command's connection to the node, as a proxy would.
+    let mut accepted = None;
     wait_for("a connection", || {
-        to_command = listener.accept().ok();
-        to_command.is_some()
+        accepted = listener.accept().ok();
+        accepted.is_some()
     });
-    let (to_command, to_node) =
-        (to_command.unwrap().0, TcpStream::connect(("127.0.0.1", port)).unwrap());
+    let (to_command, _) = accepted.unwrap();
+    let to_node = TcpStream::connect(("127.0.0.1", port)).unwrap();
     let forward = |mut from: &TcpStream, mut to: &TcpStream| {
         from.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
         let _ = io::copy(&mut from, &mut to);

@@ -31,7 +31,8 @@ struct Host {
 }
 
 impl Host {
-    /// Starts a node that joins through the first node of `seed_lab`, and uses its key.
+    /// Starts a node that joins through the first node of `seed_lab`, and uses its key. Without a
+    /// `seed_lab`, the node is its own seed.
     fn start(lab: Lab, seed_lab: Option<&Lab>, number: u32, name: &str) -> Self {
         Self::start_with(lab, seed_lab, number, name, "")
     }
@@ -64,7 +65,8 @@ impl Host {
         wait_until("the member list", TEST_TIMEOUT, || {
             let run = self.lab.run(&format!("list-members --json {SHORT_TIMEOUT}"));
             list = serde_json::from_str(&run.stdout).map_err(|_| format!("{run:?}"))?;
-            assert_eq!(run.code, Some(i32::from(list["complete"] != true)), "{run:?}");
+            let expected_code = if list["complete"] == true { 0 } else { 1 };
+            assert_eq!(run.code, Some(expected_code), "{run:?}");
             if condition(&list) { Ok(()) } else { Err(list.to_string()) }
         });
         list
@@ -244,11 +246,14 @@ fn reports_paused_and_killed_members() {
     let lab = &hosts[0].lab;
     let id = send(&hosts[2], "apple");
     lab.ok(&format!("wait-message {id} {LONG_TIMEOUT}"));
+
+    // A member that stops cleanly leaves the list.
     hosts[4].signal(Signal::TERM);
     hosts[0].until_members(|list| {
         list["complete"] == true && field_of_each(&list["members"], "node") == json!(NUMBERS[..4])
     });
 
+    // A paused and a killed member do not answer, so every report is marked as partial.
     hosts[1].signal(Signal::STOP);
     hosts[2].signal(Signal::KILL);
     let missing = json!(NUMBERS[1..3]);
@@ -273,6 +278,7 @@ fn reports_paused_and_killed_members() {
     assert_fails_mentioning_node(&run, NUMBERS[1]);
     lab.ok(&format!("wait-network --nodes 2 {LONG_TIMEOUT}"));
 
+    // Only the paused member comes back.
     hosts[1].signal(Signal::CONT);
     let states = json!(["alive", "alive", "dead", "alive"]);
     let list = hosts[0].until_members(|list| field_of_each(&list["members"], "state") == states);
@@ -334,6 +340,7 @@ fn names_select_local_nodes() {
         assert!(!lab.ok(&format!("{command} {LONG_TIMEOUT}")).contains('\u{202e}'), "{command}");
     }
 
+    // Commands that act on a node refuse a remote one.
     let other = &hosts[1].lab;
     for line in [
         "send-message alpha apple",
@@ -357,6 +364,8 @@ fn names_select_local_nodes() {
         assert_eq!(lab.json(&format!("pause-node {node}"))["node"], 7);
         assert_eq!(lab.json(&format!("resume-node {node}"))["resumed"], true);
     }
+
+    // Commands that act on the network affect only this host, and say so.
     for line in ["set-strategy flood", "heal-network", "stop-network"] {
         let run = other.run(line);
         assert!(run.code == Some(0) && run.stderr.contains("other hosts"), "{line}: {run:?}");

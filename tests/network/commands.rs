@@ -171,12 +171,16 @@ fn paused_node_resumes() {
     assert!(lab.ok("show-network").contains("1 paused"));
     assert!(lab.ok("list-networks").contains("3 of 4"));
     assert_eq!(lab.json("list-networks")["networks"][0]["up"], 3);
+
+    // Pausing twice is harmless. Requests to the paused node fail with advice.
     lab.ok("pause-node 3");
     for args in ["get-messages 3", "send-message 3 plum", "list-peers 3"] {
         let reply = lab.fails(args);
         assert!(reply.contains("paused"), "{reply}");
         assert!(reply.contains("`gossip resume-node 3`"), "{reply}");
     }
+
+    // On resuming, the node gets the message and the fault that it missed, without a restart.
     lab.ok("send-message 1 meanwhile");
     lab.ok("inject-faults --from 3 --duplicate 1%");
     assert_eq!(lab.json("resume-node 3")["resumed"], true);
@@ -185,6 +189,8 @@ fn paused_node_resumes() {
     let output = lab.json("show-network");
     assert_eq!(node(&output, 3)["incarnation"], 1);
     assert_eq!(lab.json("resume-node 3")["resumed"], false);
+
+    // A paused node can be killed.
     lab.ok("pause-node 3");
     lab.ok("kill-node 3");
 }
@@ -270,8 +276,9 @@ fn strategy_change_loses_no_message() {
         lab.ok("send-message 2 apple");
         let output = lab.json("show-network")["spreading"]["strategy"].clone();
         assert_eq!(output, reply["strategy"]);
+        let sent = 2 * (number + 1);
         for node in 1..=8 {
-            assert_eq!(texts(&lab.until_messages(node, 2 * (number + 1))).len(), 2 * (number + 1));
+            assert_eq!(texts(&lab.until_messages(node, sent)).len(), sent);
         }
     }
 }
@@ -332,6 +339,7 @@ fn lists_peers_by_depth() {
             |peer: &Value| (number(&peer["hops"]), number(&peer["node"]), number(&peer["via"]));
         reply["peers"].as_array().unwrap().iter().map(hops_node_via).collect()
     };
+    // Each entry is (hops, node, via).
     let within_two_hops = [(1, 2, 1), (1, 6, 1), (2, 3, 2), (2, 5, 6)];
     assert_eq!(list_peers("list-peers 1 --depth 2"), within_two_hops);
     let all = [&within_two_hops[..], &[(3, 4, 3)]].concat();
@@ -414,6 +422,8 @@ fn faults_accumulate() {
     for output in ["list-faults", "show-network"].map(|args| lab.ok(args)) {
         assert!(output.contains(&injected) && output.contains("1 | 2,4"), "{output}");
     }
+    // A node holds only the rules for what it sends. The effect applies to nodes 1 and 2, and the
+    // partition to nodes 1, 2 and 4.
     assert_eq!([1, 2, 3, 4].map(|node| rules_of(&lab, node).len()), [2, 2, 0, 1]);
 
     let added = lab.json("add-node");

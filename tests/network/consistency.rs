@@ -6,10 +6,16 @@ use std::fs;
 use crate::harness::{Lab, TEST_TIMEOUT, wait_until};
 use serde_json::{Value, json};
 
-/// Waits until the network's only message has stopped spreading with the given `coverage` (`have`,
-/// `node_count` and `unknown`), then asserts that all reports agree.
+/// How many of the counted nodes have the message.
+struct Coverage {
+    have: u64,
+    node_count: u64,
+}
+
+/// Waits until the network's only message has stopped spreading with the given `coverage` and no
+/// delivery is unknown, then asserts that all reports agree.
 #[track_caller]
-fn assert_reports_agree(lab: &Lab, id: &str, coverage: [u64; 3]) {
+fn assert_reports_agree(lab: &Lab, id: &str, coverage: Coverage) {
     let mut reports = None;
     wait_until("the message to stop spreading", TEST_TIMEOUT, || {
         let before = copy_counts(&lab.json("show-network"));
@@ -25,7 +31,7 @@ fn assert_reports_agree(lab: &Lab, id: &str, coverage: [u64; 3]) {
         }
         let covered = &trace["figures"]["coverage"];
         let covered = ["have", "node_count", "unknown"].map(|name| covered[name].as_u64().unwrap());
-        if covered != coverage || copy_counts(&network) != before {
+        if covered != [coverage.have, coverage.node_count, 0] || copy_counts(&network) != before {
             return Err(format!("{covered:?}: {network}"));
         }
         reports = Some((trace, text, messages, network));
@@ -122,6 +128,7 @@ fn assert_page_agrees(trace: &Value, page: &str) {
         assert_eq!(message["why"][index].is_null(), traced["why"].is_null(), "{traced}");
         let (shown, receipt) = (&message["receipts"][index], &traced["receipt"]);
         if receipt.is_null() {
+            // The node did not report, so the page shows what its relayed copies imply.
             let inferred = ["t", "hops"].map(|name| &shown[name]);
             assert_eq!(inferred, ["by_us", "hops"].map(|name| &traced["passed_on"][name]));
             continue;
@@ -173,17 +180,17 @@ fn assert_text_agrees(trace: &Value, text: &str) {
     };
     assert_eq!(row("coverage"), counted + &rest);
     // The text groups the nodes that did not report the message under headings, each followed by a
-    // count. `is_gone` selects the nodes that lack it and are down or removed.
-    for (has, is_gone, heading) in [
-        ("no", false, "\nnot received: "),
-        ("no", true, "(not counted): "),
-        ("unknown", false, "delivery unknown: "),
-        ("yes", false, "but did not report: "),
+    // count.
+    let unreported = || list(&trace["nodes"]).iter().filter(|node| !node["why"].is_null());
+    let count_with = |has: &str| unreported().filter(|node| node["has"] == has).count();
+    let is_gone = |node: &Value| node["state"] == "down" || node["state"] == "removed";
+    let not_counted = unreported().filter(|node| node["has"] == "no" && is_gone(node)).count();
+    for (heading, nodes) in [
+        ("\nnot received: ", count_with("no") - not_counted),
+        ("(not counted): ", not_counted),
+        ("delivery unknown: ", count_with("unknown")),
+        ("but did not report: ", count_with("yes")),
     ] {
-        let nodes = list(&trace["nodes"]).iter().filter(|node| !node["why"].is_null());
-        let gone =
-            |node: &&Value| has == "no" && (node["state"] == "down" || node["state"] == "removed");
-        let nodes = nodes.filter(|node| node["has"] == has && gone(node) == is_gone).count();
         let listed = text.split(heading).nth(1);
         let listed = listed.map_or(0, |rest| rest.split(' ').next().unwrap().parse().unwrap());
         assert_eq!(listed, nodes, "{heading}{text}");
@@ -215,7 +222,7 @@ fn reports_agree_on_healthy_network() {
     let lab = Lab::new();
     lab.start("random 3 -n 12");
     let id = lab.ok("send-message 8 banana --relays 2");
-    assert_reports_agree(&lab, id.trim(), [12, 12, 0]);
+    assert_reports_agree(&lab, id.trim(), Coverage { have: 12, node_count: 12 });
 }
 
 #[test]
@@ -226,11 +233,11 @@ fn reports_agree_with_failed_and_late_nodes() {
     lab.ok("pause-node 5");
     let id = lab.ok("send-message 8 banana");
     // The paused node counts as not reached. Node 3 was killed before the send, so it is excluded.
-    assert_reports_agree(&lab, id.trim(), [10, 11, 0]);
+    assert_reports_agree(&lab, id.trim(), Coverage { have: 10, node_count: 11 });
     lab.ok("add-node");
-    assert_reports_agree(&lab, id.trim(), [11, 12, 0]);
+    assert_reports_agree(&lab, id.trim(), Coverage { have: 11, node_count: 12 });
     lab.ok("resume-node 5");
-    assert_reports_agree(&lab, id.trim(), [12, 12, 0]);
+    assert_reports_agree(&lab, id.trim(), Coverage { have: 12, node_count: 12 });
 }
 
 #[test]
@@ -239,9 +246,9 @@ fn reports_agree_after_healed_partition() {
     lab.start("circular -n 12");
     lab.ok("partition-network 1-6 7-12");
     let id = lab.ok("send-message 1 banana --relays 3");
-    assert_reports_agree(&lab, id.trim(), [6, 12, 0]);
+    assert_reports_agree(&lab, id.trim(), Coverage { have: 6, node_count: 12 });
     lab.ok("heal-network");
-    assert_reports_agree(&lab, id.trim(), [12, 12, 0]);
+    assert_reports_agree(&lab, id.trim(), Coverage { have: 12, node_count: 12 });
 }
 
 #[test]
@@ -250,5 +257,5 @@ fn reports_agree_on_lossy_network() {
     lab.start("random 3 -n 12");
     lab.ok("inject-faults --loss 40%");
     let id = lab.ok("send-message 8 banana --relays 3");
-    assert_reports_agree(&lab, id.trim(), [12, 12, 0]);
+    assert_reports_agree(&lab, id.trim(), Coverage { have: 12, node_count: 12 });
 }

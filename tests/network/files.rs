@@ -17,6 +17,8 @@ use serde_json::Value;
 
 use crate::harness::{Lab, Lines, TEST_TIMEOUT, finish, path_to_program, signal};
 
+const RELAYS: u8 = 1;
+
 /// Writes a file of bytes that are neither UTF-8 nor periodic, and returns them.
 pub(crate) fn binary_file(lab: &Lab, name: &str, bytes: usize) -> Vec<u8> {
     let mut payload = vec![0; bytes];
@@ -96,6 +98,7 @@ fn rejects_unsendable_files_early() {
     lab.run("send-message 1 --file -").fails_usage("empty stdin");
     lab.run("send-message 1 apple --file over").fails_usage("two messages");
     let counters = &lab.json("show-network")["nodes"][0]["status"]["counters"];
+    // The node refused the three large files and the endless stdin.
     assert_eq!((&counters["accepted"], &counters["limit_text_refused"]), (&0.into(), &4.into()));
 }
 
@@ -104,6 +107,8 @@ fn rejects_unsendable_files_early() {
 fn output_protects_files_and_terminals() {
     let lab = Lab::new();
     lab.start("circular -n 2");
+
+    // No failed command may change this file or leave another behind.
     fs::write(lab.directory().join("kept"), "an older and longer file").unwrap();
     lab.fails("get-messages 1 --output kept");
     let payload = binary_file(&lab, "sent", 9);
@@ -118,6 +123,8 @@ fn output_protects_files_and_terminals() {
     finish(limited.env("PATH", path_to_program()).spawn().unwrap()).fails("a file size limit of 0");
     assert_eq!(fs::read_dir(lab.directory()).unwrap().count(), 3, "state, sent and kept");
     lab.run("get-messages 1 --id 1.1 --output - --json").fails_usage("two results on stdout");
+
+    // A terminal gets text, but no binary payload.
     let in_terminal = |id: &str| {
         let args = format!("gossip get-messages 1 --keep-unread --id {id} --output -");
         let mut terminal = lab.tool("script");
@@ -126,9 +133,12 @@ fn output_protects_files_and_terminals() {
     };
     assert_eq!(in_terminal("1.1").ok("a text message on a terminal"), "apple");
     assert_eq!(in_terminal("1.2").code, Some(2));
+
+    // Nothing so far has changed the file or marked a message as read.
     assert_eq!(read(&lab, "kept"), b"an older and longer file");
     assert_eq!(lab.json("get-messages 1 read")["messages"], Value::Array(Vec::new()));
 
+    // A successful command does both, and writes through a symbolic link.
     symlink("kept", lab.directory().join("link")).unwrap();
     assert_eq!(lab.json("get-messages 1 --id last --output link")["messages"][0]["id"], "1.2");
     assert_eq!(read(&lab, "kept"), payload);
@@ -153,10 +163,15 @@ fn watchers_get_whole_large_text() {
     assert!(event["text"] == text && event["text_exact"] == true);
     signal(watch.id().try_into().unwrap(), Signal::INT);
     finish(watch).ok("watch-network");
-    while !matches!(
-        events.wait().unwrap(),
-        Response::Event { event, lost: 0, .. } if event.payload() == text.as_bytes()
-    ) {}
+
+    // A subscriber and a query on the control port get the whole text too.
+    loop {
+        if let Response::Event { event, lost: 0, .. } = events.wait().unwrap()
+            && event.payload() == text.as_bytes()
+        {
+            break;
+        }
+    }
     let mut client = lab.record().connect(NodeId(2)).unwrap();
     let answer = client.ask(&Request::Message(MessageId::new(1, 1, 1))).unwrap();
     assert!(matches!(answer, Response::Message(Holding::Held(info, _)) if info.text() == text));
@@ -172,10 +187,10 @@ fn queues_clients_beyond_the_limit() {
             let (addr, token) = (record.nodes[0].addr, Token::of(&record.key));
             scope.spawn(move || {
                 let mut client = PayloadClient::connect(addr, &token, TEST_TIMEOUT).unwrap();
-                let refused = client.send(&vec![0; 5 << 20], 1, &mut || true);
+                let refused = client.send(&vec![0; 5 << 20], RELAYS, &mut || true);
                 assert!(matches!(refused, Err(SendError::Refused(Refused::TooLong { .. }))));
                 let payload = vec![number; 200_000];
-                let id = client.send(&payload, 1, &mut || true).unwrap();
+                let id = client.send(&payload, RELAYS, &mut || true).unwrap();
                 assert!(client.payload(id).unwrap() == Some(payload));
             });
         }
@@ -205,9 +220,9 @@ fn older_node_accepts_only_text() {
     let (addr, token) = (listener.local_addr().unwrap(), Token::of(&Key([1; 32])));
     let _server = server::spawn(listener, token, Arc::new(OldControlPort)).unwrap();
     let mut client = PayloadClient::connect(addr, &token, TEST_TIMEOUT).unwrap();
-    assert_eq!(client.send(b"apple", 1, &mut || true).unwrap(), MessageId::new(1, 1, 1));
+    assert_eq!(client.send(b"apple", RELAYS, &mut || true).unwrap(), MessageId::new(1, 1, 1));
     for payload in [vec![0xff], vec![b'x'; 100_000]] {
-        assert!(matches!(client.send(&payload, 1, &mut || true), Err(SendError::Unsupported)));
+        assert!(matches!(client.send(&payload, RELAYS, &mut || true), Err(SendError::Unsupported)));
     }
     assert_eq!(client.transport_status().unwrap(), None);
 }

@@ -37,9 +37,9 @@ impl Background {
         Self::start(lab, &format!("follow-messages {arguments} --json"), "following")
     }
 
-    /// Runs a node with the key in `my.key`. `port` is an offset into the lab's block of ports.
-    pub(crate) fn node(lab: &Lab, port: u16, arguments: &str) -> Self {
-        let port = lab.ports_origin() + port;
+    /// Runs a node with the key in `my.key`. `port_offset` selects one of the lab's ports.
+    pub(crate) fn node(lab: &Lab, port_offset: u16, arguments: &str) -> Self {
+        let port = lab.ports_origin() + port_offset;
         let line = format!("run-node {arguments} --listen 127.0.0.1:{port} --key-file my.key");
         Self::start(lab, &line, "listens")
     }
@@ -104,6 +104,7 @@ fn filters_topics_and_preserves_bytes() {
     let text = lab.ok("follow-messages 2 -n 6");
     assert!(text.lines().count() == 6 && !text.contains('\x1b'), "{text}");
 
+    // `--from now` skips the stored messages. A timeout is an error only if `-n` is not reached.
     let mut follower = Background::follow(&lab, "2 --from now -n 1");
     lab.ok("send-message 1 new");
     let new = parse(&follower.lines().next("the new message"));
@@ -114,6 +115,7 @@ fn filters_topics_and_preserves_bytes() {
     lab.fails("follow-messages 3");
     lab.run(&format!("send-message 1 x --topic {}", "t".repeat(256))).fails_usage("a long topic");
 
+    // A closed stdout ends the command without an error.
     let mut follower = Background::follow(&lab, "2 --from now");
     drop(follower.child.stdout.take());
     finish(follower.child).ok("a closed pipe");
@@ -206,6 +208,7 @@ fn reports_gap_after_partition() {
     assert_eq!((&gap["event"], &gap["count"]), (&json!("gap"), &json!(2_000)), "{gap}");
     expect_numbers(&mut lines, 2_001..=3_000);
 
+    // The node's events, the watcher, `status` and the metrics all report the same gap.
     for events in [&mut own_events, &mut watch.lines()] {
         let event = parse(&events.until("a gap", |line| line.contains(r#""event":"gap""#)));
         for field in ["origin", "first", "last", "count"] {

@@ -21,6 +21,7 @@ fn retries_failing_handler() {
     for text in ["apple", "$(touch injected)", "plum"] {
         lab.run_words(["send-message", "1", "--topic", "fruit", text]).ok(text);
     }
+    // The handler fails for message 1.2 until its third attempt.
     let script = r#"echo "$GOSSIP_EVENT $GOSSIP_MESSAGE_ID $GOSSIP_MESSAGE_TOPIC $(cat)"
         [ "$GOSSIP_MESSAGE_ID" != 1.2 ] || [ "$GOSSIP_ATTEMPT" = 3 ]"#;
     let output = finish(exec(&lab, "-n 3", script).spawn().unwrap()).ok("--exec");
@@ -28,6 +29,7 @@ fn retries_failing_handler() {
     assert_eq!(output, format!("delivered 1.1 fruit apple\n{second}delivered 1.3 fruit plum\n"));
     assert!(!lab.directory().join("injected").exists());
 
+    // The cursor does not move past a message whose handler never succeeded.
     let mut stuck = exec(&lab, "--cursor cursor", r#"[ "$GOSSIP_MESSAGE_ID" = 1.1 ]"#);
     assert_eq!(Background::of(stuck.spawn().unwrap(), "trying again").end(Signal::INT), Some(0));
     assert_eq!(texts(&followed(&lab, "1 --cursor cursor -n 2")), ["$(touch injected)", "plum"]);
@@ -45,6 +47,7 @@ fn kills_hung_handler() {
     let run = finish(exec(&lab, "-n 1 --exec-timeout 300ms", script).spawn().unwrap());
     assert!(run.code == Some(0) && run.stderr.contains("timed out"), "{run:?}");
 
+    // With `--json`, the handler's output stays out of stdout. `cmp` checks the payload on stdin.
     let output = finish(exec(&lab, "-n 1 --json", "echo noise; cmp large").spawn().unwrap());
     assert_eq!(parse(&output.ok("--json"))["payload_bytes"], 300_000);
     lab.run("follow-messages 1 --exec=").fails_usage("an empty command");

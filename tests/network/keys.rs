@@ -44,6 +44,8 @@ fn reloads_key_file() {
         let seed = lab.ports_origin() + 1;
         lab.start(&format!("circular -n 3 --encrypt --join 127.0.0.1:{seed} --key-file my.key"));
         let old_fingerprint = lab.record().key.fingerprint();
+
+        // Rotate in two steps: put the new key first, then remove the old one.
         fs::write(&path, format!("{new}{old}")).unwrap();
         until_all_members(&lab, 3, |it| it["fingerprints"][1] == old_fingerprint);
         fs::write(&path, &new).unwrap();

@@ -54,6 +54,7 @@ fn same_seed_gives_same_graph() {
 fn reports_seed_and_adjusted_degree() {
     let lab = Lab::new();
     let line = format!("start-network -n 5 --json --ports-origin {}", lab.ports_origin());
+    // Five nodes of the default degree 3 have an odd degree sum, so one node gets a fourth link.
     let run = lab.run(&line);
     assert!(run.stderr.contains("one link more"), "{run:?}");
     let reply: Value = serde_json::from_str(&run.ok(&line)).unwrap();
@@ -267,6 +268,7 @@ fn manual_nodes_form_network() {
     assert_eq!(reply["messages"][0]["paths"][0], json!([1, 2]));
     assert!(lab.ok("show-network").contains("started manually"));
 
+    // A further node needs an unused number, an unused port and the same key.
     let error =
         lab.fails(&format!("run-node 2 --listen 127.0.0.1:{} --key-file my.key", origin + 20));
     assert!(error.contains("cannot start node 2"), "{error}");
@@ -281,6 +283,7 @@ fn manual_nodes_form_network() {
         lab.fails(&format!("run-node 3 --listen 127.0.0.1:{} --key-file other.key", origin + 3));
     assert!(error.contains("different key"), "{error}");
 
+    // SIGINT and SIGTERM both stop a node cleanly.
     let mut events = Lines::of(nodes[1].stdout.take().unwrap());
     for (node, kind) in nodes.iter().zip([Signal::INT, Signal::TERM]) {
         signal_child(node, kind);
@@ -362,16 +365,18 @@ fn rejoins_after_clock_rollback() {
     let line = format!(
         "run-node 2 --listen 127.0.0.1:{port} --peer 1@127.0.0.1:{peer_port} --key-file my.key"
     );
+    let (before_rollback, after_rollback) = (9_000_000_000_000_000_u64, 500);
     let mut sent = Vec::new();
-    for (incarnation, expects_warning) in [(9_000_000_000_000_000_u64, false), (500, true)] {
+    for incarnation in [before_rollback, after_rollback] {
         let mut node = lab.command(&format!("{line} --incarnation {incarnation}")).spawn().unwrap();
         let mut stderr = Lines::of(node.stderr.take().unwrap());
         assert!(stderr.next("the node to listen").starts_with("node 2 listens on"));
         sent.push(lab.ok("send-message 2 apple").trim().to_owned());
-        if expects_warning {
+        if incarnation == after_rollback {
+            // The node warns, and raises its incarnation above the one that node 1 remembers.
             let warning = stderr.until("the warning", |line| line.contains("WARN"));
             let raised: u64 = warning.rsplit_once("now=").unwrap().1.trim().parse().unwrap();
-            assert!(warning.contains("before=500") && raised > 9_000_000_000_000_000, "{warning}");
+            assert!(warning.contains("before=500") && raised > before_rollback, "{warning}");
             sent.push(lab.ok("send-message 2 apple").trim().to_owned());
         }
         let reply = lab.until_messages(1, sent.len());
@@ -399,13 +404,13 @@ fn duplicate_node_number_exits() {
         "run-node 2 --network two --listen 127.0.0.1:{port} --peer 1@127.0.0.1:{peer_port} --key-file my.key"
     );
     let run = lab.run(&line);
-    let first = format!("127.0.0.1:{}", lab.ports_origin() + 2);
+    let original_addr = format!("127.0.0.1:{}", lab.ports_origin() + 2);
     assert_eq!(run.code, Some(1), "{run:?}");
     let (_, error) = run.stderr.split_once("error: ").unwrap();
-    assert!(error.contains(&first) && error.lines().count() == 3, "{error}");
-    assert!(run.stdout.contains(&first), "{run:?}");
+    assert!(error.contains(&original_addr) && error.lines().count() == 3, "{error}");
+    assert!(run.stdout.contains(&original_addr), "{run:?}");
     let peer = &lab.json("list-peers 1")["peers"][0];
-    assert_eq!((&peer["state"], &peer["addr"]), (&json!("alive"), &json!(first)));
+    assert_eq!((&peer["state"], &peer["addr"]), (&json!("alive"), &json!(original_addr)));
     for node in nodes {
         signal_child(&node, Signal::INT);
         let run = finish(node);

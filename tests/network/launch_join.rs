@@ -67,14 +67,15 @@ fn two_rings_form_one_cluster() {
         let (first_lab, second_lab) = (Lab::new(), Lab::new());
         let first_numbers = [join(&first_lab, &first_lab, ""), join(&second_lab, &first_lab, "")];
         let members = until_members(&second_lab, 8);
-        for (first, index) in
-            first_numbers.into_iter().flat_map(|first| (0..4).map(move |it| (first, it)))
-        {
-            assert_named(&members, first, index + 1);
-            let peers = &members.iter().find(|it| it.node.0 == first + index).unwrap().peers;
-            let alive = peers.iter().filter(|peer| peer.state == PeerState::Alive);
-            let alive: BTreeSet<u32> = alive.map(|peer| peer.node.0).collect();
-            assert!(alive.contains(&(first + (index + 1) % 4)), "{index}: {alive:?}");
+        for first in first_numbers {
+            for index in 0..4 {
+                assert_named(&members, first, index + 1);
+                let peers = &members.iter().find(|it| it.node.0 == first + index).unwrap().peers;
+                let alive = peers.iter().filter(|peer| peer.state == PeerState::Alive);
+                let alive: BTreeSet<u32> = alive.map(|peer| peer.node.0).collect();
+                // Each node is still linked to the next one on its own ring.
+                assert!(alive.contains(&(first + (index + 1) % 4)), "{index}: {alive:?}");
+            }
         }
         first_lab.ok(&format!("send-message {} banana", first_numbers[0] + 2));
         second_lab.until_messages(first_numbers[1] + 2, 1);
@@ -131,6 +132,7 @@ fn validates_stored_join_settings() {
         assert!(lab.fails("add-node").contains("join.json"));
         assert_eq!(lab.record().nodes.len(), 4);
 
+        // A network that was started without `--join` ignores a leftover file.
         lab.ok("stop-network");
         lab.start("circular -n 3");
         fs::write(&path, settings).unwrap();
@@ -155,6 +157,6 @@ fn rejects_contradictory_options() {
         let run =
             lab.run(&format!("start-network {options} --ports-origin {}", lab.ports_origin()));
         assert_eq!(run.code, Some(2), "{options}: {}", run.stderr);
-        assert_eq!(lab.processes(), [0; 0]);
+        assert_eq!(lab.processes(), Vec::<i32>::new());
     }
 }

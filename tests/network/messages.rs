@@ -106,6 +106,7 @@ fn ring_cost_matches_relay_limit() {
     let down: Vec<u64> = (1..=8).rev().chain((24..=32).rev()).collect();
     assert_eq!(paths, BTreeSet::from([up, down]), "both ways round");
 
+    // `-pp` shows the longest paths. A shortest one has 17 nodes.
     let longest = lab.json("get-messages 24 -pp");
     let longest = &longest["messages"][0]["paths"];
     assert!(longest.as_array().unwrap().iter().all(|path| nodes_of(path).len() > 17), "{longest}");
@@ -325,15 +326,12 @@ fn peers_match_topology() {
     };
     let reply = lab.until("list-peers 1", linked);
     let origin = lab.ports_origin();
-    let peer = |node: u16| {
-        json!({ "node": node, "addr": format!("127.0.0.1:{}", origin + node),
-        "state": "alive" })
-    };
-    for (reply, peer) in reply["peers"].as_array().unwrap().iter().zip([peer(2), peer(5)]) {
-        let fields = ["node", "addr", "state"].map(|field| (&reply[field], &peer[field]));
-        assert!(fields.iter().all(|(reply, peer)| reply == peer), "{reply}");
+    for (peer, node) in reply["peers"].as_array().unwrap().iter().zip([2_u16, 5]) {
+        assert_eq!(peer["node"], node, "{peer}");
+        assert_eq!(peer["addr"], format!("127.0.0.1:{}", origin + node), "{peer}");
+        assert_eq!(peer["state"], "alive", "{peer}");
         // Nothing was sent yet.
-        assert_eq!((&reply["ack_time_us"], &reply["asked_in_vain"]), (&json!(null), &json!(0)));
+        assert_eq!((&peer["ack_time_us"], &peer["asked_in_vain"]), (&json!(null), &json!(0)));
     }
     assert_eq!(reply["peers"].as_array().unwrap().len(), 2);
     assert!(lab.ok("list-peers 1").starts_with("node  address "));

@@ -29,6 +29,7 @@ fn draws_current_overlay() {
     let intact = fs::read_to_string(lab.directory().join("gossip-default.dot")).unwrap();
     assert!(intact.contains("default: circular, 8 nodes, 8 links"), "{intact}");
 
+    // The neighbours of each failed node close the ring with a new link.
     lab.ok("kill-node 3");
     lab.ok("pause-node 7");
     let reply = lab
@@ -45,7 +46,7 @@ fn draws_current_overlay() {
     lab.ok("partition-network 1-4 5-8");
     lab.ok("inject-faults --from 1 --to 2 --loss 20%");
     let reply = lab.json("plot-network now.png");
-    assert_eq!(reply["components"], 2, "1, 2, 4 and 5, 6, 8");
+    assert_eq!(reply["components"], 2, "expected {{1, 2, 4}} and {{5, 6, 8}}");
     assert!(links(&reply, "cut").contains(&(1, 8)) && links(&reply, "faulty").contains(&(1, 2)));
     assert_eq!(fs::read(lab.directory().join("now.png")).unwrap()[..4], *b"\x89PNG");
 

@@ -227,10 +227,12 @@ fn pid_1_reaps_nodes() {
     let mut stderr = Lines::of(container.stderr.take().unwrap());
     stderr.until("the Ctrl-C hint", |line| line.contains("Ctrl-C"));
     let cmdline = |pid: i32| fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-    let is_node = |pid: &i32| cmdline(*pid).windows(10).any(|word| word == b"--launched");
+    let is_node =
+        |pid: &i32| cmdline(*pid).windows("--launched".len()).any(|word| word == b"--launched");
     let node = lab.processes().into_iter().find(is_node).unwrap();
     signal(node, Signal::KILL);
     wait_for("the node to be reaped", || !fs::exists(format!("/proc/{node}")).unwrap());
+    // The command line of `unshare` ends the same way, but starts with no absolute path.
     let is_pid_1 =
         |pid: &i32| cmdline(*pid).ends_with(b"--foreground\0") && cmdline(*pid).starts_with(b"/");
     let pid_1 = lab.processes().into_iter().find(is_pid_1).unwrap();

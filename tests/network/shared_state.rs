@@ -65,13 +65,15 @@ fn refuses_symbolic_links() {
         ("network.json", "notes/node-1.log"),
         ("network.json.new", "notes/node-1.log"),
         ("logs", "notes"),
+        // The network's directory itself is the link.
         ("", "notes"),
     ] {
         fs::create_dir_all(directory.parent().unwrap()).unwrap();
         if !link.is_empty() {
             fs::create_dir(&directory).unwrap();
         }
-        symlink(lab.directory().join(target), directory.join(link).components().as_path()).unwrap();
+        let link_path = if link.is_empty() { directory.clone() } else { directory.join(link) };
+        symlink(lab.directory().join(target), link_path).unwrap();
         let start = format!("start-network circular -n 2 --ports-origin {}", lab.ports_origin());
         let error = lab.fails(&start);
         assert!(error.contains("it is a symbolic link"), "{link}: {error}");

@@ -38,20 +38,22 @@ fn wait_policy_blocks_senders() {
     // The lag is due to large messages, so short messages are not blocked.
     lab.ok("send-message 1 apple --timeout 60s");
     sent += 1;
-    let commands = ["send-message 1 --file sent", "send-message 1 -f sent"];
-    let [large, interrupted] =
-        commands.map(|args| lab.command(args).spawn().unwrap()).map(|mut it| {
-            let mut stderr = Lines::of(it.stderr.take().unwrap());
-            assert!(stderr.next("the reason for waiting").contains("node 2"));
-            (it, stderr)
-        });
-    signal(interrupted.0.id().try_into().unwrap(), Signal::INT);
-    assert_ne!(finish(interrupted.0).code, Some(0));
+
+    // Large messages wait. Those that are interrupted or time out are never sent.
+    let mut waiting = lab.command("send-message 1 --file sent").spawn().unwrap();
+    let mut interrupted = lab.command("send-message 1 -f sent").spawn().unwrap();
+    let _open_stderr = [&mut waiting, &mut interrupted].map(|child| {
+        let mut stderr = Lines::of(child.stderr.take().unwrap());
+        assert!(stderr.next("the reason for waiting").contains("node 2"));
+        stderr
+    });
+    signal(interrupted.id().try_into().unwrap(), Signal::INT);
+    assert_ne!(finish(interrupted).code, Some(0));
     assert!(lab.fails("send-message 1 --file sent --timeout 1ms").contains("not sent"));
     assert_eq!(lab.json("show-network")["nodes"][0]["status"]["counters"]["accepted"], sent);
 
     lab.ok("resume-node 2");
-    finish(large.0).ok("the blocked send-message");
+    finish(waiting).ok("the blocked send-message");
     lab.until_messages(2, sent + 1);
     lab.until("status", |reply| reply["networks"][0]["slow_peers"]["waiting_for"] == json!([]));
 }
@@ -67,6 +69,8 @@ fn skip_policy_blocks_no_sender() {
         lab.ok("send-message 1 --file sent");
     }
     assert_eq!(lab.json("status")["networks"][0]["slow_peers"]["held"], json!([]));
+
+    // Restarted and added nodes inherit the policy.
     for args in ["kill-node 2", "start-node 2", "add-node"] {
         lab.ok(args);
     }

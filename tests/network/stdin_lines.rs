@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::process::{Child, ChildStdin, Stdio};
 use std::thread::{self, JoinHandle};
 
-use crate::harness::{Lab, Lines, Run, TEST_TIMEOUT, finish, signal, try_within};
+use crate::harness::{Lab, Lines, Run, TEST_TIMEOUT, finish, signal, try_within, wait_for};
 use rustix::process::Signal;
 use serde_json::json;
 
@@ -159,7 +159,7 @@ fn ctrl_c_interrupts_blocked_stdout() {
     let feed = feed_forever(stdin);
     // The command sends more only after it has printed the ids of the previous messages.
     let accepted = || lab.json("show-network")["totals"]["counters"]["accepted"].as_u64();
-    lab.until("show-network", |_| {
+    wait_for("the command to stop sending", || {
         let before = accepted();
         before > Some(2_000) && (0..5).all(|_| accepted() == before)
     });

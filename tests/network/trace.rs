@@ -42,13 +42,23 @@ fn receipts(trace: &Value) -> Vec<(u64, &Value)> {
     nodes.map(|node| (number(node), &node["receipt"])).filter(|(_, r)| !r.is_null()).collect()
 }
 
-/// Returns the costs that do not depend on arrival order: copies, stored paths, the distance to the
-/// farthest node and, on a ring, the bytes if every copy carried its payload.
+/// The costs of a message that do not depend on arrival order.
+#[derive(Debug, PartialEq)]
+struct Costs {
+    copies: u64,
+    stored_paths: usize,
+    /// The distance from the origin to the farthest node, in hops.
+    farthest: u64,
+    /// On a ring, the bytes if every copy carried its payload.
+    ring_bytes: Option<u64>,
+}
+
+/// Derives the costs from a trace's `figures`.
 ///
 /// `hops` has the length of every stored path. Each copy stores one path, so the lengths determine
 /// the total bytes, apart from omitted payloads. How many are omitted depends on which copies cross
 /// in flight.
-fn costs(kind: Kind, figures: &Value, hops: &[u64]) -> [u64; 4] {
+fn costs(kind: Kind, figures: &Value, hops: &[u64]) -> Costs {
     let number = |name: &str, field: &str| figures[name][field].as_u64().unwrap();
     let (bytes, one_hop_bytes) = (number("bytes", "value"), number("bytes", "floor") / (NODES - 1));
     // Each extra hop adds a node number to the path, and numbers this small take one byte.
@@ -56,14 +66,15 @@ fn costs(kind: Kind, figures: &Value, hops: &[u64]) -> [u64; 4] {
     let full_bytes = copy_hops.map(|hops| one_hop_bytes + hops - 1).sum::<u64>();
     let (saved_bytes, payload_bytes) = (full_bytes - bytes, "banana".len() as u64);
     let (omitted_payloads, remainder) = (saved_bytes / payload_bytes, saved_bytes % payload_bytes);
+    // Only whole payloads are omitted, and every node but the origin needs one.
     assert!(
         remainder == 0 && omitted_payloads + NODES - 1 <= number("copies", "value"),
         "{kind}: {omitted_payloads}"
     );
-    let ring_bytes = if kind == Kind::Circular { full_bytes } else { 0 };
+    let ring_bytes = (kind == Kind::Circular).then_some(full_bytes);
     let (copies, farthest) = (number("copies", "value"), number("last_delivery_hop", "floor"));
     assert_eq!(figures["copies"]["theory"], copies, "{kind}");
-    [copies, hops.len() as u64, farthest, ring_bytes]
+    Costs { copies, stored_paths: hops.len(), farthest, ring_bytes }
 }
 
 /// The hop count of every path that any node stored for a message.
@@ -100,7 +111,7 @@ fn costs_match_simulator() {
         let mut simulation = simulated::started(kind, NODES as u32, 7);
         let lab = Lab::new();
         lab.start(&format!("{kind} -n {NODES} --seed 7"));
-        let mut sent = [0, 0];
+        let (mut total_copies, mut total_bytes) = (0_u64, 0_u64);
         for relays in 1..=3 {
             let simulated_id = simulation.send(8, "banana", relays).unwrap();
             simulation.run_for(Duration::from_secs(1)).unwrap();
@@ -112,11 +123,11 @@ fn costs_match_simulator() {
             let path_lengths: Vec<u64> = path_lengths.collect();
             let expected = costs(kind, &serde_json::to_value(figures).unwrap(), &path_lengths);
             let links = simulated::graph(kind, NODES as u32, 7).edge_count() as u64;
-            assert_eq!(expected[0], 2 * links * u64::from(relays), "{kind}");
+            assert_eq!(expected.copies, 2 * links * u64::from(relays), "{kind}");
 
             let id = send(&lab, &format!("8 banana --relays {relays}"));
             let all_sent =
-                |reply: &Value| reply["traces"][0]["figures"]["copies"]["value"] == expected[0];
+                |reply: &Value| reply["traces"][0]["figures"]["copies"]["value"] == expected.copies;
             let reply = lab.until(&format!("trace-message {id}"), all_sent);
             // The last copies may still be in flight.
             let all_received = |reply: &Value| {
@@ -130,10 +141,12 @@ fn costs_match_simulator() {
                 expected,
                 "{kind}, {relays}"
             );
-            for (sum, figure) in sent.iter_mut().zip(["copies", "bytes"]) {
-                *sum += figures[figure]["value"].as_u64().unwrap();
-            }
-            assert_eq!(json!(sent), json!([counters["rumors_sent"], counters["rumor_bytes_sent"]]));
+
+            // The nodes' counters cover all messages so far.
+            total_copies += figures["copies"]["value"].as_u64().unwrap();
+            total_bytes += figures["bytes"]["value"].as_u64().unwrap();
+            assert_eq!(counters["rumors_sent"], total_copies);
+            assert_eq!(counters["rumor_bytes_sent"], total_bytes);
         }
     }
 }
@@ -247,7 +260,8 @@ fn ignores_later_events() {
     lab.start("circular -n 8");
     let id = send(&lab, "1 early");
     let trace = complete_trace(&lab, &id);
-    // Choose two nodes that relayed it. Which ones did depends on scheduling.
+    // Choose two nodes that relayed it. Which ones did depends on scheduling. Leave out the
+    // origin, and nodes 4 and 5, whose link is inspected below.
     let from = receipts(&trace).into_iter().filter_map(|(_, receipt)| receipt["from"].as_u64());
     let relays: Vec<u64> = from.filter(|node| ![1, 4, 5].contains(node)).collect();
     let [dead, paused] = [relays[0], relays[relays.len() - 1]];
@@ -265,6 +279,8 @@ fn ignores_later_events() {
         let link = links.find(|link| link["nodes"] == json!([4, 5])).unwrap();
         link["cuts"][0]["from_us"].as_f64().unwrap()
     };
+
+    // The faults came after the last delivery, so they change neither coverage nor the tree.
     let reply = trace(&id);
     assert_eq!(reply["figures"]["coverage"]["have"], 8, "{reply}");
     let last_delivery_us = reply["figures"]["time_to_us"]["p100"]["value"].as_f64().unwrap();
@@ -311,6 +327,7 @@ fn reports_untraceable_messages() {
     assert!(unknown_origin.contains("there is no message 9.1"), "{unknown_origin}");
     assert!(unknown_origin.contains("next: `gossip show-network`"), "{unknown_origin}");
 
+    // The next 32 messages evict this one from both nodes.
     let gone = send(&lab, "1 gone");
     complete_trace(&lab, &gone);
     lab.send_many(2, 31);

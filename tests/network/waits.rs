@@ -39,6 +39,7 @@ fn status_shows_most_recent_message_despite_wrong_clock() {
     let record = lab.record();
     let peers = record.nodes.iter().map(|it| PeerAddr { node: it.node, addr: it.addr });
     let builder = Builder::new(record.key).listen(([127, 0, 0, 1], 0).into()).number(NodeId(9));
+    // The clock of node 9 is a day ahead, so its message has the later time but is sent first.
     let ahead = builder.peers(peers).clock_skew_secs(86_400).spawn().unwrap();
     ahead.send("", "ahead").unwrap();
     lab.until_messages(1, 1);
@@ -75,6 +76,7 @@ fn status_summarises_networks() {
     assert!(lab.run("status").stderr.contains("`gossip start-network`"));
     lab.start("circular -n 3");
     let ports = format!("{} to {}", lab.ports_origin() + 1, lab.ports_origin() + 3);
+    // The three lines describe the network, its faults and its last message.
     let assert_lines_contain = |expected: [&[&str]; 3]| {
         let shown = lab.ok("status");
         assert_eq!(shown.lines().count(), 3, "{shown}");

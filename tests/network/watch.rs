@@ -100,6 +100,8 @@ fn reports_events_of_all_nodes() {
     watcher.event(3, "joined");
     lab.ok("send-message 3 back");
     assert_eq!(watcher.event(3, "accepted")["id"], "3.1@2");
+
+    // Other nodes report a crash, a clean exit, and the links that they make in response.
     watcher.forget();
     lab.ok("kill-node 1");
     watcher.event_of_peer(1, "peer_suspected");
@@ -178,6 +180,7 @@ fn reports_command_events() {
         ("remove-node 3", "removed"),
     ] {
         lab.ok(line);
+        // `joined` and `gone` come from the watcher's connections, not from the command.
         let next = || serde_json::from_str::<Value>(&watcher.lines.next(name)).unwrap();
         let event = std::iter::repeat_with(next)
             .find(|it| it["event"] != "joined" && it["event"] != "gone");

@@ -19,8 +19,14 @@ fn task(aggregate: Aggregate, mixing: Mixing) -> AggregationTask {
     AggregationTask { aggregate, mixing, round_ms: 20, rounds: 30 }
 }
 
+/// The size of a random regular graph.
+struct Size {
+    degree: u32,
+    nodes: u32,
+}
+
 /// A newly started network in which each node's value is its number.
-fn network(degree: u32, nodes: u32, partners: PartnerChoice, seed: u64) -> Simulation {
+fn network(Size { degree, nodes }: Size, partners: PartnerChoice, seed: u64) -> Simulation {
     let mut options =
         Options::new(&graph(Kind::Random { degree: Some(degree) }, nodes, seed), seed);
     options.spreading.partners = partners;
@@ -64,10 +70,11 @@ fn assert_near(a: f64, b: f64, tolerance: f64, seed: u64) {
     assert!((a - b).abs() <= tolerance * b, "{a}, not {b}, with seed {seed}");
 }
 
-/// Asserts that the total weight and value are as given, up to floating-point rounding. For an
-/// average over n nodes, the initial totals are n and 1 + 2 + … + n.
+/// Asserts that the masses add up to the initial totals of an average over n = `nodes` nodes, up to
+/// floating-point rounding: a weight of n, and a value of 1 + 2 + … + n.
 #[track_caller]
-fn assert_mass(all: &[Mass], weight: f64, value: f64, seed: u64) {
+fn assert_mass_conserved(all: &[Mass], nodes: u32, seed: u64) {
+    let (weight, value) = (f64::from(nodes), f64::from(nodes * (nodes + 1) / 2));
     assert_near(all.iter().map(|mass| mass.weight).sum(), weight, 1e-12, seed);
     assert_near(all.iter().map(|mass| mass.value).sum(), value, 1e-12, seed);
 }
@@ -79,7 +86,8 @@ fn variance_decays_as_published() {
     for (mixing, expected_ratio) in [(Mixing::PushPull, 0.303), (Mixing::PushSum, 0.495)] {
         let mut ratios = Vec::new();
         for seed in 0..20 {
-            let mut simulation = network(8, 100, PartnerChoice::Everybody, seed);
+            let mut simulation =
+                network(Size { degree: 8, nodes: 100 }, PartnerChoice::Everybody, seed);
             let id = start(
                 &mut simulation,
                 AggregationTask { rounds: 15, ..task(Aggregate::Average, mixing) },
@@ -110,13 +118,14 @@ fn runs() -> impl Iterator<Item = (Mixing, u64)> {
 fn mass_survives_loss_and_duplication() {
     let effect = Effect { loss: 0.3, duplicate: 0.3, reorder: 0.2, ..Effect::default() };
     for (mixing, seed) in runs() {
-        let mut simulation = network(4, 30, PartnerChoice::Neighbours, seed);
+        let mut simulation =
+            network(Size { degree: 4, nodes: 30 }, PartnerChoice::Neighbours, seed);
         simulation.set_faults(on_all_links(effect));
         let task = task(Aggregate::Average, mixing);
         let id = start(&mut simulation, task);
         let all = final_masses(&mut simulation, id, task);
         assert_eq!(all.len(), 30);
-        assert_mass(&all, 30.0, 465.0, seed);
+        assert_mass_conserved(&all, 30, seed);
     }
 }
 
@@ -125,24 +134,26 @@ fn mass_survives_loss_and_duplication() {
 #[test]
 fn mass_survives_a_pause() {
     for (pause_ms, seed) in [(30, 1), (100, 2), (200, 3), (400, 4), (3_000, 5)] {
-        let mut simulation = network(6, 40, PartnerChoice::Neighbours, seed);
+        let mut simulation =
+            network(Size { degree: 6, nodes: 40 }, PartnerChoice::Neighbours, seed);
         let task = task(Aggregate::Average, Mixing::PushPull);
         let id = start(&mut simulation, task);
         simulation.run_for(millis(110)).unwrap();
         simulation.pause(7);
         simulation.run_for(millis(pause_ms)).unwrap();
         simulation.resume(7);
-        assert_mass(&final_masses(&mut simulation, id, task), 40.0, 820.0, seed);
+        assert_mass_conserved(&final_masses(&mut simulation, id, task), 40, seed);
     }
 }
 
 #[test]
 fn crashes_lose_only_their_own_mass() {
     for (mixing, seed) in runs() {
-        let mut simulation = network(6, 40, PartnerChoice::Neighbours, seed);
+        let mut simulation =
+            network(Size { degree: 6, nodes: 40 }, PartnerChoice::Neighbours, seed);
         let task = task(Aggregate::Average, mixing);
         let id = start(&mut simulation, task);
-        // Wait for a moment between rounds, when no mass is in transit.
+        // Wait for a moment when all nodes have started six rounds and no mass is in transit.
         while reports(&simulation, id).len() < 40
             || reports(&simulation, id)
                 .iter()
@@ -157,7 +168,7 @@ fn crashes_lose_only_their_own_mass() {
         let mut all = final_masses(&mut simulation, id, task);
         assert_eq!(all.len(), 37);
         all.extend(crashed_masses);
-        assert_mass(&all, 40.0, 820.0, seed);
+        assert_mass_conserved(&all, 40, seed);
     }
 }
 
@@ -184,7 +195,8 @@ fn every_aggregate_converges() {
         (Aggregate::Max, 60.0),
     ] {
         for (mixing, seed) in [(Mixing::PushPull, 1), (Mixing::PushPull, 2), (Mixing::PushSum, 3)] {
-            let mut simulation = network(6, 60, PartnerChoice::Neighbours, seed);
+            let mut simulation =
+                network(Size { degree: 6, nodes: 60 }, PartnerChoice::Neighbours, seed);
             let task = AggregationTask { rounds: 50, ..task(aggregate, mixing) };
             let id = start(&mut simulation, task);
             for mass in final_masses(&mut simulation, id, task) {

@@ -10,7 +10,13 @@ use gossip_sim::topology::Kind;
 
 use super::harness::{graph, millis};
 
-fn run(experiment: &Experiment, workload: &Workload, degree: u32, nodes: u32) -> Outcome {
+/// The size of a random regular graph.
+struct Size {
+    degree: u32,
+    nodes: u32,
+}
+
+fn run(experiment: &Experiment, workload: &Workload, Size { degree, nodes }: Size) -> Outcome {
     let graph = graph(Kind::Random { degree: Some(degree) }, nodes, experiment.seeds.graph);
     let outcome = experiment.run_with(&graph, workload).unwrap();
     assert!(outcome.everywhere_after.is_some());
@@ -22,7 +28,7 @@ fn run(experiment: &Experiment, workload: &Workload, degree: u32, nodes: u32) ->
 /// below 40 datagrams per message.
 #[test]
 fn gossip_glomers_bounds_need_batching() {
-    for (batch, seed) in [(145, 1), (145, 2), (0, 1)] {
+    for (batch_ms, seed) in [(145, 1), (145, 2), (0, 1)] {
         let experiment = Experiment {
             seeds: Seeds::drawn_from(seed),
             messages: 300,
@@ -32,23 +38,23 @@ fn gossip_glomers_bounds_need_batching() {
             ..Experiment::default()
         };
         let mut workload = Workload::default();
-        workload.batch = millis(batch);
-        let outcome = run(&experiment, &workload, 10, 25);
-        assert_eq!(outcome.counters.datagrams_sent < 40 * 300, batch > 0);
+        workload.batch = millis(batch_ms);
+        let outcome = run(&experiment, &workload, Size { degree: 10, nodes: 25 });
+        let meets_cost_bound = outcome.counters.datagrams_sent < 40 * 300;
+        assert_eq!(meets_cost_bound, batch_ms > 0);
         assert_eq!(outcome.counters.repairs_sent, 0);
         let delivery_times =
             outcome.messages.iter().map(|it| it.reached_after.last().unwrap().unwrap());
         let mut delivery_times: Vec<_> = delivery_times.collect();
         delivery_times.sort_unstable();
-        assert!(
-            delivery_times[150] < millis(400) && delivery_times[299] < millis(600),
-            "{delivery_times:?}"
-        );
+        let (median, max) = (delivery_times[150], delivery_times[299]);
+        assert!(median < millis(400) && max < millis(600), "{delivery_times:?}");
     }
 }
 
 #[test]
 fn idontwant_and_fetching_save_duplicates() {
+    // With `large=auto`, payloads of this size are announced and then fetched.
     let payloads_per_delivery = ["push", "idontwant", "auto"].map(|large| {
         let strategy = format!("mesh:large={large}").parse().unwrap();
         let experiment = Experiment {
@@ -62,8 +68,9 @@ fn idontwant_and_fetching_save_duplicates() {
         let (mut workload, mut hosts) = (Workload::default(), Hosts::default());
         hosts.host = Host::behind(Shaper::new(20_000_000, 1_000_000));
         (workload.hosts, workload.payload_bytes) = (Some(hosts), Some(20_000));
+        let outcome = run(&experiment, &workload, Size { degree: 8, nodes: 30 });
         // Three messages are each delivered to 29 nodes.
-        run(&experiment, &workload, 8, 30).counters.rumor_payloads_sent as f64 / (3.0 * 29.0)
+        outcome.counters.rumor_payloads_sent as f64 / (3.0 * 29.0)
     });
     let [push, idontwant, fetch] = payloads_per_delivery;
     assert!(push > 4.0 && idontwant < 0.8 * push && fetch < 1.2, "{payloads_per_delivery:?}");

@@ -207,7 +207,7 @@ pub const ALL: [Entry; 15] = [
             range: (1.0, 1e6),
             is_whole: true,
         }],
-        make: |[d, _]| Kind::Random { degree: d.map(|d| integer(Some(d))) },
+        make: |[d, _]| Kind::Random { degree: d.map(|d| d as u32) },
     },
     Entry {
         name: "erdos-renyi",
@@ -437,18 +437,18 @@ impl FromStr for Kind {
 
     /// Parses a topology such as `small-world:4,0.1`. Omitted parameters take their defaults.
     fn from_str(text: &str) -> Result<Self, KindError> {
-        let (name, values) = text.split_once(':').unwrap_or((text, ""));
+        let (name, list) = text.split_once(':').unwrap_or((text, ""));
         let entry = Entry::named(name);
         let entry = entry.ok_or_else(|| KindError::Unknown { name: name.into() })?;
-        let given: Vec<&str> = values.split(',').filter(|_| !values.is_empty()).collect();
+        let given: Vec<&str> = if list.is_empty() { Vec::new() } else { list.split(',').collect() };
         let most = entry.parameters.len();
         if given.len() > most {
             return Err(KindError::TooMany { name: entry.name, most });
         }
         let mut values = Values::default();
         for (index, parameter) in entry.parameters.iter().enumerate() {
-            let given = given.get(index).map(|text| entry.value(index, text)).transpose()?;
-            values[index] = given.or(parameter.default);
+            let value = given.get(index).map(|text| entry.value(index, text)).transpose()?;
+            values[index] = value.or(parameter.default);
         }
         Ok((entry.make)(values))
     }

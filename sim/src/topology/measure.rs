@@ -102,35 +102,45 @@ struct Distances {
     farthest: usize,
 }
 
+/// The sources that have reached a node, with one bit for each.
+#[derive(Clone, Copy, Default)]
+struct ReachedBy {
+    so_far: u64,
+    this_step: u64,
+}
+
 impl Distances {
     /// Searches breadth-first from up to 64 sources at once, with one bit for each. Searches that
     /// reach a node in the same step share the work from there on.
     fn of(neighbours: &[Vec<usize>], sources: &[usize]) -> Self {
-        // For each node, the sources that have reached it, and those that did in this step.
-        let mut reached = vec![(0u64, 0u64); neighbours.len()];
+        let mut reached = vec![ReachedBy::default(); neighbours.len()];
+        // The nodes reached in the last step, each with the sources that reached it then.
         let mut frontier: Vec<(usize, u64)> =
             sources.iter().enumerate().map(|(bit, source)| (*source, 1 << bit)).collect();
-        frontier.iter().for_each(|(source, bit)| reached[*source].0 = *bit);
+        frontier.iter().for_each(|(source, bit)| reached[*source].so_far = *bit);
         let (mut found, mut next) = (Self::default(), Vec::new());
         loop {
             for &(node, bits) in &frontier {
                 for &neighbour in &neighbours[node] {
-                    let (all, new) = &mut reached[neighbour];
-                    let added = bits & !*all;
-                    if added != 0 && *new == 0 {
+                    let ReachedBy { so_far, this_step } = &mut reached[neighbour];
+                    let added = bits & !*so_far;
+                    if added != 0 && *this_step == 0 {
                         next.push(neighbour);
                     }
-                    (*all, *new) = (*all | added, *new | added);
+                    *so_far |= added;
+                    *this_step |= added;
                 }
             }
             if next.is_empty() {
+                // The last frontier is the farthest. Its lowest set bit is the first source.
                 let first =
                     frontier.iter().map(|(node, bits)| (bits.trailing_zeros(), *node)).min();
                 return Self { farthest: first.map_or(0, |(_, node)| node), ..found };
             }
             frontier.clear();
-            frontier
-                .extend(next.drain(..).map(|node| (node, std::mem::take(&mut reached[node].1))));
+            frontier.extend(
+                next.drain(..).map(|node| (node, std::mem::take(&mut reached[node].this_step))),
+            );
             found.longest += 1;
             let pairs: u64 = frontier.iter().map(|(_, bits)| u64::from(bits.count_ones())).sum();
             found.sum += pairs * u64::from(found.longest);

@@ -57,8 +57,12 @@ impl GrowingGraph {
     fn add(&mut self, new_node: u32, links: u32, triangle_probability: f64, rng: &mut Generator) {
         let mut attached = self.attach(new_node, rng);
         for _ in 1..links {
-            let closes_triangle = rng.random_bool(triangle_probability);
-            match closes_triangle.then(|| self.triangle(new_node, attached, rng)).flatten() {
+            let third = if rng.random_bool(triangle_probability) {
+                self.triangle_candidate(new_node, attached, rng)
+            } else {
+                None
+            };
+            match third {
                 Some(third) => self.link(new_node, third),
                 // Also the fallback if the new node is already linked to all neighbours of
                 // `attached`.
@@ -87,7 +91,7 @@ impl GrowingGraph {
     }
 
     /// Chooses a random neighbour of `attached` that the new node is not yet linked to, if any.
-    fn triangle(&self, new_node: u32, attached: u32, rng: &mut Generator) -> Option<u32> {
+    fn triangle_candidate(&self, new_node: u32, attached: u32, rng: &mut Generator) -> Option<u32> {
         let known = &self.neighbours[new_node as usize];
         let candidates: Vec<u32> = self.neighbours[attached as usize]
             .iter()

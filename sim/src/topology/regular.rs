@@ -94,9 +94,9 @@ fn add_or_swap(
     present: &mut HashSet<Link>,
     rng: &mut Generator,
 ) -> Option<()> {
-    let absent = |x, y, present: &HashSet<Link>| x != y && !present.contains(&ordered((x, y)));
+    let can_add = |x, y, present: &HashSet<Link>| x != y && !present.contains(&ordered((x, y)));
     // An earlier swap may have removed the link that this one duplicated.
-    if absent(a, b, present) {
+    if can_add(a, b, present) {
         present.insert(ordered((a, b)));
         links.push((a, b));
         return Some(());
@@ -106,12 +106,13 @@ fn add_or_swap(
     }
     let start = rng.random_range(0..links.len());
     let flip: bool = rng.random();
+    // Find a link (c, d), in either orientation, that can be replaced by (a, c) and (b, d).
     let (index, c, d) = (start..links.len()).chain(0..start).find_map(|index| {
         let (x, y) = links[index];
         let [first, second] = if flip { [(y, x), (x, y)] } else { [(x, y), (y, x)] };
         [first, second]
             .into_iter()
-            .find(|&(c, d)| absent(a, c, present) && absent(b, d, present))
+            .find(|&(c, d)| can_add(a, c, present) && can_add(b, d, present))
             .map(|(c, d)| (index, c, d))
     })?;
     // The two new links differ. Otherwise either b = c and a = d, so (a, c) would already exist, or
@@ -132,6 +133,7 @@ fn add_or_swap(
 /// the two new links again lie on a cycle.
 fn connect(nodes: u32, links: &mut [Link], rng: &mut Generator) {
     let mut components = UnionFind::<u32>::new(nodes as usize);
+    // A link closes a cycle if earlier links already connect its ends. `union` is false then.
     let closing: Vec<usize> = (0..links.len())
         .filter(|&index| {
             let (a, b) = links[index];

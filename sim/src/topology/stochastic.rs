@@ -27,6 +27,7 @@ pub(super) fn connected(
     for discarded in 0..ATTEMPTS_MAX {
         let links = generate();
         let mut components = UnionFind::<u32>::new(nodes as usize);
+        // `union` is true if a link merges two components, which takes n − 1 merges for n nodes.
         let joined = links.iter().filter(|(a, b)| components.union(*a, *b)).count();
         if joined + 1 == nodes as usize {
             return Ok((links, discarded));
@@ -121,8 +122,8 @@ pub(super) fn islands(nodes: u32, islands: u32, rng: &mut Generator) -> Vec<Link
     for island in 0..islands {
         let (start, size) = (first_node(island), first_node(island + 1) - first_node(island));
         let degree = DEGREE_DEFAULT.min(size - 1);
-        let odd = size % 2 == 1 && degree % 2 == 1;
-        let extra_link_at = odd.then(|| rng.random_range(0..size));
+        let has_odd_degree_sum = size % 2 == 1 && degree % 2 == 1;
+        let extra_link_at = has_odd_degree_sum.then(|| rng.random_range(0..size));
         let inner = regular::links(size, degree, extra_link_at, rng).into_iter();
         links.extend(inner.map(|(a, b)| (start + a, start + b)));
         // If there are only two islands, they get a single link.

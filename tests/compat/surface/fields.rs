@@ -17,21 +17,29 @@ impl Fields {
 
     /// Lists the paths that `now` lacks, or has with a new type.
     pub(super) fn breaking_changes(&self, now: &Self) -> impl Iterator<Item = String> {
-        self.0.iter().filter_map(|(path, was)| {
+        self.0.iter().filter_map(|(path, old_types)| {
             if let Some(types) = now.0.get(path) {
-                let new = types.split_whitespace().find(|name| !was.contains(name))?;
-                return (!was.is_empty()).then(|| format!("{path} is {new}, was {was}"));
+                // A path that had no type may take any.
+                if old_types.is_empty() {
+                    return None;
+                }
+                let new_type = types.split_whitespace().find(|name| !old_types.contains(name))?;
+                return Some(format!("{path} is {new_type}, was {old_types}"));
             }
             // Report only the topmost missing path. Nothing is known below a null.
             let parent = path.strip_suffix("[]").or_else(|| Some(path.rsplit_once('.')?.0))?;
-            (!now.0.get(parent)?.is_empty()).then(|| format!("{path} is missing"))
+            let parent_has_type = now.0.get(parent).is_some_and(|types| !types.is_empty());
+            parent_has_type.then(|| format!("{path} is missing"))
         })
     }
 
     /// Keeps the paths that `other` has too, with the types of both.
     pub(super) fn intersect(&mut self, other: &Self) {
-        self.0
-            .retain(|path, types| other.0.get(path).map(|more| merge_types(types, more)).is_some());
+        self.0.retain(|path, types| {
+            let Some(other_types) = other.0.get(path) else { return false };
+            merge_types(types, other_types);
+            true
+        });
     }
 
     fn visit(&mut self, path: &str, value: &Value) {

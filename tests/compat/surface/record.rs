@@ -65,11 +65,14 @@ fn record(lab: &Lab, directory: &Path, runs: usize) {
     }
 }
 
+/// Keeps only the names and fields that `other` has too.
 fn intersect(output: &mut Output, other: &Output) {
     assert_eq!(output.exits, other.exits, "exit codes differ between runs");
     output.names.retain(|name| other.names.contains(name));
     output.fields.retain(|source, fields| {
-        other.fields.get(source).map(|other| fields.intersect(other)).is_some()
+        let Some(other_fields) = other.fields.get(source) else { return false };
+        fields.intersect(other_fields);
+        true
     });
 }
 
@@ -112,6 +115,7 @@ fn flags(lab: &Lab, command: &str, values: &mut BTreeMap<String, &str>) -> Vec<S
     lab.ok(&format!("{command} --help")).lines().filter_map(flag).collect()
 }
 
+/// Lists each limit and timing with its default, as in `--limit NAME=VALUE`.
 fn settings(lab: &Lab) -> Vec<String> {
     let (mut found, mut section) = (Vec::new(), None);
     for line in lab.ok("help limits").lines() {

@@ -89,7 +89,8 @@ fn series(port: &str) -> Vec<String> {
 fn columns(lab: &Lab) -> Vec<String> {
     let folders = [".", "whole"].map(|folder| fs::read_dir(lab.directory().join(folder)));
     let mut found = Vec::new();
-    for entry in folders.into_iter().flatten().flatten().map(Result::unwrap) {
+    let existing_folders = folders.into_iter().filter_map(Result::ok);
+    for entry in existing_folders.flatten().map(Result::unwrap) {
         let file = entry.file_name().into_string().unwrap();
         if file.ends_with(".csv") {
             let mut table = csv::Reader::from_path(entry.path()).unwrap();

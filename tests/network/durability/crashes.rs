@@ -18,6 +18,7 @@ const ROUNDS: u32 = 200;
 const HOSTS: [u16; 3] = [1, 2, 3];
 /// Keeps the total number of messages within the retention limit.
 const MESSAGES_PER_HOST_MAX: usize = 25_000;
+const RELAYS: u8 = 1;
 const RETRY_AFTER: Duration = Duration::from_millis(2);
 
 type Texts = BTreeMap<MessageId, Vec<u8>>;
@@ -28,7 +29,7 @@ fn send(connect: impl Fn() -> Option<PayloadClient>, host: u16, should_stop: &At
     for attempt in (0..).take_while(|_| !should_stop.load(Ordering::Relaxed)) {
         client = client.or_else(&connect);
         let texts: Vec<String> = (0..3).map(|n| format!("{host} {attempt} {n}")).collect();
-        match client.as_mut().map(|client| client.send_texts(texts.clone(), 1)) {
+        match client.as_mut().map(|client| client.send_texts(texts.clone(), RELAYS)) {
             Some(Ok((ids, _))) => {
                 sent.extend(ids.into_iter().zip(texts.into_iter().map(Vec::from)))
             }
@@ -100,6 +101,7 @@ fn random_kills_lose_no_message() {
             }
             consumer
         });
+        // Each round kills one node or all of them, and restarts them.
         let rounds = scope.spawn(|| {
             for round in 1..=ROUNDS {
                 pause(Duration::from_micros(rng.random_range(0..120_000)));

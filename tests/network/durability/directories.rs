@@ -67,6 +67,7 @@ fn eviction_survives_restart() {
         connector(&lab)(1).unwrap().follow(None, &StartAt::Beginning).unwrap().unwrap();
     let items = follower.read().unwrap().items;
     assert!(matches!(items[0], Item::Gap(gap) if gap.count() == 900), "{:?}", items[0]);
+    // The gap, and the 100 retained messages.
     assert_eq!(items.len(), 101);
     assert_eq!(connector(&lab)(1).unwrap().delivery_status().unwrap().unwrap().gaps, 0);
 }
@@ -101,10 +102,12 @@ fn limit_files(pid: i32, bytes: Option<u64>) {
 fn full_disk_still_relays() {
     let lab = lab();
     let peer = format!("--peer 2@{}", addr(&lab, 2));
-    let _outer_nodes = [1, 3].map(|host| start(&lab, host, &format!("{host} {peer}")));
+    let outer_nodes = [1, 3].map(|host| start(&lab, host, &format!("{host} {peer}")));
     let middle = start(&lab, 2, "2 --data-dir data");
     let send = |text: &str| connector(&lab)(2).unwrap().send(text.as_bytes(), 1, &mut || true);
     send("before").unwrap();
+
+    // The first send discovers the failure, and later ones are refused. Relaying continues.
     limit_files(middle.pid(), Some(1));
     assert!(matches!(send("unsaved"), Err(SendError::Storage(_))));
     assert!(matches!(send("refused"), Err(SendError::Storage(failure)) if !failure.was_relayed));
@@ -112,9 +115,10 @@ fn full_disk_still_relays() {
     lab.ok("send-message 1 relayed");
     wait_for("the relayed message", || texts(&lab, "3 all").contains(&"relayed".into()));
 
+    // Once the disk works again, the node stores what it relayed meanwhile.
     limit_files(middle.pid(), None);
     wait_for("the disk to be retried", || send("after").is_ok());
-    drop((middle, _outer_nodes));
+    drop((middle, outer_nodes));
     let _middle = start(&lab, 2, "2 --data-dir data");
     let mut kept = texts(&lab, "2 all");
     kept.retain(|text| text != "unsaved");
@@ -134,6 +138,7 @@ fn errors_list_ids_of_relayed_messages() {
     let unconfirmed = failure("apple --replicas 1 --timeout 10ms");
     limit_files(node.pid(), Some(1));
     let unsaved = failure("pear");
+    // This message is refused before it is relayed, so it has no id.
     assert_eq!(failure("plum").get("message_ids"), None);
 
     let messages = lab.json("get-messages 1 all")["messages"].take();
@@ -147,11 +152,13 @@ fn errors_list_ids_of_relayed_messages() {
 
 #[test]
 fn rejects_unusable_directory() {
+    const EXIT_FAILURE: i32 = 1;
+    const EXIT_USAGE: i32 = 2;
     let lab = lab();
     let directory = lab.directory().join("my-data");
-    let assert_refused = |options: &str, code| {
+    let assert_refused = |node_number: u32, code| {
         let before = snapshot(&directory);
-        let run = lab.run(&command_line(&lab, 2, &format!("{options} --data-dir my-data")));
+        let run = lab.run(&command_line(&lab, 2, &format!("{node_number} --data-dir my-data")));
         assert_eq!(run.code, Some(code), "{run:?}");
         assert!(run.stderr.contains("my-data"), "{run:?}");
         assert!(snapshot(&directory) == before, "{run:?}");
@@ -159,16 +166,16 @@ fn rejects_unusable_directory() {
     let node = start(&lab, 1, "1 --data-dir my-data");
     lab.ok("send-message 1 apple");
     // The directory is in use.
-    assert_refused("1", 1);
+    assert_refused(1, EXIT_FAILURE);
     assert_eq!(node.stop().0, Some(0));
     // The directory belongs to another node number.
-    assert_refused("2", 2);
+    assert_refused(2, EXIT_USAGE);
 
     let [marker, newer, database] =
         ["gossip-format-1", "gossip-format-2", "gossip.redb"].map(|name| directory.join(name));
     // The format is from a newer release.
     fs::rename(&marker, &newer).unwrap();
-    assert_refused("1", 2);
+    assert_refused(1, EXIT_USAGE);
     fs::rename(&newer, &marker).unwrap();
 
     // A stored message is corrupt.
@@ -179,11 +186,11 @@ fn rejects_unusable_directory() {
         }
     }
     fs::write(&database, bytes).unwrap();
-    assert_refused("1", 2);
+    assert_refused(1, EXIT_USAGE);
 
     // The directory holds unrelated files.
     fs::remove_dir_all(&directory).unwrap();
     fs::create_dir(&directory).unwrap();
     fs::write(directory.join("notes.txt"), "mine").unwrap();
-    assert_refused("1", 2);
+    assert_refused(1, EXIT_USAGE);
 }

@@ -20,11 +20,17 @@ const IDLE_SECONDS: usize = 24;
 const MESSAGES_MIN: u32 = 501;
 const MESSAGES_PER_SECOND: u32 = 400;
 
+#[derive(PartialEq)]
+enum Break {
+    OneWay,
+    BothWays,
+}
+
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn two_way_break_blocks_no_sender() {
     inside(|| {
-        break_a_link(true);
+        break_a_link(Break::BothWays);
     });
 }
 
@@ -32,13 +38,13 @@ fn two_way_break_blocks_no_sender() {
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn one_way_break_blocks_no_sender() {
     inside(|| {
-        break_a_link(false);
+        break_a_link(Break::OneWay);
     });
 }
 
 /// Breaks one of node 1's links, then streams messages from both of its ends and from a third node.
 /// No sender may stall, every message must arrive, and no node may be declared dead.
-fn break_a_link(both_ways: bool) {
+fn break_a_link(kind: Break) {
     let mut lab = Lab::start("random 3", NODES);
     lab.until_linked();
     let (end, other) = (1, lab.initial_peers(1)[0]);
@@ -48,7 +54,7 @@ fn break_a_link(both_ways: bool) {
         .find(|node| ![end, other].contains(node) && !lab.initial_peers(end).contains(node));
     let (from, to) = (lab.addr(end).port(), lab.addr(other).port());
     drop_between(from, to);
-    if both_ways {
+    if kind == Break::BothWays {
         drop_between(to, from);
     }
     let streams = [end, other, third.unwrap()].map(|node| stream(&mut lab, node));
@@ -77,6 +83,7 @@ fn until_idle(lab: &mut Lab) {
         || {
             let (now, sent) = (clock::now().monotonic, lab.counters().datagrams_sent);
             samples.push((now, sent));
+            // Samples are about a second apart, so this one is from the start of the window.
             let rate = samples.iter().rev().nth(IDLE_SECONDS).map(|&(then, before)| {
                 (sent - before) as f64 / LINKS as f64 / now.since(then).as_secs_f64()
             });

@@ -82,18 +82,19 @@ fn steady_streams_need_no_repair() {
     let idle = lab.counters().control_datagrams_sent - before;
 
     for per_second in [10, 100, 1_000] {
-        let (start, begin) = (lab.counters(), clock::now().monotonic);
+        let (counters_before, began) = (lab.counters(), clock::now().monotonic);
         for n in 0..per_second * SECONDS {
-            pause_until(begin + Duration::from_secs(1) * n / per_second);
+            pause_until(began + Duration::from_secs(1) * n / per_second);
             lab.send(1 + n % NODES, &format!("message {n}"));
             total += 1;
         }
-        pause_until(begin + WINDOW);
-        let end = lab.counters();
+        pause_until(began + WINDOW);
+        let counters_after = lab.counters();
         lab.until_all_hold(total, Duration::from_secs(10));
         wait_for("the last copies", || lab.counters().rumors_sent >= total * 2 * LINKS);
         assert_eq!(lab.counters().rumors_sent, total * 2 * LINKS, "copies without loss");
-        let sent = |counter: fn(&Counters) -> u64| counter(&end) - counter(&start);
+        let sent =
+            |counter: fn(&Counters) -> u64| counter(&counters_after) - counter(&counters_before);
         let rumor_datagrams = sent(|c| c.rumor_datagrams_sent);
         let control = sent(|c| c.control_datagrams_sent);
         let repair = sent(|c| c.haves_sent + c.wants_sent + c.ranges_sent + c.repairs_sent);

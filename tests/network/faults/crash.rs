@@ -82,10 +82,10 @@ fn components(lab: &mut Lab) -> Vec<BTreeSet<u32>> {
     for node in lab.nodes() {
         let mut component = BTreeSet::from([node]);
         component.extend(lab.neighbours(node));
-        let (overlapping, disjoint) =
+        // Merge it with all earlier components that share a node with it.
+        let (overlapping, disjoint): (Vec<_>, Vec<_>) =
             components.into_iter().partition(|other| !other.is_disjoint(&component));
         components = disjoint;
-        let overlapping: Vec<BTreeSet<u32>> = overlapping;
         component.extend(overlapping.into_iter().flatten());
         components.push(component);
     }

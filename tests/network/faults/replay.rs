@@ -80,6 +80,7 @@ fn replay_killed_node(
         let dead = peers.iter().find(|peer| peer.node == NodeId(1)).unwrap();
         assert_eq!(dead.state, PeerState::Dead, "at node {node}");
     }
+    // The caller has already sent 9 messages.
     lab.until_all_hold(9 + ids.len() as u64, Duration::from_secs(5));
     ids
 }
@@ -130,6 +131,7 @@ fn udp(packet: &[u8]) -> Option<Captured> {
         let octets = <[u8; 4]>::try_from(octets).ok()?;
         Some(SocketAddr::from((octets, u16::from_be_bytes(port.try_into().ok()?))))
     };
+    // The IP header has the addresses at 12 and 16. The 8-byte UDP header starts with the ports.
     let (from, to) =
         (addr(ip.get(12..16)?, udp.get(..2)?)?, addr(ip.get(16..20)?, udp.get(2..4)?)?);
     let bytes = udp.get(8..)?.to_vec();
@@ -165,6 +167,7 @@ impl Eavesdropper {
         }
     }
 
+    /// Asserts that the nodes replied with at most three times the bytes that were sent to them.
     #[track_caller]
     fn assert_no_amplification(&mut self) {
         self.receive();

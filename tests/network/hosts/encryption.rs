@@ -23,15 +23,18 @@ const MESSAGES_MAX: usize = 20_000;
 fn stream(host: &Host<'_>, during: impl FnOnce()) -> usize {
     let mut command = host.command("send-message local -");
     let mut sender = command.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
-    let (mut stdin, (running, ended)) = (sender.stdin.take().unwrap(), bounded::<()>(0));
+    let mut stdin = sender.stdin.take().unwrap();
+    // This channel stays empty. Its timeout paces the feeder, and dropping `running` ends it.
+    let (running, ended) = bounded::<()>(0);
     let feed = move || {
-        let is_running = |_: &usize| {
-            ended.recv_timeout(Duration::from_millis(20)) == Err(RecvTimeoutError::Timeout)
-        };
-        (0..MESSAGES_MAX)
-            .take_while(is_running)
-            .map(|n| writeln!(stdin, "message {n}").unwrap())
-            .count()
+        let mut count = 0;
+        while count < MESSAGES_MAX
+            && ended.recv_timeout(Duration::from_millis(20)) == Err(RecvTimeoutError::Timeout)
+        {
+            writeln!(stdin, "message {count}").unwrap();
+            count += 1;
+        }
+        count
     };
     let feeder = thread::Builder::new().name("feed".into()).spawn(feed).unwrap();
     during();
@@ -122,6 +125,7 @@ fn key_rotation_loses_nothing() {
         });
         assert_nothing_lost(&mut nodes, count + 1);
 
+        // The data directory and the cursor from before the rotation still work.
         nodes.remove(1).stop();
         nodes.insert(1, start_with_secret(&hosts[1]));
         assert_eq!(hosts[1].json(follow)["text"], "message 0");
@@ -143,6 +147,7 @@ fn enabling_encryption_host_by_host_loses_nothing() {
         };
         let mut nodes: Vec<_> = (0..hosts.len()).map(|index| start(index, "")).collect();
         let mut count = 0;
+        // In each mode, restart every host in turn while the next one sends.
         for mode in ["transitional", "required"] {
             for index in 0..hosts.len() {
                 until_all(&hosts[index], Value::is_object);

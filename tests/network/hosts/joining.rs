@@ -39,6 +39,7 @@ fn retries_unresolved_seed() {
         nodes[1].until_message("early");
         nodes[1].until_ready();
 
+        // When the seed dies, the other node is not ready until the name points to its own host.
         drop(nodes.remove(0));
         nodes[0].until_logged(&["WARN", "addr=192.0.2.1:7000"]);
         hosts[1].until("check-node --live", |reply| reply["ready"] == false);

@@ -6,7 +6,7 @@ mod mesh;
 
 use std::fs;
 
-use mesh::Mesh;
+use mesh::{Mesh, Texts};
 use rustix::net::{SocketType, sockopt};
 use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 
@@ -27,7 +27,7 @@ fn shape_downlink(net: &Hosts, host: u8, rate: &str, queue_bytes: u32) {
 
 /// The bytes that the hosts have sent, including all headers.
 fn bytes_sent(hosts: &[Host<'_>]) -> u64 {
-    hosts.iter().map(|host| host.traffic().1).sum()
+    hosts.iter().map(|host| host.bytes_sent()).sum()
 }
 
 /// Gives a node's UDP socket the smallest send buffer, as a low `net.core.wmem_max` would. The test
@@ -50,7 +50,7 @@ fn retransmits_only_lost_chunks() {
         let hosts = net.add_routed(2, MTU);
         lose_packets(net, 5);
         let mut mesh = Mesh::start(net, &hosts, "");
-        mesh.send_texts(50, 60_000);
+        mesh.send_texts(Texts { count: 50, bytes_each: 60_000 });
         mesh.until_delivered(2, 50);
         let sent = bytes_sent(&hosts);
         // Headers, acknowledgements and retransmissions may add 30 % to the payload.
@@ -66,7 +66,7 @@ fn message_larger_than_queue_arrives() {
         let hosts = net.add_routed(2, MTU);
         shape_downlink(net, 2, "1mbit", 15_000);
         let mut mesh = Mesh::start(net, &hosts, "");
-        mesh.send_texts(1, 60_000);
+        mesh.send_texts(Texts { count: 1, bytes_each: 60_000 });
         mesh.until_delivered(2, 1);
         let sent = bytes_sent(&hosts);
         assert!(sent <= 2 * 60_000, "{sent} bytes");
@@ -83,7 +83,7 @@ fn deep_queue_causes_no_false_death() {
             shape_downlink(net, host, "64kbit", 1_000_000);
         }
         let mut mesh = Mesh::start(net, &hosts, "");
-        mesh.send_texts(1, 60_000);
+        mesh.send_texts(Texts { count: 1, bytes_each: 60_000 });
         mesh.until_texts(2);
         mesh.until(1, "the acknowledgement", |status| !status.owes_copies);
         mesh.assert_nothing_given_up();
@@ -97,7 +97,7 @@ fn narrow_interface_never_blocks_node() {
         hosts[0].shell("tc qdisc add dev eth0 root tbf rate 256kbit burst 3000 limit 1000000");
         let mut mesh = Mesh::start(net, &hosts, "");
         shrink_send_buffer(mesh.pid(1));
-        mesh.send_texts(4, 50_000);
+        mesh.send_texts(Texts { count: 4, bytes_each: 50_000 });
         // `wchan` names the kernel function in which the socket loop sleeps. Unlike a bound on
         // the control port's response time, it does not depend on the machine's load.
         let wchan = format!("/proc/{}/wchan", mesh.pid(1));
@@ -105,7 +105,7 @@ fn narrow_interface_never_blocks_node() {
             let function = fs::read_to_string(&wchan).unwrap();
             let waits_for_buffer = ["sock_alloc_send", "sock_wait_for_wmem"];
             assert!(!waits_for_buffer.iter().any(|it| function.contains(it)), "in {function}");
-            hosts[1].traffic().0 >= 100_000
+            hosts[1].bytes_received() >= 100_000
         });
         assert!(mesh.status(1).counters.send_errors > 0, "the send buffer never filled");
         mesh.until_texts(2);
@@ -124,7 +124,7 @@ fn long_lossy_path_loses_nothing() {
         }
         // Each message fills one packet, so that some of the messages that are about to be evicted
         // are lost in transit.
-        mesh.send_texts(130, 1_000);
+        mesh.send_texts(Texts { count: 130, bytes_each: 1_000 });
         mesh.until_texts(2);
         assert!(mesh.status(1).counters.limit_messages_evicted >= 30);
         mesh.assert_nothing_given_up();
@@ -137,7 +137,7 @@ fn slow_host_delays_no_other() {
         let hosts = net.add_routed(5, MTU);
         shape_downlink(net, 5, "256kbit", 15_000);
         let mut mesh = Mesh::start(net, &hosts, "");
-        mesh.send_texts(3_000, 200);
+        mesh.send_texts(Texts { count: 3_000, bytes_each: 200 });
         (2..=4).for_each(|node| mesh.until_delivered(node, 3_000));
         // The slow host's link needs over 15 s for 2,400 messages. If that host throttled the
         // sender, it would lag by no more than `in-flight-max`, which is 256.
@@ -157,7 +157,7 @@ fn status_reports_slow_peer() {
         let hosts = net.add_routed(3, MTU);
         shape_downlink(net, 3, "64kbit", 1_000_000);
         let mut mesh = Mesh::start(net, &hosts, "--limit messages-max=200 --slow-peers wait");
-        mesh.send_texts(600, 1_000);
+        mesh.send_texts(Texts { count: 600, bytes_each: 1_000 });
         hosts[0].until("status", |reply| {
             reply["networks"][0]["slow_peers"]["waiting_for"][0]["node"] == 3
         });
@@ -178,7 +178,7 @@ fn short_message_overtakes_large() {
         fs::write(net.lab().directory().join("sent"), vec![0xff; 4 << 20]).unwrap();
         hosts[0].json("send-message 1 --file sent");
         mesh.until(2, "the first chunks", |status| status.counters.bytes_received > 10_000);
-        mesh.send_texts(1, 10);
+        mesh.send_texts(Texts { count: 1, bytes_each: 10 });
         mesh.until_texts(2);
         assert_eq!(mesh.status(1).counters.limit_in_flight_held_up, 0);
     });

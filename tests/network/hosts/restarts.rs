@@ -16,12 +16,19 @@ fn by_peer(host: &Host<'_>, seeds: &[Host<'_>]) -> String {
     format!("{} --listen 0.0.0.0:7000{}", host.number, peers.collect::<String>())
 }
 
-/// Starts `count` nodes, of which the first `seeds` are the seeds, and restarts all seeds at once.
+struct Cluster {
+    node_count: u8,
+    /// The seeds run on the lowest-numbered hosts.
+    seed_count: usize,
+    arguments: Arguments,
+}
+
+/// Starts a cluster, and restarts all its seeds at once.
 /// Messages must then flow in both directions between the seeds and the other nodes.
-fn restart_seeds(count: u8, seeds: usize, arguments: Arguments) {
+fn restart_seeds(Cluster { node_count, seed_count, arguments }: Cluster) {
     with_hosts(|net| {
-        let hosts = net.add_many(count);
-        let seeds = &hosts[..seeds];
+        let hosts = net.add_many(node_count);
+        let seeds = &hosts[..seed_count];
         net.resolve("seeds", seeds.iter().map(Host::ipv4));
         let mut nodes: Vec<_> = hosts.iter().map(|it| it.start(&arguments(it, seeds))).collect();
         broadcast(&mut nodes, "before");
@@ -42,22 +49,22 @@ fn restart_seeds(count: u8, seeds: usize, arguments: Arguments) {
 
 #[test]
 fn sole_seed_rejoins_cluster() {
-    restart_seeds(5, 1, by_join);
+    restart_seeds(Cluster { node_count: 5, seed_count: 1, arguments: by_join });
 }
 
 #[test]
 fn sole_fixed_peer_rejoins_cluster() {
-    restart_seeds(5, 1, by_peer);
+    restart_seeds(Cluster { node_count: 5, seed_count: 1, arguments: by_peer });
 }
 
 #[test]
 fn three_seeds_rejoin_cluster() {
-    restart_seeds(8, 3, by_join);
+    restart_seeds(Cluster { node_count: 8, seed_count: 3, arguments: by_join });
 }
 
 #[test]
 fn three_fixed_peers_rejoin_cluster() {
-    restart_seeds(8, 3, by_peer);
+    restart_seeds(Cluster { node_count: 8, seed_count: 3, arguments: by_peer });
 }
 
 #[test]
@@ -68,6 +75,7 @@ fn rolling_restart_on_new_addresses() {
         net.resolve("seeds", hosts[..3].iter().map(Host::ipv4));
         let mut nodes: Vec<_> = (0..3).map(start).collect();
         broadcast(&mut nodes, "before");
+        // Nodes 1 to 3 move to hosts 4 to 6, one at a time. The name follows the running nodes.
         for index in 3..6 {
             nodes.remove(0).stop();
             net.resolve("seeds", hosts[index - 2..=index].iter().map(Host::ipv4));

@@ -17,12 +17,16 @@ fn logs_send_errors_once() {
             ("true", "--listen 127.0.0.1:7000", "loopback"),
         ];
         let links = ["1 --peer 9@192.0.2.9:7000", "--join 192.0.2.9"];
-        let cases = faults.iter().flat_map(|fault| links.map(|link| (fault, link)));
-        let start = |(index, (&(script, listen, cause), link)): (usize, (&(&str, &str, _), _))| {
-            hosts[index].shell(script);
-            (hosts[index].start(&format!("{link} {listen}")), cause)
-        };
-        for (mut node, cause) in cases.enumerate().map(start).collect::<Vec<_>>() {
+        // Each combination runs on its own host.
+        let mut nodes = Vec::new();
+        for (script, listen, cause) in faults {
+            for link in links {
+                let host = &hosts[nodes.len()];
+                host.shell(script);
+                nodes.push((host.start(&format!("{link} {listen}")), cause));
+            }
+        }
+        for (mut node, cause) in nodes {
             node.until_logged(&["WARN", "to=192.0.2.9:7000", "error=", cause]);
             node.host.run("check-node").fails("a node that cannot send");
             node.host.until("show-network", |reply| {

@@ -65,6 +65,7 @@ pub(super) fn read(text: &str, format: FileFormat, builder: &mut Builder) -> Res
 enum Pass {
     /// Reads nodes and attribute declarations.
     Nodes,
+    /// Reads edges, now that all nodes are known.
     Edges,
 }
 
@@ -83,6 +84,8 @@ struct Reader<'a, 'b> {
 
 /// The candidates for a node's label, best first: `label`, `name`, and the caption drawn by yEd.
 type NodeLabels = [Option<String>; 3];
+/// The index of yEd's caption in [`NodeLabels`].
+const CAPTION: usize = 2;
 
 impl Reader<'_, '_> {
     fn document(&mut self) -> Result<(), ReadError> {
@@ -98,7 +101,7 @@ impl Reader<'_, '_> {
                 match child.name() {
                     "graph" if graphs == 1 => self.graph(&child, Direction::Undirected)?,
                     "key" if self.pass == Pass::Nodes => {
-                        self.key(&child, &child.attribute("for")?.unwrap_or("all".into()))?;
+                        self.declaration(&child, &child.attribute("for")?.unwrap_or("all".into()))?;
                     }
                     _ => self.parser.skip()?,
                 }
@@ -112,7 +115,7 @@ impl Reader<'_, '_> {
 
     /// Reads an attribute declaration. `domain` is the kind of element that the attribute applies
     /// to, such as `node`, `edge` or `all`.
-    fn key(&mut self, key: &Element<'_>, domain: &str) -> Result<(), ReadError> {
+    fn declaration(&mut self, key: &Element<'_>, domain: &str) -> Result<(), ReadError> {
         if self.node_keys.len().max(self.edge_keys.len()) == KEYS_MAX {
             return Err(Limit::Keys.into());
         }
@@ -176,11 +179,11 @@ impl Reader<'_, '_> {
                 "attributes" if self.pass == Pass::Nodes => {
                     let class = child.attribute("class")?.unwrap_or_default();
                     while let Some(key) = self.parser.child()? {
-                        self.key(&key, &class)?;
+                        self.declaration(&key, &class)?;
                     }
                 }
                 "data" => {
-                    let name = self.node_key(&child)?;
+                    let name = self.node_attribute_name(&child)?;
                     self.builder.foreign_attribute("graph", &name);
                     self.parser.skip()?;
                 }
@@ -220,9 +223,11 @@ impl Reader<'_, '_> {
                     self.graph(&child, direction)?;
                 }
                 "locator" => return Err(ReadError::unsupported("GraphML with external graphs")),
-                "NodeLabel" => labels[2] = labels[2].take().or(Some(self.parser.text()?)),
+                "NodeLabel" => {
+                    labels[CAPTION] = labels[CAPTION].take().or(Some(self.parser.text()?));
+                }
                 "data" | "attvalue" | "att" => {
-                    let name = self.node_key(&child)?;
+                    let name = self.node_attribute_name(&child)?;
                     let is_name = |wanted: &&str| name.eq_ignore_ascii_case(wanted);
                     if let Some(rank) = ["label", "name"].iter().position(is_name) {
                         labels[rank] = labels[rank].take().or(Some(self.value(&child)?));
@@ -242,6 +247,7 @@ impl Reader<'_, '_> {
         let mut link = LinkAttributes { direction, ..self.edge_defaults };
         let mut default_direction = self.edge_defaults.direction;
         if self.pass == Pass::Nodes {
+            // The edge itself is read in the second pass, but a graph nested in it may have nodes.
             return self.edge_contents(&mut link, &mut default_direction, inherited);
         }
         let source = self.builder.node(&edge.required("source")?)?;
@@ -259,18 +265,19 @@ impl Reader<'_, '_> {
         Ok(self.builder.link((source, target), &link)?)
     }
 
-    /// Reads the children of an edge. Resets `default_direction` to undirected if a child overrides
-    /// the default direction.
+    /// Reads the children of an edge. `default_direction` comes from the attribute declarations,
+    /// and is reset to undirected if a child sets the direction itself. Nested graphs get the
+    /// direction `inherited`.
     fn edge_contents(
         &mut self,
         link: &mut LinkAttributes,
         default_direction: &mut Direction,
-        direction: Direction,
+        inherited: Direction,
     ) -> Result<(), ReadError> {
         while let Some(child) = self.parser.child()? {
             match child.name() {
-                "graph" => self.graph(&child, direction)?,
-                "attvalues" => self.edge_contents(link, default_direction, direction)?,
+                "graph" => self.graph(&child, inherited)?,
+                "attvalues" => self.edge_contents(link, default_direction, inherited)?,
                 "data" | "attvalue" | "att" if self.pass == Pass::Edges => {
                     let (id, value) = (key_id(&child)?, self.value(&child)?);
                     let meaning = self.edge_keys.get(&id).cloned();
@@ -287,7 +294,7 @@ impl Reader<'_, '_> {
     }
 
     /// The name of the node or graph attribute that `data` sets.
-    fn node_key(&self, data: &Element<'_>) -> Result<String, ReadError> {
+    fn node_attribute_name(&self, data: &Element<'_>) -> Result<String, ReadError> {
         let id = key_id(data)?;
         Ok(self.node_keys.get(&id).cloned().unwrap_or(id))
     }

@@ -14,6 +14,12 @@ use crate::harness::{TEST_TIMEOUT, finish, wait_until};
 /// The timeout for every wait: several times what the slowest path needs.
 const DEADLINE: Duration = TEST_TIMEOUT.saturating_mul(3);
 
+/// The number and size of the texts to send.
+pub(super) struct Texts {
+    pub(super) count: usize,
+    pub(super) bytes_each: usize,
+}
+
 pub(super) struct Mesh<'a> {
     net: &'a Hosts,
     nodes: Vec<HostNode<'a>>,
@@ -42,12 +48,12 @@ impl<'a> Mesh<'a> {
         mesh
     }
 
-    /// Starts sending `count` different texts of `bytes` each, in the background.
-    pub(super) fn send_texts(&mut self, count: usize, bytes: usize) {
-        // The words are numbered, so that a misplaced chunk changes the text.
+    /// Starts sending distinct texts in the background.
+    pub(super) fn send_texts(&mut self, Texts { count, bytes_each }: Texts) {
+        // The words, of 10 bytes each, are numbered, so that a misplaced chunk changes the text.
         let text = |number: usize| {
-            let words = (0..bytes.div_ceil(10)).map(|word| format!("{number:04}.{word:04};"));
-            words.collect::<String>()[..bytes].to_owned()
+            let words = (0..bytes_each.div_ceil(10)).map(|word| format!("{number:04}.{word:04};"));
+            words.collect::<String>()[..bytes_each].to_owned()
         };
         self.texts = (0..count).map(text).collect();
         let path = self.net.lab().directory().join("texts");

@@ -24,12 +24,16 @@ impl Element<'_> {
     }
 
     pub(super) fn attribute(&self, name: &str) -> Result<Option<Cow<'_, str>>, ReadError> {
-        self.attributes()
-            .find(|it| it.as_ref().map_or(true, |it| it.0 == name))
-            .transpose()
-            .map(|found| found.map(|(_, value)| value))
+        for attribute in self.attributes() {
+            let (key, value) = attribute?;
+            if key == name {
+                return Ok(Some(value));
+            }
+        }
+        Ok(None)
     }
 
+    /// The value of an attribute that the element must have.
     pub(super) fn required(&self, name: &str) -> Result<Cow<'_, str>, ReadError> {
         let missing =
             || ReadError::syntax(self.offset, format!("the {} has no {name}", self.name()));
@@ -76,7 +80,7 @@ impl<'a> Parser<'a> {
     }
 
     /// Like [`child`](Self::child), and appends the text up to that point to `text`.
-    pub(super) fn child_after(
+    pub(super) fn child_collecting_text(
         &mut self,
         text: &mut String,
     ) -> Result<Option<Element<'a>>, ReadError> {
@@ -85,8 +89,9 @@ impl<'a> Parser<'a> {
 
     /// Consumes the rest of the innermost open element.
     pub(super) fn skip(&mut self) -> Result<(), ReadError> {
-        let depth = self.depth;
-        while self.depth >= depth.max(1) {
+        // At depth 0, no element is open and there is nothing to skip.
+        let start_depth = self.depth;
+        while self.depth > 0 && self.depth >= start_depth {
             self.child()?;
         }
         Ok(())
@@ -95,7 +100,7 @@ impl<'a> Parser<'a> {
     /// Consumes the rest of the innermost open element, and returns its text, excluding children.
     pub(super) fn text(&mut self) -> Result<String, ReadError> {
         let mut text = String::new();
-        while self.child_after(&mut text)?.is_some() {
+        while self.child_collecting_text(&mut text)?.is_some() {
             self.skip()?;
         }
         Ok(text)
@@ -125,7 +130,9 @@ impl<'a> Parser<'a> {
                     let what = || format!("unsupported entity `&{};`", excerpt(&name));
                     let character =
                         entity(&name).ok_or_else(|| ReadError::syntax(offset, what()))?;
-                    text.iter_mut().for_each(|text| text.push(character));
+                    if let Some(text) = text {
+                        text.push(character);
+                    }
                 }
                 _ => {}
             }
