@@ -63,6 +63,7 @@ fn run_scenario(rng_seed: u64) -> Result<(), Box<dyn Error>> {
     for _ in 0..rng.random_range(5..60) {
         simulation.run_for(millis(rng.random_range(0..1_500)))?;
         apply_random_action(&mut simulation, &mut rng, &seed_nodes)?;
+        // The key rotation advances by three steps after each action.
         key_changes.by_ref().take(3).for_each(|(node, keys)| simulation.set_keys(node, &keys));
     }
     key_changes.for_each(|(node, keys)| simulation.set_keys(node, &keys));

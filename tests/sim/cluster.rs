@@ -43,6 +43,7 @@ fn degrees(simulation: &Simulation) -> (usize, usize) {
 /// bit for each source node.
 fn diameter(simulation: &Simulation) -> u32 {
     let living = simulation.living();
+    // Indexed by node number, so index 0 is unused.
     let neighbours: Vec<Vec<u32>> = (0..=simulation.nodes())
         .map(|node| if node == 0 { Vec::new() } else { simulation.neighbours(node) })
         .collect();

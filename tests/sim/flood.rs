@@ -39,7 +39,7 @@ fn long_paths_cost_no_more() {
         [(random(8), 50), (random(3), 100), (random(4), 200)].into_iter().chain(others)
     {
         let graph = graph(kind, nodes, 1);
-        for (delay, messages) in [10, 100, 500].into_iter().flat_map(|it| [(it, 1), (it, 10)]) {
+        for (delay, messages) in [(10, 1), (10, 10), (100, 1), (100, 10), (500, 1), (500, 10)] {
             let effect = Effect { delay: millis(delay), ..Effect::default() };
             let interval = millis(delay * 20);
             let within = secs(600);
@@ -168,8 +168,9 @@ fn idontwant_saves_payloads_on_narrow_links() {
         let (with, without) =
             (payloads_and_copies(strategy, 59_999), payloads_and_copies(strategy, 60_000));
         println!("{strategy}: {with:?} with the signal, {without:?} without");
-        assert!(with.0 * 10 < without.0 * 9);
-        assert!(strategy == "mesh" || with.1 == 2 * 64, "each link carries a copy each way");
+        let ((payloads, copies), (payloads_without_signal, _)) = (with, without);
+        assert!(payloads * 10 < payloads_without_signal * 9);
+        assert!(strategy == "mesh" || copies == 2 * 64, "each link carries a copy each way");
     }
 }
 

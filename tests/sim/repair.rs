@@ -73,19 +73,30 @@ fn repair_is_idle_without_loss() {
         let busy = sent_between(&before, &after);
         // The control datagrams beyond the idle rate. This is a lower bound, because heartbeats may
         // share datagrams with rumors.
-        let repair = busy.1.saturating_sub(idle.1 * u64::from(seconds) / 5);
-        println!("{rate}/s: {busy:?} rumor and control datagrams, idle {idle:?}");
-        assert!(repair * 20 < busy.0, "{rate}/s: repair adds {repair} to {} datagrams", busy.0);
+        let repair = busy.control.saturating_sub(idle.control * u64::from(seconds) / 5);
+        println!("{rate}/s: busy {busy:?}, idle {idle:?}");
+        assert!(
+            repair * 20 < busy.rumor,
+            "{rate}/s: repair adds {repair} to {} datagrams",
+            busy.rumor
+        );
         assert_eq!(simulation.counters().repairs_sent, 0, "{rate}/s");
     }
 }
 
-/// Counts the datagrams sent between two snapshots: those with rumors, and those without.
-fn sent_between(before: &Counters, after: &Counters) -> (u64, u64) {
-    (
-        after.rumor_datagrams_sent - before.rumor_datagrams_sent,
-        after.control_datagrams_sent - before.control_datagrams_sent,
-    )
+/// Numbers of datagrams with rumors, and without.
+#[derive(Debug)]
+struct Datagrams {
+    rumor: u64,
+    control: u64,
+}
+
+/// Counts the datagrams sent between two snapshots.
+fn sent_between(before: &Counters, after: &Counters) -> Datagrams {
+    Datagrams {
+        rumor: after.rumor_datagrams_sent - before.rumor_datagrams_sent,
+        control: after.control_datagrams_sent - before.control_datagrams_sent,
+    }
 }
 
 #[test]
@@ -158,9 +169,9 @@ fn catch_up_cost_is_independent_of_store_size() {
         let ids = send_many(&mut simulation, store_size);
         await_delivery(&mut simulation, &ids, secs(5));
         simulation.run_for(secs(5)).unwrap();
-        let idle = simulation.traffic().bytes;
+        let before_idle = simulation.traffic().bytes;
         simulation.run_for(secs(5)).unwrap();
-        let idle = simulation.traffic().bytes - idle;
+        let idle = simulation.traffic().bytes - before_idle;
         simulation.set_faults(partition(&[(1, 7)], &[(8, 8)]));
         let missed = send_many(&mut simulation, 20);
         simulation.run_for(millis(500)).unwrap();

@@ -23,37 +23,37 @@ fn started(mode: Encryption, seed: u64) -> Simulation {
 /// Sends ten messages in ten seconds while an eavesdropper replays `replays` datagrams. Returns the
 /// simulation and the messages that each node holds at the end.
 fn with_replays(mode: Encryption, replays: u32) -> (Simulation, Vec<BTreeSet<MessageId>>) {
-    let mut network = started(mode, 1);
-    network.start_eavesdropper();
+    let mut simulation = started(mode, 1);
+    simulation.start_eavesdropper();
     for step in 0..replays {
         // Vary the source (original, eavesdropper, another node), the destination and the age of
         // the replayed datagram.
         let from = [None, Some(NODES + 1), Some(step % NODES + 1)][step as usize % 3];
         let to = (step % 5 == 0).then_some(step % NODES + 1);
         let action = Action::Replay { back: step * 7 % 500, from, to };
-        network.schedule(SECOND * 10 * step / replays, action);
+        simulation.schedule(SECOND * 10 * step / replays, action);
     }
     let mut ids = Vec::new();
     for turn in 0..10 {
-        ids.push(network.send(turn % NODES + 1, &format!("banana {turn}"), 1).unwrap());
-        network.run_for(SECOND).unwrap();
+        ids.push(simulation.send(turn % NODES + 1, &format!("banana {turn}"), 1).unwrap());
+        simulation.run_for(SECOND).unwrap();
     }
     let holds = |node, id: &MessageId| {
-        matches!(network.node(node).unwrap().holding(*id), Holding::Held(..))
+        matches!(simulation.node(node).unwrap().holding(*id), Holding::Held(..))
     };
     let held = |node| ids.iter().copied().filter(|id| holds(node, id)).collect();
     let held = (1..=NODES).map(held).collect();
-    (network, held)
+    (simulation, held)
 }
 
 #[test]
 fn replays_change_nothing() {
     for mode in MODES {
         let (baseline, expected) = with_replays(mode, 0);
-        let (network, held) = with_replays(mode, 2_000);
+        let (simulation, held) = with_replays(mode, 2_000);
         assert_eq!(held, expected);
         assert!(held.iter().all(|ids| ids.len() == 10));
-        let (before, after) = (baseline.counters(), network.counters());
+        let (before, after) = (baseline.counters(), simulation.counters());
         assert_eq!(after.delivered, before.delivered);
         assert_eq!((after.peers_suspected, after.links_made, after.links_dropped), (0, 0, 0));
         let dropped = after.dropped_replayed + after.dropped_session + after.dropped_elsewhere;
@@ -87,23 +87,23 @@ fn datagrams_of_earlier_launch_are_ignored() {
 #[test]
 fn replays_cannot_hide_a_crash() {
     for mode in MODES {
-        let mut network = started(mode, 3);
-        network.start_eavesdropper();
-        network.run_for(SECOND * 5).unwrap();
-        network.crash(1);
+        let mut simulation = started(mode, 3);
+        simulation.start_eavesdropper();
+        simulation.run_for(SECOND * 5).unwrap();
+        simulation.crash(1);
         // Recordings identify nodes by index, so 0 is node 1.
         let from_crashed: Vec<_> =
-            network.recorded().into_iter().filter(|(from, ..)| *from == 0).collect();
+            simulation.recorded().into_iter().filter(|(from, ..)| *from == 0).collect();
         assert!(from_crashed.len() > 10);
         for step in 0..200 {
             let (from, to, bytes) = from_crashed[step % from_crashed.len()].clone();
             // Alternate between the crashed node's address and the eavesdropper's, which has index
             // `NODES`.
-            network.inject((if step % 2 == 0 { from } else { NODES }, to, bytes));
-            network.run_for(SECOND / 20).unwrap();
+            simulation.inject((if step % 2 == 0 { from } else { NODES }, to, bytes));
+            simulation.run_for(SECOND / 20).unwrap();
         }
         for node in 2..=NODES {
-            let links = network.node(node).unwrap().status().peers;
+            let links = simulation.node(node).unwrap().status().peers;
             let crashed_peer = links.iter().find(|peer| peer.node == NodeId(1));
             assert!(
                 crashed_peer.is_none_or(|peer| peer.state == PeerState::Dead),

@@ -10,10 +10,10 @@ use gossip_sim::topology::Kind;
 
 use super::harness::{RANDOM_3, RING, all_have, await_delivery, loss, millis, secs, started_with};
 
-/// A lossy network whose nodes retain at most `messages`.
-fn lossy_network(kind: Kind, nodes: u32, seed: u64, messages: usize, loss_rate: f64) -> Simulation {
+/// A lossy network whose nodes retain at most `retained` messages.
+fn lossy_network(kind: Kind, nodes: u32, seed: u64, retained: usize, loss_rate: f64) -> Simulation {
     let mut simulation = started_with(kind, nodes, seed, |options| {
-        options.limits = Arc::new(Limits { messages_max: messages, ..Limits::default() });
+        options.limits = Arc::new(Limits { messages_max: retained, ..Limits::default() });
     });
     simulation.set_faults(loss(loss_rate));
     simulation
@@ -52,8 +52,8 @@ fn send_all_with(
 
 /// Every node sends 100 messages as fast as it can, in total more than a node retains. Asserts that
 /// all arrive and none is evicted in flight.
-fn assert_burst_arrives(kind: Kind, nodes: u32, seed: u64, messages: usize, loss_rate: f64) {
-    let mut simulation = lossy_network(kind, nodes, seed, messages, loss_rate);
+fn assert_burst_arrives(kind: Kind, nodes: u32, seed: u64, retained: usize, loss_rate: f64) {
+    let mut simulation = lossy_network(kind, nodes, seed, retained, loss_rate);
     let began = simulation.elapsed();
     let ids = send_all_at_once(&mut simulation, 100);
     let took = simulation.elapsed() - began;
@@ -65,7 +65,7 @@ fn assert_burst_arrives(kind: Kind, nodes: u32, seed: u64, messages: usize, loss
          all delivered: {all}, {evicted} evicted in flight",
         ids.len()
     );
-    assert!(ids.len() > 2 * messages, "more messages than a node retains");
+    assert!(ids.len() > 2 * retained, "more messages than a node retains");
     assert!(all && evicted == 0);
 }
 

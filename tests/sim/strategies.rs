@@ -13,7 +13,21 @@ use super::harness::{
 
 const RANDOM_8: Kind = Kind::Random { degree: Some(8) };
 
-fn network(strategy: &str, repair: bool, nodes: u32, seed: u64) -> Simulation {
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Repair {
+    Off,
+    On,
+}
+
+/// When the links of a network become slow.
+#[derive(Clone, Copy, PartialEq)]
+enum Slow {
+    FromTheStart,
+    AfterTreeFormed,
+}
+
+fn network(strategy: &str, repair: Repair, nodes: u32, seed: u64) -> Simulation {
+    let repair = repair == Repair::On;
     let strategy = strategy.parse().unwrap();
     started_with(RANDOM_8, nodes, seed, |options| {
         options.spreading = Spreading { strategy, repair, ..Spreading::default() };
@@ -26,7 +40,7 @@ fn repair_completes_every_strategy() {
         ["push:fanout=1", "mongering", "mongering:mode=pull", "push-pull", "tree", "mesh"];
     for strategy in strategies {
         for (loss_rate, seed) in [(0.0, 1), (0.2, 2), (0.4, 3)] {
-            let mut simulation = network(strategy, true, 64, seed);
+            let mut simulation = network(strategy, Repair::On, 64, seed);
             simulation.set_faults(loss(loss_rate));
             let ids = send_paced(&mut simulation, 20, millis(20));
             let took = await_delivery(&mut simulation, &ids, secs(30));
@@ -40,7 +54,7 @@ fn repair_completes_every_strategy() {
 
 #[test]
 fn disabled_repair_sends_nothing() {
-    let mut simulation = network("push:fanout=2", false, 64, 1);
+    let mut simulation = network("push:fanout=2", Repair::Off, 64, 1);
     let before = simulation.counters();
     let ids = send_paced(&mut simulation, 20, millis(20));
     simulation.run_for(secs(10)).unwrap();
@@ -54,7 +68,7 @@ fn disabled_repair_sends_nothing() {
 
 #[test]
 fn flood_without_repair_loses_messages() {
-    let mut simulation = network("flood", false, 64, 1);
+    let mut simulation = network("flood", Repair::Off, 64, 1);
     let ids = send_paced(&mut simulation, 5, millis(20));
     assert!(all_have(&simulation, &ids));
     simulation.set_faults(loss(0.9));
@@ -132,8 +146,10 @@ fn second_sender_costs(strategy: &str, count: usize) -> Vec<(u64, u32)> {
 #[test]
 fn optimisation_makes_tree_shallow() {
     // With equal link latencies, a flood is a breadth-first search.
-    let depth_max = second_sender_costs("flood", 1)[0].1 * 3 / 2;
-    assert!(second_sender_costs("tree", 20)[19].1 > depth_max, "the unoptimised tree must be deep");
+    let (_, flood_depth) = second_sender_costs("flood", 1)[0];
+    let depth_max = flood_depth * 3 / 2;
+    let (_, unoptimised_depth) = second_sender_costs("tree", 20)[19];
+    assert!(unoptimised_depth > depth_max, "the unoptimised tree must be deep");
     for strategy in ["tree:optimisation=1", "tree:optimisation=3,roots=per-source"] {
         let (copies, depth) = second_sender_costs(strategy, 20)[19];
         assert!(copies == 999 && depth <= depth_max, "{strategy}: {copies} copies, {depth} deep");
@@ -152,7 +168,7 @@ fn only_separate_trees_flood_new_senders() {
 #[test]
 fn concurrent_senders_disturb_only_shared_trees() {
     let copies_in_the_fifth_round = |strategy| {
-        let (mut simulation, mut before) = (network(strategy, true, 64, 1), 0);
+        let (mut simulation, mut before) = (network(strategy, Repair::On, 64, 1), 0);
         for _ in 0..5 {
             before = simulation.counters().rumors_sent;
             let ids = send_paced(&mut simulation, 10, millis(0));
@@ -166,14 +182,15 @@ fn concurrent_senders_disturb_only_shared_trees() {
 }
 
 /// The copies of 20 messages from changing senders at 100 ms per hop, once the tree has formed.
-fn copies_on_a_slow_tree(strategy: &str, repair: bool, is_slow_from_the_start: bool) -> u64 {
+fn copies_on_a_slow_tree(strategy: &str, repair: Repair, slow: Slow) -> u64 {
     let delay = on_all_links(Effect { delay: millis(100), ..Effect::default() });
     let mut simulation = network(strategy, repair, 100, 1);
-    if !is_slow_from_the_start {
+    if slow == Slow::AfterTreeFormed {
         send_paced(&mut simulation, 1, secs(1));
     }
     simulation.set_faults(delay);
-    send_paced(&mut simulation, if is_slow_from_the_start { 1 } else { 60 }, secs(3));
+    let warm_up_messages = if slow == Slow::FromTheStart { 1 } else { 60 };
+    send_paced(&mut simulation, warm_up_messages, secs(3));
     let before = simulation.counters().rumors_sent;
     let ids = send_paced(&mut simulation, 20, secs(1));
     await_delivery(&mut simulation, &ids, secs(30));
@@ -182,16 +199,24 @@ fn copies_on_a_slow_tree(strategy: &str, repair: bool, is_slow_from_the_start: b
 
 #[test]
 fn tree_settles_on_slow_links() {
-    for repair in [false, true] {
-        assert_eq!(copies_on_a_slow_tree("tree", repair, true), 20 * 99, "repair {repair}");
+    for repair in [Repair::Off, Repair::On] {
+        assert_eq!(
+            copies_on_a_slow_tree("tree", repair, Slow::FromTheStart),
+            20 * 99,
+            "repair {repair:?}"
+        );
     }
-    assert!(copies_on_a_slow_tree("tree:graft-timeout=100ms", false, true) > 2 * 20 * 99);
+    assert!(
+        copies_on_a_slow_tree("tree:graft-timeout=100ms", Repair::Off, Slow::FromTheStart)
+            > 2 * 20 * 99
+    );
 }
 
 #[test]
 fn tree_adapts_to_slower_links() {
     // The RTT estimates rise gradually, so some needless grafts remain. A fixed timeout of 100 ms
     // gives a redundancy above 1.
-    let redundancy = copies_on_a_slow_tree("tree", false, false) as f64 / (20.0 * 99.0) - 1.0;
+    let copies = copies_on_a_slow_tree("tree", Repair::Off, Slow::AfterTreeFormed);
+    let redundancy = copies as f64 / (20.0 * 99.0) - 1.0;
     assert!(redundancy < 0.25, "{redundancy}");
 }

@@ -183,7 +183,8 @@ fn signals_of_every_strategy_are_traced() {
             }
             mesh if mesh.starts_with("mesh") => {
                 let mesh_ends = nodes * 2..=nodes * 3;
-                assert!(signals[0] > 0 && mesh_ends.contains(&signals[1]), "{signals:?}");
+                let [announcements, eager, _] = signals;
+                assert!(announcements > 0 && mesh_ends.contains(&eager), "{signals:?}");
             }
             _ => assert_eq!(signals, [0; 3], "{strategy}"),
         }

@@ -61,9 +61,11 @@ fn churn_skips_origin_and_killed_nodes() {
         experiment.incidents = vec![(secs(50), Incident::Kill(Chosen::Nodes(vec![(2, 9)])))];
     });
     assert!(actions.iter().all(|(_, action)| *action != Action::Crash(1)));
-    let mut late =
+    // Nodes 2 to 9 are killed for good at 50 s, so only node 10 restarts after that.
+    let mut late_starts =
         actions.iter().filter(|(at, it)| *at > secs(50) && matches!(it, Action::Start(_)));
-    assert!(late.clone().count() > 0 && late.all(|(_, action)| *action == Action::Start(10)));
+    assert!(late_starts.clone().count() > 0);
+    assert!(late_starts.all(|(_, action)| *action == Action::Start(10)));
 }
 
 /// The simulator's invariant checks also fail the run if node 2 sends any copy of node 1's

@@ -207,6 +207,8 @@ fn bare_forwarder_floods_a_ring() {
         answer[..bytes].as_chunks().0.iter().map(|n| u64::from_le_bytes(*n)).collect()
     };
     assert!(ports.iter().all(|port| query(*port)[..2] == [0, 0]), "no message was sent yet");
+
+    // Send message 1 to the third forwarder, and wait until all have seen it.
     let message = [&1_u64.to_le_bytes()[..], b"banana"].concat();
     client.send_to(&message, ("127.0.0.1", ports[2])).unwrap();
     let deadline = clock::now().monotonic + TIMEOUT;

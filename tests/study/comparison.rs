@@ -75,9 +75,9 @@ fn costs_are_split_by_purpose() {
     for case in cases(&json) {
         for unit in ["datagrams", "bytes"] {
             let parts = ["payload", "signal", "repair"];
-            let sum = parts.map(|part| mean(case, &format!("{part}_{unit}_per_message")));
+            let costs = parts.map(|part| mean(case, &format!("{part}_{unit}_per_message")));
             let total = mean(case, &format!("{unit}_per_message"));
-            assert_close(sum.iter().sum(), total, 1e-9, unit);
+            assert_close(costs.iter().sum(), total, 1e-9, unit);
         }
         // Each node sends a heartbeat on its 6 links every 1.25 s. Push-pull adds a call and an
         // answer in each round.
@@ -93,8 +93,8 @@ fn idle_rate_excludes_failure_detection() {
     let text = "topology = \"random 6\"\nnum-nodes = 60\nseeds = 5\nkill = \"10%\"\n[[expect]]\n\
                 figure = \"idle_datagrams_per_node_second\"\nat-least = 4\nat-most = 8\n";
     fs::write(lab.directory().join("idle.toml"), text).unwrap();
-    // The idle rate must exclude the time in which neighbours probe the crashed nodes. The rate is
-    // then about 20 datagrams per node and second.
+    // The idle rate must exclude the time in which neighbours probe the crashed nodes. During that
+    // time, each node sends about 20 datagrams per second.
     let json = lab.json("run-experiment idle.toml");
     assert_eq!(json["expectations"][0]["holds"], true, "{json}");
 }

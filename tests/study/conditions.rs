@@ -35,8 +35,10 @@ fn description(json: &Value) -> Vec<String> {
 fn assert_described(json: &Value, parts: &[&str], outputs: &[String]) {
     let lines = description(json);
     assert!(lines.iter().any(|line| parts.iter().all(|it| line.contains(it))), "{lines:?}");
-    for (output, line) in outputs.iter().flat_map(|it| lines.iter().map(move |line| (it, line))) {
-        assert!(output.contains(line), "no {line:?} in {output}");
+    for output in outputs {
+        for line in &lines {
+            assert!(output.contains(line), "no {line:?} in {output}");
+        }
     }
 }
 
@@ -184,8 +186,8 @@ fn options_without_effect_get_a_warning() {
             );
         }
     }
-    // The crash comes after the last delivery, but it still has an effect: it stops node 3 from
-    // receiving the message. So there is no warning.
+    // Node 2 gets the message at 1 ms, and node 3 would get it at 2 ms. A crash in between prevents
+    // that delivery, so it has an effect and there is no warning.
     assert_eq!(
         warnings(&lab, "simulate line -n 3 --from 1 --kill 3 --at 1500us --seed 1"),
         [""; 0]

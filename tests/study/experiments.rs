@@ -49,7 +49,8 @@ fn assert_mentions(text: &str, parts: &[&str]) {
     }
 }
 
-/// The contents of the files in a results folder that are derived from the runs.
+/// The contents of the files in a results folder that are derived from the runs. The first two
+/// are the tables of runs and of messages.
 fn results(lab: &Lab, folder: &str) -> Vec<String> {
     let read = |name| fs::read_to_string(lab.directory().join(folder).join(name)).unwrap();
     ["runs.csv", "messages.csv", "results.json", "report.md", "report.html"].map(read).to_vec()
@@ -71,9 +72,9 @@ fn strategies_share_conditions_and_table() {
     let csv = fs::read_to_string(lab.directory().join("all.csv")).unwrap();
     assert_eq!(csv.lines().count(), 1 + 6 * 4, "{csv}");
     let alone = lab.json("simulate random 4 -n 60 --seed 10 --warm-up 1");
-    let flood = csv.lines().find(|line| line.split(',').nth(1) == Some("10")).unwrap();
+    let flood_row = csv.lines().find(|line| line.split(',').nth(1) == Some("10")).unwrap();
     let latency = alone["spreads"][0]["time_to_us"]["p100"].to_string();
-    assert!(flood.contains(&format!(",{latency},")), "{latency}: {flood}");
+    assert!(flood_row.contains(&format!(",{latency},")), "{latency}: {flood_row}");
     let page = fs::read_to_string(lab.directory().join("all.html")).unwrap();
     assert!(page.contains("<svg") && page.contains("push-pull"));
     let text =
@@ -95,14 +96,20 @@ fn merged_shards_equal_whole_experiment() {
     // The folder's copy of the experiment file reproduces the results.
     lab.ok("run-experiment whole/experiment.toml --out again");
     assert_eq!(results(&lab, "again")[0], results(&lab, "whole")[0]);
+
+    // A merge fails if a shard is missing.
     let error = lab.run("merge-results part-1 part-3 --out some");
     assert!(error.code == Some(1) && error.stderr.contains("of 20 runs"), "{error:?}");
+
+    // Results of different experiments are never mixed.
     write(&lab, "other.toml", &LINKS.replace("30%", "20%"));
     lab.ok("run-experiment other.toml --out other");
     let error = lab.fails("merge-results part-1 other --out both");
     assert!(error.contains("different experiments"), "{error}");
     let error = lab.fails("run-experiment other.toml --out whole");
     assert!(error.contains("changed"), "{error}");
+
+    // A folder with unrelated files is not used for results.
     fs::create_dir(lab.directory().join("photos")).unwrap();
     write(&lab, "photos/cat.png", "");
     let error = lab.fails("run-experiment links.toml --out photos");

@@ -305,6 +305,7 @@ fn marks_classes_of_nodes(browser: &Browser) {
     assert_eq!(browser.console_messages(), [] as [String; 0]);
 }
 
+/// A digit key seeks to that tenth of the timeline, `t` switches the theme, and `m` the message.
 fn works_by_keyboard(browser: &Browser) {
     let (traces, page) = synthetic_page(16);
     let file = browser.directory().join("works_by_keyboard.html");
@@ -447,6 +448,7 @@ fn fits_every_screen_and_theme() {
             let png = browser.screenshot();
             let too_wide = browser.eval(LARGE_NUMBERS);
             assert!(too_wide.as_i64().unwrap() <= 0, "{name}: the table overflows by {too_wide}");
+            // A PNG file has its width at offset 16, and its height at offset 20.
             let side = |index: usize| u32::from_be_bytes(png[index..index + 4].try_into().unwrap());
             assert_eq!((side(16), side(20)), size);
             let picture = pictures.join(format!("{nodes}-{scheme}-{name}.png"));

@@ -89,7 +89,9 @@ fn ctrl_c_does_not_wait_for_setup() {
         // `SigCgt` is a hexadecimal mask of the signals that have a handler, signal 1 in bit 0.
         let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
         let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:")).unwrap();
-        u64::from_str_radix(caught.trim(), 16).unwrap() >> (Signal::INT.as_raw() - 1) & 1 == 1
+        let mask = u64::from_str_radix(caught.trim(), 16).unwrap();
+        let sigint_bit = 1_u64 << (Signal::INT.as_raw() - 1);
+        (mask & sigint_bit) != 0
     });
     signal(i32::try_from(pid).unwrap(), Signal::INT);
     let run = finish(child);
@@ -188,8 +190,8 @@ fn unsent_message_fails_the_run() {
         assert!(run.stderr.contains("1 message ") && run.stderr.contains("sent"), "{run:?}");
         assert!(!run.stdout.contains("100 %") || !more.is_empty(), "{run:?}");
     }
-    let run = lab.run("simulate -n 20 --kill 5 --at 10s --time-limit 3s").fails_usage("too late");
-    assert!(run.contains("--time-limit"), "{run}");
+    let error = lab.run("simulate -n 20 --kill 5 --at 10s --time-limit 3s").fails_usage("too late");
+    assert!(error.contains("--time-limit"), "{error}");
     lab.run(&format!("simulate -n 10 --seed {} --seeds 2", u64::MAX))
         .fails_usage("seeds that overflow");
     lab.ok(&format!("simulate -n 10 --seed {} --seeds 2", u64::MAX - 1));

@@ -40,31 +40,47 @@ fn at(ms: u64) -> Now {
 /// this holds all its bytes instead of its frames.
 type Sent = (SocketAddr, Vec<u8>);
 
+/// A peer that a test acts as.
+struct Peer {
+    session: Session,
+    /// The counter of the next datagram from the peer to the node.
+    counter_to_node: u64,
+    /// The counter of the next datagram from the node to the peer.
+    counter_from_node: u64,
+}
+
+impl Peer {
+    fn new(session: Session) -> Self {
+        Self { session, counter_to_node: 0, counter_from_node: 0 }
+    }
+}
+
 /// The node under test: node 9, launched together with its neighbours 8 and 10, so that it has a
 /// session with each without a handshake. The tests act as those neighbours.
 struct Fixture {
     node: Node,
+    /// The node's own number.
     number: u32,
     out: Outputs,
-    now: u64,
-    /// For each peer: the session, and the next datagram counters of the peer and of the node.
-    sessions: BTreeMap<u32, (Session, u64, u64)>,
+    now_ms: u64,
+    /// The peers that have a session with the node, by node number.
+    peers: BTreeMap<u32, Peer>,
 }
 
 impl Fixture {
     fn new() -> Self {
-        Self::with(|_| {})
+        Self::with_config(|_| {})
     }
 
     /// A fixture whose configuration `change` adjusts. By default the node sends one frame per
     /// datagram, so that frames can be compared individually.
-    fn with(change: impl FnOnce(&mut Config)) -> Self {
-        Self::of(change, |config| Node::new(config, at(0)))
+    fn with_config(change: impl FnOnce(&mut Config)) -> Self {
+        Self::build(change, |config| Node::new(config, at(0)))
     }
 
     /// Node 9 with joined neighbours that were started separately, so their features are unknown.
     fn with_unknown_features() -> Self {
-        let mut fixture = Self::with(|config| config.launch = None);
+        let mut fixture = Self::with_config(|config| config.launch = None);
         for node in [8, 10] {
             fixture.complete_handshake(node);
         }
@@ -76,10 +92,11 @@ impl Fixture {
         let mut options = ClusterOptions::default();
         options.name = Some("nine".into());
         options.advertise = Some(([203, 0, 113, 9], 7000).into());
-        Self::of(|_| {}, |config| Node::with_cluster(config, &options, at(0)))
+        Self::build(|_| {}, |config| Node::with_cluster(config, &options, at(0)))
     }
 
-    fn of(change: impl FnOnce(&mut Config), make: impl FnOnce(&Config) -> Node) -> Self {
+    /// Like [`Fixture::with_config`], but `make` constructs the node.
+    fn build(change: impl FnOnce(&mut Config), make: impl FnOnce(&Config) -> Node) -> Self {
         let mut config = Config::new(NodeId(9), gossip_protocol::testing::start(1), key(), 1);
         config.launch = Some(LAUNCH);
         config.neighbours =
@@ -87,23 +104,24 @@ impl Fixture {
         config.limits_mut().packed_datagram_bytes_max = 1;
         change(&mut config);
         let number = config.node.0;
-        let sessions = [8, 10].map(|node| (node, (Session::launched(number, node), 0, 0)));
+        let peers = [8, 10].map(|node| (node, Peer::new(Session::launched(number, node))));
         let (node, out) = (make(&config), Outputs::default());
-        Self { node, number, out, now: 0, sessions: sessions.into() }
+        Self { node, number, out, now_ms: 0, peers: peers.into() }
     }
 
     /// Builds a peer's next datagram from frames in hexadecimal.
     fn datagram(&mut self, from: u32, frames: &[&str]) -> Vec<u8> {
         let (header, frames) = self.unsealed(from, frames);
-        self.sessions[&from].0.sealed(&header, &frames)
+        self.peers[&from].session.sealed(&header, &frames)
     }
 
     /// Like [`Fixture::datagram`], but returns the header and the frames without sealing them.
     fn unsealed(&mut self, from: u32, frames: &[&str]) -> (Vec<u8>, Vec<u8>) {
-        let (session, sent, _) = self.sessions.get_mut(&from).unwrap();
-        *sent += 1;
+        let peer = self.peers.get_mut(&from).unwrap();
+        let header = peer.session.header(from, peer.counter_to_node);
+        peer.counter_to_node += 1;
         let frames: Vec<u8> = frames.iter().flat_map(|frame| hex(frame)).collect();
-        (session.header(from, *sent - 1), frames)
+        (header, frames)
     }
 
     /// Delivers frames from a peer's address, and returns the frames sent in response.
@@ -114,26 +132,28 @@ impl Fixture {
 
     fn feed_bytes(&mut self, from: u32, bytes: &[u8]) -> Vec<Sent> {
         self.out.clear();
-        self.node.receive_alone(at(self.now), addr(from), bytes, &mut self.out, &mut |_| ());
-        self.flushed()
+        self.node.receive_alone(at(self.now_ms), addr(from), bytes, &mut self.out, &mut |_| ());
+        self.flush_into_outputs()
     }
 
-    /// Returns the frames that the node has queued.
-    fn sent(&mut self) -> Vec<Sent> {
+    /// Discards earlier outputs, and returns the frames that the node has queued since.
+    fn flush(&mut self) -> Vec<Sent> {
         self.out.clear();
-        self.flushed()
+        self.flush_into_outputs()
     }
 
-    fn flushed(&mut self) -> Vec<Sent> {
+    /// Adds the node's queued datagrams to `out`, and returns the frames of all datagrams there.
+    fn flush_into_outputs(&mut self) -> Vec<Sent> {
         self.node.flush(&mut self.out);
         let mut sent = Vec::new();
         for (to, bytes) in self.out.datagrams() {
             let node = u32::from(to.port()).wrapping_sub(7000);
             // Byte 3 is the form. Forms 2 (opening), 3 (session) and 6 (encrypted) carry frames.
-            let session = self.sessions.get_mut(&node).filter(|_| matches!(bytes[3], 2 | 3 | 6));
-            let opened = session.map(|(session, _, sent)| {
-                *sent += 1;
-                session.opened(self.number, *sent - 1, bytes)
+            let peer = self.peers.get_mut(&node).filter(|_| matches!(bytes[3], 2 | 3 | 6));
+            let opened = peer.map(|peer| {
+                let frames = peer.session.opened(self.number, peer.counter_from_node, bytes);
+                peer.counter_from_node += 1;
+                frames
             });
             sent.push((to, opened.unwrap_or_else(|| bytes.to_vec())));
         }
@@ -147,6 +167,7 @@ impl Fixture {
 
     /// Completes a handshake that `node` initiates, and returns the frames sent in the new session.
     fn complete_handshake(&mut self, node: u32) -> Vec<Sent> {
+        // Each pair is a node and its incarnation, where 0 means unknown.
         let nonce = [0x77; 16];
         let sent =
             self.feed_bytes(node, &reference_codec::hello((node, 1), (self.number, 0), nonce));
@@ -154,7 +175,8 @@ impl Fixture {
         assert_eq!(*to, addr(node));
         let session = reference_codec::verify_welcome(welcome, (self.number, 1), (node, 1), nonce);
         let opening = session.opening((node, 1), 0, &hex(ANSWER));
-        self.sessions.insert(node, (session, 1, 0));
+        // The opening has used counter 0.
+        self.peers.insert(node, Peer { counter_to_node: 1, ..Peer::new(session) });
         self.feed_bytes(node, &opening)
     }
 
@@ -162,10 +184,10 @@ impl Fixture {
     fn advance(&mut self, ms: u64) -> Vec<Sent> {
         let mut sent = Vec::new();
         for _ in 0..ms {
-            self.now += 1;
-            if self.node.deadline().is_some_and(|due| due <= at(self.now).monotonic) {
-                self.node.tick(at(self.now));
-                sent.extend(self.sent());
+            self.now_ms += 1;
+            if self.node.deadline().is_some_and(|due| due <= at(self.now_ms).monotonic) {
+                self.node.tick(at(self.now_ms));
+                sent.extend(self.flush());
             }
         }
         sent
@@ -191,6 +213,7 @@ const RELAYED: &str = "00 08 01 01 fd15cd853dfe9c9717 03 00 02 02 08 09 06 62616
 const REPAIRED: &str = "00 08 01 01 fd15cd853dfe9c9717 03 01 02 02 08 09 06 62616e616e61";
 const HAVE: &str = "01 01 08 01 01 00";
 const GOT: &str = "02 01 08 01 01 00";
+/// Requests messages 8.2 to 8.5.
 const WANT: &str = "03 01 08 01 02 03";
 const SUMMARY_EMPTY: &str = "04 00 00 00";
 const SUMMARY_RECENT: &str = "04 00 00 01 08 01 01 00";
@@ -203,10 +226,12 @@ const NEIGHBOURS: &str = "08 01 00 02 08 00 7f000001 fb601b 0a 00 7f000001 fb621
 const UNLINK: &str = "09";
 const LEAVE: &str = "0a";
 const PROBE: &str = "0b 00";
-const PROBE_FOR_10: &str = "0b 01 0a 00 7f000001 fb621b";
+const PROBE_ON_BEHALF_OF_10: &str = "0b 01 0a 00 7f000001 fb621b";
 const ANSWER: &str = "0c 00";
-const ANSWER_FOR_10: &str = "0c 01 0a 00 7f000001 fb621b";
-const PROBE_FOR: &str = "0d 08 00 7f000001 fb601b";
+const ANSWER_ON_BEHALF_OF_10: &str = "0c 01 0a 00 7f000001 fb621b";
+/// The document's *probe for* frame, which asks the receiver to probe node 8.
+const INDIRECT_PROBE_REQUEST: &str = "0d 08 00 7f000001 fb601b";
+/// Reports that the sender has just heard from node 8.
 const VOUCH: &str = "0e 08";
 const SHUFFLE: &str = "0f 01 0c 00 7f000001 fb641b 00";
 const SHUFFLE_REPLY: &str = "0f 01 0d 00 7f000001 fb651b 01";
@@ -215,6 +240,7 @@ const COMPONENT: &str = "10 09 01 01 00";
 const STABLE_COMPONENT: &str = "10 08 01 05 01";
 const BACK_PRESSURE: &str = "11 05";
 const LACKS: &str = "12 01 08 01 02 03";
+/// A strategy signal that announces message 8.1.
 const SIGNAL: &str = "13 04 01 08 01 01 02";
 // A share carries the mass (value and weight) of an aggregation.
 const SHARE_START: &str = "14 08 01 01 02 00 64 1e 03 00 00 0000000000000000 0000000000000000";
@@ -247,6 +273,16 @@ const RECEIPT_KEPT: &str = "17 0f 06 02 01 08 01 01 00";
 const LARGE_BACK_PRESSURE: &str = "17 10 01 07";
 const DATES: &str = "17 11 08 01 08 01 01 fbb80b 05";
 
+/// Node 9's first message.
+const OWN_RUMOR: &str = "00 09 01 01 fd15cd853dfe9c9717 03 00 01 01 09 06 62616e616e61";
+/// Requests message 8.1.
+const WANT_FIRST: &str = "03 01 08 01 01 00";
+/// The capabilities of a peer that supports queries, but no chunks or later features.
+const QUERIES_ONLY: &str = "17 00 01 01";
+/// The first byte of every extension frame.
+const EXTENSION_KIND: u8 = 0x17;
+
+/// The examples that the document must show.
 const ALL: [&str; 57] = [
     RUMOR,
     RELAYED,
@@ -265,10 +301,10 @@ const ALL: [&str; 57] = [
     UNLINK,
     LEAVE,
     PROBE,
-    PROBE_FOR_10,
+    PROBE_ON_BEHALF_OF_10,
     ANSWER,
-    ANSWER_FOR_10,
-    PROBE_FOR,
+    ANSWER_ON_BEHALF_OF_10,
+    INDIRECT_PROBE_REQUEST,
     VOUCH,
     SHUFFLE,
     SHUFFLE_REPLY,
@@ -326,22 +362,24 @@ mod golden {
     fn own_message_goes_to_all_neighbours() {
         let mut fixture = Fixture::new();
         fixture.node.send(at(0), b"banana", 3).unwrap();
-        let rumor = hex("00 09 01 01 fd15cd853dfe9c9717 03 00 01 01 09 06 62616e616e61");
-        assert_eq!(fixture.sent(), [(addr(8), rumor.clone()), (addr(10), rumor)]);
+        let rumor = hex(OWN_RUMOR);
+        assert_eq!(fixture.flush(), [(addr(8), rumor.clone()), (addr(10), rumor)]);
     }
 
     #[test]
     fn relays_binary_payload() {
         let mut fixture = Fixture::new();
-        let binary = |frame: &str| frame.replace("62616e616e61", "00ff80c32861");
+        let (banana, not_utf8) = ("62616e616e61", "00ff80c32861");
+        let binary = |frame: &str| frame.replace(banana, not_utf8);
         assert_eq!(fixture.feed(8, &binary(RUMOR)), [(addr(10), hex(&binary(RELAYED)))]);
     }
 
     #[test]
     fn large_numbers_take_more_bytes() {
-        let mut fixture = Fixture::with(|config| config.node = NodeId(70_000));
+        let mut fixture = Fixture::with_config(|config| config.node = NodeId(70_000));
         fixture.node.send(at(0), &[b'x'; 300], 1).unwrap();
-        let (_, sent) = fixture.sent().swap_remove(0);
+        let (_, sent) = fixture.flush().swap_remove(0);
+        // As varints, 70,000 is `fc70110100` and 300 is `fb2c01`.
         let mut expected =
             hex("00 fc70110100 01 01 fd15cd853dfe9c9717 01 00 01 05 fc70110100 fb2c01");
         expected.extend([b'x'; 300]);
@@ -361,12 +399,13 @@ mod golden {
 
     #[test]
     fn requests_announced_message_after_timeout() {
-        let mut fixture = Fixture::with(|config| {
+        let mut fixture = Fixture::with_config(|config| {
             Arc::make_mut(&mut config.spreading).strategy = "tree".parse().unwrap();
         });
         fixture.feed(8, SIGNAL);
         let sent = fixture.advance(150);
-        assert!(sent.contains(&(addr(8), hex("13 06 01 08 01 01 01"))), "{sent:?}");
+        let request_signal = "13 06 01 08 01 01 01";
+        assert!(sent.contains(&(addr(8), hex(request_signal))), "{sent:?}");
     }
 
     #[test]
@@ -385,14 +424,15 @@ mod golden {
     fn replies_to_want_with_the_message() {
         let mut fixture = Fixture::new();
         fixture.feed(8, RUMOR);
-        assert_eq!(fixture.feed(10, "03 01 08 01 01 00"), [(addr(10), hex(REPAIRED))]);
+        assert_eq!(fixture.feed(10, WANT_FIRST), [(addr(10), hex(REPAIRED))]);
     }
 
     #[test]
     fn greets_new_neighbour() {
         let mut fixture = Fixture::new();
         let sent = fixture.feed(8, LINK_REQUEST);
-        let greeting = ["07 00 01 00 01 00", NEIGHBOURS, "10 09 01 00 00", SUMMARY_EMPTY];
+        let (heartbeat, component) = ("07 00 01 00 01 00", "10 09 01 00 00");
+        let greeting = [heartbeat, NEIGHBOURS, component, SUMMARY_EMPTY];
         assert_eq!(sent, greeting.map(|frame| (addr(8), hex(frame))));
     }
 
@@ -424,7 +464,8 @@ mod golden {
     fn replies_to_differing_summary_with_ranges() {
         let mut fixture = Fixture::new().joined();
         fixture.feed(8, RUMOR);
-        let sent = fixture.feed(10, "04 02 07 00");
+        let summary_of_two_messages = "04 02 07 00";
+        let sent = fixture.feed(10, summary_of_two_messages);
         assert_eq!(sent, [(addr(10), hex(RANGES))]);
     }
 
@@ -432,7 +473,8 @@ mod golden {
     fn replies_to_ranges_with_an_offer() {
         let mut fixture = Fixture::new().joined();
         fixture.feed(8, RUMOR);
-        let sent = fixture.feed(10, "05 00 00 00 00 00 00 00 00 00");
+        let empty_ranges = "05 00 00 00 00 00 00 00 00 00";
+        let sent = fixture.feed(10, empty_ranges);
         assert_eq!(sent, [(addr(10), hex(OFFER))]);
     }
 
@@ -440,21 +482,28 @@ mod golden {
     fn replies_to_offer_with_a_want() {
         let mut fixture = Fixture::new().joined();
         fixture.feed(8, RUMOR);
-        let sent = fixture.feed(10, "06 00 00 00 00 00 00 00 00 01 08 01 02 03");
+        let offer_of_2_to_5 = "06 00 00 00 00 00 00 00 00 01 08 01 02 03";
+        let sent = fixture.feed(10, offer_of_2_to_5);
         assert_eq!(sent, [(addr(10), hex(TIMESTAMP)), (addr(10), hex(WANT))]);
     }
 
     #[test]
     fn sends_heartbeats_and_neighbour_lists() {
+        // Before its neighbours have joined, the node requests links.
         let link_requests = Fixture::new().advance(100);
         // The timestamp is that of the first tick, at 1,000 µs.
         let first = |node| [LINK_REQUEST, "15 fb e803"].map(|frame| (addr(node), hex(frame)));
         assert_eq!(link_requests, [first(8), first(10)].concat());
+
+        // Joined neighbours get its neighbour list.
         let sent = Fixture::new().joined().advance(200);
         assert!(sent.contains(&(addr(8), hex(NEIGHBOURS))));
+
+        // Neighbours that confirm the list's version get plain heartbeats.
         let mut up_to_date = Fixture::new().joined();
         for node in [8, 10] {
-            up_to_date.feed(node, "07 00 00 01 01 00");
+            let heartbeat_confirming_list = "07 00 00 01 01 00";
+            up_to_date.feed(node, heartbeat_confirming_list);
         }
         let sent = up_to_date.advance(200);
         // The last byte is the number of milliseconds since node 8 was last heard from.
@@ -468,9 +517,11 @@ mod golden {
         assert!(fixture.advance(200).contains(&(addr(8), hex(COMPONENT))));
         // A connected component is named after one of its nodes. A name that takes precedence over
         // the current one is forwarded at once, except to its sender.
-        let forwarded = fixture.feed(8, "10 08 01 05 00");
-        assert_eq!(forwarded, [(addr(10), hex("10 08 01 05 00"))]);
-        assert_eq!(fixture.feed(10, "10 0d 01 07 00"), []);
+        let named_after_8 = "10 08 01 05 00";
+        let forwarded = fixture.feed(8, named_after_8);
+        assert_eq!(forwarded, [(addr(10), hex(named_after_8))]);
+        let named_after_13 = "10 0d 01 07 00";
+        assert_eq!(fixture.feed(10, named_after_13), []);
     }
 
     #[test]
@@ -480,9 +531,10 @@ mod golden {
         assert_eq!(fixture.feed(10, BACK_PRESSURE), []);
         // Back-pressure requests are numbered in waves. A neighbour with a lower wave number is
         // sent the current one, but only after the node's own back-pressure pause has ended.
-        assert_eq!(fixture.feed(8, "11 04"), []);
+        let earlier_wave = "11 04";
+        assert_eq!(fixture.feed(8, earlier_wave), []);
         fixture.advance(100);
-        assert_eq!(fixture.feed(8, "11 04"), [(addr(8), hex(BACK_PRESSURE))]);
+        assert_eq!(fixture.feed(8, earlier_wave), [(addr(8), hex(BACK_PRESSURE))]);
     }
 
     #[test]
@@ -499,7 +551,7 @@ mod golden {
 
     #[test]
     fn unlinks_neighbour_beyond_limit() {
-        let mut fixture = Fixture::with(|config| config.limits_mut().neighbours_max = 2);
+        let mut fixture = Fixture::with_config(|config| config.limits_mut().neighbours_max = 2);
         fixture.establish_session(11);
         assert_eq!(fixture.feed(11, LINK_REQUEST), [(addr(11), hex(UNLINK))]);
     }
@@ -510,7 +562,7 @@ mod golden {
         fixture.node.leave(at(0));
         let expected = [(8, NEIGHBOURS), (8, LEAVE), (10, NEIGHBOURS), (10, LEAVE)];
         let expected = expected.map(|(node, frame)| (addr(node), hex(frame)));
-        assert_eq!(fixture.sent(), expected);
+        assert_eq!(fixture.flush(), expected);
     }
 
     #[test]
@@ -522,7 +574,7 @@ mod golden {
             fixture.feed(10, HEARTBEAT);
         }
         assert!(sent.contains(&(addr(8), hex(PROBE))));
-        assert!(sent.contains(&(addr(10), hex(PROBE_FOR))));
+        assert!(sent.contains(&(addr(10), hex(INDIRECT_PROBE_REQUEST))));
         assert!(!sent.contains(&(addr(10), hex(PROBE))));
     }
 
@@ -530,24 +582,24 @@ mod golden {
     fn answers_probes_and_forwards_answers() {
         let mut fixture = Fixture::new().joined();
         assert_eq!(fixture.feed(8, PROBE), [(addr(8), hex(ANSWER))]);
-        let on_behalf = fixture.feed(8, PROBE_FOR_10);
-        assert_eq!(on_behalf, [(addr(8), hex(ANSWER_FOR_10))]);
-        assert_eq!(fixture.feed(8, ANSWER_FOR_10), [(addr(10), hex(VOUCH))]);
+        let on_behalf = fixture.feed(8, PROBE_ON_BEHALF_OF_10);
+        assert_eq!(on_behalf, [(addr(8), hex(ANSWER_ON_BEHALF_OF_10))]);
+        assert_eq!(fixture.feed(8, ANSWER_ON_BEHALF_OF_10), [(addr(10), hex(VOUCH))]);
         // Node 8 was just heard from, so no probe is needed.
-        assert_eq!(fixture.feed(10, PROBE_FOR), [(addr(10), hex(VOUCH))]);
+        assert_eq!(fixture.feed(10, INDIRECT_PROBE_REQUEST), [(addr(10), hex(VOUCH))]);
     }
 
     #[test]
     fn probes_on_behalf_of_peer() {
         let mut fixture = Fixture::new();
-        let sent = fixture.feed(10, PROBE_FOR);
-        assert_eq!(sent, [(addr(8), hex(PROBE_FOR_10))]);
+        let sent = fixture.feed(10, INDIRECT_PROBE_REQUEST);
+        assert_eq!(sent, [(addr(8), hex(PROBE_ON_BEHALF_OF_10))]);
     }
 
     #[test]
     fn shuffle_exchanges_known_nodes() {
         let sample = PeerAddr { node: NodeId(13), addr: addr(13) };
-        let mut fixture = Fixture::with(|config| config.sample = vec![sample]);
+        let mut fixture = Fixture::with_config(|config| config.sample = vec![sample]);
         fixture.establish_session(11);
         assert_eq!(fixture.feed(11, SHUFFLE), [(addr(11), hex(SHUFFLE_REPLY))]);
         let known: Vec<u32> = fixture.node.status().sample.iter().map(|peer| peer.node.0).collect();
@@ -557,7 +609,7 @@ mod golden {
     #[test]
     fn packs_frames_per_receiver() {
         let mut fixture =
-            Fixture::with(|config| config.limits_mut().packed_datagram_bytes_max = 8_192);
+            Fixture::with_config(|config| config.limits_mut().packed_datagram_bytes_max = 8_192);
         let sent = fixture.feed(8, &[RUMOR, PROBE, PROBE].join(" "));
         // Messages go out before answers.
         let both = hex(&[ANSWER, ANSWER].join(" "));

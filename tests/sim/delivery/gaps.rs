@@ -101,6 +101,7 @@ fn lost_message_blocks_until_gap_timeout() {
         Arc::make_mut(&mut options.limits).messages_max = 1;
     });
     set_application(&mut simulation, 2, |_| ());
+    // Node 1 retains one message, so the second evicts the first before it can be repaired.
     simulation.set_faults(loss(1.0));
     let lost = simulation.send(1, "lost", 1).unwrap();
     simulation.set_faults(vec![]);
@@ -121,6 +122,8 @@ fn expired_messages_become_gaps() {
     simulation.set_delivery(options);
     set_application(&mut simulation, 2, |it| it.save_interval = Some(secs(0)));
     set_application(&mut simulation, 3, |_| ());
+
+    // Node 3 is down until the old message has expired. Node 2 restarts from its saved state.
     simulation.crash(3);
     let old = simulation.send(1, "old", 1).unwrap();
     simulation.run_for(secs(19)).unwrap();

@@ -51,14 +51,17 @@ fn replica_count_follows_delivery() {
     simulation.act(&Action::Partition(vec![(1, 3)]));
     simulation.set_faults(loss(0.1));
     let id = simulation.send(1, "confirmed", 1).unwrap();
+    let wanted = 4;
+    // Polls every 100 ms for the number of other nodes that are known to hold the message.
     let replicas_after = |simulation: &mut Simulation, polls| {
         for _ in 0..polls {
-            simulation.replicas(1, id, 4);
+            simulation.replicas(1, id, wanted);
             simulation.run_for(millis(100)).unwrap();
         }
-        simulation.replicas(1, id, 4)
+        simulation.replicas(1, id, wanted)
     };
-    assert_eq!((replicas_after(&mut simulation, 0), replicas_after(&mut simulation, 15)), (0, 2));
+    assert_eq!(replicas_after(&mut simulation, 0), 0);
+    assert_eq!(replicas_after(&mut simulation, 15), 2, "nodes 2 and 3 are reachable");
     simulation.act(&Action::Heal);
     assert_eq!(replicas_after(&mut simulation, 30), 4);
 }

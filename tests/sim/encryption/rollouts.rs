@@ -10,10 +10,17 @@ use crate::harness::{MODES, SimulationExt, await_delivery, millis, secs, securit
 use crate::random_encryption::rotation_steps;
 
 /// Sends 20 messages a second from the nodes in turn, and appends their ids to `ids`. Skips node
-/// `except`, which is being restarted; 0 skips no node.
-fn stream(simulation: &mut Simulation, time: Duration, except: u32, ids: &mut Vec<MessageId>) {
-    for node in
-        (1..=NODES).filter(|node| *node != except).cycle().take(time.as_millis() as usize / 50)
+/// `except`, which is being restarted.
+fn stream(
+    simulation: &mut Simulation,
+    time: Duration,
+    except: Option<u32>,
+    ids: &mut Vec<MessageId>,
+) {
+    for node in (1..=NODES)
+        .filter(|node| Some(*node) != except)
+        .cycle()
+        .take(time.as_millis() as usize / 50)
     {
         ids.push(simulation.send(node, "a message", 1).unwrap());
         simulation.run_for(millis(50)).unwrap();
@@ -24,37 +31,37 @@ fn stream(simulation: &mut Simulation, time: Duration, except: u32, ids: &mut Ve
 fn rotation_loses_no_message_and_excludes_old_key() {
     // With a pause of 0, all hosts apply each rotation step at the same moment.
     let cases = [(0.0, millis(500)), (0.05, millis(500)), (0.05, millis(0))];
-    for (mode, (seed, (loss, pause))) in
-        MODES.into_iter().flat_map(|mode| (1..).zip(cases).map(move |case| (mode, case)))
-    {
-        let (mut simulation, mut ids) =
-            (form_cluster(hosts(seed, loss), &security(mode)), Vec::new());
-        simulation.start_eavesdropper();
-        for keys in rotation_steps() {
-            for node in 1..=NODES {
-                simulation.set_keys(node, &keys);
-                stream(&mut simulation, pause, 0, &mut ids);
+    for mode in MODES {
+        for (seed, (loss, pause)) in (1..).zip(cases) {
+            let (mut simulation, mut ids) =
+                (form_cluster(hosts(seed, loss), &security(mode)), Vec::new());
+            simulation.start_eavesdropper();
+            for keys in rotation_steps() {
+                for node in 1..=NODES {
+                    simulation.set_keys(node, &keys);
+                    stream(&mut simulation, pause, None, &mut ids);
+                }
+                stream(&mut simulation, secs(1), None, &mut ids);
             }
-            stream(&mut simulation, secs(1), 0, &mut ids);
-        }
-        stream(&mut simulation, secs(5), 0, &mut ids);
-        await_delivery(&mut simulation, &ids, secs(5));
-        let counters = simulation.counters();
-        println!(
-            "{mode:?}, loss {loss}: {} messages, {} suspected",
-            ids.len(),
-            counters.peers_suspected
-        );
-        assert_eq!(counters.peers_dead, 0, "{mode:?}, seed {seed}");
+            stream(&mut simulation, secs(5), None, &mut ids);
+            await_delivery(&mut simulation, &ids, secs(5));
+            let counters = simulation.counters();
+            println!(
+                "{mode:?}, loss {loss}: {} messages, {} suspected",
+                ids.len(),
+                counters.peers_suspected
+            );
+            assert_eq!(counters.peers_dead, 0, "{mode:?}, seed {seed}");
 
-        // A node that restarts with the old key is excluded.
-        simulation.crash(8);
-        simulation.set_keys(8, &Simulation::KEY.into());
-        simulation.start(8);
-        let ids = [1, 8].map(|node| simulation.send(node, "afterwards", 1).unwrap());
-        simulation.run_for(secs(10)).unwrap();
-        assert_eq!(ids.map(|id| simulation.reached(id)), [7, 1]);
-        assert!(simulation.other_keys_reported(8) > 0);
+            // A node that restarts with the old key is excluded.
+            simulation.crash(8);
+            simulation.set_keys(8, &Simulation::KEY.into());
+            simulation.start(8);
+            let ids = [1, 8].map(|node| simulation.send(node, "afterwards", 1).unwrap());
+            simulation.run_for(secs(10)).unwrap();
+            assert_eq!(ids.map(|id| simulation.reached(id)), [7, 1]);
+            assert!(simulation.other_keys_reported(8) > 0);
+        }
     }
 }
 
@@ -66,14 +73,14 @@ fn rolling_restarts_enable_encryption() {
         let mut ids = Vec::new();
         for mode in [Encryption::Transitional, Encryption::Required] {
             for node in 1..=NODES {
-                stream(&mut simulation, millis(500), node, &mut ids);
+                stream(&mut simulation, millis(500), Some(node), &mut ids);
                 simulation.set_security(node, &security(mode)).unwrap();
                 simulation.leave(node);
                 while simulation.life(node) == Life::Up {
-                    stream(&mut simulation, millis(50), node, &mut ids);
+                    stream(&mut simulation, millis(50), Some(node), &mut ids);
                 }
                 simulation.start(node);
-                stream(&mut simulation, secs(1), 0, &mut ids);
+                stream(&mut simulation, secs(1), None, &mut ids);
             }
             await_delivery(&mut simulation, &ids, secs(5));
             for node in 1..=NODES {

@@ -18,8 +18,8 @@ fn link(queue: Duration) -> Shaper {
 fn transfer_fills_the_link() {
     // TCP carries 1,448 bytes in a packet of 1,500.
     const TCP_BITS_PER_SECOND: f64 = BITS_PER_SECOND as f64 * 1_448.0 / 1_500.0;
-    let relative_goodput = |(rtt, queue)| {
-        let (rtt, queue) = (millis(rtt), millis(queue));
+    let relative_goodput = |(rtt_ms, queue_ms)| {
+        let (rtt, queue) = (millis(rtt_ms), millis(queue_ms));
         let mut simulation = Setup::line(2, rtt).uplinks(link(queue)).start();
         let id = send(&mut simulation, 1, 4 * MIB);
         let took = time_to_all(&mut simulation, id, secs(60)).unwrap();

@@ -37,7 +37,9 @@ fn cluster_works_at_long_rtt() {
         simulation.run_for(secs(60)).unwrap();
         let id = send(&mut simulation, 8, 100);
         let latency = time_to_all(&mut simulation, id, secs(60));
-        let dead = simulation.counters().peers_dead;
+        let dead_before_rotation = simulation.counters().peers_dead;
+
+        // Rotate the key, and send another message.
         for keys in rotation_steps() {
             (1..=8).for_each(|node| simulation.set_keys(node, &keys));
             simulation.run_for(secs(1)).unwrap();
@@ -45,7 +47,9 @@ fn cluster_works_at_long_rtt() {
         let id = send(&mut simulation, 8, 100);
         let rotated = time_to_all(&mut simulation, id, secs(60));
         simulation.run_for(secs(30)).unwrap();
-        let dead = (dead, simulation.counters().peers_dead);
+        let dead = (dead_before_rotation, simulation.counters().peers_dead);
+
+        // Crash the seed node and one other, then restart the seed node.
         [1, 2].into_iter().for_each(|node| simulation.crash(node));
         simulation.run_for(secs(30)).unwrap();
         simulation.start(1);

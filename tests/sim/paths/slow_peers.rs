@@ -54,6 +54,7 @@ fn slow_host_delays_no_others() {
 #[test]
 fn wait_policy_blocks_senders_near_retention_limit() {
     let mut simulation = retaining_2000(SlowPeers::Wait);
+    // A small backlog blocks nobody.
     simulation.feed_bytes(1, 400, 200);
     let mut was_blocked = false;
     let caught_up = time_until(&mut simulation, secs(60), |s| {
@@ -62,6 +63,7 @@ fn wait_policy_blocks_senders_near_retention_limit() {
     });
     assert!(caught_up.is_some() && !was_blocked, "a fifth of retention must not block senders");
 
+    // A large backlog blocks senders until the slow host has caught up.
     simulation.feed_bytes(1, 3_000, 200);
     let reports_slow_host = |s: &Simulation| {
         let awaited = (1..=4).flat_map(|node| transport(s, node).waiting_for);

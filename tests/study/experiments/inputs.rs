@@ -71,6 +71,8 @@ fn edited_input_copies_are_detected() {
     // A title does not affect the runs.
     write(&lab, "out/experiment.toml", &format!("{NET}title = \"Renamed\"\n"));
     assert_eq!(lab.json(resume)["title"], "Renamed");
+
+    // A manifest from a later release is refused.
     let manifest = read(&lab, "out/inputs.json");
     write(&lab, "out/inputs.json", &manifest.replace("\"version\": 1", "\"version\": 2"));
     assert_mentions(&lab.fails(resume), &["inputs.json", "version 2"]);
@@ -138,6 +140,7 @@ fn old_release_folders_merge_and_resume() {
     let assert_kept = |old: &[String], file: &str| {
         let new = rows(file);
         for row in old {
+            // A newer release may append columns.
             let is_same = |new: &String| new == row || new.starts_with(&format!("{row},"));
             assert!(new.iter().any(is_same), "{file} lacks {row}");
         }

@@ -7,7 +7,8 @@ const STUDY: &str = "title = \"Losses\"\ntopology = \"random 3\"\nnum-nodes = 16
                      loss = [\"0%\", \"30%\"]\njitter = \"1ms\"\nrepair = \"off\"\nseeds = 3\n\
                      seed = 1234567890123456789\n";
 const RESUME: &str = "run-experiment study.toml --out out";
-const TABLES: [&str; 2] = ["out/runs.csv", "out/messages.csv"];
+const RUNS_CSV: &str = "out/runs.csv";
+const MESSAGES_CSV: &str = "out/messages.csv";
 
 type Rows = Vec<Vec<String>>;
 
@@ -31,12 +32,12 @@ fn edit(lab: &Lab, file: &str, delimiter: u8, change: impl FnOnce(&mut Rows)) {
     write(lab, file, &writer.into_inner().unwrap());
 }
 
-fn index(rows: &Rows, name: &str) -> usize {
+fn column_index(rows: &Rows, name: &str) -> usize {
     rows[0].iter().position(|it| it == name).unwrap()
 }
 
-fn delete(rows: &mut Rows, name: &str) {
-    let index = index(rows, name);
+fn delete_column(rows: &mut Rows, name: &str) {
+    let index = column_index(rows, name);
     rows.iter_mut().for_each(|row| drop(row.remove(index)));
 }
 
@@ -45,7 +46,7 @@ fn csv_dialect_and_order_do_not_matter() {
     let lab = lab_with_results();
     let expected = results(&lab, "out");
     for delimiter in [b';', b',', b'\t'] {
-        for table in TABLES {
+        for table in [RUNS_CSV, MESSAGES_CSV] {
             edit(&lab, table, delimiter, |rows| {
                 rows[1..].reverse();
                 rows.iter_mut().for_each(|row| row.reverse());
@@ -65,10 +66,8 @@ fn added_columns_are_backed_up() {
     let lab = lab_with_results();
     let expected = results(&lab, "out");
     for copy in ["out/runs.edited-1.csv", "out/runs.edited-2.csv"] {
-        edit(&lab, TABLES[0], b',', |rows| {
-            rows.iter_mut().for_each(|it| it.insert(2, copy.into()))
-        });
-        let edited = read(&lab, TABLES[0]);
+        edit(&lab, RUNS_CSV, b',', |rows| rows.iter_mut().for_each(|it| it.insert(2, copy.into())));
+        let edited = read(&lab, RUNS_CSV);
         assert_mentions(&lab.run(RESUME).stderr, &[copy]);
         assert_eq!((results(&lab, "out"), read(&lab, copy)), (expected.clone(), edited));
     }
@@ -78,11 +77,11 @@ fn added_columns_are_backed_up() {
 fn missing_column_is_unknown() {
     let lab = lab_with_results();
     let before = lab.json(RESUME);
-    edit(&lab, TABLES[0], b',', |rows| {
-        ["copies", "seed", "loss"].into_iter().for_each(|it| delete(rows, it))
+    edit(&lab, RUNS_CSV, b',', |rows| {
+        ["copies", "seed", "loss"].into_iter().for_each(|it| delete_column(rows, it))
     });
-    edit(&lab, TABLES[1], b',', |rows| {
-        ["message", "reached", "nodes"].into_iter().for_each(|it| delete(rows, it))
+    edit(&lab, MESSAGES_CSV, b',', |rows| {
+        ["message", "reached", "nodes"].into_iter().for_each(|it| delete_column(rows, it))
     });
     assert_mentions(&lab.run(RESUME).stderr, &["copies", "reached", "unknown"]);
     let after = lab.json(RESUME);
@@ -91,28 +90,28 @@ fn missing_column_is_unknown() {
     for name in ["coverage", "atomic_share"] {
         assert_eq!(after[name]["mean"], before[name]["mean"], "{name}");
     }
-    assert_eq!(column(&lab, TABLES[1], "nodes"), [""; 12]);
-    assert_eq!(column(&lab, TABLES[0], "seed")[1], "1234567890123456790");
+    assert_eq!(column(&lab, MESSAGES_CSV, "nodes"), [""; 12]);
+    assert_eq!(column(&lab, RUNS_CSV, "seed")[1], "1234567890123456790");
 }
 
 #[test]
 fn damaged_values_report_their_line() {
     let lab = lab_with_results();
     for (table, name, value) in [
-        (TABLES[0], "seed", "1.2E+18"),
-        (TABLES[0], "seed", "1234567890123450000"),
-        (TABLES[0], "run", "Average"),
-        (TABLES[0], "run", "6"),
-        (TABLES[0], "coverage", "99.05"),
-        (TABLES[0], "copies_per_node", "25. Jan"),
-        (TABLES[0], "mean_delivery_hop", "2.28571E+16"),
-        (TABLES[0], "load", "2,5"),
-        (TABLES[1], "message", "3-Jan"),
-        (TABLES[1], "reached", "17"),
+        (RUNS_CSV, "seed", "1.2E+18"),
+        (RUNS_CSV, "seed", "1234567890123450000"),
+        (RUNS_CSV, "run", "Average"),
+        (RUNS_CSV, "run", "6"),
+        (RUNS_CSV, "coverage", "99.05"),
+        (RUNS_CSV, "copies_per_node", "25. Jan"),
+        (RUNS_CSV, "mean_delivery_hop", "2.28571E+16"),
+        (RUNS_CSV, "load", "2,5"),
+        (MESSAGES_CSV, "message", "3-Jan"),
+        (MESSAGES_CSV, "reached", "17"),
     ] {
         let original = read(&lab, table);
         edit(&lab, table, b';', |rows| {
-            let index = index(rows, name);
+            let index = column_index(rows, name);
             rows[3][index] = value.into();
         });
         let damaged = read(&lab, table);
@@ -130,7 +129,7 @@ fn formulas_in_values_stay_text() {
     let lab = Lab::new();
     write(&lab, "a.toml", "topology = [\"-n 4 circular\", \"circular -n 5\"]\nseeds = 1\n");
     lab.ok("run-experiment a.toml --out out");
-    assert_eq!(column(&lab, TABLES[0], "topology"), ["'-n 4 circular", "circular -n 5"]);
+    assert_eq!(column(&lab, RUNS_CSV, "topology"), ["'-n 4 circular", "circular -n 5"]);
     let json = lab.json("merge-results out --out merged");
     assert_eq!(json["cases"][0]["values"]["topology"], "-n 4 circular");
 }
@@ -147,7 +146,7 @@ fn measured_hop_times_survive_a_spreadsheet() {
         rows.iter_mut().flatten().for_each(|cell| *cell = cell.replace('.', ","));
     });
     // Remove the simulated run, so that it is rerun with the stored hop times.
-    edit(&lab, TABLES[0], b',', |rows| drop(rows.remove(1)));
+    edit(&lab, RUNS_CSV, b',', |rows| drop(rows.remove(1)));
     assert_eq!(lab.run("merge-results out --out merged").code, Some(1), "a run is missing");
     assert_eq!(
         lab.json("run-experiment study.toml --out merged")["cases"][0],

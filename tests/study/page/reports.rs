@@ -63,6 +63,7 @@ fn comparison_fits_and_plots_cost(browser: &Browser) {
     let points: Vec<(f64, f64)> =
         serde_json::from_value(in_chart(browser, "latency: datagrams", points)).unwrap();
     let mean = |case: usize, name: &str| json["cases"][case]["figures"][name]["mean"].as_f64();
+    // A case lies left of another only if it is faster, and below it only if it is cheaper.
     for (a, b) in (0..6).flat_map(|a| (0..6).map(move |b| (a, b))) {
         let is_less = |name| mean(a, name) < mean(b, name);
         assert!(points[a].0 >= points[b].0 || is_less("time_to_95_us"), "{points:?}");

@@ -102,7 +102,11 @@ fn metrics_are_consistent() {
         let (graph, experiment, workload) = draw(seed);
         let what = format!("seed {seed}: {experiment:?} {workload:?}");
         let mut running = experiment.begin_with(&graph, &workload);
-        let ending = std::iter::repeat_with(|| running.go_on().unwrap()).flatten().next().unwrap();
+        let ending = loop {
+            if let Some(ending) = running.go_on().unwrap() {
+                break ending;
+            }
+        };
         let (outcome, accounting) = (running.outcome(ending), running.accounting());
         let (reached, nodes) = (outcome.spread.reached(), outcome.spread.nodes);
 

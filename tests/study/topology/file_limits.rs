@@ -82,6 +82,7 @@ fn oversized_file_and_pipe_are_rejected() {
     fs::remove_file(path).unwrap();
     assert!(error.contains("1024 MiB"), "{error}");
 
+    // Write blocks of 1 MiB until the program closes the pipe.
     let mut child = lab.command("simulate file:-").stdin(Stdio::piped()).spawn().unwrap();
     let (mut stdin, block) = (child.stdin.take().unwrap(), "1 2\n".repeat(1 << 18));
     let blocks = (0..BYTES_MAX >> 20).take_while(|_| stdin.write_all(block.as_bytes()).is_ok());

@@ -11,6 +11,7 @@ use crate::harness::Lab;
 
 /// An encrypted datagram whose frames would be malformed if they were read as clear text.
 fn encrypted(length: usize) -> Vec<u8> {
+    // Magic, version, form, sender, session id, key id and counter; then the frames and the tag.
     bytes(&format!("67c5 02 06 09 01020304 abcd 07 {}", "ff".repeat(length + 16)))
 }
 
@@ -19,14 +20,15 @@ fn fields_are_shown_and_filterable() {
     let lab = Lab::new();
     // A Noise handshake message: an ephemeral key of 32 bytes and a tag of 16.
     let message = format!("{} {}", "11".repeat(32), "22".repeat(16));
+    let (initiation, response) = (11, 12);
     let step = |kind, flags| datagram(&extension(kind, &format!("{message} {flags}")));
     let cases = [
-        (step(11, "01"), "starts a key exchange, and requires encryption"),
-        (step(11, "fe 00"), "starts a key exchange"),
-        (step(12, ""), "answers a key exchange"),
+        (step(initiation, "01"), "starts a key exchange, and requires encryption"),
+        (step(initiation, "fe 00"), "starts a key exchange"),
+        (step(response, ""), "answers a key exchange"),
         (encrypted(0), "confirms a key exchange"),
         (encrypted(30), "sends 30 encrypted bytes"),
-        (step(11, ""), "sends extension 11, which is skipped: it breaks off at byte 63"),
+        (step(initiation, ""), "sends extension 11, which is skipped: it breaks off at byte 63"),
     ];
     let tshark = Pcap::of(cases.iter().map(|(bytes, _)| bytes)).into_tshark(lab.directory());
     assert_eq!(tshark.info(), cases.map(|(_, text)| format!("node 9 {text}")));
@@ -54,6 +56,7 @@ fn encrypted_traffic_dissects_cleanly() {
     simulation.run_for(std::time::Duration::from_secs(20)).unwrap();
     let file = lab.directory().join("encrypted.pcapng");
     std::fs::write(&file, simulation.take_captured()).unwrap();
+    // The first three fields must occur in the capture, and the last three must not.
     let fields = [
         "gossip.encrypted",
         "gossip.key_initiation",

@@ -248,11 +248,13 @@ fn copies_link_to_the_first() {
     let lab = Lab::new();
     let mut pcap = Pcap::new();
     pcap.datagram(PORT, &datagram_from(8, RUMOR));
+    // A truncated frame follows the copy, so nodes would drop this datagram.
     pcap.datagram(PORT, &datagram(&format!("{RELAYED} 11")));
     // "Port unreachable", which quotes the datagram that caused it.
     let mut unreachable = vec![3, 3, 0, 0, 0, 0, 0, 0];
     unreachable.extend(udp(PORT, &datagram(RELAYED)));
-    pcap.packet(&ip(1, &unreachable), usize::MAX);
+    let icmp = 1;
+    pcap.packet(&ip(icmp, &unreachable), usize::MAX);
     pcap.datagram(PORT, &datagram(&format!("{HAVE} {RELAYED}")));
     // The same id, sent a nanosecond later: a message of another network.
     pcap.datagram(PORT, &datagram(&RELAYED.replace("fd15", "fd16")));
@@ -291,6 +293,7 @@ fn copies_link_to_the_first() {
 fn truncated_capture_is_not_malformed() {
     let lab = Lab::new();
     let mut pcap = Pcap::new();
+    // Each length cuts the packet after the `HAVE` frame. Only the last keeps all of `RELAYED`.
     for captured in [51, 61, 67, 74] {
         pcap.packet(&udp(PORT, &datagram(&format!("{HAVE} {RELAYED}"))), captured);
     }

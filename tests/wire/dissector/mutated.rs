@@ -1,7 +1,7 @@
 //! Runs the dissector on 10,000 valid, mutated and truncated datagrams. It must flag exactly the
 //! datagrams that a node would drop, and never raise a Lua error.
 
-use gossip_protocol::{MAGIC, fuzzing};
+use gossip_protocol::{MAGIC, TAG_BYTES, fuzzing};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng, RngExt, SeedableRng};
 
@@ -30,10 +30,12 @@ fn random_datagram(rng: &mut Xoshiro256PlusPlus) -> Vec<u8> {
 fn over_ipv6() -> Vec<u8> {
     let mut bytes = MAGIC.to_vec();
     bytes.extend(HEADER);
+    // The frame kind, and a list of one peer: node 13, with an IPv6 address.
     bytes.extend([0x0f, 1, 13, 1]);
     bytes.extend(std::net::Ipv6Addr::LOCALHOST.octets());
+    // Port 7013, and the flag that marks a reply.
     bytes.extend([0xfb, 0x65, 0x1b, 1]);
-    bytes.extend([0; 16]);
+    bytes.extend([0; TAG_BYTES]);
     bytes
 }
 
@@ -41,8 +43,13 @@ fn over_ipv6() -> Vec<u8> {
 /// just too short, complete, or longer.
 fn key_exchange(rng: &mut Xoshiro256PlusPlus) -> Vec<u8> {
     let (kind, length) = (rng.random_range(11..=12), rng.random_range(47..=50));
-    [&MAGIC[..], &HEADER, &[0x17, kind, length], &vec![rng.random(); usize::from(length) + 16]]
-        .concat()
+    [
+        &MAGIC[..],
+        &HEADER,
+        &[0x17, kind, length],
+        &vec![rng.random(); usize::from(length) + TAG_BYTES],
+    ]
+    .concat()
 }
 
 /// A random datagram with one or two mutations.
@@ -52,7 +59,7 @@ fn mutated(rng: &mut Xoshiro256PlusPlus) -> Vec<u8> {
         // Mostly mutate the bytes between the magic and the tag, which are the interesting ones.
         let all = rng.random_bool(0.1);
         let (first, last) =
-            if all { (0, bytes.len()) } else { (2, bytes.len().saturating_sub(16)) };
+            if all { (0, bytes.len()) } else { (2, bytes.len().saturating_sub(TAG_BYTES)) };
         if first >= last {
             continue;
         }
@@ -84,7 +91,7 @@ fn with_random_text(rng: &mut Xoshiro256PlusPlus) -> Vec<u8> {
     bytes.push(length);
     bytes.push(one_of(&[0x7f, 0x80, 0xc1, 0xc2, 0xdf, 0xe0, 0xed, 0xef, 0xf0, 0xf4, 0xf5]));
     bytes.extend((1..length).map(|_| one_of(&[0x80, 0x8f, 0x90, 0x9f, 0xa0, 0xbf, 0xc0, 0x61])));
-    bytes.extend([0; 16]);
+    bytes.extend([0; TAG_BYTES]);
     bytes
 }
 
@@ -94,8 +101,10 @@ fn with_random_path(rng: &mut Xoshiro256PlusPlus) -> Vec<u8> {
     let mut bytes = MAGIC.to_vec();
     let origin = one_of(&[8, 8, 8, 9, 0]);
     bytes.extend(HEADER);
+    // A rumor frame: kind, id and send time; then relays, repaired and hops.
     bytes.extend([0, origin, 1, 1, 0]);
     bytes.extend([one_of(&[1, 1, 16, 0, 17]), 0, one_of(&[1, 2, 2, 3, 3, 4])]);
+    // In a path, 0 marks omitted nodes, and 0xfb starts a longer varint.
     let mut path: Vec<u8> = (0..one_of(&[0, 0, 1, 2])).map(|_| one_of(&[0, 0, 1, 0xfb])).collect();
     if origin != 9 || one_of(&[0, 1]) == 1 {
         path.insert(0, origin);
@@ -103,8 +112,9 @@ fn with_random_path(rng: &mut Xoshiro256PlusPlus) -> Vec<u8> {
     path.push(one_of(&[9, 9, 9, 9, 8, 0]));
     bytes.push(u8::try_from(path.len()).unwrap());
     bytes.extend(path);
+    // A payload of one byte.
     bytes.extend([1, b'b']);
-    bytes.extend([0; 16]);
+    bytes.extend([0; TAG_BYTES]);
     bytes
 }
 

@@ -42,6 +42,7 @@ fn captured_fields_match_node_reports() {
         idle_reports.assert_frame_counts(&tshark);
         idle_reports.assert_neighbours(&lab, &tshark);
         assert_addresses(&lab, &tshark);
+        // Building the full tree of every datagram must raise no Lua error.
         tshark.read(&["-2", "-V", "-O", "gossip"]);
     });
 }
@@ -278,14 +279,14 @@ impl Reports {
             assert_eq!(rumor.sent_at(), reported["sent_at"].as_str().unwrap());
             let mut path = rumor.path();
             assert_eq!(rumor.number("hops"), path.len() as u64);
-            assert_eq!(path.last(), Some(&rumor.number_at("gossip.sender")));
-            let receiver = rumor.number_at("gossip.receiver");
+            assert_eq!(path.last(), Some(&rumor.field_number("gossip.sender")));
+            let receiver = rumor.field_number("gossip.receiver");
             // The payload may be omitted only if the receiver already sent the message to the
             // sender.
-            let (sender, id) = (rumor.number_at("gossip.sender"), rumor.text("id").to_owned());
+            let (sender, id) = (rumor.field_number("gossip.sender"), rumor.text("id").to_owned());
             let text = &rumor.0["gossip.rumor.text"];
             let is_reply = carried.contains(&(receiver, sender, id.clone()));
-            assert!(*text == reported["text"] || *text == "" && is_reply, "{text}");
+            assert!(*text == reported["text"] || (*text == "" && is_reply), "{text}");
             carried.insert((sender, receiver, id));
             path.push(receiver);
             captured_paths.entry((receiver, rumor.text("id").into())).or_default().push(path);
@@ -383,15 +384,17 @@ impl Rumor {
         rumors
     }
 
+    /// The field `gossip.rumor.NAME`.
     fn text(&self, name: &str) -> &str {
         self.0[format!("gossip.rumor.{name}")].as_str().unwrap()
     }
 
     fn number(&self, name: &str) -> u64 {
-        self.number_at(&format!("gossip.rumor.{name}"))
+        self.field_number(&format!("gossip.rumor.{name}"))
     }
 
-    fn number_at(&self, field: &str) -> u64 {
+    /// Like [`Rumor::number`], but takes the full name of a field.
+    fn field_number(&self, field: &str) -> u64 {
         let value = self.0[field].as_str();
         value.unwrap_or_else(|| panic!("no {field}: {}", self.0)).parse().unwrap()
     }

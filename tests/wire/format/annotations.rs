@@ -7,15 +7,18 @@ use super::examples_shown::is_documented;
 use super::large_messages::{assert_sent, payload};
 use super::*;
 
+// Node 8's message "banana" on the topic `cache`, as node 9 receives and relays it.
 const ON_TOPIC: &str =
     "17 0a 20 08 01 01 fd15cd853dfe9c9717 03 00 01 01 08 06 62616e616e61 07 00 05 6361636865";
 const ON_TOPIC_RELAYED: &str =
     "17 0a 21 08 01 01 fd15cd853dfe9c9717 03 00 02 02 08 09 06 62616e616e61 07 00 05 6361636865";
+// Node 9's message "cherry": with a lead of 1 ns, repaired 2 s later, and without an annotation.
 const WITH_LEAD: &str =
     "17 0a 1b 09 01 01 fd16cd853dfe9c9717 03 00 01 01 09 06 636865727279 02 01 00";
 const WITH_AGE: &str =
     "17 0a 1e 09 01 01 fd16cd853dfe9c9717 03 01 01 01 09 06 636865727279 05 01 00 fbd007";
 const WITHOUT_LEAD: &str = "00 09 01 01 fd16cd853dfe9c9717 03 00 01 01 09 06 636865727279";
+/// Node 9's large message on the topic `cache`. `HASH` stands for the payload's hash.
 const LARGE_ON_TOPIC: &str =
     "17 03 3d 09 01 01 fd15cd853dfe9c9717 03 00 01 01 09 00 fb0608 HASH 07 00 05 6361636865";
 
@@ -50,7 +53,7 @@ fn clock_lead_requires_extension_support() {
         let mut fixture = Fixture::with_unknown_features();
         fixture.feed(8, RUMOR);
         fixture.node.send(at(0), b"cherry", 3).unwrap();
-        assert_sent(&fixture.sent(), 10, CAPABILITY_PROBE);
+        assert_sent(&fixture.flush(), 10, CAPABILITY_PROBE);
         assert_sent(&fixture.feed(10, reply), 10, expected);
     }
 }
@@ -60,23 +63,24 @@ fn repaired_copy_includes_message_age() {
     let mut fixture = Fixture::new().joined();
     fixture.feed(8, RUMOR);
     fixture.node.send(at(0), b"cherry", 3).unwrap();
-    fixture.sent();
-    fixture.now = 2_000;
-    assert_sent(&fixture.feed(10, "03 01 09 01 01 00"), 10, WITH_AGE);
+    fixture.flush();
+    fixture.now_ms = 2_000;
+    let want_cherry = "03 01 09 01 01 00";
+    assert_sent(&fixture.feed(10, want_cherry), 10, WITH_AGE);
 }
 
 #[test]
 fn annotation_follows_manifest() {
     let mut fixture = Fixture::new().joined();
     fixture.node.send_on(at(0), &cache(), &payload(), 3).unwrap();
-    assert_sent(&fixture.sent(), 10, LARGE_ON_TOPIC);
+    assert_sent(&fixture.flush(), 10, LARGE_ON_TOPIC);
 }
 
 #[test]
 fn old_peer_gets_no_topic_messages() {
     let mut fixture = Fixture::with_unknown_features();
     fixture.node.send_on(at(0), &cache(), b"banana", 3).unwrap();
-    let sent = [fixture.sent(), fixture.feed(10, OLD_ANSWER), fixture.advance(1_000)].concat();
-    // Kind 0 is a rumor, and kind 23 an extension.
-    assert!(sent.iter().all(|(_, frame)| !matches!(frame[0], 0 | 23)), "{sent:02x?}");
+    let sent = [fixture.flush(), fixture.feed(10, OLD_ANSWER), fixture.advance(1_000)].concat();
+    // Kind 0 is a rumor.
+    assert!(sent.iter().all(|(_, frame)| !matches!(frame[0], 0 | EXTENSION_KIND)), "{sent:02x?}");
 }

@@ -20,7 +20,8 @@ fn replies_and_forwards_later_stamp_clock() {
 
 #[test]
 fn clock_requires_peer_support() {
-    for (reply, is_sent) in [(CAPABILITIES, true), ("17 00 01 07", false), (OLD_ANSWER, false)] {
+    let without_clocks = "17 00 01 07";
+    for (reply, is_sent) in [(CAPABILITIES, true), (without_clocks, false), (OLD_ANSWER, false)] {
         let mut fixture = Fixture::with_unknown_features();
         assert_sent(&fixture.feed(8, CLOCK_REQUEST), 10, CAPABILITY_PROBE);
         let sent = [fixture.feed(10, reply), fixture.advance(1_500)].concat();

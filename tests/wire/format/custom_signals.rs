@@ -36,22 +36,28 @@ fn with_example(mut fixture: Fixture) -> Fixture {
 
 #[test]
 fn signal_carries_strategy_hash() {
+    // The hash follows the frame kind, the extension kind and the length.
     assert_eq!(hex(CUSTOM_SIGNAL)[3..7], blake3::hash(b"example").as_bytes()[..4]);
     let mut fixture = with_example(Fixture::new());
     assert_sent(&fixture.feed(8, RUMOR), 10, CUSTOM_SIGNAL);
     assert_eq!(fixture.feed(8, CUSTOM_DATA), [(addr(8), hex(CUSTOM_DATA))]);
-    assert_eq!(fixture.feed(8, "17 0d 09 00000000 06 00 02 abcd"), []);
+    let with_other_hash = "17 0d 09 00000000 06 00 02 abcd";
+    assert_eq!(fixture.feed(8, with_other_hash), []);
+    // A node with another strategy ignores the signal.
     assert_eq!(Fixture::new().feed(8, CUSTOM_DATA), []);
 }
 
 #[test]
 fn signal_requires_peer_support() {
-    for (reply, is_sent) in [(CAPABILITIES, true), ("17 00 01 03", false), (OLD_ANSWER, false)] {
+    let without_custom_signals = "17 00 01 03";
+    for (reply, is_sent) in
+        [(CAPABILITIES, true), (without_custom_signals, false), (OLD_ANSWER, false)]
+    {
         let mut fixture = with_example(Fixture::with_unknown_features());
         assert_sent(&fixture.feed(8, RUMOR), 10, CAPABILITY_PROBE);
         let sent = [fixture.feed(10, reply), fixture.advance(1_000)].concat();
-        // Frame kind 23 is an extension.
-        let extensions: Vec<_> = sent.into_iter().filter(|(_, frame)| frame[0] == 23).collect();
+        let extensions: Vec<_> =
+            sent.into_iter().filter(|(_, frame)| frame[0] == EXTENSION_KIND).collect();
         assert_eq!(extensions, Vec::from_iter(is_sent.then(|| (addr(10), hex(CUSTOM_SIGNAL)))));
     }
 }

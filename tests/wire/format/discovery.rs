@@ -4,6 +4,18 @@
 use super::examples_shown::datagram;
 use super::*;
 
+// Each header has the magic, the version, the form, the sender and the sender's incarnation.
+const DISCOVER_FROM_9: &str = "67c5 02 04 09 01";
+const IDENTITY_FROM_12: &str = "67c5 02 05 0c 01";
+/// In a hello, the receiver follows.
+const HELLO_FROM_9_TO_12: &str = "67c5 02 00 09 01 0c";
+
+const NONCE_BYTES: usize = 16;
+/// The number of zeros that follow the nonce of a `discover`.
+const PADDING_BYTES: usize = 154;
+/// The first byte of a frame that lists the sender's neighbours.
+const NEIGHBOURS_KIND: u8 = 8;
+
 #[test]
 fn discover_reply_matches_document() {
     let mut fixture = Fixture::new();
@@ -20,25 +32,30 @@ fn discover_reply_matches_document() {
 
 #[test]
 fn polls_seed_then_sends_hello() {
-    let mut fixture = Fixture::with(|config| config.neighbours.clear());
-    fixture.node.set_seeds(at(0), &[addr(12)], false);
+    let mut fixture = Fixture::with_config(|config| config.neighbours.clear());
+    let has_unresolved_names = false;
+    fixture.node.set_seeds(at(0), &[addr(12)], has_unresolved_names);
     let sent = fixture.advance(100);
     let [(to, discover)] = &sent[..] else { panic!("{sent:?}") };
-    let nonce = &discover[6..22];
-    let expected = [&hex("67c5 02 04 09 01"), nonce, &[0; 154]].concat();
+    let header = hex(DISCOVER_FROM_9);
+    let nonce = &discover[header.len()..][..NONCE_BYTES];
+    let expected = [&header[..], nonce, &[0; PADDING_BYTES]].concat();
     assert_eq!((*to, discover), (addr(12), &reference_codec::tagged(&key().0, expected)));
 
     // The reply comes from another address of the seed, and ends with a field that a later release
     // might add.
-    let rest = hex("0102030405060708 0c 01 00 00 00 00 abcd");
+    let (instance, component) = ("0102030405060708", "0c 01 00 00");
+    let (wants_no_links, no_contacts, future_field) = ("00", "00", "abcd");
+    let rest = hex(&[instance, component, wants_no_links, no_contacts, future_field].concat());
     let identity =
-        reference_codec::tagged(&key().0, [&hex("67c5 02 05 0c 01"), nonce, &rest].concat());
+        reference_codec::tagged(&key().0, [&hex(IDENTITY_FROM_12), nonce, &rest].concat());
     let mut sent = fixture.feed_bytes(13, &identity);
     sent.extend(fixture.advance(100));
     let is_hello =
-        |(to, bytes): &Sent| *to == addr(12) && bytes.starts_with(&hex("67c5 02 00 09 01 0c"));
+        |(to, bytes): &Sent| *to == addr(12) && bytes.starts_with(&hex(HELLO_FROM_9_TO_12));
     assert!(sent.iter().any(is_hello), "{sent:?}");
 
+    // The same reply is not accepted twice.
     assert_eq!(fixture.feed_bytes(13, &identity), []);
     assert_eq!(fixture.node.status().counters.dropped_replayed, 1);
 }
@@ -55,10 +72,15 @@ fn advertises_address_in_greetings_and_shuffles() {
 fn advertised_address_is_forwarded_but_not_used_for_replies() {
     let mut fixture = Fixture::new();
     fixture.feed(8, HEARTBEAT);
-    fixture.feed(8, "0f 01 08 00 cb007108 fb581b 01");
-    let listed = hex("08 00 cb007108 fb581b");
+    // Node 8 advertises 203.0.113.8:7000, in a shuffle reply that lists only itself.
+    let advertised_peer = "08 00 cb007108 fb581b";
+    fixture.feed(8, &format!("0f 01 {advertised_peer} 01"));
+
+    let listed = hex(advertised_peer);
     let lists_address = |(to, frame): &Sent| {
-        *to == addr(10) && frame[0] == 8 && frame.windows(listed.len()).any(|peer| peer == listed)
+        *to == addr(10)
+            && frame[0] == NEIGHBOURS_KIND
+            && frame.windows(listed.len()).any(|peer| peer == listed)
     };
     assert!(fixture.feed(10, LINK_REQUEST).iter().any(lists_address));
     assert_eq!(fixture.feed(8, PROBE), [(addr(8), hex(ANSWER))]);

@@ -2,9 +2,10 @@
 
 use gossip_protocol::Security;
 
-use super::noise::{Handshake, documented};
+use super::noise::{Handshake, MESSAGE_BYTES, documented};
 use super::*;
 
+// The headers of the two key exchange frames: frame kind, extension kind and length.
 const INITIATION: &str = "17 0b 31";
 const RESPONSE: &str = "17 0c 30";
 
@@ -13,21 +14,23 @@ impl Fixture {
     /// neighbours initiate a key exchange, which their next datagram confirms.
     pub(super) fn secured(mut self, encryption: Encryption) -> Self {
         if encryption != Encryption::Off {
-            self.secure(encryption, None);
+            self.set_security(encryption, None);
             [8, 10].into_iter().for_each(|node| self.initiate(node));
         }
         self
     }
 
-    fn secure(&mut self, encryption: Encryption, label: Option<&str>) {
+    fn set_security(&mut self, encryption: Encryption, label: Option<&str>) {
         let mut security = Security::default();
         (security.encryption, security.label) = (encryption, label.map(String::from));
         self.node.secure(&security, [1; 32]).unwrap();
     }
 
+    /// Runs a key exchange that the peer `node` initiates.
     fn initiate(&mut self, node: u32) {
-        let mut handshake = Handshake::new(&self.sessions[&node].0.key, true);
-        let initiation = [&hex(documented(INITIATION))[..], &handshake.write(), &[1]].concat();
+        let mut handshake = Handshake::initiator(&self.peers[&node].session.key);
+        let flags = [1]; // requires encryption
+        let initiation = [&hex(documented(INITIATION))[..], &handshake.write(), &flags].concat();
         let sent = self.feed_clear(node, &initiation);
         let [(_, response)] = &sent[..] else { panic!("{sent:?}") };
         handshake.read(response.strip_prefix(&hex(documented(RESPONSE))[..]).unwrap());
@@ -35,13 +38,13 @@ impl Fixture {
     }
 
     fn use_keys(&mut self, node: u32, handshake: Handshake) {
-        self.sessions.get_mut(&node).unwrap().0.transport = Some(Arc::new(handshake.finish()));
+        self.peers.get_mut(&node).unwrap().session.transport = Some(Arc::new(handshake.finish()));
     }
 
     fn feed_clear(&mut self, from: u32, frames: &[u8]) -> Vec<Sent> {
-        let (session, sent, _) = self.sessions.get_mut(&from).unwrap();
-        *sent += 1;
-        let bytes = session.clear_datagram(from, *sent - 1, frames);
+        let peer = self.peers.get_mut(&from).unwrap();
+        let bytes = peer.session.clear_datagram(from, peer.counter_to_node, frames);
+        peer.counter_to_node += 1;
         self.feed_bytes(from, &bytes)
     }
 
@@ -63,12 +66,12 @@ fn responds_to_key_exchange_and_relays() {
 fn initiates_and_confirms_key_exchange() {
     for (encryption, flags) in [(Encryption::Transitional, 0), (Encryption::Required, 1)] {
         let mut fixture = Fixture::new();
-        fixture.secure(encryption, None);
+        fixture.set_security(encryption, None);
         let (_, initiation) = fixture.feed(8, PROBE).pop().unwrap();
         let body = initiation.strip_prefix(&hex(INITIATION)[..]).unwrap();
-        assert_eq!(body[48..], [flags]);
-        let mut handshake = Handshake::new(&fixture.sessions[&8].0.key, false);
-        handshake.read(&body[..48]);
+        assert_eq!(body[MESSAGE_BYTES..], [flags]);
+        let mut handshake = Handshake::responder(&fixture.peers[&8].session.key);
+        handshake.read(&body[..MESSAGE_BYTES]);
         let response = [&hex(RESPONSE)[..], &handshake.write()].concat();
         fixture.use_keys(8, handshake);
         assert_eq!(fixture.feed_clear(8, &response), [(addr(8), Vec::new())]);
@@ -80,17 +83,20 @@ fn initiates_and_confirms_key_exchange() {
 #[test]
 fn old_keys_decrypt_after_rekey() {
     let mut fixture = Fixture::new().secured(Encryption::Required).joined();
-    fixture.now = 120_000;
+    // After two minutes, the node initiates a new key exchange.
+    fixture.now_ms = 120_000;
     let sent = fixture.feed(8, PROBE);
     let body = sent.iter().find_map(|(_, frames)| frames.strip_prefix(&hex(INITIATION)[..]));
-    let mut handshake = Handshake::new(&fixture.sessions[&8].0.key, false);
-    handshake.read(&body.unwrap()[..48]);
+    let mut handshake = Handshake::responder(&fixture.peers[&8].session.key);
+    handshake.read(&body.unwrap()[..MESSAGE_BYTES]);
     let response = [&hex(RESPONSE)[..], &handshake.write()].concat();
-    let old = fixture.datagram(8, &[PROBE]);
+    let under_old_keys = fixture.datagram(8, &[PROBE]);
     fixture.use_keys(8, handshake);
     fixture.feed_clear(8, &response);
-    assert_eq!(fixture.feed_bytes(8, &old), [(addr(8), hex(ANSWER))]);
-    assert_ne!(fixture.out.datagrams().next().unwrap().1[9..11], old[9..11]);
+    assert_eq!(fixture.feed_bytes(8, &under_old_keys), [(addr(8), hex(ANSWER))]);
+    // The answer uses the new keys. Bytes 9 and 10 are the key id.
+    let (_, answer) = fixture.out.datagrams().next().unwrap();
+    assert_ne!(answer[9..11], under_old_keys[9..11]);
 }
 
 #[test]
@@ -118,7 +124,7 @@ fn rejects_non_minimal_encrypted_header() {
 #[test]
 fn label_derives_network_key() {
     let mut fixture = Fixture::new();
-    fixture.secure(Encryption::Off, Some("blue"));
+    fixture.set_security(Encryption::Off, Some("blue"));
     let unlabelled = reference_codec::hello((11, 1), (9, 0), [0x77; 16]);
     assert_eq!(fixture.feed_bytes(11, &unlabelled), []);
     let context = documented("gossip-network 2026 cluster label v1");

@@ -43,7 +43,7 @@ fn datagram_matches_document() {
 #[test]
 fn handshake_matches_document() {
     let mut fixture = Fixture::new();
-    fixture.now = 5_000;
+    fixture.now_ms = 5_000;
     let sent = fixture.feed_bytes(12, &datagram("hello"));
     assert_eq!(sent, [(addr(12), datagram("welcome"))]);
     fixture.feed_bytes(12, &datagram("opening"));

@@ -1,14 +1,27 @@
 //! Session handshakes, and resistance to replayed datagrams.
 //!
 //! The initiator sends a hello with a nonce, and the responder a welcome with a second nonce. The
-//! initiator's first datagrams in the session, called openings, repeat both nonces. The tests
-//! advance the clock by 9 s to let a nonce expire.
+//! initiator's first datagrams in the session, called openings, repeat both nonces.
 //!
 //! An incarnation numbers the starts of a node. Pairs such as `(9, 1)` are a node and its
 //! incarnation, where 0 means unknown.
 
 use super::reference_codec::{hello, hello_with_address, tagged, verify_welcome};
 use super::*;
+
+// The nonces that the tests choose when they act as a peer.
+const HELLO_NONCE: [u8; 16] = [0x77; 16];
+const WELCOME_NONCE: [u8; 16] = [0x88; 16];
+/// A time after which any nonce has expired.
+const NONCE_EXPIRY_MS: u64 = 9_000;
+
+/// The welcome with which `sender`, in its first incarnation, answers a hello from `receiver`.
+fn build_welcome(sender: u32, receiver: u32, session: &Session, hello_nonce: [u8; 16]) -> Vec<u8> {
+    let (magic_version_form, incarnation) = (hex("67c5 02 01"), varint(1));
+    let header =
+        [magic_version_form, varint(sender.into()), incarnation, varint(receiver.into())].concat();
+    tagged(&session.key, [&header[..], &hello_nonce, &WELCOME_NONCE].concat())
+}
 
 /// Returns the node's counter with this name.
 fn count(fixture: &Fixture, name: &str) -> u64 {
@@ -18,8 +31,8 @@ fn count(fixture: &Fixture, name: &str) -> u64 {
 
 /// Node 9, started separately from its neighbours, so that it needs a handshake with each.
 fn without_sessions() -> Fixture {
-    let mut fixture = Fixture::with(|config| config.launch = None);
-    fixture.sessions.clear();
+    let mut fixture = Fixture::with_config(|config| config.launch = None);
+    fixture.peers.clear();
     fixture
 }
 
@@ -39,15 +52,12 @@ fn verify_hello(bytes: &[u8], to: (u32, u64)) -> [u8; 16] {
 fn frames_follow_the_welcome() {
     let mut fixture = without_sessions();
     fixture.node.send(at(0), b"banana", 3).unwrap();
-    let sent = fixture.sent();
+    let sent = fixture.flush();
     assert_eq!(sent.iter().map(|(to, _)| *to).collect::<Vec<_>>(), [addr(8), addr(10)]);
     let nonce = verify_hello(&sent[0].1, (8, 0));
-    let (welcome_nonce, session) =
-        ([0x88; 16], Session::from_handshake((9, 1), (8, 1), nonce, [0x88; 16]));
-    let body = [&hex("67c5 02 01 08 01 09")[..], &nonce, &welcome_nonce].concat();
-    let opened = fixture.feed_bytes(8, &tagged(&session.key, body));
-    let rumor = "00 09 01 01 fd15cd853dfe9c9717 03 00 01 01 09 06 62616e616e61";
-    assert_eq!(opened, [(addr(8), session.opening((9, 1), 0, &hex(rumor)))]);
+    let session = Session::from_handshake((9, 1), (8, 1), nonce, WELCOME_NONCE);
+    let opened = fixture.feed_bytes(8, &build_welcome(8, 9, &session, nonce));
+    assert_eq!(opened, [(addr(8), session.opening((9, 1), 0, &hex(OWN_RUMOR)))]);
     // Once the peer has used the session, datagrams no longer need to carry the nonces.
     let sent = fixture.feed_bytes(8, &session.datagram(8, 0, &hex(PROBE)));
     assert_eq!(sent, [(addr(8), session.datagram(9, 1, &hex(ANSWER)))]);
@@ -59,10 +69,8 @@ fn welcome_must_match_hello() {
     let sent = fixture.advance(100);
     let nonce = verify_hello(&sent[0].1, (8, 0));
     let welcome = |sender: u32, receiver: u32, nonce: [u8; 16]| {
-        let session = Session::from_handshake((9, 1), (sender, 1), nonce, [0x88; 16]);
-        let ends = [varint(sender.into()), hex("01"), varint(receiver.into())].concat();
-        let body = [&hex("67c5 02 01")[..], &ends, &nonce, &[0x88; 16]].concat();
-        tagged(&session.key, body)
+        let session = Session::from_handshake((9, 1), (sender, 1), nonce, WELCOME_NONCE);
+        build_welcome(sender, receiver, &session, nonce)
     };
     let good = welcome(8, 9, nonce);
     let mut flipped = good.clone();
@@ -79,7 +87,7 @@ fn welcome_must_match_hello() {
         assert_eq!(count(&fixture, counter), before + 1, "{counter}");
         assert_eq!(count(&fixture, "sessions_made"), 0);
     }
-    fixture.now += 9_000;
+    fixture.now_ms += NONCE_EXPIRY_MS;
     fixture.feed_bytes(8, &good);
     assert_eq!(count(&fixture, "sessions_made"), 0, "nine seconds later");
 }
@@ -89,9 +97,8 @@ fn ignores_repeated_welcome() {
     let mut fixture = without_sessions();
     let sent = fixture.advance(100);
     let nonce = verify_hello(&sent[0].1, (8, 0));
-    let session = Session::from_handshake((9, 1), (8, 1), nonce, [0x88; 16]);
-    let body = [&hex("67c5 02 01 08 01 09")[..], &nonce, &[0x88; 16]].concat();
-    let welcome = tagged(&session.key, body);
+    let session = Session::from_handshake((9, 1), (8, 1), nonce, WELCOME_NONCE);
+    let welcome = build_welcome(8, 9, &session, nonce);
     for _ in 0..3 {
         fixture.feed_bytes(8, &welcome);
     }
@@ -101,7 +108,7 @@ fn ignores_repeated_welcome() {
 
 #[test]
 fn rejects_replayed_misaddressed_or_stale_opening() {
-    let nonce = [0x77; 16];
+    let nonce = HELLO_NONCE;
     let opening = |fixture: &mut Fixture| {
         let sent = fixture.feed_bytes(11, &hello((11, 1), (9, 0), nonce));
         let session = verify_welcome(&sent[0].1, (9, 1), (11, 1), nonce);
@@ -114,13 +121,15 @@ fn rejects_replayed_misaddressed_or_stale_opening() {
     assert_eq!(fixture.feed_bytes(11, &good).len(), 1);
     assert_eq!(fixture.feed_bytes(11, &good), []);
     assert_eq!(count(&fixture, "dropped_replayed"), 1);
+
+    // An opening is refused after its nonce has expired.
     let mut fixture = Fixture::new();
     let good = opening(&mut fixture);
-    fixture.now += 9_000;
+    fixture.now_ms += NONCE_EXPIRY_MS;
     assert_eq!(fixture.feed_bytes(11, &good), []);
     assert_eq!(count(&fixture, "dropped_session"), 1);
     // The same node has different nonces after a restart.
-    let mut other = Fixture::with(|config| config.start.nonce = [3; 16]);
+    let mut other = Fixture::with_config(|config| config.start.nonce = [3; 16]);
     assert_eq!(other.feed_bytes(11, &good), []);
     assert_eq!(count(&other, "sessions_made"), 0);
 }
@@ -148,7 +157,7 @@ fn unknown_address_gets_only_hello() {
     for mode in MODES {
         let mut fixture = Fixture::new().secured(mode).joined();
         fixture.feed(8, RUMOR);
-        let want = fixture.datagram(10, &["03 01 08 01 01 00"]);
+        let want = fixture.datagram(10, &[WANT_FIRST]);
         let sent = fixture.feed_bytes(66, &want);
         let [(to, bytes)] = &sent[..] else { panic!("{sent:?}") };
         assert_eq!(*to, addr(66));
@@ -169,9 +178,8 @@ fn follows_moved_peer_after_handshake() {
     let probe = fixture.datagram(8, &[PROBE]);
     let sent = fixture.feed_bytes(18, &probe);
     let nonce = verify_hello(&sent[0].1, (8, 1));
-    let session = Session::from_handshake((9, 1), (8, 1), nonce, [0x88; 16]);
-    let body = [&hex("67c5 02 01 08 01 09")[..], &nonce, &[0x88; 16]].concat();
-    fixture.feed_bytes(18, &tagged(&session.key, body));
+    let session = Session::from_handshake((9, 1), (8, 1), nonce, WELCOME_NONCE);
+    fixture.feed_bytes(18, &build_welcome(8, 9, &session, nonce));
     let moved = fixture.node.status().peers;
     assert_eq!(moved.iter().find(|peer| peer.node == NodeId(8)).unwrap().addr, addr(18));
     let sent = fixture.feed_bytes(18, &session.datagram(8, 0, &hex(PROBE)));
@@ -190,14 +198,17 @@ fn hello_reply_reports_known_address() {
     let mut fixture = Fixture::new().joined();
     // The sender could be node 8 itself, a restart of it, or another node with its number.
     for incarnation in [1, 2] {
-        let sent = fixture.feed_bytes(66, &hello((8, incarnation), (9, 0), [0x77; 16]));
+        let sent = fixture.feed_bytes(66, &hello((8, incarnation), (9, 0), HELLO_NONCE));
         assert_eq!(sent[0].0, addr(66));
-        assert_hello_reply(&sent, (8, 1), "01 00 7f000001 fb601b");
+        let address_of_8 = "01 00 7f000001 fb601b";
+        assert_hello_reply(&sent, (8, 1), address_of_8);
     }
+
+    // Once node 8 has been silent for a while, the hello from the new address is welcomed.
     let before = fixture.state();
-    fixture.now += 2_500;
-    let sent = fixture.feed_bytes(66, &hello((8, 1), (9, 0), [0x77; 16]));
-    verify_welcome(&sent[0].1, (9, 1), (8, 1), [0x77; 16]);
+    fixture.now_ms += 2_500;
+    let sent = fixture.feed_bytes(66, &hello((8, 1), (9, 0), HELLO_NONCE));
+    verify_welcome(&sent[0].1, (9, 1), (8, 1), HELLO_NONCE);
     assert_eq!(sent[0].0, addr(66));
     assert_eq!(fixture.state().peers.len(), before.peers.len());
 }
@@ -205,27 +216,28 @@ fn hello_reply_reports_known_address() {
 #[test]
 fn raises_incarnation_above_known_one() {
     let mut fixture = without_sessions();
-    let before = fixture.node.send(at(0), b"banana", 3).unwrap();
-    fixture.sent();
-    let hello_bytes = hello((8, 1), (9, 700), [0x77; 16]);
+    let id = fixture.node.send(at(0), b"banana", 3).unwrap();
+    fixture.flush();
+
+    // Node 8 remembers node 9 in incarnation 700.
+    let hello_bytes = hello((8, 1), (9, 700), HELLO_NONCE);
     let sent = fixture.feed_bytes(8, &hello_bytes);
-    let now = fixture.state().incarnation;
-    assert!(now > 700);
-    let (nonce, welcome_nonce) = (nonce_of(&sent[0].1), [0x88; 16]);
-    assert_eq!(sent[0], (addr(8), hello((9, now), (8, 0), nonce)));
-    let raised = Event::IncarnationRaised { before: 1, known: 700, now };
+    let incarnation = fixture.state().incarnation;
+    assert!(incarnation > 700);
+    let nonce = nonce_of(&sent[0].1);
+    assert_eq!(sent[0], (addr(8), hello((9, incarnation), (8, 0), nonce)));
+    let raised = Event::IncarnationRaised { before: 1, known: 700, now: incarnation };
     assert!(fixture.out.events.contains(&raised), "{:?}", fixture.out.events);
     // The queued message is now sent, and keeps its original ID.
-    let session = Session::from_handshake((9, now), (8, 1), nonce, welcome_nonce);
-    let body = [&hex("67c5 02 01 08 01 09")[..], &nonce, &welcome_nonce].concat();
-    let sent = fixture.feed_bytes(8, &tagged(&session.key, body));
-    assert_eq!(before.to_string(), "9.1");
-    let rumor = hex("00 09 01 01 fd15cd853dfe9c9717 03 00 01 01 09 06 62616e616e61");
-    assert_eq!(sent, [(addr(8), session.opening((9, now), 0, &rumor))]);
+    let session = Session::from_handshake((9, incarnation), (8, 1), nonce, WELCOME_NONCE);
+    let sent = fixture.feed_bytes(8, &build_welcome(8, 9, &session, nonce));
+    assert_eq!(id.to_string(), "9.1");
+    let rumor = hex(OWN_RUMOR);
+    assert_eq!(sent, [(addr(8), session.opening((9, incarnation), 0, &rumor))]);
     // A replay of that hello, or one with the current incarnation, changes nothing.
-    for known in [700, now] {
+    for known in [700, incarnation] {
         fixture.feed_bytes(8, &hello((8, 1), (9, known), [0x78; 16]));
-        assert_eq!(fixture.state().incarnation, now);
+        assert_eq!(fixture.state().incarnation, incarnation);
     }
 }
 
@@ -236,7 +248,8 @@ fn verifies_node_number_conflict() {
         fixture.out.events.contains(&taken)
     };
     let mut fixture = without_sessions();
-    let conflict = hello_with_address((8, 1), (9, 5), "01 00 7f000001 fb9a1b", [0x77; 16]);
+    // Node 8 reports that it hears another node 9, at the address of node 66.
+    let conflict = hello_with_address((8, 1), (9, 5), "01 00 7f000001 fb9a1b", HELLO_NONCE);
     let sent = fixture.feed_bytes(8, &conflict);
     assert_eq!((sent.len(), sent[0].0), (1, addr(66)));
     let nonce = verify_hello(&sent[0].1, (9, 0));
@@ -246,14 +259,15 @@ fn verifies_node_number_conflict() {
         assert_eq!(fixture.feed_bytes(from, &sent[0].1), []);
     }
     assert_eq!(count(&fixture, "dropped_own"), 3);
+
+    // Only a welcome that repeats the hello's nonce proves the conflict.
     for (nonce, is_fresh) in [([0x99; 16], false), (nonce, true)] {
-        let session = Session::from_handshake((9, 1), (9, 1), nonce, [0x88; 16]);
-        let body = [&hex("67c5 02 01 09 01 09")[..], &nonce, &[0x88; 16]].concat();
-        fixture.feed_bytes(66, &tagged(&session.key, body));
+        let session = Session::from_handshake((9, 1), (9, 1), nonce, WELCOME_NONCE);
+        fixture.feed_bytes(66, &build_welcome(9, 9, &session, nonce));
         assert_eq!(taken(&fixture), is_fresh);
     }
     // The other node with this number sends a welcome, and is otherwise unaffected.
-    let mut other = Fixture::with(|config| config.start.nonce = [3; 16]).joined();
+    let mut other = Fixture::with_config(|config| config.start.nonce = [3; 16]).joined();
     let before = other.state();
     let answer = other.feed_bytes(12, &sent[0].1);
     verify_welcome(&answer[0].1, (9, 1), (9, 1), nonce);
@@ -263,9 +277,9 @@ fn verifies_node_number_conflict() {
 #[test]
 fn restarted_peer_gets_new_session() {
     let mut fixture = Fixture::new().joined();
-    let nonce = [0x77; 16];
+    let nonce = HELLO_NONCE;
     let old = fixture.datagram(8, &[PROBE]);
-    fixture.sessions.remove(&8);
+    fixture.peers.remove(&8);
     let sent = fixture.feed_bytes(8, &hello((8, 2), (9, 0), nonce));
     let session = verify_welcome(&sent[0].1, (9, 1), (8, 2), nonce);
     assert_eq!(fixture.feed_bytes(8, &session.opening((8, 2), 0, &hex(PROBE))).len(), 1);
@@ -278,9 +292,9 @@ fn restarted_peer_gets_new_session() {
 #[test]
 fn drops_misaddressed_and_unauthenticated_hellos() {
     let mut fixture = Fixture::new();
-    assert_eq!(fixture.feed_bytes(11, &hello((11, 1), (8, 0), [0x77; 16])), []);
+    assert_eq!(fixture.feed_bytes(11, &hello((11, 1), (8, 0), HELLO_NONCE)), []);
     assert_eq!(count(&fixture, "dropped_session"), 1);
-    let good = hello((11, 1), (9, 0), [0x77; 16]);
+    let good = hello((11, 1), (9, 0), HELLO_NONCE);
     let wrong_key = tagged(&[7; 32], good[..good.len() - 16].to_vec());
     assert_eq!(fixture.feed_bytes(11, &wrong_key), []);
     assert_eq!(count(&fixture, "dropped_tag"), 1);
@@ -298,7 +312,7 @@ fn rate_limits_new_sessions() {
     };
     assert_eq!([1, 2, 3].map(|nonce| opening(&mut fixture, [nonce; 16])), [1, 1, 0]);
     assert_eq!(count(&fixture, "limit_sessions_refused"), 1);
-    fixture.now += 9_000;
+    fixture.now_ms += NONCE_EXPIRY_MS;
     assert_eq!(opening(&mut fixture, [4; 16]), 1);
 }
 
@@ -331,7 +345,7 @@ proptest! {
             hello((8, 1), (9, 0), [1; 16]),
             hello((11, 1), (9, 0), [2; 16]),
             fixture.datagram(8, &[PROBE]),
-            fixture.datagram(10, &["03 01 08 01 01 00"]),
+            fixture.datagram(10, &[WANT_FIRST]),
             fixture.datagram(8, &[LEAVE]),
             // If it is encrypted, this is the shortest valid datagram.
             fixture.datagram(8, &[]),

@@ -18,7 +18,7 @@ fn with_hash(frame: &str) -> String {
     frame.replace("HASH", &blake3::hash(&payload()).to_hex())
 }
 
-/// A frame with one of the two full chunks.
+/// A frame with the packet number `packet` and the full chunk `index`, which is 0 or 1.
 fn chunk(packet: u8, index: u8) -> String {
     let data = format!("{:02x}", b'a' + index).repeat(1_024);
     format!("17 07 fb0904 {packet:02x} 00 08 01 01 {index:02x} fb0004 {data}")
@@ -67,7 +67,9 @@ fn copy_triggers_fetch_and_announce() {
 #[test]
 fn reports_loss_and_relays_when_complete() {
     let (mut fixture, _) = fetching();
-    fixture.feed(8, &[ACCEPTED, "17 08 01 00", &chunk(1, 0)].join(" "));
+    let ping_in_packet_0 = "17 08 01 00";
+    fixture.feed(8, &[ACCEPTED, ping_in_packet_0, &chunk(1, 0)].join(" "));
+    // `LAST_CHUNK` is packet 3, so packet 2, with the middle chunk, is missing.
     assert_sent(&fixture.feed(8, LAST_CHUNK), 8, ACK);
     assert!(delivered(&fixture).is_empty());
     // The ping is packet 4, so the largest packet number rises and the bitmap of missing packets
@@ -80,8 +82,10 @@ fn reports_loss_and_relays_when_complete() {
 #[test]
 fn fetch_gets_chunks() {
     let mut fixture = holding();
-    let sent = fixture.feed(10, "17 05 06 08 01 01 01 02 01");
+    let fetch_last_chunk = "17 05 06 08 01 01 01 02 01";
+    let sent = fixture.feed(10, fetch_last_chunk);
     assert_sent(&sent, 10, ACCEPTED);
+    // Node 9 numbers its own packets from 0, so the chunk is packet 0 and the ping packet 1.
     assert_sent(&sent, 10, &LAST_CHUNK.replacen("03", "00", 1));
     // Without an acknowledgement, the node asks for one.
     assert_sent(&fixture.advance(1_500), 10, &PING.replace("04", "01"));
@@ -104,14 +108,13 @@ fn whole_rumor_cancels_fetch() {
 
 #[test]
 fn peer_without_chunks_gets_whole_rumor() {
-    for reply in [OLD_ANSWER, "17 00 01 01"] {
+    for reply in [OLD_ANSWER, QUERIES_ONLY] {
         let mut fixture = Fixture::with_unknown_features();
         fixture.node.send(at(0), &payload(), 3).unwrap();
-        assert_sent(&fixture.sent(), 10, CAPABILITY_PROBE);
+        assert_sent(&fixture.flush(), 10, CAPABILITY_PROBE);
         let sent = fixture.feed(10, reply);
         let start = hex("00 09 01 01 fd15cd853dfe9c9717 03 00 01 01 09 fb0608");
         assert!(sent.contains(&(addr(10), [start, payload()].concat())), "{sent:02x?}");
-        // Frame kind 23 is an extension.
-        assert!(sent.iter().all(|(_, frame)| frame[0] != 23));
+        assert!(sent.iter().all(|(_, frame)| frame[0] != EXTENSION_KIND));
     }
 }

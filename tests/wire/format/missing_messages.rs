@@ -35,7 +35,7 @@ fn subscription_from_now_skips_gap_dated_before_it() {
         fixture = fixture.joined();
         fixture.advance(1_000);
     }
-    let batch = fixture.node.read(at(fixture.now), &mut subscription);
+    let batch = fixture.node.read(at(fixture.now_ms), &mut subscription);
     assert_eq!((batch.items.len(), batch.skipped.len()), (0, 1));
     assert_eq!(fixture.node.delivery_status().gaps, 1);
 }

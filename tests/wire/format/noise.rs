@@ -9,6 +9,9 @@ use gossip_protocol::testing::snow::{Builder, Error, HandshakeState, StatelessTr
 
 use super::examples_shown;
 
+/// The length of a handshake message: an ephemeral key of 32 bytes and a tag of 16.
+pub(super) const MESSAGE_BYTES: usize = 48;
+
 /// A string that the document must show.
 pub(super) fn documented(text: &str) -> &str {
     assert!(examples_shown::is_documented(text), "docs/wire-format.md does not show {text}");
@@ -26,7 +29,15 @@ pub(super) struct Transport {
 }
 
 impl Handshake {
-    pub(super) fn new(session_key: &[u8; 32], is_initiator: bool) -> Self {
+    pub(super) fn initiator(session_key: &[u8; 32]) -> Self {
+        Self::new(session_key, true)
+    }
+
+    pub(super) fn responder(session_key: &[u8; 32]) -> Self {
+        Self::new(session_key, false)
+    }
+
+    fn new(session_key: &[u8; 32], is_initiator: bool) -> Self {
         let psk = blake3::derive_key(documented("gossip-network 2026 noise psk v1"), session_key);
         let pattern = documented("Noise_NNpsk0_25519_ChaChaPoly_BLAKE2s").parse().unwrap();
         let resolver = FallbackResolver::new(Box::new(DefaultResolver), Box::new(FixedRandom));
@@ -39,9 +50,9 @@ impl Handshake {
         )
     }
 
-    pub(super) fn write(&mut self) -> [u8; 48] {
-        let mut message = [0; 48];
-        assert_eq!(self.0.write_message(&[], &mut message), Ok(48));
+    pub(super) fn write(&mut self) -> [u8; MESSAGE_BYTES] {
+        let mut message = [0; MESSAGE_BYTES];
+        assert_eq!(self.0.write_message(&[], &mut message), Ok(MESSAGE_BYTES));
         message
     }
 

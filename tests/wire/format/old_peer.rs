@@ -11,14 +11,15 @@ use super::*;
 /// frame, and returns the number of capability probes that they answered.
 fn run_between_old_peers(fixture: &mut Fixture, seconds: u64) -> usize {
     let mut probes = 0;
+    // Each step takes 10 ms, and the neighbours send a heartbeat every 200 ms.
     for step in 0..seconds * 100 {
-        let mut sent = fixture.sent();
+        let mut sent = fixture.flush();
         sent.extend(fixture.advance(10));
         if step % 20 == 0 {
             sent.extend([8, 10].into_iter().flat_map(|node| fixture.feed(node, HEARTBEAT)));
         }
         while let Some((to, frame)) = sent.pop() {
-            assert_ne!(frame[0], 23, "an extension frame for {to}");
+            assert_ne!(frame[0], EXTENSION_KIND, "an extension frame for {to}");
             if frame == hex(CAPABILITY_PROBE) {
                 probes += 1;
                 sent.extend(fixture.feed(u32::from(to.port()) - 7000, OLD_ANSWER));
@@ -29,7 +30,7 @@ fn run_between_old_peers(fixture: &mut Fixture, seconds: u64) -> usize {
 }
 
 /// The peers that the node has reported as not supporting queries since the last call.
-fn reported(fixture: &mut Fixture) -> Vec<SocketAddr> {
+fn take_reported_peers(fixture: &mut Fixture) -> Vec<SocketAddr> {
     let addr = |notice| match notice {
         Notice::QueriesUnsupported { addr, .. } => addr,
         other => panic!("{other:?}"),
@@ -45,7 +46,7 @@ fn probes_and_reports_old_peer_once() {
     assert_eq!(run_between_old_peers(&mut fixture, 5), 0, "nothing needs an extension yet");
     let mut probes = 0;
     for _ in 0..3 {
-        fixture.node.survey(at(fixture.now), Query::Members, Duration::from_secs(2)).unwrap();
+        fixture.node.survey(at(fixture.now_ms), Query::Members, Duration::from_secs(2)).unwrap();
         probes += run_between_old_peers(&mut fixture, 1);
         let (_, survey) = fixture.node.next_survey().expect("it ends before its timeout");
         let states: Vec<_> = survey.members.iter().map(|it| (it.node.0, it.state)).collect();
@@ -55,7 +56,7 @@ fn probes_and_reports_old_peer_once() {
         probes += run_between_old_peers(&mut fixture, 30);
     }
     assert_eq!(probes, 2, "one for each peer");
-    assert_eq!(reported(&mut fixture), [addr(8), addr(10)]);
+    assert_eq!(take_reported_peers(&mut fixture), [addr(8), addr(10)]);
 }
 
 #[test]
@@ -66,18 +67,18 @@ fn request_via_old_peer_is_unsupported() {
     for _ in 0..3 {
         assert_eq!(fixture.feed(8, REQUEST_FOR_10), [(addr(8), hex(UNSUPPORTED))]);
     }
-    assert_eq!(reported(&mut fixture), [addr(10)]);
+    assert_eq!(take_reported_peers(&mut fixture), [addr(10)]);
 }
 
 #[test]
 fn probing_stops_when_survey_ends() {
     let mut fixture = Fixture::with_unknown_features();
     fixture.node.survey(at(0), Query::Members, Duration::from_secs(1)).unwrap();
-    let mut sent = fixture.sent();
+    let mut sent = fixture.flush();
     sent.extend(fixture.advance(1_100));
     let (_, survey) = fixture.node.next_survey().unwrap();
     assert_eq!(survey.members[0].state, MemberState::NoAnswer);
-    assert!(sent.iter().all(|(_, frame)| frame[0] != 23));
+    assert!(sent.iter().all(|(_, frame)| frame[0] != EXTENSION_KIND));
     let probes = sent.iter().filter(|sent| **sent == (addr(8), hex(CAPABILITY_PROBE))).count();
     assert!((2..=10).contains(&probes), "{probes} probes");
     assert!(fixture.advance(30_000).iter().all(|(_, frame)| *frame != hex(CAPABILITY_PROBE)));

@@ -8,7 +8,8 @@ use super::*;
 
 #[test]
 fn refused_message_gets_receipt_instead_of_got() {
-    let mut fixture = Fixture::with(|config| config.limits_mut().text_bytes_max = 1).joined();
+    let mut fixture =
+        Fixture::with_config(|config| config.limits_mut().text_bytes_max = 1).joined();
     fixture.feed(8, RUMOR);
     assert_eq!(fixture.feed(8, HAVE), [(addr(8), hex(RECEIPT_REFUSED))]);
 }
@@ -18,8 +19,8 @@ fn only_running_node_confirms_keeping_a_message() {
     let mut fixture = Fixture::new().joined();
     fixture.feed(8, RUMOR);
     assert_eq!(fixture.feed(8, RECEIPT_STOPPING), [(addr(8), hex(RECEIPT_KEPT))]);
-    fixture.node.hand_over(at(fixture.now));
-    assert_sent(&fixture.sent(), 8, RECEIPT_STOPPING);
+    fixture.node.hand_over(at(fixture.now_ms));
+    assert_sent(&fixture.flush(), 8, RECEIPT_STOPPING);
     assert_eq!(fixture.feed(8, RECEIPT_STOPPING), []);
 }
 

@@ -79,8 +79,9 @@ pub(crate) fn verify_welcome(
         [&hex("67c5 02 01")[..], &encode_instance(sender), &varint(receiver.0.into()), &nonce];
     let prefix = prefix.concat();
     let (body, _) = welcome.split_at(welcome.len() - 16);
-    let responder = body.strip_prefix(&prefix[..]).unwrap();
-    let session = Session::from_handshake(receiver, sender, nonce, responder.try_into().unwrap());
+    let welcome_nonce = body.strip_prefix(&prefix[..]).unwrap();
+    let session =
+        Session::from_handshake(receiver, sender, nonce, welcome_nonce.try_into().unwrap());
     assert_eq!(tagged(&session.key, body.to_vec()), welcome);
     session
 }
@@ -97,7 +98,7 @@ pub(crate) struct Session {
 
 impl Session {
     /// Derives a session's key and ID from the network key and these byte strings.
-    fn of(inputs: &[&[u8]]) -> Self {
+    fn derive(inputs: &[&[u8]]) -> Self {
         let mut hasher = blake3::Hasher::new_keyed(&key().0);
         hasher.update(&inputs.concat());
         let mut bytes = [0; 36];
@@ -115,7 +116,7 @@ impl Session {
     pub(crate) fn launched(a: u32, b: u32) -> Self {
         let (low, high) = (a.min(b).to_le_bytes(), a.max(b).to_le_bytes());
         let incarnation = 1u64.to_le_bytes();
-        Self::of(&[b"gossip-network 2026 launch v2", &LAUNCH, &low, &high, &incarnation])
+        Self::derive(&[b"gossip-network 2026 launch v2", &LAUNCH, &low, &high, &incarnation])
     }
 
     /// The session that results from a handshake with these nonces.
@@ -131,7 +132,7 @@ impl Session {
         let (first, second) = (end(initiator), end(responder));
         let inputs: [&[u8]; 5] =
             [b"gossip-network 2026 session v2", &first, &second, &hello_nonce, &welcome_nonce];
-        Self { nonces: [hello_nonce, welcome_nonce], ..Self::of(&inputs) }
+        Self { nonces: [hello_nonce, welcome_nonce], ..Self::derive(&inputs) }
     }
 
     /// The header of a datagram in an established session. It has form 6 (encrypted) after a key
@@ -177,8 +178,8 @@ impl Session {
             let message = bytes.strip_prefix(&self.header(sender, counter)[..]).unwrap();
             return transport.decrypt(counter, message);
         }
-        let header = self.clear_datagram(sender, counter, &[]).len() - 16;
-        let frames = &bytes[header..bytes.len() - 16];
+        let header_bytes = self.clear_datagram(sender, counter, &[]).len() - 16;
+        let frames = &bytes[header_bytes..bytes.len() - 16];
         assert_eq!(self.clear_datagram(sender, counter, frames), bytes);
         frames.to_vec()
     }

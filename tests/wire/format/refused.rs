@@ -18,6 +18,7 @@ fn drop_counter_for(fixture: &mut Fixture, bytes: &[u8]) -> &'static str {
     let changed: Vec<&str> =
         pairs.filter(|((_, a), (_, b))| a != b).map(|((name, _), _)| name).collect();
     let dropped: Vec<&&str> = changed.iter().filter(|n| n.starts_with("dropped_")).collect();
+    // Apart from `datagrams_received` and `bytes_received`, only one drop counter may change.
     let others = changed.iter().filter(|n| !n.ends_with("s_received")).count();
     assert_eq!((dropped.len(), others), (1, 1), "{changed:?}");
     dropped[0]
@@ -48,6 +49,7 @@ fn rejects_other_protocols_and_versions() {
 #[test]
 fn rejects_invalid_tags() {
     let good = next_datagram(&[RUMOR]);
+    // The form is 3 (session), and the sender is node 8.
     assert_eq!(good[3..5], [3, 8]);
     // Starts at the datagram counter. Changes to earlier bytes are dropped for other reasons.
     for index in 9..good.len() {

@@ -30,18 +30,21 @@ fn list(bytes: &[u8]) -> Vec<u8> {
 /// A response frame with the bytes `range` of `answer`, from the responder's first snapshot of that
 /// answer. `envelope` holds the route and the identifiers of the request.
 fn page(envelope: &[u8], answer: &[u8], range: std::ops::Range<usize>) -> Vec<u8> {
+    // The snapshot's number and length, and the offset of this page.
     let position = [1, answer.len() as u64, range.start as u64].map(varint).concat();
+    // Outcome 0 is a page. The responder's wall clock follows it.
     let body = [envelope, &[0], &varint(SENT_AT), &position, &list(&answer[range])].concat();
     [hex("17 02"), list(&body)].concat()
 }
 
 /// Node 8's request with this query.
 fn request(query: &str) -> Vec<u8> {
+    // The route 8, 9; survey 7; sent at 5; from offset 0.
     let body = [hex("02 08 09 07 05 00"), list(&hex(query))].concat();
     [hex("17 01"), list(&body)].concat()
 }
 
-fn feed(fixture: &mut Fixture, from: u32, frame: &[u8]) -> Vec<Sent> {
+fn feed_frame(fixture: &mut Fixture, from: u32, frame: &[u8]) -> Vec<Sent> {
     fixture.feed(from, &frame.iter().map(|byte| format!("{byte:02x}")).collect::<String>())
 }
 
@@ -54,25 +57,26 @@ fn member_info() -> Vec<u8> {
 /// Node 9 in the state that the document's example response describes.
 fn responder() -> Fixture {
     let mut fixture = Fixture::named().joined();
-    fixture.feed(8, "08 01 00 01 09 00 7f000001 fb611b");
+    let neighbours_of_8 = "08 01 00 01 09 00 7f000001 fb611b";
+    fixture.feed(8, neighbours_of_8);
     fixture
 }
 
 /// Runs a survey at node 8, feeds it `answer` from node 9 in pages of 50 bytes, and returns the
 /// decoded answer.
 fn decoded(query: Query, encoded_query: &str, answer: &[u8]) -> Answer {
-    let mut fixture = Fixture::with(|config| {
+    let mut fixture = Fixture::with_config(|config| {
         config.node = NodeId(8);
         config.neighbours = vec![PeerAddr { node: NodeId(9), addr: addr(9) }];
     });
-    fixture.sessions = [(9, (Session::launched(8, 9), 0, 0))].into();
+    fixture.peers = [(9, Peer::new(Session::launched(8, 9)))].into();
     fixture.feed(9, HEARTBEAT);
     fixture.node.survey(at(0), query, Duration::from_secs(1)).unwrap();
     let envelope = [hex("02 08 09"), varint(SENT_AT), varint(0)].concat();
     let body = [&envelope[..], &[0], &list(&hex(encoded_query))].concat();
-    assert_eq!(fixture.sent(), [(addr(9), [hex("17 01"), list(&body)].concat())]);
+    assert_eq!(fixture.flush(), [(addr(9), [hex("17 01"), list(&body)].concat())]);
     for start in (0..answer.len()).step_by(50) {
-        feed(&mut fixture, 9, &page(&envelope, answer, start..answer.len().min(start + 50)));
+        feed_frame(&mut fixture, 9, &page(&envelope, answer, start..answer.len().min(start + 50)));
     }
     // Node 10, which the answer names, never responds.
     fixture.advance(1_100);
@@ -82,7 +86,8 @@ fn decoded(query: Query, encoded_query: &str, answer: &[u8]) -> Answer {
 
 #[test]
 fn capability_probe_gets_capabilities() {
-    let sent = Fixture::new().joined().feed(8, "0b 01 08 00 00000000 00");
+    let capability_probe_from_8 = "0b 01 08 00 00000000 00";
+    let sent = Fixture::new().joined().feed(8, capability_probe_from_8);
     assert_eq!(sent, [(addr(8), hex(CAPABILITIES))]);
 }
 
@@ -114,8 +119,9 @@ fn requests_and_responses_follow_their_route() {
 
 #[test]
 fn an_unknown_query_is_unsupported() {
-    let sent = feed(&mut responder(), 8, &request("63"));
-    assert_eq!(sent, [(addr(8), hex("17 02 07 02 08 09 07 05 01 09"))]);
+    let sent = feed_frame(&mut responder(), 8, &request("63"));
+    let unsupported_by_9 = "17 02 07 02 08 09 07 05 01 09";
+    assert_eq!(sent, [(addr(8), hex(unsupported_by_9))]);
 }
 
 #[test]
@@ -148,6 +154,8 @@ fn decodes_answer_with_unknown_fields() {
 #[test]
 fn message_results_keep_their_encoding() {
     assert!(is_documented(MESSAGE) && is_documented(FULL_IDS) && is_documented(PAYLOAD_BYTES));
+
+    // Node 9 encodes each result. It holds 8.1, and does not know 8.2.
     for (query, result) in [
         (MESSAGE, HELD),
         ("02 08 01 01 00", &HELD.replace("06 62616e616e61", "00")),
@@ -158,9 +166,11 @@ fn message_results_keep_their_encoding() {
     ] {
         let mut fixture = responder();
         fixture.feed(8, RUMOR);
-        let sent = feed(&mut fixture, 8, &request(query));
+        let sent = feed_frame(&mut fixture, 8, &request(query));
         assert!(sent[0].1.ends_with(&hex(result)), "{query}: {:02x?}", sent[0].1);
     }
+
+    // Node 8 decodes the result for a held message.
     let id = MessageId::new(8, 1, 1);
     let query = Query::Message { id, payload_from: Some(NodeId(9)) };
     let result = decoded(query, MESSAGE, &[member_info(), hex(HELD)].concat()).result;
@@ -173,6 +183,7 @@ fn message_results_keep_their_encoding() {
 #[test]
 fn status_keeps_field_order() {
     let fields: Vec<&str> = STATUS_FIELDS.lines().collect();
+    // The leading fields, which are asserted by name. Each later field holds its position, from 1.
     let start = hex("01 09 01 00 01 0c 00 7f000001 fb641b 02 000000000000e03f 03 04 05 06 07 01");
     let numbers = (1..=fields.len() as u64).flat_map(varint).collect();
     let result = decoded(Query::Status, "01", &[member_info(), start, numbers].concat()).result;

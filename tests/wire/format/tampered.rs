@@ -6,16 +6,20 @@ use super::*;
 /// the message that crosses that limit), and one listing.
 const RESPONSE_BYTES_MAX: usize = (64 << 10) + UDP_PAYLOAD_BYTES_MAX + 32_768;
 
+/// The length of the magic and the version, with which every datagram starts.
+const PREFIX_BYTES: usize = 3;
+
 /// A joined node that holds its own messages and one from a peer.
 fn busy_node(mode: Encryption) -> Fixture {
-    let mut fixture = Fixture::with(|config| config.limits_mut().packed_datagram_bytes_max = 8_192)
-        .secured(mode)
-        .joined();
+    let mut fixture =
+        Fixture::with_config(|config| config.limits_mut().packed_datagram_bytes_max = 8_192)
+            .secured(mode)
+            .joined();
     fixture.feed(8, RUMOR);
     for _ in 0..5 {
         fixture.node.send(at(0), &[b'x'; 30_000], 2).unwrap();
     }
-    fixture.sent();
+    fixture.flush();
     fixture
 }
 
@@ -57,7 +61,7 @@ fn session_key() -> [u8; 32] {
 /// only appends a tag.
 fn resealed(fixture: &Fixture, header: &[u8], bytes: Vec<u8>) -> Vec<u8> {
     match bytes.strip_prefix(header) {
-        Some(frames) => fixture.sessions[&8].0.sealed(header, frames),
+        Some(frames) => fixture.peers[&8].session.sealed(header, frames),
         None => reference_codec::tagged(&session_key(), bytes),
     }
 }
@@ -87,7 +91,7 @@ proptest! {
         for (frames, mutations, in_header) in datagrams {
             let (header, frames) = fixture.unsealed(8, &frames);
             let good = [&header[..], &frames].concat();
-            let (kept, body) = good.split_at(if in_header { 3 } else { header.len() });
+            let (kept, body) = good.split_at(if in_header { PREFIX_BYTES } else { header.len() });
             let body = mutations.into_iter().fold(body.to_vec(), |bytes, mutation| {
                 if bytes.is_empty() { bytes } else { mutate(bytes, mutation) }
             });
@@ -109,7 +113,8 @@ proptest! {
         let bad = resealed(&fixture, &header, [&header[..], &body].concat());
         assert_bounded(&mut fixture, &bad);
         for key in [session_key(), key().0] {
-            assert_bounded(&mut fixture, &reference_codec::tagged(&key, [&header[..3], &body].concat()));
+            let bad = reference_codec::tagged(&key, [&header[..PREFIX_BYTES], &body].concat());
+            assert_bounded(&mut fixture, &bad);
         }
     }
 }
@@ -122,9 +127,12 @@ fn every_truncation_is_refused_or_harmless() {
                 (Fixture::new().secured(mode).joined(), busy_node(mode));
             let (good, before) = (fixture.datagram(8, &[frame]), fixture.state());
             for end in 0..good.len() {
+                // Without a valid tag, the datagram is refused.
                 assert_eq!(fixture.feed_bytes(8, &good[..end]), []);
                 assert_eq!(fixture.state(), before, "{frame}, {end} bytes");
-                if end > 3 {
+
+                // With a valid tag, the response is bounded.
+                if end > PREFIX_BYTES {
                     // Use a fresh node for each length, except with encryption, where the key
                     // exchanges would make that too slow.
                     if mode == Encryption::Off {
@@ -144,7 +152,7 @@ fn every_truncation_is_refused_or_harmless() {
 fn large_request_is_answered_in_batches() {
     let mut fixture = busy_node(Encryption::Off);
     // Node 10 announces no support for chunks, so it gets the five messages of 30,000 bytes whole.
-    fixture.feed(10, "17 00 01 01");
+    fixture.feed(10, QUERIES_ONLY);
     // The first frame is a `Want` for a huge range of node 9's messages.
     let (mut frames, mut batches) = (String::from("03 01 09 01 01 fc00ffff00"), Vec::new());
     for _ in 0..10 {
