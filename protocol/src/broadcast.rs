@@ -114,8 +114,9 @@ impl Broadcast {
     }
 
     /// Applies a link change from membership.
-    pub(crate) fn on_link_change(&mut self, now: Monotonic, change: LinkChange) {
-        self.track_link(now, change);
+    pub(crate) fn on_link_change(&mut self, fx: &Effects, change: LinkChange) {
+        let now = fx.now;
+        self.track_link(fx, change);
         match change {
             LinkChange::Up(link) => {
                 let before = self.links.up(link);

@@ -344,7 +344,7 @@ impl Node {
     /// Reports link changes to broadcast, and signs of missing messages to membership.
     fn sync_layers(&mut self) {
         let changes = std::mem::take(&mut self.membership.changes);
-        changes.iter().for_each(|change| self.broadcast.on_link_change(self.fx.now, *change));
+        changes.iter().for_each(|change| self.broadcast.on_link_change(&self.fx, *change));
         for change in changes {
             if let LinkChange::Up(Link { node, state: LinkState::Alive, .. }) = change {
                 self.compare_clock_with(node);

@@ -158,6 +158,7 @@ fn peer_without_session_is_not_probed() {
 /// - 1798500252: an agreed difference hid the messages of a sender that was listed again.
 /// - 1798500302, 1798500586: indirect probes went in clear text to a node that refuses it.
 /// - 1798500527: differences with shuffle partners kept the heartbeats fast.
+/// - 1798600326: a stopping node ignored a dead peer whose new link had never come up.
 #[test]
 fn delivery_hazards_combine() {
     let seeds = [81, 131, 252, 2_937, 3_739, 10_168, 10_280, 30_484];
@@ -170,6 +171,7 @@ fn delivery_hazards_combine() {
         1_798_500_302,
         1_798_500_527,
         1_798_500_586,
+        1_798_600_326,
     ];
     for seed in seeds.into_iter().chain(large_seeds) {
         run(seed, &gossip_sim::hostile::plan::draw::hazards::ALL[..19]);

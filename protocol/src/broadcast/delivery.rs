@@ -227,7 +227,7 @@ impl Broadcast {
     }
 
     /// Tracks the peers that a handover has to consider. Call it before the change is applied.
-    pub(super) fn track_link(&mut self, now: Monotonic, change: LinkChange) {
+    pub(super) fn track_link(&mut self, fx: &Effects, change: LinkChange) {
         match change {
             LinkChange::Up(link) => {
                 let Some(delivery) = &mut self.delivery else { return };
@@ -235,12 +235,19 @@ impl Broadcast {
                     delivery.lost.retain(|lost| lost.node != link.node);
                 }
                 if let Some(handover) = &mut delivery.handover {
-                    handover.on_link(now, link);
+                    handover.on_link(fx.now, link);
                 }
             }
             LinkChange::Down(node) | LinkChange::Gone(node) => {
                 let Some(record) = self.links.to(node) else { return };
-                let is_lost = change == LinkChange::Gone(node) && record.is_retained_for();
+                // A peer that never joined is lost only if there was a session with it. Otherwise
+                // it may not exist.
+                let is_known = || {
+                    let mut lost = self.delivery.iter().flat_map(|it| &it.lost);
+                    fx.sessions.incarnation_of(node).is_some() && lost.all(|it| it.node != node)
+                };
+                let is_lost =
+                    change == LinkChange::Gone(node) && (record.is_retained_for() || is_known());
                 if is_lost {
                     let lost = &mut self.delivery.get_or_insert_default().lost;
                     if lost.len() == LOST_MAX {

@@ -445,11 +445,11 @@ mod tests {
         }
         let now = network.now();
         assert_eq!(network.node(1).send_window(now), 0, "more than a quarter");
-        let broadcast = &mut network.node(1).broadcast;
+        let crate::Node { broadcast, fx, .. } = network.node(1);
         let mark = backlog(&mut broadcast.store, &broadcast.links);
         let link = broadcast.links.to(NodeId(2)).unwrap().link;
         let mut backlog_in_state = |state, is_vouched_for| {
-            broadcast.on_link_change(now.monotonic, LinkChange::Up(Link { state, ..link }));
+            broadcast.on_link_change(fx, LinkChange::Up(Link { state, ..link }));
             if is_vouched_for {
                 broadcast.links.on_vouch(link.node);
             }

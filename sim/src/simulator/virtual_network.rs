@@ -144,9 +144,11 @@ impl Network {
         }
     }
 
-    /// Cuts these nodes off from all others. The ranges must be sorted.
+    /// Cuts these nodes off from all others. The ranges must not overlap.
     pub(super) fn partition(&mut self, nodes: &NodeRanges) {
-        self.partitions.push(nodes.clone());
+        let mut sorted = nodes.clone();
+        sorted.sort_unstable();
+        self.partitions.push(sorted);
     }
 
     /// Removes all partitions and fault rules.
@@ -285,7 +287,7 @@ mod tests {
         let passes = |network: &mut Network, from, to| {
             network.carry(0, NodeId(from), NodeId(to), b"x").is_ok()
         };
-        network.partition(&vec![(2, 3), (7, 9)]);
+        network.partition(&vec![(7, 9), (2, 3)]);
         assert!(passes(&mut network, 3, 8) && passes(&mut network, 1, 5));
         assert!(!passes(&mut network, 3, 4) && !passes(&mut network, 10, 9));
 

@@ -20,7 +20,7 @@ use crate::cli::{Error, Global, args, interrupt, output};
 use crate::compat;
 use crate::experiment::folder::deliveries_csv;
 use crate::experiment::{
-    self, Backend, Case, Observer, PlannedRun, Run, Runner, SEEDS_MAX, check_seeds, node_results,
+    self, Backend, Case, Observer, PlannedRun, Runner, SEEDS_MAX, check_seeds, node_results,
     simulator, trace, unless_cancelled, value, workload,
 };
 use crate::picture::Annotations;

@@ -222,7 +222,7 @@ mod tests {
 
     #[test]
     fn nonce_has_an_age_with_repair_off() {
-        let (mut ours, remote) = (settings(1), peer(8, "127.0.0.1:7008"));
+        let (mut ours, remote) = (config_with_start(1), peer(8, "127.0.0.1:7008"));
         std::sync::Arc::make_mut(&mut ours.spreading).repair = false;
         let (created, age) = (AT + Duration::from_millis(3_900), Duration::from_millis(300));
         let hello = initiator_nonce(&ours, remote, created);
