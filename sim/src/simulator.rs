@@ -612,6 +612,16 @@ impl Simulation {
         self.trace.unwrap_or_default()
     }
 
+    /// Appends the internal state of all nodes and applications to the event log, if enabled.
+    pub(crate) fn log_state(&mut self) {
+        for member in &self.members {
+            log_event(&mut self.trace, self.at, || {
+                format!("{} state {:?}", member.id, member.node)
+            });
+        }
+        log_event(&mut self.trace, self.at, || format!("applications {:?}", self.applications));
+    }
+
     /// The reading of an accurate wall clock at this time after the start.
     #[must_use]
     pub fn wall(&self, after: Duration) -> Wall {

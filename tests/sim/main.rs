@@ -159,6 +159,8 @@ fn peer_without_session_is_not_probed() {
 /// - 1798500302, 1798500586: indirect probes went in clear text to a node that refuses it.
 /// - 1798500527: differences with shuffle partners kept the heartbeats fast.
 /// - 1798600326: a stopping node ignored a dead peer whose new link had never come up.
+/// - 1798700954: fetching forgotten messages again kept the shuffles fast.
+/// - 1798700957: requests to a peer that had left delayed a gap for minutes.
 #[test]
 fn delivery_hazards_combine() {
     let seeds = [81, 131, 252, 2_937, 3_739, 10_168, 10_280, 30_484];
@@ -172,6 +174,8 @@ fn delivery_hazards_combine() {
         1_798_500_527,
         1_798_500_586,
         1_798_600_326,
+        1_798_700_954,
+        1_798_700_957,
     ];
     for seed in seeds.into_iter().chain(large_seeds) {
         run(seed, &gossip_sim::hostile::plan::draw::hazards::ALL[..19]);

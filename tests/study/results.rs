@@ -121,8 +121,7 @@ fn coverage_is_unknown_without_survivors() {
         assert!(json["coverage"].is_null() && json["everywhere_after_us"].is_null(), "{json}");
         assert_eq!(json["ended"], "quiet");
     }
-    let comparison =
-        "compare-strategies random 4 -n 20 --seeds 2 --repair off --kill 1-20 --at 1ms";
+    let comparison = "compare-strategies random 4 -n 20 --runs 2 --repair off --kill 1-20 --at 1ms";
     assert_eq!(lab.run(comparison).code, Some(1));
     let run = lab.run(&format!("{line} --at 1ms"));
     assert!(!run.stdout.contains("100 %"), "{run:?}");

@@ -209,7 +209,8 @@ impl Broadcast {
             self.links.watched = self.links.watched.max(WATCHED_AFTER_REPAIR);
         }
         // Complete the request for it, if there was one.
-        let (catching_up, asked) = self.recovery.repair.on_message(fx, &self.links, from, rumor);
+        let (catching_up, asked) =
+            self.recovery.repair.on_message(fx, &self.store, &self.links, from, rumor);
         self.cancel_download(rumor.id);
         if self.may_keep(fx, from, rumor, rumor.payload.len()) && !self.refuse_if_expired(fx, rumor)
         {

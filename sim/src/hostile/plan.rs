@@ -114,6 +114,9 @@ impl Plan {
             simulation.schedule(*at, action.clone());
         }
         let result = self.execute(&mut simulation).map_err(|error| error.to_string());
+        if result.is_err() {
+            simulation.log_state();
+        }
         (simulation.into_trace(), result)
     }
 

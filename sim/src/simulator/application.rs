@@ -14,7 +14,7 @@ use super::disk::Disk;
 use super::drain::Drain;
 use super::holders::Holders;
 use super::subscriber::Subscriber;
-use super::{Checks, Simulation, nanos};
+use super::{Checks, Simulation, log_event, nanos};
 
 /// How long an application waits for the replicas of a message.
 const REPLICAS_TIMEOUT: Duration = Duration::from_secs(3);
@@ -266,7 +266,8 @@ impl Simulation {
 
     /// The body of [`Self::run_application`]. An error describes a violated invariant.
     fn try_application(&mut self, index: usize) -> Result<(), String> {
-        let Self { applications: Some(all), members, checker, out, at: time, .. } = self else {
+        let Self { applications: Some(all), members, checker, out, trace, at: time, .. } = self
+        else {
             return Ok(());
         };
         let (member, time) = (&members[index], *time);
@@ -304,13 +305,14 @@ impl Simulation {
                 subscriber.update_late(time, member.now(time), behaviour.is_after_rest, has_disks);
             }
             let Application { filter, keeps_items, .. } = &*behaviour;
-            subscriber.read(
-                node,
-                member.now(time),
-                filter.as_ref(),
-                *keeps_items,
-                &checker.sent,
-            )?;
+            let log = |item: &Item| {
+                log_event(trace, time, || match item {
+                    Item::Message(message) => format!("{} reads {}", member.id, message.id),
+                    Item::Gap(gap) => format!("{} reads a gap of {gap}", member.id),
+                });
+            };
+            let now = member.now(time);
+            subscriber.read(node, now, filter.as_ref(), *keeps_items, &checker.sent, log)?;
             let resumed = checker.resumed.get(&member.id).copied().unwrap_or(0);
             subscriber.check_delay(node, time, resumed, is_audit)?;
         }

@@ -176,6 +176,8 @@ impl Subscriber {
     /// Notes what the node did in a step, whether or not the subscriber is stalled.
     pub(super) fn on_step(&mut self, node: &Node, at: u64, sent: &AllSent, events: &[Event]) {
         self.timeout = self.timeout.max(node.gap_timeout());
+        // If the node learns of a forgotten sender again, the wait for its messages starts anew.
+        self.delayed.retain(|origin, _| node.knows_sender(*origin));
         for event in events {
             if let Event::Delivered { id, .. } = event {
                 self.note_stamp(sent, *id);
@@ -204,7 +206,7 @@ impl Subscriber {
         }
     }
 
-    /// Reads and checks all that the subscription yields.
+    /// Reads and checks all that the subscription yields, and passes each item to `on_item`.
     pub(super) fn read(
         &mut self,
         node: &Node,
@@ -212,6 +214,7 @@ impl Subscriber {
         filter: Option<&Topic>,
         keeps_items: bool,
         sent: &AllSent,
+        mut on_item: impl FnMut(&Item),
     ) -> Result<(), String> {
         loop {
             let subscription = self.subscription.get_or_insert_with(|| {
@@ -229,6 +232,7 @@ impl Subscriber {
                 return Ok(());
             }
             for item in &batch.items {
+                on_item(item);
                 let first = match item {
                     Item::Message(message) => {
                         check_message(message, filter, sent)?;
@@ -306,8 +310,6 @@ impl Subscriber {
                 }
             }
         }
-        // Stop waiting for senders that the node has forgotten.
-        self.delayed.retain(|origin, _| node.knows_sender(*origin));
         if self.delayed.is_empty() {
             return Ok(());
         }

@@ -26,6 +26,9 @@ mod source;
 const WANT_ATTEMPTS_MAX: u8 = 20;
 /// Backoff does not lengthen a request timeout beyond this.
 const WANT_WAIT_MAX: Duration = Duration::from_secs(2);
+/// A source that is no neighbour is dropped if it leaves a request unanswered for this long. Failure
+/// detection does not watch it, and a request to it delays the report of a gap.
+const NON_NEIGHBOUR_SILENCE_MAX: Duration = Duration::from_secs(20);
 /// The most outstanding requests examined for one [`Frame::Lacks`].
 const SCANNED_PER_LACKS_MAX: usize = 65_536;
 /// Marks a request that is assigned to no source. No node has this number.
@@ -217,6 +220,7 @@ impl Repair {
     pub(in crate::broadcast) fn on_message(
         &mut self,
         fx: &mut Effects,
+        store: &Store,
         links: &Links,
         Sender { node: from, link }: Sender,
         rumor: &Rumor<'_>,
@@ -225,7 +229,9 @@ impl Repair {
         fx.counters.repairs_received += u64::from(rumor.repaired);
         // A copy from another path says nothing about the requested peer.
         let is_answer = rumor.repaired && from == wanted.asked;
-        self.repaired_by_non_neighbour |= is_answer && links.get(link).is_none();
+        // A forgotten message is fetched again from each peer that holds it, and was never missing.
+        let was_missing = !store.is_behind_horizon(rumor.id.origin, rumor.stamp());
+        self.repaired_by_non_neighbour |= is_answer && was_missing && links.get(link).is_none();
         if let Some(peer) = self.sources.get_mut(&wanted.asked) {
             // Saturate, because the source may have been removed and added again with a count of 0.
             peer.asked = peer.asked.saturating_sub(1);
@@ -288,6 +294,14 @@ impl Repair {
                 wanted.until = wanted.until.max(peer.replied_at + wait);
             }
             if wanted.until <= fx.now {
+                let is_silent = |peer: &Source| {
+                    fx.now.since(wanted.since.max(peer.replied_at)) > NON_NEIGHBOUR_SILENCE_MAX
+                };
+                if links.to(wanted.asked).is_none()
+                    && self.sources.get(&wanted.asked).is_some_and(is_silent)
+                {
+                    self.sources.remove(&wanted.asked);
+                }
                 (wanted.attempts, wanted.is_overtaken) = (wanted.attempts + 1, false);
                 // Round robin: the last source moves to the end of the queue.
                 let next = next_source(wanted, &mut self.sources, fx.config.limits.request_max());

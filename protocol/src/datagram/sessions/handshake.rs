@@ -90,7 +90,7 @@ fn verify(
     valid_epochs(now).find_map(|epoch| {
         let expected = expected(epoch);
         let tick = u16::from_le_bytes([0, 1].map(|index| received.0[index] ^ expected.0[index]));
-        let created = Monotonic(epoch * EPOCH_NANOS + u64::from(tick) * TICK_NANOS);
+        let created = Monotonic((epoch * EPOCH_NANOS).saturating_add(u64::from(tick) * TICK_NANOS));
         (with_tick(config, expected, tick) == received).then(|| now.since(created))
     })
 }
