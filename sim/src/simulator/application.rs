@@ -13,7 +13,7 @@ use gossip_protocol::{Event, Incarnation, Item, MessageId, Node, NodeId, Now, To
 use super::disk::Disk;
 use super::drain::Drain;
 use super::holders::Holders;
-use super::subscriber::Subscriber;
+use super::subscriber::{Subscriber, describe};
 use super::{Checks, Simulation, log_event, nanos};
 
 /// How long an application waits for the replicas of a message.
@@ -306,10 +306,7 @@ impl Simulation {
             }
             let Application { filter, keeps_items, .. } = &*behaviour;
             let log = |item: &Item| {
-                log_event(trace, time, || match item {
-                    Item::Message(message) => format!("{} reads {}", member.id, message.id),
-                    Item::Gap(gap) => format!("{} reads a gap of {gap}", member.id),
-                });
+                log_event(trace, time, || format!("{} reads {}", member.id, describe(item)));
             };
             let now = member.now(time);
             subscriber.read(node, now, filter.as_ref(), *keeps_items, &checker.sent, log)?;

@@ -154,7 +154,7 @@ impl Subscriber {
         let last =
             if let Item::Gap(_) = item { MessageId { sequence: u64::MAX, ..id } } else { id };
         if sent.range(id..=last).all(|(_, sent)| late.must_skip(sent)) {
-            return Err(format!("read {item:?}, which was sent before it subscribed"));
+            return Err(format!("read {}, which was sent before it subscribed", describe(item)));
         }
         Ok(())
     }
@@ -327,6 +327,14 @@ impl Subscriber {
             }
         }
         Ok(())
+    }
+}
+
+/// Names an item without its payload.
+pub(super) fn describe(item: &Item) -> String {
+    match item {
+        Item::Message(message) => message.id.to_string(),
+        Item::Gap(gap) => format!("a gap of {gap}"),
     }
 }
 
