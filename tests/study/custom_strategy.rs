@@ -29,8 +29,9 @@ fn runs_on_both_backends() {
     for case in cases {
         let mean = |metric: &str| case["figures"][metric]["mean"].as_f64().unwrap();
         assert_eq!(mean("coverage"), 1.0, "{case}");
-        if case["values"]["strategy"] != "flood" {
-            // Without its signals, `hush` would send a payload on each of the 66 links.
+        if case["values"]["strategy"] != "flood" && case["values"]["world"] != "processes" {
+            // Without its signals, `hush` would send a payload on each of the 66 links. On
+            // processes, the scheduler decides how many signals arrive in time.
             assert!(mean("payloads_per_node") * 12.0 < 66.0, "{case}");
         }
     }
