@@ -36,8 +36,8 @@ pub enum StartAt {
     /// With each sender's first message. Those that are no longer retained are a gap.
     Beginning,
     /// With the messages sent from now on. Older ones are skipped even if they arrive later, if
-    /// their age shows it. An age may be too low by a second per hop plus the time in transit, and
-    /// nodes of release 0.1.1 do not add to it.
+    /// their age shows it. An age may be too low by a second per hop (two for a large message) plus
+    /// the time in transit, and nodes of release 0.1.1 do not add to it.
     Now,
     /// After the positions of an earlier subscription.
     Cursor(Cursor),

@@ -146,7 +146,7 @@ impl Downloads {
             }
         }
         if let Some(copy) = copy.filter(|_| download.copies.len() < SOURCES_MAX) {
-            download.copies.push(PendingCopy::new(from, copy));
+            download.copies.push(PendingCopy::new(fx.now, from, copy));
         }
         self.request_if_idle(fx, links, id);
         true

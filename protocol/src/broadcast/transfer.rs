@@ -164,7 +164,8 @@ impl Broadcast {
         let payload = download.take_payload();
         for copy in &download.copies {
             let payload = if self.store.knows(id) { &[] } else { payload.as_slice() };
-            self.on_rumor(fx, copy.from, &copy.rumor(payload), None);
+            let annotation = copy.annotation_at(fx.now);
+            self.on_rumor(fx, copy.from, &copy.rumor(payload, &annotation), None);
         }
         // Clear this flag after the loop: the relay path uses it to recognise the deferred copies.
         self.store.set_arriving(id, false);

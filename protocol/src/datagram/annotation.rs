@@ -8,6 +8,7 @@
 //!
 //! The age is an optional last field, which nodes of release dc9e2ea relay unchanged.
 
+use std::borrow::Cow;
 use std::time::Duration;
 
 use crate::datagram::codec;
@@ -16,6 +17,8 @@ use crate::ids::topic::Topic;
 /// The maximum size of an encoded annotation. It leaves room for fields that later releases add,
 /// which nodes relay unchanged.
 pub(crate) const ANNOTATION_BYTES_MAX: usize = 320;
+/// A younger message travels without its age, so that a fresh copy needs no annotation.
+const ANNOTATED_AGE_MIN: Duration = Duration::from_secs(1);
 
 /// A decoded annotation. Most messages have the default one, which is encoded as no bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -65,6 +68,16 @@ impl<'a> Annotation<'a> {
         let Some((_, rest)) = Annotation::split(bytes) else { return Duration::ZERO };
         let (age_ms, _) = split_age(rest);
         Duration::from_millis(age_ms)
+    }
+
+    /// Returns the annotation for a copy of this age. It is `bytes` unchanged if the age is too low
+    /// to be stated, or does not fit.
+    #[inline]
+    pub(crate) fn aged(bytes: &[u8], age: Duration) -> Cow<'_, [u8]> {
+        if age < ANNOTATED_AGE_MIN {
+            return Cow::Borrowed(bytes);
+        }
+        Annotation::with_age(bytes, age).map_or(Cow::Borrowed(bytes), Cow::Owned)
     }
 
     /// Returns `bytes` with another age, or `None` if that would exceed the size limit.

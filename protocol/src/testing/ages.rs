@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::testing::network::narrow_path::NarrowPath;
 use crate::testing::network::{TestNetwork, UNREAD};
 use crate::{MessageId, NodeOptions, Now, Wall};
 
@@ -34,6 +35,16 @@ fn rolling_restarts_do_not_renew_age() {
         network.run(SECOND * 3);
         assert_eq!([1, 2].map(|node| network.stored_count(node)), [0, 0]);
     }
+}
+
+#[test]
+fn slow_download_counts_towards_age() {
+    let mut network = TestNetwork::with_links(3, &[(1, 2), (2, 3)]);
+    // The download takes at least five seconds. Node 3 gets its copy only after that.
+    network.narrow_paths.insert((1, 2), NarrowPath::new(100, SECOND / 2, 0.0));
+    let id = network.send(1, &"x".repeat(500_000));
+    network.run(SECOND * 30);
+    assert_eq!([1, 2, 3].map(|node| age_secs(&mut network, node, id)), [30; 3]);
 }
 
 #[test]

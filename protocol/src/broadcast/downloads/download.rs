@@ -1,6 +1,9 @@
 //! One large message that is being fetched: its sources, its copies and its chunks.
 
+use std::borrow::Cow;
+
 use crate::broadcast::chunk_set::ChunkSet;
+use crate::datagram::annotation::Annotation;
 use crate::datagram::frame::Rumor;
 use crate::datagram::transfer::{CHUNK_BYTES, Chunk, ChunkRange, Manifest};
 use crate::ids::NodeId;
@@ -45,6 +48,7 @@ pub(super) struct Source {
 #[derive(Debug)]
 pub(in crate::broadcast) struct PendingCopy {
     pub(in crate::broadcast) from: Sender,
+    arrived: Monotonic,
     fields: Rumor<'static>,
     path: Box<[u8]>,
     annotation: Box<[u8]>,
@@ -73,13 +77,30 @@ pub(super) struct Request {
 }
 
 impl PendingCopy {
-    pub(super) fn new(from: Sender, rumor: &Rumor<'_>) -> Self {
+    pub(super) fn new(now: Monotonic, from: Sender, rumor: &Rumor<'_>) -> Self {
         let fields = Rumor { path: &[], payload: &[], annotation: &[], ..*rumor };
-        Self { from, fields, path: rumor.path.into(), annotation: rumor.annotation.into() }
+        Self {
+            from,
+            arrived: now,
+            fields,
+            path: rumor.path.into(),
+            annotation: rumor.annotation.into(),
+        }
     }
 
-    pub(in crate::broadcast) fn rumor<'a>(&'a self, payload: &'a [u8]) -> Rumor<'a> {
-        Rumor { path: &self.path, payload, annotation: &self.annotation, ..self.fields }
+    /// Returns the annotation with the wait for the payload added to the age. The store counts only
+    /// from the end of the download, which can take minutes.
+    pub(in crate::broadcast) fn annotation_at(&self, now: Monotonic) -> Cow<'_, [u8]> {
+        let age = Annotation::age(&self.annotation).saturating_add(now.since(self.arrived));
+        Annotation::aged(&self.annotation, age)
+    }
+
+    pub(in crate::broadcast) fn rumor<'a>(
+        &'a self,
+        payload: &'a [u8],
+        annotation: &'a [u8],
+    ) -> Rumor<'a> {
+        Rumor { path: &self.path, payload, annotation, ..self.fields }
     }
 }
 

@@ -11,9 +11,6 @@ use super::{Slot, Store};
 use crate::datagram::annotation::Annotation;
 use crate::time::Monotonic;
 
-/// A younger message travels without its age, so that a fresh copy needs no annotation.
-const ANNOTATED_AGE_MIN: Duration = Duration::from_secs(1);
-
 impl Store {
     /// Returns the age of a stored message.
     pub(crate) fn age(&self, slot: Slot, now: Monotonic) -> Option<Duration> {
@@ -28,8 +25,7 @@ impl Store {
     /// Returns the annotation for a copy of a stored message that is sent at `now`.
     pub(crate) fn annotation_at(&self, slot: Slot, now: Monotonic) -> Cow<'_, [u8]> {
         let stored = self.at(slot).map_or(&[][..], |record| record.first_copy().annotation);
-        let age = self.age(slot, now).filter(|age| *age >= ANNOTATED_AGE_MIN);
-        age.and_then(|age| Annotation::with_age(stored, age)).map_or(stored.into(), Cow::Owned)
+        Annotation::aged(stored, self.age(slot, now).unwrap_or_default())
     }
 
     /// Marks the messages at the front that are older than `age_max` for eviction.
