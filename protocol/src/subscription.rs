@@ -85,6 +85,10 @@ pub struct Subscription {
     pruned_to: usize,
     /// Messages sent before this are skipped.
     start: Option<Moment>,
+    /// The last id of each sender that the node knew of at [`StartAt::Now`], ordered by sender.
+    /// Unlike the cursor, it is never pruned: a peer may offer these messages again after the node
+    /// has forgotten them, and their age may be too low to show that they are old.
+    known_at_start: Vec<MessageId>,
 }
 
 /// An [`Item`] whose message is still in the store.
@@ -144,7 +148,8 @@ impl Subscription {
                     }
                 }
                 let start = Some(Moment::before(now, Duration::ZERO));
-                Self { skipped: cursor.clone(), cursor, start, ..new }
+                let known_at_start = cursor.positions().map(|position| position.id).collect();
+                Self { skipped: cursor.clone(), cursor, start, known_at_start, ..new }
             }
         }
     }
@@ -321,6 +326,12 @@ impl Subscription {
     fn next_of(&self, now: Now, broadcast: &Broadcast, origin: Origin) -> Option<Next> {
         let store = &broadcast.store;
         let done = self.cursor.get(origin).map_or(0, |position| position.id.sequence);
+        // A sender whose position was pruned resumes where the subscription began.
+        if done == 0
+            && let Ok(at) = self.known_at_start.binary_search_by_key(&origin, |id| id.origin)
+        {
+            return Some(Next::Skip { last: self.known_at_start[at] });
+        }
         let id = MessageId { origin, sequence: done.checked_add(1)? };
         if let Some(sequence) = self.last_before_start(now, broadcast, id) {
             return Some(Next::Skip { last: MessageId { origin, sequence } });

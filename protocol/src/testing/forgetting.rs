@@ -169,6 +169,21 @@ fn message_behind_horizon_is_a_gap_even_after_restore() {
 }
 
 #[test]
+fn from_now_skips_forgotten_message_that_returns_without_its_age() {
+    let mut network = line(&[20]);
+    churn(&mut network, 1..=10);
+    let mut subscription = network.node(1).subscribe(None, StartAt::Now);
+    let mut cursor = Cursor::default();
+    for number in 11..=100 {
+        churn(&mut network, number..=number);
+        drain(&mut network, &mut subscription, &mut cursor);
+    }
+    assert!(cursor.positions().all(|position| position.id != id(5)), "pruned");
+    feed_message(&mut network, 1, id(5), 5);
+    assert!(drain(&mut network, &mut subscription, &mut cursor).is_empty());
+}
+
+#[test]
 fn future_incarnation_blocks_no_new_sender() {
     const AHEAD: u64 = 1_000_000;
     let mut network = line(&[20]);
