@@ -10,7 +10,7 @@ use super::Broadcast;
 use super::gaps::Gaps;
 use super::handover::{self, Evidence, Handover};
 use super::receipts::{self, Receipts};
-use super::store::{AckLevel, Record, RestoreError, Slot};
+use super::store::{AckLevel, Date, Record, RestoreError, Slot};
 use crate::config::DeliveryOptions;
 use crate::datagram::extension::Verdict;
 use crate::datagram::frame::{Frame, Rumor};
@@ -88,8 +88,10 @@ impl Broadcast {
 
     /// Like [`Broadcast::expect_all`], for ids that a peer offers. Offered messages usually arrive,
     /// so their senders may fill only half of the gap table. The rest is reserved for the senders
-    /// of messages that a peer reports as evicted.
+    /// of messages that will not arrive: those that a peer reports as evicted, and those for which
+    /// no id range is left.
     pub(super) fn expect_offered(&mut self, fx: &Effects, ranges: &[IdRange]) {
+        self.expect_if_at_range_limit(fx, ranges);
         for range in ranges {
             let awaited = self.delivery.as_ref().map_or(0, |it| it.gaps.awaited_senders());
             if awaited <= fx.config.limits.id_ranges_max / 2
@@ -97,6 +99,24 @@ impl Broadcast {
             {
                 self.expect_all(fx, &[*range]);
             }
+        }
+    }
+
+    /// Like [`Broadcast::expect_all`], but only if no id range is left. Messages that need one are
+    /// then not requested, and the peer may never name them again.
+    pub(super) fn expect_if_at_range_limit(&mut self, fx: &Effects, ranges: &[IdRange]) {
+        if self.store.is_at_range_limit(fx.me(), fx.config.limits.id_ranges_max) {
+            self.expect_all(fx, ranges);
+        }
+    }
+
+    /// Notes a message that was dropped because no id range is left for it. It becomes a gap unless
+    /// there is room for another copy in time.
+    pub(super) fn expect_dropped(&mut self, fx: &Effects, rumor: &Rumor<'_>) {
+        self.expect(fx, rumor.id);
+        if let Some(delivery) = &mut self.delivery {
+            let date = Date::new(rumor.id.sequence, rumor.sent_at, fx.now, rumor.age());
+            delivery.gaps.on_date(rumor.id.origin, date);
         }
     }
 

@@ -244,6 +244,7 @@ impl Broadcast {
     /// Requests a message whose copy came without the payload. That happens if this node is
     /// catching up, or had the message before a restart.
     fn fetch_payload(&mut self, fx: &mut Effects, from: NodeId, id: MessageId) {
+        self.expect_if_at_range_limit(fx, &[IdRange::one(id)]);
         if fx.config.spreading.repair
             && self.recovery.repair.add_offers(fx, &self.store, from, &[IdRange::one(id)])
         {
@@ -267,6 +268,7 @@ impl Broadcast {
         }
         if self.store.would_exceed_range_limit(rumor.id, fx.me(), limits) {
             fx.counters.limit_ranges_refused += 1;
+            self.expect_dropped(fx, rumor);
             return false;
         }
         if bytes > limits.message_bytes_max() {

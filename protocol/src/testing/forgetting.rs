@@ -251,6 +251,27 @@ fn reports_more_evicted_senders_than_its_limit() {
 }
 
 #[test]
+fn message_without_a_free_range_is_a_gap() {
+    let mut network = line(&[20, 100_000]);
+    let mut subscription = network.node(1).subscribe(None, StartAt::Beginning);
+    // The holes of one sender use up the ranges, so forgetting cannot make room.
+    for number in 1..=19 {
+        feed_message(&mut network, 1, MessageId::new(999, 1, 2 * number), number);
+    }
+    // Awaited senders take more than half of the gap table.
+    let evicted = (11..=21).map(|number| IdRange::one(id(number))).collect();
+    network.feed(1, 2, &[Frame::Lacks(evicted)]);
+    // The node learns of one message each from a copy, a probe and anti-entropy.
+    feed_message(&mut network, 1, id(1), 100);
+    network.feed(1, 2, &[Frame::Have(vec![IdRange::one(id(2))])]);
+    network.preload(2, IdRange::one(id(3)));
+    network.run(SECOND * 20);
+    let items = drain(&mut network, &mut subscription, &mut Cursor::default());
+    let is_in_gap = |id| items.iter().any(|it| matches!(it, Item::Gap(gap) if gap.contains(id)));
+    assert_eq!([1, 2, 3].map(id).map(is_in_gap), [true; 3]);
+}
+
+#[test]
 fn full_gap_table_reports_at_once() {
     let mut network = line(&[20, 20]);
     let report_missing = |network: &mut TestNetwork, ids: &[MessageId]| {
