@@ -192,16 +192,28 @@ impl Links {
     }
 
     fn ack_timeout_with(&self, rtt: RoundTrip, record: &LinkRecord, timing: &Timing) -> Duration {
+        // A probe flushes the batch, so allow for the batch delay unless a send window is nearly
+        // full.
+        let batch_delay =
+            if self.is_window_nearly_full { Duration::ZERO } else { self.batch_delay() };
+        self.retry_timeout_with(rtt, record, timing) + batch_delay
+    }
+
+    /// Returns how long to wait for the answer to a probe or a request. Their timestamp and its
+    /// echo flush the batches in both directions, so no batch delay is added.
+    pub(crate) fn retry_timeout(&self, fx: &Effects, record: &LinkRecord) -> Duration {
+        self.retry_timeout_with(fx.sessions.likely_rtt(record.link.node), record, &fx.config.timing)
+    }
+
+    fn retry_timeout_with(&self, rtt: RoundTrip, record: &LinkRecord, timing: &Timing) -> Duration {
         // Right after a loss, one RTT is enough.
         let timeout = if self.has_recent_loss() {
             in_flight::quick_timeout(rtt, timing)
         } else {
             record.in_flight.ack_timeout(rtt, self.ack_time, timing)
         };
-        // A probe flushes the batch, so allow for the batch delay unless a send window is nearly
-        // full.
         if !self.is_window_nearly_full {
-            return timeout + self.batch_delay();
+            return timeout;
         }
         timeout.min(in_flight::quick_timeout(rtt, timing).max(SLOW_AFTER))
     }
@@ -248,7 +260,7 @@ impl Links {
         // more likely means loss than distance.
         let overall = fx.sessions.overall_rtt().timeout(timing.ack_timeout_min);
         match self.to(node) {
-            Some(record) if self.has_recent_loss() => self.ack_timeout(fx, record),
+            Some(record) if self.has_recent_loss() => self.retry_timeout(fx, record),
             Some(_) => overall.unwrap_or(timing.ack_timeout_initial),
             None => overall.unwrap_or_default().max(timing.ack_timeout_initial),
         }

@@ -259,10 +259,10 @@ impl Probes {
         link: Link,
     ) -> Vec<MessageId> {
         let (now, timing, node) = (fx.now, &fx.config.timing, link.node);
-        let timeout = links.get(link.id).map(|record| links.ack_timeout(fx, record));
-        let (Some(timeout), Some(record)) = (timeout, links.get_mut(link.id)) else {
-            return Vec::new();
-        };
+        let Some(record) = links.get(link.id) else { return Vec::new() };
+        let timeout = links.ack_timeout(fx, record);
+        let retry_timeout = links.retry_timeout(fx, record);
+        let Some(record) = links.get_mut(link.id) else { return Vec::new() };
         let (link, sent) = (link.id, &mut record.in_flight);
         // Entries of acknowledged or evicted messages are removed lazily, here.
         let id_if_in_flight = |record: Option<&Record>| {
@@ -290,7 +290,7 @@ impl Probes {
             }
         }
         if !ids.is_empty() {
-            sent.on_probe_sent(fx, node, &ids, has_retry, timeout);
+            sent.on_probe_sent(fx, node, &ids, has_retry, retry_timeout);
         }
         // Drop acknowledged messages from the front, so that they do not set the timer.
         while sent

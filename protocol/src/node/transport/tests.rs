@@ -40,6 +40,19 @@ fn batched_messages_share_datagram_and_ack() {
 }
 
 #[test]
+fn only_the_first_probe_waits_for_batches() {
+    let mut network = batching_pair();
+    network.filter = Box::new(|_, _, _| false);
+    // After a loss, the probe timeout is about one RTT.
+    network.node(1).broadcast.links.watched = u8::MAX;
+    network.send(1, "banana");
+    network.run(190 * MS);
+    assert_eq!(network.count(|c| c.haves_sent), 0);
+    network.run(190 * MS);
+    assert!(network.count(|c| c.haves_sent) >= 3);
+}
+
+#[test]
 fn early_heartbeats_do_not_end_a_batch() {
     for batch in [100 * MS, BATCH_MAX / 2] {
         let mut network = TestNetwork::with_links(2, &[(1, 2)]);
