@@ -304,9 +304,12 @@ impl Node {
             && store.known().ranges() > 2 * store.origins.len()
     }
 
-    /// Returns the gap timeout, as adjusted to the RTT and the strategy.
+    /// Returns the current gap timeout, or the longest one that was in force when a message was
+    /// found missing, if that is longer. A running timer keeps its timeout, but the RTT estimate
+    /// behind it may be replaced within the same datagram, before a caller can see it.
     pub fn gap_timeout(&self) -> Duration {
-        self.broadcast.gap_timeout(&self.fx)
+        let longest = self.broadcast.delivery.as_ref().map(|it| it.longest_gap_timeout);
+        self.broadcast.gap_timeout(&self.fx).max(longest.unwrap_or_default())
     }
 
     /// Returns whether the node is fetching messages or has no live neighbour. Either extends the

@@ -35,6 +35,9 @@ const LOST_MAX: usize = 256;
 pub(crate) struct Delivery {
     pub(crate) options: DeliveryOptions,
     pub(crate) gaps: Gaps,
+    /// The longest gap timeout that was in force when a message was found missing. Only
+    /// [`Node::gap_timeout`](crate::Node::gap_timeout) reads it.
+    pub(crate) longest_gap_timeout: Duration,
     receipts: Option<Receipts>,
     handover: Option<Box<Handover>>,
     /// The neighbours that were lost, oldest first.
@@ -71,9 +74,11 @@ impl Broadcast {
     /// Notes that a message exists, and with it all earlier ones of its sender.
     pub(super) fn expect(&mut self, fx: &Effects, id: MessageId) {
         if Gaps::has_unknown_up_to(&self.store, id) {
-            let due = fx.now + self.gap_timeout(fx);
-            let gaps = &mut self.delivery.get_or_insert_default().gaps;
-            gaps.expect(&self.store, id, due, fx.config.limits.id_ranges_max);
+            let timeout = self.gap_timeout(fx);
+            let delivery = self.delivery.get_or_insert_default();
+            delivery.longest_gap_timeout = delivery.longest_gap_timeout.max(timeout);
+            let due = fx.now + timeout;
+            delivery.gaps.expect(&self.store, id, due, fx.config.limits.id_ranges_max);
         }
     }
 
