@@ -161,6 +161,9 @@ fn peer_without_session_is_not_probed() {
 /// - 1798600326: a stopping node ignored a dead peer whose new link had never come up.
 /// - 1798700954: fetching forgotten messages again kept the shuffles fast.
 /// - 1798700957: requests to a peer that had left delayed a gap for minutes.
+/// - 1798801406: a large message's download did not count towards its age.
+/// - 1798801427: a subscription "from now" lost its start for a forgotten sender.
+/// - 1798803747: a message that found no free id range was dropped without a gap.
 #[test]
 fn delivery_hazards_combine() {
     let seeds = [81, 131, 252, 2_937, 3_739, 10_168, 10_280, 30_484];
@@ -176,6 +179,9 @@ fn delivery_hazards_combine() {
         1_798_600_326,
         1_798_700_954,
         1_798_700_957,
+        1_798_801_406,
+        1_798_801_427,
+        1_798_803_747,
     ];
     for seed in seeds.into_iter().chain(large_seeds) {
         run(seed, &gossip_sim::hostile::plan::draw::hazards::ALL[..19]);
