@@ -240,7 +240,7 @@ impl Node {
     /// Switches to an incarnation above `known`, the one that peers remember. This is needed if the
     /// clock was ahead at an earlier start, or is behind now. Messages already accepted keep their
     /// ids.
-    fn raise_incarnation(&mut self, known: Incarnation) {
+    pub(crate) fn raise_incarnation(&mut self, known: Incarnation) {
         // Skip ahead at random: another start, unknown here, may have used the next number.
         let Some(raised) = incarnation_after(known, &self.fx.config.start.nonce) else { return };
         let before = std::mem::replace(&mut self.fx.config.start.incarnation, raised);

@@ -560,7 +560,9 @@ impl Sessions {
     pub(crate) fn on_new_incarnation(&mut self) {
         for entry in &mut self.peers {
             let waiting = std::mem::take(&mut entry.handshake_state().waiting);
-            *entry = Entry::new(entry.node);
+            // The path is unchanged. Without its RTT, a distant neighbour would be suspected before
+            // the handshake can finish.
+            *entry = Entry { rtt: entry.rtt, ..Entry::new(entry.node) };
             entry.handshake_state().waiting = waiting;
             self.released.push(entry.node);
         }

@@ -81,6 +81,21 @@ fn incarnation_is_raised_after_sessions_expire() {
     }
 }
 
+/// Regression: the node discarded its RTTs with its sessions, and suspected all distant neighbours
+/// during the new handshakes.
+#[test]
+fn raising_incarnation_suspects_no_distant_neighbour() {
+    let mut network = TestNetwork::ring(3);
+    network.latency = MS * 1_100;
+    network.run(SECOND * 30);
+    network.events.clear();
+    network.node(3).raise_incarnation(500);
+    network.run(SECOND * 20);
+    let suspects = |node, event: &Event| node == 3 && matches!(event, Event::PeerSuspected { .. });
+    assert_eq!(network.count_events(suspects), 0);
+    assert_eq!(network.neighbours(3), vec![1, 2]);
+}
+
 /// Starts another node 3 in a ring of three, at an address of its own. The test network refers to
 /// this newcomer as node 4.
 fn with_a_second_node_3(incarnation: u64) -> TestNetwork {

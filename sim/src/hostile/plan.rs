@@ -226,17 +226,22 @@ impl Plan {
     /// Waits for a period without deliveries or detected failures, and counts its datagrams. Both
     /// can occur at rest: with low retention limits, a shuffle partner may supply messages that all
     /// neighbours have evicted, and a neighbour that was being waited for may turn out to be dead.
+    ///
+    /// A node may also raise its incarnation at any time after the faults, when it first meets a
+    /// peer that knows a later one. It then renews all its sessions, which takes several round
+    /// trips, so a raise in the preceding period also rules a period out.
     fn datagrams_at_rest(simulation: &mut Simulation) -> Result<u64, Box<dyn Error>> {
         let activity = |it: &Simulation| (it.counters().delivered, it.counters().peers_dead);
         for _ in 0..QUIESCENCE_TIMEOUT.as_secs() / QUIET_FOR.as_secs() {
             let activity_before = activity(simulation);
             let datagrams_before = simulation.traffic().datagrams;
             simulation.run_for(QUIET_FOR)?;
-            if activity(simulation) == activity_before {
+            let is_renewing_sessions = simulation.has_raised_incarnation_within(QUIET_FOR * 2);
+            if activity(simulation) == activity_before && !is_renewing_sessions {
                 return Ok(simulation.traffic().datagrams - datagrams_before);
             }
         }
-        Err("at rest, and messages are still delivered or peers declared dead".into())
+        Err("at rest, and deliveries, deaths of peers or raised incarnations continue".into())
     }
 
     /// Checks that the `datagrams` sent in `QUIET_FOR` are only idle traffic: heartbeats from each

@@ -1,5 +1,7 @@
 //! Checks that a network has converged after faults have ended.
 
+use std::time::Duration;
+
 use gossip_protocol::{Node, NodeId, PeerState};
 
 use super::invariants::Sent;
@@ -18,6 +20,11 @@ impl Simulation {
             .or_else(|| self.apart())
             .or_else(|| self.lacking())
             .or_else(|| self.incomplete_message())
+    }
+
+    /// Whether a node raised its incarnation less than `time` ago.
+    pub(crate) fn has_raised_incarnation_within(&self, time: Duration) -> bool {
+        self.last_raise_at.is_some_and(|at| Duration::from_nanos(self.at - at) < time)
     }
 
     /// Describes the first node that has only part of a message. Even if no peer can supply the
