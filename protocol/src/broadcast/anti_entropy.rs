@@ -66,8 +66,11 @@ struct Comparison {
     agreed: Checksum,
     /// When the outstanding listing times out.
     listing_until: Option<Monotonic>,
-    /// Whether any page of the current listing found a missing message.
+    /// Whether any page of the current listing found a missing message, or may have overlooked one.
     found: bool,
+    /// The difference when the first page of the current listing was answered. Only this one may be
+    /// agreed: a later one can include ids that arrived after their page was compared.
+    first_difference: Option<Checksum>,
     /// The first offered id of a possibly forgotten sender that could not be requested for lack of
     /// room. Such ids count as agreed and would not be offered again, so a listing resumes here
     /// once the earlier ones are fetched.
@@ -215,7 +218,8 @@ impl AntiEntropy {
     ) -> Option<Monotonic> {
         // A difference that was agreed while a sender was unlisted may hide its stored messages.
         let relistings = cx.store.origins.relistings();
-        if std::mem::replace(&mut self.relistings, relistings) != relistings {
+        let has_relisted = std::mem::replace(&mut self.relistings, relistings) != relistings;
+        if std::mem::take(&mut cx.repair.gave_up_on_agreed) || has_relisted {
             self.forget_agreements();
         }
         let (difference, known_before) = self.difference(cx, summary);
@@ -224,6 +228,8 @@ impl AntiEntropy {
             && peer.listing_until.is_none_or(|until| until <= cx.fx.now)
             && let Some(first) = peer.resume_at.take_if(|_| !cx.repair.is_fetching_from(from))
         {
+            // The ids before `first` are not compared, so this listing must not end in agreement.
+            peer.found = true;
             self.list_ranges(cx, from, first);
         }
         // Offers for forgotten senders may remain even though the summaries agree. Request them
@@ -253,7 +259,7 @@ impl AntiEntropy {
             cx.request(from);
         } else if !listing {
             // A new comparison starts at the first page.
-            peer.found = false;
+            (peer.found, peer.first_difference) = (false, None);
             self.list_ranges(cx, from, START);
         }
         None
@@ -342,17 +348,19 @@ impl AntiEntropy {
         if found {
             self.on_difference(cx, from, wanting);
         }
+        let (difference, _) = self.difference(cx, &offer.summary);
         // An unsolicited answer only adds offers.
         let listing = self.comparisons.get_mut(&from).filter(|peer| peer.listing_until.is_some());
         if let Some(peer) = listing {
             peer.listing_until = None;
             peer.found |= found;
+            let first_difference = *peer.first_difference.get_or_insert(difference);
             // Request the next page if there is one. After the last, agree on the difference if no
             // page found anything; otherwise the next summary compares again. A page must advance,
             // or the same one would be listed for ever.
             match offer.page.end {
                 Some(next) if next > offer.page.first => self.list_ranges(cx, from, next),
-                _ if !peer.found => self.accept_difference(cx, from, &offer.summary),
+                _ if !peer.found => peer.agreed = first_difference,
                 _ => {}
             }
         }

@@ -75,11 +75,14 @@ impl Broadcast {
         let arrivals: Vec<u64> = senders.iter().map(|sender| sender.recency).collect();
         let Some(cutoff) = highest_after_skipping(arrivals, self.step()) else { return };
         let (origins, mut last) = (&mut self.store.origins, None);
+        // The ranges of `last` still count, because it is listed again below.
+        let mut last_ranges = 0;
         let listed = senders.iter().filter(|sender| sender.listing != Listing::None);
         for sender in listed.filter(|sender| sender.recency <= cutoff) {
-            if origins.listed().ranges() >= target || sender.listing == Listing::Evicted {
+            let before = origins.listed().ranges();
+            if before + last_ranges > target || sender.listing == Listing::Evicted {
                 origins.set_listing(sender.origin, Listing::None);
-                last = Some(sender.origin);
+                (last, last_ranges) = (Some(sender.origin), before - origins.listed().ranges());
             }
         }
         if let Some(origin) = last {

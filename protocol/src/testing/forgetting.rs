@@ -129,6 +129,17 @@ fn recent_message_with_low_stamp_stays_on_offer() {
 }
 
 #[test]
+fn oldest_sender_with_many_ranges_is_unlisted() {
+    let mut network = line(&[100]);
+    for number in 1..=30 {
+        feed_message(&mut network, 1, MessageId::new(999, 1, 2 * number), 1);
+    }
+    churn(&mut network, 2..=50);
+    let listed = network.node(1).broadcast.store.origins.listed().ranges();
+    assert!(listed <= 75, "{listed} of 79 ranges");
+}
+
+#[test]
 fn peer_that_forgets_nothing_causes_no_endless_repair() {
     let mut network = line(&[100_000, 20]);
     churn(&mut network, 1..=300);

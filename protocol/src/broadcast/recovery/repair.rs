@@ -52,6 +52,10 @@ pub(crate) struct Repair {
     /// Set when a non-neighbour supplied a missing message. The neighbours may then have evicted
     /// more messages that other nodes still hold.
     pub(crate) repaired_by_non_neighbour: bool,
+    /// Set when the attempts ran out for a message whose sender may have been forgotten.
+    /// Anti-entropy agrees on such a difference without waiting for the message, so it has to
+    /// compare afresh.
+    pub(in crate::broadcast) gave_up_on_agreed: bool,
     /// Whether the node is in catch-up mode, which lasts until nothing is missing.
     catching_up: bool,
 }
@@ -331,6 +335,7 @@ impl Repair {
             let Some(wanted) = self.wanted.remove(&id) else { continue };
             // The attempts are exhausted. Only a later summary causes a new request.
             if wanted.attempts > WANT_ATTEMPTS_MAX {
+                self.gave_up_on_agreed |= store.may_have_forgotten(id.origin);
                 continue;
             }
             // All its sources are at their request limit. Return it to their offers, to be

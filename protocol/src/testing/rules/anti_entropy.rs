@@ -5,6 +5,7 @@
 //! an *agreement*, and does not list its ids for it again.
 
 use super::*;
+use crate::broadcast::store::{Listing, SenderInfo};
 use crate::datagram::frame::Ranges;
 
 /// Whether a summary from node 2 makes the node list its ids.
@@ -15,6 +16,19 @@ fn sends_listing(fixture: &mut Fixture, summary: Summary) -> bool {
 /// The listing of a node that has evicted its only message.
 fn evicted_listing(page: Page) -> Frame<'static> {
     Frame::Ranges(Box::new(Ranges { summary: summary_of(1), page, held: vec![], gone: ids(1..=1) }))
+}
+
+/// An answer to one page of a listing that neither offers nor wants anything.
+fn empty_answer(page: Page, summary: Summary) -> Frame<'static> {
+    Frame::Offer(Box::new(Offer { summary, page, wanting: false, held: vec![] }))
+}
+
+/// Makes the node forget a sender with node 9's incarnation. It then cannot tell from an id whether
+/// it has had that message of node 9.
+fn forget_a_sender(fixture: &mut Fixture) {
+    let origin = MessageId::new(8, 1, 1).origin;
+    let sender = SenderInfo { origin, stamp: 0, recency: 0, listing: Listing::None };
+    fixture.node().broadcast.store.forget(&sender);
 }
 
 /// How many ids the node's summary lists as recent.
@@ -83,6 +97,43 @@ fn difference_is_agreed_if_peer_wants_nothing() {
         assert_eq!(fixture.receive(2, Frame::Offer(Box::new(answer))), []);
         assert_eq!(sends_listing(&mut fixture, summary_of(1)), wanting);
     }
+}
+
+#[test]
+fn agreement_excludes_ids_that_arrive_between_pages() {
+    let mut fixture = Fixture::new(&[2]);
+    assert!(sends_listing(&mut fixture, summary_of(1)));
+    fixture.receive(2, empty_answer(Page { end: Some(id(5)), ..all_ids() }, summary_of(1)));
+    // The peer gets message 2, whose page has been compared already.
+    let checksum = Checksum::of(id(1)).plus(Checksum::of(id(2)));
+    let both = || Summary { checksum, recent: vec![] };
+    fixture.receive(2, empty_answer(Page { first: id(5), end: None }, both()));
+    assert!(!sends_listing(&mut fixture, summary_of(1)));
+    assert!(sends_listing(&mut fixture, both()));
+}
+
+#[test]
+fn resumed_listing_ends_in_no_agreement() {
+    let mut fixture = Fixture::with(&[2], |config| config.limits_mut().id_ranges_max = 1);
+    forget_a_sender(&mut fixture);
+    // Only the first range is requested, so a listing resumes at the second.
+    assert_eq!(wanted(fixture.receive(2, offer([ids(1..=1), ids(3..=3)].concat()))), [(2, 1)]);
+    fixture.receive(2, Frame::Lacks(ids(1..=1)));
+    assert!(sends_listing(&mut fixture, summary_of(2)));
+    fixture.receive(2, empty_answer(Page { first: id(3), end: None }, summary_of(2)));
+    assert!(sends_listing(&mut fixture, summary_of(2)), "message 2 was not compared");
+}
+
+#[test]
+fn agreement_ends_if_an_offered_message_never_arrives() {
+    let mut fixture = Fixture::new(&[2]);
+    forget_a_sender(&mut fixture);
+    assert!(sends_listing(&mut fixture, summary_of(1)));
+    // The message may be a forgotten one, so the node requests it but agrees on the difference.
+    assert_eq!(wanted(fixture.receive(2, offer(ids(1..=1)))), [(2, 1)]);
+    // All attempts go unanswered.
+    fixture.wait(60_000);
+    assert!(sends_listing(&mut fixture, summary_of(1)));
 }
 
 #[test]
