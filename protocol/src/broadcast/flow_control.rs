@@ -186,6 +186,29 @@ impl FlowControl {
         }
     }
 
+    /// Notes that `from` has forwarded a wave. If senders are waiting for that neighbour, it is
+    /// spared the next wave of the same kind.
+    pub(super) fn on_wave_forwarded(
+        &mut self,
+        limits: &Limits,
+        store: &mut Store,
+        links: &Links,
+        from: NodeId,
+        is_for_large: bool,
+    ) {
+        let backlog = backlog(store, links);
+        // Only the oldest message is examined, because a scan for each wave would be too slow.
+        if self.is_lagging(limits, store, backlog)
+            && let Some(oldest) = store.at(Slot(backlog.first))
+            && links.to(from).is_some_and(|record| oldest.awaits_ack_from(record.link.id))
+        {
+            match &mut self.large {
+                Some(large) if is_for_large => large.skip_once(from),
+                _ => self.back_pressure.skip_once(from),
+            }
+        }
+    }
+
     /// Evicts the oldest messages until the store is within its limits, and pauses this node if one
     /// of them was still in flight.
     pub(super) fn evict(&mut self, fx: &mut Effects, store: &mut Store, links: &mut Links) {

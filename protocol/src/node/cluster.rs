@@ -181,7 +181,8 @@ impl Node {
         }
     }
 
-    pub(super) fn on_extension(&mut self, from: NodeId, kind: u32, body: &[u8]) {
+    /// Handles an extension frame. `is_alone` says that its datagram has no other frame.
+    pub(super) fn on_extension(&mut self, from: NodeId, kind: u32, body: &[u8], is_alone: bool) {
         let (Some(from), Some(extension)) = (self.peer_addr(from), Extension::decode(kind, body))
         else {
             return;
@@ -200,7 +201,7 @@ impl Node {
             Extension::Receipt(verdict, ids) => self.on_receipt(from.node, verdict, &ids),
             Extension::LargeBackPressure(wave) => {
                 if self.fx.config.spreading.repair {
-                    self.broadcast.on_large_back_pressure(&mut self.fx, from.node, wave);
+                    self.broadcast.on_large_back_pressure(&mut self.fx, from.node, wave, is_alone);
                 }
             }
             Extension::Dates(dates) => self.broadcast.on_dates(&self.fx, &dates),

@@ -37,6 +37,8 @@ pub(in crate::broadcast) struct BackPressureState {
     renew_at: Monotonic,
     /// The newest wave seen.
     wave: u64,
+    /// The neighbours that the next wave leaves out; see [`BackPressureState::skip_once`].
+    skipped: Vec<NodeId>,
     /// Wakes the driver when the pause ends, because a sender may be waiting.
     timer: Due,
 }
@@ -66,6 +68,10 @@ impl BackPressureState {
 
     /// Starts or extends a pause.
     pub(super) fn activate(&mut self, now: Monotonic) {
+        // What a neighbour forwarded in an earlier pause says nothing about this one.
+        if !self.is_active(now) {
+            self.skipped.clear();
+        }
         self.until = now + BACK_PRESSURE_FOR;
         self.set_timer(now);
     }
@@ -76,7 +82,20 @@ impl BackPressureState {
         self.set_timer(now);
     }
 
-    /// Adopts `wave` and sends it to all live neighbours except `from`.
+    /// Leaves out of the next wave a slow neighbour that has forwarded one, and so gets them from
+    /// another node.
+    ///
+    /// Waves bypass congestion control. Twenty a second from each neighbour can fill a narrow link,
+    /// so that the slow peer never catches up and the waves never end. It forwards each wave to all
+    /// but the node that supplied it, so that node keeps sending. If that one stops, the others
+    /// resume.
+    pub(super) fn skip_once(&mut self, node: NodeId) {
+        if !self.skipped.contains(&node) {
+            self.skipped.push(node);
+        }
+    }
+
+    /// Adopts `wave` and sends it to all live neighbours except `from` and the skipped ones.
     pub(super) fn forward(
         &mut self,
         fx: &mut Effects,
@@ -85,9 +104,11 @@ impl BackPressureState {
         from: Option<NodeId>,
     ) {
         self.wave = wave;
-        for node in links.alive().map(|link| link.node).filter(|node| Some(*node) != from) {
+        let needs_wave = |node: &NodeId| Some(*node) != from && !self.skipped.contains(node);
+        for node in links.alive().map(|link| link.node).filter(needs_wave) {
             self.send(fx, node);
         }
+        self.skipped.clear();
     }
 
     /// Repeats the active wave along with an acknowledgement, which would otherwise open the

@@ -120,6 +120,26 @@ fn back_pressure_halves_window_and_propagates() {
 }
 
 #[test]
+fn slow_neighbour_that_forwards_a_wave_is_spared_the_next() {
+    let mut fixture = Fixture::with(&[2, 3, 4], |config| config.limits_mut().messages_max = 16);
+    // Node 3 keeps up, and node 2 does not.
+    let acks = [6; 8].map(|bytes| send(&mut fixture, bytes));
+    fixture.network.feed(1, 3, &acks);
+    let request = |wave| Frame::BackPressure(BackPressure { wave });
+    let forwarded_to = |fixture: &mut Fixture, wave| {
+        receivers!(fixture.receive(4, request(wave)), Frame::BackPressure(_))
+    };
+    for from in [4, 3, 2] {
+        fixture.receive(from, request(10));
+    }
+    assert_eq!(forwarded_to(&mut fixture, 11), [3]);
+    assert_eq!(forwarded_to(&mut fixture, 12), [2, 3]);
+    // A wave that is repeated with an answer does not show that node 2 has another source.
+    fixture.network.feed(1, 2, &[request(12), Frame::Got(Vec::new())]);
+    assert_eq!(forwarded_to(&mut fixture, 13), [2, 3]);
+}
+
+#[test]
 fn full_links_admit_one_message() {
     let mut fixture = Fixture::with(&[2, 3], |config| config.limits_mut().messages_max = 128);
     (1..=16).for_each(|number| drop(fixture.receive_copy(2 + number as u32 % 2, number, "banana")));
