@@ -256,7 +256,7 @@ impl Broadcast {
 
     pub(crate) fn on_have(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
         self.recovery.on_have(fx, &mut self.store, &mut self.links, &mut self.flow, from, ids);
-        self.expect_if_at_range_limit(fx, ids);
+        self.expect_if_at_range_limit(fx, from.node, ids);
     }
 
     pub(crate) fn on_got(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
@@ -266,8 +266,9 @@ impl Broadcast {
     }
 
     pub(crate) fn on_want(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
-        self.recovery.on_want(fx, &mut self.store, &mut self.links, &self.transport, from, ids);
-        self.date_evicted(fx, from.node, ids);
+        let declined =
+            self.recovery.on_want(fx, &mut self.store, &mut self.links, &self.transport, from, ids);
+        self.date_lacking(fx, from.node, ids, &declined);
     }
 
     pub(crate) fn on_lacks(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
@@ -296,7 +297,7 @@ impl Broadcast {
     pub(crate) fn on_ranges(&mut self, fx: &mut Effects, from: Sender, ranges: &Ranges) {
         let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
         anti_entropy.on_ranges(&mut cx, from.node, ranges);
-        self.expect_offered(fx, &ranges.held);
+        self.expect_offered(fx, from.node, &ranges.held);
         self.expect_evicted(fx, from.node, anti_entropy::evicted_in(ranges).unwrap_or_default());
         self.check_history(fx);
     }
@@ -304,7 +305,7 @@ impl Broadcast {
     pub(crate) fn on_offer(&mut self, fx: &mut Effects, from: Sender, offer: &Offer) {
         let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
         anti_entropy.on_offer(&mut cx, from.node, offer);
-        self.expect_offered(fx, &offer.held);
+        self.expect_offered(fx, from.node, &offer.held);
         self.check_history(fx);
     }
 

@@ -349,7 +349,13 @@ impl Subscription {
         let stored = store.held().common_with(from(id.sequence)).next();
         let end = awaited.into_iter().chain(stored).map(|range| range.first - 1).min();
         let last = end.unwrap_or(u64::MAX);
-        (last > done).then_some(Next::Gap { first: id, last })
+        if last <= done {
+            return None;
+        }
+        // The message that is being fetched may show that the gap precedes the subscription. The
+        // sender is pending again once that message has arrived or is given up.
+        let is_undecided = self.start.is_some() && broadcast.is_fetching_date(id, last);
+        (!is_undecided).then_some(Next::Gap { first: id, last })
     }
 
     /// Returns the last sequence number of `next`'s sender that is known to have been sent before

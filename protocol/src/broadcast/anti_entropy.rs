@@ -269,11 +269,11 @@ impl AntiEntropy {
     fn list_ranges(&mut self, cx: &mut Context<'_>, to: NodeId, first: MessageId) {
         let list_bytes_max = list_bytes_max(cx.fx, to);
         let (page, mut held, mut gone) = page_of_ranges(cx.store, first, list_bytes_max);
-        let evicted = gone.clone();
         if let Some(withheld) = cx.withheld_from(to) {
             gone.extend(held.iter().flat_map(|range| withheld.ids().common_with(*range)));
             held = held.iter().flat_map(|range| withheld.ids().missing_in(*range)).collect();
         }
+        let evicted = gone.clone();
         // List messages that are being fetched as gone, so that the peer does not offer them. Do so
         // only in a single-page listing, where the peer can distinguish this from eviction: see
         // `evicted_in`.

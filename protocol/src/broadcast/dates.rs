@@ -8,6 +8,15 @@
 //! Dates wait until the peer's features are known. A neighbour is sent a capability probe at once.
 //! A non-neighbour is not, to keep membership's idle shuffles cheap: if it has found a new gap, it
 //! sends a probe first, and this node then probes it in return.
+//!
+//! Every id that gap detection awaits needs a source for its date:
+//!
+//! | The id was named by | The date comes with |
+//! |---|---|
+//! | A copy, even one that is refused or dropped | That copy |
+//! | A peer that cannot supply the message | The dates that follow its listing or refusal |
+//! | A peer that holds the message | The answer to a request, which is sent even without room |
+//! | A later id of its sender | The date of that id, for which a subscription waits |
 
 use std::time::Duration;
 
@@ -39,14 +48,15 @@ impl Dates {
         to: NodeId,
         evicted: Vec<IdRange>,
     ) {
+        let dates = dates_of(store, &evicted);
         match fx.sessions.supports(to, DATES) {
-            Some(true) => send_dates(fx, to, &dates_of(store, &evicted)),
+            Some(true) => send_dates(fx, to, &dates),
             // The peer's features are not known yet.
-            None if !evicted.is_empty() => {
+            None if !dates.is_empty() => {
                 if self.0.len() == WAITING_MAX {
                     self.0.remove(0);
                 }
-                self.0.push((to, dates_of(store, &evicted)));
+                self.0.push((to, dates));
                 if links.to(to).is_some() {
                     fx.send(to, &fx.capability_probe());
                 }
@@ -56,11 +66,12 @@ impl Dates {
     }
 }
 
+fn last_id(range: &IdRange) -> Option<MessageId> {
+    Some(MessageId { origin: range.origin, sequence: range.last()? })
+}
+
 fn dates_of(store: &Store, evicted: &[IdRange]) -> Vec<(Origin, Date)> {
-    let date = |range: &IdRange| {
-        let origin = range.origin;
-        Some((origin, store.date_near(MessageId { origin, sequence: range.last()? })?))
-    };
+    let date = |range: &IdRange| Some((range.origin, store.date_near(last_id(range)?)?));
     evicted.iter().filter_map(date).collect()
 }
 
@@ -78,33 +89,86 @@ fn send_dates(fx: &mut Effects, to: NodeId, dates: &[(Origin, Date)]) {
 }
 
 impl Broadcast {
-    /// Records the ids that a peer reports as evicted. If they reveal a new gap and the peer is not
-    /// a neighbour, sends it a capability probe, which prompts it to send their dates.
-    pub(super) fn expect_evicted(&mut self, fx: &mut Effects, from: NodeId, ranges: &[IdRange]) {
-        let highest = |broadcast: &Self, origin| {
-            broadcast.delivery.as_ref().map_or(0, |delivery| delivery.gaps.highest(origin))
-        };
-        let mut has_new_gap = false;
-        for range in ranges {
-            // A date covers only earlier messages, so a higher id of an awaited sender also counts
-            // as new.
-            let before = highest(self, range.origin);
-            self.expect_all(fx, &[*range]);
-            has_new_gap |= highest(self, range.origin) > before;
+    /// Returns whether this node has the date of `id` or of a later message of its sender.
+    fn has_date(&self, MessageId { origin, sequence }: MessageId) -> bool {
+        let rest = IdRange { origin, first: sequence, more: u64::MAX - sequence };
+        let date = self.delivery.as_ref().and_then(|delivery| delivery.gaps.date(origin));
+        date.is_some_and(|date| date.sequence >= sequence)
+            || self.store.known().common_with(rest).next().is_some()
+    }
+
+    /// Returns whether `id` is awaited, and would become a gap without a date.
+    fn needs_date(&self, id: MessageId) -> bool {
+        let is_awaited = self.delivery.as_ref().is_some_and(|it| {
+            it.gaps.given_up(id.origin) < id.sequence && id.sequence <= it.gaps.highest(id.origin)
+        });
+        is_awaited && !self.has_date(id)
+    }
+
+    /// Returns whether any message in `range` is on offer, requested or being downloaded.
+    fn is_fetching_any(&self, range: IdRange) -> bool {
+        self.recovery.repair.first_fetching(range).is_some()
+            || self.store.arriving().is_some_and(|it| it.ids().common_with(range).next().is_some())
+    }
+
+    /// Returns whether the last message in `range` is being fetched. Its date covers the others.
+    pub(super) fn is_fetching_last(&self, range: &IdRange) -> bool {
+        last_id(range).is_some_and(|id| self.is_fetching_any(IdRange::one(id)))
+    }
+
+    /// Returns whether the gap from `first` to `last` has no date, but will get one from a later
+    /// message that is being fetched.
+    pub(crate) fn is_fetching_date(&self, first: MessageId, last: u64) -> bool {
+        let origin = first.origin;
+        let highest = self.delivery.as_ref().map_or(0, |delivery| delivery.gaps.highest(origin));
+        last < highest
+            && !self.has_date(first)
+            && self.is_fetching_any(IdRange { origin, first: last + 1, more: highest - last - 1 })
+    }
+
+    /// Requests the last message of each offered range that is awaited, but that repair had no room
+    /// for. The copy has the date, even if it is then dropped.
+    pub(super) fn request_dates(&self, fx: &mut Effects, from: NodeId, offered: &[IdRange]) {
+        let undated = offered.iter().filter_map(last_id).filter(|id| self.needs_date(*id));
+        let unfetched = undated.filter(|id| !self.is_fetching_any(IdRange::one(*id)));
+        let ids: Vec<MessageId> = unfetched.take(fx.config.limits.request_max()).collect();
+        if fx.config.spreading.repair && !ids.is_empty() {
+            fx.counters.wants_sent += 1;
+            fx.send_timed(from, Frame::Want, ids);
         }
-        if has_new_gap && self.links.to(from).is_none() {
+    }
+
+    /// Records the ids that a peer reports as evicted. If one needs a date and the peer is not a
+    /// neighbour, sends it a capability probe, which prompts it to send their dates.
+    pub(super) fn expect_evicted(&mut self, fx: &mut Effects, from: NodeId, ranges: &[IdRange]) {
+        self.expect_all(fx, ranges);
+        if self.links.to(from).is_none()
+            && ranges.iter().filter_map(last_id).any(|id| self.needs_date(id))
+        {
             fx.send(from, &fx.capability_probe());
         }
     }
 
-    /// Sends the dates of the requested messages that were evicted after they had been offered.
-    pub(super) fn date_evicted(&self, fx: &mut Effects, to: NodeId, wanted: &[IdRange]) {
-        if fx.sessions.supports(to, DATES) == Some(true) {
-            let evicted = wanted.iter().flat_map(|range| self.store.held().missing_in(*range));
-            let evicted: Vec<IdRange> =
-                evicted.take(fx.config.limits.wanted_per_peer_max).collect();
-            send_dates(fx, to, &dates_of(&self.store, &evicted));
-        }
+    /// Sends the dates of the `wanted` messages that were evicted after they had been offered, and
+    /// of the `declined` ones that were already old when they arrived here. The other declined ones
+    /// are still spreading, and reach the peer by another path.
+    pub(super) fn date_lacking(
+        &mut self,
+        fx: &mut Effects,
+        to: NodeId,
+        wanted: &[IdRange],
+        declined: &[IdRange],
+    ) {
+        let Self { store, links, anti_entropy, .. } = self;
+        let store: &Store = store;
+        let is_old = |range: &IdRange| {
+            let record = last_id(range).and_then(|id| store.get(id));
+            record.is_some_and(|record| !record.first_copy().age().is_zero())
+        };
+        let evicted = wanted.iter().flat_map(|range| store.held().missing_in(*range));
+        let lacking = evicted.chain(declined.iter().copied().filter(is_old));
+        let lacking: Vec<IdRange> = lacking.take(fx.config.limits.wanted_per_peer_max).collect();
+        anti_entropy.dates.send(fx, store, links, to, lacking);
     }
 
     /// Answers a peer's capability probe with one of our own, if dates are queued for that peer.

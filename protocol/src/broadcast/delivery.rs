@@ -95,23 +95,34 @@ impl Broadcast {
     /// so their senders may fill only half of the gap table. The rest is reserved for the senders
     /// of messages that will not arrive: those that a peer reports as evicted, and those for which
     /// no id range is left.
-    pub(super) fn expect_offered(&mut self, fx: &Effects, ranges: &[IdRange]) {
-        self.expect_if_at_range_limit(fx, ranges);
+    ///
+    /// An offer of an unknown sender that repair had no room for is not awaited. A later listing
+    /// repeats it, possibly after the gap timeout.
+    pub(super) fn expect_offered(&mut self, fx: &mut Effects, from: NodeId, ranges: &[IdRange]) {
+        let limit = fx.config.limits.id_ranges_max;
+        let is_at_limit = self.store.is_at_range_limit(fx.me(), limit);
         for range in ranges {
             let awaited = self.delivery.as_ref().map_or(0, |it| it.gaps.awaited_senders());
-            if awaited <= fx.config.limits.id_ranges_max / 2
+            if is_at_limit
                 || self.store.origins.listing(range.origin).is_some()
+                || (awaited <= limit / 2 && self.is_fetching_last(range))
             {
                 self.expect_all(fx, &[*range]);
             }
         }
+        self.request_dates(fx, from, ranges);
     }
 
-    /// Like [`Broadcast::expect_all`], but only if no id range is left. Messages that need one are
-    /// then not requested, and the peer may never name them again.
-    pub(super) fn expect_if_at_range_limit(&mut self, fx: &Effects, ranges: &[IdRange]) {
+    /// Like [`Broadcast::expect_offered`], but only if no id range is left. Messages that need one
+    /// are then not fetched, and the peer may never name them again.
+    pub(super) fn expect_if_at_range_limit(
+        &mut self,
+        fx: &mut Effects,
+        from: NodeId,
+        ranges: &[IdRange],
+    ) {
         if self.store.is_at_range_limit(fx.me(), fx.config.limits.id_ranges_max) {
-            self.expect_all(fx, ranges);
+            self.expect_offered(fx, from, ranges);
         }
     }
 

@@ -156,6 +156,8 @@ impl Recovery {
     }
 
     /// Handles a request for messages.
+    ///
+    /// Returns the stored messages that are declined.
     pub(super) fn on_want(
         &mut self,
         fx: &mut Effects,
@@ -164,12 +166,13 @@ impl Recovery {
         transport: &Transport,
         from: Sender,
         ranges: &[IdRange],
-    ) {
+    ) -> Vec<IdRange> {
         probes::on_answer(fx, store, links, from);
         let propagation =
             Propagation { store, links, transport, is_flooding: self.acks.are_implicit };
-        let lost = self.replies.on_want(fx, &propagation, from, ranges);
+        let (lost, declined) = self.replies.on_want(fx, &propagation, from, ranges);
         self.probes.on_losses(links, fx.now, lost);
+        declined
     }
 
     /// Forgets a peer. Messages requested from it are requested elsewhere at the next tick.

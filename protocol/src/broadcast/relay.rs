@@ -244,12 +244,12 @@ impl Broadcast {
     /// Requests a message whose copy came without the payload. That happens if this node is
     /// catching up, or had the message before a restart.
     fn fetch_payload(&mut self, fx: &mut Effects, from: NodeId, id: MessageId) {
-        self.expect_if_at_range_limit(fx, &[IdRange::one(id)]);
         if fx.config.spreading.repair
             && self.recovery.repair.add_offers(fx, &self.store, from, &[IdRange::one(id)])
         {
             self.recovery.repair.request(fx, &self.store, &self.links, from);
         }
+        self.expect_if_at_range_limit(fx, from, &[IdRange::one(id)]);
     }
 
     /// Returns whether a new message is within the limits, and counts it if not.

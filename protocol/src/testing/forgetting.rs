@@ -283,6 +283,21 @@ fn message_without_a_free_range_is_a_gap() {
 }
 
 #[test]
+fn from_now_skips_old_message_without_a_free_range() {
+    let mut network = line(&[20, 100_000]);
+    for number in 1..=19 {
+        feed_message(&mut network, 1, MessageId::new(999, 1, 2 * number), number);
+    }
+    network.run(SECOND * 5);
+    let mut subscription = network.node(1).subscribe(None, StartAt::Now);
+    let old = MessageId::new(SOURCE, 1, 1);
+    network.preload(2, IdRange::one(old));
+    network.run(SECOND * 20);
+    assert_eq!(network.node(1).broadcast.delivery.as_ref().unwrap().gaps.given_up(old.origin), 1);
+    assert!(drain(&mut network, &mut subscription, &mut Cursor::default()).is_empty());
+}
+
+#[test]
 fn full_gap_table_reports_at_once() {
     let mut network = line(&[20, 20]);
     let report_missing = |network: &mut TestNetwork, ids: &[MessageId]| {

@@ -55,14 +55,15 @@ pub(super) struct Propagation<'a> {
 
 impl Replies {
     /// Queues the requested messages, and answers [`Frame::Lacks`] for those that it will not send.
-    /// Returns how many earlier copies the request shows to be lost.
+    /// Returns how many earlier copies the request shows to be lost, and the stored messages that
+    /// are declined.
     pub(super) fn on_want(
         &mut self,
         fx: &mut Effects,
         propagation: &Propagation<'_>,
         from: Sender,
         ranges: &[IdRange],
-    ) -> u64 {
+    ) -> (u64, Vec<IdRange>) {
         let Propagation { store, links, .. } = propagation;
         // Evicted messages cannot be sent, so they are reported as lacking.
         let held = store.held();
@@ -82,7 +83,8 @@ impl Replies {
         };
         let (declined, ids): (Vec<MessageId>, Vec<MessageId>) =
             ids.filter(is_needed).partition(is_declined);
-        fx.send_ids(from.node, Frame::Lacks, set::to_ranges(declined));
+        let declined = set::to_ranges(declined);
+        fx.send_ids(from.node, Frame::Lacks, declined.clone());
         let Self { queues, queued, stuck, .. } = self;
         let at = queues.iter().position(|(to, _)| *to == from.node).unwrap_or_else(|| {
             queues.push_back((from.node, VecDeque::new()));
@@ -98,7 +100,7 @@ impl Replies {
                 queues[at].1.push_back(id);
             }
         }
-        lost
+        (lost, declined)
     }
 
     /// Returns whether any peer has a queue.

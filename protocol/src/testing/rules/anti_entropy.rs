@@ -125,6 +125,17 @@ fn resumed_listing_ends_in_no_agreement() {
 }
 
 #[test]
+fn offer_that_finds_no_room_is_not_awaited() {
+    let mut fixture = Fixture::with(&[2], |config| config.limits_mut().id_ranges_max = 2);
+    assert_eq!(
+        wanted(fixture.receive(2, offer([ids(1..=1), ids(3..=3), ids(5..=5)].concat()))).len(),
+        2
+    );
+    let gaps = &fixture.node().broadcast.delivery.as_ref().unwrap().gaps;
+    assert_eq!(gaps.highest(id(5).origin), 3);
+}
+
+#[test]
 fn agreement_ends_if_an_offered_message_never_arrives() {
     let mut fixture = Fixture::new(&[2]);
     forget_a_sender(&mut fixture);
