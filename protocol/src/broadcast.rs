@@ -120,6 +120,9 @@ impl Broadcast {
         match change {
             LinkChange::Up(link) => {
                 let before = self.links.up(link);
+                if before.is_none() {
+                    self.anti_entropy.on_new_neighbour(link.node);
+                }
                 let was_quiet = before.is_some_and(|before| before != LinkState::Alive);
                 if was_quiet && link.state == LinkState::Alive {
                     // The link is alive again, so its in-flight messages are due for a probe, and

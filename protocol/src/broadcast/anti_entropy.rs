@@ -77,6 +77,13 @@ struct Comparison {
     resume_at: Option<MessageId>,
 }
 
+impl Comparison {
+    fn forget_agreement(&mut self) {
+        // An outstanding listing is outdated, so its answer must not lead to an agreement.
+        (self.agreed, self.found) = (Checksum::default(), true);
+    }
+}
+
 /// What anti-entropy borrows from the coordinator to handle one input.
 pub(super) struct Context<'a> {
     pub(super) fx: &'a mut Effects,
@@ -105,8 +112,16 @@ impl Context<'_> {
         let (old, new): (Vec<IdRange>, Vec<IdRange>) =
             ranges.iter().partition(|range| store.may_have_forgotten(range.origin));
         let has_new_ids = self.repair.add_offers(self.fx, store, from, &new);
-        self.repair.add_offers(self.fx, store, from, &old);
+        if self.fetches_forgotten_from(from) {
+            self.repair.add_offers(self.fx, store, from, &old);
+        }
         has_new_ids
+    }
+
+    /// Only a fetch tells a forgotten message from a missed one. Doing so with every shuffle partner
+    /// that remembers more would never end, and the neighbours name what this node has missed.
+    fn fetches_forgotten_from(&self, node: NodeId) -> bool {
+        self.links.to(node).is_some()
     }
 
     fn request(&mut self, from: NodeId) {
@@ -133,12 +148,17 @@ impl AntiEntropy {
         self.comparisons.remove(&node);
     }
 
+    /// Compares with a new neighbour afresh. What was agreed before may hide messages that are
+    /// fetched only from neighbours.
+    pub(super) fn on_new_neighbour(&mut self, node: NodeId) {
+        if let Some(peer) = self.comparisons.get_mut(&node) {
+            peer.forget_agreement();
+        }
+    }
+
     /// Compares with all peers afresh, because a message that was expected will not arrive.
     pub(super) fn forget_agreements(&mut self) {
-        for peer in self.comparisons.values_mut() {
-            // An outstanding listing is outdated, so its answer must not lead to an agreement.
-            (peer.agreed, peer.found) = (Checksum::default(), true);
-        }
+        self.comparisons.values_mut().for_each(Comparison::forget_agreement);
         self.found_difference = true;
     }
 
@@ -382,6 +402,9 @@ impl AntiEntropy {
         page: &Page,
         held: &[IdRange],
     ) {
+        if !cx.fetches_forgotten_from(from) {
+            return;
+        }
         let old = held.iter().filter(|range| cx.store.may_have_forgotten(range.origin));
         let mut missing = old.filter_map(|range| cx.store.known().missing_in(*range).next());
         let left = missing.find(|part| cx.repair.first_fetching(*part).is_none());
