@@ -77,8 +77,7 @@ impl Broadcast {
             let timeout = self.gap_timeout(fx);
             let delivery = self.delivery.get_or_insert_default();
             delivery.longest_gap_timeout = delivery.longest_gap_timeout.max(timeout);
-            let due = fx.now + timeout;
-            delivery.gaps.expect(&self.store, id, due, fx.config.limits.id_ranges_max);
+            delivery.gaps.expect(&self.store, id, fx.now, timeout, fx.config.limits.id_ranges_max);
         }
     }
 

@@ -55,7 +55,8 @@ struct Missing {
     /// The lowest missing number at the last timeout, and how many timeouts it has outlasted.
     first: u64,
     timeouts: u8,
-    /// The deadline of the running timer, or else of the last one.
+    /// The start and the deadline of the running timer, or else of the last one.
+    started: Monotonic,
     due: Monotonic,
     /// The send time and age of the sender's last message that a peer has evicted.
     date: Date,
@@ -74,7 +75,7 @@ impl Gaps {
         !store.known().contains_all_up_to(id)
     }
 
-    /// Records that `id` exists, and schedules a check at `due` for missing ids up to `id`.
+    /// Records that `id` exists, and schedules a check after `timeout` for missing ids up to `id`.
     ///
     /// Once the table has `senders_max` entries, a new sender displaces those whose gaps have all
     /// been reported. The senders in `store` always have room, because it has its own limit.
@@ -82,9 +83,11 @@ impl Gaps {
         &mut self,
         store: &Store,
         id: MessageId,
-        due: Monotonic,
+        now: Monotonic,
+        timeout: Duration,
         senders_max: usize,
     ) {
+        let due = now + timeout;
         let needs_room =
             self.senders.len() >= senders_max && !self.senders.contains_key(&id.origin);
         let is_still_full = needs_room && !self.drop_oldest(store, due);
@@ -97,7 +100,7 @@ impl Gaps {
         let sender = self.senders.entry(id.origin).or_default();
         sender.highest = sender.highest.max(id.sequence);
         if sender.timed == 0 && sender.highest > sender.given_up {
-            (sender.timed, sender.due) = (sender.highest, due);
+            (sender.timed, sender.started, sender.due) = (sender.highest, now, due);
             self.timers.insert((due, id.origin));
         }
     }
@@ -204,6 +207,14 @@ impl Gaps {
         while let Some(&(_, origin)) = self.timers.first().filter(|(due, _)| *due <= now) {
             self.timers.pop_first();
             let Some(mut sender) = self.senders.remove(&origin) else { continue };
+            // The timeout may have grown since the timer started. In particular, a node that has just
+            // started can learn of missing messages before it has measured an RTT.
+            if now < sender.started + timeout {
+                sender.due = sender.started + timeout;
+                self.timers.insert((sender.due, origin));
+                self.senders.insert(origin, sender);
+                continue;
+            }
             // Count the timeouts for which the same message has been the first one missing.
             let missing = || unknown(store, origin, sender.given_up, sender.timed);
             let first = missing().next().map_or(0, |range| range.first);
@@ -220,7 +231,7 @@ impl Gaps {
             }
             // Restart the timer if any are left. Otherwise remember only what was given up.
             if unknown(store, origin, sender.given_up, sender.highest).next().is_some() {
-                (sender.timed, sender.due) = (sender.highest, now + timeout);
+                (sender.timed, sender.started, sender.due) = (sender.highest, now, now + timeout);
                 self.timers.insert((sender.due, origin));
             } else {
                 (sender.highest, sender.timed) = (sender.given_up, 0);
