@@ -312,8 +312,8 @@ impl Broadcast {
         self.check_history(fx);
     }
 
-    /// Handles a wave. One that `is_alone` in its datagram was forwarded. Any other may be this
-    /// node's own, repeated along with an answer.
+    /// Handles a wave. It `is_alone` if its datagram has only waves, and was then forwarded. Any
+    /// other may be this node's own, repeated along with an answer.
     pub(crate) fn on_back_pressure(
         &mut self,
         fx: &mut Effects,

@@ -16,6 +16,7 @@ use crate::broadcast::{self, Broadcast, RUN_MAX, Run};
 use crate::capabilities;
 use crate::config::{Config, NodeOptions, RELAYS_MAX, StrategyChoice, WHOLE_BYTES_MAX};
 use crate::datagram::discovery;
+use crate::datagram::extension::is_wave;
 use crate::datagram::frame::{Frame, Rumor};
 use crate::datagram::header::{self, Dropped, MAGIC};
 use crate::datagram::outbox::Outputs;
@@ -272,7 +273,8 @@ impl Node {
 
     /// Dispatches one of a datagram's `frames` to its handler.
     fn on_frame(&mut self, sender: Sender, frame: &Frame<'_>, frames: &[Frame<'_>]) {
-        let (from, is_alone) = (sender.node, frames.len() == 1);
+        let from = sender.node;
+        let is_alone = || frames.iter().all(is_wave);
         let Self { fx, membership, broadcast, .. } = &mut *self;
         if frame.is_repair() && !fx.config.spreading.repair {
             return;
@@ -294,7 +296,9 @@ impl Node {
             Frame::Summary(summary) => broadcast.on_summary(fx, sender, summary),
             Frame::Ranges(ranges) => broadcast.on_ranges(fx, sender, ranges),
             Frame::Offer(offer) => broadcast.on_offer(fx, sender, offer),
-            Frame::BackPressure(theirs) => broadcast.on_back_pressure(fx, from, *theirs, is_alone),
+            Frame::BackPressure(theirs) => {
+                broadcast.on_back_pressure(fx, from, *theirs, is_alone())
+            }
             Frame::Signal { signal, about } => broadcast.on_signal(fx, sender, *signal, about),
             Frame::Beat(heartbeat) => membership.on_heartbeat(fx, from, heartbeat),
             Frame::Neighbours(neighbours) => membership.on_neighbours(fx, from, neighbours),
@@ -320,7 +324,7 @@ impl Node {
             Frame::Share(share) => self.on_share(from, share),
             Frame::Extension { kind, body } => match TransferFrame::decode(from, *kind, body) {
                 Some(frame) => broadcast.on_transfer(fx, sender, &frame),
-                None => self.on_extension(from, *kind, body, is_alone),
+                None => self.on_extension(from, *kind, body, is_alone()),
             },
         }
     }

@@ -353,8 +353,10 @@ impl Subscription {
             return None;
         }
         // The message that is being fetched may show that the gap precedes the subscription. The
-        // sender is pending again once that message has arrived or is given up.
-        let is_undecided = self.start.is_some() && broadcast.is_fetching_date(id, last);
+        // sender is pending again once that message has arrived or is given up. A stopping node
+        // reads at the end of time, when nothing can arrive any more.
+        let may_wait = self.start.is_some() && now.monotonic < Monotonic(u64::MAX);
+        let is_undecided = may_wait && broadcast.is_fetching_date(id, last);
         (!is_undecided).then_some(Next::Gap { first: id, last })
     }
 

@@ -368,13 +368,15 @@ impl AntiEntropy {
         if found {
             self.on_difference(cx, from, wanting);
         }
-        let (difference, _) = self.difference(cx, &offer.summary);
+        let first_difference = self.comparisons.get(&from).and_then(|peer| peer.first_difference);
+        let first_difference =
+            first_difference.unwrap_or_else(|| self.difference(cx, &offer.summary).0);
         // An unsolicited answer only adds offers.
         let listing = self.comparisons.get_mut(&from).filter(|peer| peer.listing_until.is_some());
         if let Some(peer) = listing {
             peer.listing_until = None;
             peer.found |= found;
-            let first_difference = *peer.first_difference.get_or_insert(difference);
+            peer.first_difference = Some(first_difference);
             // Request the next page if there is one. After the last, agree on the difference if no
             // page found anything; otherwise the next summary compares again. A page must advance,
             // or the same one would be listed for ever.

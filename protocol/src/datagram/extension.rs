@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::datagram::codec;
-use crate::datagram::frame::{ABOUT_MAX, About};
+use crate::datagram::frame::{ABOUT_MAX, About, Frame};
 use crate::ids::set::IdRange;
 use crate::ids::{MessageId, NodeId};
 use crate::time::{Monotonic, Wall};
@@ -165,6 +165,11 @@ pub(crate) struct Page {
     pub(crate) length: u32,
     pub(crate) offset: u32,
     pub(crate) bytes: Vec<u8>,
+}
+
+/// Returns whether a frame is a wave of back-pressure, for all messages or for large ones.
+pub(crate) fn is_wave(frame: &Frame<'_>) -> bool {
+    matches!(frame, Frame::BackPressure(_) | Frame::Extension { kind: LARGE_BACK_PRESSURE, .. })
 }
 
 impl Extension {

@@ -181,7 +181,8 @@ impl Node {
         }
     }
 
-    /// Handles an extension frame. `is_alone` says that its datagram has no other frame.
+    /// Handles an extension frame. `is_alone` says that its datagram has only waves of
+    /// back-pressure.
     pub(super) fn on_extension(&mut self, from: NodeId, kind: u32, body: &[u8], is_alone: bool) {
         let (Some(from), Some(extension)) = (self.peer_addr(from), Extension::decode(kind, body))
         else {

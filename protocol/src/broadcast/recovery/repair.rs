@@ -29,6 +29,8 @@ const WANT_WAIT_MAX: Duration = Duration::from_secs(2);
 /// A source that is no neighbour is dropped if it leaves a request unanswered for this long. Failure
 /// detection does not watch it, and a request to it delays the report of a gap.
 const NON_NEIGHBOUR_SILENCE_MAX: Duration = Duration::from_secs(20);
+/// The request must also have been retried this often, so that one lost datagram drops no source.
+const NON_NEIGHBOUR_RETRIES_MIN: u8 = 3;
 /// The most outstanding requests examined for one [`Frame::Lacks`].
 const SCANNED_PER_LACKS_MAX: usize = 65_536;
 /// Marks a request that is assigned to no source. No node has this number.
@@ -302,6 +304,7 @@ impl Repair {
                     fx.now.since(wanted.since.max(peer.replied_at)) > NON_NEIGHBOUR_SILENCE_MAX
                 };
                 if links.to(wanted.asked).is_none()
+                    && wanted.attempts >= NON_NEIGHBOUR_RETRIES_MIN
                     && self.sources.get(&wanted.asked).is_some_and(is_silent)
                 {
                     self.sources.remove(&wanted.asked);
