@@ -16,6 +16,7 @@ use crate::datagram::codec;
 use crate::datagram::frame::Frame;
 use crate::datagram::header::{KeyId, Sealed};
 use crate::time::Monotonic;
+use crate::time::round_trip::RoundTrip;
 
 /// The kind of [`Frame::Extension`].
 const EXTENSION_FRAME: u32 = 23;
@@ -26,6 +27,10 @@ pub(crate) const RESPONSE: u32 = 12;
 /// The minimum interval between initiations, with and without frames waiting for the keys.
 const RETRY_INTERVAL_WAITING: Duration = Duration::from_millis(50);
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
+/// The least time beyond the RTT that a step of a rekeying is given to arrive.
+const REKEY_MARGIN: Duration = Duration::from_millis(50);
+/// The longest wait for such a step, which leaves room for many attempts within `EXPIRY_MARGIN`.
+const REKEY_TIMEOUT_MAX: Duration = Duration::from_secs(5);
 /// In transitional mode, a peer that ignores this many initiations is not sent another until
 /// `rekey_after` has passed.
 const TRANSITION_ATTEMPTS: u8 = 3;
@@ -136,6 +141,12 @@ fn psk(session_key: &Wiped) -> Wiped {
     derive("gossip-network 2026 noise psk v1", &[&session_key.0.0])
 }
 
+/// How long a rekeying waits for the response, or for the confirmation of the peer's exchange,
+/// before it sends an initiation. Each takes one RTT, and the old keys serve in the meantime.
+fn rekey_timeout(rtt: RoundTrip) -> Duration {
+    rtt.timeout(REKEY_MARGIN).unwrap_or_default().clamp(RETRY_INTERVAL, REKEY_TIMEOUT_MAX)
+}
+
 impl Exchange {
     fn sending_generation(&self) -> Option<&Generation> {
         self.generations.iter().find(|generation| Some(generation.number) == self.sending)
@@ -162,12 +173,18 @@ impl Exchange {
     }
 
     /// Returns an initiation if one is due.
-    pub(super) fn poll(&mut self, now: Monotonic, key: &Wiped, ring: &mut Keyring) -> Option<Step> {
+    pub(super) fn poll(
+        &mut self,
+        now: Monotonic,
+        rtt: RoundTrip,
+        key: &Wiped,
+        ring: &mut Keyring,
+    ) -> Option<Step> {
         let (rekey_after, is_required) =
             (ring.security.rekey_after, ring.security.encryption == Encryption::Required);
         let interval = match self.sending_generation() {
             Some(generation) if now.since(generation.created_at) < rekey_after => return None,
-            Some(_) => RETRY_INTERVAL,
+            Some(_) => rekey_timeout(rtt),
             None if is_required => RETRY_INTERVAL_WAITING,
             None if self.attempts == TRANSITION_ATTEMPTS => rekey_after,
             None => RETRY_INTERVAL,
@@ -307,18 +324,19 @@ mod tests {
     struct End {
         exchange: Exchange,
         ring: Keyring,
+        rtt: RoundTrip,
     }
 
     impl End {
         fn new(entropy: u8) -> Self {
             let security = Security { encryption: Encryption::Transitional, ..Security::default() };
             let ring = Keyring::new(&security, &KEY.0, Wiped(Key([entropy; 32])));
-            Self { exchange: Exchange::default(), ring }
+            Self { exchange: Exchange::default(), ring, rtt: RoundTrip::default() }
         }
 
         fn poll(&mut self, second: u64) -> Option<Step> {
             self.exchange.expire(at(second), self.ring.security.rekey_after);
-            self.exchange.poll(at(second), &KEY, &mut self.ring)
+            self.exchange.poll(at(second), self.rtt, &KEY, &mut self.ring)
         }
 
         fn on_step(&mut self, second: u64, step: Option<Step>) -> Option<Step> {
@@ -340,6 +358,26 @@ mod tests {
         assert_ne!(second, first);
         assert_eq!(ours.on_step(30, theirs.on_step(30, first)), None);
         assert_eq!(ours.on_step(30, theirs.on_step(30, second)), Some(Step::Confirmation));
+    }
+
+    #[test]
+    fn rekeying_waits_for_a_round_trip() {
+        let (mut ours, mut theirs) = (End::new(2), End::new(3));
+        let first = ours.poll(0);
+        ours.on_step(0, theirs.on_step(0, first));
+        let (generation, is_newest) = (1, true);
+        theirs.exchange.on_received(at(0), generation, is_newest);
+        // A first sample of 1 s gives a timeout of 3 s.
+        ours.rtt.measure(Duration::from_secs(1));
+        theirs.rtt = ours.rtt;
+        let initiation = ours.poll(120);
+        assert!(theirs.on_step(120, initiation).is_some());
+        // The initiator does not repeat itself, and the responder starts no exchange of its own.
+        assert_eq!((ours.poll(122), theirs.poll(122)), (None, None));
+        assert_eq!(ours.poll(123), initiation);
+        // An inflated estimate must not use up the time until the keys expire.
+        ours.rtt.measure(Duration::from_secs(60));
+        assert_eq!((ours.poll(127), ours.poll(128)), (None, initiation));
     }
 
     /// Earlier attempts do not count, whichever end succeeded and however often rekeying failed.

@@ -122,7 +122,7 @@ impl Sessions {
         let Some(ring) = self.keyring.as_deref_mut().filter(is_on) else { return true };
         let entry = &mut self.peers[index];
         if let Some(session) = &mut entry.newest
-            && let Some(step) = session.poll_exchange(now, ring)
+            && let Some(step) = session.poll_exchange(now, entry.rtt.or(self.overall_rtt), ring)
         {
             self.steps.push(Unsent { to: entry.node, session: session.id(), step });
         }

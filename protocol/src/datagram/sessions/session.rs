@@ -11,6 +11,7 @@ use crate::config::{Config, Wiped};
 use crate::datagram::header::{self, Dropped, Header, KeyId, Nonces, Sealed, SessionId};
 use crate::ids::{Incarnation, Origin};
 use crate::time::Monotonic;
+use crate::time::round_trip::RoundTrip;
 
 /// A session. Both directions use the same key. A datagram cannot be reflected to its sender,
 /// because it names the sender and a node drops its own datagrams.
@@ -140,8 +141,13 @@ impl Session {
     }
 
     /// Returns the initiation of a key exchange if one is due.
-    pub(super) fn poll_exchange(&mut self, now: Monotonic, ring: &mut Keyring) -> Option<Step> {
-        self.exchange.get_or_insert_default().poll(now, &self.key, ring)
+    pub(super) fn poll_exchange(
+        &mut self,
+        now: Monotonic,
+        rtt: RoundTrip,
+        ring: &mut Keyring,
+    ) -> Option<Step> {
+        self.exchange.get_or_insert_default().poll(now, rtt, &self.key, ring)
     }
 
     /// Handles the peer's step of a key exchange, and returns the reply.
