@@ -54,7 +54,7 @@ pub(crate) struct Repair {
     /// Set when a non-neighbour supplied a missing message. The neighbours may then have evicted
     /// more messages that other nodes still hold.
     pub(crate) repaired_by_non_neighbour: bool,
-    /// Set when the attempts ran out for a message whose sender may have been forgotten.
+    /// Set when a request was given up for a message whose sender may have been forgotten.
     /// Anti-entropy agrees on such a difference without waiting for the message, so it has to
     /// compare afresh.
     pub(in crate::broadcast) gave_up_on_agreed: bool,
@@ -344,7 +344,14 @@ impl Repair {
             // All its sources are at their request limit. Return it to their offers, to be
             // requested once they have room.
             for node in wanted.others {
-                self.sources.entry(node).or_default().offers.insert(id);
+                let offers = &mut self.sources.entry(node).or_default().offers;
+                if offers.ranges() < fx.config.limits.id_ranges_max {
+                    offers.insert(id);
+                } else {
+                    // A later listing offers it again.
+                    fx.counters.limit_ranges_refused += 1;
+                    self.gave_up_on_agreed |= store.may_have_forgotten(id.origin);
+                }
             }
         }
         for (node, ids) in requests {
