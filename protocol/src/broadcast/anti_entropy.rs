@@ -239,7 +239,12 @@ impl AntiEntropy {
         // A difference that was agreed while a sender was unlisted may hide its stored messages.
         let relistings = cx.store.origins.relistings();
         let has_relisted = std::mem::replace(&mut self.relistings, relistings) != relistings;
-        if std::mem::take(&mut cx.repair.gave_up_on_agreed) || has_relisted {
+        // Forgetting senders frees id ranges without changing the checksum, so a difference that
+        // was agreed for lack of a range would stay agreed.
+        let has_regained_room = cx.repair.awaits_free_range
+            && !cx.store.is_at_range_limit(cx.fx.me(), cx.fx.config.limits.id_ranges_max);
+        cx.repair.awaits_free_range &= !has_regained_room;
+        if std::mem::take(&mut cx.repair.gave_up_on_agreed) || has_relisted || has_regained_room {
             self.forget_agreements();
         }
         let (difference, known_before) = self.difference(cx, summary);

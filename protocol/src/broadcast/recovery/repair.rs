@@ -58,6 +58,9 @@ pub(crate) struct Repair {
     /// Anti-entropy agrees on such a difference without waiting for the message, so it has to
     /// compare afresh.
     pub(in crate::broadcast) gave_up_on_agreed: bool,
+    /// Set when an offer was skipped because no id range was left. Anti-entropy may agree on that
+    /// difference, so it has to compare afresh once there is room.
+    pub(in crate::broadcast) awaits_free_range: bool,
     /// Whether the node is in catch-up mode, which lasts until nothing is missing.
     catching_up: bool,
 }
@@ -137,6 +140,8 @@ impl Repair {
             // trigger another request.
             if store.would_exceed_range_limit(part.first_id(), fx.me(), &fx.config.limits) {
                 fx.counters.limit_ranges_refused += 1;
+                // Forgotten ids do not count, or fetching and forgetting them would never end.
+                self.awaits_free_range |= !store.may_have_forgotten(part.origin);
                 continue;
             }
             any = true;
