@@ -305,7 +305,7 @@ impl Node {
     }
 
     /// Returns the current gap timeout, or the longest one that was in force when a message was
-    /// found missing, if that is longer. A running timer is never shortened, but the RTT estimate
+    /// found missing, if that is longer. A timer may run for that long, but the RTT estimate
     /// behind it may be replaced within the same datagram, before a caller can see it.
     pub fn gap_timeout(&self) -> Duration {
         let longest = self.broadcast.delivery.as_ref().map(|it| it.longest_gap_timeout);

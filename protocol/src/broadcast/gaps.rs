@@ -15,6 +15,9 @@ use crate::time::Monotonic;
 
 /// A message that is being fetched is given up after this many timeouts.
 const TIMEOUTS_MAX: u8 = 60;
+/// A longer wait is compared with the current timeout at this interval. The late replies of a peer
+/// that was paused inflate the RTT only briefly, and must not delay a sender for over a minute.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// The maximum number of gap reports queued for the driver. Older ones are dropped but counted.
 const REPORTS_MAX: usize = 1_024;
 /// The minimum capacity for awaited senders, however low the node's own limit is. A peer with the
@@ -75,7 +78,7 @@ impl Gaps {
         !store.known().contains_all_up_to(id)
     }
 
-    /// Records that `id` exists, and schedules a check after `timeout` for missing ids up to `id`.
+    /// Records that `id` exists, and starts a wait of `timeout` for missing ids up to `id`.
     ///
     /// Once the table has `senders_max` entries, a new sender displaces those whose gaps have all
     /// been reported. The senders in `store` always have room, because it has its own limit.
@@ -87,7 +90,7 @@ impl Gaps {
         timeout: Duration,
         senders_max: usize,
     ) {
-        let due = now + timeout;
+        let due = now + timeout.min(RECHECK_INTERVAL);
         let needs_room =
             self.senders.len() >= senders_max && !self.senders.contains_key(&id.origin);
         let is_still_full = needs_room && !self.drop_oldest(store, due);
@@ -210,7 +213,7 @@ impl Gaps {
             // The timeout may have grown since the timer started. In particular, a node that has just
             // started can learn of missing messages before it has measured an RTT.
             if now < sender.started + timeout {
-                sender.due = sender.started + timeout;
+                sender.due = (sender.started + timeout).min(now + RECHECK_INTERVAL);
                 self.timers.insert((sender.due, origin));
                 self.senders.insert(origin, sender);
                 continue;
@@ -231,7 +234,8 @@ impl Gaps {
             }
             // Restart the timer if any are left. Otherwise remember only what was given up.
             if unknown(store, origin, sender.given_up, sender.highest).next().is_some() {
-                (sender.timed, sender.started, sender.due) = (sender.highest, now, now + timeout);
+                let due = now + timeout.min(RECHECK_INTERVAL);
+                (sender.timed, sender.started, sender.due) = (sender.highest, now, due);
                 self.timers.insert((sender.due, origin));
             } else {
                 (sender.highest, sender.timed) = (sender.given_up, 0);
