@@ -179,8 +179,21 @@ impl Repair {
         let mut requests = Vec::new();
         // Also bound the total, because requests can outlive the sources that they were sent to.
         let all_max = limits.wanted_per_peer_max.saturating_mul(limits.neighbours_max);
+        // Possibly forgotten senders come last. Every listing offers their messages again, so they
+        // could starve the others, whose absence causes the next listing.
+        let is_new = |id: &MessageId| !store.may_have_forgotten(id.origin);
+        let mut may_have_new = true;
         while peer.asked < wanted_max && self.wanted.len() < all_max {
-            let Some(id) = peer.offers.pop_first() else { break };
+            let new = if may_have_new {
+                peer.offers.ids().iter().map(|range| range.first_id()).find(is_new)
+            } else {
+                None
+            };
+            may_have_new = new.is_some();
+            if let Some(id) = new {
+                peer.offers.remove(id);
+            }
+            let Some(id) = new.or_else(|| peer.offers.pop_first()) else { break };
             // The message may have arrived by the flood since it was offered.
             if store.knows(id) || store.is_arriving(id) {
                 continue;
