@@ -182,14 +182,12 @@ impl Repair {
         // Possibly forgotten senders come last. Every listing offers their messages again, so they
         // could starve the others, whose absence causes the next listing.
         let is_new = |id: &MessageId| !store.may_have_forgotten(id.origin);
-        let mut may_have_new = true;
+        let mut search_from = peer.offers.ids().iter().next().map(|range| range.first_id());
         while peer.asked < wanted_max && self.wanted.len() < all_max {
-            let new = if may_have_new {
-                peer.offers.ids().iter().map(|range| range.first_id()).find(is_new)
-            } else {
-                None
-            };
-            may_have_new = new.is_some();
+            let new = search_from.and_then(|first| {
+                peer.offers.ids().between(first, None).map(|range| range.first_id()).find(is_new)
+            });
+            search_from = new;
             if let Some(id) = new {
                 peer.offers.remove(id);
             }
