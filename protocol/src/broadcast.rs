@@ -312,37 +312,17 @@ impl Broadcast {
         self.check_history(fx);
     }
 
-    /// Handles a wave. It `is_alone` if its datagram has only waves, and was then forwarded. Any
-    /// other may be this node's own, repeated along with an answer.
-    pub(crate) fn on_back_pressure(
-        &mut self,
-        fx: &mut Effects,
-        from: NodeId,
-        frame: BackPressure,
-        is_alone: bool,
-    ) {
-        let Self { store, links, flow, .. } = self;
-        flow.on_back_pressure(fx, links, from, frame);
-        if is_alone {
-            let is_for_large = false;
-            flow.on_wave_forwarded(&fx.config.limits, store, links, from, is_for_large);
-        }
+    pub(crate) fn on_back_pressure(&mut self, fx: &mut Effects, from: NodeId, frame: BackPressure) {
+        self.flow.on_back_pressure(fx, &self.links, from, frame);
     }
 
-    /// Like [`Broadcast::on_back_pressure`], for large messages.
-    pub(crate) fn on_large_back_pressure(
-        &mut self,
-        fx: &mut Effects,
-        from: NodeId,
-        wave: u64,
-        is_alone: bool,
-    ) {
+    pub(crate) fn on_large_back_pressure(&mut self, fx: &mut Effects, from: NodeId, wave: u64) {
+        self.flow.on_large_back_pressure(fx, &self.links, from, wave);
+    }
+
+    pub(crate) fn on_wave_forwarded(&mut self, fx: &Effects, from: NodeId, is_for_large: bool) {
         let Self { store, links, flow, .. } = self;
-        flow.on_large_back_pressure(fx, links, from, wave);
-        if is_alone {
-            let is_for_large = true;
-            flow.on_wave_forwarded(&fx.config.limits, store, links, from, is_for_large);
-        }
+        flow.on_wave_forwarded(&fx.config.limits, store, links, from, is_for_large);
     }
 
     /// Frees the memory that is kept for the next messages.

@@ -274,7 +274,6 @@ impl Node {
     /// Dispatches one of a datagram's `frames` to its handler.
     fn on_frame(&mut self, sender: Sender, frame: &Frame<'_>, frames: &[Frame<'_>]) {
         let from = sender.node;
-        let is_alone = || frames.iter().all(is_wave);
         let Self { fx, membership, broadcast, .. } = &mut *self;
         if frame.is_repair() && !fx.config.spreading.repair {
             return;
@@ -296,9 +295,7 @@ impl Node {
             Frame::Summary(summary) => broadcast.on_summary(fx, sender, summary),
             Frame::Ranges(ranges) => broadcast.on_ranges(fx, sender, ranges),
             Frame::Offer(offer) => broadcast.on_offer(fx, sender, offer),
-            Frame::BackPressure(theirs) => {
-                broadcast.on_back_pressure(fx, from, *theirs, is_alone())
-            }
+            Frame::BackPressure(theirs) => broadcast.on_back_pressure(fx, from, *theirs),
             Frame::Signal { signal, about } => broadcast.on_signal(fx, sender, *signal, about),
             Frame::Beat(heartbeat) => membership.on_heartbeat(fx, from, heartbeat),
             Frame::Neighbours(neighbours) => membership.on_neighbours(fx, from, neighbours),
@@ -324,8 +321,13 @@ impl Node {
             Frame::Share(share) => self.on_share(from, share),
             Frame::Extension { kind, body } => match TransferFrame::decode(from, *kind, body) {
                 Some(frame) => broadcast.on_transfer(fx, sender, &frame),
-                None => self.on_extension(from, *kind, body, is_alone()),
+                None => self.on_extension(from, *kind, body),
             },
+        }
+        // A wave that comes with other frames may be this node's own, repeated with an answer.
+        if is_wave(frame) && frames.iter().all(is_wave) && self.fx.config.spreading.repair {
+            let is_for_large = !matches!(frame, Frame::BackPressure(_));
+            self.broadcast.on_wave_forwarded(&self.fx, from, is_for_large);
         }
     }
 

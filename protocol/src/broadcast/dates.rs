@@ -66,12 +66,8 @@ impl Dates {
     }
 }
 
-fn last_id(range: &IdRange) -> Option<MessageId> {
-    Some(MessageId { origin: range.origin, sequence: range.last()? })
-}
-
 fn dates_of(store: &Store, evicted: &[IdRange]) -> Vec<(Origin, Date)> {
-    let date = |range: &IdRange| Some((range.origin, store.date_near(last_id(range)?)?));
+    let date = |range: &IdRange| Some((range.origin, store.date_near(range.last_id()?)?));
     evicted.iter().filter_map(date).collect()
 }
 
@@ -113,7 +109,7 @@ impl Broadcast {
 
     /// Returns whether the last message in `range` is being fetched. Its date covers the others.
     pub(super) fn is_fetching_last(&self, range: &IdRange) -> bool {
-        last_id(range).is_some_and(|id| self.is_fetching_any(IdRange::one(id)))
+        range.last_id().is_some_and(|id| self.is_fetching_any(IdRange::one(id)))
     }
 
     /// Returns whether the gap from `first` to `last` has no date, but will get one from a later
@@ -129,7 +125,7 @@ impl Broadcast {
     /// Requests the last message of each offered range that is awaited, but that repair had no room
     /// for. The copy has the date, even if it is then dropped.
     pub(super) fn request_dates(&self, fx: &mut Effects, from: NodeId, offered: &[IdRange]) {
-        let undated = offered.iter().filter_map(last_id).filter(|id| self.needs_date(*id));
+        let undated = offered.iter().filter_map(IdRange::last_id).filter(|id| self.needs_date(*id));
         let unfetched = undated.filter(|id| !self.is_fetching_any(IdRange::one(*id)));
         let ids: Vec<MessageId> = unfetched.take(fx.config.limits.request_max()).collect();
         if fx.config.spreading.repair && !ids.is_empty() {
@@ -143,7 +139,7 @@ impl Broadcast {
     pub(super) fn expect_evicted(&mut self, fx: &mut Effects, from: NodeId, ranges: &[IdRange]) {
         self.expect_all(fx, ranges);
         if self.links.to(from).is_none()
-            && ranges.iter().filter_map(last_id).any(|id| self.needs_date(id))
+            && ranges.iter().filter_map(IdRange::last_id).any(|id| self.needs_date(id))
         {
             fx.send(from, &fx.capability_probe());
         }
@@ -162,7 +158,7 @@ impl Broadcast {
         let Self { store, links, anti_entropy, .. } = self;
         let store: &Store = store;
         let is_old = |range: &IdRange| {
-            let record = last_id(range).and_then(|id| store.get(id));
+            let record = range.last_id().and_then(|id| store.get(id));
             record.is_some_and(|record| !record.first_copy().age().is_zero())
         };
         let evicted = wanted.iter().flat_map(|range| store.held().missing_in(*range));

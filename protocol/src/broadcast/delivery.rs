@@ -83,10 +83,8 @@ impl Broadcast {
 
     /// Like [`Broadcast::expect`], for the ids that a peer reports.
     pub(super) fn expect_all(&mut self, fx: &Effects, ranges: &[IdRange]) {
-        for range in ranges {
-            if let Some(sequence) = range.last() {
-                self.expect(fx, MessageId { origin: range.origin, sequence });
-            }
+        for id in ranges.iter().filter_map(IdRange::last_id) {
+            self.expect(fx, id);
         }
     }
 

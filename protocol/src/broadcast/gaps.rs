@@ -16,7 +16,7 @@ use crate::time::Monotonic;
 /// A message that is being fetched is given up after this many timeouts.
 const TIMEOUTS_MAX: u8 = 60;
 /// A longer wait is compared with the current timeout at this interval. The late replies of a peer
-/// that was paused inflate the RTT only briefly, and must not delay a sender for over a minute.
+/// that was paused inflate the RTT, and the wait should shrink once new samples have corrected it.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// The maximum number of gap reports queued for the driver. Older ones are dropped but counted.
 const REPORTS_MAX: usize = 1_024;

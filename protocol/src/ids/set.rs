@@ -46,6 +46,11 @@ impl IdRange {
         self.first.checked_add(self.more)
     }
 
+    /// The last id, or `None` if [`IdRange::last`] is.
+    pub(crate) fn last_id(&self) -> Option<MessageId> {
+        Some(MessageId { origin: self.origin, sequence: self.last()? })
+    }
+
     /// The encoded size of the range in bytes: four of the varints of `datagram::codec`.
     pub(crate) fn encoded_bytes(&self) -> usize {
         let Self { origin, first, more } = *self;

@@ -181,9 +181,7 @@ impl Node {
         }
     }
 
-    /// Handles an extension frame. `is_alone` says that its datagram has only waves of
-    /// back-pressure.
-    pub(super) fn on_extension(&mut self, from: NodeId, kind: u32, body: &[u8], is_alone: bool) {
+    pub(super) fn on_extension(&mut self, from: NodeId, kind: u32, body: &[u8]) {
         let (Some(from), Some(extension)) = (self.peer_addr(from), Extension::decode(kind, body))
         else {
             return;
@@ -202,7 +200,7 @@ impl Node {
             Extension::Receipt(verdict, ids) => self.on_receipt(from.node, verdict, &ids),
             Extension::LargeBackPressure(wave) => {
                 if self.fx.config.spreading.repair {
-                    self.broadcast.on_large_back_pressure(&mut self.fx, from.node, wave, is_alone);
+                    self.broadcast.on_large_back_pressure(&mut self.fx, from.node, wave);
                 }
             }
             Extension::Dates(dates) => self.broadcast.on_dates(&self.fx, &dates),

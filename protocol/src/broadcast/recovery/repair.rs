@@ -96,7 +96,7 @@ impl Repair {
 
     /// Returns the lowest sequence number in `range` that is requested or on offer.
     pub(in crate::broadcast) fn first_fetching(&self, range: IdRange) -> Option<u64> {
-        let last = MessageId { origin: range.origin, sequence: range.last()? };
+        let last = range.last_id()?;
         let wanted = self.wanted.range(range.first_id()..=last).next().map(|(id, _)| id.sequence);
         let offered =
             self.sources.values().filter_map(|it| it.offers.ids().common_with(range).next());
@@ -398,8 +398,7 @@ impl Repair {
         let before = peer.asked;
         let mut scan_budget = SCANNED_PER_LACKS_MAX;
         for range in ranges {
-            let Some(sequence) = range.last() else { continue };
-            let last = MessageId { origin: range.origin, sequence };
+            let Some(last) = range.last_id() else { continue };
             for (_, wanted) in self.wanted.range_mut(range.first_id()..=last).take(scan_budget) {
                 scan_budget -= 1;
                 if wanted.asked == from {
