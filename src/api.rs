@@ -76,6 +76,7 @@ documents! {
     PeerList: "list-peers",
     Event: "watch-network, run-node, start-network --foreground",
     NetworkDrawn: "plot-network",
+    PageOpened: "open-network, open-playground, start-network --open",
     NodeChanged: "add-node, remove-node, start-node, kill-node, pause-node, resume-node, set-value",
     NodesChanged: "remove-node A-B, start-node A-B, kill-node A-B, pause-node A-B, resume-node A-B",
     FaultList: "inject-faults, partition-network, list-faults",
@@ -93,6 +94,13 @@ documents! {
     KeyMade: "new-key",
     PagesWritten: "man",
     Failure: "any command that fails",
+}
+
+/// A page that is being served.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct PageOpened {
+    /// Its address, which includes the secret token.
+    pub(crate) url: String,
 }
 
 /// A newly created key file.

@@ -28,6 +28,7 @@ mod network_text;
 mod node_changes;
 mod node_value;
 mod output;
+mod page_server;
 mod plot;
 pub(crate) mod program;
 mod progress;
@@ -43,10 +44,10 @@ use args::{network_choice, strategy_options};
 use command::{
     add_node, aggregate_network, attach_node, compare_strategies, follow_messages, get_messages,
     heal_network, inject_faults, kill_node, list_faults, list_members, list_networks, list_peers,
-    merge_results, new_key, partition_network, pause_node, plot_network, remove_node, resume_node,
-    rewire_network, run_experiment, run_node, send_message, set_strategy, set_value, show_network,
-    simulate, start_network, start_node, status, stop_network, trace_message, wait_message,
-    wait_network, watch_network,
+    merge_results, new_key, open_network, open_playground, partition_network, pause_node,
+    plot_network, remove_node, resume_node, rewire_network, run_experiment, run_node, send_message,
+    set_strategy, set_value, show_network, simulate, start_network, start_node, status,
+    stop_network, trace_message, wait_message, wait_network, watch_network,
 };
 pub use error::Error;
 use gossip_node::runtime::clock;
@@ -157,6 +158,9 @@ enum Command {
     /// Draw a network's current overlay
     #[command(after_help = plot_network::EXAMPLES)]
     PlotNetwork(plot_network::Args),
+    /// Watch and change a running network in the browser
+    #[command(after_help = open_network::EXAMPLES)]
+    OpenNetwork(page_server::PageOptions),
     /// Add a node to a running network
     #[command(after_help = add_node::EXAMPLES)]
     AddNode(add_node::Args),
@@ -187,6 +191,10 @@ enum Command {
     /// Remove one or all faults and partitions
     #[command(after_help = heal_network::EXAMPLES)]
     HealNetwork(heal_network::Args),
+    /// Explore a simulated network in the browser
+    #[command(after_help = open_playground::EXAMPLES)]
+    #[command(override_usage = open_playground::USAGE)]
+    OpenPlayground(open_playground::Args),
     /// Simulate a network and measure how messages spread
     #[command(after_help = simulate::EXAMPLES)]
     #[command(override_usage = simulate::USAGE)]
@@ -357,6 +365,7 @@ impl Command {
             | Self::InjectFaults(_)
             | Self::PartitionNetwork(_)
             | Self::ListFaults
+            | Self::OpenNetwork(_)
             | Self::HealNetwork(_) => Some(""),
             Self::WatchNetwork(_) => Some(", and latencies are not corrected for clock offsets"),
             _ => None,
@@ -370,6 +379,7 @@ impl Command {
             Self::StartNetwork(_)
             | Self::ListNetworks
             | Self::Status(_)
+            | Self::OpenPlayground(_)
             | Self::Simulate(_)
             | Self::CompareStrategies(_)
             | Self::RunExperiment(_)
@@ -416,6 +426,8 @@ fn dispatch(command: &Command, global: &Global) -> Result<(), Error> {
         Command::TraceMessage(args) => trace_message::run(global, args),
         Command::WatchNetwork(args) => watch_network::run(global, args),
         Command::ListNetworks => list_networks::run(global),
+        Command::OpenNetwork(options) => open_network::run(global, options),
+        Command::OpenPlayground(args) => open_playground::run(global, args),
         Command::Simulate(args) => simulate::run(global, args),
         Command::CompareStrategies(args) => compare_strategies::run(global, args),
         Command::RunExperiment(args) => run_experiment::run(global, args),
@@ -465,8 +477,10 @@ mod tests {
                 parse(&format!("{}=aligned", &"--round-phase"[..end]));
             }
             parse("--la");
+            parse("--o=fixed");
             parse(if command == "start-network" { "--re=off" } else { "--g=1" });
         }
+        Cli::try_parse_from(["gossip", "start-network", "--no=4"]).unwrap();
     }
 
     #[test]

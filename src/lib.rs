@@ -15,6 +15,7 @@ pub mod cli;
 mod compat;
 mod experiment;
 pub mod network;
+mod page;
 pub mod picture;
 mod platform;
 

@@ -436,7 +436,7 @@ impl Record {
     }
 
     /// The control address of a running node.
-    fn control_addr(&self, node: NodeId) -> Result<SocketAddr, Error> {
+    pub(crate) fn control_addr(&self, node: NodeId) -> Result<SocketAddr, Error> {
         let found = self.find_up(node)?;
         // The kernel would accept the connection, but nothing would respond.
         if found.process.is_stopped() {

@@ -8,31 +8,23 @@
 use std::collections::BTreeMap;
 
 use gossip_protocol::NodeId;
+use gossip_sim::layout::Arrangement;
 use gossip_sim::topology::file::Labels;
 use gossip_sim::topology::{Graph, Kind};
 use serde::Serialize;
 
-mod bend;
 pub mod dot;
-mod layout;
 pub mod look;
 mod overlay;
 mod page;
 pub mod results_page;
 mod tree;
 
-use layout::Position;
 use look::{LinkLook, NodeLook, Sample};
 pub use overlay::overlay;
 pub(crate) use page::annotated_page;
 pub use page::page;
 pub use tree::tree;
-
-/// The maximum diameter of a hub, relative to an ordinary node.
-const HUB_SCALE_MAX: f64 = 2.0;
-
-/// Nodes that would be enlarged by less than this factor keep the ordinary size.
-const HUB_SCALE_MIN: f64 = 1.2;
 
 /// A picture of a network, ready for [`dot::to_dot`].
 #[derive(Clone, Debug, Default)]
@@ -126,69 +118,24 @@ pub struct Link {
     pub look: LinkLook,
 }
 
-/// The sizes and positions of nodes, in diameters of an ordinary node.
-#[derive(Clone, Debug, PartialEq)]
-struct Arrangement {
-    /// The diameter of each node.
-    diameters: Vec<f64>,
-    /// The centre of each node.
-    positions: Vec<Position>,
-}
-
-impl Arrangement {
-    /// Lays out `nodes` for the links in `frame`, or for `drawn` if `frame` is empty.
-    fn of(ring: bool, nodes: &[u32], frame: &[(u32, u32)], drawn: &[Link]) -> Self {
-        let mut links = frame.to_vec();
-        if links.is_empty() {
-            links.extend(drawn.iter().map(|link| (link.from, link.to)));
-        }
-        let index: BTreeMap<u32, usize> = nodes.iter().copied().zip(0..).collect();
-        let ends = |(a, b): &(u32, u32)| Some((*index.get(a)?, *index.get(b)?));
-        let mut links: Vec<(usize, usize)> =
-            links.iter().filter_map(ends).map(|(a, b)| (a.min(b), a.max(b))).collect();
-        links.sort_unstable();
-        links.dedup();
-        let diameters = diameters(nodes.len(), &links);
-        let positions =
-            if ring { layout::ring(nodes.len()) } else { layout::spread(&diameters, &links) };
-        Self { diameters, positions }
-    }
-
-    /// Returns the links that must curve to avoid a node: the indices of their ends in `nodes`, and
-    /// their offset from [`bend::bends`].
-    fn bent(&self, nodes: &[u32], drawn: &[Link]) -> Vec<(usize, usize, f64)> {
-        let index: BTreeMap<u32, usize> = nodes.iter().copied().zip(0..).collect();
-        let ends = |link: &Link| {
-            let (a, b) = (*index.get(&link.from)?, *index.get(&link.to)?);
-            Some((a.min(b), a.max(b)))
-        };
-        let mut links: Vec<(usize, usize)> = drawn.iter().filter_map(ends).collect();
-        links.sort_unstable();
-        links.dedup();
-        let bends = bend::bends(&self.positions, &self.diameters, &links);
-        let bent = links.into_iter().zip(bends).filter(|(_, bend)| *bend != 0.0);
-        bent.map(|((a, b), bend)| (a, b, bend)).collect()
+/// Lays out `nodes` for the links in `frame`, or for `drawn` if `frame` is empty.
+fn arrange(ring: bool, nodes: &[u32], frame: &[(u32, u32)], drawn: &[Link]) -> Arrangement {
+    match frame {
+        [] => Arrangement::of(ring, nodes, &ends(drawn)),
+        frame => Arrangement::of(ring, nodes, frame),
     }
 }
 
-/// Returns each node's diameter. A hub's area is proportional to its degree, up to a limit.
-fn diameters(nodes: usize, links: &[(usize, usize)]) -> Vec<f64> {
-    let mean_degree = (2.0 * links.len() as f64 / nodes as f64).max(1.0);
-    let mut degrees = vec![0u32; nodes];
-    for (a, b) in links {
-        degrees[*a] += 1;
-        degrees[*b] += 1;
-    }
-    let scale = |degree: u32| (f64::from(degree) / mean_degree).sqrt().min(HUB_SCALE_MAX);
-    let diameter = |degree| if scale(degree) > HUB_SCALE_MIN { scale(degree) } else { 1.0 };
-    degrees.into_iter().map(diameter).collect()
+/// The node numbers at both ends of each link.
+fn ends(links: &[Link]) -> Vec<(u32, u32)> {
+    links.iter().map(|link| (link.from, link.to)).collect()
 }
 
 impl Picture {
     /// Computes the layout.
     fn arrangement(&self) -> Arrangement {
         let numbers: Vec<u32> = self.nodes.iter().map(|node| node.number).collect();
-        let mut arrangement = Arrangement::of(self.ring, &numbers, &self.frame, &self.links);
+        let mut arrangement = arrange(self.ring, &numbers, &self.frame, &self.links);
         // On a ring hubs would touch their neighbours.
         if self.ring {
             arrangement.diameters.fill(1.0);
@@ -240,7 +187,7 @@ mod tests {
 
     #[test]
     fn links_to_unknown_nodes_are_ignored() {
-        let arrangement = Arrangement::of(false, &[3, 7], &[(3, 7), (3, 9)], &[]);
+        let arrangement = arrange(false, &[3, 7], &[(3, 7), (3, 9)], &[]);
         assert_eq!(arrangement.positions.len(), 2);
     }
 }

@@ -29,6 +29,9 @@ use gossip_protocol::{
 use serde::{Deserialize, Serialize};
 
 #[cfg(feature = "control")]
+#[doc(hidden)]
+pub mod activity;
+#[cfg(feature = "control")]
 pub mod client;
 #[cfg(feature = "control")]
 pub mod cluster;

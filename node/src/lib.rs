@@ -92,6 +92,9 @@ mod builder;
 pub mod control;
 pub mod discovery;
 mod handle;
+#[cfg(feature = "metrics")]
+#[doc(hidden)]
+pub mod http;
 mod key;
 #[cfg(any(feature = "control", feature = "metrics"))]
 mod listener;

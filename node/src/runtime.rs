@@ -38,6 +38,8 @@ use rustix::net::RecvFlags;
 use rustix::net::sockopt::{Timeout, set_socket_timeout};
 use serde::{Deserialize, Serialize};
 
+#[cfg(feature = "control")]
+mod activity;
 pub(crate) mod admission;
 pub mod clock;
 mod cluster;
@@ -173,6 +175,9 @@ pub struct Runtime {
     unshared: Vec<MessageId>,
     #[cfg(feature = "control")]
     control: Option<control_port::OpenPort>,
+    /// Present while a page shows this node.
+    #[cfg(feature = "control")]
+    recorder: Option<activity::Recorder>,
     #[cfg(feature = "metrics")]
     exporters: exporter::Exporters,
     #[cfg(feature = "storage")]
@@ -260,6 +265,8 @@ impl Runtime {
             unshared: Vec::new(),
             #[cfg(feature = "control")]
             control: None,
+            #[cfg(feature = "control")]
+            recorder: None,
             #[cfg(feature = "metrics")]
             exporters: exporter::Exporters::default(),
             #[cfg(feature = "storage")]
@@ -589,6 +596,10 @@ impl Runtime {
         self.node.count_socket_errors(send_errors, 0);
         if let Some(sources) = self.socket.sources() {
             sources.on_flushed();
+        }
+        #[cfg(feature = "control")]
+        if self.recorder.as_mut().is_some_and(|it| !it.on_flush(now, &self.node, out)) {
+            (self.recorder, out.observer) = (None, None);
         }
     }
 

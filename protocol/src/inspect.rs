@@ -20,7 +20,7 @@ use crate::ids::link::Link;
 use crate::ids::{Incarnation, MessageId, NodeId, PeerAddr};
 use crate::membership::peers::Peer;
 use crate::node::Node;
-use crate::report::{Counters, PeerState};
+use crate::report::Counters;
 use crate::time::Monotonic;
 
 /// One rumor inside a datagram.
@@ -234,12 +234,6 @@ impl Node {
     /// Returns the node's current incarnation.
     pub fn incarnation(&self) -> Incarnation {
         self.fx.config.start.incarnation
-    }
-
-    /// Returns the state of each current and former neighbour; cheaper than [`Node::peers`].
-    pub fn links(&self) -> Vec<(NodeId, PeerState)> {
-        let known = self.membership.peers.iter();
-        known.filter_map(|peer| Some((peer.addr.node, peer.state()?))).collect()
     }
 
     /// Returns the addresses of all known peers.

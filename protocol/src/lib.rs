@@ -170,6 +170,12 @@ mod ids;
 pub mod inspect;
 mod membership;
 mod node;
+/// What nodes send and store, for the page that animates it. Not a stable API.
+#[doc(hidden)]
+pub mod observation {
+    pub use crate::datagram::observer::Observer;
+    pub use crate::report::observation::{Arrival, Datagram, FrameGroup, Purpose};
+}
 mod report;
 mod subscription;
 mod survey;

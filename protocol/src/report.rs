@@ -14,6 +14,7 @@ mod aggregate;
 pub(crate) mod bytes;
 pub(crate) mod delivery;
 mod notice;
+pub(crate) mod observation;
 pub(crate) mod security;
 mod sent;
 mod statistic;

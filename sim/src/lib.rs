@@ -67,5 +67,9 @@
 
 pub mod analysis;
 pub mod hostile;
+#[doc(hidden)]
+pub mod layout;
+#[doc(hidden)]
+pub mod playground;
 pub mod simulator;
 pub mod topology;

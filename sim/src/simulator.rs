@@ -50,6 +50,7 @@ mod regions;
 mod secrecy;
 mod security;
 mod subscriber;
+mod tap;
 mod virtual_network;
 
 pub use action::Action;
@@ -67,6 +68,7 @@ pub use member::Life;
 use member::Member;
 use pcapng::Capture;
 pub use regions::Regions;
+pub(crate) use tap::{Departure, Tap};
 pub use virtual_network::Traffic;
 use virtual_network::{Addresses, Network};
 
@@ -171,6 +173,8 @@ pub struct Simulation {
     applications: Option<Box<Applications>>,
     /// The packet capture, if enabled.
     capture: Option<Capture>,
+    /// What the nodes did in the current step, if a playground displays that.
+    tap: Option<Box<Tap>>,
     /// The replay attacker, if enabled.
     eavesdropper: Option<Box<Eavesdropper>>,
     /// The messages waiting for a send window, by member index.
@@ -258,6 +262,7 @@ impl Simulation {
             checker: Checker::new(options.checks, options.spreading.strategy, addresses),
             applications: Applications::for_checks(options.checks),
             capture: None,
+            tap: None,
             eavesdropper: None,
             feeds: BTreeMap::new(),
             held_up: Duration::ZERO,

@@ -16,6 +16,8 @@ pub(crate) mod list_networks;
 pub(crate) mod list_peers;
 pub(crate) mod merge_results;
 pub(crate) mod new_key;
+pub(crate) mod open_network;
+pub(crate) mod open_playground;
 pub(crate) mod partition_network;
 pub(crate) mod pause_node;
 pub(crate) mod plot_network;

@@ -29,6 +29,7 @@ const GROUPS: [(&str, &[&str]); 8] = [
     (
         "Inspect",
         &[
+            "open-network",
             "trace-message",
             "show-network",
             "list-members",
@@ -42,6 +43,7 @@ const GROUPS: [(&str, &[&str]); 8] = [
     (
         "Analysis",
         &[
+            "open-playground",
             "simulate",
             "compare-strategies",
             "run-experiment",
@@ -57,6 +59,7 @@ const GROUPS: [(&str, &[&str]); 8] = [
 /// Examples for the top-level help.
 const EXAMPLES: &str = "\
 Examples:
+  gossip open-playground
   gossip start-network circular --num-nodes=32
   gossip send-message 8 banana
   gossip trace-message last --html spread.html

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use gossip_protocol::ConfigError;
 use gossip_sim::simulator::Violation;
+use gossip_sim::simulator::experiment::script::ScriptError;
 use gossip_sim::topology::{self, file::ImportError, kind::KindError};
 
 use super::overrides::LimitsError;
@@ -111,6 +112,7 @@ pub(crate) enum ScenarioError {
 pub(crate) enum WorkloadError {
     Limits(LimitsError),
     Timing(ConfigError),
+    Script(ScriptError),
     /// The nodes accept no message of this size.
     Size {
         bytes: usize,
@@ -178,6 +180,10 @@ pub(crate) enum FileError {
     InvalidWorld,
     /// `events` is not an array of tables that each hold an event.
     InvalidEvent,
+    /// `actions` is combined with this key.
+    ConflictsWithActions(String),
+    /// `actions` has no message.
+    ActionsWithoutMessage,
     /// `seeds` is not between 1 and `max`.
     SeedCount { max: u32 },
     /// The experiment exceeds a limit.

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use std::io::ErrorKind;
 use std::path::Path;
 
+use gossip_sim::simulator::experiment::script::Step;
 use serde::Deserialize;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
@@ -31,8 +32,8 @@ const SEEDS_DEFAULT: u32 = 10;
 /// The most runs per case.
 pub(crate) const SEEDS_MAX: u32 = 100_000;
 /// The keys that describe the experiment rather than a scenario.
-const HEADER_KEYS: [&str; 8] =
-    ["title", "about", "seeds", "seed", "world", "hop-times", "events", "expect"];
+const HEADER_KEYS: [&str; 9] =
+    ["title", "about", "seeds", "seed", "world", "hop-times", "events", "actions", "expect"];
 
 /// A parsed and validated experiment file.
 #[derive(Debug)]
@@ -68,6 +69,7 @@ struct Header {
     hop_times: Option<Spanned<HopTimes>>,
     #[serde(default)]
     expect: Vec<Spanned<Expectation>>,
+    actions: Option<Spanned<Vec<Step>>>,
 }
 
 /// Where the duration of a simulated hop comes from.
@@ -144,7 +146,10 @@ impl ExperimentFile {
             Error::File { path: path.into(), line, error: Box::new(error) }
         };
         let header: Header = toml::from_str(&text).map_err(|error| locate(toml_error(&error)))?;
-        let sweep = sweep(&text).map_err(locate)?;
+        let mut sweep = sweep(&text).map_err(locate)?;
+        if let Some(actions) = &header.actions {
+            sweep.set_script(actions.get_ref()).map_err(|it| locate(error_at(actions, it)))?;
+        }
         let measured = header.hop_times.filter(|times| *times.get_ref() == HopTimes::Measured);
         if let Some(key) = measured.as_ref().filter(|_| sweep.backends.len() < 2) {
             return Err(locate(error_at(key, FileError::MeasuredHopsNeedBothWorlds)));
@@ -271,7 +276,7 @@ fn sweep(text: &str) -> Result<Sweep, LocatedError> {
     let check_cases = |count| Limit::Cases.check(count).map_err(|error| (None, error));
     // Counted first, because validating every value of an oversized list takes long.
     check_cases(combinations(document.get_ref()))?;
-    let mut sweep = Sweep { parameters: Vec::new(), backends: vec![Backend::Simulator] };
+    let mut sweep = Sweep { backends: vec![Backend::Simulator], ..Sweep::default() };
     for (key, value) in document.get_ref() {
         match key.get_ref().as_ref() {
             "world" => sweep.backends = backends(value)?,
@@ -298,7 +303,9 @@ fn combinations(table: &DeTable) -> u64 {
             ("events", DeValue::Array(all)) => {
                 all.iter().map(of_event).fold(1, u64::saturating_mul)
             }
-            (key, DeValue::Array(list)) if key != "expect" => list.len().max(1) as u64,
+            (key, DeValue::Array(list)) if !["expect", "actions"].contains(&key) => {
+                list.len().max(1) as u64
+            }
             (key, DeValue::Table(names)) if OVERRIDE_KEYS.contains(&key) => combinations(names),
             _ => 1,
         });

@@ -5,6 +5,7 @@ mod flags;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use gossip_sim::simulator::experiment::script::{self, Step};
 use serde::Deserialize;
 use serde::de::value::{Error as DeError, MapDeserializer};
 
@@ -13,6 +14,7 @@ use super::error::{Error, FileError, InputKind, Limit};
 use super::inputs::{self, Input, Inputs};
 use super::memory;
 use super::scenario::{NODES_DEFAULT, Scenario};
+use super::timeline::Entry;
 use super::topology::BuiltTopology;
 use super::workload::{RegionSource, TableOptions};
 
@@ -31,6 +33,9 @@ const TOPOLOGY_KEYS: [&str; 12] = [
     "graph-seed",
     "from",
 ];
+
+/// The keys about messages and crashes, which a script replaces.
+const SCRIPTED_KEYS: [&str; 5] = ["messages", "from", "interval", "warm-up", "churn"];
 
 /// A key of a [`Scenario`] with one or more values. With several, it is an axis of the sweep.
 #[derive(Debug)]
@@ -99,13 +104,38 @@ fn scenario(entries: Vec<(String, String)>) -> Result<Scenario, DeError> {
 }
 
 /// All combinations of some parameters, on one backend or both.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Sweep {
     pub(super) parameters: Vec<Parameter>,
     pub(super) backends: Vec<Backend>,
+    /// The messages and events of every case, unless it is empty.
+    pub(super) script: Arc<[Step]>,
 }
 
 impl Sweep {
+    /// Sets the script, unless another key also decides the messages or events.
+    pub(super) fn set_script(&mut self, script: &[Step]) -> Result<(), FileError> {
+        let conflict = |key: &str| Err(FileError::ConflictsWithActions(key.into()));
+        if self.backends != [Backend::Simulator] {
+            return conflict("world");
+        }
+        for parameter in &self.parameters {
+            let Parameter { key, values, at } = parameter;
+            let is_event = |value: &String| {
+                let timeline = scenario(parameter.entries(value)).unwrap_or_default().timeline;
+                timeline.0.iter().any(|entry| matches!(entry, Entry::Incident(_)))
+            };
+            if SCRIPTED_KEYS.contains(&&**key) || at.is_some() || values.iter().any(is_event) {
+                return conflict(key);
+            }
+        }
+        if script::message_count(script) == 0 {
+            return Err(FileError::ActionsWithoutMessage);
+        }
+        self.script = script.into();
+        Ok(())
+    }
+
     /// The names of the axes, in the order of [`Case::values`].
     pub(super) fn axes(&self) -> Vec<String> {
         let axes = self.parameters.iter().filter(|it| it.is_axis()).map(Parameter::axis_name);
@@ -127,7 +157,11 @@ impl Sweep {
         let parameters: Vec<_> =
             self.parameters.iter().map(|it| (&it.key, &it.values, &it.at)).collect();
         let backends: Vec<String> = self.backends.iter().map(Backend::to_string).collect();
-        let settings = serde_json::json!([parameters, backends, seed, seeds, measures_hop_times]);
+        let mut settings =
+            serde_json::json!([parameters, backends, seed, seeds, measures_hop_times]);
+        if !self.script.is_empty() {
+            settings = serde_json::json!([settings, self.script]);
+        }
         inputs::hash(settings.to_string().as_bytes())
     }
 
@@ -207,7 +241,13 @@ impl Sweep {
             topology_key.extend(TOPOLOGY_KEYS.contains(&&*parameter.key).then_some(&**value));
         }
         match scenario(entries) {
-            Ok(scenario) => Ok(Combination { scenario, values, topology_key }),
+            Ok(mut scenario) => {
+                if !self.script.is_empty() {
+                    scenario.messages = script::message_count(&self.script);
+                    scenario.workload.script = Arc::clone(&self.script);
+                }
+                Ok(Combination { scenario, values, topology_key })
+            }
             Err(error) => Err(FileError::Conflict { values, reason: error.to_string() }),
         }
     }

@@ -199,6 +199,27 @@ impl TopologySpec {
         }
     }
 
+    /// The options for reading a topology file that are set, each with its value. That of a flag is
+    /// empty.
+    pub(crate) fn file_options(&self) -> Vec<(&'static str, String)> {
+        let Self { words: _, undirected, largest_piece, separator, columns, header, encoding } =
+            self;
+        let options = [
+            ("undirected", undirected.then(String::new)),
+            ("largest-piece", largest_piece.then(String::new)),
+            ("separator", separator.map(|it| it.to_string())),
+            (
+                "columns",
+                columns
+                    .as_ref()
+                    .map(|it| format!("{},{}", it.ends()[0], it.ends()[1]).replace('`', "")),
+            ),
+            ("header", header.map(|it| if it { "yes" } else { "no" }.into())),
+            ("encoding", encoding.map(|it| it.to_string())),
+        ];
+        options.into_iter().filter_map(|(option, value)| Some((option, value?))).collect()
+    }
+
     fn import_options(&self) -> ImportOptions {
         let mut options = ImportOptions::default();
         (options.undirected, options.largest_piece) = (self.undirected, self.largest_piece);

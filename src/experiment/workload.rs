@@ -8,6 +8,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use gossip_protocol::{Limits, NodeOptions, Timing};
+use gossip_sim::simulator::experiment::script::{self, Step};
 use gossip_sim::simulator::experiment::{Chosen, Churn, Experiment, Incident, Workload};
 use gossip_sim::simulator::{Host, Hosts, Regions, Shaper};
 use serde::de::{self, Deserialize, Deserializer, MapAccess, Visitor};
@@ -82,6 +83,8 @@ pub(crate) struct WorkloadSpec {
     pub(crate) node_options: NodeOptions,
     pub(crate) limits: Limits,
     pub(crate) timing: Timing,
+    /// The `[[actions]]` of an experiment file, which replace its messages and events.
+    pub(crate) script: Arc<[Step]>,
 }
 
 /// Where the latencies between regions come from.
@@ -184,6 +187,7 @@ impl WorkloadSpec {
     /// Whether runs are the same as without a workload.
     pub(crate) fn is_default(&self, topology: &BuiltTopology) -> bool {
         self.size.is_none()
+            && self.script.is_empty()
             && self.bandwidth_source(topology).is_none()
             && self.regions.is_none()
             && self.churn().is_none()
@@ -211,6 +215,7 @@ impl WorkloadSpec {
                 if is_default { nodes.min(self.limits.id_ranges_max as u32) } else { nodes };
             overrides::check_limits(&self.limits, senders).map_err(WorkloadError::Limits)?;
         }
+        script::check(&self.script, nodes, experiment.within).map_err(WorkloadError::Script)?;
         self.timing.validate().map_err(WorkloadError::Timing)?;
         let bytes_max = self.limits.message_bytes_max();
         if let Some(bytes) = self.size.filter(|bytes| *bytes > bytes_max) {
@@ -256,7 +261,7 @@ impl WorkloadSpec {
         let mut workload = Workload::default();
         (workload.payload_bytes, workload.node_options) = (self.size, self.node_options.clone());
         (workload.limits, workload.timing) = (self.limits.clone(), self.timing.clone());
-        workload.churn = self.churn();
+        (workload.churn, workload.script) = (self.churn(), self.script.to_vec());
         if self.bandwidth_source(topology).is_some() {
             workload.hosts = Some(self.hosts(topology, nodes, seed ^ BANDWIDTH_STREAM));
         }

@@ -11,9 +11,10 @@
 //! `html_escaped` first.
 
 use dot_writer::{Attributes, DotWriter, Scope, Shape, Style};
+use gossip_sim::layout::{self, Arrangement};
 
 use super::look::{Colour, Ends, Line, LinkLook, NodeLook, Sample};
-use super::{Annotations, Arrangement, Link, Node, Picture, layout};
+use super::{Annotations, Link, Node, Picture, ends};
 
 /// Returns the picture as DOT source.
 #[must_use]
@@ -95,7 +96,7 @@ impl<'a> Drawing<'a> {
     fn write_graph_attributes(&self, graph: &mut Scope<'_, '_>) {
         let numbers: Vec<u32> = self.picture.nodes.iter().map(|node| node.number).collect();
         let has_obstructed_link =
-            || !self.arrangement.bent(&numbers, &self.picture.links).is_empty();
+            || !self.arrangement.bent(&numbers, &ends(&self.picture.links)).is_empty();
         let has_few_links = self.picture.links.len() <= ROUTED_LINKS_MAX;
         let routed = has_few_links && (!self.picture.ring || has_obstructed_link());
         graph.set("layout", "neato", BARE);

@@ -11,12 +11,13 @@ use serde_json::{Value, json};
 
 use super::dot::html_escaped;
 use super::look::Colour;
-use super::{Annotations, Arrangement, Link, Scene, tree};
+use super::{Annotations, Link, Scene, arrange, ends, tree};
 
 const DOCUMENT: &str = include_str!("page/page.html");
 const STYLE: &str = include_str!("page/page.css");
-const SCRIPT: [&str; 6] = [
+const SCRIPT: [&str; 7] = [
     include_str!("page/model.js"),
+    include_str!("page/drawing.js"),
     include_str!("page/graph.js"),
     include_str!("page/marks.js"),
     include_str!("page/classes.js"),
@@ -50,7 +51,8 @@ pub(crate) fn annotated_page(
             ("{{title}}", &html_escaped(&title)),
             ("{{style}}", STYLE),
             ("{{data}}", &script_escaped(&data)),
-            ("{{script}}", &SCRIPT.join("\n")),
+            // `drawing.js` is a module, and this page is one plain script.
+            ("{{script}}", &SCRIPT.join("\n").replace("\nexport ", "\n")),
         ],
     ))
 }
@@ -83,7 +85,7 @@ fn data(first: &Trace, traces: &[Trace], scene: &Scene, annotations: &Annotation
     let numbers: Vec<u32> = first.nodes.iter().map(|node| node.node.0).collect();
     let index: BTreeMap<u32, usize> = numbers.iter().copied().zip(0..).collect();
     let drawn: Vec<Link> = traces.iter().flat_map(tree::links).collect();
-    let arrangement = Arrangement::of(scene.ring, &numbers, &scene.planned, &drawn);
+    let arrangement = arrange(scene.ring, &numbers, &scene.planned, &drawn);
     let node = |at: usize| {
         let (x, y) = arrangement.positions[at];
         let [x, y, d] = [x, y, arrangement.diameters[at]].map(|value| (value * 1e3).round() / 1e3);
@@ -104,7 +106,7 @@ fn data(first: &Trace, traces: &[Trace], scene: &Scene, annotations: &Annotation
         "groupings": annotations.groupings,
         "shades": (0..SHADES).map(shade).collect::<Vec<_>>(),
         "nodes": (0..numbers.len()).map(node).collect::<Vec<_>>(),
-        "bends": arrangement.bent(&numbers, &drawn).into_iter().map(bend).collect::<Vec<_>>(),
+        "bends": arrangement.bent(&numbers, &ends(&drawn)).into_iter().map(bend).collect::<Vec<_>>(),
         "messages": traces.iter().map(|trace| message(trace, &index)).collect::<Vec<_>>(),
     })
 }

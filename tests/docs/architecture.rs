@@ -36,14 +36,15 @@ const PROTOCOL_DEPENDENCIES: [&str; 12] = [
 ];
 
 /// The program's modules, and the others that each may use.
-const PROGRAM_LAYERS: [(&str, &[&str]); 7] = [
+const PROGRAM_LAYERS: [(&str, &[&str]); 8] = [
     ("picture", &[]),
     ("platform", &[]),
     ("network", &["platform"]),
+    ("page", &["network"]),
     ("experiment", &["compat", "network", "platform"]),
     ("api", &["compat", "experiment", "network"]),
     ("compat", &["api", "cli", "network", "platform"]),
-    ("cli", &["api", "compat", "experiment", "network", "picture", "platform"]),
+    ("cli", &["api", "compat", "experiment", "network", "page", "picture", "platform"]),
 ];
 
 /// The protocol's modules, and the others that each may use. Only `node` connects membership,

@@ -12,11 +12,13 @@ use gossip_protocol::{
     Topic,
 };
 
+use super::activity::Recorder;
 use super::admission::{Texts, WaitPolicy};
 use super::command_queue::{ANSWER_TIMEOUT, CommandQueue};
 use super::readers::Reader;
 use super::subscribers::{Queued, Subscriber, Told as Notification};
 use super::{Error, Runtime, State, bind_error, replicas};
+use crate::control::activity::ACTIVITY;
 use crate::control::cluster::{ClusterService, PENDING_INTERVAL};
 use crate::control::fields::Fields;
 use crate::control::payloads::{Excerpt, PayloadResponse, Permit, Permits, READ_WAIT};
@@ -94,9 +96,13 @@ impl Runtime {
         Ok(())
     }
 
-    /// Handles a named request, whose arguments are in `_fields`. Returns `None` if it is unknown.
-    fn answer_named(&mut self, name: &str, _fields: &Fields) -> Option<Fields> {
+    /// Handles a named request, whose arguments are in `fields`. Returns `None` if it is unknown.
+    fn answer_named(&mut self, name: &str, fields: &Fields) -> Option<Fields> {
         Some(match name {
+            ACTIVITY => {
+                let recorder = self.recorder.get_or_insert_with(|| Recorder::new(&self.node));
+                Fields::of(&recorder.activity(&self.node, fields.decode()?))
+            }
             "statistics" => Fields::of(&self.node.statistics()),
             "highest-stamp" => Fields::of(&self.node.highest_stamp()),
             "options" => Fields::of(self.node.options()),

@@ -3,24 +3,20 @@
 //! Each request fetches the node's statistics from the socket loop. All other work happens on the
 //! connection's own thread, so the datagram path is unaffected.
 
-use std::io::{self, BufRead, BufReader, Read, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::io;
+use std::net::{SocketAddr, TcpListener};
 use std::sync::{Arc, OnceLock};
-use std::thread;
-use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, unbounded};
 
 use super::command_queue::CommandQueue;
 use super::{Runtime, metrics};
-use crate::listener::{Listening, STACK_BYTES, listen, timed};
+use crate::http::{Limits, Request, Server};
+use crate::listener::STACK_BYTES;
 
-/// The most connections at a time: a few scrapers and probes. One more is closed at once.
-const CONNECTIONS_MAX: usize = 16;
-/// The longest request, headers included.
-const REQUEST_BYTES_MAX: u64 = 8 << 10;
-/// The timeout for reading a request, and for each write.
-const TIMEOUT: Duration = Duration::from_secs(2);
+/// Enough for a few scrapers and probes.
+const LIMITS: Limits =
+    Limits { connections_max: 16, head_bytes_max: 8 << 10, stack_bytes: STACK_BYTES };
 
 const OK: &str = "200 OK";
 const UNAVAILABLE: &str = "503 Service Unavailable";
@@ -29,7 +25,7 @@ const UNAVAILABLE: &str = "503 Service Unavailable";
 /// [`Runtime::serve_metrics`] takes `&self`, and that signature is public API.
 #[derive(Debug)]
 pub(super) struct Exporters {
-    listening: (Sender<Listening>, Receiver<Listening>),
+    listening: (Sender<Server>, Receiver<Server>),
     first_addr: OnceLock<SocketAddr>,
 }
 
@@ -53,17 +49,8 @@ impl Runtime {
     /// Fails if the address cannot be bound or the thread cannot be spawned.
     pub fn serve_metrics(&self, addr: SocketAddr) -> io::Result<()> {
         let listener = TcpListener::bind(addr)?;
-        let exporter = Arc::new(Exporter { queue: Arc::clone(&self.queue) });
-        let on_connection = move |stream| {
-            // Each connection holds a clone of the `Arc`, and so does the accepting thread.
-            if Arc::strong_count(&exporter) <= CONNECTIONS_MAX {
-                let exporter = Arc::clone(&exporter);
-                let scrape = thread::Builder::new().name("scrape".into()).stack_size(STACK_BYTES);
-                // On any error the connection closes, which the client reports.
-                let _ = scrape.spawn(move || drop(exporter.serve(stream)));
-            }
-        };
-        let listening = listen("metrics", listener, on_connection)?;
+        let exporter = Exporter { queue: Arc::clone(&self.queue) };
+        let listening = Server::spawn("metrics", listener, LIMITS, move |it| exporter.serve(it))?;
         self.exporters.first_addr.get_or_init(|| listening.addr());
         // This cannot fail, because `self` holds the receiver.
         let _ = self.exporters.listening.0.send(listening);
@@ -76,23 +63,14 @@ impl Runtime {
 }
 
 impl Exporter {
-    fn serve(&self, mut stream: TcpStream) -> io::Result<()> {
-        stream.set_read_timeout(Some(TIMEOUT))?;
-        stream.set_write_timeout(Some(TIMEOUT))?;
-        let line = request_line(&mut stream)?;
-        let mut words = line.split([' ', '?']);
-        let (method, path) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
+    fn serve(&self, request: Request) -> io::Result<()> {
+        let (method, path) = (&*request.method, &*request.path);
         let (code, body) = match (method, path) {
             ("GET" | "HEAD", "/metrics" | "/health" | "/ready") => self.answer(path),
             ("GET" | "HEAD", _) => ("404 Not Found", "try /metrics, /health or /ready\n".into()),
             _ => ("501 Not Implemented", "only GET and HEAD are supported\n".into()),
         };
-        let head = format!(
-            "HTTP/1.1 {code}\r\nContent-Type: text/plain; version=0.0.4; charset=utf-8\r\n\
-             Content-Length: {}\r\nConnection: close\r\n\r\n",
-            body.len()
-        );
-        stream.write_all(if method == "HEAD" { head } else { head + &body }.as_bytes())
+        request.respond(code, &["Content-Type: text/plain; version=0.0.4; charset=utf-8"], &body)
     }
 
     fn answer(&self, path: &str) -> (&'static str, String) {
@@ -108,14 +86,4 @@ impl Exporter {
         };
         answer.unwrap_or_else(|_| (UNAVAILABLE, "the node is shutting down or overloaded\n".into()))
     }
-}
-
-/// Returns the first line of a request. It also reads the headers, because closing a connection
-/// with unread bytes resets it.
-fn request_line(stream: &mut TcpStream) -> io::Result<String> {
-    let mut lines = BufReader::new(timed(stream, TIMEOUT).take(REQUEST_BYTES_MAX)).lines();
-    let mut next = || lines.next().unwrap_or(Err(io::ErrorKind::UnexpectedEof.into()));
-    let first = next()?;
-    while !next()?.is_empty() {}
-    Ok(first)
 }

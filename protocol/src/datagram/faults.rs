@@ -226,11 +226,16 @@ impl Faults {
             out.push(to, &bytes);
         }
         for (to, range) in pending {
-            self.apply_rules(now, to, range, out, &mut counts);
+            let offset = range.start;
+            let delay = self.apply_rules(now, to, range, out, &mut counts);
+            if let Some(observer) = &mut out.observer {
+                observer.set_delay(offset, delay);
+            }
         }
         counts
     }
 
+    /// Returns the datagram's delay, or `None` if it will not arrive intact.
     fn apply_rules(
         &mut self,
         now: Monotonic,
@@ -238,23 +243,24 @@ impl Faults {
         range: Range<usize>,
         out: &mut Outputs,
         counts: &mut FaultCounts,
-    ) {
+    ) -> Option<Duration> {
         let rules = self.rules.iter().filter(|rule| rule.concerns_receiver(to.node));
         let bytes = &out.bytes[range.clone()];
         let decided = decide(rules.map(|rule| rule.effect), bytes, &mut self.rng);
         let Some(Decision { copies, mut delay, changed, bandwidth }) = decided else {
             counts.applied += 1;
-            return;
+            return None;
         };
         if let Some(bandwidth) = bandwidth {
             let queue = self.queues.entry(to.node).or_default();
             let Some(queued) = queue.add(now, bytes.len(), bandwidth) else {
                 counts.applied += 1;
-                return;
+                return None;
             };
             delay = delay.saturating_add(queued);
         }
         counts.applied += u64::from(copies > 1 || !delay.is_zero() || changed.is_some());
+        let overflowed_before = counts.overflowed;
         for _ in 0..copies {
             if delay.is_zero() {
                 match &changed {
@@ -270,6 +276,8 @@ impl Faults {
                 self.held.insert((now + delay, self.count), (to, bytes));
             }
         }
+        let is_sent = counts.overflowed - overflowed_before < u64::from(copies);
+        (is_sent && changed.is_none()).then_some(delay)
     }
 }
 

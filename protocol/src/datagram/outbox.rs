@@ -13,11 +13,13 @@ use crate::datagram::codec;
 use crate::datagram::extension::CUSTOM_SIGNAL;
 use crate::datagram::frame::{self, Frame, Rumor};
 use crate::datagram::header::{HEADER_BYTES_MAX, TAG_BYTES};
+use crate::datagram::observer::Observer;
 use crate::datagram::path;
 use crate::datagram::purpose::Purpose;
 use crate::datagram::transfer::{COPY_PATH_BYTES_MAX, Manifest, TransferFrame};
 use crate::ids::{NodeId, PeerAddr};
 use crate::report::Event;
+use crate::report::observation::FrameGroup;
 use crate::report::statistics::Recorded;
 
 /// The most bytes of control frames per flush, which bounds the response to any one datagram.
@@ -39,6 +41,9 @@ pub struct Outputs {
     pub(crate) datagrams: Vec<(PeerAddr, Range<usize>)>,
     /// The events, oldest first.
     pub events: Vec<Event>,
+    /// Describes the datagrams, if set. Not a stable API.
+    #[doc(hidden)]
+    pub observer: Option<Box<Observer>>,
 }
 
 impl Outputs {
@@ -51,6 +56,9 @@ impl Outputs {
     pub fn clear_datagrams(&mut self) {
         self.bytes.clear();
         self.datagrams.clear();
+        if let Some(observer) = &mut self.observer {
+            observer.on_clear();
+        }
     }
 
     /// Removes the datagrams and the events, keeping the allocated memory.
@@ -64,6 +72,20 @@ impl Outputs {
         let start = self.bytes.len();
         self.bytes.extend_from_slice(bytes);
         self.datagrams.push((to, start..self.bytes.len()));
+    }
+
+    /// Passes the last datagram to the observer.
+    pub(super) fn observe(&mut self, purpose: Purpose, frames: Vec<FrameGroup>) {
+        if let (Some(observer), Some((to, range))) = (&mut self.observer, self.datagrams.last()) {
+            observer.push(to.node, range, purpose, frames);
+        }
+    }
+
+    /// Like [`Outputs::observe`], for a datagram that opens a session.
+    pub(super) fn observe_handshake(&mut self) {
+        if let Some(frames) = self.observer.as_mut().and_then(|it| it.describe_handshake()) {
+            self.observe(Purpose::Idle, frames);
+        }
     }
 }
 

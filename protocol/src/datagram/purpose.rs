@@ -3,22 +3,8 @@
 use crate::datagram::frame::{Frame, Signal};
 use crate::datagram::transfer::ANNOTATED;
 use crate::report::Counters;
+pub(crate) use crate::report::observation::Purpose;
 use crate::report::traffic::{TrafficCounters, Volume};
-
-/// Why a frame is sent. A datagram with frames of several purposes counts under the purpose that is
-/// declared first.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Purpose {
-    /// Carries a message's payload.
-    Payload,
-    /// Finds or retransmits missing messages.
-    Repair,
-    /// Is about a message but has no payload, such as an acknowledgement.
-    Signal,
-    /// Is sent with or without messages, such as a heartbeat.
-    #[default]
-    Idle,
-}
 
 impl Purpose {
     /// Returns the usual purpose of a frame. Only the sender knows whether a copy is a repair, what

@@ -489,6 +489,7 @@ impl Sessions {
         for (to, bytes) in std::mem::take(&mut self.replies) {
             outbox::count(false, bytes.len(), counters);
             out.push(to, &bytes);
+            out.observe_handshake();
         }
     }
 

@@ -4,16 +4,38 @@ use std::time::Duration;
 
 use super::Node;
 use crate::broadcast::Broadcast;
+use crate::broadcast::store::Slot;
 use crate::ids::{MessageId, NodeId};
 use crate::membership::peers::Peer;
+use crate::report::observation::Arrival;
 use crate::report::traffic::TrafficCounters;
-use crate::report::{Holding, MessageInfo, MessagePage, MessageQuery, PeerInfo, Status};
+use crate::report::{Holding, MessageInfo, MessagePage, MessageQuery, PeerInfo, PeerState, Status};
 
 impl Node {
     /// Returns one page of the stored messages that match `query`, without marking them as read.
     #[must_use]
     pub fn messages(&self, query: &MessageQuery) -> MessagePage {
         self.broadcast.store.page(query, self.fx.config.node)
+    }
+
+    /// Returns the last `count_max` of the messages stored from index `from` on, and the next
+    /// index. Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn arrivals(&self, from: u64, count_max: u64) -> (Vec<Arrival>, u64) {
+        let messages = &self.broadcast.store.messages;
+        let first = from.max(messages.first).max(messages.end.saturating_sub(count_max));
+        let records = (first..messages.end).filter_map(|index| messages.get(Slot(index)));
+        (records.map(|record| record.arrival(self.fx.config.node)).collect(), messages.end)
+    }
+
+    /// Returns the state of each current and former neighbour; cheaper than [`Node::peers`].
+    /// Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn links(&self) -> Vec<(NodeId, PeerState)> {
+        let known = self.membership.peers.iter();
+        known.filter_map(|peer| Some((peer.addr.node, peer.state()?))).collect()
     }
 
     /// Returns a stored message, or `None` if it is unknown or was evicted.

@@ -2,7 +2,7 @@
 
 use super::pcapng::Capture;
 use super::virtual_network::node_at;
-use super::{Simulation, member, nanos};
+use super::{Departure, Simulation, member, nanos};
 use crate::analysis::misses::Cause;
 
 impl Simulation {
@@ -11,7 +11,13 @@ impl Simulation {
         let Self { members, out, checker, network, queue, eavesdropper, at: time, .. } = self;
         let (from, nodes) = (members[index].id, members.len() as u32);
         let mut failed = Vec::new();
+        let observed = out.observer.as_mut().map(|it| std::mem::take(&mut it.datagrams));
+        let mut observed = observed.into_iter().flatten();
+        if let Some(tap) = &mut self.tap {
+            tap.active.push(from.0);
+        }
         for (to, bytes) in out.datagrams() {
+            let description = observed.next();
             let Some(to) = node_at(to) else { continue };
             // Addresses beyond the last node belong to the eavesdropper.
             if to.0 > nodes {
@@ -25,6 +31,15 @@ impl Simulation {
             }
             checker.on_send(*time, members, (index, to), bytes);
             let decision = network.carry(*time, from, to, bytes);
+            let number = network.traffic.datagrams;
+            if let (Some(tap), Some(mut datagram)) = (&mut self.tap, description) {
+                let intact = decision.as_ref().ok().filter(|it| it.changed.is_none());
+                datagram.delay = intact.map(|it| it.delay);
+                tap.departures.push(Departure { number, from, datagram });
+            }
+            // The tap reports these as sent, because a later action drops them in flight.
+            let decision =
+                if network.doomed.contains(&number) { Err(Cause::Lost) } else { decision };
             let failure = match &mut self.paths {
                 Some(paths) => paths.send(*time, (from, to), bytes, &decision, queue),
                 None => decision.as_ref().err().copied(),

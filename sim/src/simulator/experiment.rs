@@ -21,6 +21,8 @@ mod idle_window;
 mod incidents;
 mod outcome;
 mod running;
+#[doc(hidden)]
+pub mod script;
 mod workload;
 
 pub use crate::analysis::metrics::STEPS;
@@ -191,6 +193,7 @@ impl Experiment {
         simulation.set_node_options(workload.effective_options());
         simulation.set_regions(workload.regions.clone());
         workload.non_relaying.iter().for_each(|node| simulation.set_relaying(*node, false));
+        simulation.network.doomed = script::dropped(&workload.script).collect();
         simulation.set_faults(incidents::everywhere(self.effect));
         Running::new(self, workload, simulation)
     }

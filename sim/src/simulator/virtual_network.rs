@@ -106,6 +106,8 @@ pub(super) struct Network {
     pub(super) rules: Vec<FaultRule>,
     /// The permanently broken links, as sender and receiver.
     pub(super) broken: BTreeSet<(NodeId, NodeId)>,
+    /// The datagrams to drop, numbered from 1 in the order of sending.
+    pub(super) doomed: BTreeSet<u64>,
     rng: Xoshiro256PlusPlus,
     pub(super) traffic: Traffic,
     /// The longest delay of any datagram so far.
@@ -138,6 +140,7 @@ impl Network {
             partitions: Vec::new(),
             rules: Vec::new(),
             broken: BTreeSet::new(),
+            doomed: BTreeSet::new(),
             rng,
             traffic: Traffic::default(),
             slowest: Duration::ZERO,

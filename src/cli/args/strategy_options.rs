@@ -38,6 +38,8 @@ pub(crate) struct Switches {
     repair: Repair,
     /// Whether nodes replace lost neighbours with new links
     #[arg(long, value_name = "healing|fixed", default_value_t, value_enum)]
+    // A released abbreviation that `start-network --open` would make ambiguous.
+    #[arg(alias = "o")]
     overlay: Overlay,
     /// Send copies to neighbours only, or to any node [default: neighbours, or everybody on a full
     /// topology of more than 100 nodes]

@@ -8,12 +8,14 @@ use gossip_protocol::{Key, NodeId, PartnerChoice, Spreading};
 use gossip_sim::topology::Kind;
 use gossip_sim::topology::measure::Figures;
 
+use super::open_network;
 use crate::api;
 use crate::cli::args::node_options::NodeOptionFlags;
 use crate::cli::args::security::SecurityChoice;
 use crate::cli::args::strategy_options;
 use crate::cli::args::topology_choice;
 use crate::cli::interrupt::{self, Interrupt};
+use crate::cli::page_server::PageOptions;
 use crate::cli::plot::{self, Format, PlotFile};
 use crate::cli::progress::Progress;
 use crate::cli::render::{count, escape, graph, kind_json, kind_text};
@@ -30,6 +32,7 @@ pub(crate) const USAGE: &str = "gossip start-network [TOPOLOGY] [OPTIONS]";
 pub(crate) const EXAMPLES: &str = "\
 Examples:
   gossip start-network --plot
+  gossip start-network --open
   gossip start-network random 5
   gossip start-network small-world:4,0.1 -n 30
   gossip start-network circular --num-nodes=32 --network ring
@@ -44,6 +47,8 @@ pub(crate) struct Args {
     topology: topology_choice::TopologyWords,
     /// Number of nodes [default: 16, or as many as the topology file has]
     #[arg(short, long, alias = "nodes", value_name = "N")]
+    // A released abbreviation that `--no-browser` would make ambiguous.
+    #[arg(alias = "no")]
     num_nodes: Option<u32>,
     /// Draw the topology as DOT, or with Graphviz if FILE ends in .svg or .png; - writes only the
     /// drawing to stdout [default FILE: gossip-<network>.dot]
@@ -75,14 +80,20 @@ pub(crate) struct Args {
     /// Stay in the foreground, stream events, and stop the network on Ctrl-C
     #[arg(long)]
     foreground: bool,
+    /// Then show the network in the browser, as `gossip open-network` does, until Ctrl-C
+    #[arg(long)]
+    open: bool,
+    /// With --open, only print the page's address
+    #[arg(long, requires = "open")]
+    no_browser: bool,
     #[command(flatten)]
     changes: limit_options::Changes,
 }
 
 impl Args {
-    /// Whether the network stops when this command exits.
+    /// Whether the command keeps running once the network has started.
     pub(crate) fn is_foreground(&self) -> bool {
-        self.foreground
+        self.foreground || self.open
     }
 }
 
@@ -97,8 +108,12 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     output::alone_on_stdout(drawing, ("JSON", "--json", global.json))?;
     // In the foreground, stdout carries the event stream.
     output::alone_on_stdout(drawing, ("the events", "--foreground", args.foreground))?;
+    output::alone_on_stdout(drawing, ("the page's address", "--open", args.open))?;
     let seed = args::seed(args.seed)?;
     let chosen = topology.chosen("start", (args.num_nodes, NODES_DEFAULT), switches, seed)?;
+    if args.open {
+        open_network::check_size(chosen.nodes() as usize)?;
+    }
     let settings = args.changes.settings(chosen.nodes(), chosen.partners)?;
     strategy_options::warn(&settings.spreading);
     let cluster = cluster(args, &settings.spreading)?;
@@ -134,13 +149,19 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         let document = started_json(&record, &figures, plot.as_deref());
         output::answer(global, &document, &started_text(&record, join, &figures, plot.as_deref()))
     };
+    let open = || {
+        let options = PageOptions { no_browser: args.no_browser, port: None };
+        open_network::serve(global, &options, &interrupt)
+    };
     if !args.foreground {
-        return print_result;
+        return print_result.and_then(|()| if args.open { open() } else { Ok(()) });
     }
-    interrupt::wait_for_children();
-    let ready = |_| "Ctrl-C stops the network".to_owned();
-    let shown = print_result
-        .and_then(|()| event_stream::watch(global, &interrupt, &Default::default(), &ready));
+    let watch = || {
+        interrupt::wait_for_children();
+        let ready = |_| "Ctrl-C stops the network".to_owned();
+        event_stream::watch(global, &interrupt, &Default::default(), &ready)
+    };
+    let shown = print_result.and_then(|()| if args.open { open() } else { watch() });
     // A foreground network never outlives its command, even after an error.
     let stopped = stop::if_running(&global.network);
     shown.and(stopped)

@@ -122,7 +122,8 @@ impl Writer<'_> {
         let size = workload.size.map(|bytes| format!("of {}", workload::size(bytes)));
         self.add(Place::Messages, "size", size);
         self.add(Place::Messages, "from", from.map(|node| format!("from node {node}")));
-        let interval = (*messages > 1).then(|| format!("at {} intervals", exact(*interval)));
+        let has_intervals = *messages > 1 && workload.script.is_empty();
+        let interval = has_intervals.then(|| format!("at {} intervals", exact(*interval)));
         self.add(Place::Messages, "interval", interval);
         self.warm_up(*warm_up);
         let nodes = count(case.topology.nodes(), "node");
@@ -163,7 +164,7 @@ impl Writer<'_> {
         self.add(Place::Topology, "topology", self.case.topology.text());
         // An encoding changes only the labels of nodes.
         let applies = |(option, _): &(&str, String)| spec.is_file() && *option != "encoding";
-        for (option, value) in file_options(spec).into_iter().filter(applies) {
+        for (option, value) in spec.file_options().into_iter().filter(applies) {
             self.add(Place::Topology, option, format!("--{option} {value}").trim_end().to_owned());
         }
     }
@@ -214,6 +215,7 @@ impl Writer<'_> {
             || timeline.has_delay()
             || workload.regions.is_some()
             || workload.churn().is_some()
+            || !workload.script.is_empty()
             || !experiment.incidents.is_empty()
             || case.topology.partners == PartnerChoice::Everybody;
         let (option, hop) =
@@ -293,6 +295,8 @@ impl Writer<'_> {
             node_options,
             limits,
             timing,
+            // Stated with the events.
+            script: _,
         } = spec;
         let hosts = || self.case.topology.hosts.iter().map(|(_, host)| host);
         let up = workload::bandwidths("uplink", uplink, hosts().map(|host| host.up));
@@ -359,6 +363,13 @@ impl Writer<'_> {
             let text = incidents::text(event, &mut latency, has_own_latencies);
             self.add(Place::Line, incidents::option(&event.1).unwrap_or_default(), text);
         }
+        let script = &case.scenario.workload.script;
+        let nodes: Vec<u32> =
+            (1..=case.topology.nodes()).take_while(|_| !script.is_empty()).collect();
+        for step in script.iter() {
+            let text = format!("at {} ms: {}", step.at_ms, step.operation.command(&nodes));
+            self.add(Place::Line, "", text.replace(['\n', '\r'], " "));
+        }
         let crashes = faults.filter(|_| case.scenario.workload.churn().is_some());
         self.add(
             Place::Line,
@@ -367,24 +378,4 @@ impl Writer<'_> {
         );
         Ok(())
     }
-}
-
-/// The options for reading a topology file that are set, each with its value.
-pub(super) fn file_options(spec: &TopologySpec) -> Vec<(&'static str, String)> {
-    let TopologySpec { words: _, undirected, largest_piece, separator, columns, header, encoding } =
-        spec;
-    let options = [
-        ("undirected", undirected.then(String::new)),
-        ("largest-piece", largest_piece.then(String::new)),
-        ("separator", separator.map(|it| it.to_string())),
-        (
-            "columns",
-            columns
-                .as_ref()
-                .map(|it| format!("{},{}", it.ends()[0], it.ends()[1]).replace('`', "")),
-        ),
-        ("header", header.map(|it| if it { "yes" } else { "no" }.into())),
-        ("encoding", encoding.map(|_| String::new())),
-    ];
-    options.into_iter().filter_map(|(option, value)| Some((option, value?))).collect()
 }

@@ -187,6 +187,11 @@ fn file_error(error: FileError) -> (String, &'static str) {
         FileError::InvalidEvent => "each event must be an [[events]] table with a fault, such as \
                                     kill = \"10%\", and optionally a time, such as at = \"2s\""
             .into(),
+        FileError::ConflictsWithActions(key) => format!(
+            "{key} cannot be combined with [[actions]], which set the messages and events of a \
+             simulated run"
+        ),
+        FileError::ActionsWithoutMessage => "[[actions]] must send at least one message".into(),
         FileError::Unused { key, needed } => format!("{key} has no effect without {needed}"),
         FileError::SeedCount { max } => {
             format!("seeds is the number of runs per case, and must be from 1 to {max}")

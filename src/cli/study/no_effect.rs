@@ -7,7 +7,6 @@ use std::time::Duration;
 use gossip_protocol::{Effect, RoundPhase, StrategyChoice};
 use gossip_sim::simulator::experiment::{Chosen, Churn, Experiment, Incident, Outcome};
 
-use super::clauses::file_options;
 use super::description::attributed;
 use super::{incidents, workload};
 use crate::cli::render::time::{exact, span};
@@ -113,11 +112,11 @@ fn inapplicable(cases: &[Case]) -> Vec<String> {
         "there is no churn",
     );
     let mut options: Vec<&str> =
-        cases.iter().flat_map(|it| file_options(&it.scenario.topology)).map(|it| it.0).collect();
+        cases.iter().flat_map(|it| it.scenario.topology.file_options()).map(|it| it.0).collect();
     options.sort_unstable();
     options.dedup();
     for option in options {
-        let is_set = |it: &Scenario| file_options(&it.topology).iter().any(|it| it.0 == option);
+        let is_set = |it: &Scenario| it.topology.file_options().iter().any(|it| it.0 == option);
         check(option, &is_set, |case| case.scenario.topology.is_file(), "it applies to files only");
     }
     let (lacks_latency, why) =

@@ -55,6 +55,11 @@ impl From<WorkloadError> for Error {
                     (bytes * RETAINED_PER_BYTE).max(Limits::default().retained_bytes_max)
                 ),
             ),
+            WorkloadError::Script(error) => Self::usage(
+                "invalid [[actions]]",
+                error.to_string(),
+                "correct that action, or the key that it depends on",
+            ),
             WorkloadError::UnknownNode { key, node, nodes } => Self::usage(
                 format!("--{key} names node {node}, which does not exist"),
                 format!("the network has {}, numbered from 1", count(nodes, "node")),

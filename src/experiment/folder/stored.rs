@@ -107,7 +107,8 @@ fn check_node_counts(folder: &Path, file: &ExperimentFile, runs: &[Run]) -> Resu
     for runs in runs.chunk_by(|a, b| a.planned.case == b.planned.case) {
         let case = &file.cases[runs[0].planned.case];
         let Some(name) = case.scenario.topology.file() else { continue };
-        if !case.experiment(file.seed)?.incidents.is_empty() {
+        let has_script = !case.scenario.workload.script.is_empty();
+        if has_script || !case.experiment(file.seed)?.incidents.is_empty() {
             continue;
         }
         let nodes = u64::from(case.topology.nodes());

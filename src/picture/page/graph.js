@@ -1,29 +1,11 @@
 // The network as a drawing, and what of it changes from moment to moment.
 
-/** Makes an SVG element. */
-function make(name, attributes = {}, parent = null) {
-  const element = document.createElementNS("http://www.w3.org/2000/svg", name);
-  for (const [key, value] of Object.entries(attributes)) element.setAttribute(key, value);
-  parent?.append(element);
-  return element;
-}
-
-const still = matchMedia("(prefers-reduced-motion: reduce)");
-
 /** How far to the side the middle of a link lies that would run under a node it has nothing to do with. */
 const bends = new Map(data.bends.flatMap(([a, b, bend]) => [[`${a} ${b}`, bend], [`${b} ${a}`, -bend]]));
 
-const between = (p, q, share) => ({ x: p.x + share * (q.x - p.x), y: p.y + share * (q.y - p.y) });
-
 /** The way from a node to another, as far as this share of it: where it ends, and the point that it bends towards. */
 function way(a, b, share = 1) {
-  const [from, to] = [data.nodes[a], data.nodes[b]];
-  const [x, y] = [to.x - from.x, to.y - from.y];
-  // A parabola's middle is half as far out as the point that it bends towards.
-  const aside = (2 * (bends.get(`${a} ${b}`) ?? 0)) / (Math.hypot(x, y) || 1);
-  const out = { x: from.x + x / 2 - aside * y, y: from.y + y / 2 + aside * x };
-  const turn = between(from, out, share);
-  return { turn, end: between(turn, between(out, to, share), share) };
+  return parabola(data.nodes[a], data.nodes[b], bends.get(`${a} ${b}`) ?? 0, share);
 }
 
 /** The same as the data of an SVG path, without its beginning. */
@@ -34,13 +16,12 @@ function arc(a, b, share) {
 
 const startAt = (a) => `M${data.nodes[a].x} ${data.nodes[a].y}`;
 
-class Graph {
+class Graph extends Viewport {
   /** `onPick` is told which node is looked at, or null. */
   constructor(svg, onPick) {
-    this.svg = svg;
+    super(svg);
     this.onPick = onPick;
     this.picked = null;
-    this.margins();
     const under = make("g", {}, svg);
     this.links = make("g", {}, svg);
     this.trees = make("g", {}, svg);
@@ -51,17 +32,7 @@ class Graph {
     this.nodes = data.nodes.map((node, index) => this.makeNode(node, index, nodes));
     this.badges = make("g", { "aria-hidden": "true" }, svg);
     this.nodes[0]?.setAttribute("tabindex", "0");
-    this.listen();
-    this.fit();
-    new ResizeObserver(() => this.legible()).observe(svg);
-  }
-
-  /** The part of the plane that holds all nodes. */
-  margins() {
-    const reach = (at) => data.nodes.flatMap((node) => [node[at] - node.d, node[at] + node.d]);
-    const [x, y] = [reach("x"), reach("y")];
-    const [left, top] = [Math.min(...x), Math.min(...y)];
-    this.whole = { x: left, y: top, w: Math.max(...x) - left, h: Math.max(...y) - top };
+    this.frame(data.nodes);
   }
 
   makeNode(node, index, parent) {
@@ -222,74 +193,9 @@ class Graph {
   }
 
   /** Goes from a node to the nearest one in a direction. */
-  walk(from, [dx, dy]) {
-    const here = data.nodes[from];
-    let best = null;
-    let least = Infinity;
-    data.nodes.forEach((node, index) => {
-      const [x, y] = [node.x - here.x, node.y - here.y];
-      const along = x * dx + y * dy;
-      const across = Math.abs(x * dy - y * dx);
-      // Within a right angle around the direction, and rather ahead than beside.
-      if (along > 1e-6 && across <= along && along + 2 * across < least) {
-        least = along + 2 * across;
-        best = index;
-      }
-    });
+  walk(from, direction) {
+    const best = nearest(data.nodes, from, direction);
     if (best !== null) this.nodes[best].focus();
-  }
-
-  listen() {
-    this.svg.addEventListener("wheel", (event) => {
-      event.preventDefault();
-      this.zoom(event.deltaY < 0 ? 1.2 : 1 / 1.2, this.point(event));
-    }, { passive: false });
-    let last = null;
-    this.svg.addEventListener("pointerdown", (event) => { last = this.point(event); });
-    this.svg.addEventListener("pointermove", (event) => {
-      if (!last || !(event.buttons & 1) || !this.svg.classList.contains("zoomed")) return;
-      const now = this.point(event);
-      this.view = { ...this.view, x: this.view.x + last.x - now.x, y: this.view.y + last.y - now.y };
-      this.look();
-    });
-    addEventListener("pointerup", () => { last = null; });
-  }
-
-  /** Where in the plane an event happened. */
-  point(event) {
-    return new DOMPoint(event.clientX, event.clientY)
-      .matrixTransform(this.svg.getScreenCTM().inverse());
-  }
-
-  fit() {
-    this.view = { ...this.whole };
-    this.look();
-  }
-
-  zoom(factor, around = null) {
-    const { x, y, w, h } = this.view;
-    const centre = around ?? { x: x + w / 2, y: y + h / 2 };
-    const width = Math.max(4, w / factor);
-    if (width >= this.whole.w) return this.fit();
-    const share = width / w;
-    this.view = {
-      x: centre.x - (centre.x - x) * share, y: centre.y - (centre.y - y) * share,
-      w: width, h: h * share,
-    };
-    this.look();
-  }
-
-  look() {
-    const { x, y, w, h } = this.view;
-    this.svg.setAttribute("viewBox", `${x} ${y} ${w} ${h}`);
-    this.svg.classList.toggle("zoomed", w < this.whole.w - 1e-9);
-    this.legible();
-  }
-
-  /** Numbers too small to read only blur the picture. */
-  legible() {
-    const pixels = this.svg.getScreenCTM()?.a ?? 0;
-    this.svg.classList.toggle("few", pixels < 12);
   }
 }
 

@@ -109,26 +109,3 @@ class Pace {
     return next - 1 + (moment - before) / (this.steps[next] - before);
   }
 }
-
-/** 850 µs, 1.3 ms, 12.5 s, 5 min 10 s: with as many digits as `gossip` prints. */
-function span(microseconds) {
-  if (microseconds < 999.5) return `${microseconds.toFixed(0)} µs`;
-  if (microseconds < 999950) return `${(microseconds / 1e3).toFixed(1)} ms`;
-  if (microseconds < 59.95e6) return `${(microseconds / 1e6).toFixed(1)} s`;
-  const seconds = Math.round(microseconds / 1e6);
-  const minutes = Math.floor(seconds / 60);
-  if (minutes < 60) return `${minutes} min ${seconds % 60} s`;
-  return `${Math.floor(minutes / 60)} h ${minutes % 60} min`;
-}
-
-/** 1,234 or 2.30: whole numbers whole. */
-function plain(value) {
-  const digits = Number.isInteger(value) ? 0 : 2;
-  return value.toLocaleString("en", { minimumFractionDigits: digits, maximumFractionDigits: digits });
-}
-
-/** 99.6 %, and 100 % only for all. */
-function percent(share) {
-  if (share >= 1) return "100 %";
-  return `${Math.min(99.9, Math.round(share * 1000) / 10).toFixed(1)} %`;
-}

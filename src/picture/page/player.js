@@ -120,7 +120,6 @@ const KEYS = {
   "-": () => graph.zoom(1 / 1.4),
   f: () => graph.fit(),
 };
-const DIRECTIONS = { ArrowRight: [1, 0], ArrowLeft: [-1, 0], ArrowUp: [0, -1], ArrowDown: [0, 1] };
 
 addEventListener("keydown", (event) => {
   if (event.ctrlKey || event.metaKey || event.altKey) return;

@@ -17,6 +17,7 @@ use super::{
     EXCERPT_BYTES_MAX, Excerpt, FOLLOW_OPTIONS, FollowOptions, Follower, PayloadRequest,
     PayloadResponse, REPLICAS_WAIT_MAX, UNSAVED, VERSION,
 };
+use crate::control::activity::{ACTIVITY, Activity, ActivityCursor};
 use crate::control::client::{Client, Error, Subscription, failed};
 use crate::control::fields::Fields;
 use crate::control::{self, Request, Response, StorageFailure, Token, cluster, frame};
@@ -395,6 +396,17 @@ impl PayloadClient {
             PayloadResponse::Traffic(traffic) => Ok(Some(traffic)),
             _ => Err(self.unexpected_response()),
         }
+    }
+
+    /// Returns what the node has done since `cursor`, or `None` if its release lacks the request.
+    /// Not a stable API.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`Client::ask`].
+    #[doc(hidden)]
+    pub fn activity(&mut self, cursor: Option<ActivityCursor>) -> Result<Option<Activity>, Error> {
+        self.ask_named(ACTIVITY, &cursor)
     }
 
     /// Returns the node's counters and gauges. Those that its release lacks are absent.

@@ -14,6 +14,7 @@ use crate::datagram::path;
 use crate::effects::payload_pool::SharedPayload;
 use crate::ids::link::LinkId;
 use crate::ids::{MessageId, NodeId};
+use crate::report::observation::{self, EXCERPT_BYTES_MAX};
 use crate::report::{MessageInfo, PathInfo};
 use crate::time::{Monotonic, Wall};
 
@@ -350,6 +351,23 @@ impl Record {
             repairs_sent: self.repairs_sent,
             bytes_sent: self.bytes_sent,
             copies_received: self.copies_received,
+        }
+    }
+
+    /// Like [`Record::info`], for the first copy only, and without copying a large payload.
+    pub(crate) fn arrival(&self, node: NodeId) -> observation::Arrival {
+        let ((hops, path), payload) = (self.first_path(), self.payload());
+        let mut path = path::decode(path);
+        path.push(Some(node));
+        observation::Arrival {
+            id: self.id,
+            excerpt: payload[..payload.len().min(EXCERPT_BYTES_MAX)].into(),
+            bytes: payload.len() as u64,
+            sent_at: self.sent_at,
+            received_at: self.received_at,
+            hops,
+            path,
+            repaired: self.repaired,
         }
     }
 }

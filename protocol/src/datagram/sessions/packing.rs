@@ -57,6 +57,7 @@ impl Packing<'_> {
         let mut frames = items.iter().map(|item| item.frame).peekable();
         while frames.peek().is_some() {
             let (mut has_rumors, mut purpose) = (false, Purpose::default());
+            let (mut observer, mut described) = (out.observer.take(), None);
             let length = sessions.seal(session, config, out, |datagram| {
                 let mut used = 0;
                 while let Some(frame) = frames.peek_mut() {
@@ -74,7 +75,14 @@ impl Packing<'_> {
                     }
                     frames.next();
                 }
+                if let Some(observer) = &mut observer {
+                    described = observer.describe(config.node, &datagram[datagram.len() - used..]);
+                }
             });
+            out.observer = observer;
+            if let Some(frames) = described {
+                out.observe(purpose, frames);
+            }
             count(has_rumors, length, counters);
             traffic.count(purpose, length);
         }

@@ -211,6 +211,7 @@ impl Sessions {
             }
             outbox::count(false, out.bytes.len() - start, counters);
             out.datagrams.push((PeerAddr { node: to, addr: session.addr }, start..out.bytes.len()));
+            out.observe_handshake();
         }
     }
 

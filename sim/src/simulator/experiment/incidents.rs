@@ -9,7 +9,8 @@ use gossip_protocol::{Effect, FaultRule, NodeRanges, StrategyChoice};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng, RngExt, SeedableRng, seq};
 
-use super::churn::{ChurnSchedule, Step};
+use super::churn::{self, ChurnSchedule};
+use super::script::{Operation, Step, ranges};
 use super::{Experiment, Workload};
 use crate::simulator::{Action, Life};
 use crate::topology::Bounds;
@@ -122,6 +123,10 @@ impl Plan {
             rng,
             churn: workload.churn.map(|churn| ChurnSchedule::new(churn, experiment, nodes)),
         };
+        if !workload.script.is_empty() {
+            plan.follow(&workload.script, experiment);
+            return plan;
+        }
         let mut incidents = experiment.incidents.clone();
         incidents.sort_by_key(|(after, _)| *after);
         let mut incidents = incidents.into_iter().peekable();
@@ -146,13 +151,49 @@ impl Plan {
         plan
     }
 
+    /// Plans the steps of a valid script.
+    fn follow(&mut self, script: &[Step], experiment: &Experiment) {
+        let mut rules = everywhere(experiment.effect);
+        for step in script {
+            let (after, named) = (step.at(), |nodes: &[u32]| Chosen::Nodes(ranges(nodes)));
+            let incident = match &step.operation {
+                Operation::Send { node, text } => {
+                    if self.node_states[*node as usize - 1] == Life::Up {
+                        let (node, text, relays) = (*node, text.clone(), experiment.relays);
+                        self.actions.push((after, Action::Send { node, text, relays }));
+                        self.messages += 1;
+                    }
+                    continue;
+                }
+                Operation::Degrade(degradation) => {
+                    rules.push(degradation.rule());
+                    self.actions.push((after, Action::Faults(rules.clone())));
+                    continue;
+                }
+                // The network has these numbers from the start.
+                Operation::Drop { .. } => continue,
+                Operation::Kill { nodes } => Incident::Kill(named(nodes)),
+                Operation::Start { nodes } => Incident::Start(named(nodes)),
+                Operation::Pause { nodes } => Incident::Pause(named(nodes)),
+                Operation::Resume { nodes } => Incident::Resume(named(nodes)),
+                Operation::Partition { nodes } => Incident::Partition(named(nodes)),
+                Operation::SetStrategy { strategy } => Incident::SetStrategy(strategy.0),
+                Operation::Heal {} => {
+                    rules.clear();
+                    Incident::Heal
+                }
+            };
+            self.plan_incident(after, incident);
+        }
+    }
+
     /// Plans the crashes and restarts that churn causes up to this time.
     fn churn_until(&mut self, until: Duration) {
         let Some(churn) = &mut self.churn else { return };
         while let Some((at, step)) = churn.next(until, self.node_states.len() as u32) {
             let only = |node| Chosen::Nodes(vec![(node, node)]);
             let (node, life, action, incident) = match step {
-                Step::Crash(node) => {
+                churn::Step::Crash(node) => {
                     if self.node_states[node as usize - 1] != Life::Up || self.sender == Some(node)
                     {
                         continue;
@@ -160,7 +201,7 @@ impl Plan {
                     churn.on_crash(at, node);
                     (node, Life::Crashed, Action::Crash(node), Incident::Kill(only(node)))
                 }
-                Step::Restart(node) => {
+                churn::Step::Restart(node) => {
                     (node, Life::Up, Action::Start(node), Incident::Start(only(node)))
                 }
             };
@@ -303,10 +344,4 @@ impl Plan {
 pub(super) fn everywhere(effect: Effect) -> Vec<FaultRule> {
     let rule = FaultRule { from: vec![], to: vec![], effect };
     if effect == Effect::default() { Vec::new() } else { vec![rule] }
-}
-
-/// Compresses sorted node numbers into ranges.
-fn ranges(nodes: &[u32]) -> NodeRanges {
-    let runs = nodes.chunk_by(|a, b| a + 1 == *b);
-    runs.map(|run| (run[0], run[run.len() - 1])).collect()
 }

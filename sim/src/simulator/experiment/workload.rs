@@ -5,6 +5,7 @@ use std::time::Duration;
 use gossip_protocol::{Limits, NodeOptions, Timing};
 
 use super::Experiment;
+use super::script::Step;
 use crate::simulator::{Hosts, Regions};
 
 /// Message size, node settings, bandwidths, regions and churn; see [`Experiment::run_with`].
@@ -51,6 +52,10 @@ pub struct Workload {
     pub non_relaying: Vec<u32>,
     /// Random crashes and restarts.
     pub churn: Option<Churn>,
+    /// Unless empty, the messages and faults of the run, in place of the experiment's. Not a stable
+    /// API.
+    #[doc(hidden)]
+    pub script: Vec<Step>,
 }
 
 /// Nodes crash at random, and restart with an empty store after a fixed time.

@@ -1,4 +1,4 @@
-//! Graph layout: a ring is drawn as a circle, and any other graph so that distances in the picture
+//! Node positions: a ring is drawn as a circle, and any other graph so that distances in the picture
 //! approximate distances in hops.
 //!
 //! The unit is the diameter of an ordinary node, the origin is the centre, and y points down. The
@@ -11,13 +11,13 @@
 
 use std::f64::consts::PI;
 
-use gossip_sim::topology::measure::hops;
+use crate::topology::measure::hops;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::{self, SliceRandom};
 use rand::{RngExt, SeedableRng};
 
 /// A position `(x, y)`, with y pointing down.
-pub(super) type Position = (f64, f64);
+pub type Position = (f64, f64);
 
 /// The maximum number of node pairs, which takes about a second. In larger graphs, each node is
 /// paired with a random sample of the others.
@@ -218,7 +218,8 @@ fn centre(positions: &mut [Position]) {
 }
 
 /// Returns the top left and bottom right corners of the bounding box.
-pub(super) fn extent(positions: &[Position]) -> (Position, Position) {
+#[must_use]
+pub fn extent(positions: &[Position]) -> (Position, Position) {
     let Some(&first) = positions.first() else { return ((0.0, 0.0), (0.0, 0.0)) };
     positions.iter().fold((first, first), |(low, high), position| {
         let low = (low.0.min(position.0), low.1.min(position.1));

@@ -3,7 +3,7 @@
 //!
 //! Such a link becomes the flattest parabola that clears the node. Nodes are never moved.
 
-use super::layout::Position;
+use super::positions::Position;
 
 /// The clearance between a curved link and a node, in node diameters.
 const CLEARANCE: f64 = 0.12;
@@ -95,9 +95,9 @@ fn clearance(near: &[Obstacle], length: f64, bend: f64) -> f64 {
 
 #[cfg(test)]
 mod tests {
-    use gossip_sim::topology::{Kind, build};
+    use crate::topology::{Kind, build};
 
-    use super::super::layout;
+    use super::super::positions::{ring, spread};
     use super::*;
 
     /// Counts the links that pass under a node other than their own ends.
@@ -128,7 +128,7 @@ mod tests {
             let (graph, _) = build(Kind::Random { degree: Some(3) }, 32, seed).unwrap();
             let ends = graph.edge_indices().filter_map(|link| graph.edge_endpoints(link));
             let links: Vec<_> = ends.map(|(a, b)| (a.index(), b.index())).collect();
-            let positions = layout::spread(&[1.0; 32], &links);
+            let positions = spread(&[1.0; 32], &links);
             straight += count_overlaps(&positions, &links, &vec![0.0; links.len()]);
             let bends = bends(&positions, &[1.0; 32], &links);
             assert_eq!(count_overlaps(&positions, &links, &bends), 0, "seed {seed}");
@@ -138,7 +138,7 @@ mod tests {
 
     #[test]
     fn unobstructed_links_stay_straight() {
-        let positions = layout::ring(32);
+        let positions = ring(32);
         let links: Vec<_> = (0..32).map(|node| (node, (node + 1) % 32)).collect();
         assert_eq!(bends(&positions, &[1.0; 32], &links), [0.0; 32]);
         // A link that bypasses a dead node curves around it.

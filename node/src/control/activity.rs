@@ -1,0 +1,32 @@
+//! What a node reports to a client that animates it. Not a stable API.
+
+use gossip_protocol::observation::{Arrival, Datagram};
+use gossip_protocol::{NodeId, PeerState, Wall};
+use serde::{Deserialize, Serialize};
+
+/// The name of the request, whose argument is an `Option<ActivityCursor>`.
+pub(crate) const ACTIVITY: &str = "activity";
+
+/// What a node has done since the previous request.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Activity {
+    /// The datagrams that it sent, each with its time.
+    pub datagrams: Vec<(Wall, Datagram)>,
+    /// How many more it sent.
+    pub missed_datagrams: u64,
+    /// The messages that it stored.
+    pub arrivals: Vec<Arrival>,
+    /// How many more it stored before those.
+    pub missed_arrivals: u64,
+    /// Its current and former neighbours.
+    pub links: Vec<(NodeId, PeerState)>,
+    /// The cursor for the next request.
+    pub next: ActivityCursor,
+}
+
+/// How many datagrams a node had sent, and how many messages it had stored.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct ActivityCursor {
+    pub(crate) datagrams: u64,
+    pub(crate) messages: u64,
+}

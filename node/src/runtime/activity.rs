@@ -1,0 +1,73 @@
+//! Records the datagrams that a node sends, while a client asks for its [`Activity`].
+//!
+//! The node never waits for that client. It describes a bounded number of frames per second, keeps
+//! the latest descriptions in a ring, and stops soon after the last request.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use gossip_protocol::observation::Datagram;
+use gossip_protocol::{Monotonic, Node, Now, Outputs, Wall};
+
+use crate::control::activity::{Activity, ActivityCursor};
+
+/// The frames that may be described in each `BUDGET_PERIOD`.
+const FRAME_BUDGET: usize = 512;
+const BUDGET_PERIOD: Duration = Duration::from_millis(100);
+/// Recording stops after this many periods without a request. They are counted and not timed, so
+/// that it survives a suspension of the node.
+const IDLE_PERIODS_MAX: u32 = 50;
+/// The most datagrams that are kept.
+const DATAGRAMS_MAX: usize = 1_024;
+/// The most messages in one answer.
+const ARRIVALS_MAX: u64 = 32;
+
+#[derive(Debug, Default)]
+pub(super) struct Recorder {
+    /// Each datagram with the value of `sent` after it, and its time.
+    datagrams: VecDeque<(u64, Wall, Datagram)>,
+    /// How many datagrams the node had sent at the last flush, described or not.
+    sent: u64,
+    refill_at: Monotonic,
+    idle_periods: u32,
+}
+
+impl Recorder {
+    pub(super) fn new(node: &Node) -> Self {
+        Self { sent: node.traffic().total().datagrams, ..Self::default() }
+    }
+
+    /// Takes the descriptions from `out`. Returns whether to continue recording.
+    pub(super) fn on_flush(&mut self, now: Now, node: &Node, out: &mut Outputs) -> bool {
+        let observer = out.observer.get_or_insert_default();
+        self.sent = node.traffic().total().datagrams;
+        self.datagrams.extend(observer.datagrams.drain(..).map(|it| (self.sent, now.wall, it)));
+        self.datagrams.drain(..self.datagrams.len().saturating_sub(DATAGRAMS_MAX));
+        if self.refill_at <= now.monotonic {
+            (observer.frame_budget, self.refill_at) = (FRAME_BUDGET, now.monotonic + BUDGET_PERIOD);
+            self.idle_periods += 1;
+        }
+        self.idle_periods <= IDLE_PERIODS_MAX
+    }
+
+    /// Returns what happened after `cursor`. Without one, there are no datagrams yet, and the
+    /// latest messages.
+    pub(super) fn activity(&mut self, node: &Node, cursor: Option<ActivityCursor>) -> Activity {
+        self.idle_periods = 0;
+        let from = cursor.unwrap_or(ActivityCursor { datagrams: self.sent, messages: 0 });
+        let new = self.datagrams.iter().filter(|(sent, ..)| *sent > from.datagrams);
+        let datagrams: Vec<_> = new.map(|(_, at, datagram)| (*at, datagram.clone())).collect();
+        let (arrivals, messages) = node.arrivals(from.messages, ARRIVALS_MAX);
+        Activity {
+            missed_datagrams: self
+                .sent
+                .saturating_sub(from.datagrams.saturating_add(datagrams.len() as u64)),
+            missed_arrivals: messages
+                .saturating_sub(from.messages.saturating_add(arrivals.len() as u64)),
+            datagrams,
+            arrivals,
+            links: node.links(),
+            next: ActivityCursor { datagrams: self.sent, messages },
+        }
+    }
+}

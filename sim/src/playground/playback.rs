@@ -1,0 +1,185 @@
+//! Simulates a run, and reports each change as an event.
+
+use std::time::Duration;
+
+use gossip_protocol::{NodeId, PeerState};
+use serde::Serialize;
+
+use super::Error;
+use super::event::{Change, Event, Fault, NodeState, micros};
+use super::run::{DURATION_MAX, Run};
+use crate::simulator::experiment::script::{Operation, others, ranges};
+use crate::simulator::{Departure, Life, Simulation, Tap};
+
+/// A run ends after this many datagrams, which bounds the page's memory.
+const DATAGRAMS_MAX: u64 = 300_000;
+/// A run ends after this many arrivals and timers, which bounds the time of a replay.
+const STEPS_MAX: u64 = 1_500_000;
+
+/// A run in progress.
+#[derive(Debug)]
+pub(super) struct Playback {
+    run: Run,
+    simulation: Simulation,
+    /// All events up to this time have been reported; `None` before the start.
+    reported_until: Option<u64>,
+    /// What was last reported of each node.
+    nodes: Vec<Reported>,
+    faults: Vec<Fault>,
+    /// The number of actions that were reported.
+    action_count: usize,
+    step_count: u64,
+    events: Vec<Event>,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Reported {
+    state: Option<NodeState>,
+    peers: Vec<(NodeId, PeerState)>,
+    /// The index of the next message in the node's store.
+    next_message: u64,
+}
+
+/// The events of a period.
+#[derive(Debug, Serialize)]
+pub(super) struct Batch {
+    events: Vec<Event>,
+    /// The end of the period.
+    until: u64,
+    /// Whether the run has reached a limit.
+    ended: bool,
+}
+
+impl Playback {
+    /// Starts a run, and simulates it up to `until` without reporting anything.
+    pub(super) fn replayed(run: Run, until: Option<u64>) -> Result<Self, Error> {
+        let strategy = Change::Strategy { strategy: run.strategy.into() };
+        let mut playback = Self {
+            simulation: run.start()?,
+            reported_until: None,
+            nodes: vec![Reported::default(); run.nodes as usize],
+            faults: Vec::new(),
+            action_count: 0,
+            step_count: 0,
+            events: vec![Event::new(Duration::ZERO, strategy)],
+            run,
+        };
+        playback.report_states();
+        if let Some(until) = until {
+            playback.advance(until, false)?;
+            playback.events.clear();
+        }
+        Ok(playback)
+    }
+
+    /// Whether its next events are those of `run` after this time.
+    pub(super) fn continues(&self, run: &Run, after: Option<u64>) -> bool {
+        self.reported_until == after && self.run == *run
+    }
+
+    /// Returns the next events, up to `until`.
+    pub(super) fn play(&mut self, until: u64) -> Result<Batch, Error> {
+        let until = self.advance(until, true)?;
+        let ended = self.is_exhausted() || until >= micros(DURATION_MAX);
+        Ok(Batch { events: std::mem::take(&mut self.events), until, ended })
+    }
+
+    fn is_exhausted(&self) -> bool {
+        self.step_count >= STEPS_MAX || self.simulation.traffic().datagrams >= DATAGRAMS_MAX
+    }
+
+    /// Simulates up to `until` or a limit, and returns the time reached.
+    fn advance(&mut self, until: u64, describes: bool) -> Result<u64, Error> {
+        let until_ns = until.min(micros(DURATION_MAX)) * 1_000;
+        while !self.is_exhausted() {
+            let Some(tap) = self.simulation.step(until_ns, describes)? else { break };
+            self.step_count += 1;
+            self.report(tap);
+            if !describes {
+                self.events.clear();
+            }
+        }
+        self.report_actions();
+        let reached = micros(self.simulation.elapsed());
+        self.reported_until = Some(reached);
+        Ok(reached)
+    }
+
+    fn report(&mut self, Tap { active, departures, is_action }: Tap) {
+        self.report_actions();
+        if is_action {
+            self.report_states();
+        }
+        active.into_iter().for_each(|node| self.report_node(node));
+        let (at, latency) = (self.simulation.elapsed(), self.run.latency());
+        self.events.extend(departures.into_iter().map(|Departure { number, from, datagram }| {
+            Event::datagram(at, (Some(number), from), datagram, latency)
+        }));
+    }
+
+    /// Reports the actions that are due, and what they do to the network.
+    fn report_actions(&mut self) {
+        let now = self.simulation.elapsed();
+        while let Some(step) = self.run.actions.get(self.action_count).filter(|it| it.at() <= now) {
+            self.action_count += 1;
+            let all = self.run.all_nodes();
+            let mut report = |change| self.events.push(Event::new(step.at(), change));
+            report(Change::Command { command: step.operation.command(&all) });
+            match &step.operation {
+                Operation::Degrade(it) => self.faults.push(Fault::Effect(it.rule())),
+                Operation::Partition { nodes } => {
+                    let groups = vec![ranges(nodes), ranges(&others(nodes, &all))];
+                    self.faults.push(Fault::Partition { groups });
+                }
+                Operation::Heal {} => self.faults.clear(),
+                Operation::SetStrategy { strategy } => {
+                    report(Change::Strategy { strategy: (*strategy).into() });
+                    continue;
+                }
+                Operation::Drop { datagram } => {
+                    report(Change::Dropped { number: *datagram });
+                    continue;
+                }
+                _ => continue,
+            }
+            report(Change::Faults { faults: self.faults.clone() });
+        }
+    }
+
+    /// Reports the nodes that have started, stopped or resumed.
+    fn report_states(&mut self) {
+        for (node, reported) in (1..).zip(&mut self.nodes) {
+            let state = match self.simulation.life(node) {
+                Life::Up => NodeState::Up,
+                Life::Paused => NodeState::Paused,
+                Life::Waiting | Life::Crashed | Life::Left => NodeState::Down,
+            };
+            if reported.state.replace(state) != Some(state) {
+                let change = Change::Node { node: NodeId(node), state };
+                self.events.push(Event::new(self.simulation.elapsed(), change));
+            }
+            if state == NodeState::Down {
+                *reported = Reported { state: Some(state), ..Reported::default() };
+            }
+        }
+    }
+
+    /// Reports a node's new messages and links.
+    fn report_node(&mut self, number: u32) {
+        let Some(running) = self.simulation.node(number) else { return };
+        let (at, node) = (self.simulation.elapsed(), NodeId(number));
+        let reported = &mut self.nodes[number as usize - 1];
+        let (arrivals, next_message) = running.arrivals(reported.next_message, u64::MAX);
+        reported.next_message = next_message;
+        let start = self.simulation.wall(Duration::ZERO);
+        for arrival in arrivals {
+            let sent = Duration::from_nanos(arrival.sent_at.0.saturating_sub(start.0));
+            self.events.push(Event::received(at, sent, node, arrival));
+        }
+        let peers = running.links();
+        if peers != reported.peers {
+            reported.peers.clone_from(&peers);
+            self.events.push(Event::new(at, Change::Links { node, peers }));
+        }
+    }
+}

@@ -1,0 +1,41 @@
+//! Runs a simulation event by event, and records what the nodes send.
+
+use gossip_protocol::NodeId;
+use gossip_protocol::observation::{Datagram, Observer};
+
+use super::{Simulation, Violation};
+
+/// What happened during one event.
+#[derive(Debug, Default)]
+pub(crate) struct Tap {
+    /// The nodes that ran.
+    pub(crate) active: Vec<u32>,
+    pub(crate) departures: Vec<Departure>,
+    /// Whether the event was a scheduled action.
+    pub(crate) is_action: bool,
+}
+
+/// A datagram that was handed to the network. Its delay includes the latency of the link.
+#[derive(Debug)]
+pub(crate) struct Departure {
+    /// Its position among all datagrams of the run, from 1.
+    pub(crate) number: u64,
+    pub(crate) from: NodeId,
+    pub(crate) datagram: Datagram,
+}
+
+impl Simulation {
+    /// Processes the next event, if there is one by `until`. Datagrams are reported only if
+    /// `describes` is set, because describing them takes as long as simulating them.
+    pub(crate) fn step(&mut self, until: u64, describes: bool) -> Result<Option<Tap>, Violation> {
+        let observer: &mut Observer = self.out.observer.get_or_insert_default();
+        observer.frame_budget = if describes { usize::MAX } else { 0 };
+        self.tap.get_or_insert_default();
+        let pending_actions = self.pending_actions;
+        if self.advance(until, 1)? {
+            return Ok(None);
+        }
+        let is_action = self.pending_actions < pending_actions;
+        Ok(self.tap.as_mut().map(|tap| Tap { is_action, ..std::mem::take(&mut **tap) }))
+    }
+}

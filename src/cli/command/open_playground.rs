@@ -1,0 +1,104 @@
+//! `gossip open-playground`.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use gossip_sim::playground::{NODES_MAX, Playground, Run, TopologyFile};
+use gossip_sim::simulator::experiment::script::StrategyText;
+use gossip_sim::topology::Kind;
+
+use crate::cli::args::strategy_options::Choice;
+use crate::cli::args::topology_choice::TopologyWords;
+use crate::cli::page_server::{self, PageOptions};
+use crate::cli::{Error, Global, args, interrupt, output};
+use crate::experiment::topology::{BuiltTopology, TopologySpec};
+use crate::experiment::value;
+
+pub(crate) const USAGE: &str = "gossip open-playground [TOPOLOGY] [OPTIONS]";
+
+pub(crate) const EXAMPLES: &str = "\
+Examples:
+  gossip open-playground
+  gossip open-playground circular -n 32
+  gossip open-playground small-world -n 64 --strategy tree --repair off
+
+Runs the real protocol in the simulator, and shows it in the browser. Send messages, crash nodes,
+cut links, step back in time and compare two strategies, or follow a guided story. The address in
+the browser reproduces the run, and the page can save it as an experiment file.
+
+The page is served on loopback until Ctrl-C. `gossip open-network` shows real processes instead.";
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    #[command(flatten)]
+    topology: TopologyWords,
+    /// Number of nodes, at most 256 [default: 16, or the size of a topology file]
+    #[arg(short, long, value_name = "N")]
+    #[arg(value_parser = |text: &str| value::integer(text, 1..=NODES_MAX))]
+    num_nodes: Option<u32>,
+    #[command(flatten)]
+    spreading: Choice,
+    /// One-way delay of each link, in whole milliseconds
+    #[arg(long, value_name = "TIME", default_value = "100ms", value_parser = args::delay)]
+    delay: Duration,
+    /// Seed for the graph and the protocol [default: random, and shown in the page]
+    #[arg(long, value_name = "S")]
+    seed: Option<u64>,
+    #[command(flatten)]
+    page: PageOptions,
+}
+
+/// Serves the page until Ctrl-C.
+pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
+    let refused = |why: String| {
+        Error::usage(
+            "cannot open the playground",
+            why,
+            "change that option, or use `gossip simulate`",
+        )
+    };
+    if !args.delay.subsec_nanos().is_multiple_of(1_000_000) {
+        return Err(refused("--delay must be a whole number of milliseconds".into()));
+    }
+    let (seed, default) = (args::seed(args.seed)?, Run::default());
+    let nodes = (args.num_nodes, default.nodes);
+    let topology = args.topology.chosen("simulate", nodes, &args.spreading.switches, seed)?;
+    if !topology.hosts.is_empty() {
+        output::warn("the playground ignores the bandwidths of hosts");
+    }
+    let spreading = args.spreading.given(topology.partners);
+    let run = Run {
+        topology: topology.watched.to_string(),
+        file: (topology.kind == Kind::FromFile).then(|| file(&topology, &args.topology.spec())),
+        nodes: topology.nodes(),
+        seed: seed.to_string(),
+        delay_ms: args.delay.as_millis() as u32,
+        strategy: StrategyText(spreading.strategy),
+        repair: spreading.repair,
+        healing: spreading.healing,
+        partners: spreading.partners,
+        round_phase: spreading.rounds,
+        actions: Vec::new(),
+    };
+    let playground = Playground::new(run).map_err(|error| refused(error.to_string()))?;
+    let interrupt = interrupt::watch()?;
+    let source = Arc::new(Mutex::new(playground));
+    let _server = page_server::start(global, &args.page, "the playground", source)?;
+    output::note("press Ctrl-C to stop");
+    // The sender lives as long as the process.
+    let _ = interrupt.signals.recv();
+    Ok(())
+}
+
+/// What a link needs to reproduce the topology without its file.
+fn file(topology: &BuiltTopology, spec: &TopologySpec) -> TopologyFile {
+    let options = spec
+        .file_options()
+        .into_iter()
+        .map(|(name, value)| (name.into(), if value.is_empty() { "true".into() } else { value }));
+    TopologyFile {
+        links: topology.scene().planned,
+        particulars: topology.particulars.clone(),
+        options: options.collect(),
+    }
+}

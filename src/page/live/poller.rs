@@ -1,0 +1,164 @@
+//! Asks each node what it has done, and turns the answers and the network's record into events.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use gossip_node::control::Token;
+use gossip_node::control::activity::{Activity, ActivityCursor};
+use gossip_node::runtime::clock;
+use gossip_protocol::{NodeId, Wall};
+use gossip_sim::playground::event::{self, Change, Event, NodeState};
+
+use super::{Live, lock};
+use crate::network::{Client, Error, Fault, NodeRecord, ProcessId, Record};
+
+/// The pause between two rounds, and what each node adds to it.
+const INTERVAL: Duration = Duration::from_millis(100);
+const INTERVAL_PER_NODE: Duration = Duration::from_millis(2);
+/// The timeout of a request. Nodes are asked in turn, so the others wait this long.
+const TIMEOUT: Duration = Duration::from_millis(500);
+/// How long to leave a node alone that did not answer.
+const RETRY_AFTER: Duration = Duration::from_secs(2);
+
+/// Feeds a [`Live`] network's events.
+#[derive(Debug)]
+pub(crate) struct Poller<'a> {
+    live: &'a Live,
+    nodes: BTreeMap<NodeId, Watched>,
+    /// The start of the current round, which is the time of the changes that it finds.
+    round_began: Duration,
+}
+
+/// One process of a node.
+#[derive(Debug)]
+struct Watched {
+    process: ProcessId,
+    /// When it was first seen. Nothing that it reports is shown as earlier.
+    since: Duration,
+    client: Option<Client>,
+    cursor: Option<ActivityCursor>,
+    retry_at: Duration,
+}
+
+impl<'a> Poller<'a> {
+    pub(crate) fn new(live: &'a Live) -> Self {
+        Self { live, nodes: BTreeMap::new(), round_began: Duration::ZERO }
+    }
+
+    /// Polls all nodes once. Returns the time until the next round, or `None` if the network has
+    /// stopped.
+    pub(crate) fn poll(&mut self) -> Result<Option<Duration>, Error> {
+        let Live { state, name, feed, .. } = self.live;
+        let began = feed.elapsed();
+        self.round_began = began;
+        let Some(record) = state.peek(name)? else { return Ok(None) };
+        let slow_motion = self.report_settings(began, &record);
+        for node in &record.nodes {
+            let state = self.poll_node(&record, node, slow_motion);
+            feed.push(began, Change::Node { node: node.node, state });
+        }
+        feed.publish(began);
+        Ok(Some(INTERVAL + INTERVAL_PER_NODE * record.nodes.len() as u32))
+    }
+
+    /// Reports the strategy and the faults, and returns the delay of slow motion.
+    fn report_settings(&self, at: Duration, record: &Record) -> Duration {
+        let own = self.live.slow_motion_index(record);
+        let milliseconds = own.map_or(0, |_| *lock(&self.live.slow_motion_ms));
+        let faults = record.faults.iter().enumerate().map(|(index, fault)| match fault.clone() {
+            _ if Some(index) == own => event::Fault::SlowMotion { milliseconds },
+            Fault::Effect(rule) => event::Fault::Effect(rule),
+            Fault::Partition(groups) => event::Fault::Partition { groups },
+        });
+        self.live.feed.push(at, Change::Faults { faults: faults.collect() });
+        // The record does not have the strategy of nodes that were started by hand.
+        if record.kind.is_some() {
+            let strategy = record.settings.spreading.strategy.to_string();
+            self.live.feed.push(at, Change::Strategy { strategy });
+        }
+        Duration::from_millis(milliseconds.into())
+    }
+
+    /// Reports what a node has done, and returns its state.
+    fn poll_node(&mut self, record: &Record, node: &NodeRecord, latency: Duration) -> NodeState {
+        let (feed, id) = (&self.live.feed, node.node);
+        let now = feed.elapsed();
+        let is_up = record.is_up(node);
+        let is_replaced = |it: &Watched| !is_up || it.process != node.process;
+        if self.nodes.get(&id).is_some_and(is_replaced) {
+            self.nodes.remove(&id);
+            // It may have been restarted between two rounds.
+            feed.push(self.round_began, Change::Node { node: id, state: NodeState::Down });
+            feed.push(self.round_began, Change::Links { node: id, peers: Vec::new() });
+        }
+        if !is_up {
+            return NodeState::Down;
+        }
+        let watched = self.nodes.entry(id).or_insert_with(|| Watched::new(node, self.round_began));
+        if record.is_paused(node) {
+            return NodeState::Paused;
+        }
+        let is_first = watched.cursor.is_none();
+        let Some(activity) = watched.ask(record, node, now) else {
+            // It may have been killed or paused meanwhile.
+            return match (record.is_up(node), record.is_paused(node)) {
+                (false, _) => NodeState::Down,
+                (true, true) => NodeState::Paused,
+                (true, false) => NodeState::Silent,
+            };
+        };
+        // Nodes report wall times. Converting them by their age limits the effect of a clock step.
+        let (now, wall) = (feed.elapsed(), clock::now().wall);
+        let time = |at: Wall| now.checked_sub(Duration::from_nanos(wall.0.saturating_sub(at.0)));
+        let clamped = |at: Wall| time(at).unwrap_or_default().max(watched.since);
+        for (at, datagram) in activity.datagrams {
+            feed.push_event(Event::datagram(clamped(at), (None, id), datagram, latency));
+        }
+        // Not all receipts of earlier messages are known, so their coverage would be wrong.
+        let mut has_earlier = false;
+        for arrival in activity.arrivals {
+            match time(arrival.sent_at) {
+                Some(sent) => {
+                    feed.push_event(Event::received(
+                        clamped(arrival.received_at),
+                        sent,
+                        id,
+                        arrival,
+                    ));
+                }
+                None => has_earlier = true,
+            }
+        }
+        // Nothing is missed if a node's first answer reaches back to before the start.
+        let is_complete = is_first && has_earlier && watched.since < RETRY_AFTER;
+        let receipts = if is_complete { 0 } else { activity.missed_arrivals };
+        if activity.missed_datagrams + receipts > 0 {
+            feed.push(now, Change::Missed { datagrams: activity.missed_datagrams, receipts });
+        }
+        feed.push(self.round_began, Change::Links { node: id, peers: activity.links });
+        NodeState::Up
+    }
+}
+
+impl Watched {
+    fn new(node: &NodeRecord, since: Duration) -> Self {
+        Self { process: node.process, since, client: None, cursor: None, retry_at: Duration::ZERO }
+    }
+
+    /// Returns `None` if the node does not answer, or its release lacks the request.
+    fn ask(&mut self, record: &Record, node: &NodeRecord, now: Duration) -> Option<Activity> {
+        if now < self.retry_at {
+            return None;
+        }
+        self.retry_at = now + RETRY_AFTER;
+        let connect = || {
+            let addr = record.control_addr(node.node).ok()?;
+            Client::connect(addr, &Token::of(&record.key), TIMEOUT).ok()
+        };
+        let mut client = self.client.take().or_else(connect)?;
+        let activity = client.activity(self.cursor).ok()??;
+        (self.client, self.cursor) = (Some(client), Some(activity.next));
+        self.retry_at = Duration::ZERO;
+        Some(activity)
+    }
+}

@@ -1,0 +1,153 @@
+//! Serves the page on loopback, to whoever has its address.
+//!
+//! The first segment of every path is a random token, which keeps other local users out. `Host`
+//! and `Origin` must be the server's own, which keeps other websites out, also with DNS rebinding.
+
+use std::io;
+use std::net::{Ipv4Addr, TcpListener};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use constant_time_eq::constant_time_eq;
+use gossip_node::http::{self, Limits, Request};
+use gossip_sim::playground::REQUEST_BYTES_MAX;
+
+use super::Source;
+
+/// A browser opens six connections, and sends the cookies of all local servers. Simulations run on
+/// the connections' threads.
+const LIMITS: Limits =
+    Limits { connections_max: 64, head_bytes_max: 64 << 10, stack_bytes: 2 << 20 };
+
+/// The headers of every response.
+const HEADERS: [&str; 5] = [
+    "Content-Security-Policy: default-src 'none'; script-src 'self'; style-src 'self'; \
+     connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
+    "Cache-Control: no-store",
+    "Cross-Origin-Resource-Policy: same-origin",
+    // With `no-referrer`, browsers may send `Origin: null` to the page's own server.
+    "Referrer-Policy: same-origin",
+    "X-Content-Type-Options: nosniff",
+];
+
+macro_rules! files {
+    ($($directory:literal: $($name:literal)*;)*) => {
+        &[$($(($name, include_str!(concat!($directory, $name)))),*),*]
+    };
+}
+
+/// The page's files by name. The first ones are shared with the page that replays a message.
+const FILES: &[(&str, &str)] = files! {
+    "../picture/page/": "page.css" "drawing.js";
+    "web/": "index.html" "style.css" "controls.js" "curve.js" "diagram.js" "dom.js" "graph.js"
+        "link.js" "live.js" "log.js" "main.js" "model.js" "pane.js" "settings.js" "simulated.js"
+        "stories.js" "time.js" "transport.js" "words.js";
+};
+
+/// A running server, which stops accepting connections when dropped.
+#[derive(Debug)]
+pub(crate) struct Server {
+    _http: http::Server,
+    /// The page's address.
+    pub(crate) url: String,
+    /// An address that redirects there once. It can be given to a browser as an argument, which
+    /// all local users can read.
+    pub(crate) launch_url: String,
+}
+
+struct Site {
+    source: Arc<dyn Source>,
+    token: String,
+    launch_token: String,
+    is_launched: AtomicBool,
+}
+
+impl Server {
+    /// Listens on `port`, or on a free one if that is 0. `secrets` are two random values.
+    pub(crate) fn start(
+        port: u16,
+        secrets: [u128; 2],
+        source: Arc<dyn Source>,
+    ) -> io::Result<Self> {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
+        let addr = listener.local_addr()?;
+        let [token, launch_token] = secrets.map(|secret| format!("{secret:032x}"));
+        let [url, launch_url] = [&token, &launch_token].map(|it| format!("http://{addr}/{it}/"));
+        let site = Site { source, token, launch_token, is_launched: AtomicBool::new(false) };
+        let _http = http::Server::spawn("page", listener, LIMITS, move |it| site.serve(it))?;
+        Ok(Self { _http, url, launch_url })
+    }
+}
+
+impl Site {
+    fn serve(&self, mut request: Request) -> io::Result<()> {
+        let path = std::mem::take(&mut request.path);
+        let path = path.strip_prefix('/').unwrap_or_default();
+        let (token, name) = path.split_once('/').map_or((path, None), |(a, b)| (a, Some(b)));
+        let is = |expected: &str| constant_time_eq(token.as_bytes(), expected.as_bytes());
+        if !is_same_origin(&request) {
+            return refuse(request, "403 Forbidden", "foreign Host or Origin");
+        }
+        let is_launch = is(&self.launch_token) && !self.is_launched.swap(true, Ordering::Relaxed);
+        if !is_launch && !is(&self.token) {
+            return refuse(request, "403 Forbidden", "open the address that the command printed");
+        }
+        match (&*request.method, name.filter(|_| !is_launch)) {
+            ("GET", None) => {
+                let location = format!("Location: /{}/", self.token);
+                request.respond("303 See Other", &with_headers(&location), "")
+            }
+            ("GET", Some("events")) => {
+                let cursor = std::mem::take(&mut request.query);
+                let headers = with_headers("Content-Type: text/event-stream");
+                self.source.stream(&cursor, &mut request.stream("200 OK", &headers)?)
+            }
+            ("POST", Some("ask")) => match request.body(REQUEST_BYTES_MAX)? {
+                Some(body) => {
+                    respond(request, "200 OK", "application/json", &self.source.answer(&body))
+                }
+                None => refuse(request, "413 Content Too Large", "the limit is 1 MiB"),
+            },
+            ("GET" | "HEAD", Some(name)) => match file(name) {
+                Some((media_type, text)) => respond(request, "200 OK", media_type, text),
+                None => refuse(request, "404 Not Found", "no such file"),
+            },
+            _ => refuse(request, "405 Method Not Allowed", "unsupported method"),
+        }
+    }
+}
+
+/// Whether the request is for a loopback name, and comes from no other site. The port may be
+/// another, as with `ssh -L`.
+fn is_same_origin(request: &Request) -> bool {
+    let [host] = request.headers("host").collect::<Vec<_>>()[..] else { return false };
+    let (name, port) = host.rsplit_once(':').unwrap_or((host, "80"));
+    matches!(name, "127.0.0.1" | "localhost")
+        && port.parse::<u16>().is_ok()
+        && request.headers("origin").all(|origin| origin.strip_prefix("http://") == Some(host))
+}
+
+/// Returns the media type and the text of a file.
+fn file(name: &str) -> Option<(&'static str, &'static str)> {
+    let name = if name.is_empty() { "index.html" } else { name };
+    let (_, text) = FILES.iter().find(|(other, _)| *other == name)?;
+    let media_type = match name.rsplit_once('.')? {
+        (_, "js") => "text/javascript",
+        (_, "css") => "text/css",
+        _ => "text/html",
+    };
+    Some((media_type, text))
+}
+
+fn with_headers(header: &str) -> Vec<&str> {
+    HEADERS.into_iter().chain([header]).collect()
+}
+
+fn respond(request: Request, status: &str, media_type: &str, body: &str) -> io::Result<()> {
+    let content_type = format!("Content-Type: {media_type}; charset=utf-8");
+    request.respond(status, &with_headers(&content_type), body)
+}
+
+fn refuse(request: Request, status: &str, reason: &str) -> io::Result<()> {
+    respond(request, status, "text/plain", &format!("{reason}\n"))
+}

@@ -1,0 +1,112 @@
+// The space-time diagram: a row for each node, time to the right, and a line for each datagram.
+
+import { clear, colour, find } from "./dom.js";
+import { MARKS, drawMark } from "./graph.js";
+import { countUntil } from "./model.js";
+import { passes, seconds } from "./words.js";
+
+/** @import { Point } from "./drawing.js" */
+/** @import { View } from "./graph.js" */
+/** @import { Model, NetworkEvent } from "./model.js" */
+
+/** The diagram spans this many link delays, and at least `WINDOW_MIN` microseconds. */
+const WINDOW_HOPS = 14;
+const WINDOW_MIN = 20_000;
+
+export class Diagram {
+  canvas = find("#diagram", HTMLCanvasElement);
+  /** @type {{event: NetworkEvent, from: Point, to: Point}[]} */
+  drawn = [];
+
+  /** @param {(event: NetworkEvent) => void} onEvent Called with the event that is clicked. */
+  constructor(onEvent) {
+    this.canvas.addEventListener("click", ({ offsetX: x, offsetY: y }) => {
+      const distances = this.drawn.map(({ from, to }) => {
+        const [dx, dy] = [to.x - from.x, to.y - from.y];
+        const along = Math.min(1, Math.max(0, ((x - from.x) * dx + (y - from.y) * dy) / (dx * dx + dy * dy || 1)));
+        return Math.hypot(from.x + along * dx - x, from.y + along * dy - y) - (dx || dy ? 0 : 4);
+      });
+      const least = distances.reduce((a, b) => Math.min(a, b), 12);
+      if (least < 12) onEvent(this.drawn[distances.indexOf(least)].event);
+    });
+  }
+
+  /**
+   * The period to show: the one with the highlighted event, or else with the latest datagram that
+   * the filters let through.
+   * @param {Model} model
+   * @param {View} view
+   */
+  period(model, { time, groups, event }) {
+    let index = countUntil(model.events, event?.at ?? time);
+    while (index-- > 0) {
+      const latest = model.events[index];
+      if (latest.event !== "datagram" || !passes(latest, groups)) continue;
+      const length = Math.max(WINDOW_MIN, WINDOW_HOPS * (latest.arrives - latest.at));
+      const end = Math.min(time, event ? event.at + length / 2 : latest.arrives + length / WINDOW_HOPS);
+      return [Math.max(0, end - length), Math.max(end, length)];
+    }
+    return [Math.max(0, time - 1e6), Math.max(time, 1e6)];
+  }
+
+  /**
+   * @param {Model} model
+   * @param {View} view
+   */
+  draw(model, view) {
+    const { context, width, height } = clear(this.canvas);
+    const [start, end] = this.period(model, view);
+    const now = Math.min(end, view.time);
+    const nodes = [...model.states.keys()].sort((a, b) => a - b);
+    const rowHeight = (height - 18) / nodes.length;
+    const rows = new Map(nodes.map((node, index) => [node, (index + 0.5) * rowHeight]));
+    const left = 10 + 7 * String(nodes.at(-1)).length;
+    const x = (/** @type {number} */ time) => left + ((time - start) / (end - start)) * (width - left - 6);
+    /** @type {(from: Point, to: Point, name: string, lineWidth: number) => void} */
+    const line = (from, to, name, lineWidth) => {
+      Object.assign(context, { strokeStyle: colour(name), lineWidth });
+      context.stroke(new Path2D(`M${from.x} ${from.y}L${to.x} ${to.y}`));
+    };
+    Object.assign(context, { font: "11px system-ui, sans-serif", fillStyle: colour("soft"), textBaseline: "middle", textAlign: "left" });
+    context.fillText(seconds(start), left, height - 7);
+    context.textAlign = "right";
+    context.fillText(seconds(end), width - 6, height - 7);
+    nodes.forEach((node, index) => {
+      if (index % Math.ceil(11 / rowHeight) === 0) context.fillText(String(node), left - 5, Math.max(6, rows.get(node) ?? 0));
+    });
+    context.save();
+    context.clip(new Path2D(`M${left} 0H${width}V${height}H${left}z`));
+    for (const [node, y] of rows) {
+      if (rowHeight > 4) line({ x: left, y }, { x: x(end), y }, view.nodes.includes(node) ? "accent" : "line", 0.6);
+      model.states.get(node)?.forEach(({ at, state }, index, all) => {
+        const until = Math.min(now, all[index + 1]?.at ?? now);
+        if (state !== "up" && at < until) line({ x: x(at), y }, { x: x(until), y }, "lack", Math.min(4, rowHeight));
+      });
+    }
+    this.drawn = [];
+    for (const datagram of model.flights(start, now).filter((it) => passes(it, view.groups))) {
+      const [fromY, toY] = [rows.get(datagram.from), rows.get(datagram.to)];
+      if (fromY === undefined || toY === undefined) continue;
+      const death = model.death(datagram, now) ?? Infinity;
+      const until = Math.min(now, death, datagram.arrives);
+      const progress = datagram.arrives > datagram.at ? (until - datagram.at) / (datagram.arrives - datagram.at) : 1;
+      const [from, to] = [{ x: x(datagram.at), y: fromY }, { x: x(until), y: fromY + progress * (toY - fromY) }];
+      const mark = model.mark(datagram);
+      line(from, to, datagram === view.event ? "ink" : MARKS[mark].colour, datagram === view.event ? 3.5 : mark === "first" ? 1.4 : 0.6);
+      context.save();
+      context.translate(to.x, to.y);
+      context.scale(Math.min(16, 6 + rowHeight), Math.min(16, 6 + rowHeight));
+      drawMark(context, death <= now ? "lost" : mark);
+      context.restore();
+      this.drawn.push({ event: datagram, from, to });
+    }
+    for (const event of model.events.slice(countUntil(model.events, start - 1), countUntil(model.events, now))) {
+      if (event.event !== "received") continue;
+      const at = { x: x(event.at), y: rows.get(event.node) ?? 0 };
+      const reach = event === view.event ? 9 : Math.max(2, rowHeight / 2);
+      line({ ...at, y: at.y - reach }, { ...at, y: at.y + reach }, event === view.event ? "ink" : "accent", 3);
+      this.drawn.push({ event, from: at, to: at });
+    }
+    context.restore();
+  }
+}

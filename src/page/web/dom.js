@@ -1,0 +1,116 @@
+// Access to the document. Texts are only ever set as text, never as markup.
+
+/**
+ * The first element that matches a selector, which must have this type.
+ * @template {Element} T
+ * @param {string} selector
+ * @param {new () => T} type
+ * @param {ParentNode} parent
+ */
+export function find(selector, type, parent = document) {
+  const element = parent.querySelector(selector);
+  if (!(element instanceof type)) throw new Error(`the page has no ${selector}`);
+  return element;
+}
+
+/** @param {string} id */
+export const element = (id) => find(`#${id}`, HTMLElement);
+/** @param {string} id */
+export const input = (id) => find(`#${id}`, HTMLInputElement);
+/** @param {string} id */
+export const select = (id) => find(`#${id}`, HTMLSelectElement);
+
+/**
+ * Creates an element. Strings among its children become text.
+ * @template {keyof HTMLElementTagNameMap} K
+ * @param {K} name
+ * @param {(Node | string)[]} children
+ */
+export function create(name, ...children) {
+  const created = document.createElement(name);
+  created.append(...children);
+  return created;
+}
+
+/**
+ * Sets an element's text, unless it has it already.
+ * @param {Element} target
+ * @param {string} text
+ */
+export function setText(target, text) {
+  if (target.textContent !== text) target.textContent = text;
+}
+
+/**
+ * Sets an attribute, unless it has the value already.
+ * @param {Element} target
+ * @param {string} name
+ * @param {string} value
+ */
+export function setAttribute(target, name, value) {
+  if (target.getAttribute(name) !== value) target.setAttribute(name, value);
+}
+
+/** @type {WeakMap<Element, string>} */
+const contentKeys = new WeakMap();
+
+/**
+ * Rebuilds an element's children if `key` has changed, so that focus and open lists survive otherwise.
+ * @param {Element} target
+ * @param {unknown} key
+ * @param {() => Node[]} build
+ */
+export function setChildren(target, key, build) {
+  const text = JSON.stringify(key);
+  if (contentKeys.get(target) === text) return;
+  contentKeys.set(target, text);
+  target.replaceChildren(...build());
+}
+
+/**
+ * Sets the options of a list, each a value and its text, and selects one.
+ * @param {HTMLSelectElement} list
+ * @param {[string, string][]} options
+ * @param {string} value
+ */
+export function setOptions(list, options, value) {
+  setChildren(list, [options, value], () => options.map(([own, text]) => new Option(text, own, false, own === value)));
+}
+
+/**
+ * Clears a canvas, and returns its context and size in CSS pixels.
+ * @param {HTMLCanvasElement} canvas
+ */
+export function clear(canvas) {
+  const [width, height] = [canvas.clientWidth, canvas.clientHeight];
+  const [across, down] = [width, height].map((size) => Math.round(size * devicePixelRatio));
+  if (canvas.width !== across || canvas.height !== down) Object.assign(canvas, { width: across, height: down });
+  const context = /** @type {CanvasRenderingContext2D} */ (canvas.getContext("2d"));
+  context.setTransform(devicePixelRatio, 0, 0, devicePixelRatio, 0, 0);
+  context.clearRect(0, 0, width, height);
+  return { context, width, height };
+}
+
+/** @type {Map<string, string>} */
+const colours = new Map();
+
+/**
+ * A colour of the current theme.
+ * @param {string} name
+ */
+export function colour(name) {
+  const root = document.documentElement;
+  const key = `${root.dataset.theme} ${name}`;
+  const value = colours.get(key) || getComputedStyle(root).getPropertyValue(`--${name}`);
+  colours.set(key, value);
+  return value;
+}
+
+/**
+ * Shows an error or a remark until it is dismissed. `null` hides it.
+ * @param {unknown} problem
+ */
+export function notify(problem) {
+  element("notice").hidden = problem === null;
+  setText(element("notice-text"), problem instanceof Error ? problem.message : String(problem ?? ""));
+}

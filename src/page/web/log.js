@@ -1,0 +1,116 @@
+// The event log, its filters, and the legend of the marks that they show.
+
+import { clear, create, element, setAttribute, setText } from "./dom.js";
+import { MARKS, drawMark } from "./graph.js";
+import { countUntil } from "./model.js";
+import { FRAME_GROUPS, eventText, passes, seconds } from "./words.js";
+
+/** @import { View } from "./graph.js" */
+/** @import { Mark, Model, NetworkEvent } from "./model.js" */
+
+const ROWS_MAX = 100;
+
+/**
+ * Whether the filters let an event through.
+ * @param {NetworkEvent} event
+ * @param {View} view
+ */
+export function isShown(event, { groups }) {
+  if (event.event === "links") return groups.has("membership");
+  return event.event !== "datagram" || passes(event, groups);
+}
+
+/**
+ * Shows a checkbox for each group of frames.
+ * @param {Set<string>} groups The filters that are on, which the checkboxes change.
+ * @param {() => void} onChange
+ */
+export function showFilters(groups, onChange) {
+  element("filters").replaceChildren(...Object.keys(FRAME_GROUPS).map((group) => {
+    const box = Object.assign(create("input"), { type: "checkbox", name: group, checked: groups.has(group) });
+    box.addEventListener("change", () => {
+      if (box.checked) groups.add(group);
+      else groups.delete(group);
+      onChange();
+    });
+    return create("label", box, group);
+  }));
+}
+
+/** Draws the legend in the colours of the current theme. */
+export function drawLegend() {
+  const legend = element("legend");
+  legend.replaceChildren();
+  for (const [name, { words }] of Object.entries(MARKS)) {
+    const canvas = create("canvas");
+    legend.append(create("span", canvas, words));
+    const { context, width } = clear(canvas);
+    context.translate(width / 2, width / 2);
+    context.scale(1.6 * width, 1.6 * width);
+    drawMark(context, /** @type {Mark} */ (name));
+  }
+  legend.append(create("span", "filled node: has the message"));
+}
+
+export class Log {
+  list = element("log");
+  /** @type {Map<NetworkEvent, HTMLButtonElement>} Rows are kept, so that the focus stays on one. */
+  rows = new Map();
+  /** @type {NetworkEvent | null} */
+  highlighted = null;
+
+  /** @param {(event: NetworkEvent) => void} onEvent Called with the event that is clicked. */
+  constructor(onEvent) {
+    this.onEvent = onEvent;
+  }
+
+  /**
+   * Lists the latest events, or those around the highlighted one if it is older. If nodes are
+   * selected, it lists only theirs.
+   * @param {Model} model
+   * @param {View} view
+   */
+  draw(model, view) {
+    const concerns = (/** @type {NetworkEvent} */ event) => {
+      const nodes = event.event === "datagram" ? [event.from, event.to] : "node" in event ? [event.node] : view.nodes;
+      return view.nodes.length === 0 || nodes.some((node) => view.nodes.includes(node));
+    };
+    /** @type {Map<NetworkEvent, string>} */
+    const texts = new Map();
+    const end = countUntil(model.events, view.time);
+    const highlighted = view.event ? model.events.lastIndexOf(view.event, end - 1) : -1;
+    for (let index = end - 1; index >= 0 && (texts.size < ROWS_MAX || (index >= highlighted && highlighted >= 0)); index--) {
+      const event = model.events[index];
+      const text = event === view.event || (isShown(event, view) && concerns(event)) ? eventText(model, event, view.time) : "";
+      if (text) texts.set(event, text);
+      if (texts.size > ROWS_MAX) texts.delete(/** @type {NetworkEvent} */ (texts.keys().next().value));
+    }
+    for (const [event, row] of [...this.rows].filter(([event]) => !texts.has(event))) {
+      row.parentElement?.remove();
+      this.rows.delete(event);
+    }
+    let next = this.list.firstElementChild;
+    for (const [event, text] of texts) {
+      const row = this.rows.get(event) ?? this.addRow(event, next);
+      setText(row.children[1], text);
+      setAttribute(row, "aria-current", String(event === view.event));
+      next = row.parentElement?.nextElementSibling ?? null;
+    }
+    if (view.event && view.event !== this.highlighted && element("events").hasAttribute("open")) {
+      this.rows.get(view.event)?.scrollIntoView({ block: "nearest" });
+    }
+    this.highlighted = view.event;
+  }
+
+  /**
+   * @param {NetworkEvent} event
+   * @param {Element | null} before
+   */
+  addRow(event, before) {
+    const row = create("button", create("time", seconds(event.at)), create("span"));
+    row.addEventListener("click", () => this.onEvent(event));
+    this.list.insertBefore(create("li", row), before);
+    this.rows.set(event, row);
+    return row;
+  }
+}

@@ -1,0 +1,273 @@
+// The events of one network, indexed so that its state at any time can be looked up.
+// The types mirror sim/src/playground/event.rs. Times are microseconds.
+
+/** @typedef {"up" | "paused" | "down" | "silent"} NodeState */
+/** @typedef {[number, number][]} Ranges An empty list means all nodes. */
+/** @typedef {[number, string][]} Peers */
+/** @typedef {{secs: number, nanos: number}} Duration */
+/** @typedef {{loss: number, delay: Duration, jitter: Duration, duplicate: number, reorder: number, corrupt: number}} Effect */
+/**
+ * @typedef {{fault: "partition", groups: Ranges[]}
+ *   | {fault: "effect", from: Ranges, to: Ranges, effect: Effect}
+ *   | {fault: "slow-motion", milliseconds: number}} Fault
+ */
+/**
+ * @typedef {{event: "datagram", at: number, number: number | null, from: number, to: number, arrives: number,
+ *   lost: boolean, bytes: number, purpose: string, frames: {kind: string, ids: string[]}[]}} Datagram
+ */
+/**
+ * @typedef {{event: "received", at: number, node: number, id: string, text: string, sent: number, hops: number,
+ *   path: (number | null)[], repaired: boolean}} Receipt
+ */
+/**
+ * @typedef {Datagram | Receipt
+ *   | {event: "node", at: number, node: number, state: NodeState}
+ *   | {event: "links", at: number, node: number, peers: Peers}
+ *   | {event: "dropped", at: number, number: number}
+ *   | {event: "faults", at: number, faults: Fault[]}
+ *   | {event: "strategy", at: number, strategy: string}
+ *   | {event: "command", at: number, command: string}
+ *   | {event: "missed", at: number, datagrams: number, receipts: number}} NetworkEvent
+ */
+/** @typedef {{n: number, x: number, y: number, d: number, label: string | null}} PlacedNode */
+/** @typedef {{nodes: PlacedNode[], bends: [number, number, number][]}} Layout */
+/** @typedef {{id: string, text: string, sent: number, receipts: Map<number, Receipt[]>, copies: Datagram[]}} Message */
+/** @typedef {"first" | "duplicate" | "signal" | "repair" | "idle"} Mark */
+
+/**
+ * The number of items at or before a time, in a list that is sorted by time.
+ * @param {{at: number}[]} list
+ * @param {number} time
+ */
+export function countUntil(list, time) {
+  let [low, high] = [0, list.length];
+  while (low < high) {
+    const middle = (low + high) >> 1;
+    if (list[middle].at <= time) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+/**
+ * Inserts an item by its time. Real nodes report in turn, so events can arrive out of order.
+ * @template {{at: number}} T
+ * @param {T[]} list
+ * @param {T} item
+ */
+function insert(list, item) {
+  list.splice(countUntil(list, item.at), 0, item);
+}
+
+/**
+ * @template K, V
+ * @param {Map<K, V[]>} map
+ * @param {K} key
+ */
+function listOf(map, key) {
+  const list = map.get(key) ?? [];
+  map.set(key, list);
+  return list;
+}
+
+/**
+ * @template {{at: number}} T
+ * @param {T[] | undefined} list
+ * @param {number} time
+ * @returns {T | undefined}
+ */
+function latest(list, time) {
+  return list?.[countUntil(list, time) - 1];
+}
+
+/** @type {(ranges: Ranges, node: number) => boolean} */
+export const covers = (ranges, node) => ranges.length === 0 || ranges.some(([first, last]) => first <= node && node <= last);
+
+/** @type {(datagram: Datagram) => string[]} The messages whose payload it carries, or whose transfer it starts. */
+const copiedIn = ({ frames }) => frames.filter(({ kind }) => kind === "copy" || kind === "manifest").flatMap(({ ids }) => ids);
+
+export class Model {
+  /** @type {NetworkEvent[]} All events in order of time. */
+  events = [];
+  /** @type {Map<number, {at: number, state: NodeState}[]>} */
+  states = new Map();
+  /** @type {Map<number, {at: number, peers: Peers}[]>} */
+  links = new Map();
+  /** @type {{at: number, faults: Fault[]}[]} */
+  faults = [];
+  /** @type {{at: number, strategy: string}[]} */
+  strategies = [];
+  /** @type {{at: number, command: string}[]} */
+  commands = [];
+  /** @type {Map<string, Message>} */
+  messages = new Map();
+  /** @type {Map<string, Datagram[]>} The copies of each message. They may be reported before any receipt. */
+  copies = new Map();
+  /** @type {Datagram[]} All datagrams but idle ones. */
+  costs = [];
+  /** The totals of those that were forgotten. */
+  forgotten = { datagrams: 0, bytes: 0 };
+  /** @type {Map<number, number>} When the user dropped each datagram. */
+  dropped = new Map();
+  /** What was not reported, and when receipts were last missed. */
+  missed = { datagrams: 0, receipts: 0, at: -1 };
+  longestFlight = 0;
+
+  /** @param {NetworkEvent} event */
+  add(event) {
+    if (event.event === "missed") {
+      this.missed.datagrams += event.datagrams;
+      this.missed.receipts += event.receipts;
+      if (event.receipts > 0) this.missed.at = event.at;
+      return;
+    }
+    insert(this.events, event);
+    switch (event.event) {
+      case "node": return insert(listOf(this.states, event.node), event);
+      case "links": return insert(listOf(this.links, event.node), event);
+      case "faults": return insert(this.faults, event);
+      case "strategy": return insert(this.strategies, event);
+      case "command": return insert(this.commands, event);
+      case "dropped": return void this.dropped.set(event.number, event.at);
+      case "received": {
+        const { id, text, sent } = event;
+        const message = this.messages.get(id) ?? { id, text, sent, receipts: new Map(), copies: listOf(this.copies, id) };
+        this.messages.set(id, message);
+        return insert(listOf(message.receipts, event.node), event);
+      }
+      case "datagram":
+        this.longestFlight = Math.max(this.longestFlight, event.arrives - event.at);
+        if (event.purpose !== "idle") insert(this.costs, event);
+        for (const id of copiedIn(event)) insert(listOf(this.copies, id), event);
+    }
+  }
+
+  /**
+   * Keeps only the latest events and messages, and the current state. For a source that cannot rewind.
+   * @param {number} eventsMax
+   * @param {number} messagesMax
+   */
+  trim(eventsMax, messagesMax) {
+    for (const id of [...this.copies.keys()].slice(0, -messagesMax)) {
+      this.copies.delete(id);
+      this.messages.delete(id);
+    }
+    if (this.events.length <= eventsMax) return;
+    this.events = this.events.slice(-eventsMax / 2);
+    const before = this.events[0].at;
+    for (const { bytes } of this.costs.splice(0, countUntil(this.costs, before))) {
+      this.forgotten.datagrams += 1;
+      this.forgotten.bytes += bytes;
+    }
+    for (const list of [...this.links.values(), this.faults, this.strategies, this.commands]) {
+      list.splice(0, countUntil(list, before) - 1);
+    }
+    const oldest = Math.min(before, ...[...this.messages.values()].map(({ sent }) => sent));
+    for (const list of this.states.values()) list.splice(0, countUntil(list, oldest) - 1);
+  }
+
+  /** @type {(node: number, time: number) => NodeState | undefined} */
+  state = (node, time) => latest(this.states.get(node), time)?.state;
+
+  /** @type {(node: number, time: number) => Peers} */
+  peers = (node, time) => (this.state(node, time) === "down" ? [] : latest(this.links.get(node), time)?.peers ?? []);
+
+  /** @type {(time: number) => Fault[]} */
+  faultsAt = (time) => latest(this.faults, time)?.faults ?? [];
+
+  /** @type {(time: number) => string | undefined} */
+  strategy = (time) => latest(this.strategies, time)?.strategy;
+
+  /** @type {(time: number) => Message[]} Oldest first. */
+  messagesAt = (time) => [...this.messages.values()].filter(({ sent }) => sent <= time).sort((a, b) => a.sent - b.sent);
+
+  /**
+   * How a node got a message, if it has it at this time. A crash loses all messages.
+   * @param {string} id
+   * @param {number} node
+   * @param {number} time
+   */
+  receipt(id, node, time) {
+    const receipt = latest(this.messages.get(id)?.receipts.get(node), time);
+    const isCrash = (/** @type {{at: number, state: NodeState}} */ { at, state }) =>
+      state === "down" && receipt && receipt.at < at && at <= time;
+    return this.state(node, time) === "down" || this.states.get(node)?.some(isCrash) ? undefined : receipt;
+  }
+
+  /**
+   * How many of the nodes that are not down have a message. If `isExact` is false, more may have it.
+   * @param {string} id
+   * @param {number} time
+   */
+  coverage(id, time) {
+    const nodes = [...this.states.keys()].filter((node) => (this.state(node, time) ?? "down") !== "down");
+    const lacking = nodes.filter((node) => !this.receipt(id, node, time));
+    const mayBeMissed = this.missed.at >= (this.messages.get(id)?.sent ?? 0);
+    const isExact = lacking.every((node) => !mayBeMissed && this.state(node, time) !== "silent");
+    const have = nodes.length - lacking.length;
+    return { have, nodes: nodes.length, fraction: have / Math.max(1, nodes.length), isExact };
+  }
+
+  /**
+   * The coverage of a message after each change, up to a time.
+   * @param {Message} message
+   * @param {number} until
+   */
+  curve({ id, sent, receipts }, until) {
+    const times = new Set([...receipts.values(), ...this.states.values()].flat().map(({ at }) => at));
+    const sorted = [...times].filter((at) => sent <= at && at <= until).sort((a, b) => a - b);
+    const points = sorted.map((at) => ({ at, fraction: this.coverage(id, at).fraction }));
+    return points.filter(({ fraction }, index) => fraction !== points[index - 1]?.fraction);
+  }
+
+  /** @param {number} time */
+  cost(time) {
+    const sent = this.costs.slice(0, countUntil(this.costs, time));
+    const bytes = sent.reduce((sum, datagram) => sum + datagram.bytes, this.forgotten.bytes);
+    return { datagrams: sent.length + this.forgotten.datagrams, bytes };
+  }
+
+  /**
+   * The datagrams that were under way at some time in a period.
+   * @param {number} from
+   * @param {number} until
+   */
+  flights(from, until) {
+    const sent = this.events.slice(countUntil(this.events, from - this.longestFlight - 1), countUntil(this.events, until));
+    return sent.filter((event) => event.event === "datagram").filter(({ arrives }) => arrives >= from);
+  }
+
+  /**
+   * When a datagram is lost, as far as that is known at `time`. Only its sender is known to have lost
+   * it, so it is shown as dying half way.
+   * @param {Datagram} datagram
+   * @param {number} time
+   */
+  death({ number, at, arrives, lost, to }, time) {
+    if (lost) return (at + arrives) / 2;
+    const dropped = this.dropped.get(number ?? 0);
+    if (dropped !== undefined && dropped <= time) return dropped;
+    return arrives <= time && this.state(to, arrives) === "down" ? arrives : null;
+  }
+
+  /**
+   * What a datagram is for. A copy counts as a first copy unless its receiver is known to get the
+   * message in another way.
+   * @param {Datagram} datagram
+   * @returns {Mark}
+   */
+  mark(datagram) {
+    const { purpose, from, to, at, arrives, lost } = datagram;
+    if (purpose === "repair" || purpose === "signal") return purpose;
+    // Calls of a pull strategy are idle traffic, but they are how messages spread.
+    if (purpose === "idle") return datagram.frames.some(({ kind }) => kind === "call" || kind === "reply") ? "signal" : "idle";
+    const isFirst = (/** @type {string} */ id) => {
+      const receipt = this.receipt(id, to, at) ?? this.messages.get(id)?.receipts.get(to)?.find((other) => other.at >= at);
+      if (!receipt || (receipt.at >= at && receipt.path.at(-2) === from)) return true;
+      const isLost = lost || this.death(datagram, Infinity) !== null;
+      return isLost && receipt.at > arrives;
+    };
+    const ids = datagram.frames.filter(({ kind }) => ["copy", "manifest", "chunk"].includes(kind)).flatMap((group) => group.ids);
+    return ids.some(isFirst) ? "first" : "duplicate";
+  }
+}

@@ -1,0 +1,97 @@
+// A simulated run as a source of events. It stays a little ahead of the time that is shown.
+
+import { Model, countUntil } from "./model.js";
+import { ask } from "./transport.js";
+
+/** @import { Layout } from "./model.js" */
+
+/** @typedef {{do: string} & Record<string, unknown>} Action An `Operation` of sim/src/simulator/experiment/script.rs. */
+/**
+ * @typedef {{topology: string, nodes: number, seed: string, "delay-ms": number, strategy: string, repair: boolean,
+ *   healing: boolean, file?: {particulars: {file: string}}, actions: (Action & {"at-ms": number})[]}} Run
+ */
+
+/** The most simulated time in one request. */
+const PERIOD_MAX = 5e6;
+
+export class Simulated {
+  model = new Model();
+  /** All events up to this time are in the model. It is negative before the first. */
+  until = -1;
+  /** Whether the run has reached a limit. */
+  hasEnded = false;
+  /** Requests are made one after another. */
+  queue = Promise.resolve();
+  isFilling = false;
+
+  /** @param {{run: Run, layout: Layout, command: string}} opened */
+  constructor({ run, layout, command }) {
+    this.run = run;
+    this.layout = layout;
+    /** The command that starts the same network as processes. */
+    this.command = command;
+  }
+
+  /**
+   * Validates a run, which may leave out what has a default.
+   * @param {unknown} run
+   */
+  static async open(run) {
+    return new Simulated(await ask({ ask: "open", run }));
+  }
+
+  /** @param {() => Promise<void>} work */
+  enqueue(work) {
+    const done = this.queue.then(work);
+    this.queue = done.catch(() => {});
+    return done;
+  }
+
+  /**
+   * Fetches more events if they end soon after this time. Whether a copy is a duplicate depends on
+   * what arrives before it, so they must reach at least one link delay further.
+   * @param {number} time
+   */
+  async fill(time) {
+    const lookahead = Math.max(500_000, 1_500 * this.run["delay-ms"]);
+    if (this.isFilling || this.hasEnded || this.until >= time + lookahead) return;
+    this.isFilling = true;
+    const until = Math.ceil(time + 1.5 * lookahead);
+    await this.enqueue(() => this.fetchEvents(this.run, this.until, until)).catch((error) => {
+      this.hasEnded = true;
+      throw error;
+    }).finally(() => { this.isFilling = false; });
+  }
+
+  /**
+   * Replaces the run and all events after a time. If the run is refused, nothing changes.
+   * @param {Run} run
+   * @param {number} after
+   * @param {number} until
+   */
+  async fetchEvents(run, after, until) {
+    const start = Math.max(0, after);
+    const period = { after: after < 0 ? null : after, until: Math.min(Math.max(until, start), start + PERIOD_MAX) };
+    const batch = await ask({ ask: "events", run, ...period });
+    if (after < this.until) {
+      const kept = this.model.events.slice(0, countUntil(this.model.events, after));
+      this.model = new Model();
+      for (const event of kept) this.model.add(event);
+    }
+    for (const event of batch.events) this.model.add(event);
+    Object.assign(this, { run, until: batch.until, hasEnded: batch.ended });
+  }
+
+  /**
+   * Forks the run: later actions are discarded, and the engine replays the rest from the seed.
+   * @param {Action} action
+   * @param {number} time A whole number of milliseconds.
+   */
+  act(action, time) {
+    return this.enqueue(() => {
+      const earlier = this.run.actions.filter((step) => step["at-ms"] * 1000 < time);
+      const run = { ...this.run, actions: [...earlier, { "at-ms": time / 1000, ...action }] };
+      return this.fetchEvents(run, Math.min(this.until, time - 1), time + 500_000);
+    });
+  }
+}
