@@ -8,8 +8,9 @@
 //! interface in `load`, and add results to a `report`, which `table` prints and `compare` compares.
 //! The part `paths` runs `gossip_hosts` and a `tcp_flow` on a `testbed` of network namespaces.
 //! `durable` and `retention` run `embedded` nodes, `serf` compares with a `serf_cluster`, and
-//! `stream` with a `nats_cluster`.
+//! `stream` with a `nats_cluster`. `page` drives a `browser`.
 
+mod browser;
 mod compare;
 mod embedded;
 mod firewall;
@@ -34,6 +35,7 @@ mod parts {
     pub(super) mod import;
     pub(super) mod latency;
     pub(super) mod lossy;
+    pub(super) mod page;
     pub(super) mod paths;
     pub(super) mod retention;
     pub(super) mod serf;
@@ -51,8 +53,8 @@ use clap::Parser;
 use environment::Site;
 use options::Options;
 use parts::{
-    cluster, costs, datagrams, durable, encryption, import, latency, lossy, paths, retention, serf,
-    simulator, stream, throughput,
+    cluster, costs, datagrams, durable, encryption, import, latency, lossy, page, paths, retention,
+    serf, simulator, stream, throughput,
 };
 use report::{Outcome, Report};
 
@@ -112,6 +114,7 @@ fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
     simulator::interrupt(site, report)?;
     costs::vac(site, report)?;
     import::measure(site, report)?;
+    page::measure(site, report)?;
     cluster::join(site, report)?;
     cluster::queries(site, report)?;
     cluster::idle(site, report)?;

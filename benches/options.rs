@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Parser;
 
 /// The first component of each benchmark's name.
-const PARTS: [&str; 16] = [
+const PARTS: [&str; 17] = [
     "latency",
     "throughput",
     "stream",
@@ -16,6 +16,7 @@ const PARTS: [&str; 16] = [
     "datagrams",
     "simulate",
     "import",
+    "page",
     "cluster",
     "durable",
     "retention",

@@ -132,6 +132,6 @@ impl Playground {
 
 /// The names of the strategies that this program has.
 #[must_use]
-pub fn strategy_names() -> Vec<String> {
-    strategy::all().map(|choice| choice.name().to_string()).collect()
+pub fn strategy_names() -> Vec<&'static str> {
+    strategy::all().map(|choice| choice.name()).collect()
 }

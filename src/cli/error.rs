@@ -63,6 +63,12 @@ impl Error {
         Self { kind: Kind::Usage, ..Self::failed(what, why, next) }
     }
 
+    /// Creates an error that prints nothing, because a child process that exited with `code` has.
+    pub(super) fn printed_by_child(code: i32) -> Self {
+        let kind = if code == Kind::Usage as i32 { Kind::Usage } else { Kind::Failed };
+        Self { kind, ..Self::failed("", "", "") }
+    }
+
     /// Replaces the advice of a usage error.
     pub(super) fn with_usage_advice(self, next: String) -> Self {
         if self.kind == Kind::Usage { Self { next, ..self } } else { self }
@@ -100,6 +106,7 @@ impl Error {
     pub fn print(&self, is_for_program: bool) {
         match self.kind {
             Kind::ReaderLeft => {}
+            _ if self.what.is_empty() => {}
             _ if is_for_program => output::error_document(&api::Failure {
                 error: self.what.clone(),
                 why: self.why.clone(),

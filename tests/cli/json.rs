@@ -91,6 +91,13 @@ fn session(lab: &Lab) -> Vec<Printed> {
     let mut watch = lab.command("watch-network --json").spawn().unwrap();
     let mut stderr = Lines::of(watch.stderr.take().unwrap());
     stderr.next("watch-network's startup message");
+    for command in ["open-network", "open-playground"] {
+        let mut server = lab.command(&format!("{command} --no-browser --json")).spawn().unwrap();
+        let opened = Lines::of(server.stdout.take().unwrap()).next("the page's address");
+        all.push(Printed::new("PageOpened", command, read(&opened)));
+        signal(server.id().try_into().unwrap(), Signal::INT);
+        finish(server).ok(command);
+    }
     for (name, line) in SESSION.lines().filter_map(|line| line.trim().split_once(' ')) {
         let json = lab.json(line);
         fs::write(lab.directory().join(name), json.to_string()).unwrap();

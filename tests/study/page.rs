@@ -3,7 +3,10 @@
 //! in `target/page-screenshots`.
 
 mod browser;
+mod interactive;
 mod reports;
+mod served;
+mod server;
 mod spread;
 
 use std::collections::BTreeSet;

@@ -148,7 +148,7 @@ impl Run {
     /// The options that differ from their defaults, by the names of their flags.
     pub(super) fn options(&self) -> Vec<(&str, String)> {
         let switches = [
-            (self.strategy != StrategyText::default(), "strategy", self.strategy.0.to_string()),
+            (self.strategy != StrategyText::default(), "strategy", self.strategy.into()),
             (!self.repair, "repair", "off".into()),
             (!self.healing, "overlay", "fixed".into()),
             (self.partners == PartnerChoice::Everybody, "partners", "everybody".into()),

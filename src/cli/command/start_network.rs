@@ -1,7 +1,9 @@
 //! `gossip start-network`.
 
+use std::env;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::process;
 
 use gossip_node::discovery::{SEEDS_MAX, Seed};
 use gossip_protocol::{Key, NodeId, PartnerChoice, Spreading};
@@ -39,7 +41,8 @@ Examples:
   gossip start-network -n 8 --join seed.example.org --key-file my.key
 
 The file name after --plot is optional: `--plot circular` starts a ring and plots it to the
-default file. To plot to a file named like a topology, write ./circular.";
+default file. To plot to a file named like a topology, write ./circular. With --open, Ctrl-C
+ends the page and leaves the network running, unless --foreground is also given.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
@@ -95,10 +98,18 @@ impl Args {
     pub(crate) fn is_foreground(&self) -> bool {
         self.foreground || self.open
     }
+
+    fn page_options(&self) -> PageOptions {
+        PageOptions { no_browser: self.no_browser, port: None }
+    }
 }
 
 /// Starts a network and waits until every node responds.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
+    if args.open && !args.foreground && env::var_os(ONLY_START).is_none() {
+        start_in_child()?;
+        return open_network::run(global, &args.page_options());
+    }
     let (topology, plot_path) = wanted(&global.network, args);
     let (kind, nodes) = (topology.kind("start")?, args.num_nodes.unwrap_or(NODES_DEFAULT));
     let switches = &args.changes.spreading.switches;
@@ -149,22 +160,38 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         let document = started_json(&record, &figures, plot.as_deref());
         output::answer(global, &document, &started_text(&record, join, &figures, plot.as_deref()))
     };
-    let open = || {
-        let options = PageOptions { no_browser: args.no_browser, port: None };
-        open_network::serve(global, &options, &interrupt)
-    };
     if !args.foreground {
-        return print_result.and_then(|()| if args.open { open() } else { Ok(()) });
+        return print_result;
     }
     let watch = || {
         interrupt::wait_for_children();
         let ready = |_| "Ctrl-C stops the network".to_owned();
         event_stream::watch(global, &interrupt, &Default::default(), &ready)
     };
-    let shown = print_result.and_then(|()| if args.open { open() } else { watch() });
+    let shown = print_result.and_then(|()| match args.open {
+        true => open_network::serve(global, &args.page_options(), &interrupt),
+        false => watch(),
+    });
     // A foreground network never outlives its command, even after an error.
     let stopped = stop::if_running(&global.network);
     shown.and(stopped)
+}
+
+/// Set for the process of [`start_in_child`], which then does not serve the page.
+const ONLY_START: &str = "_GOSSIP_ONLY_START";
+
+/// Repeats this command in a child process that exits once the nodes run. If they were children of
+/// the process that serves the page, the system would hang up on paused ones when that exits.
+fn start_in_child() -> Result<(), Error> {
+    let mut command = process::Command::new(launched::this_program()?);
+    let status = command.args(env::args_os().skip(1)).env(ONLY_START, "1").status();
+    let failed = |why| Error::failed("cannot start the network", why, "try again without --open");
+    let status = status.map_err(|error| failed(error.to_string()))?;
+    match status.code() {
+        Some(0) => Ok(()),
+        Some(code) => Err(Error::printed_by_child(code)),
+        None => Err(failed(status.to_string())),
+    }
 }
 
 /// The settings and the key of the cluster to join, if there is one.

@@ -8,6 +8,7 @@ use gossip_node::control::activity::{Activity, ActivityCursor};
 use gossip_node::runtime::clock;
 use gossip_protocol::{NodeId, Wall};
 use gossip_sim::playground::event::{self, Change, Event, NodeState};
+use gossip_sim::simulator::experiment::script::StrategyText;
 
 use super::{Live, lock};
 use crate::network::{Client, Error, Fault, NodeRecord, ProcessId, Record};
@@ -73,7 +74,7 @@ impl<'a> Poller<'a> {
         self.live.feed.push(at, Change::Faults { faults: faults.collect() });
         // The record does not have the strategy of nodes that were started by hand.
         if record.kind.is_some() {
-            let strategy = record.settings.spreading.strategy.to_string();
+            let strategy = StrategyText(record.settings.spreading.strategy).into();
             self.live.feed.push(at, Change::Strategy { strategy });
         }
         Duration::from_millis(milliseconds.into())

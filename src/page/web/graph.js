@@ -37,7 +37,10 @@ export const MARKS = {
 /** What is drawn on a node in each state. */
 const STATE_SIGNS = { up: "", down: "M-.4 -.4l.8 .8m0 -.8l-.8 .8", paused: "M.6 -.75v.35m.22 0v-.35", silent: "" };
 
-/** A datagram that takes less time is too fast to follow, and flashes along its whole link. */
+/** With more link ends than this, nobody follows a single link, so further ones stay straight. */
+const BENT_LINKS_MAX = 1000;
+
+/** A datagram that takes less time is too fast to follow, and flashes in the middle of its link. */
 const FLIGHT_MIN = 20_000;
 const FLASH = 250_000;
 
@@ -86,6 +89,7 @@ export class Graph extends Viewport {
   links = [];
   /** @type {{datagram: Datagram, at: Point}[]} The datagrams that are drawn. */
   drawn = [];
+  isBlank = true;
 
   /**
    * @param {SVGSVGElement} svg
@@ -193,21 +197,22 @@ export class Graph extends Viewport {
   }
 
   /**
-   * The first `fraction` of the link between two nodes. A link that the layout did not plan curves
-   * towards the centre if it would pass under a node.
+   * The first `fraction` of the link between two nodes. The layout has the bends of the first links.
+   * A later one gets the first of a few that clears all other nodes, towards the centre if possible.
    * @param {number} a
    * @param {number} b
    */
   along(a, b, fraction = 1) {
     const [from, to] = [a, b].map((node) => this.places.get(node) ?? { x: 0, y: 0 });
-    let bend = this.bends.get(`${a} ${b}`);
-    if (bend === undefined) {
-      const middle = parabola(from, to, 0, 0.5).end;
-      const isBlocked = [...this.places.values()].some(({ n, x, y }) => n !== a && n !== b && Math.hypot(x - middle.x, y - middle.y) < 0.9);
-      bend = isBlocked ? 1.1 * (Math.sign(from.x * to.y - from.y * to.x) || Math.sign(b - a)) : 0;
-      this.bends.set(`${a} ${b}`, bend);
+    if (!this.bends.has(`${a} ${b}`)) {
+      const others = [...this.places.values()].filter(({ n }) => n !== a && n !== b);
+      const isClear = (/** @type {number} */ bend) => Array.from({ length: 25 }, (_, step) => parabola(from, to, bend, step / 24).end)
+        .every((point) => others.every(({ x, y, d }) => (x - point.x) ** 2 + (y - point.y) ** 2 > (d / 2 + 0.1) ** 2));
+      const inwards = Math.sign(from.x * to.y - from.y * to.x) || 1;
+      const bend = this.bends.size > BENT_LINKS_MAX ? 0 : [0, 0.6, -0.6, 1.2, -1.2].map((size) => size * inwards).find(isClear) ?? 0;
+      this.bends.set(`${a} ${b}`, bend).set(`${b} ${a}`, -bend);
     }
-    return parabola(from, to, bend, fraction);
+    return parabola(from, to, this.bends.get(`${a} ${b}`) ?? 0, fraction);
   }
 
   /**
@@ -272,6 +277,10 @@ export class Graph extends Viewport {
    * @param {boolean} flashes Whether datagrams that are too fast to follow are drawn as flashes.
    */
   drawDatagrams(model, { time, groups, event }, flashes) {
+    const flights = model.flights(time - FLASH, time).filter((datagram) => passes(datagram, groups));
+    // An idle page leaves the processor to the nodes.
+    if (flights.length === 0 && this.isBlank) return;
+    this.isBlank = flights.length === 0;
     const { context, width, height } = clear(this.canvas);
     const { x, y, w, h } = this.view;
     const scale = Math.min(width / w, height / h);
@@ -281,10 +290,10 @@ export class Graph extends Viewport {
     // Marks stay visible in a large network.
     const size = Math.max(1, 20 / scale);
     this.drawn = [];
-    for (const datagram of model.flights(time - FLASH, time)) {
+    for (const datagram of flights) {
       const { from, to, at, arrives } = datagram;
       const [start, end] = [this.places.get(from), this.places.get(to)];
-      if (!start || !end || !passes(datagram, groups)) continue;
+      if (!start || !end) continue;
       const death = model.death(datagram, time) ?? Infinity;
       const isFlash = flashes && arrives - at < FLIGHT_MIN;
       const [isDead, lingers] = [death <= time, isFlash ? FLASH : Math.min(FLASH, 0.8 * (arrives - at))];

@@ -16,7 +16,6 @@ const ROWS_MAX = 100;
  * @param {View} view
  */
 export function isShown(event, { groups }) {
-  if (event.event === "links") return groups.has("membership");
   return event.event !== "datagram" || passes(event, groups);
 }
 
@@ -49,7 +48,7 @@ export function drawLegend() {
     context.scale(1.6 * width, 1.6 * width);
     drawMark(context, /** @type {Mark} */ (name));
   }
-  legend.append(create("span", "filled node: has the message"));
+  legend.append(create("span", "Filled nodes have the message, and it came over the thick links."));
 }
 
 export class Log {

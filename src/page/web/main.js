@@ -23,6 +23,8 @@ import { FRAME_GROUPS, QUIET_GROUPS, counted } from "./words.js";
 
 /** Figures, lists and the log are redrawn this often, and the graph in every frame. */
 const FIGURES_INTERVAL_MS = 120;
+/** A real network at full speed is redrawn this often. */
+const STILL_INTERVAL_MS = 240;
 
 class Page {
   /** @type {Pane[]} */
@@ -223,6 +225,9 @@ class Page {
   frame(now) {
     requestAnimationFrame((next) => this.frame(next));
     const { clock, view } = this;
+    // Without slow motion nothing moves visibly, and the nodes need the processor.
+    const isStill = clock.isLive && select("slow-motion").value === "0" && this.figuresAt > 0;
+    if (isStill && now - this.framedAt < STILL_INTERVAL_MS) return;
     const sources = this.panes.map(({ source }) => source);
     const horizon = Math.min(...sources.map(({ until }) => until));
     const hasEnded = sources.some((source) => source.hasEnded && source.until === horizon);

@@ -31,6 +31,7 @@ const FLAGS: [&str; 11] = [
 /// WebDriver key codes.
 pub(crate) const ARROW_LEFT: &str = "\u{e012}";
 pub(crate) const ARROW_RIGHT: &str = "\u{e014}";
+pub(crate) const ENTER: &str = "\u{e007}";
 pub(crate) const HOME: &str = "\u{e011}";
 pub(crate) const END: &str = "\u{e010}";
 
@@ -97,7 +98,12 @@ impl Browser {
 
     /// Like [`Self::open`], with a URL fragment such as `#60`.
     pub(crate) fn open_at(&self, file: &Path, fragment: &str) {
-        self.post("url", &json!({ "url": url_of(file) + fragment }));
+        self.go(&(url_of(file) + fragment));
+    }
+
+    /// Opens an address, and waits until it has loaded.
+    pub(crate) fn go(&self, url: &str) {
+        self.post("url", &json!({ "url": url }));
     }
 
     /// Runs a JavaScript function body in the page, and returns its result.
@@ -121,13 +127,27 @@ impl Browser {
         );
     }
 
-    /// Clicks an element with a real pointer event.
+    /// Clicks the element with this id, with a real pointer event.
     pub(crate) fn click(&self, id: &str) {
-        let found =
-            self.post("element", &json!({ "using": "css selector", "value": format!("#{id}") }));
-        let element =
-            found.as_object().unwrap().values().next().unwrap().as_str().unwrap().to_owned();
-        self.post(&format!("element/{element}/click"), &json!({}));
+        self.click_on(&format!("#{id}"));
+    }
+
+    /// Like [`Self::click`], for a CSS selector.
+    pub(crate) fn click_on(&self, selector: &str) {
+        self.post(&format!("{}/click", self.find(selector)), &json!({}));
+    }
+
+    /// Types a text into a field, in place of its contents.
+    pub(crate) fn fill(&self, selector: &str, text: &str) {
+        // Ctrl-A, then release the modifier.
+        let text = format!("\u{e009}a\u{e000}{text}");
+        self.post(&format!("{}/value", self.find(selector)), &json!({ "text": text }));
+    }
+
+    /// The WebDriver path of the first element that matches.
+    fn find(&self, selector: &str) -> String {
+        let found = self.post("element", &json!({ "using": "css selector", "value": selector }));
+        format!("element/{}", found.as_object().unwrap().values().next().unwrap().as_str().unwrap())
     }
 
     /// Polls until a JavaScript expression is true in the page.

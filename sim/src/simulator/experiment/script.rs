@@ -65,7 +65,8 @@ pub struct Degradation {
     pub delay_ms: u32,
 }
 
-/// A strategy that is serialized as it is typed, such as `push:fanout=4`.
+/// A strategy that is serialized as it is typed, such as `push:fanout=4`, or only its name if it
+/// has the defaults.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct StrategyText(pub StrategyChoice);
@@ -208,7 +209,7 @@ impl Operation {
                 vec!["partition-network".into(), list(nodes), list(&others(nodes, all))]
             }
             Self::Heal {} => vec!["heal-network".into()],
-            Self::SetStrategy { strategy } => vec!["set-strategy".into(), strategy.0.to_string()],
+            Self::SetStrategy { strategy } => vec!["set-strategy".into(), (*strategy).into()],
             Self::Drop { .. } => return None,
         })
     }
@@ -244,7 +245,8 @@ impl TryFrom<String> for StrategyText {
 
 impl From<StrategyText> for String {
     fn from(strategy: StrategyText) -> Self {
-        strategy.0.to_string()
+        let name = strategy.0.name();
+        if name.parse() == Ok(strategy.0) { name.into() } else { strategy.0.to_string() }
     }
 }
 

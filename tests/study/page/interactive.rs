@@ -1,0 +1,291 @@
+//! The interactive page in a browser, with each of its three sources.
+//!
+//! The tests of the offline file are ignored, because building it needs a WebAssembly toolchain.
+//! `scripts/test-playground` runs them.
+
+use std::path::Path;
+
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
+use gossip_sim::playground::Playground;
+use serde_json::{Value, json};
+
+use super::browser::{ARROW_LEFT, ARROW_RIGHT, Browser, ENTER, url_of};
+use super::served::Served;
+use crate::harness::{Lab, make_directory};
+
+const MARKUP: &str = "</script><img src=x onerror=alert(1)> <b>'\"&amp; $(id)";
+
+struct Page {
+    browser: Browser,
+    url: String,
+}
+
+impl Page {
+    fn open(url: &str) -> Self {
+        let browser = Browser::start(&make_directory());
+        browser.screen((1366, 900), "light", "no-preference");
+        let page = Self { browser, url: url.into() };
+        page.go("");
+        page
+    }
+
+    /// Loads the page anew, with this fragment.
+    fn go(&self, fragment: &str) {
+        self.browser.go("about:blank");
+        self.browser.go(&format!("{}{fragment}", self.url));
+        self.browser.until("document.querySelector('.node.up')");
+    }
+
+    /// Clicks a control once it is shown.
+    #[track_caller]
+    fn click(&self, selector: &str) {
+        self.browser
+            .until(&format!("document.querySelector({})?.checkVisibility()", json!(selector)));
+        self.browser.click_on(selector);
+    }
+
+    fn text(&self, selector: &str) -> Value {
+        self.browser
+            .eval(&format!("return document.querySelector({}).textContent", json!(selector)))
+    }
+
+    #[track_caller]
+    fn until_text(&self, selector: &str, part: &str) {
+        let (selector, part) = (json!(selector), json!(part));
+        self.browser
+            .until(&format!("document.querySelector({selector})?.textContent.includes({part})"));
+    }
+
+    #[track_caller]
+    fn until_count(&self, selector: &str, count: usize) {
+        self.browser
+            .until(&format!("document.querySelectorAll({}).length === {count}", json!(selector)));
+    }
+
+    fn send(&self, node: u32, text: &str) {
+        self.browser.fill("#selection", &node.to_string());
+        self.until_text("#send", &format!("node {node}"));
+        self.browser.fill("#message-text", text);
+        self.click("#send");
+    }
+
+    /// Pauses at a time in milliseconds.
+    fn seek(&self, time: u32) {
+        self.browser.eval(&format!(
+            "const seek = document.getElementById('seek'); seek.max = seek.value = {time}; \
+             seek.dispatchEvent(new Event('input'))"
+        ));
+        self.until_text("#time", &format!("{:.3}", f64::from(time) / 1e3));
+    }
+
+    fn is_left_of(&self, a: u32, b: u32) -> bool {
+        let x = |node| {
+            format!("document.querySelector('[data-node=\"{node}\"]').getBoundingClientRect().x")
+        };
+        self.browser.eval(&format!("return {} < {}", x(a), x(b))) == true
+    }
+
+    fn fragment(&self) -> String {
+        self.browser.eval("return location.hash").as_str().unwrap().into()
+    }
+
+    fn finish(self) {
+        assert_eq!(self.browser.console_messages(), [""; 0]);
+        let is_foreign = |url: &String| !url.starts_with(&self.url) && !url.starts_with("data:");
+        assert_eq!(self.browser.fetched().into_iter().find(is_foreign), None);
+    }
+}
+
+fn link(runs: &Value) -> String {
+    format!("#v1.{}", BASE64_URL_SAFE_NO_PAD.encode(runs.to_string()))
+}
+
+/// What every source can do, on a ring of six nodes.
+fn sends_crashes_partitions_and_heals(page: &Page) {
+    page.until_count(".node.up", 6);
+    page.click("#events summary");
+    page.send(1, "fig");
+    page.until_text(".coverage", "100 %, 6 of 6");
+
+    page.click("[data-node='6']");
+    page.click("#kill");
+    page.until_text(".coverage", "100 %, 5 of 5");
+    page.until_text("#commands", "gossip kill-node 6");
+
+    page.browser.fill("#selection", "1-2");
+    page.click("#partition");
+    page.until_text("#commands", "gossip partition-network 1-2 3-6");
+    page.send(2, MARKUP);
+    page.until_text(".coverage", "2 of 5");
+    page.click("#heal");
+    page.until_text(".coverage", "100 %, 5 of 5");
+    page.until_count(".node.has", 5);
+
+    for selector in ["#message", "#details"] {
+        page.until_text(selector, MARKUP);
+    }
+    page.until_text(
+        "#commands",
+        r#"2 '</script><img src=x onerror=alert(1)> <b>'\''"&amp; $(id)'"#,
+    );
+    page.until_count("img, b", 0);
+}
+
+fn plays_the_basics(page: &Page) {
+    page.go(&link(&json!([{ "topology": "circular", "nodes": 6 }])));
+    page.click("#speed");
+    page.browser.click_on("#speed [value='4']");
+    sends_crashes_partitions_and_heals(page);
+}
+
+fn rewinds_forks_and_shares(page: &Page) {
+    let send = json!({ "at-ms": 1000, "do": "send", "node": 1, "text": "fig" });
+    let kill = json!({ "at-ms": 5000, "do": "kill", "nodes": [1] });
+    page.go(&link(
+        &json!([{ "topology": "line", "nodes": 4, "repair": false, "actions": [send, kill] }]),
+    ));
+    page.seek(6_000);
+    page.until_text(".coverage", "3 of 3");
+    page.seek(1_200);
+    page.until_count(".node.has", 3);
+    page.click("#previous");
+    page.until_text("#time", "1.150");
+    page.until_count(".node.has", 2);
+
+    // The log and the diagram select the datagram to drop.
+    page.click("#events summary");
+    page.until_text("#log", "2 sends 3 a copy");
+    page.browser.eval("[...document.querySelectorAll('#log button')].find((row) => row.textContent.includes('2 sends 3')).click()");
+    page.until_text("#in-flight :checked", "2 → 3");
+    let before = page.fragment();
+    page.click("#drop");
+    page.browser.until(&format!("location.hash !== '{before}'"));
+    let shows_the_fork = || {
+        page.seek(6_000);
+        page.until_text(".coverage", "2 of 4");
+        page.until_count(".node.down", 0);
+    };
+    shows_the_fork();
+    page.go(&page.fragment());
+    shows_the_fork();
+
+    // A second pane gets the same actions, except for the dropped datagram.
+    page.click("#compare");
+    page.until_text(".pane + .pane .coverage", "4 of 4");
+    page.browser.eval("document.querySelector('[data-node=\"1\"]').focus()");
+    page.browser.press(if page.is_left_of(1, 2) { ARROW_RIGHT } else { ARROW_LEFT });
+    page.browser.press(ENTER);
+    page.click("#pause");
+    page.until_count(".node.paused[data-node='2']", 2);
+}
+
+fn refuses_bad_links(page: &Page) {
+    let markup = json!([{ "topology": MARKUP }]);
+    for fragment in
+        [link(&json!([{ "nodes": 1_000_000 }])), link(&markup), "#v1.W3s".into(), "#v2.x".into()]
+    {
+        page.go(&fragment);
+        page.browser.until("document.getElementById('notice').checkVisibility()");
+        page.until_count(".node", 16);
+        page.until_count("img, b", 0);
+    }
+}
+
+fn finishes_each_story(page: &Page) {
+    // The choice that the story's text explains, and one of its figures.
+    let stories = [(3, "1.6 s"), (2, "100 %"), (2, "8 of 16"), (2, "100 %"), (3, "23 for 24")];
+    page.click("#stories");
+    page.browser.click_on("#stories [value='0']");
+    for (index, (choice, figure)) in stories.into_iter().enumerate() {
+        page.click(&format!("#story-choices :nth-child({choice}):enabled"));
+        page.click("#story-skip");
+        page.until_text("#story-result", figure);
+        let result = page.text("#story-result");
+        assert!(result.as_str().unwrap().starts_with("Right."), "{result}");
+        page.click(if index + 1 < stories.len() { "#story-next" } else { "#story-close" });
+    }
+}
+
+fn plays_everything(url: &str) {
+    let page = Page::open(url);
+    plays_the_basics(&page);
+    rewinds_forks_and_shares(&page);
+    refuses_bad_links(&page);
+    finishes_each_story(&page);
+    page.finish();
+}
+
+#[test]
+fn served_playground_works() {
+    let lab = Lab::new();
+    let served = Served::start(&lab, "open-playground");
+    plays_everything(&served.url);
+    served.interrupt();
+}
+
+#[test]
+fn live_network_works() {
+    let lab = Lab::new();
+    lab.start("circular -n 6");
+    let served = Served::start(&lab, "open-network");
+    let page = Page::open(&served.url);
+    sends_crashes_partitions_and_heals(&page);
+    // Commands appear in the page, and a restarted node has a message only once it has fetched it.
+    lab.ok("partition-network 1-5 6");
+    lab.ok("start-node 6");
+    page.until_text(".coverage", "5 of 6");
+    lab.ok("heal-network");
+    lab.ok("add-node");
+    page.until_text(".coverage", "7 of 7");
+    served.interrupt();
+    page.browser.until("document.getElementById('notice').checkVisibility()");
+    page.finish();
+}
+
+fn offline_url() -> String {
+    url_of(&Path::new(env!("CARGO_MANIFEST_DIR")).join("target/playground.html"))
+}
+
+#[test]
+#[ignore = "needs the file that scripts/playground builds"]
+fn offline_playground_works() {
+    plays_everything(&offline_url());
+}
+
+#[test]
+#[ignore = "needs the file that scripts/playground builds"]
+fn offline_events_equal_native_ones() {
+    let page = Page::open(&offline_url());
+    page.browser.eval(
+        "const packed = Uint8Array.from(atob(document.getElementById('engine').textContent), (c) => c.charCodeAt(0));
+         const bytes = new Response(new Blob([packed]).stream().pipeThrough(new DecompressionStream('gzip'))).arrayBuffer();
+         return bytes.then(WebAssembly.instantiate).then(({ instance }) => { window.wasm = instance.exports; })",
+    );
+    let topologies = ["random", "erdos-renyi", "powerlaw", "small-world", "geometric", "islands:2"];
+    for (seed, strategy) in gossip_sim::playground::strategy_names().into_iter().enumerate() {
+        let run = json!({
+            "topology": topologies[seed % topologies.len()], "nodes": 24, "seed": seed.to_string(),
+            "strategy": strategy, "actions": [
+                { "at-ms": 500, "do": "degrade", "loss-percent": 20 },
+                { "at-ms": 1000, "do": "send", "node": 1, "text": "fig" },
+                { "at-ms": 1100, "do": "kill", "nodes": [2, 3] },
+                { "at-ms": 1200, "do": "partition", "nodes": [1, 4, 5, 6] },
+                { "at-ms": 1300, "do": "send", "node": 9, "text": "🍌" },
+                { "at-ms": 6000, "do": "heal" },
+                { "at-ms": 6500, "do": "start", "nodes": [2] },
+            ],
+        });
+        let request = json!({ "ask": "events", "run": run, "until": 10_000_000 }).to_string();
+        let native = Playground::default().answer(request.as_bytes());
+        assert!(native.matches("\"received\"").count() > 24, "{native:.200}");
+        let in_browser = page.browser.eval(&format!(
+            "const request = new TextEncoder().encode({}), input = wasm.buffer(request.length);
+             new Uint8Array(wasm.memory.buffer, input).set(request);
+             const length = wasm.answer(), output = wasm.buffer(length);
+             return new TextDecoder().decode(new Uint8Array(wasm.memory.buffer, output, length))",
+            json!(request)
+        ));
+        assert!(in_browser == native, "the events of {run} differ");
+    }
+    page.finish();
+}

@@ -1,0 +1,207 @@
+//! The interactive page's server and saved experiments, without a browser.
+
+use std::fs;
+use std::io::{Read, Write};
+use std::os::unix::fs::PermissionsExt;
+
+use gossip_node::runtime::clock;
+use serde_json::{Value, json};
+
+use super::served::Served;
+use crate::harness::{Lab, Lines, TEST_TIMEOUT, wait_for};
+
+fn status(response: &str) -> &str {
+    response.split(' ').nth(1).unwrap_or_default()
+}
+
+/// The events that a live page gets, one by one.
+fn follow(served: &Served) -> impl Iterator<Item = Value> + use<> {
+    let (mut stream, (host, path)) = (served.connect(), served.host_and_path());
+    write!(stream, "GET {path}events HTTP/1.1\r\nHost: {host}\r\n\r\n").unwrap();
+    let (mut lines, began) = (Lines::of(stream), clock::monotonic());
+    std::iter::repeat_with(move || {
+        let elapsed = clock::monotonic().since(began);
+        assert!(elapsed < TEST_TIMEOUT, "the expected event never came");
+        let line = lines.next("a batch of events");
+        let batch =
+            line.strip_prefix("data: ").map(|it| serde_json::from_str::<Value>(it).unwrap());
+        batch.and_then(|batch| batch["events"].as_array().cloned()).unwrap_or_default()
+    })
+    .flatten()
+}
+
+#[test]
+fn foreign_and_oversized_requests_disturb_no_node() {
+    let lab = Lab::new();
+    lab.start("circular -n 3");
+    let served = Served::start(&lab, "open-network");
+    let (host, path) = served.host_and_path();
+    let kill = json!({ "ask": "act", "action": { "do": "kill", "nodes": [1] } }).to_string();
+    let post = |path: &str, headers: &str, body: &str| {
+        let length = body.len();
+        served.exchange(&format!(
+            "POST {path}ask HTTP/1.1\r\n{headers}Content-Length: {length}\r\n\r\n{body}"
+        ))
+    };
+    let own = format!("Host: {host}\r\n");
+    let wrong_token = format!("/{}/", "0".repeat(32));
+    for (path, headers) in [
+        ("/", &*own),
+        ("//", &own),
+        (&wrong_token, &own),
+        (path, ""),
+        (path, "Host: example.org\r\n"),
+        (path, "Host: localhost.example.org:80\r\n"),
+        (path, &format!("{own}Host: example.org\r\n")),
+        (path, &format!("{own}Origin: http://example.org\r\n")),
+        (path, &format!("{own}Origin: http://127.0.0.1:1\r\n")),
+        (path, &format!("{own}Origin: null\r\n")),
+    ] {
+        assert_eq!(status(&post(path, headers, &kill)), "403", "{path} {headers}");
+    }
+    // The refusal comes before the body, and a client that still sends may only see a reset.
+    let announced = format!("POST {path}ask HTTP/1.1\r\n{own}Content-Length: 10000000\r\n\r\n");
+    assert_eq!(status(&served.exchange(&announced)), "413");
+    assert!(["413", ""].contains(&status(&post(
+        path,
+        &own,
+        &format!("{kill}{}", " ".repeat(10_000_000))
+    ))));
+    let page = served.exchange(&format!("GET {path} HTTP/1.1\r\n{own}\r\n"));
+    assert!(status(&page) == "200" && page.contains("Content-Security-Policy: default-src 'none'"));
+
+    let mut events = follow(&served);
+    events.next();
+    let idle: Vec<_> = (0..300).map(|_| served.connect()).collect();
+    lab.ok("send-message 1 fig");
+    assert_eq!(events.filter(|event| event["event"] == "received").take(3).count(), 3);
+    for mut stream in idle {
+        assert_eq!(stream.read(&mut [0]).unwrap(), 0, "the server closes idle connections");
+    }
+    assert_eq!(lab.json("wait-message last")["coverage"], 1.0);
+    assert_eq!(served.ask(&json!({ "ask": "hello" }))["canRewind"], false);
+    assert!(lab.record().nodes.iter().all(|node| lab.record().is_running(node)));
+    lab.ok("stop-network");
+    served.wait();
+}
+
+#[test]
+fn browser_gets_an_address_that_works_once() {
+    let lab = Lab::new();
+    let (browser, opened) = (lab.directory().join("browser"), lab.directory().join("opened"));
+    fs::write(&browser, "#!/bin/sh\necho \"$1\" > opened\n").unwrap();
+    fs::set_permissions(&browser, fs::Permissions::from_mode(0o755)).unwrap();
+    let served =
+        Served::of(lab.command("open-playground --json").env("BROWSER", browser).spawn().unwrap());
+    let read = || fs::read_to_string(&opened).unwrap_or_default();
+    wait_for("the browser", || read().ends_with('\n'));
+    let ((host, path), url) = (served.host_and_path(), read());
+    let launch_path = url.trim().split_once(host).unwrap().1;
+    let get = || served.exchange(&format!("GET {launch_path} HTTP/1.1\r\nHost: {host}\r\n\r\n"));
+    assert!(launch_path != path && get().contains(&format!("Location: {path}\r\n")));
+    assert_eq!(status(&get()), "403");
+    served.interrupt();
+}
+
+#[test]
+fn slow_motion_outlasts_healing_and_ends_with_the_command() {
+    let lab = Lab::new();
+    let served = Served::start(
+        &lab,
+        &format!("start-network line -n 3 --open --ports-origin {}", lab.ports_origin()),
+    );
+    let faults = || lab.record().faults;
+    lab.ok("inject-faults --loss 1%");
+    assert_eq!(served.ask(&json!({ "ask": "slow-motion", "milliseconds": 50 })), json!({}));
+    lab.ok("partition-network 1 3");
+    let slow_motion = faults()[1].clone();
+    assert_eq!(served.ask(&json!({ "ask": "act", "action": { "do": "heal" } })), json!({}));
+    assert_eq!(faults(), [slow_motion]);
+    lab.ok("inject-faults --loss 2%");
+    let own = faults()[1].clone();
+    // The system hangs up on a stopped child when its parent exits.
+    lab.ok("pause-node 2");
+    served.interrupt();
+    assert_eq!(faults(), [own]);
+    assert!(lab.record().is_paused(&lab.record().nodes[1]));
+}
+
+#[test]
+fn encrypted_nodes_report_their_frames_and_what_they_omit() {
+    let lab = Lab::new();
+    lab.start("line -n 2 --encrypt");
+    let served = Served::start(&lab, "open-network");
+    let mut events = follow(&served);
+    let action = json!({ "do": "send", "node": 1, "text": "-n 'it'" });
+    assert_eq!(served.ask(&json!({ "ask": "act", "action": action })), json!({}));
+    let copy = json!({ "kind": "copy", "ids": ["1.1"] });
+    events.find(|event| event["frames"].as_array().is_some_and(|frames| frames.contains(&copy)));
+    assert_eq!(lab.json("get-messages 1")["messages"][0]["text"], "-n 'it'");
+    // While the command is suspended, the nodes go on.
+    served.suspended(|| {
+        lab.send_many(1, 1_000);
+        lab.ok("wait-message last");
+    });
+    events.find(|event| event["event"] == "missed" && event["receipts"].as_u64() > Some(900));
+    served.interrupt();
+}
+
+#[test]
+fn saved_experiment_has_the_coverage_of_the_run() {
+    let lab = Lab::new();
+    fs::write(
+        lab.directory().join("net.csv"),
+        "a;b;latency\nx;y;20ms\ny;z;30ms\nz;w;5ms\nw;x;9ms\n",
+    )
+    .unwrap();
+    for (index, options) in [
+        "random 4 -n 24 --seed 18446744073709551615",
+        "small-world -n 20 --strategy push:fanout=2 --partners everybody --delay 7ms --seed 3",
+        "file:net.csv --separator semicolon --header yes --overlay fixed --seed 1",
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        let served = Served::start(&lab, &format!("open-playground --repair off {options}"));
+        let mut run = served.ask(&json!({ "ask": "hello" }))["run"].take();
+        run["actions"] = json!([
+            { "at-ms": 900, "do": "degrade", "loss-percent": 50 },
+            { "at-ms": 1000, "do": "send", "node": 1, "text": "\"]\n\u{7f}🍌 # '''" },
+            { "at-ms": 1001, "do": "drop", "datagram": 300 },
+            { "at-ms": 2500, "do": "heal" },
+            { "at-ms": 2600, "do": "partition", "nodes": [1, 2] },
+            { "at-ms": 2700, "do": "send", "node": 3, "text": "fig" },
+        ]);
+        let events = served.ask(&json!({ "ask": "events", "run": run, "until": 10_000_000 }));
+        let reached = |id: &str| {
+            events["events"].as_array().unwrap().iter().filter(|it| it["id"] == id).count()
+        };
+        let saved = served.ask(&json!({ "ask": "experiment", "run": run }));
+        fs::write(lab.directory().join("saved.toml"), saved["text"].as_str().unwrap()).unwrap();
+        lab.ok(&format!("run-experiment saved.toml --out {index}"));
+        let mut rows =
+            csv::Reader::from_path(lab.directory().join(format!("{index}/messages.csv"))).unwrap();
+        let column = rows.headers().unwrap().iter().position(|name| name == "reached").unwrap();
+        let measured: Vec<usize> =
+            rows.records().map(|row| row.unwrap()[column].parse().unwrap()).collect();
+        assert_eq!(measured, [reached("1.1"), reached("3.1")], "{options}");
+        assert!(measured[1] < run["nodes"].as_u64().unwrap() as usize);
+    }
+}
+
+#[test]
+fn actions_exclude_other_messages_and_events() {
+    let lab = Lab::new();
+    let send = "[[actions]]\nat-ms = 5\ndo = 'send'\nnode = 9\ntext = 'fig'\n";
+    let check = |keys: &str, actions: &str| {
+        fs::write(lab.directory().join("a.toml"), format!("{keys}\n{actions}")).unwrap();
+        lab.run("run-experiment a.toml --check").code
+    };
+    assert_eq!(check("strategy = ['flood', 'tree']\nloss = '5%'", send), Some(0));
+    for keys in
+        ["messages = 2", "kill = 3", "world = 'both'", "num-nodes = 8", "time-limit = '4ms'"]
+    {
+        assert_eq!(check(keys, send), Some(2), "{keys}");
+    }
+    assert_eq!(check("", "[[actions]]\nat-ms = 5\ndo = 'heal'"), Some(2));
+}
