@@ -45,7 +45,7 @@ pub struct Request {
 }
 
 impl Server {
-    /// Calls `handle` for each well-formed request, on the connection's own thread.
+    /// Calls `handle` for each request, on the connection's own thread.
     ///
     /// # Errors
     ///
@@ -84,31 +84,39 @@ impl Request {
         stream.set_nodelay(true)?;
         let (mut buffer, mut length) = (vec![0; limits.head_bytes_max], 0);
         let mut reader = timed(&mut stream, TIMEOUT);
-        loop {
+        let head_length = loop {
+            let searched = usize::saturating_sub(length, 2);
             // This also reads nothing once the buffer is full.
             match reader.read(&mut buffer[length..])? {
                 0 => return Err(ErrorKind::UnexpectedEof.into()),
                 more => length += more,
             }
-            let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
-            let mut head = httparse::Request::new(&mut headers);
-            let parsed = head.parse(&buffer[..length]).map_err(|_| ErrorKind::InvalidData)?;
-            let httparse::Status::Complete(head_length) = parsed else { continue };
-            let target = head.path.unwrap_or_default();
-            let (path, query) = target.split_once('?').unwrap_or((target, ""));
-            let headers = head.headers.iter().map(|header| {
-                (header.name.to_ascii_lowercase(), String::from_utf8_lossy(header.value).into())
-            });
-            drop(reader);
-            return Ok(Self {
-                method: head.method.unwrap_or_default().into(),
-                path: path.into(),
-                query: query.into(),
-                headers: headers.collect(),
-                body: buffer[head_length..length].into(),
-                stream,
-            });
-        }
+            let ends_head = |end: &usize| {
+                buffer[..*end].ends_with(b"\n\r\n") || buffer[..*end].ends_with(b"\n\n")
+            };
+            if let Some(end) = (searched..=length).find(ends_head) {
+                break end;
+            }
+        };
+        drop(reader);
+        let (head, body) = buffer[..length].split_at(head_length);
+        let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
+        let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
+        let mut parsed = httparse::Request::new(&mut headers);
+        let (line, headers) = match (parsed.parse(head), parsed.method, parsed.path) {
+            (Ok(httparse::Status::Complete(_)), Some(method), Some(target)) => {
+                let headers = parsed.headers.iter();
+                let headers = headers.map(|it| (it.name.to_ascii_lowercase(), text(it.value)));
+                (format!("{method} {target}"), headers.collect())
+            }
+            // Hand-written health probes omit the version, for example. They get no headers.
+            _ => (text(head), Vec::new()),
+        };
+        let mut words = line.split_ascii_whitespace();
+        let (method, target) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
+        let (path, query) = target.split_once('?').unwrap_or((target, ""));
+        let [method, path, query] = [method, path, query].map(String::from);
+        Ok(Self { method, path, query, headers, body: body.into(), stream })
     }
 
     /// Returns the values of the headers with this lowercase name.
@@ -137,10 +145,11 @@ impl Request {
     /// # Errors
     ///
     /// Fails if the client has hung up or does not read.
-    pub fn respond(self, status: &str, headers: &[&str], body: &str) -> io::Result<()> {
+    pub fn respond(mut self, status: &str, headers: &[&str], body: &str) -> io::Result<()> {
         let length = format!("Content-Length: {}", body.len());
         let body = if self.method == "HEAD" { "" } else { body };
-        self.stream(status, &[headers, &[&length]].concat())?.write_all(body.as_bytes())
+        // One write, because a simple probe reads only once.
+        self.stream.write_all((head(status, &[headers, &[&length]].concat()) + body).as_bytes())
     }
 
     /// Like [`Request::respond`], for a body that the caller writes until the connection closes.
@@ -149,9 +158,62 @@ impl Request {
     ///
     /// The same as [`Request::respond`].
     pub fn stream(mut self, status: &str, headers: &[&str]) -> io::Result<TcpStream> {
-        let headers = headers.join("\r\n");
-        let head = format!("HTTP/1.1 {status}\r\n{headers}\r\nConnection: close\r\n\r\n");
-        self.stream.write_all(head.as_bytes())?;
+        self.stream.write_all(head(status, headers).as_bytes())?;
         Ok(self.stream)
+    }
+}
+
+fn head(status: &str, headers: &[&str]) -> String {
+    format!("HTTP/1.1 {status}\r\n{}\r\nConnection: close\r\n\r\n", headers.join("\r\n"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn echo_server(connections_max: usize) -> Server {
+        let limits = Limits { connections_max, head_bytes_max: 1_000, stack_bytes: 128 << 10 };
+        let echo = |request: Request| {
+            let echo = format!("{} {}", request.path, request.headers("host").count());
+            if request.path == "/hold" {
+                let mut stream = request.stream("200 OK", &["A: b"])?;
+                stream.set_read_timeout(None)?;
+                return stream.read(&mut [0]).map(drop);
+            }
+            request.respond("200 OK", &[], &echo)
+        };
+        Server::spawn("test", TcpListener::bind("127.0.0.1:0").unwrap(), limits, echo).unwrap()
+    }
+
+    /// Sends a request, and returns the connection and the result of one read.
+    fn exchange(server: &Server, request: &str) -> (TcpStream, String) {
+        let (mut stream, mut response) = (TcpStream::connect(server.addr()).unwrap(), [0; 200]);
+        stream.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+        let read = stream.write_all(request.as_bytes()).and_then(|()| stream.read(&mut response));
+        (stream, String::from_utf8_lossy(&response[..read.unwrap_or(0)]).into())
+    }
+
+    #[test]
+    fn malformed_requests_are_served_without_their_headers() {
+        let server = echo_server(16);
+        for (request, body) in [
+            ("GET /a?b HTTP/1.1\r\nHOST: x\r\n\r\n", "/a 1"),
+            ("GET /a\r\n\r\n", "/a 0"),
+            ("GET /a HTTP/1.0 \nHost: x\n\n", "/a 0"),
+            ("GET /a HTTP/1.1\r\nHost : x\r\n\r\n", "/a 0"),
+        ] {
+            assert!(exchange(&server, request).1.ends_with(body), "{request}");
+        }
+        assert_eq!(exchange(&server, &format!("GET /{} HTTP/1.1\r\n\r\n", "a".repeat(999))).1, "");
+    }
+
+    #[test]
+    fn connections_beyond_the_limit_are_closed() {
+        let server = echo_server(3);
+        let held = [(); 4].map(|()| exchange(&server, "GET /hold HTTP/1.1\r\n\r\n"));
+        assert_eq!(
+            held.each_ref().map(|(_, response)| response.is_empty()),
+            [false, false, false, true]
+        );
     }
 }

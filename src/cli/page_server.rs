@@ -10,7 +10,7 @@ use super::{Error, Global, args, output};
 use crate::api;
 use crate::page::{Server, Source};
 
-#[derive(Debug, Default, clap::Args)]
+#[derive(Debug, clap::Args)]
 pub(crate) struct PageOptions {
     /// Only print the address, without opening a browser
     #[arg(long)]

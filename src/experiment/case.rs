@@ -199,6 +199,12 @@ impl Case {
         Ok(faults)
     }
 
+    /// The scheduled events, including those of a script.
+    pub(crate) fn incidents(&self) -> Result<Vec<(Duration, Incident)>, Error> {
+        let scripted = self.scenario.workload.script.iter().filter_map(|step| step.incident());
+        Ok(self.experiment(self.first_seed)?.incidents.into_iter().chain(scripted).collect())
+    }
+
     /// The parameters of the run with this seed.
     pub(crate) fn experiment(&self, seed: u64) -> Result<Experiment, Error> {
         let experiment = self.scenario.experiment(&self.topology, seed)?;

@@ -162,6 +162,18 @@ impl Record {
         self.faults.iter().flat_map(Fault::rules).collect()
     }
 
+    /// Removes the fault at this index, and ends its incident.
+    fn remove_fault(&mut self, index: usize) -> Fault {
+        let fault = self.faults.remove(index);
+        let matter = Matter::Fault(fault.clone());
+        // An identical fault may remain active.
+        let mut ongoing = self.history.troubles.iter_mut().filter(|it| it.until.is_none());
+        if let Some(trouble) = ongoing.find(|trouble| trouble.matter == matter) {
+            trouble.until = Some(clock::now().wall);
+        }
+        fault
+    }
+
     /// The rules for outgoing datagrams: permanent link properties and active faults.
     pub(super) fn sending_rules(&self) -> Vec<FaultRule> {
         [link_rules(&self.particulars), self.fault_rules()].concat()
@@ -232,23 +244,25 @@ impl StateDir {
     ) -> Result<(Vec<Fault>, Vec<NodeId>), Error> {
         // Update the nodes even if no fault is recorded: one may have missed the previous update.
         self.change_faults(name, |record| {
-            let now = clock::now().wall;
             let Some(number) = number else {
+                let now = clock::now().wall;
                 record.history.end(now, |matter| matches!(matter, Matter::Fault(_)));
                 return Ok(std::mem::take(&mut record.faults));
             };
             if number.get() > record.faults.len() {
                 return Err(Error::UnknownFault(number, record.faults.len()));
             }
-            let fault = record.faults.remove(number.get() - 1);
-            let matter = Matter::Fault(fault.clone());
-            // An identical fault may remain active.
-            let mut ongoing = record.history.troubles.iter_mut().filter(|it| it.until.is_none());
-            if let Some(trouble) = ongoing.find(|trouble| trouble.matter == matter) {
-                trouble.until = Some(now);
-            }
-            Ok(vec![fault])
+            Ok(vec![record.remove_fault(number.get() - 1)])
         })
+    }
+
+    /// Removes the first fault that equals `fault`, if there is one.
+    pub(crate) fn heal_one(&self, name: &str, fault: &Fault) -> Result<(), Error> {
+        let remove = |record: &mut Record| {
+            let index = record.faults.iter().position(|other| other == fault);
+            Ok(index.map(|index| record.remove_fault(index)).into_iter().collect())
+        };
+        self.change_faults(name, remove).map(drop)
     }
 
     fn change_faults(

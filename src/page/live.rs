@@ -5,13 +5,11 @@
 
 use std::io::{self, Write};
 use std::net::TcpStream;
-use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use gossip_protocol::{Effect, FaultRule};
 use gossip_sim::playground::event::{Change, Layout};
 use gossip_sim::playground::strategy_names;
 use gossip_sim::simulator::experiment::script::{Operation, ScriptError, command_line};
@@ -19,13 +17,15 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::Source;
-use crate::network::{self, Fault, Record, StateDir};
+use crate::network::{self, Record, StateDir};
 
 mod feed;
 mod poller;
+mod slow_motion;
 
 use feed::Feed;
 pub(crate) use poller::Poller;
+use slow_motion::SlowMotion;
 
 /// The longest delay of slow motion, in milliseconds.
 const SLOW_MOTION_MS_MAX: u32 = 1_000;
@@ -35,13 +35,14 @@ const SLOW_MOTION_MS_MAX: u32 = 1_000;
 pub(crate) struct Live {
     state: StateDir,
     name: String,
+    /// Distinguishes the network from a later one with the same name.
+    started_at: u64,
     /// What selects the network in the commands that the page shows; empty if nothing must.
     selector: Vec<String>,
     /// The program that runs commands.
     program: PathBuf,
     feed: Feed,
-    /// The delay that this process has added, in milliseconds. It is 0 without slow motion.
-    slow_motion_ms: Mutex<u32>,
+    slow_motion: Mutex<SlowMotion>,
     /// Whether the command has ended. Each action holds the lock, so they run one at a time.
     is_closed: Mutex<bool>,
 }
@@ -67,7 +68,7 @@ enum Error {
     Drop,
     #[error("slow motion is limited to {SLOW_MOTION_MS_MAX} ms")]
     SlowMotion,
-    #[error("the command that serves this page is ending")]
+    #[error("the network has stopped, or the command that shows it is ending")]
     Closed,
     #[error("cannot run the command: {0}")]
     Spawn(#[from] io::Error),
@@ -80,17 +81,19 @@ impl Live {
     /// `is_named` says whether the commands that the page shows need `--network`.
     pub(crate) fn new(
         state: StateDir,
-        (name, is_named): (&str, bool),
+        (record, is_named): (&Record, bool),
         program: PathBuf,
         layout: Layout,
     ) -> Self {
+        let name = &record.name;
         Self {
             state,
             name: name.into(),
+            started_at: record.started_at,
             selector: if is_named { vec!["--network".into(), name.into()] } else { Vec::new() },
             program,
             feed: Feed::new(layout),
-            slow_motion_ms: Mutex::new(0),
+            slow_motion: Mutex::default(),
             is_closed: Mutex::new(false),
         }
     }
@@ -100,45 +103,45 @@ impl Live {
         let mut is_closed = lock(&self.is_closed);
         *is_closed = true;
         self.feed.close();
-        match self.set_slow_motion(0) {
-            Err(network::Error::NotRunning(..)) => Ok(()),
-            result => result,
-        }
+        let Some(record) = self.record()? else { return Ok(()) };
+        lock(&self.slow_motion).remove(&self.state, &record)
+    }
+
+    /// The network's record, or `None` once it has stopped.
+    fn record(&self) -> Result<Option<Record>, network::Error> {
+        Ok(self.state.peek(&self.name)?.filter(|record| record.started_at == self.started_at))
     }
 
     fn try_answer(&self, request: &[u8]) -> Result<Value, Error> {
-        let request = serde_json::from_slice(request)?;
-        if let Request::Hello {} = request {
-            let strategies = strategy_names();
-            return Ok(
-                json!({ "canRewind": false, "network": self.name, "strategies": strategies }),
-            );
-        }
-        let is_closed = lock(&self.is_closed);
-        match request {
-            _ if *is_closed => return Err(Error::Closed),
-            Request::Act { action } => self.act(&action)?,
-            Request::SlowMotion { milliseconds: milliseconds @ ..=SLOW_MOTION_MS_MAX } => {
-                self.set_slow_motion(milliseconds)?;
+        match serde_json::from_slice(request)? {
+            Request::Hello {} => Ok(
+                json!({ "canRewind": false, "network": self.name, "strategies": strategy_names() }),
+            ),
+            Request::Act { action } => self.change(|record| self.act(record, &action)),
+            Request::SlowMotion { milliseconds } => {
+                self.change(|record| self.set_slow_motion(record, milliseconds))
             }
-            Request::SlowMotion { .. } | Request::Hello {} => return Err(Error::SlowMotion),
         }
+    }
+
+    /// Makes a change once the previous one is done, unless the command is ending.
+    fn change(&self, change: impl FnOnce(&Record) -> Result<(), Error>) -> Result<Value, Error> {
+        let is_closed = lock(&self.is_closed);
+        change(&self.record()?.filter(|_| !*is_closed).ok_or(Error::Closed)?)?;
         Ok(json!({}))
     }
 
-    fn act(&self, operation: &Operation) -> Result<(), Error> {
-        let record = self.state.load(&self.name)?;
+    fn act(&self, record: &Record, operation: &Operation) -> Result<(), Error> {
         let nodes: Vec<u32> = record.nodes.iter().map(|node| node.node.0).collect();
         operation.check(&nodes)?;
         let arguments = operation.arguments(&nodes).ok_or(Error::Drop)?;
-        let (Operation::Heal {}, Some(kept)) = (operation, self.slow_motion_index(&record)) else {
+        let slow_motion = lock(&self.slow_motion).find(record);
+        let (Operation::Heal {}, Some((kept, _))) = (operation, slow_motion) else {
             return self.run(&arguments);
         };
         // Keep slow motion. Removing a fault renumbers the later ones, so start with the last.
-        let others = (0..record.faults.len()).rev().filter(|index| *index != kept);
-        others
-            .into_iter()
-            .try_for_each(|index| self.run(&["heal-network".into(), (index + 1).to_string()]))
+        let mut others = (0..record.faults.len()).rev().filter(|index| *index != kept);
+        others.try_for_each(|index| self.run(&heal_arguments(index)))
     }
 
     /// Runs a command, which has its own timeouts, and reports it to the pages.
@@ -160,27 +163,21 @@ impl Live {
     }
 
     /// Replaces this process's delay on all links.
-    fn set_slow_motion(&self, milliseconds: u32) -> Result<(), network::Error> {
-        let at = self.feed.elapsed();
-        // Look it up, because a command may have removed it or the faults before it.
-        if let Some(index) = self.slow_motion_index(&self.state.load(&self.name)?) {
-            let number = NonZeroUsize::MIN.saturating_add(index);
-            self.state.heal(&self.name, Some(number))?;
-            self.report_command(at, &["heal-network".into(), number.to_string()]);
+    fn set_slow_motion(&self, record: &Record, milliseconds: u32) -> Result<(), Error> {
+        if milliseconds > SLOW_MOTION_MS_MAX {
+            return Err(Error::SlowMotion);
         }
-        *lock(&self.slow_motion_ms) = milliseconds;
+        let (at, mut slow_motion) = (self.feed.elapsed(), lock(&self.slow_motion));
+        if let Some((index, _)) = slow_motion.find(record) {
+            slow_motion.remove(&self.state, record)?;
+            self.report_command(at, &heal_arguments(index));
+        }
         if milliseconds > 0 {
-            self.state.inject_fault(&self.name, slow_motion(milliseconds))?;
+            slow_motion.add(&self.state, &self.name, milliseconds)?;
             let delay = format!("{milliseconds}ms");
             self.report_command(at, &["inject-faults".into(), "--delay".into(), delay]);
         }
         Ok(())
-    }
-
-    /// The position of slow motion among the network's faults.
-    fn slow_motion_index(&self, record: &Record) -> Option<usize> {
-        let own = slow_motion(*lock(&self.slow_motion_ms));
-        record.faults.iter().position(|fault| *fault == own)
     }
 }
 
@@ -199,9 +196,9 @@ impl Source for Live {
     }
 }
 
-fn slow_motion(milliseconds: u32) -> Fault {
-    let effect = Effect { delay: Duration::from_millis(milliseconds.into()), ..Effect::default() };
-    Fault::Effect(FaultRule { from: Vec::new(), to: Vec::new(), effect })
+/// The command that removes the fault at this index.
+fn heal_arguments(index: usize) -> [String; 2] {
+    ["heal-network".into(), (index + 1).to_string()]
 }
 
 /// Locks a mutex. A panic aborts the program, so poisoning means nothing.

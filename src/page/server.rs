@@ -7,9 +7,12 @@ use std::io;
 use std::net::{Ipv4Addr, TcpListener};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use constant_time_eq::constant_time_eq;
 use gossip_node::http::{self, Limits, Request};
+use gossip_node::runtime::clock;
+use gossip_protocol::Monotonic;
 use gossip_sim::playground::REQUEST_BYTES_MAX;
 
 use super::Source;
@@ -18,6 +21,9 @@ use super::Source;
 /// the connections' threads.
 const LIMITS: Limits =
     Limits { connections_max: 64, head_bytes_max: 64 << 10, stack_bytes: 2 << 20 };
+
+/// How long a browser may take to start and use [`Server::launch_url`].
+const LAUNCH_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The headers of every response.
 const HEADERS: [&str; 5] = [
@@ -59,6 +65,7 @@ struct Site {
     source: Arc<dyn Source>,
     token: String,
     launch_token: String,
+    launch_by: Monotonic,
     is_launched: AtomicBool,
 }
 
@@ -73,7 +80,9 @@ impl Server {
         let addr = listener.local_addr()?;
         let [token, launch_token] = secrets.map(|secret| format!("{secret:032x}"));
         let [url, launch_url] = [&token, &launch_token].map(|it| format!("http://{addr}/{it}/"));
-        let site = Site { source, token, launch_token, is_launched: AtomicBool::new(false) };
+        let launch_by = clock::monotonic() + LAUNCH_TIMEOUT;
+        let site =
+            Site { source, token, launch_token, launch_by, is_launched: AtomicBool::new(false) };
         let _http = http::Server::spawn("page", listener, LIMITS, move |it| site.serve(it))?;
         Ok(Self { _http, url, launch_url })
     }
@@ -88,7 +97,9 @@ impl Site {
         if !is_same_origin(&request) {
             return refuse(request, "403 Forbidden", "foreign Host or Origin");
         }
-        let is_launch = is(&self.launch_token) && !self.is_launched.swap(true, Ordering::Relaxed);
+        let is_launch = is(&self.launch_token)
+            && clock::monotonic() < self.launch_by
+            && !self.is_launched.swap(true, Ordering::Relaxed);
         if !is_launch && !is(&self.token) {
             return refuse(request, "403 Forbidden", "open the address that the command printed");
         }

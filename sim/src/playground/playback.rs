@@ -11,8 +11,8 @@ use super::run::{DURATION_MAX, Run};
 use crate::simulator::experiment::script::{Operation, others, ranges};
 use crate::simulator::{Departure, Life, Simulation, Tap};
 
-/// A run ends after this many datagrams, which bounds the page's memory.
-const DATAGRAMS_MAX: u64 = 300_000;
+/// A run ends after this many datagrams and deliveries, which bounds the page's memory.
+const REPORTED_MAX: u64 = 300_000;
 /// A run ends after this many arrivals and timers, which bounds the time of a replay.
 const STEPS_MAX: u64 = 1_500_000;
 
@@ -29,6 +29,7 @@ pub(super) struct Playback {
     /// The number of actions that were reported.
     action_count: usize,
     step_count: u64,
+    delivery_count: u64,
     events: Vec<Event>,
 }
 
@@ -61,6 +62,7 @@ impl Playback {
             faults: Vec::new(),
             action_count: 0,
             step_count: 0,
+            delivery_count: 0,
             events: vec![Event::new(Duration::ZERO, strategy)],
             run,
         };
@@ -85,7 +87,8 @@ impl Playback {
     }
 
     fn is_exhausted(&self) -> bool {
-        self.step_count >= STEPS_MAX || self.simulation.traffic().datagrams >= DATAGRAMS_MAX
+        self.step_count >= STEPS_MAX
+            || self.simulation.traffic().datagrams + self.delivery_count >= REPORTED_MAX
     }
 
     /// Simulates up to `until` or a limit, and returns the time reached.
@@ -171,6 +174,7 @@ impl Playback {
         let reported = &mut self.nodes[number as usize - 1];
         let (arrivals, next_message) = running.arrivals(reported.next_message, u64::MAX);
         reported.next_message = next_message;
+        self.delivery_count += arrivals.len() as u64;
         let start = self.simulation.wall(Duration::ZERO);
         for arrival in arrivals {
             let sent = Duration::from_nanos(arrival.sent_at.0.saturating_sub(start.0));

@@ -100,8 +100,7 @@ impl Run {
             Some(file) => file.graph(self.nodes)?,
             None => topology::build(self.kind()?, self.nodes, seed)?.0,
         };
-        let links = graph.edge_count();
-        require(links <= LINKS_MAX, format!("there are {links} links; the limit is {LINKS_MAX}"))?;
+        check_link_count(graph.edge_count())?;
         Ok(graph)
     }
 
@@ -194,17 +193,20 @@ impl TopologyFile {
         require(are_properties_valid, "a link's loss or delay is out of range".into())?;
         let is_known = |name: &String| FILE_OPTIONS.contains(&name.as_str());
         require(self.options.keys().all(is_known), "unknown option of a topology file".into())?;
+        check_link_count(self.links.len())?;
         let mut graph = Graph::default();
         let indices: Vec<_> = (1..=nodes).map(|node| graph.add_node(node)).collect();
-        for &(a, b) in self.links.iter().take(LINKS_MAX + 1) {
+        for &(a, b) in &self.links {
             let is_valid = a != b && [a, b].iter().all(|node| (1..=nodes).contains(node));
             require(is_valid, format!("invalid link between nodes {a} and {b}"))?;
             graph.update_edge(indices[a as usize - 1], indices[b as usize - 1], ());
         }
-        let links = self.links.len();
-        require(links <= LINKS_MAX, format!("there are {links} links; the limit is {LINKS_MAX}"))?;
         Ok(graph)
     }
+}
+
+fn check_link_count(links: usize) -> Result<(), Error> {
+    require(links <= LINKS_MAX, format!("there are {links} links; the limit is {LINKS_MAX}"))
 }
 
 fn require(condition: bool, otherwise: String) -> Result<(), Error> {

@@ -126,6 +126,12 @@ fn invalid_runs_are_refused() {
         acting(json!({ "at-ms": 1, "do": "send", "node": 1, "text": "x".repeat(1_001) })),
         acting(json!({ "at-ms": 1, "do": "degrade", "loss-percent": 101 })),
         acting(json!({ "at-ms": 1, "do": "partition", "nodes": (1..=16).collect::<Vec<_>>() })),
+        acting(json!({ "at-ms": 1, "do": "send", "node": 1, "text": "-" })),
+        json!({ "actions": vec![json!({ "at-ms": 1, "do": "partition", "nodes": [1] }); 65] }),
+        json!({ "actions": [
+            { "at-ms": 1, "do": "pause", "nodes": [1] },
+            { "at-ms": 2, "do": "send", "node": 1, "text": "fig" },
+        ] }),
         file(json!([[1, 3]]), json!({})),
         file(json!([[1, 2]]), json!({ "world": "processes" })),
     ] {

@@ -41,18 +41,18 @@ pub(crate) fn serve(
     check_size(record.nodes.len())?;
     let (scene, nodes) = (plot::scene(&record), record.nodes.iter().map(|node| node.node.0));
     let layout = Layout::of(scene.ring, &nodes.collect::<Vec<_>>(), &scene.planned, &scene.labels);
-    let name = (&*global.network, global.network != network_choice::DEFAULT);
-    let live = Arc::new(Live::new(state, name, launched::this_program()?, layout));
+    let network = (&record, global.network != network_choice::DEFAULT);
+    let live = Arc::new(Live::new(state, network, launched::this_program()?, layout));
     let mut poller = Poller::new(&live);
     // Nodes record from the first poll on, so whatever follows the address is shown.
-    let mut polled = poller.poll();
+    let mut polled = poller.poll(&interrupt.seen);
     let what = format!("network {}", global.network);
     let _server = page_server::start(global, options, &what, Arc::clone(&live) as _)?;
     output::note("press Ctrl-C to stop serving the page");
     while let Ok(Some(pause)) = polled
         && interrupt.signals.recv_timeout(pause).is_err()
     {
-        polled = poller.poll();
+        polled = poller.poll(&interrupt.seen);
     }
     live.close()?;
     if polled?.is_none() {

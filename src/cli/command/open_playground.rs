@@ -64,7 +64,9 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let nodes = (args.num_nodes, default.nodes);
     let topology = args.topology.chosen("simulate", nodes, &args.spreading.switches, seed)?;
     if !topology.hosts.is_empty() {
-        output::warn("the playground ignores the bandwidths of hosts");
+        output::warn(
+            "the playground ignores the bandwidths of hosts; a saved experiment applies them",
+        );
     }
     let spreading = args.spreading.given(topology.partners);
     let run = Run {

@@ -107,8 +107,12 @@ impl Args {
 /// Starts a network and waits until every node responds.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     if args.open && !args.foreground && env::var_os(ONLY_START).is_none() {
+        let interrupt = interrupt::watch_with_timeout(STOP_TIMEOUT)?;
         start_in_child()?;
-        return open_network::run(global, &args.page_options());
+        if interrupt.seen() {
+            return Ok(());
+        }
+        return open_network::serve(global, &args.page_options(), &interrupt);
     }
     let (topology, plot_path) = wanted(&global.network, args);
     let (kind, nodes) = (topology.kind("start")?, args.num_nodes.unwrap_or(NODES_DEFAULT));

@@ -182,7 +182,7 @@ impl Comparison<'_> {
                 ),
                 run_count: self.measured(index).len(),
                 figures: metrics().map(figure).collect(),
-                incidents: incidents::json(&case.experiment(case.first_seed)?.incidents),
+                incidents: incidents::json(&case.incidents()?),
                 description: description::lines(&[], std::slice::from_ref(case), runs)?,
             })
         };

@@ -1,13 +1,14 @@
 //! The recent events of a live network, in bounded rings that any number of pages read.
 //!
 //! The writer never waits. A page that falls behind is told what it missed, and gets the current
-//! state again. Datagrams have a ring of their own, so that heartbeats do not displace messages.
+//! state again. Datagrams have rings of their own, so that heartbeats displace nothing else.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
 use gossip_node::runtime::clock;
+use gossip_protocol::observation::Purpose;
 use gossip_protocol::{Monotonic, NodeId};
 use gossip_sim::playground::event::{Change, Event, Layout, micros};
 use serde_json::json;
@@ -18,6 +19,8 @@ use super::lock;
 const RING_BYTES_MAX: usize = 4 << 20;
 /// The longest time between two batches, after which a page that hung up is noticed.
 const KEEP_ALIVE: Duration = Duration::from_secs(2);
+/// How long the readers get to send their last batch.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 pub(super) struct Feed {
@@ -31,6 +34,8 @@ struct Shared {
     layout: Layout,
     /// Increases with each change of the layout.
     layout_version: u32,
+    /// Idle datagrams count towards no figure, so missing them is not worth a remark.
+    idle: Ring,
     datagrams: Ring,
     /// All other events.
     changes: Ring,
@@ -39,6 +44,7 @@ struct Shared {
     /// The time up to which all nodes have reported.
     until: Duration,
     is_closed: bool,
+    reader_count: usize,
 }
 
 /// A part of the network's state, which each event about it replaces.
@@ -63,6 +69,7 @@ pub(super) struct Reader<'a> {
     feed: &'a Feed,
     next_change: u64,
     next_datagram: u64,
+    next_idle: u64,
     layout_version: Option<u32>,
     until: Option<Duration>,
 }
@@ -72,11 +79,13 @@ impl Feed {
         let shared = Shared {
             layout,
             layout_version: 0,
+            idle: Ring::default(),
             datagrams: Ring::default(),
             changes: Ring::default(),
             state: BTreeMap::new(),
             until: Duration::ZERO,
             is_closed: false,
+            reader_count: 0,
         };
         Self { began: clock::monotonic(), shared: Mutex::new(shared), published: Condvar::new() }
     }
@@ -94,6 +103,7 @@ impl Feed {
     pub(super) fn push_event(&self, event: Event) {
         let mut shared = lock(&self.shared);
         let part = match event.change {
+            Change::Datagram { purpose: Purpose::Idle, .. } => return shared.idle.push(&event),
             Change::Datagram { .. } => return shared.datagrams.push(&event),
             Change::Node { node, .. } => {
                 shared.layout_version += u32::from(shared.layout.add(node.0));
@@ -116,33 +126,52 @@ impl Feed {
         self.published.notify_all();
     }
 
+    /// Ends the feed, and gives the readers a moment to pass that on.
     pub(super) fn close(&self) {
-        lock(&self.shared).is_closed = true;
+        let mut shared = lock(&self.shared);
+        shared.is_closed = true;
         self.published.notify_all();
+        drop(self.published.wait_timeout_while(shared, CLOSE_TIMEOUT, |it| it.reader_count > 0));
     }
 
     /// Starts reading after the `cursor` of a batch, or at the oldest event if it is empty.
     pub(super) fn reader(&self, cursor: &str) -> Reader<'_> {
-        let (changes, datagrams) = cursor.split_once('-').unwrap_or_default();
-        let [next_change, next_datagram] = [changes, datagrams].map(|it| it.parse().unwrap_or(0));
-        Reader { feed: self, next_change, next_datagram, layout_version: None, until: None }
+        let mut numbers = cursor.split('-').map(|number| number.parse().unwrap_or(0));
+        let [next_change, next_datagram, next_idle] = [(); 3].map(|()| numbers.next().unwrap_or(0));
+        lock(&self.shared).reader_count += 1;
+        Reader {
+            feed: self,
+            next_change,
+            next_datagram,
+            next_idle,
+            layout_version: None,
+            until: None,
+        }
+    }
+}
+
+impl Drop for Reader<'_> {
+    fn drop(&mut self) {
+        lock(&self.feed.shared).reader_count -= 1;
+        self.feed.published.notify_all();
     }
 }
 
 impl Reader<'_> {
     /// Waits for new events, and returns them as a JSON object. Returns `None` once the feed is
-    /// closed.
+    /// closed and all are read.
     pub(super) fn next_batch(&mut self) -> Option<String> {
         let is_waiting = |it: &mut Shared| !it.is_closed && self.until == Some(it.until);
         let waited =
             self.feed.published.wait_timeout_while(lock(&self.feed.shared), KEEP_ALIVE, is_waiting);
         let (shared, _) = waited.unwrap_or_else(PoisonError::into_inner);
-        if shared.is_closed {
+        if shared.is_closed && self.until == Some(shared.until) {
             return None;
         }
         let mut events = String::new();
         let receipts = shared.changes.read(&mut self.next_change, &mut events);
         let datagrams = shared.datagrams.read(&mut self.next_datagram, &mut events);
+        shared.idle.read(&mut self.next_idle, &mut events);
         let state = shared.state.values().filter(|_| receipts > 0).cloned();
         let missed = Event::new(shared.until, Change::Missed { datagrams, receipts });
         for event in state.chain((datagrams + receipts > 0).then_some(missed)) {
@@ -152,10 +181,11 @@ impl Reader<'_> {
             self.layout_version.replace(shared.layout_version) != Some(shared.layout_version);
         self.until = Some(shared.until);
         Some(format!(
-            r#"{{"until":{},"cursor":"{}-{}","layout":{},"events":[{}]}}"#,
+            r#"{{"until":{},"cursor":"{}-{}-{}","layout":{},"events":[{}]}}"#,
             micros(shared.until),
             self.next_change,
             self.next_datagram,
+            self.next_idle,
             json!(is_new.then_some(&shared.layout)),
             events.trim_end_matches(','),
         ))

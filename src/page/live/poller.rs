@@ -1,12 +1,13 @@
 //! Asks each node what it has done, and turns the answers and the network's record into events.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use gossip_node::control::Token;
 use gossip_node::control::activity::{Activity, ActivityCursor};
 use gossip_node::runtime::clock;
-use gossip_protocol::{NodeId, Wall};
+use gossip_protocol::{MessageId, NodeId, Wall};
 use gossip_sim::playground::event::{self, Change, Event, NodeState};
 use gossip_sim::simulator::experiment::script::StrategyText;
 
@@ -20,6 +21,10 @@ const INTERVAL_PER_NODE: Duration = Duration::from_millis(2);
 const TIMEOUT: Duration = Duration::from_millis(500);
 /// How long to leave a node alone that did not answer.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
+/// A round that has taken this long opens no more connections.
+const CONNECT_WITHIN: Duration = Duration::from_secs(1);
+/// How many messages to remember the send time of. The page keeps fewer.
+const SHOWN_MAX: usize = 256;
 
 /// Feeds a [`Live`] network's events.
 #[derive(Debug)]
@@ -28,6 +33,9 @@ pub(crate) struct Poller<'a> {
     nodes: BTreeMap<NodeId, Watched>,
     /// The start of the current round, which is the time of the changes that it finds.
     round_began: Duration,
+    /// The latest messages that were reported, and when they were sent. After a clock step or a
+    /// suspension, that could not be worked out again.
+    shown: VecDeque<(MessageId, Duration)>,
 }
 
 /// One process of a node.
@@ -43,29 +51,40 @@ struct Watched {
 
 impl<'a> Poller<'a> {
     pub(crate) fn new(live: &'a Live) -> Self {
-        Self { live, nodes: BTreeMap::new(), round_began: Duration::ZERO }
+        Self { live, nodes: BTreeMap::new(), round_began: Duration::ZERO, shown: VecDeque::new() }
     }
 
-    /// Polls all nodes once. Returns the time until the next round, or `None` if the network has
-    /// stopped.
-    pub(crate) fn poll(&mut self) -> Result<Option<Duration>, Error> {
-        let Live { state, name, feed, .. } = self.live;
+    /// Polls all nodes once, unless `interrupted` becomes true. Returns the time until the next
+    /// round, or `None` if the network has stopped.
+    pub(crate) fn poll(&mut self, interrupted: &AtomicBool) -> Result<Option<Duration>, Error> {
+        let feed = &self.live.feed;
         let began = feed.elapsed();
         self.round_began = began;
-        let Some(record) = state.peek(name)? else { return Ok(None) };
-        let slow_motion = self.report_settings(began, &record);
-        for node in &record.nodes {
-            let state = self.poll_node(&record, node, slow_motion);
-            feed.push(began, Change::Node { node: node.node, state });
+        // Locked first, so that the record is not older than a change of slow motion.
+        let slow_motion = lock(&self.live.slow_motion);
+        let Some(record) = self.live.record()? else {
+            for &node in self.nodes.keys() {
+                feed.push(began, Change::Node { node, state: NodeState::Down });
+            }
+            feed.publish(began);
+            return Ok(None);
+        };
+        let latency = self.report_settings(&record, slow_motion.find(&record));
+        drop(slow_motion);
+        for node in record.nodes.iter().take_while(|_| !interrupted.load(Ordering::Relaxed)) {
+            let (at, state) = (feed.elapsed(), self.poll_node(&record, node, latency));
+            // A process is shown as running from the time to which its first reports are dated.
+            let since = self.nodes.get(&node.node).map(|it| it.since).filter(|it| *it == began);
+            feed.push(since.unwrap_or(at), Change::Node { node: node.node, state });
         }
         feed.publish(began);
         Ok(Some(INTERVAL + INTERVAL_PER_NODE * record.nodes.len() as u32))
     }
 
     /// Reports the strategy and the faults, and returns the delay of slow motion.
-    fn report_settings(&self, at: Duration, record: &Record) -> Duration {
-        let own = self.live.slow_motion_index(record);
-        let milliseconds = own.map_or(0, |_| *lock(&self.live.slow_motion_ms));
+    fn report_settings(&self, record: &Record, slow_motion: Option<(usize, u32)>) -> Duration {
+        let (at, (own, milliseconds)) = (self.round_began, slow_motion.unzip());
+        let milliseconds = milliseconds.unwrap_or(0);
         let faults = record.faults.iter().enumerate().map(|(index, fault)| match fault.clone() {
             _ if Some(index) == own => event::Fault::SlowMotion { milliseconds },
             Fault::Effect(rule) => event::Fault::Effect(rule),
@@ -100,7 +119,12 @@ impl<'a> Poller<'a> {
             return NodeState::Paused;
         }
         let is_first = watched.cursor.is_none();
-        let Some(activity) = watched.ask(record, node, now) else {
+        let may_connect = watched.retry_at <= now && now < self.round_began + CONNECT_WITHIN;
+        if watched.client.is_none() && !may_connect {
+            return NodeState::Silent;
+        }
+        let Some(activity) = watched.ask(record, node) else {
+            watched.retry_at = feed.elapsed() + RETRY_AFTER;
             // It may have been killed or paused meanwhile.
             return match (record.is_up(node), record.is_paused(node)) {
                 (false, _) => NodeState::Down,
@@ -118,8 +142,13 @@ impl<'a> Poller<'a> {
         // Not all receipts of earlier messages are known, so their coverage would be wrong.
         let mut has_earlier = false;
         for arrival in activity.arrivals {
-            match time(arrival.sent_at) {
+            let known = self.shown.iter().find(|(id, _)| *id == arrival.id).map(|(_, sent)| *sent);
+            match known.or(time(arrival.sent_at)) {
                 Some(sent) => {
+                    if known.is_none() {
+                        self.shown.push_front((arrival.id, sent));
+                        self.shown.truncate(SHOWN_MAX);
+                    }
                     feed.push_event(Event::received(
                         clamped(arrival.received_at),
                         sent,
@@ -147,11 +176,7 @@ impl Watched {
     }
 
     /// Returns `None` if the node does not answer, or its release lacks the request.
-    fn ask(&mut self, record: &Record, node: &NodeRecord, now: Duration) -> Option<Activity> {
-        if now < self.retry_at {
-            return None;
-        }
-        self.retry_at = now + RETRY_AFTER;
+    fn ask(&mut self, record: &Record, node: &NodeRecord) -> Option<Activity> {
         let connect = || {
             let addr = record.control_addr(node.node).ok()?;
             Client::connect(addr, &Token::of(&record.key), TIMEOUT).ok()
@@ -159,7 +184,6 @@ impl Watched {
         let mut client = self.client.take().or_else(connect)?;
         let activity = client.activity(self.cursor).ok()??;
         (self.client, self.cursor) = (Some(client), Some(activity.next));
-        self.retry_at = Duration::ZERO;
         Some(activity)
     }
 }

@@ -54,7 +54,9 @@ export class Controls {
     onClick("partition", () => ({ do: "partition", nodes: view.nodes }));
     onClick("heal", () => ({ do: "heal" }));
     onClick("drop", () => ({ do: "drop", datagram: Number(select("in-flight").value) }));
-    input("message-text").addEventListener("keydown", ({ key }) => { if (key === "Enter") element("send").click(); });
+    input("message-text").addEventListener("keydown", ({ key, repeat, isComposing }) => {
+      if (key === "Enter" && !repeat && !isComposing && !element("send").hidden) element("send").click();
+    });
     input("selection").addEventListener("input", () => {
       const nodes = parseNodes(input("selection").value, this.allNodes);
       setAttribute(input("selection"), "aria-invalid", String(nodes === null));
@@ -122,7 +124,7 @@ export class Controls {
     const messages = model.messagesAt(time).slice(-MESSAGES_SHOWN).reverse().map(({ id, text }) => {
       const receipt = model.receipt(id, node.n, time);
       if (receipt) return `Has ${id} “${text}” ${receiptText(receipt)}`;
-      return model.coverage(id, time).isExact ? `Lacks ${id} “${text}”` : `Has not reported ${id} “${text}”`;
+      return model.hasReported(id, node.n, time) ? `Lacks ${id} “${text}”` : `Has not reported ${id} “${text}”`;
     });
     const title = `Node ${node.n}${node.label ? ` (${node.label})` : ""}: ${model.state(node.n, time) ?? "unknown"}`;
     const lines = [`Neighbours: ${neighbours || "none"}`, ...messages];

@@ -1,6 +1,7 @@
 // The space-time diagram: a row for each node, time to the right, and a line for each datagram.
 
 import { clear, colour, find } from "./dom.js";
+import { still } from "./drawing.js";
 import { MARKS, drawMark } from "./graph.js";
 import { countUntil } from "./model.js";
 import { passes, seconds } from "./words.js";
@@ -38,15 +39,18 @@ export class Diagram {
    * @param {View} view
    */
   period(model, { time, groups, event }) {
-    let index = countUntil(model.events, event?.at ?? time);
+    const events = model.eventsFor(groups);
+    let index = countUntil(events, event?.at ?? time);
     while (index-- > 0) {
-      const latest = model.events[index];
+      const latest = events[index];
       if (latest.event !== "datagram" || !passes(latest, groups)) continue;
       const length = Math.max(WINDOW_MIN, WINDOW_HOPS * (latest.arrives - latest.at));
       const end = Math.min(time, event ? event.at + length / 2 : latest.arrives + length / WINDOW_HOPS);
-      return [Math.max(0, end - length), Math.max(end, length)];
+      // With reduced motion, it turns pages instead of scrolling.
+      const right = still.matches ? (Math.ceil((2 * end) / length) * length) / 2 : end;
+      return [Math.max(0, right - length), Math.max(right, length)];
     }
-    return [Math.max(0, time - 1e6), Math.max(time, 1e6)];
+    return [Math.floor(time / 1e6) * 1e6, Math.floor(time / 1e6 + 1) * 1e6];
   }
 
   /**

@@ -67,6 +67,59 @@ export function setChildren(target, key, build) {
   target.replaceChildren(...build());
 }
 
+/** @type {WeakSet<HTMLSelectElement>} The lists in which a choice is being made with the arrow keys. */
+const browsed = new WeakSet();
+
+/**
+ * Calls `act` when a choice in a list is final. Arrow keys change a closed list at once, so there
+ * it waits for Enter, or for the focus to leave.
+ * @param {HTMLSelectElement} list
+ * @param {() => void} act
+ */
+export function onChoice(list, act) {
+  let isArrowDown = false;
+  const commit = () => browsed.delete(list) && act();
+  list.addEventListener("keydown", (event) => {
+    isArrowDown = event.key !== "Enter" && event.key !== "Tab" && event.key !== " " && !event.altKey;
+    if (event.key === "Enter" && browsed.has(list)) {
+      event.preventDefault();
+      commit();
+    }
+  });
+  for (const type of ["keyup", "pointerdown"]) list.addEventListener(type, () => { isArrowDown = false; });
+  list.addEventListener("blur", commit);
+  list.addEventListener("change", () => {
+    browsed.add(list);
+    if (!isArrowDown) commit();
+  });
+}
+
+/**
+ * Selects a value of a list, unless a choice is being made in it.
+ * @param {HTMLSelectElement} list
+ * @param {string} value
+ */
+export function setValue(list, value) {
+  if (list.value !== value && !browsed.has(list)) list.value = value;
+}
+
+/** @type {Element | null} */
+let lastFocused = null;
+addEventListener("focusin", () => { lastFocused = document.activeElement; });
+
+/** If the focused button has been hidden or disabled, moves the focus to the nearest one that is not. */
+export function keepFocus() {
+  const isUsable = (/** @type {HTMLButtonElement} */ button) => button.offsetParent !== null && !button.disabled;
+  if (!(lastFocused instanceof HTMLButtonElement) || isUsable(lastFocused)) return;
+  let replacement;
+  for (let parent = lastFocused.parentElement; parent && !replacement; parent = parent.parentElement) {
+    replacement = [...parent.querySelectorAll("button")].find(isUsable);
+  }
+  const isStranded = document.activeElement === lastFocused || document.activeElement === document.body;
+  lastFocused = null;
+  if (isStranded) replacement?.focus({ preventScroll: true });
+}
+
 /**
  * Sets the options of a list, each a value and its text, and selects one.
  * @param {HTMLSelectElement} list

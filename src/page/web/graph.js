@@ -28,6 +28,7 @@ const circle = (/** @type {number} */ r) => `M${-r} 0a${r} ${r} 0 1 0 ${2 * r} 0
 export const MARKS = {
   first: { words: "first copy", colour: "first", isFilled: true, shape: new Path2D(circle(0.24)) },
   duplicate: { words: "duplicate", colour: "duplicate", isFilled: false, shape: new Path2D(circle(0.17)) },
+  copy: { words: "copy, first or not", colour: "first", isFilled: false, shape: new Path2D("M0 -.2L.2 0L0 .2L-.2 0z") },
   signal: { words: "signal", colour: "signal", isFilled: true, shape: new Path2D("M0 -.18L.17 .13H-.17z") },
   repair: { words: "repair", colour: "repair", isFilled: true, shape: new Path2D("M-.18 -.18h.36v.36h-.36z") },
   idle: { words: "heartbeat or membership", colour: "duplicate", isFilled: true, shape: new Path2D(circle(0.08)) },

@@ -13,7 +13,7 @@ const MESSAGES_KEPT = 200;
 const RECONNECT_MS = 2000;
 
 export class Live {
-  model = new Model();
+  model = new Model(true);
   /** @type {Layout} */
   layout = { nodes: [], bends: [] };
   /** All nodes have reported up to this time. It is negative before the first batch. */
@@ -63,7 +63,7 @@ export class Live {
   /** Events arrive by themselves. */
   async fill() {}
 
-  /** @param {Action} action */
+  /** @param {Action | null} action */
   async act(action) {
     await ask({ ask: "act", action });
   }

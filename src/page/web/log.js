@@ -9,6 +9,8 @@ import { FRAME_GROUPS, eventText, passes, seconds } from "./words.js";
 /** @import { Mark, Model, NetworkEvent } from "./model.js" */
 
 const ROWS_MAX = 100;
+/** The most events after the highlighted one that are considered. */
+const SCANNED_MAX = 1000;
 
 /**
  * Whether the filters let an event through.
@@ -42,7 +44,8 @@ export function drawLegend() {
   legend.replaceChildren();
   for (const [name, { words }] of Object.entries(MARKS)) {
     const canvas = create("canvas");
-    legend.append(create("span", canvas, words));
+    // Only real nodes can leave it open what a copy was.
+    legend.append(Object.assign(create("span", canvas, words), { className: name === "copy" ? "live" : "" }));
     const { context, width } = clear(canvas);
     context.translate(width / 2, width / 2);
     context.scale(1.6 * width, 1.6 * width);
@@ -76,10 +79,12 @@ export class Log {
     };
     /** @type {Map<NetworkEvent, string>} */
     const texts = new Map();
-    const end = countUntil(model.events, view.time);
-    const highlighted = view.event ? model.events.lastIndexOf(view.event, end - 1) : -1;
+    const events = model.eventsFor(view.groups);
+    let end = countUntil(events, view.time);
+    const highlighted = view.event ? events.lastIndexOf(view.event, end - 1) : -1;
+    if (highlighted >= 0) end = Math.min(end, highlighted + SCANNED_MAX);
     for (let index = end - 1; index >= 0 && (texts.size < ROWS_MAX || (index >= highlighted && highlighted >= 0)); index--) {
-      const event = model.events[index];
+      const event = events[index];
       const text = event === view.event || (isShown(event, view) && concerns(event)) ? eventText(model, event, view.time) : "";
       if (text) texts.set(event, text);
       if (texts.size > ROWS_MAX) texts.delete(/** @type {NetworkEvent} */ (texts.keys().next().value));

@@ -3,7 +3,7 @@
 import { Controls } from "./controls.js";
 import { drawCurves } from "./curve.js";
 import { Diagram } from "./diagram.js";
-import { element, input, notify, select, setAttribute, setOptions, setText } from "./dom.js";
+import { element, input, keepFocus, notify, onChoice, select, setAttribute, setOptions, setText, setValue } from "./dom.js";
 import { decodeLink, encodeLink } from "./link.js";
 import { Live } from "./live.js";
 import { Log, drawLegend, showFilters } from "./log.js";
@@ -13,7 +13,7 @@ import { Simulated } from "./simulated.js";
 import { Stories } from "./stories.js";
 import { Clock } from "./time.js";
 import { ask } from "./transport.js";
-import { FRAME_GROUPS, QUIET_GROUPS, counted } from "./words.js";
+import { LOUD_GROUPS } from "./words.js";
 
 /** @import { View } from "./graph.js" */
 /** @import { NetworkEvent } from "./model.js" */
@@ -25,6 +25,10 @@ import { FRAME_GROUPS, QUIET_GROUPS, counted } from "./words.js";
 const FIGURES_INTERVAL_MS = 120;
 /** A real network at full speed is redrawn this often. */
 const STILL_INTERVAL_MS = 240;
+/** The effect of an action on real nodes is shown within this time. */
+const REPORTED_WITHIN_MS = 1500;
+/** How long the remark about missed events stays, in microseconds. */
+const MISSED_SHOWN = 10e6;
 
 class Page {
   /** @type {Pane[]} */
@@ -32,15 +36,14 @@ class Page {
   /** @type {Pane | null} The pane that the side panel and the log are about: the one last pointed at. */
   focused = null;
   /** @type {View} */
-  view = {
-    time: 0, message: "", nodes: [], event: null,
-    groups: new Set(Object.keys(FRAME_GROUPS).filter((group) => !QUIET_GROUPS.includes(group))),
-  };
-  /** The latest message so far. When there is a newer one, that is shown. */
+  view = { time: 0, message: "", nodes: [], event: null, groups: new Set(LOUD_GROUPS) };
+  /** The latest message so far. While it is the one shown, a newer one takes its place. */
   latestMessage = "";
   /** Actions run one after another, and simulated time stands still meanwhile. */
   actions = Promise.resolve();
   pendingActions = 0;
+  /** When the last action ended, in milliseconds. */
+  actedAt = -Infinity;
   framedAt = 0;
   figuresAt = -Infinity;
 
@@ -48,7 +51,7 @@ class Page {
   constructor(hello) {
     this.hello = hello;
     this.clock = new Clock(!hello.canRewind);
-    this.stories = new Stories(this.clock, (runs) => this.load(runs));
+    this.stories = new Stories(this.clock, (runs) => this.enqueue(() => this.load(runs)));
     this.controls = new Controls(this.view, (action, isForOnePane) => this.act(action, isForOnePane), (change) => this.choose(change));
     this.log = new Log((event) => this.highlight(event));
     this.diagram = new Diagram((event) => this.highlight(event));
@@ -78,19 +81,24 @@ class Page {
   startLive() {
     this.show([new Live()]);
     const list = select("slow-motion");
-    list.addEventListener("change", () => this.enqueue(() => ask({ ask: "slow-motion", milliseconds: Number(list.value) })));
+    onChoice(list, () => {
+      const milliseconds = Number(list.value);
+      this.enqueue(() => ask({ ask: "slow-motion", milliseconds })).catch(notify);
+    });
+    // The legend has one more entry now.
+    drawLegend();
   }
 
   async startPlayground() {
-    installSettings(this.hello, () => this.runs[0], (run) => this.load([run]));
+    installSettings(this.hello, () => this.runs[0], (run) => this.enqueue(() => this.load([run])));
     element("previous").addEventListener("click", () => this.step(-1));
     element("next").addEventListener("click", () => this.step(1));
-    element("compare").addEventListener("click", () => this.toggleComparison().catch(notify));
+    element("compare").addEventListener("click", () => this.enqueue(() => this.toggleComparison()).catch(notify));
     element("share").addEventListener("click", async () => {
       const isCopied = await navigator.clipboard?.writeText(location.href).then(() => true, () => false);
       notify(`${isCopied ? "Copied." : "Copy the address of this page."} The part from # on reproduces this run in any copy of the playground.`);
     });
-    addEventListener("hashchange", () => this.followLink());
+    addEventListener("hashchange", () => this.enqueue(() => this.followLink()).catch(notify));
     await this.followLink();
   }
 
@@ -100,6 +108,7 @@ class Page {
       await this.load(location.hash ? decodeLink(location.hash) : [this.hello.run]);
     } catch (error) {
       if (this.panes.length === 0) await this.load([this.hello.run]);
+      history.replaceState(null, "", encodeLink(this.runs));
       notify(`Cannot open the link: ${/** @type {Error} */ (error).message}`);
     }
   }
@@ -142,8 +151,10 @@ class Page {
   async toggleComparison() {
     const [run, other] = this.runs;
     const actions = run.actions.filter((action) => action.do !== "drop" && action.do !== "set-strategy");
+    const used = [run.strategy, this.models[0].strategy(this.view.time)];
+    const strategy = ["flood", "tree", "push"].find((name) => !used.includes(name));
     const { target, isPlaying } = this.clock;
-    await this.load(other ? [run] : [run, { ...run, actions, strategy: run.strategy === "flood" ? "tree" : "flood" }]);
+    await this.load(other ? [run] : [run, { ...run, actions, strategy }]);
     Object.assign(this.clock, { target, isPlaying });
   }
 
@@ -176,31 +187,41 @@ class Page {
     this.choose({ event: null });
   }
 
-  /** @param {() => Promise<void>} work */
+  /**
+   * Runs an action, or loads other runs, after the earlier ones.
+   * @param {() => Promise<void>} work
+   */
   enqueue(work) {
     this.pendingActions += 1;
     notify(null);
-    this.actions = this.actions.then(work).catch(notify).finally(() => {
+    const done = this.actions.then(work).finally(() => {
       this.pendingActions -= 1;
+      this.actedAt = performance.now();
       this.choose({ event: null });
     });
+    this.actions = done.catch(() => {});
+    return done;
   }
 
   /**
    * @param {Action} action
-   * @param {boolean} isForOnePane Whether it applies only to the focused pane.
+   * @param {boolean} isForOnePane Whether it applies only to the focused pane. The other is forked too.
    */
   act(action, isForOnePane = false) {
-    const panes = this.panes.filter((pane) => !isForOnePane || pane === this.focused);
+    const { panes, focused } = this;
+    if (action.do === "send") this.view.message = this.latestMessage;
     this.enqueue(async () => {
+      if (panes !== this.panes) return;
       // The action comes after everything that is already shown.
       const time = (Math.floor(this.view.time / 1000) + 1) * 1000;
-      await Promise.all(panes.map(({ source }) => source.act(action, time)));
+      for (const pane of [...panes].sort((a, b) => Number(b === focused) - Number(a === focused))) {
+        await pane.source.act(isForOnePane && pane !== focused ? null : action, time);
+      }
       if (!this.hello.canRewind) return;
       this.stories.close();
       this.view.time = this.clock.target = this.clock.explored = time;
       history.replaceState(null, "", encodeLink(this.runs));
-    });
+    }).catch(notify);
   }
 
   /** @param {KeyboardEvent} event */
@@ -217,7 +238,7 @@ class Page {
       ["+", () => graph?.zoom(1.4)], ["-", () => graph?.zoom(1 / 1.4)], ["f", () => graph?.fit()],
     ]).get(key.toLowerCase());
     if (!action) return;
-    action();
+    if (!(event.repeat && key.toLowerCase() === "s")) action();
     event.preventDefault();
   }
 
@@ -253,11 +274,16 @@ class Page {
     const { model } = source;
     const messages = model.messagesAt(view.time);
     const latest = messages.at(-1)?.id ?? "";
-    if (latest !== this.latestMessage || !model.messages.has(view.message)) view.message = this.latestMessage = latest;
+    if (view.message === this.latestMessage || !messages.some(({ id }) => id === view.message)) view.message = latest;
+    this.latestMessage = latest;
     element("coverage").hidden = messages.length === 0;
     setOptions(select("message"), messages.map(({ id, text }) => [id, `${id} ${text}`]), view.message);
     drawCurves(this.models, view);
-    for (const pane of this.panes) pane.drawFigures(view);
+    const isSettled = this.pendingActions === 0 && (!clock.isLive || performance.now() > this.actedAt + REPORTED_WITHIN_MS);
+    for (const pane of this.panes) {
+      pane.drawFigures(view, isSettled);
+      setAttribute(pane.root, "aria-current", String(this.panes.length > 1 && pane === this.focused));
+    }
     if (!clock.isLive) graph.drawDatagrams(model, view, false);
     const canDrop = !clock.isLive && !clock.isPlaying;
     const inFlight = canDrop ? graph.drawn.map(({ datagram }) => datagram) : [];
@@ -265,18 +291,16 @@ class Page {
     if (element("events").hasAttribute("open")) this.log.draw(model, view);
     this.stories.draw(this.models, view.time);
     const slowMotion = model.faultsAt(Infinity).find((fault) => fault.fault === "slow-motion");
-    if (this.pendingActions === 0 && document.activeElement !== select("slow-motion")) {
-      select("slow-motion").value = String(slowMotion?.milliseconds ?? 0);
-    }
-    const { datagrams, receipts } = model.missed;
+    if (isSettled) setValue(select("slow-motion"), String(slowMotion?.milliseconds ?? 0));
     let remark = "";
-    if (datagrams + receipts > 0) {
-      remark = `The network was faster than this page, which missed ${counted(datagrams, "datagram")} and ${counted(receipts, "other event")}. Figures with ≥ may be higher.`;
+    if (view.time < model.missedAt.counted + MISSED_SHOWN) {
+      remark = "This page missed some events, because there were too many or it was hidden. Figures with ≥ may be higher.";
     } else if (isAtEnd && !clock.isLive) {
       remark = "This run has reached its limit of time or datagrams. Step back, or start a new network.";
     }
     element("missed").hidden = remark === "";
     setText(element("missed"), remark);
+    keepFocus();
   }
 }
 

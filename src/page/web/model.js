@@ -1,6 +1,8 @@
 // The events of one network, indexed so that its state at any time can be looked up.
 // The types mirror sim/src/playground/event.rs. Times are microseconds.
 
+import { LOUD_GROUPS, passes } from "./words.js";
+
 /** @typedef {"up" | "paused" | "down" | "silent"} NodeState */
 /** @typedef {[number, number][]} Ranges An empty list means all nodes. */
 /** @typedef {[number, string][]} Peers */
@@ -32,7 +34,7 @@
 /** @typedef {{n: number, x: number, y: number, d: number, label: string | null}} PlacedNode */
 /** @typedef {{nodes: PlacedNode[], bends: [number, number, number][]}} Layout */
 /** @typedef {{id: string, text: string, sent: number, receipts: Map<number, Receipt[]>, copies: Datagram[]}} Message */
-/** @typedef {"first" | "duplicate" | "signal" | "repair" | "idle"} Mark */
+/** @typedef {"first" | "duplicate" | "copy" | "signal" | "repair" | "idle"} Mark */
 
 /**
  * The number of items at or before a time, in a list that is sorted by time.
@@ -86,9 +88,14 @@ export const covers = (ranges, node) => ranges.length === 0 || ranges.some(([fir
 /** @type {(datagram: Datagram) => string[]} The messages whose payload it carries, or whose transfer it starts. */
 const copiedIn = ({ frames }) => frames.filter(({ kind }) => kind === "copy" || kind === "manifest").flatMap(({ ids }) => ids);
 
+/** The changes of state that `trim` keeps of each node. */
+const STATES_KEPT = 100;
+
 export class Model {
   /** @type {NetworkEvent[]} All events in order of time. */
   events = [];
+  /** @type {NetworkEvent[]} The same without the datagrams that the filters hide at first, which are most. */
+  notable = [];
   /** @type {Map<number, {at: number, state: NodeState}[]>} */
   states = new Map();
   /** @type {Map<number, {at: number, peers: Peers}[]>} */
@@ -109,19 +116,30 @@ export class Model {
   forgotten = { datagrams: 0, bytes: 0 };
   /** @type {Map<number, number>} When the user dropped each datagram. */
   dropped = new Map();
-  /** What was not reported, and when receipts were last missed. */
-  missed = { datagrams: 0, receipts: 0, at: -1 };
+  /** When datagrams and receipts last went unreported, and when a known number of either did. */
+  missedAt = { datagrams: -1, receipts: -1, counted: -Infinity };
   longestFlight = 0;
+  /** @type {{key: string, points: {at: number, fraction: number}[]}} The last result of `curve`. */
+  lastCurve = { key: "", points: [] };
+
+  /** @param {boolean} isReported Whether the events are reports of real nodes, which can be incomplete. */
+  constructor(isReported) {
+    this.isReported = isReported;
+  }
 
   /** @param {NetworkEvent} event */
   add(event) {
     if (event.event === "missed") {
-      this.missed.datagrams += event.datagrams;
-      this.missed.receipts += event.receipts;
-      if (event.receipts > 0) this.missed.at = event.at;
+      if (event.datagrams > 0) this.missedAt.datagrams = event.at;
+      if (event.receipts > 0) this.missedAt.receipts = event.at;
+      this.missedAt.counted = event.at;
       return;
     }
+    // A process takes its latest reports with it.
+    const isExit = event.event === "node" && event.state === "down" && this.states.has(event.node);
+    if (isExit && this.isReported) this.missedAt.datagrams = event.at;
     insert(this.events, event);
+    if (event.event !== "datagram" || passes(event, LOUD_GROUPS)) insert(this.notable, event);
     switch (event.event) {
       case "node": return insert(listOf(this.states, event.node), event);
       case "links": return insert(listOf(this.links, event.node), event);
@@ -148,13 +166,14 @@ export class Model {
    * @param {number} messagesMax
    */
   trim(eventsMax, messagesMax) {
-    for (const id of [...this.copies.keys()].slice(0, -messagesMax)) {
-      this.copies.delete(id);
-      this.messages.delete(id);
-    }
+    for (const { id } of this.messagesAt(Infinity).slice(0, -messagesMax)) this.messages.delete(id);
+    const orphans = [...this.copies.keys()].filter((id) => !this.messages.has(id));
+    for (const id of orphans.slice(0, -messagesMax)) this.copies.delete(id);
+    for (const list of this.states.values()) list.splice(0, list.length - STATES_KEPT);
     if (this.events.length <= eventsMax) return;
     this.events = this.events.slice(-eventsMax / 2);
     const before = this.events[0].at;
+    this.notable.splice(0, this.notable.length - eventsMax / 2);
     for (const { bytes } of this.costs.splice(0, countUntil(this.costs, before))) {
       this.forgotten.datagrams += 1;
       this.forgotten.bytes += bytes;
@@ -162,8 +181,14 @@ export class Model {
     for (const list of [...this.links.values(), this.faults, this.strategies, this.commands]) {
       list.splice(0, countUntil(list, before) - 1);
     }
-    const oldest = Math.min(before, ...[...this.messages.values()].map(({ sent }) => sent));
-    for (const list of this.states.values()) list.splice(0, countUntil(list, oldest) - 1);
+  }
+
+  /**
+   * The shortest list that has all events which these filters let through.
+   * @param {Set<string>} groups
+   */
+  eventsFor(groups) {
+    return [...groups].every((group) => LOUD_GROUPS.has(group)) ? this.notable : this.events;
   }
 
   /** @type {(node: number, time: number) => NodeState | undefined} */
@@ -195,6 +220,19 @@ export class Model {
   }
 
   /**
+   * Whether a node would have reported a message by now, if it had it.
+   * @param {string} id
+   * @param {number} node
+   * @param {number} time
+   */
+  hasReported(id, node, time) {
+    const [sent, state] = [this.messages.get(id)?.sent, latest(this.states.get(node), time)];
+    if (!this.isReported) return true;
+    if (sent === undefined || this.missedAt.receipts >= sent) return false;
+    return state?.state !== "silent" && !(state?.state === "paused" && state.at >= sent);
+  }
+
+  /**
    * How many of the nodes that are not down have a message. If `isExact` is false, more may have it.
    * @param {string} id
    * @param {number} time
@@ -202,8 +240,7 @@ export class Model {
   coverage(id, time) {
     const nodes = [...this.states.keys()].filter((node) => (this.state(node, time) ?? "down") !== "down");
     const lacking = nodes.filter((node) => !this.receipt(id, node, time));
-    const mayBeMissed = this.missed.at >= (this.messages.get(id)?.sent ?? 0);
-    const isExact = lacking.every((node) => !mayBeMissed && this.state(node, time) !== "silent");
+    const isExact = lacking.every((node) => this.hasReported(id, node, time));
     const have = nodes.length - lacking.length;
     return { have, nodes: nodes.length, fraction: have / Math.max(1, nodes.length), isExact };
   }
@@ -216,8 +253,12 @@ export class Model {
   curve({ id, sent, receipts }, until) {
     const times = new Set([...receipts.values(), ...this.states.values()].flat().map(({ at }) => at));
     const sorted = [...times].filter((at) => sent <= at && at <= until).sort((a, b) => a - b);
-    const points = sorted.map((at) => ({ at, fraction: this.coverage(id, at).fraction }));
-    return points.filter(({ fraction }, index) => fraction !== points[index - 1]?.fraction);
+    const key = `${id} ${sorted.length} ${sorted.at(-1)} ${receipts.size}`;
+    if (key !== this.lastCurve.key) {
+      const points = sorted.map((at) => ({ at, fraction: this.coverage(id, at).fraction }));
+      this.lastCurve = { key, points: points.filter(({ fraction }, index) => fraction !== points[index - 1]?.fraction) };
+    }
+    return this.lastCurve.points;
   }
 
   /** @param {number} time */
@@ -238,21 +279,24 @@ export class Model {
   }
 
   /**
-   * When a datagram is lost, as far as that is known at `time`. Only its sender is known to have lost
-   * it, so it is shown as dying half way.
+   * When a datagram is lost, as far as that is known at `time`. One that a fault drops is shown as
+   * dying half way.
    * @param {Datagram} datagram
    * @param {number} time
    */
-  death({ number, at, arrives, lost, to }, time) {
+  death({ number, at, arrives, lost, from, to }, time) {
     if (lost) return (at + arrives) / 2;
     const dropped = this.dropped.get(number ?? 0);
     if (dropped !== undefined && dropped <= time) return dropped;
+    // A real node delays its datagrams in its own queue, which dies with it.
+    const exit = this.states.get(from)?.find((change) => change.state === "down" && at <= change.at && change.at < arrives);
+    if (this.isReported && exit && exit.at <= time) return exit.at;
     return arrives <= time && this.state(to, arrives) === "down" ? arrives : null;
   }
 
   /**
    * What a datagram is for. A copy counts as a first copy unless its receiver is known to get the
-   * message in another way.
+   * message in another way. It is just a copy if that report may be missing.
    * @param {Datagram} datagram
    * @returns {Mark}
    */
@@ -261,13 +305,15 @@ export class Model {
     if (purpose === "repair" || purpose === "signal") return purpose;
     // Calls of a pull strategy are idle traffic, but they are how messages spread.
     if (purpose === "idle") return datagram.frames.some(({ kind }) => kind === "call" || kind === "reply") ? "signal" : "idle";
-    const isFirst = (/** @type {string} */ id) => {
+    const markFor = (/** @type {string} */ id) => {
       const receipt = this.receipt(id, to, at) ?? this.messages.get(id)?.receipts.get(to)?.find((other) => other.at >= at);
-      if (!receipt || (receipt.at >= at && receipt.path.at(-2) === from)) return true;
+      if (!receipt) return this.hasReported(id, to, at) ? "first" : "copy";
       const isLost = lost || this.death(datagram, Infinity) !== null;
-      return isLost && receipt.at > arrives;
+      const isFirst = isLost ? receipt.at > arrives : receipt.at >= at && receipt.path.at(-2) === from;
+      return isFirst ? "first" : "duplicate";
     };
     const ids = datagram.frames.filter(({ kind }) => ["copy", "manifest", "chunk"].includes(kind)).flatMap((group) => group.ids);
-    return ids.some(isFirst) ? "first" : "duplicate";
+    const marks = ids.map(markFor);
+    return marks.includes("first") ? "first" : marks.includes("copy") ? "copy" : "duplicate";
   }
 }

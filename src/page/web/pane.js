@@ -1,6 +1,6 @@
 // One network with its strategy and its figures. The playground can show two side by side.
 
-import { create, element, find, notify, setOptions, setText } from "./dom.js";
+import { create, element, find, notify, onChoice, setOptions, setText, setValue } from "./dom.js";
 import { percent, plain } from "./drawing.js";
 import { Graph } from "./graph.js";
 import { countUntil } from "./model.js";
@@ -31,7 +31,7 @@ export class Pane {
     element("panes").append(this.root);
     this.graph = new Graph(find("svg", SVGSVGElement, this.root), find("canvas", HTMLCanvasElement, this.root), handlers);
     this.strategy = find(".strategy", HTMLSelectElement, this.root);
-    this.strategy.addEventListener("change", () => handlers.onStrategy(this.strategy.value));
+    onChoice(this.strategy, () => handlers.onStrategy(this.strategy.value));
     this.part(".zoom :first-child").addEventListener("click", () => this.graph.zoom(1.4));
     this.part(".zoom :last-child").addEventListener("click", () => this.graph.zoom(1 / 1.4));
     this.part(".save").addEventListener("click", () => this.save().catch(notify));
@@ -48,7 +48,8 @@ export class Pane {
     const { text } = await ask({ ask: "experiment", run: this.source.run });
     const href = URL.createObjectURL(new Blob([text], { type: "application/toml" }));
     Object.assign(create("a"), { href, download: "playground.toml" }).click();
-    URL.revokeObjectURL(href);
+    // Safari reads it only after this task.
+    setTimeout(() => URL.revokeObjectURL(href), 60_000);
     const { file } = this.source.run;
     notify(`Saved. ${file ? `Put ${file.particulars.file} beside it, then run` : "Run"}: gossip run-experiment playground.toml`);
   }
@@ -67,12 +68,16 @@ export class Pane {
     this.graph.drawDatagrams(model, view, !(this.source instanceof Simulated));
   }
 
-  /** @param {View} view */
-  drawFigures({ time, message: id }) {
+  /**
+   * @param {View} view
+   * @param {boolean} isSettled Whether no action is waiting to take effect.
+   */
+  drawFigures({ time, message: id }, isSettled) {
     const { model, layout } = this.source;
     const strategy = model.strategy(time) ?? "";
     const names = [...new Set([...this.strategies, strategy])];
     setOptions(this.strategy, names.map((name) => [name, name || "strategy unknown"]), strategy);
+    if (isSettled) setValue(this.strategy, strategy);
     const run = this.source instanceof Simulated ? this.source.run : null;
     const about = [
       run && (run.file?.particulars.file ?? run.topology), counted(layout.nodes.length, run ? "node" : "real node"),
@@ -82,9 +87,9 @@ export class Pane {
     const message = model.messages.get(id);
     const { have, nodes, fraction, isExact } = model.coverage(id, time);
     setText(this.part(".coverage"), message ? `${isExact ? "" : "≥ "}${percent(fraction)}, ${have} of ${nodes}` : "–");
-    const bound = model.missed.datagrams > 0 ? "≥ " : "";
-    setText(this.part(".copies"), message ? bound + plain(countUntil(message.copies, time)) : "–");
+    const bound = (/** @type {number} */ since) => (model.missedAt.datagrams >= since ? "≥ " : "");
+    setText(this.part(".copies"), message ? bound(message.sent) + plain(countUntil(message.copies, time)) : "–");
     const { datagrams, bytes } = model.cost(time);
-    setText(this.part(".cost"), `${bound}${counted(datagrams, "datagram")}, ${(bytes / 1000).toFixed(1)} kB`);
+    setText(this.part(".cost"), `${bound(0)}${counted(datagrams, "datagram")}, ${(bytes / 1000).toFixed(1)} kB`);
   }
 }

@@ -37,6 +37,11 @@ export function installSettings({ topologies, strategies }, current, start) {
     }).then(() => dialog.close(), (error) => setText(element("settings-error"), error.message));
   };
   element("settings-start").addEventListener("click", submit);
-  element("fields").addEventListener("keydown", ({ key, target }) => { if (key === "Enter" && target instanceof HTMLInputElement) submit(); });
+  element("fields").addEventListener("keydown", (event) => {
+    if (event.key !== "Enter" || !(event.target instanceof HTMLInputElement)) return;
+    // Otherwise the key would also press the button that gets the focus back.
+    event.preventDefault();
+    submit();
+  });
   element("settings-cancel").addEventListener("click", () => dialog.close());
 }

@@ -13,13 +13,16 @@ import { ask } from "./transport.js";
 
 /** The most simulated time in one request. */
 const PERIOD_MAX = 5e6;
+const RETRY_MS = 5000;
 
 export class Simulated {
-  model = new Model();
+  model = new Model(false);
   /** All events up to this time are in the model. It is negative before the first. */
   until = -1;
   /** Whether the run has reached a limit. */
   hasEnded = false;
+  /** After a failed request, the time of `performance.now()` at which to try again. */
+  retryAt = 0;
   /** Requests are made one after another. */
   queue = Promise.resolve();
   isFilling = false;
@@ -49,16 +52,17 @@ export class Simulated {
 
   /**
    * Fetches more events if they end soon after this time. Whether a copy is a duplicate depends on
-   * what arrives before it, so they must reach at least one link delay further.
+   * what arrives before it, so they must reach at least one flight further. A step
+   * forward looks a second ahead.
    * @param {number} time
    */
   async fill(time) {
-    const lookahead = Math.max(500_000, 1_500 * this.run["delay-ms"]);
-    if (this.isFilling || this.hasEnded || this.until >= time + lookahead) return;
+    const lookahead = Math.max(1_050_000, 1_500 * this.run["delay-ms"], 1.5 * this.model.longestFlight);
+    if (this.isFilling || this.hasEnded || this.until >= time + lookahead || performance.now() < this.retryAt) return;
     this.isFilling = true;
-    const until = Math.ceil(time + 1.5 * lookahead);
+    const until = Math.ceil(time + lookahead + 250_000);
     await this.enqueue(() => this.fetchEvents(this.run, this.until, until)).catch((error) => {
-      this.hasEnded = true;
+      this.retryAt = performance.now() + RETRY_MS;
       throw error;
     }).finally(() => { this.isFilling = false; });
   }
@@ -75,7 +79,7 @@ export class Simulated {
     const batch = await ask({ ask: "events", run, ...period });
     if (after < this.until) {
       const kept = this.model.events.slice(0, countUntil(this.model.events, after));
-      this.model = new Model();
+      this.model = new Model(false);
       for (const event of kept) this.model.add(event);
     }
     for (const event of batch.events) this.model.add(event);
@@ -84,14 +88,14 @@ export class Simulated {
 
   /**
    * Forks the run: later actions are discarded, and the engine replays the rest from the seed.
-   * @param {Action} action
+   * @param {Action | null} action
    * @param {number} time A whole number of milliseconds.
    */
   act(action, time) {
     return this.enqueue(() => {
       const earlier = this.run.actions.filter((step) => step["at-ms"] * 1000 < time);
-      const run = { ...this.run, actions: [...earlier, { "at-ms": time / 1000, ...action }] };
-      return this.fetchEvents(run, Math.min(this.until, time - 1), time + 500_000);
+      const run = { ...this.run, actions: action ? [...earlier, { "at-ms": time / 1000, ...action }] : earlier };
+      return this.fetchEvents(run, Math.min(this.until, time - 1), time + 1_300_000);
     });
   }
 }

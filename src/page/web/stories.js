@@ -1,7 +1,8 @@
 // Guided stories. Each asks for a prediction, plays its runs, and reads the answer from their events.
 
-import { create, element, notify, select, setText } from "./dom.js";
+import { create, element, notify, onChoice, select, setText } from "./dom.js";
 import { percent, span } from "./drawing.js";
+import { countUntil } from "./model.js";
 import { counted } from "./words.js";
 
 /** @import { Model } from "./model.js" */
@@ -35,7 +36,7 @@ function spread(model, time, id = "1.1") {
   const message = model.messages.get(id);
   if (!message) throw new Error(`message ${id} was not sent`);
   const lastAt = model.curve(message, time).at(-1)?.at ?? message.sent;
-  return { ...model.coverage(id, time), lastAt, took: lastAt - message.sent, copies: message.copies.length };
+  return { ...model.coverage(id, time), lastAt, took: lastAt - message.sent, copies: countUntil(message.copies, time) };
 }
 
 /** @type {Story[]} */
@@ -124,7 +125,7 @@ export class Stories {
     this.clock = clock;
     this.load = load;
     this.list.append(...STORIES.map(({ title }, index) => new Option(`${index + 1}. ${title}`, String(index))));
-    this.list.addEventListener("change", () => this.begin(this.list.selectedIndex - 1).catch(notify));
+    onChoice(this.list, () => this.begin(this.list.selectedIndex - 1).catch(notify));
     element("story-next").addEventListener("click", () => this.begin(this.list.selectedIndex).catch(notify));
     element("story-skip").addEventListener("click", () => clock.seek(clock.stopAt));
     element("story-close").addEventListener("click", () => this.close());
@@ -158,6 +159,7 @@ export class Stories {
     element("story-choices").replaceChildren(...buttons);
     element("story-skip").hidden = element("story-next").hidden = true;
     element("story").hidden = false;
+    buttons[0].focus({ preventScroll: true });
     element("story").scrollIntoView({ block: "nearest" });
   }
 

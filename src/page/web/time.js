@@ -70,7 +70,8 @@ export class Clock {
    */
   step(models, view, direction) {
     let distance = STEP_MAX;
-    for (const { events, longestFlight } of models) {
+    for (const model of models) {
+      const [events, { longestFlight }] = [model.eventsFor(view.groups), model];
       const near = events.slice(countUntil(events, view.time - STEP_MAX - longestFlight), countUntil(events, view.time + STEP_MAX));
       for (const event of near.filter((it) => isShown(it, view))) {
         for (const moment of event.event === "datagram" ? [(event.at + event.arrives) / 2, event.arrives] : [event.at]) {

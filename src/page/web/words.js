@@ -28,8 +28,8 @@ export const FRAME_GROUPS = {
   },
 };
 
-/** The filters that start switched off. */
-export const QUIET_GROUPS = ["membership", "heartbeats"];
+/** The filters that start switched on. */
+export const LOUD_GROUPS = new Set(["copies", "acknowledgements", "strategy signals", "repair"]);
 
 const KINDS = new Map(Object.entries(FRAME_GROUPS).flatMap(([group, kinds]) =>
   Object.entries(kinds).map(([kind, words]) => /** @type {const} */ ([kind, { group, words }]))));

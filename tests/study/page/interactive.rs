@@ -108,11 +108,13 @@ fn sends_crashes_partitions_and_heals(page: &Page) {
     page.until_text(".coverage", "100 %, 6 of 6");
 
     page.click("[data-node='6']");
+    page.until_text("#details", "Node 6");
     page.click("#kill");
     page.until_text(".coverage", "100 %, 5 of 5");
     page.until_text("#commands", "gossip kill-node 6");
 
     page.browser.fill("#selection", "1-2");
+    page.until_count("#cut:not([hidden])", 1);
     page.click("#partition");
     page.until_text("#commands", "gossip partition-network 1-2 3-6");
     page.send(2, MARKUP);
@@ -175,17 +177,47 @@ fn rewinds_forks_and_shares(page: &Page) {
     page.browser.eval("document.querySelector('[data-node=\"1\"]').focus()");
     page.browser.press(if page.is_left_of(1, 2) { ARROW_RIGHT } else { ARROW_LEFT });
     page.browser.press(ENTER);
+    page.until_text("#details", "Node 2");
     page.click("#pause");
     page.until_count(".node.paused[data-node='2']", 2);
 }
 
+fn builds_changes_and_saves_a_network(page: &Page) {
+    page.go("");
+    page.click("#new");
+    page.browser.click_on("#set-topology :nth-child(2)");
+    page.browser.fill("#set-nodes", "300");
+    page.click("#settings-start");
+    page.browser.fill("#set-nodes", &format!("3{ENTER}"));
+    page.until_count(".node.up", 3);
+    page.until_count("dialog[open]", 0);
+    page.seek(1_000);
+    page.browser.fill("#selection", "2,3");
+    page.click("#cut");
+    page.until_text("#commands", "--from 2-3 --to 2-3 --loss 100%");
+    page.browser.click_on(".strategy [value='tree']");
+    page.until_text("#commands", "set-strategy tree");
+    page.send(1, "fig");
+    page.until_text("#commands", "send-message");
+    page.seek(1_500);
+    page.until_text(".coverage", "2 of 3");
+    page.until_count(".link.cut:not([d=''])", 1);
+
+    page.browser.eval("URL.createObjectURL = (blob) => { blob.text().then((text) => { window.saved = text; }); return 'data:,'; }");
+    page.click(".save");
+    page.browser.until("window.saved?.includes('loss-percent = 100')");
+}
+
 fn refuses_bad_links(page: &Page) {
     let markup = json!([{ "topology": MARKUP }]);
-    for fragment in
-        [link(&json!([{ "nodes": 1_000_000 }])), link(&markup), "#v1.W3s".into(), "#v2.x".into()]
-    {
+    for (fragment, reason) in [
+        (link(&json!([{ "nodes": 1_000_000 }])), "256"),
+        (link(&markup), "topology"),
+        ("#v1.W3s".into(), "incomplete"),
+        ("#v2.x".into(), "later release"),
+    ] {
         page.go(&fragment);
-        page.browser.until("document.getElementById('notice').checkVisibility()");
+        page.until_text("#notice", reason);
         page.until_count(".node", 16);
         page.until_count("img, b", 0);
     }
@@ -210,6 +242,7 @@ fn plays_everything(url: &str) {
     let page = Page::open(url);
     plays_the_basics(&page);
     rewinds_forks_and_shares(&page);
+    builds_changes_and_saves_a_network(&page);
     refuses_bad_links(&page);
     finishes_each_story(&page);
     page.finish();
@@ -237,8 +270,20 @@ fn live_network_works() {
     lab.ok("heal-network");
     lab.ok("add-node");
     page.until_text(".coverage", "7 of 7");
+    page.browser.click_on("#slow-motion [value='200']");
+    page.until_text("#commands", "--delay 200ms");
+    page.until_text("#log", "slow motion");
+    lab.ok("heal-network");
+    page.browser.until("document.getElementById('slow-motion').value === '0'");
+    // In a burst, the page says that it missed events, and still has the latest message.
+    served.suspended(|| {
+        lab.send_many(1, 1_000);
+        lab.ok("wait-message last");
+    });
+    page.until_text("#missed", "missed");
+    page.until_text("#message", "1.1001");
     served.interrupt();
-    page.browser.until("document.getElementById('notice').checkVisibility()");
+    page.until_text("#notice", "has ended");
     page.finish();
 }
 

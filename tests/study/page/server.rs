@@ -127,11 +127,37 @@ fn slow_motion_outlasts_healing_and_ends_with_the_command() {
 }
 
 #[test]
+fn equal_faults_and_later_networks_are_left_alone() {
+    let lab = Lab::new();
+    lab.start("line -n 2");
+    let served = Served::start(&lab, "open-network");
+    let slow_motion = |milliseconds: u32| {
+        served.ask(&json!({ "ask": "slow-motion", "milliseconds": milliseconds }))
+    };
+    slow_motion(30);
+    lab.ok("heal-network");
+    lab.ok("inject-faults --delay 30ms");
+    assert_eq!((slow_motion(0), lab.record().faults.len()), (json!({}), 1));
+    slow_motion(20);
+    let mut events = follow(&served);
+    events.find(|event| event["state"] == "up");
+    served.suspended(|| {
+        lab.ok("stop-network");
+        lab.start("line -n 2");
+        lab.ok("inject-faults --delay 20ms");
+    });
+    events.find(|event| event["state"] == "down");
+    served.wait();
+    assert_eq!(lab.record().faults.len(), 1);
+}
+
+#[test]
 fn encrypted_nodes_report_their_frames_and_what_they_omit() {
     let lab = Lab::new();
     lab.start("line -n 2 --encrypt");
     let served = Served::start(&lab, "open-network");
     let mut events = follow(&served);
+    events.by_ref().filter(|event| event["state"] == "up").nth(1);
     let action = json!({ "do": "send", "node": 1, "text": "-n 'it'" });
     assert_eq!(served.ask(&json!({ "ask": "act", "action": action })), json!({}));
     let copy = json!({ "kind": "copy", "ids": ["1.1"] });
@@ -195,13 +221,19 @@ fn actions_exclude_other_messages_and_events() {
     let send = "[[actions]]\nat-ms = 5\ndo = 'send'\nnode = 9\ntext = 'fig'\n";
     let check = |keys: &str, actions: &str| {
         fs::write(lab.directory().join("a.toml"), format!("{keys}\n{actions}")).unwrap();
-        lab.run("run-experiment a.toml --check").code
+        lab.run("run-experiment a.toml --check")
     };
-    assert_eq!(check("strategy = ['flood', 'tree']\nloss = '5%'", send), Some(0));
-    for keys in
-        ["messages = 2", "kill = 3", "world = 'both'", "num-nodes = 8", "time-limit = '4ms'"]
-    {
-        assert_eq!(check(keys, send), Some(2), "{keys}");
+    check("strategy = ['flood', 'tree']\nloss = '5%'", send).ok("a sweep with actions");
+    for (keys, actions, culprit) in [
+        ("messages = 2", send, "messages"),
+        ("kill = 3", send, "kill"),
+        ("world = 'both'", send, "world"),
+        ("num-nodes = 8", send, "node 9"),
+        ("time-limit = '4ms'", send, "time limit"),
+        ("", "[[actions]]\nat-ms = 5\ndo = 'heal'", "message"),
+    ] {
+        let run = check(keys, actions);
+        let names_both = run.stderr.contains("[[actions]]") && run.stderr.contains(culprit);
+        assert!(run.code == Some(2) && names_both, "{run:?}");
     }
-    assert_eq!(check("", "[[actions]]\nat-ms = 5\ndo = 'heal'"), Some(2));
 }

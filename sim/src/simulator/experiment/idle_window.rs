@@ -34,7 +34,8 @@ impl IdleWindow {
         if workload.churn.is_some() {
             detection = 2 * timing.suspect_after;
         }
-        for (_, incident) in &experiment.incidents {
+        let scripted: Vec<_> = workload.script.iter().filter_map(|step| step.incident()).collect();
+        for (_, incident) in experiment.incidents.iter().chain(&scripted) {
             match incident {
                 Incident::SetStrategy(later) => strategy = *later,
                 // A silent neighbour is suspected, and then probed for about as long again.

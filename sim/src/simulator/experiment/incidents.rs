@@ -70,6 +70,25 @@ impl Incident {
     }
 }
 
+impl Step {
+    /// The step as an incident with its time, if it is one.
+    #[must_use]
+    pub fn incident(&self) -> Option<(Duration, Incident)> {
+        let named = |nodes: &[u32]| Chosen::Nodes(ranges(nodes));
+        let incident = match &self.operation {
+            Operation::Kill { nodes } => Incident::Kill(named(nodes)),
+            Operation::Start { nodes } => Incident::Start(named(nodes)),
+            Operation::Pause { nodes } => Incident::Pause(named(nodes)),
+            Operation::Resume { nodes } => Incident::Resume(named(nodes)),
+            Operation::Partition { nodes } => Incident::Partition(named(nodes)),
+            Operation::SetStrategy { strategy } => Incident::SetStrategy(strategy.0),
+            Operation::Heal {} => Incident::Heal,
+            Operation::Send { .. } | Operation::Degrade(_) | Operation::Drop { .. } => return None,
+        };
+        Some((self.at(), incident))
+    }
+}
+
 /// A selection of nodes for an incident.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Chosen {
@@ -155,35 +174,21 @@ impl Plan {
     fn follow(&mut self, script: &[Step], experiment: &Experiment) {
         let mut rules = everywhere(experiment.effect);
         for step in script {
-            let (after, named) = (step.at(), |nodes: &[u32]| Chosen::Nodes(ranges(nodes)));
-            let incident = match &step.operation {
+            match &step.operation {
                 Operation::Send { node, text } => {
-                    if self.node_states[*node as usize - 1] == Life::Up {
-                        let (node, text, relays) = (*node, text.clone(), experiment.relays);
-                        self.actions.push((after, Action::Send { node, text, relays }));
-                        self.messages += 1;
-                    }
-                    continue;
+                    let (node, text, relays) = (*node, text.clone(), experiment.relays);
+                    self.actions.push((step.at(), Action::Send { node, text, relays }));
+                    self.messages += 1;
                 }
                 Operation::Degrade(degradation) => {
                     rules.push(degradation.rule());
-                    self.actions.push((after, Action::Faults(rules.clone())));
-                    continue;
+                    self.actions.push((step.at(), Action::Faults(rules.clone())));
                 }
-                // The network has these numbers from the start.
-                Operation::Drop { .. } => continue,
-                Operation::Kill { nodes } => Incident::Kill(named(nodes)),
-                Operation::Start { nodes } => Incident::Start(named(nodes)),
-                Operation::Pause { nodes } => Incident::Pause(named(nodes)),
-                Operation::Resume { nodes } => Incident::Resume(named(nodes)),
-                Operation::Partition { nodes } => Incident::Partition(named(nodes)),
-                Operation::SetStrategy { strategy } => Incident::SetStrategy(strategy.0),
-                Operation::Heal {} => {
-                    rules.clear();
-                    Incident::Heal
-                }
-            };
-            self.plan_incident(after, incident);
+                Operation::Heal {} => rules.clear(),
+                // The network has the datagrams to drop from the start.
+                _ => {}
+            }
+            step.incident().into_iter().for_each(|(at, incident)| self.plan_incident(at, incident));
         }
     }
 

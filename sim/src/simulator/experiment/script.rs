@@ -8,8 +8,12 @@ use std::time::Duration;
 use gossip_protocol::{Effect, FaultRule, NodeRanges, StrategyChoice};
 use serde::{Deserialize, Serialize};
 
+use crate::simulator::Life;
+
 /// The most steps in a script.
 pub const STEPS_MAX: usize = 500;
+/// The most faults that are active at once, as on processes.
+const FAULTS_MAX: usize = 64;
 /// The longest text of a message, in bytes.
 pub const TEXT_BYTES_MAX: usize = 1_000;
 /// The longest delay of a link or a fault, in milliseconds.
@@ -86,6 +90,12 @@ pub enum ScriptError {
     /// A node does not exist.
     #[error("node {0} does not exist")]
     UnknownNode(u32),
+    /// A sender is down or paused.
+    #[error("node {0} is not running when it should send")]
+    SenderDown(u32),
+    /// Too many faults come without a heal.
+    #[error("at most {FAULTS_MAX} faults can be active at once")]
+    TooManyFaults,
     /// A list of nodes is empty or not ascending.
     #[error("a list of nodes must be in ascending order, and not empty")]
     NodeList,
@@ -93,7 +103,7 @@ pub enum ScriptError {
     #[error("a partition must leave some nodes on the other side")]
     OneSided,
     /// A text is empty, exceeds [`TEXT_BYTES_MAX`], or cannot be an argument of a command.
-    #[error("a text must have 1 to {TEXT_BYTES_MAX} bytes, and no NUL character")]
+    #[error("a text must have 1 to {TEXT_BYTES_MAX} bytes without NUL, and not be just `-`")]
     Text,
     /// A [`Degradation`] is out of range or does nothing.
     #[error("a fault needs a loss of 1 to 100 % or a delay of 1 to {DELAY_MS_MAX} ms")]
@@ -115,8 +125,32 @@ pub fn check(script: &[Step], nodes: u32, time_limit: Duration) -> Result<(), Sc
     if let Some(last) = script.last().filter(|last| last.at() > time_limit) {
         return Err(ScriptError::TooLate(last.at_ms));
     }
-    let nodes: Vec<u32> = (1..=nodes).collect();
-    script.iter().try_for_each(|step| step.operation.check(&nodes))
+    let all: Vec<u32> = (1..=nodes).collect();
+    let (mut lives, mut fault_count) = (vec![Life::Up; all.len()], 0);
+    for Step { operation, .. } in script {
+        operation.check(&all)?;
+        let mut change = |nodes: &[u32], from: &[Life], to| {
+            for index in nodes.iter().map(|node| *node as usize - 1) {
+                lives[index] = if from.contains(&lives[index]) { to } else { lives[index] };
+            }
+        };
+        match operation {
+            Operation::Kill { nodes } => change(nodes, &[Life::Up, Life::Paused], Life::Crashed),
+            Operation::Start { nodes } => change(nodes, &[Life::Crashed], Life::Up),
+            Operation::Pause { nodes } => change(nodes, &[Life::Up], Life::Paused),
+            Operation::Resume { nodes } => change(nodes, &[Life::Paused], Life::Up),
+            Operation::Send { node, .. } if lives[*node as usize - 1] != Life::Up => {
+                return Err(ScriptError::SenderDown(*node));
+            }
+            Operation::Degrade(_) | Operation::Partition { .. } if fault_count == FAULTS_MAX => {
+                return Err(ScriptError::TooManyFaults);
+            }
+            Operation::Degrade(_) | Operation::Partition { .. } => fault_count += 1,
+            Operation::Heal {} => fault_count = 0,
+            _ => {}
+        }
+    }
+    Ok(())
 }
 
 /// The number of messages in a script.
@@ -157,7 +191,9 @@ impl Operation {
         };
         match self {
             Self::Send { text, .. }
-                if !(1..=TEXT_BYTES_MAX).contains(&text.len()) || text.contains('\0') =>
+                if !(1..=TEXT_BYTES_MAX).contains(&text.len())
+                    || text.contains('\0')
+                    || text == "-" =>
             {
                 Err(ScriptError::Text)
             }
