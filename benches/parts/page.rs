@@ -28,7 +28,7 @@ const HELPERS: &str = "
     const frame = () => new Promise(requestAnimationFrame);
     const until = async (isDone) => { while (!isDone()) await frame(); await frame(); };
     const seek = (ms) => {
-        get('seek').max = get('seek').value = ms;
+        get('seek').value = get('seek').max = ms;
         get('seek').dispatchEvent(new Event('input'));
         return until(() => get('time').textContent === `${(ms / 1000).toFixed(3)} s`);
     };

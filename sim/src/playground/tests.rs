@@ -17,7 +17,7 @@ fn events(playground: &mut Playground, run: &Value, after: Option<u64>, until: u
     answer["events"].as_array().unwrap_or_else(|| panic!("{answer}")).clone()
 }
 
-fn of_kind<'a>(events: &'a [Value], kind: &'a str) -> impl Iterator<Item = &'a Value> {
+fn of_kind<'a>(events: &'a [Value], kind: &'a str) -> impl DoubleEndedIterator<Item = &'a Value> {
     events.iter().filter(move |event| event["event"] == kind)
 }
 
@@ -25,19 +25,24 @@ fn has_frame(datagram: &Value, kind: &str) -> bool {
     datagram["frames"].as_array().unwrap().iter().any(|frames| frames["kind"] == kind)
 }
 
+/// A run with every kind of action.
 fn eventful_run() -> Value {
-    json!({ "topology": "random 3", "nodes": 8, "seed": "7", "delay-ms": 100, "actions": [
+    let mut run = json!({ "topology": "random 3", "nodes": 8, "seed": "7", "delay-ms": 100, "actions": [
         { "at-ms": 900, "do": "degrade", "nodes": [], "loss-percent": 20, "delay-ms": 5 },
         { "at-ms": 1000, "do": "send", "node": 1, "text": "fig" },
         { "at-ms": 1050, "do": "kill", "nodes": [2] },
         { "at-ms": 1100, "do": "pause", "nodes": [3] },
         { "at-ms": 1500, "do": "partition", "nodes": [1, 4] },
-        { "at-ms": 1600, "do": "drop", "datagram": 150 },
         { "at-ms": 2000, "do": "set-strategy", "strategy": "tree" },
         { "at-ms": 2500, "do": "heal" },
         { "at-ms": 2600, "do": "start", "nodes": [2] },
         { "at-ms": 2600, "do": "resume", "nodes": [3] },
-    ] })
+    ] });
+    let recent = events(&mut Playground::default(), &run, Some(2_599), 2_650);
+    let number = &of_kind(&recent, "datagram").next_back().unwrap()["number"];
+    let drop = json!({ "at-ms": 2651, "do": "drop", "datagram": number });
+    run["actions"].as_array_mut().unwrap().push(drop);
+    run
 }
 
 #[test]
@@ -164,8 +169,10 @@ fn mutated_requests_never_panic() {
         }
     }
     let (mut playground, mut answered) = (Playground::default(), 0);
+    let run = eventful_run();
     for seed in 0..500 {
-        let mut request = json!({ "ask": "events", "run": eventful_run(), "after": 2_000_000, "until": 3_000_000 });
+        let mut request =
+            json!({ "ask": "events", "run": run, "after": 2_000_000, "until": 3_000_000 });
         mutate(&mut request, &mut Xoshiro256PlusPlus::seed_from_u64(seed));
         let answer = ask(&mut playground, &request);
         assert!(!answer["error"].to_string().contains("invariant"), "{request}: {answer}");

@@ -72,7 +72,7 @@ impl Page {
     /// Pauses at a time in milliseconds.
     fn seek(&self, time: u32) {
         self.browser.eval(&format!(
-            "const seek = document.getElementById('seek'); seek.max = seek.value = {time}; \
+            "const seek = document.getElementById('seek'); seek.value = seek.max = {time}; \
              seek.dispatchEvent(new Event('input'))"
         ));
         self.until_text("#time", &format!("{:.3}", f64::from(time) / 1e3));
