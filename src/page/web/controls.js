@@ -12,7 +12,7 @@ import { faultText, framesText, rangesOf, rangesText, receiptText } from "./word
 
 /** @type {Record<string, NodeState[]>} The states of the nodes that each action applies to. */
 const NODE_ACTIONS = { kill: ["up", "paused", "silent"], start: ["down"], pause: ["up", "silent"], resume: ["paused"] };
-const COMMANDS_SHOWN = 4;
+const COMMANDS_SHOWN = 3;
 const MESSAGES_SHOWN = 10;
 
 /**
@@ -79,7 +79,8 @@ export class Controls {
     const { commands } = source.model;
     const lines = commands.slice(0, countUntil(commands, view.time)).map(({ command }) => command);
     element("terminal").hidden = lines.length === 0;
-    setText(element("commands"), [...(source instanceof Simulated ? [source.command] : []), ...lines].slice(-COMMANDS_SHOWN).join("\n"));
+    const start = source instanceof Simulated ? [source.command] : [];
+    setText(element("commands"), [...start, ...(lines.length > COMMANDS_SHOWN ? ["# …"] : []), ...lines.slice(-COMMANDS_SHOWN)].join("\n"));
     this.drawNode(source, view);
   }
 

@@ -101,7 +101,7 @@ export class Graph extends Viewport {
     super(svg);
     this.canvas = canvas;
     this.pointing = pointing;
-    const classes = ["link", "link unsure", "link degraded", "link cut", "tree", "link picked", "path"];
+    const classes = ["link", "link unsure", "tree", "link degraded", "link cut", "link picked", "path"];
     /** One path for all lines of a class. */
     this.lines = new Map(classes.map((name) => [name, make("path", { class: name }, svg)]));
     this.nodeLayer = make("g", {}, svg);

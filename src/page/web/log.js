@@ -51,7 +51,7 @@ export function drawLegend() {
     context.scale(1.6 * width, 1.6 * width);
     drawMark(context, /** @type {Mark} */ (name));
   }
-  legend.append(create("span", "Filled nodes have the message, and it came over the thick links."));
+  legend.append(create("span", "Filled nodes have the message. It came from the double ring, over the thick links."));
 }
 
 export class Log {

@@ -51,7 +51,7 @@ class Page {
   constructor(hello) {
     this.hello = hello;
     this.clock = new Clock(!hello.canRewind);
-    this.stories = new Stories(this.clock, (runs) => this.enqueue(() => this.load(runs)));
+    this.stories = new Stories(this.clock, (runs) => this.enqueue(() => this.load(runs, true)));
     this.controls = new Controls(this.view, (action, isForOnePane) => this.act(action, isForOnePane), (change) => this.choose(change));
     this.log = new Log((event) => this.highlight(event));
     this.diagram = new Diagram((event) => this.highlight(event));
@@ -90,7 +90,10 @@ class Page {
   }
 
   async startPlayground() {
-    installSettings(this.hello, () => this.runs[0], (run) => this.enqueue(() => this.load([run])));
+    installSettings(this.hello, () => this.runs[0], (run) => this.enqueue(() => {
+      const compared = this.runs.slice(1).map(({ strategy }) => ({ ...run, strategy }));
+      return this.load([run, ...compared], true);
+    }));
     element("previous").addEventListener("click", () => this.step(-1));
     element("next").addEventListener("click", () => this.step(1));
     element("compare").addEventListener("click", () => this.enqueue(() => this.toggleComparison()).catch(notify));
@@ -108,7 +111,7 @@ class Page {
       await this.load(location.hash ? decodeLink(location.hash) : [this.hello.run]);
     } catch (error) {
       if (this.panes.length === 0) await this.load([this.hello.run]);
-      history.replaceState(null, "", encodeLink(this.runs));
+      this.record(false);
       notify(`Cannot open the link: ${/** @type {Error} */ (error).message}`);
     }
   }
@@ -116,8 +119,9 @@ class Page {
   /**
    * Plays these runs from the start, each in a pane.
    * @param {unknown[]} runs
+   * @param {boolean} discards Whether the current runs are given up, so that Back should restore them.
    */
-  async load(runs) {
+  async load(runs, discards = false) {
     const sources = await Promise.all(runs.map((run) => Simulated.open(run)));
     if (sources.some(({ run }) => run.nodes !== sources[0].run.nodes)) throw new Error("both panes must have the same number of nodes");
     this.stories.close();
@@ -125,8 +129,17 @@ class Page {
     const lastAction = Math.max(0, ...sources.map(({ run }) => run.actions.at(-1)?.["at-ms"] ?? 0));
     Object.assign(this.clock, { target: 0, isPlaying: true, explored: lastAction && lastAction * 1000 + 5e6 });
     setAttribute(element("compare"), "aria-pressed", String(sources.length > 1));
-    history.replaceState(null, "", encodeLink(this.runs));
+    this.record(discards);
     notify(null);
+  }
+
+  /**
+   * Puts the runs into the address, and marks their actions on the time line.
+   * @param {boolean} isNewEntry Whether the browser's history keeps the previous address.
+   */
+  record(isNewEntry) {
+    history[isNewEntry ? "pushState" : "replaceState"](null, "", encodeLink(this.runs));
+    element("action-times").replaceChildren(...this.runs[0].actions.map((step) => new Option("", String(step["at-ms"]))));
   }
 
   /** @param {(Simulated | Live)[]} sources */
@@ -214,13 +227,15 @@ class Page {
       if (panes !== this.panes) return;
       // The action comes after everything that is already shown.
       const time = (Math.floor(this.view.time / 1000) + 1) * 1000;
+      const discards = this.runs.some(({ actions }) => actions.some((step) => step["at-ms"] * 1000 >= time));
       for (const pane of [...panes].sort((a, b) => Number(b === focused) - Number(a === focused))) {
         await pane.source.act(isForOnePane && pane !== focused ? null : action, time);
       }
       if (!this.hello.canRewind) return;
       this.stories.close();
       this.view.time = this.clock.target = this.clock.explored = time;
-      history.replaceState(null, "", encodeLink(this.runs));
+      this.record(discards);
+      if (discards) notify("The run forks here, without its later actions. The browser's Back button restores them.");
     }).catch(notify);
   }
 
@@ -233,12 +248,13 @@ class Page {
     const click = (/** @type {string} */ id) => () => element(id).offsetParent && element(id).click();
     const graph = this.focused?.graph;
     const action = new Map([
-      [" ", click("play")], [",", click("previous")], [".", click("next")], ["s", click("send")],
+      [" ", click("play")], [",", click("previous")], [".", click("next")],
+      ["s", click("send")], ["c", click("kill")], ["h", click("heal")],
       ["escape", () => this.selectNodes([], false)],
       ["+", () => graph?.zoom(1.4)], ["-", () => graph?.zoom(1 / 1.4)], ["f", () => graph?.fit()],
     ]).get(key.toLowerCase());
     if (!action) return;
-    if (!(event.repeat && key.toLowerCase() === "s")) action();
+    if (!(event.repeat && /^[sch]$/i.test(key))) action();
     event.preventDefault();
   }
 

@@ -86,6 +86,7 @@ export class Pane {
     setText(this.part(".about"), about.filter(Boolean).join(" · "));
     const message = model.messages.get(id);
     const { have, nodes, fraction, isExact } = model.coverage(id, time);
+    setText(this.part(".which"), message ? `Coverage of message ${id}` : "Coverage");
     setText(this.part(".coverage"), message ? `${isExact ? "" : "≥ "}${percent(fraction)}, ${have} of ${nodes}` : "–");
     const bound = (/** @type {number} */ since) => (model.missedAt.datagrams >= since ? "≥ " : "");
     setText(this.part(".copies"), message ? bound(message.sent) + plain(countUntil(message.copies, time)) : "–");

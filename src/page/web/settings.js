@@ -15,7 +15,7 @@ export function installSettings({ topologies, strategies }, current, start) {
   element("new").addEventListener("click", () => {
     const run = current();
     const names = new Set([run.file ? `file:${run.file.particulars.file}` : run.topology, ...topologies]);
-    select("set-topology").replaceChildren(...[...names].map((name) => new Option(name)));
+    select("set-topology").replaceChildren(...[...names].map((name) => new Option(name === "circular" ? "ring (circular)" : name, name)));
     input("set-nodes").valueAsNumber = run.nodes;
     input("set-strategy").value = run.strategy;
     input("set-delay").valueAsNumber = run["delay-ms"];

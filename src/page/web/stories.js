@@ -70,7 +70,7 @@ const STORIES = [
   {
     title: "A partition",
     question: "The network splits in two, and node 1 sends a message on its side. Six seconds later the partition heals, and nobody sends the message again. Does the other side get it?",
-    choices: ["No, the flood is over", "Yes, without anyone's help"],
+    choices: ["No, the flood is over", "Yes, the nodes pass it on by themselves"],
     runs: [{
       topology: "grid", nodes: 16,
       actions: [at(2000, { do: "partition", nodes: [1, 2, 3, 4, 5, 6, 7, 8] }), sendAt(2500), at(8500, { do: "heal" })],
@@ -79,7 +79,7 @@ const STORIES = [
     end: 14e6,
     result([model], end) {
       const [before, after] = [spread(model, 8.5e6), spread(model, end)];
-      return [Number(after.fraction === 1), `During the partition ${before.have} of ${before.nodes} nodes had it, and ${span(Math.max(0, after.lastAt - 8.5e6))} after the heal ${after.have} did. Nodes keep probing the peers that they lost. Once linked again, they compare summaries of their messages and fetch what is missing. This is anti-entropy.`];
+      return [Number(after.fraction === 1), `During the partition ${before.have} of ${before.nodes} nodes had it. Within ${span(Math.max(0, after.lastAt - 8.5e6))} of the heal, it had reached ${counted(after.have, "node")}. Nodes keep probing the peers that they lost, and try new ones: hence the new links. Once linked again, they compare summaries of their messages and fetch what is missing. This is anti-entropy.`];
     },
   },
   {
@@ -181,6 +181,10 @@ export class Stories {
     if (!story || prediction === null || time < story.end) return;
     const [right, text] = story.result(models, story.end);
     setText(element("story-result"), `${prediction === right ? "Right." : `It was “${story.choices[right]}”.`} ${text}`);
+    const buttons = element("story-choices").children;
+    buttons[prediction].removeAttribute("aria-pressed");
+    buttons[prediction].className = "wrong";
+    buttons[right].className = "right";
     this.prediction = null;
     this.clock.stopAt = Infinity;
     element("story-skip").hidden = true;

@@ -23,7 +23,7 @@ struct Page {
 impl Page {
     fn open(url: &str) -> Self {
         let browser = Browser::start(&make_directory());
-        browser.screen((1366, 900), "light", "no-preference");
+        browser.screen((1100, 800), "light", "no-preference");
         let page = Self { browser, url: url.into() };
         page.go("");
         page
@@ -168,7 +168,12 @@ fn rewinds_forks_and_shares(page: &Page) {
         page.until_count(".node.down", 0);
     };
     shows_the_fork();
-    page.go(&page.fragment());
+    let forked = page.fragment();
+    page.browser.eval("history.back()");
+    page.until_count("#play[aria-label='Pause']", 1);
+    page.seek(6_000);
+    page.until_text(".coverage", "3 of 3");
+    page.go(&forked);
     shows_the_fork();
 
     // A second pane gets the same actions, except for the dropped datagram.
