@@ -17,6 +17,9 @@ use crate::network::{Client, Error, Fault, NodeRecord, ProcessId, Record};
 /// The pause between two rounds, and what each node adds to it.
 const INTERVAL: Duration = Duration::from_millis(100);
 const INTERVAL_PER_NODE: Duration = Duration::from_millis(2);
+/// The pause after a round that missed events. Those of a stream cannot be followed anyway, and the
+/// nodes need the processor.
+const BUSY_INTERVAL: Duration = Duration::from_secs(1);
 /// The timeout of a request. Nodes are asked in turn, so the others wait this long.
 const TIMEOUT: Duration = Duration::from_millis(500);
 /// How long to leave a node alone that did not answer.
@@ -33,6 +36,8 @@ pub(crate) struct Poller<'a> {
     nodes: BTreeMap<NodeId, Watched>,
     /// The start of the current round, which is the time of the changes that it finds.
     round_began: Duration,
+    /// Whether the current round has missed events.
+    is_busy: bool,
     /// The latest messages that were reported, and when they were sent. After a clock step or a
     /// suspension, that could not be worked out again.
     shown: VecDeque<(MessageId, Duration)>,
@@ -51,7 +56,13 @@ struct Watched {
 
 impl<'a> Poller<'a> {
     pub(crate) fn new(live: &'a Live) -> Self {
-        Self { live, nodes: BTreeMap::new(), round_began: Duration::ZERO, shown: VecDeque::new() }
+        Self {
+            live,
+            nodes: BTreeMap::new(),
+            round_began: Duration::ZERO,
+            is_busy: false,
+            shown: VecDeque::new(),
+        }
     }
 
     /// Polls all nodes once, unless `interrupted` becomes true. Returns the time until the next
@@ -59,7 +70,7 @@ impl<'a> Poller<'a> {
     pub(crate) fn poll(&mut self, interrupted: &AtomicBool) -> Result<Option<Duration>, Error> {
         let feed = &self.live.feed;
         let began = feed.elapsed();
-        self.round_began = began;
+        (self.round_began, self.is_busy) = (began, false);
         // Locked first, so that the record is not older than a change of slow motion.
         let slow_motion = lock(&self.live.slow_motion);
         let Some(record) = self.live.record()? else {
@@ -78,7 +89,8 @@ impl<'a> Poller<'a> {
             feed.push(since.unwrap_or(at), Change::Node { node: node.node, state });
         }
         feed.publish(began);
-        Ok(Some(INTERVAL + INTERVAL_PER_NODE * record.nodes.len() as u32))
+        let interval = if self.is_busy { BUSY_INTERVAL } else { INTERVAL };
+        Ok(Some(interval + INTERVAL_PER_NODE * record.nodes.len() as u32))
     }
 
     /// Reports the strategy and the faults, and returns the delay of slow motion.
@@ -163,6 +175,7 @@ impl<'a> Poller<'a> {
         let is_complete = is_first && has_earlier && watched.since < RETRY_AFTER;
         let receipts = if is_complete { 0 } else { activity.missed_arrivals };
         if activity.missed_datagrams + receipts > 0 {
+            self.is_busy = true;
             feed.push(now, Change::Missed { datagrams: activity.missed_datagrams, receipts });
         }
         feed.push(self.round_began, Change::Links { node: id, peers: activity.links });

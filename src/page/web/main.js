@@ -7,6 +7,7 @@ import { element, input, keepFocus, notify, onChoice, select, setAttribute, setO
 import { decodeLink, encodeLink } from "./link.js";
 import { Live } from "./live.js";
 import { Log, drawLegend, showFilters } from "./log.js";
+import { countUntil } from "./model.js";
 import { Pane } from "./pane.js";
 import { installSettings } from "./settings.js";
 import { Simulated } from "./simulated.js";
@@ -23,10 +24,12 @@ import { LOUD_GROUPS } from "./words.js";
 
 /** Figures, lists and the log are redrawn this often, and the graph in every frame. */
 const FIGURES_INTERVAL_MS = 120;
-/** A real network at full speed is redrawn this often. */
-const STILL_INTERVAL_MS = 240;
+/** A real network at full speed is redrawn this often, and less often above this many events a second. */
+const STILL_INTERVAL_MS = 150;
+const BUSY_INTERVAL_MS = 1000;
+const BUSY_EVENTS = 1000;
 /** The effect of an action on real nodes is shown within this time. */
-const REPORTED_WITHIN_MS = 1500;
+const REPORTED_WITHIN_MS = 2500;
 /** How long the remark about missed events stays, in microseconds. */
 const MISSED_SHOWN = 10e6;
 
@@ -258,13 +261,23 @@ class Page {
     event.preventDefault();
   }
 
+  /**
+   * Without slow motion nothing moves visibly in a real network, and its nodes need the processor.
+   * The page then draws rarely, and least often while they are busy.
+   */
+  scheduleFrame() {
+    const request = () => requestAnimationFrame((now) => this.frame(now));
+    const { notable, missedAt } = this.models[0];
+    const secondAgo = this.view.time - 1e6;
+    const isBusy = missedAt.counted > secondAgo || notable.length - countUntil(notable, secondAgo) > BUSY_EVENTS;
+    if (!this.clock.isLive || select("slow-motion").value !== "0") request();
+    else setTimeout(request, isBusy ? BUSY_INTERVAL_MS : STILL_INTERVAL_MS);
+  }
+
   /** @param {number} now In milliseconds. */
   frame(now) {
-    requestAnimationFrame((next) => this.frame(next));
     const { clock, view } = this;
-    // Without slow motion nothing moves visibly, and the nodes need the processor.
-    const isStill = clock.isLive && select("slow-motion").value === "0" && this.figuresAt > 0;
-    if (isStill && now - this.framedAt < STILL_INTERVAL_MS) return;
+    this.scheduleFrame();
     const sources = this.panes.map(({ source }) => source);
     const horizon = Math.min(...sources.map(({ until }) => until));
     const hasEnded = sources.some((source) => source.hasEnded && source.until === horizon);
