@@ -164,6 +164,7 @@ fn peer_without_session_is_not_probed() {
 /// - 1798801406: a large message's download did not count towards its age.
 /// - 1798801427: a subscription "from now" lost its start for a forgotten sender.
 /// - 1798803747: a message that found no free id range was dropped without a gap.
+/// - 1798352374289: a paused peer's late echoes inflated an idle node's gap timeout for good.
 /// - 1798352375248: a difference that was agreed for lack of an id range stayed agreed.
 /// - 1798352377084: requests that were put back exceeded the limit on offers.
 #[test]
@@ -184,6 +185,7 @@ fn delivery_hazards_combine() {
         1_798_801_406,
         1_798_801_427,
         1_798_803_747,
+        1_798_352_374_289,
         1_798_352_375_248,
         1_798_352_377_084,
     ];

@@ -54,9 +54,12 @@ impl RttSchedule {
         let rtt = fx.sessions.rtt(peer);
         let Some(latest) = rtt.latest() else { return true };
         // Between hosts, a long RTT is plausible if the other peers have one too.
-        let usual = fx.sessions.overall_rtt().smoothed().filter(|_| !is_loopback);
-        let is_doubtful = latest > CONFIRM_ABOVE.max(usual.unwrap_or_default() * 2);
+        let overall = fx.sessions.overall_rtt().smoothed().unwrap_or_default();
+        let usual = if is_loopback { Duration::ZERO } else { overall };
+        let is_doubtful = latest > CONFIRM_ABOVE.max(usual * 2);
+        // A long overall RTT may come from a peer that was paused and supplies no more samples.
+        let is_long = latest.max(overall) > fx.config.timing.probe_interval;
         let is_old = self.heartbeats_since_sample > HEARTBEATS_PER_SAMPLE;
-        (rtt.has_jumped() && is_doubtful) || (is_old && !rtt_allowance(fx, peer).is_zero())
+        (rtt.has_jumped() && is_doubtful) || (is_old && is_long)
     }
 }
