@@ -183,14 +183,14 @@ impl Broadcast {
     }
 
     /// Returns when the next tick is due.
-    pub(crate) fn deadline(&self) -> Option<Monotonic> {
+    pub(crate) fn deadline(&self, fx: &Effects) -> Option<Monotonic> {
         Monotonic::earliest([
             self.recovery.deadline(),
             self.flow.deadline(),
             self.strategy.deadline(),
             self.transport.deadline(),
             self.downloads.as_ref().and_then(|downloads| downloads.deadline()),
-            self.delivery.as_ref().and_then(|delivery| delivery.deadline()),
+            self.delivery.as_ref().and_then(|delivery| delivery.deadline(|| self.gap_timeout(fx))),
         ])
     }
 

@@ -304,12 +304,9 @@ impl Node {
             && store.known().ranges() > 2 * store.origins.len()
     }
 
-    /// Returns the current gap timeout, or the longest one that was in force when a message was
-    /// found missing, if that is longer. A timer may run for that long, but the RTT estimate
-    /// behind it may be replaced within the same datagram, before a caller can see it.
+    /// Returns the current gap timeout.
     pub fn gap_timeout(&self) -> Duration {
-        let longest = self.broadcast.delivery.as_ref().map(|it| it.longest_gap_timeout);
-        self.broadcast.gap_timeout(&self.fx).max(longest.unwrap_or_default())
+        self.broadcast.gap_timeout(&self.fx)
     }
 
     /// Returns whether the node is fetching messages or has no live neighbour. Either extends the

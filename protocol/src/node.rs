@@ -407,7 +407,7 @@ impl Node {
         let surveys = self.surveys.as_ref().and_then(|surveys| surveys.deadline());
         Monotonic::earliest([
             membership.deadline(),
-            broadcast.deadline(),
+            broadcast.deadline(&self.fx),
             aggregation.deadline(),
             surveys,
             self.fx.batch_deadline(),

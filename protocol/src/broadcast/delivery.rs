@@ -35,9 +35,6 @@ const LOST_MAX: usize = 256;
 pub(crate) struct Delivery {
     pub(crate) options: DeliveryOptions,
     pub(crate) gaps: Gaps,
-    /// The longest gap timeout that was in force when a message was found missing. Only
-    /// [`Node::gap_timeout`](crate::Node::gap_timeout) reads it.
-    pub(crate) longest_gap_timeout: Duration,
     receipts: Option<Receipts>,
     handover: Option<Box<Handover>>,
     /// The neighbours that were lost, oldest first.
@@ -50,10 +47,15 @@ pub(crate) struct Delivery {
 }
 
 impl Delivery {
-    pub(super) fn deadline(&self) -> Option<Monotonic> {
+    pub(super) fn deadline(&self, gap_timeout: impl FnOnce() -> Duration) -> Option<Monotonic> {
         let receipts = self.receipts.as_ref().map(Receipts::deadline);
         let handover = self.handover.as_deref().and_then(Handover::deadline);
-        Monotonic::earliest([self.gaps.deadline(), receipts, handover, self.expiry.earliest()])
+        Monotonic::earliest([
+            self.gaps.deadline(gap_timeout),
+            receipts,
+            handover,
+            self.expiry.earliest(),
+        ])
     }
 }
 
@@ -74,10 +76,8 @@ impl Broadcast {
     /// Notes that a message exists, and with it all earlier ones of its sender.
     pub(super) fn expect(&mut self, fx: &Effects, id: MessageId) {
         if Gaps::has_unknown_up_to(&self.store, id) {
-            let timeout = self.gap_timeout(fx);
-            let delivery = self.delivery.get_or_insert_default();
-            delivery.longest_gap_timeout = delivery.longest_gap_timeout.max(timeout);
-            delivery.gaps.expect(&self.store, id, fx.now, timeout, fx.config.limits.id_ranges_max);
+            let gaps = &mut self.delivery.get_or_insert_default().gaps;
+            gaps.expect(&self.store, id, fx.now, fx.config.limits.id_ranges_max);
         }
     }
 

@@ -15,9 +15,6 @@ use crate::time::Monotonic;
 
 /// A message that is being fetched is given up after this many timeouts.
 const TIMEOUTS_MAX: u8 = 60;
-/// A longer wait is compared with the current timeout at this interval. The late replies of a peer
-/// that was paused inflate the RTT, and the wait should shrink once new samples have corrected it.
-const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// The maximum number of gap reports queued for the driver. Older ones are dropped but counted.
 const REPORTS_MAX: usize = 1_024;
 /// The minimum capacity for awaited senders, however low the node's own limit is. A peer with the
@@ -31,10 +28,10 @@ const SEARCH_PAUSE: Duration = Duration::from_millis(500);
 #[derive(Debug, Default)]
 pub(crate) struct Gaps {
     senders: BTreeMap<Origin, Missing>,
-    /// One deadline for each sender whose missing messages are still awaited.
+    /// The start of the running timer of each sender whose missing messages are still awaited. The
+    /// timeout varies with the RTT, so the current one applies to them all.
     timers: BTreeSet<(Monotonic, Origin)>,
-    /// Limits how often [`Gaps::drop_oldest`] scans the table: it does nothing for a new sender
-    /// whose deadline is before this time.
+    /// [`Gaps::drop_oldest`] does not scan the table before this time.
     search_from: Monotonic,
     /// The last sender that did not fit in the table; see [`Gaps::give_up_at_once`].
     overflow: Option<Origin>,
@@ -58,9 +55,8 @@ struct Missing {
     /// The lowest missing number at the last timeout, and how many timeouts it has outlasted.
     first: u64,
     timeouts: u8,
-    /// The start and the deadline of the running timer, or else of the last one.
+    /// The start of the running timer, or else of the last one.
     started: Monotonic,
-    due: Monotonic,
     /// The send time and age of the sender's last message that a peer has evicted.
     date: Date,
 }
@@ -78,7 +74,7 @@ impl Gaps {
         !store.known().contains_all_up_to(id)
     }
 
-    /// Records that `id` exists, and starts a wait of `timeout` for missing ids up to `id`.
+    /// Records that `id` exists, and starts a wait for missing ids up to `id`.
     ///
     /// Once the table has `senders_max` entries, a new sender displaces those whose gaps have all
     /// been reported. The senders in `store` always have room, because it has its own limit.
@@ -87,13 +83,11 @@ impl Gaps {
         store: &Store,
         id: MessageId,
         now: Monotonic,
-        timeout: Duration,
         senders_max: usize,
     ) {
-        let due = now + timeout.min(RECHECK_INTERVAL);
         let needs_room =
             self.senders.len() >= senders_max && !self.senders.contains_key(&id.origin);
-        let is_still_full = needs_room && !self.drop_oldest(store, due);
+        let is_still_full = needs_room && !self.drop_oldest(store, now);
         if is_still_full
             && store.origins.listing(id.origin).is_none()
             && self.senders.len() >= AWAITED_ROOM_MIN
@@ -103,8 +97,8 @@ impl Gaps {
         let sender = self.senders.entry(id.origin).or_default();
         sender.highest = sender.highest.max(id.sequence);
         if sender.timed == 0 && sender.highest > sender.given_up {
-            (sender.timed, sender.started, sender.due) = (sender.highest, now, due);
-            self.timers.insert((due, id.origin));
+            (sender.timed, sender.started) = (sender.highest, now);
+            self.timers.insert((now, id.origin));
         }
     }
 
@@ -126,8 +120,8 @@ impl Gaps {
 
     /// Drops up to a tenth of the senders, oldest first. Only those qualify that are unknown to the
     /// store and whose gaps have all been reported. Returns whether any was dropped.
-    fn drop_oldest(&mut self, store: &Store, due: Monotonic) -> bool {
-        if due < self.search_from {
+    fn drop_oldest(&mut self, store: &Store, now: Monotonic) -> bool {
+        if now < self.search_from {
             return false;
         }
         let finished = self.senders.iter().filter(|(origin, sender)| {
@@ -135,11 +129,12 @@ impl Gaps {
                 && store.origins.listing(**origin).is_none()
                 && self.overflow != Some(**origin)
         });
-        let mut oldest: Vec<_> = finished.map(|(origin, sender)| (sender.due, *origin)).collect();
+        let mut oldest: Vec<_> =
+            finished.map(|(origin, sender)| (sender.started, *origin)).collect();
         oldest.sort_unstable();
         let count = self.senders.len().div_ceil(10);
         if oldest.len() < count {
-            self.search_from = due + SEARCH_PAUSE;
+            self.search_from = now + SEARCH_PAUSE;
         }
         oldest.iter().take(count).for_each(|(_, origin)| self.forget(*origin));
         !oldest.is_empty()
@@ -147,7 +142,7 @@ impl Gaps {
 
     pub(super) fn forget(&mut self, origin: Origin) {
         if let Some(sender) = self.senders.remove(&origin) {
-            self.timers.remove(&(sender.due, origin));
+            self.timers.remove(&(sender.started, origin));
         }
     }
 
@@ -193,8 +188,8 @@ impl Gaps {
         self.timers.len()
     }
 
-    pub(super) fn deadline(&self) -> Option<Monotonic> {
-        self.timers.first().map(|(due, _)| *due)
+    pub(super) fn deadline(&self, timeout: impl FnOnce() -> Duration) -> Option<Monotonic> {
+        self.timers.first().map(|(started, _)| *started + timeout())
     }
 
     /// Gives up on the messages that have timed out, and returns the senders with a new gap.
@@ -207,17 +202,10 @@ impl Gaps {
         first_awaited: impl Fn(IdRange) -> Option<u64>,
     ) -> Vec<Origin> {
         let mut with_gap = Vec::new();
-        while let Some(&(_, origin)) = self.timers.first().filter(|(due, _)| *due <= now) {
-            self.timers.pop_first();
+        while self.deadline(|| timeout).is_some_and(|due| due <= now)
+            && let Some((_, origin)) = self.timers.pop_first()
+        {
             let Some(mut sender) = self.senders.remove(&origin) else { continue };
-            // The timeout may have grown since the timer started. In particular, a node that has just
-            // started can learn of missing messages before it has measured an RTT.
-            if now < sender.started + timeout {
-                sender.due = (sender.started + timeout).min(now + RECHECK_INTERVAL);
-                self.timers.insert((sender.due, origin));
-                self.senders.insert(origin, sender);
-                continue;
-            }
             // Count the timeouts for which the same message has been the first one missing.
             let missing = || unknown(store, origin, sender.given_up, sender.timed);
             let first = missing().next().map_or(0, |range| range.first);
@@ -234,9 +222,8 @@ impl Gaps {
             }
             // Restart the timer if any are left. Otherwise remember only what was given up.
             if unknown(store, origin, sender.given_up, sender.highest).next().is_some() {
-                let due = now + timeout.min(RECHECK_INTERVAL);
-                (sender.timed, sender.started, sender.due) = (sender.highest, now, due);
-                self.timers.insert((sender.due, origin));
+                (sender.timed, sender.started) = (sender.highest, now);
+                self.timers.insert((now, origin));
             } else {
                 (sender.highest, sender.timed) = (sender.given_up, 0);
             }
