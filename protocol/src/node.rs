@@ -254,6 +254,8 @@ impl Node {
     /// Handles the frames of a datagram. Consecutive message copies are passed to broadcast as one
     /// run.
     fn on_frames(&mut self, from: NodeId, frames: &[Frame<'_>], is_newest: bool) {
+        // A wave that comes with other frames may be this node's own, repeated with an answer.
+        let are_forwarded_waves = self.fx.config.spreading.repair && frames.iter().all(is_wave);
         let (mut rest, mut rumors) = (frames, Run::new());
         while let [frame, ..] = rest {
             let Some(sender) = self.membership.sender(from) else { return };
@@ -264,6 +266,10 @@ impl Node {
             } else if is_newest || !frame.proves_liveness() {
                 // A reordered datagram may be a delayed replay, so it does not prove liveness.
                 self.on_frame(sender, frame, frames);
+                if are_forwarded_waves {
+                    let is_for_large = !matches!(frame, Frame::BackPressure(_));
+                    self.broadcast.on_wave_forwarded(&self.fx, from, is_for_large);
+                }
             }
             self.sync_layers();
             // Skip the run, or the one other frame.
@@ -323,11 +329,6 @@ impl Node {
                 Some(frame) => broadcast.on_transfer(fx, sender, &frame),
                 None => self.on_extension(from, *kind, body),
             },
-        }
-        // A wave that comes with other frames may be this node's own, repeated with an answer.
-        if is_wave(frame) && frames.iter().all(is_wave) && self.fx.config.spreading.repair {
-            let is_for_large = !matches!(frame, Frame::BackPressure(_));
-            self.broadcast.on_wave_forwarded(&self.fx, from, is_for_large);
         }
     }
 
