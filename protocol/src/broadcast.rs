@@ -120,9 +120,6 @@ impl Broadcast {
         match change {
             LinkChange::Up(link) => {
                 let before = self.links.up(link);
-                if before.is_none() {
-                    self.anti_entropy.on_new_neighbour(link.node);
-                }
                 let was_quiet = before.is_some_and(|before| before != LinkState::Alive);
                 if was_quiet && link.state == LinkState::Alive {
                     // The link is alive again, so its in-flight messages are due for a probe, and
@@ -290,6 +287,11 @@ impl Broadcast {
     }
 
     pub(crate) fn on_summary(&mut self, fx: &mut Effects, from: Sender, summary: &Summary) {
+        // A difference that was agreed while a sender was unlisted may hide its stored messages.
+        if let Some(origin) = self.store.origins.take_relisted() {
+            let first = MessageId { origin, sequence: 1 };
+            self.anti_entropy.compare_again(&mut self.recovery.repair, first);
+        }
         let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
         if let Some(before) = anti_entropy.on_summary(&mut cx, from.node, summary) {
             self.on_equal_summary(fx, from, before);

@@ -12,6 +12,11 @@
 //! A comparison may find nothing to fetch, because one side knows ids whose messages are evicted
 //! everywhere. That difference is remembered as agreed. Checksums are additive, so it stays the
 //! same however many messages both sides receive afterwards.
+//!
+//! An agreement must not hide a message for good. [`Repair`] therefore records, for each peer, the
+//! lowest id that it has *skipped*: offered or expected, but neither fetched nor still requested.
+//! Once the [`Obstacle`] is gone, a listing resumes at that id. It does not start over, because a
+//! node that cannot remember all of a peer's ids would then fetch the same ones for ever.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
@@ -20,7 +25,7 @@ use std::time::Duration;
 use super::dates::Dates;
 use super::form;
 use super::links::Links;
-use super::recovery::repair::Repair;
+use super::recovery::repair::{Obstacle, Repair};
 use super::recovery::replies::TRANSIT_TIME_MAX;
 use super::store::Store;
 use super::strategy::Instance;
@@ -54,8 +59,6 @@ pub(crate) struct AntiEntropy {
     comparisons: BTreeMap<NodeId, Comparison>,
     /// Set when either side lacked a message, so that the next heartbeat and summary come sooner.
     pub(crate) found_difference: bool,
-    /// The store's count of relisted senders when the last summary arrived.
-    relistings: u32,
     pub(super) dates: Dates,
 }
 
@@ -64,24 +67,19 @@ pub(crate) struct AntiEntropy {
 struct Comparison {
     /// A known difference between the checksums that is ignored, because there is nothing to fetch.
     agreed: Checksum,
-    /// When the outstanding listing times out.
-    listing_until: Option<Monotonic>,
-    /// Whether any page of the current listing found a missing message, or may have overlooked one.
-    found: bool,
-    /// The difference when the first page of the current listing was answered. Only this one may be
-    /// agreed: a later one can include ids that arrived after their page was compared.
-    first_difference: Option<Checksum>,
-    /// The first offered id of a possibly forgotten sender that could not be requested for lack of
-    /// room. Such ids count as agreed and would not be offered again, so a listing resumes here
-    /// once the earlier ones are fetched.
-    resume_at: Option<MessageId>,
+    listing: Option<Listing>,
 }
 
-impl Comparison {
-    fn forget_agreement(&mut self) {
-        // An outstanding listing is outdated, so its answer must not lead to an agreement.
-        (self.agreed, self.found) = (Checksum::default(), true);
-    }
+/// The page of a listing that awaits its answer.
+#[derive(Clone, Copy, Debug)]
+struct Listing {
+    first: MessageId,
+    /// After this time, the next summary causes the page to be sent again.
+    until: Monotonic,
+    /// The difference to agree on after the last page. It is the one when the first page was
+    /// answered, because a later one can include ids that arrived after their page was compared.
+    /// `None` if a page found a missing message, or if the listing did not begin at [`START`].
+    difference: Option<Checksum>,
 }
 
 /// What anti-entropy borrows from the coordinator to handle one input.
@@ -107,21 +105,34 @@ impl Context<'_> {
     /// Records a peer's offers, and returns whether they include something new. Messages of senders
     /// that this node may have forgotten (see `forgetting`) are fetched too, but do not count as
     /// new, or every listing would cause another.
+    ///
+    /// Only a fetch tells a forgotten message from a missed one. Doing so with every shuffle partner
+    /// that remembers more would never end, and the neighbours name what this node has missed.
     fn add_offers(&mut self, from: NodeId, ranges: &[IdRange]) -> bool {
         let store = self.store;
         let (old, new): (Vec<IdRange>, Vec<IdRange>) =
             ranges.iter().partition(|range| store.may_have_forgotten(range.origin));
         let has_new_ids = self.repair.add_offers(self.fx, store, from, &new);
-        if self.fetches_forgotten_from(from) {
+        if self.links.to(from).is_some() {
             self.repair.add_offers(self.fx, store, from, &old);
+        } else if let Some(range) = old.first() {
+            self.repair.skip(from, range.first_id(), Obstacle::NoLink);
         }
         has_new_ids
     }
 
-    /// Only a fetch tells a forgotten message from a missed one. Doing so with every shuffle partner
-    /// that remembers more would never end, and the neighbours name what this node has missed.
-    fn fetches_forgotten_from(&self, node: NodeId) -> bool {
-        self.links.to(node).is_some()
+    /// Returns the lowest skipped id that could be fetched from a peer now, and forgets it.
+    fn take_resume_point(&mut self, from: NodeId) -> Option<MessageId> {
+        let Self { fx, store, links, repair, .. } = self;
+        repair.take_skipped(from, |obstacle| match obstacle {
+            Obstacle::Transient => true,
+            Obstacle::NoRange => !store.is_at_range_limit(fx.me(), fx.config.limits.id_ranges_max),
+            Obstacle::NoLink => links.to(from).is_some(),
+        })
+    }
+
+    fn forget_skipped(&mut self, from: NodeId) {
+        self.repair.take_skipped(from, |_| true);
     }
 
     fn request(&mut self, from: NodeId) {
@@ -148,17 +159,9 @@ impl AntiEntropy {
         self.comparisons.remove(&node);
     }
 
-    /// Compares with a new neighbour afresh. What was agreed before may hide messages that are
-    /// fetched only from neighbours.
-    pub(super) fn on_new_neighbour(&mut self, node: NodeId) {
-        if let Some(peer) = self.comparisons.get_mut(&node) {
-            peer.forget_agreement();
-        }
-    }
-
-    /// Compares with all peers afresh, because a message that was expected will not arrive.
-    pub(super) fn forget_agreements(&mut self) {
-        self.comparisons.values_mut().for_each(Comparison::forget_agreement);
+    /// Compares the ids from `first` on with all peers again, even if the difference is agreed.
+    pub(super) fn compare_again(&mut self, repair: &mut Repair, first: MessageId) {
+        repair.skip_everywhere(first, Obstacle::Transient);
         self.found_difference = true;
     }
 
@@ -236,62 +239,45 @@ impl AntiEntropy {
         from: NodeId,
         summary: &Summary,
     ) -> Option<Monotonic> {
-        // A difference that was agreed while a sender was unlisted may hide its stored messages.
-        let relistings = cx.store.origins.relistings();
-        let has_relisted = std::mem::replace(&mut self.relistings, relistings) != relistings;
-        // Forgetting senders frees id ranges without changing the checksum, so a difference that
-        // was agreed for lack of a range would stay agreed.
-        let has_regained_room = cx.repair.awaits_free_range
-            && !cx.store.is_at_range_limit(cx.fx.me(), cx.fx.config.limits.id_ranges_max);
-        cx.repair.awaits_free_range &= !has_regained_room;
-        if std::mem::take(&mut cx.repair.gave_up_on_agreed) || has_relisted || has_regained_room {
-            self.forget_agreements();
-        }
         let (difference, known_before) = self.difference(cx, summary);
-        let agreed = self.comparisons.get(&from).map_or(Checksum::default(), |peer| peer.agreed);
-        if let Some(peer) = self.comparisons.get_mut(&from)
-            && peer.listing_until.is_none_or(|until| until <= cx.fx.now)
-            && let Some(first) = peer.resume_at.take_if(|_| !cx.repair.is_fetching_from(from))
-        {
-            // The ids before `first` are not compared, so this listing must not end in agreement.
-            peer.found = true;
-            self.list_ranges(cx, from, first);
-        }
-        // Offers for forgotten senders may remain even though the summaries agree. Request them
-        // now, because an open offer keeps extending its sender's gap timeout.
-        if difference == Checksum::default() || difference == agreed {
-            cx.request(from);
-        }
-        // Both sets are equal again, so the agreed difference no longer applies.
-        if difference == Checksum::default() && agreed != difference {
-            self.comparison(cx, from).agreed = difference;
-        }
         if difference == Checksum::default() {
+            self.comparisons.remove(&from);
+            cx.forget_skipped(from);
+            // Offers for forgotten senders may remain even though the summaries agree. Request them
+            // now, because an open offer keeps extending its sender's gap timeout.
+            cx.request(from);
             return Some(known_before);
         }
-        // An agreed difference proves nothing, because the peer may still be fetching a large
-        // message.
-        if difference == agreed {
-            return None;
-        }
-        cx.fx.counters.summaries_differing += 1;
-        // Fetch offered messages before listing, because they may be the whole difference.
-        let fetching = cx.repair.is_fetching_from(from);
-        let peer = self.comparison(cx, from);
-        // Only one listing is outstanding, until it times out.
-        let listing = peer.listing_until.is_some_and(|until| until > cx.fx.now);
-        if fetching {
+        let &mut Comparison { agreed, listing } = self.comparison(cx, from);
+        cx.fx.counters.summaries_differing += u64::from(difference != agreed);
+        if cx.repair.is_fetching_from(from) {
+            // Fetch offered messages before listing, because they may be the whole difference.
             cx.request(from);
-        } else if !listing {
-            // A new comparison starts at the first page.
-            (peer.found, peer.first_difference) = (false, None);
-            self.list_ranges(cx, from, START);
+        } else if let Some(listing) = listing {
+            if listing.until <= cx.fx.now {
+                self.list_ranges(cx, from, listing.first, listing.difference);
+            }
+        } else if difference != agreed {
+            // A complete listing finds the skipped ids again.
+            cx.forget_skipped(from);
+            self.list_ranges(cx, from, START, None);
+        } else if let Some(first) = cx.take_resume_point(from) {
+            self.list_ranges(cx, from, first, None);
         }
+        // Even an agreed difference proves nothing, because the peer may still be fetching a large
+        // message.
         None
     }
 
-    /// Sends a peer one page of the known ids, starting at `first`.
-    fn list_ranges(&mut self, cx: &mut Context<'_>, to: NodeId, first: MessageId) {
+    /// Sends a peer one page of the known ids, starting at `first`. For `difference`, see
+    /// [`Listing::difference`].
+    fn list_ranges(
+        &mut self,
+        cx: &mut Context<'_>,
+        to: NodeId,
+        first: MessageId,
+        difference: Option<Checksum>,
+    ) {
         let list_bytes_max = list_bytes_max(cx.fx, to);
         let (page, mut held, mut gone) = page_of_ranges(cx.store, first, list_bytes_max);
         if let Some(withheld) = cx.withheld_from(to) {
@@ -312,7 +298,7 @@ impl AntiEntropy {
         }
         let summary = self.summary(cx, list_bytes_max);
         let until = cx.fx.now + cx.fx.config.timing.listing_timeout;
-        self.comparison(cx, to).listing_until = Some(until);
+        self.comparison(cx, to).listing = Some(Listing { first, until, difference });
         cx.fx.counters.ranges_sent += 1;
         cx.fx.send(to, &Frame::Ranges(Box::new(Ranges { summary, page, held, gone })));
         self.dates.send(cx.fx, cx.store, cx.links, to, evicted);
@@ -322,7 +308,6 @@ impl AntiEntropy {
     pub(super) fn on_ranges(&mut self, cx: &mut Context<'_>, from: NodeId, theirs: &Ranges) {
         // First, note what the peer holds and this node lacks.
         let wanting = cx.add_offers(from, &theirs.held);
-        self.set_resume_point(cx, from, &theirs.page, &theirs.held);
         let mut listed = IdSet::default();
         // Evicted ids count as listed, because the peer would not accept their messages again.
         for range in theirs.held.iter().chain(&theirs.gone) {
@@ -333,15 +318,17 @@ impl AntiEntropy {
         for range in cx.withheld_from(from).iter().flat_map(|withheld| withheld.ids().iter()) {
             listed.insert_range(range.origin, range.first, range.first + range.more);
         }
-        // Second, find what this node holds within the page and the peer did not list. Ids that do
-        // not fit the answer are found by a later listing.
+        // Second, find what this node holds within the page and the peer did not list. If that does
+        // not fit the answer, its page ends early, and the peer's listing continues from there.
         let held = cx.store.origins.offered().between(theirs.page.first, theirs.page.end);
         let mut held: Vec<IdRange> = held
             .flat_map(|range| listed.ids().missing_in(range))
-            .take(RANGES_PER_FRAME_MAX)
+            .take(RANGES_PER_FRAME_MAX + 1)
             .collect();
         let list_bytes_max = list_bytes_max(cx.fx, from);
-        held.truncate(set::count_fitting(&held, list_bytes_max));
+        let fitting = set::count_fitting(&held, list_bytes_max).min(RANGES_PER_FRAME_MAX);
+        let end = held.get(fitting).map(|range| range.first_id()).or(theirs.page.end);
+        held.truncate(fitting);
         // Third, find the evicted messages that the peer never saw, so that it can report the gap.
         let known = cx.store.origins.listed().between(theirs.page.first, theirs.page.end);
         let unlisted = known.flat_map(|range| listed.ids().missing_in(range));
@@ -358,7 +345,7 @@ impl AntiEntropy {
             self.accept_difference(cx, from, &theirs.summary);
         }
         let summary = self.summary(cx, list_bytes_max);
-        let offer = Offer { summary, page: theirs.page, wanting, held };
+        let offer = Offer { summary, page: Page { end, ..theirs.page }, wanting, held };
         cx.fx.send(from, &Frame::Offer(Box::new(offer)));
         cx.fx.send_ids(from, Frame::Lacks, gone.clone());
         cx.request(from);
@@ -369,26 +356,25 @@ impl AntiEntropy {
     pub(super) fn on_offer(&mut self, cx: &mut Context<'_>, from: NodeId, offer: &Offer) {
         let wanting = cx.add_offers(from, &offer.held);
         let found = wanting || offer.wanting;
-        self.set_resume_point(cx, from, &offer.page, &offer.held);
         if found {
             self.on_difference(cx, from, wanting);
         }
-        let first_difference = self.comparisons.get(&from).and_then(|peer| peer.first_difference);
-        let first_difference =
-            first_difference.unwrap_or_else(|| self.difference(cx, &offer.summary).0);
-        // An unsolicited answer only adds offers.
-        let listing = self.comparisons.get_mut(&from).filter(|peer| peer.listing_until.is_some());
-        if let Some(peer) = listing {
-            peer.listing_until = None;
-            peer.found |= found;
-            peer.first_difference = Some(first_difference);
-            // Request the next page if there is one. After the last, agree on the difference if no
+        // An unsolicited answer, or a late one to another page, only adds offers.
+        let is_answered = |listing: &mut Listing| listing.first == offer.page.first;
+        let peer = self.comparisons.get_mut(&from);
+        if let Some(listing) = peer.and_then(|peer| peer.listing.take_if(is_answered)) {
+            let difference = match listing.first {
+                _ if found => None,
+                START => Some(self.difference(cx, &offer.summary).0),
+                _ => listing.difference,
+            };
+            // List the next page if there is one. After the last, agree on the difference if no
             // page found anything; otherwise the next summary compares again. A page must advance,
             // or the same one would be listed for ever.
-            match offer.page.end {
-                Some(next) if next > offer.page.first => self.list_ranges(cx, from, next),
-                _ if !peer.found => peer.agreed = first_difference,
-                _ => {}
+            if let Some(next) = offer.page.end.filter(|next| *next > listing.first) {
+                self.list_ranges(cx, from, next, difference);
+            } else if let Some(difference) = difference {
+                self.comparison(cx, from).agreed = difference;
             }
         }
         cx.request(from);
@@ -398,27 +384,6 @@ impl AntiEntropy {
     /// Only neighbours get heartbeats, so what a shuffle partner lacks is no reason for that.
     fn on_difference(&mut self, cx: &Context<'_>, peer: NodeId, is_missing_here: bool) {
         self.found_difference |= is_missing_here || cx.links.to(peer).is_some();
-    }
-
-    /// Notes where to resume if not all offers of a page were recorded. That must be after the
-    /// page's start, or it would be listed for ever.
-    fn set_resume_point(
-        &mut self,
-        cx: &mut Context<'_>,
-        from: NodeId,
-        page: &Page,
-        held: &[IdRange],
-    ) {
-        if !cx.fetches_forgotten_from(from) {
-            return;
-        }
-        let old = held.iter().filter(|range| cx.store.may_have_forgotten(range.origin));
-        let mut missing = old.filter_map(|range| cx.store.known().missing_in(*range).next());
-        let left = missing.find(|part| cx.repair.first_fetching(*part).is_none());
-        if let Some(first) = left.map(|part| part.first_id()).filter(|first| *first > page.first) {
-            let resume_at = &mut self.comparison(cx, from).resume_at;
-            *resume_at = Some(resume_at.map_or(first, |earlier| earlier.min(first)));
-        }
     }
 
     /// Remembers a difference in which there is nothing to fetch.

@@ -13,6 +13,7 @@ use smallvec::SmallVec;
 
 use super::Broadcast;
 use super::links::copies::{Copies, LinkCopies};
+use super::recovery::repair::Obstacle;
 use super::store::{self, Arrival, Lookup, Record, SentCopies, Slot, Store};
 use super::strategy::{CopyKind, Message, Output};
 use super::strategy_driver::{Cause, context};
@@ -269,6 +270,9 @@ impl Broadcast {
         if self.store.would_exceed_range_limit(rumor.id, fx.me(), limits) {
             fx.counters.limit_ranges_refused += 1;
             self.expect_dropped(fx, rumor);
+            if !is_old {
+                self.recovery.repair.skip_everywhere(rumor.id, Obstacle::NoRange);
+            }
             return false;
         }
         if bytes > limits.message_bytes_max() {

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use smallvec::SmallVec;
+pub(in crate::broadcast) use source::Obstacle;
 use source::Source;
 
 use crate::broadcast::links::Links;
@@ -54,13 +55,6 @@ pub(crate) struct Repair {
     /// Set when a non-neighbour supplied a missing message. The neighbours may then have evicted
     /// more messages that other nodes still hold.
     pub(crate) repaired_by_non_neighbour: bool,
-    /// Set when a request was given up for a message whose sender may have been forgotten.
-    /// Anti-entropy agrees on such a difference without waiting for the message, so it has to
-    /// compare afresh.
-    pub(in crate::broadcast) gave_up_on_agreed: bool,
-    /// Set when an offer was skipped because no id range was left. Anti-entropy may agree on that
-    /// difference, so it has to compare afresh once there is room.
-    pub(in crate::broadcast) awaits_free_range: bool,
     /// Whether the node is in catch-up mode, which lasts until nothing is missing.
     catching_up: bool,
 }
@@ -118,6 +112,25 @@ impl Repair {
         self.sources.get(&node).is_some_and(|peer| !peer.offers.is_empty() || peer.asked > 0)
     }
 
+    /// Records that a message which `from` may hold is not being fetched.
+    pub(in crate::broadcast) fn skip(&mut self, from: NodeId, id: MessageId, obstacle: Obstacle) {
+        self.sources.entry(from).or_default().skip(id, obstacle);
+    }
+
+    /// Like [`Repair::skip`], for all sources.
+    pub(in crate::broadcast) fn skip_everywhere(&mut self, id: MessageId, obstacle: Obstacle) {
+        self.sources.values_mut().for_each(|peer| peer.skip(id, obstacle));
+    }
+
+    /// Forgets the skipped ids of `from` whose obstacle is gone, and returns the lowest.
+    pub(in crate::broadcast) fn take_skipped(
+        &mut self,
+        from: NodeId,
+        is_gone: impl Fn(Obstacle) -> bool,
+    ) -> Option<MessageId> {
+        self.sources.get_mut(&from)?.take_skipped(is_gone)
+    }
+
     /// Records which of `ranges` this node lacks, and returns whether there were any. The work is
     /// bounded, however wide the ranges or fragmented the known ids.
     pub(in crate::broadcast) fn add_offers(
@@ -135,22 +148,26 @@ impl Repair {
         let missing =
             missing.flat_map(|part| store.arriving().unwrap_or(&none).ids().missing_in(part));
         // Counted in ranges, not ids: a single forged range may name 2⁶⁴ − 1 ids.
-        for part in missing.take(ranges_max) {
+        for (index, part) in missing.enumerate() {
+            let peer = self.sources.entry(from).or_default();
+            if index == ranges_max {
+                peer.skip(part.first_id(), Obstacle::Transient);
+                break;
+            }
             // Do not request a message that would be refused on arrival, or every summary would
             // trigger another request.
             if store.would_exceed_range_limit(part.first_id(), fx.me(), &fx.config.limits) {
                 fx.counters.limit_ranges_refused += 1;
-                // Forgotten ids do not count, or fetching and forgetting them would never end.
-                self.awaits_free_range |= !store.may_have_forgotten(part.origin);
+                peer.skip(part.first_id(), Obstacle::NoRange);
                 continue;
             }
             any = true;
-            let offers = &mut self.sources.entry(from).or_default().offers;
-            if offers.ranges() >= ranges_max {
+            if peer.offers.ranges() >= ranges_max {
                 fx.counters.limit_ranges_refused += 1;
+                peer.skip(part.first_id(), Obstacle::Transient);
                 break;
             }
-            offers.insert_range(part.origin, part.first, part.first.saturating_add(part.more));
+            peer.offers.insert_range(part.origin, part.first, part.first.saturating_add(part.more));
         }
         any
     }
@@ -352,21 +369,16 @@ impl Repair {
         self.catching_up &= self.wanted.len() > given_up.len();
         for id in given_up {
             let Some(wanted) = self.wanted.remove(&id) else { continue };
-            // The attempts are exhausted. Only a later summary causes a new request.
-            if wanted.attempts > WANT_ATTEMPTS_MAX {
-                self.gave_up_on_agreed |= store.may_have_forgotten(id.origin);
-                continue;
-            }
-            // All its sources are at their request limit. Return it to their offers, to be
-            // requested once they have room.
             for node in wanted.others {
-                let offers = &mut self.sources.entry(node).or_default().offers;
-                if offers.ranges() < fx.config.limits.id_ranges_max {
-                    offers.insert(id);
+                let peer = self.sources.entry(node).or_default();
+                if wanted.attempts > WANT_ATTEMPTS_MAX {
+                    peer.skip(id, Obstacle::Transient);
+                } else if peer.offers.ranges() < fx.config.limits.id_ranges_max {
+                    // All its sources are at their request limit. Request it once they have room.
+                    peer.offers.insert(id);
                 } else {
-                    // A later listing offers it again.
                     fx.counters.limit_ranges_refused += 1;
-                    self.gave_up_on_agreed |= store.may_have_forgotten(id.origin);
+                    peer.skip(id, Obstacle::Transient);
                 }
             }
         }
@@ -399,11 +411,12 @@ impl Repair {
         let mut scan_budget = SCANNED_PER_LACKS_MAX;
         for range in ranges {
             let Some(last) = range.last_id() else { continue };
-            for (_, wanted) in self.wanted.range_mut(range.first_id()..=last).take(scan_budget) {
+            for (id, wanted) in self.wanted.range_mut(range.first_id()..=last).take(scan_budget) {
                 scan_budget -= 1;
                 if wanted.asked == from {
                     (wanted.asked, wanted.until) = (NO_SOURCE, fx.now);
                     peer.asked = peer.asked.saturating_sub(1);
+                    peer.skip(*id, Obstacle::Transient);
                 }
             }
         }

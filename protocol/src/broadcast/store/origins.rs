@@ -80,7 +80,8 @@ pub(crate) struct Origins {
     listed_ranges: usize,
     /// The highest [`SenderInfo::recency`].
     recency: u64,
-    relistings: u32,
+    /// See [`Origins::take_relisted`].
+    relisted: Option<Origin>,
 }
 
 /// The result of looking up a message id.
@@ -140,10 +141,10 @@ impl Origins {
         self.origins.get(origin).map(|entry| entry.listing)
     }
 
-    /// Returns a wrapping count of the times that a new message made an unlisted sender's stored
-    /// messages available again.
-    pub(crate) fn relistings(&self) -> u32 {
-        self.relistings
+    /// Returns the lowest unlisted sender whose stored messages have become available again since
+    /// the last call, because of a new message.
+    pub(crate) fn take_relisted(&mut self) -> Option<Origin> {
+        self.relisted.take()
     }
 
     pub(crate) fn set_listing(&mut self, origin: Origin, listing: Listing) {
@@ -249,7 +250,7 @@ impl Origins {
         let (before, was_offered) = (ranges(entry), entry.listing == Listing::Full);
         change(entry);
         if !was_offered && entry.listing == Listing::Full && !entry.slots.is_empty() {
-            self.relistings = self.relistings.wrapping_add(1);
+            self.relisted = Some(self.relisted.map_or(origin, |lowest| lowest.min(origin)));
         }
         let after = ranges(entry);
         self.known_ranges = self.known_ranges + after[0] - before[0];
