@@ -104,9 +104,12 @@ impl Broadcast {
         let finished = low.chain(high).filter(|sender| self.is_finished(fx, sender.origin));
         // Eviction is in arrival order, so one old message that arrived late would take all others
         // with it. So take twice as many candidates as needed, and choose those that arrived first.
+        // Senders that were only refused again go before all, or a peer that offers many forgotten
+        // ones would displace those that this node still lists.
         let mut oldest: Vec<SenderInfo> = finished.take(2 * count - 2).copied().collect();
-        oldest.sort_unstable_by_key(|sender| sender.recency);
+        oldest.sort_by_cached_key(|it| (!self.store.is_covered_by_horizon(it), it.recency));
         oldest.truncate(count);
+        oldest.sort_unstable_by_key(|sender| sender.recency);
         if oldest.len() <= 2 {
             return false;
         }

@@ -156,6 +156,15 @@ fn peer_that_forgets_nothing_causes_no_endless_repair() {
 }
 
 #[test]
+fn forgotten_messages_displace_no_listed_sender() {
+    let mut network = line(&[40]);
+    churn(&mut network, 1..=200);
+    let offered: Vec<IdRange> = network.node(1).broadcast.store.origins.offered().iter().collect();
+    churn(&mut network, 1..=150);
+    assert!(offered.iter().all(|range| network.node(1).holds(range.first_id())));
+}
+
+#[test]
 fn message_behind_horizon_is_a_gap_even_after_restore() {
     let mut network = line(&[20]);
     churn(&mut network, 1..=100);

@@ -50,6 +50,12 @@ impl Store {
             && self.origins.listing(origin) != Some(Listing::Full)
     }
 
+    /// Returns whether forgetting a sender would neither move the horizon nor evict a message.
+    pub(crate) fn is_covered_by_horizon(&self, sender: &SenderInfo) -> bool {
+        self.is_behind_horizon(sender.origin, sender.stamp)
+            && self.origins.last_slot(sender.origin).is_none()
+    }
+
     /// Marks a message from behind the horizon as known. The checksum does not change, because it
     /// usually includes the id already.
     pub(super) fn refuse_forgotten(&mut self, id: MessageId, stamp: u64) {
