@@ -256,7 +256,7 @@ impl Broadcast {
 
     pub(crate) fn on_have(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
         self.recovery.on_have(fx, &mut self.store, &mut self.links, &mut self.flow, from, ids);
-        self.expect_if_at_range_limit(fx, from.node, ids);
+        self.expect_offered(fx, from.node, ids);
     }
 
     pub(crate) fn on_got(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {

@@ -110,19 +110,6 @@ impl Broadcast {
         self.request_dates(fx, from, ranges);
     }
 
-    /// Like [`Broadcast::expect_offered`], but only if no id range is left. Messages that need one
-    /// are then not fetched, and the peer may never name them again.
-    pub(super) fn expect_if_at_range_limit(
-        &mut self,
-        fx: &mut Effects,
-        from: NodeId,
-        ranges: &[IdRange],
-    ) {
-        if self.store.is_at_range_limit(fx.me(), fx.config.limits.id_ranges_max) {
-            self.expect_offered(fx, from, ranges);
-        }
-    }
-
     /// Notes a message that was dropped because no id range is left for it. It becomes a gap unless
     /// there is room for another copy in time.
     pub(super) fn expect_dropped(&mut self, fx: &Effects, rumor: &Rumor<'_>) {

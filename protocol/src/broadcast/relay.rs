@@ -250,7 +250,7 @@ impl Broadcast {
         {
             self.recovery.repair.request(fx, &self.store, &self.links, from);
         }
-        self.expect_if_at_range_limit(fx, from, &[IdRange::one(id)]);
+        self.expect_offered(fx, from, &[IdRange::one(id)]);
     }
 
     /// Returns whether a new message is within the limits, and counts it if not.

@@ -148,6 +148,16 @@ fn agreement_ends_if_an_offered_message_never_arrives() {
 }
 
 #[test]
+fn probed_message_is_a_gap_if_its_holder_leaves() {
+    let mut network = TestNetwork::with_links(3, &[(1, 2), (1, 3)]);
+    network.run(MS * 1_000);
+    network.kill(2);
+    network.feed(1, 2, &[Frame::Have(ids(1..=1))]);
+    network.run(MS * 20_000);
+    assert!(network.node(1).next_gap().is_some_and(|gap| gap.contains(id(1))));
+}
+
+#[test]
 fn a_page_has_a_thousand_ranges() {
     let mut fixture = Fixture::new(&[2]);
     (1..=1_100).for_each(|number| fixture.network.preload(1, IdRange::one(id(2 * number))));
