@@ -13,6 +13,14 @@ fn sends_listing(fixture: &mut Fixture, summary: Summary) -> bool {
     receivers!(fixture.receive(2, Frame::Summary(summary)), Frame::Ranges(_)) == [2]
 }
 
+/// The first id of the listing that a summary from node 2 causes, if any.
+fn listed_from(fixture: &mut Fixture, summary: Summary) -> Option<MessageId> {
+    fixture.receive(2, Frame::Summary(summary)).into_iter().find_map(|(_, frame)| match frame {
+        Frame::Ranges(listing) => Some(listing.page.first),
+        _ => None,
+    })
+}
+
 /// The listing of a node that has evicted its only message.
 fn evicted_listing(page: Page) -> Frame<'static> {
     Frame::Ranges(Box::new(Ranges { summary: summary_of(1), page, held: vec![], gone: ids(1..=1) }))
@@ -63,9 +71,8 @@ fn agreement_lasts_until_sets_match() {
     let mut fixture = Fixture::new(&[2]);
     fixture.receive(2, evicted_listing(all_ids()));
     // The agreement covers only the difference in message 1.
-    assert!(sends_listing(&mut fixture, summary_of(2)));
-    fixture.wait(500);
     assert!(!sends_listing(&mut fixture, summary_of(1)));
+    assert!(sends_listing(&mut fixture, summary_of(2)));
     // An empty summary matches the node's own, which ends the agreement.
     let empty = Summary { checksum: Checksum::default(), recent: vec![] };
     assert!(!sends_listing(&mut fixture, empty));
@@ -116,12 +123,45 @@ fn agreement_excludes_ids_that_arrive_between_pages() {
 fn resumed_listing_ends_in_no_agreement() {
     let mut fixture = Fixture::with(&[2], |config| config.limits_mut().id_ranges_max = 1);
     forget_a_sender(&mut fixture);
-    // Only the first range is requested, so a listing resumes at the second.
-    assert_eq!(wanted(fixture.receive(2, offer([ids(1..=1), ids(3..=3)].concat()))), [(2, 1)]);
-    fixture.receive(2, Frame::Lacks(ids(1..=1)));
-    assert!(sends_listing(&mut fixture, summary_of(2)));
-    fixture.receive(2, empty_answer(Page { first: id(3), end: None }, summary_of(2)));
-    assert!(sends_listing(&mut fixture, summary_of(2)), "message 2 was not compared");
+    assert!(sends_listing(&mut fixture, summary_of(1)));
+    // The difference is agreed, but only the first range is requested.
+    assert_eq!(wanted(fixture.receive(2, offer([ids(2..=2), ids(4..=4)].concat()))), [(2, 2)]);
+    fixture.receive(2, Frame::Lacks(ids(2..=2)));
+    assert_eq!(listed_from(&mut fixture, summary_of(1)), Some(id(2)));
+    fixture.receive(2, empty_answer(Page { first: id(2), end: None }, summary_of(2)));
+    assert!(!sends_listing(&mut fixture, summary_of(1)));
+    assert_eq!(listed_from(&mut fixture, summary_of(2)), Some(all_ids().first));
+}
+
+#[test]
+fn page_is_repeated_until_it_is_answered() {
+    let mut fixture = Fixture::new(&[2]);
+    assert!(sends_listing(&mut fixture, summary_of(1)));
+    fixture.receive(2, empty_answer(Page { end: Some(id(5)), ..all_ids() }, summary_of(1)));
+    // A late answer to another page does not end the listing.
+    fixture.receive(2, empty_answer(Page { first: id(9), end: None }, summary_of(1)));
+    fixture.wait(500);
+    assert_eq!(listed_from(&mut fixture, summary_of(1)), Some(id(5)));
+}
+
+#[test]
+fn offer_that_does_not_fit_ends_its_page_early() {
+    let mut fixture = Fixture::new(&[2]);
+    (1..=1_100).for_each(|number| fixture.network.preload(1, IdRange::one(id(2 * number))));
+    let sent = fixture.receive(2, evicted_listing(all_ids()));
+    let [(2, Frame::Offer(offer))] = &sent[..] else { panic!("{sent:?}") };
+    assert_eq!((offer.held.len(), offer.page.end), (1_000, Some(id(2_002))));
+}
+
+#[test]
+fn forgotten_offer_is_fetched_once_the_peer_is_a_neighbour() {
+    let mut fixture = Fixture::new(&[]);
+    forget_a_sender(&mut fixture);
+    assert!(sends_listing(&mut fixture, summary_of(1)));
+    assert_eq!(wanted(fixture.receive(2, offer(ids(1..=1)))), []);
+    assert!(!sends_listing(&mut fixture, summary_of(1)));
+    fixture.receive(2, link_request(Some(0)));
+    assert_eq!(listed_from(&mut fixture, summary_of(1)), Some(id(1)));
 }
 
 #[test]
