@@ -99,7 +99,7 @@ fn difference_is_agreed_if_peer_wants_nothing() {
         let mut fixture = Fixture::new(&[2]);
         assert!(sends_listing(&mut fixture, summary_of(1)));
         // A page that makes no progress is the last.
-        let page = Page { first: id(1), end: Some(id(1)) };
+        let page = Page { end: Some(all_ids().first), ..all_ids() };
         let answer = Offer { summary: summary_of(1), page, wanting, held: vec![] };
         assert_eq!(fixture.receive(2, Frame::Offer(Box::new(answer))), []);
         assert_eq!(sends_listing(&mut fixture, summary_of(1)), wanting);
