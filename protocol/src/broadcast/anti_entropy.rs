@@ -102,23 +102,26 @@ impl Context<'_> {
         form::withheld_from(self.fx, self.store, node)
     }
 
-    /// Records a peer's offers, and returns whether they include something new. Messages of senders
-    /// that this node may have forgotten (see `forgetting`) are fetched too, but do not count as
-    /// new, or every listing would cause another.
-    ///
-    /// Only a fetch tells a forgotten message from a missed one. Doing so with every shuffle partner
-    /// that remembers more would never end, and the neighbours name what this node has missed.
-    fn add_offers(&mut self, from: NodeId, ranges: &[IdRange]) -> bool {
+    /// Records a peer's offers. Returns whether they include something new, and the ranges with
+    /// unknown ids of senders that may have been forgotten (see `forgetting`). Those are not recorded and do
+    /// not count as new, or every listing would cause another.
+    fn add_offers(&mut self, from: NodeId, ranges: &[IdRange]) -> (bool, Vec<IdRange>) {
         let store = self.store;
-        let (old, new): (Vec<IdRange>, Vec<IdRange>) =
+        let (mut old, new): (Vec<IdRange>, Vec<IdRange>) =
             ranges.iter().partition(|range| store.may_have_forgotten(range.origin));
-        let has_new_ids = self.repair.add_offers(self.fx, store, from, &new);
+        old.retain(|range| store.known().missing_in(*range).next().is_some());
+        (self.repair.add_offers(self.fx, store, from, &new), old)
+    }
+
+    /// Records offers that may have been forgotten, because only a fetch tells a forgotten message
+    /// from a missed one. Doing so with every shuffle partner that remembers more would never end,
+    /// and the neighbours name what this node has missed.
+    fn add_old_offers(&mut self, from: NodeId, ranges: &[IdRange]) {
         if self.links.to(from).is_some() {
-            self.repair.add_offers(self.fx, store, from, &old);
-        } else if let Some(range) = old.first() {
+            self.repair.add_offers(self.fx, self.store, from, ranges);
+        } else if let Some(range) = ranges.first() {
             self.repair.skip(from, range.first_id(), Obstacle::NoLink);
         }
-        has_new_ids
     }
 
     /// Returns the lowest skipped id that could be fetched from a peer now, and forgets it.
@@ -306,8 +309,9 @@ impl AntiEntropy {
 
     /// Answers a peer's listing with an offer.
     pub(super) fn on_ranges(&mut self, cx: &mut Context<'_>, from: NodeId, theirs: &Ranges) {
-        // First, note what the peer holds and this node lacks.
-        let wanting = cx.add_offers(from, &theirs.held);
+        // First, note what the peer holds and this node lacks. What it may have forgotten is left to
+        // its own listing, so that it is fetched only once for each difference.
+        let (wanting, old) = cx.add_offers(from, &theirs.held);
         let mut listed = IdSet::default();
         // Evicted ids count as listed, because the peer would not accept their messages again.
         for range in theirs.held.iter().chain(&theirs.gone) {
@@ -338,7 +342,7 @@ impl AntiEntropy {
         // `Lacks` is not retransmitted, so do not agree on the difference if one is sent. This node
         // then sends its own listing, which names the same ids and is repeated until it is
         // answered.
-        let is_settled = gone.is_empty() && evicted_in(theirs).is_some();
+        let is_settled = gone.is_empty() && old.is_empty() && evicted_in(theirs).is_some();
         if wanting || !held.is_empty() {
             self.on_difference(cx, from, wanting);
         } else if is_only_page(&theirs.page) && is_settled {
@@ -354,7 +358,8 @@ impl AntiEntropy {
 
     /// Handles the answer to a listing.
     pub(super) fn on_offer(&mut self, cx: &mut Context<'_>, from: NodeId, offer: &Offer) {
-        let wanting = cx.add_offers(from, &offer.held);
+        let (wanting, old) = cx.add_offers(from, &offer.held);
+        cx.add_old_offers(from, &old);
         let found = wanting || offer.wanting;
         if found {
             self.on_difference(cx, from, wanting);
