@@ -74,6 +74,9 @@ pub(super) struct Running {
     drain: Option<Drain>,
     /// The peers that have been alive since the node started.
     peers_seen: BTreeSet<NodeId>,
+    /// The messages that were on offer when a subscription began after rest, each with the index of
+    /// its holder.
+    offered_at_start: Vec<(usize, MessageId)>,
     /// When the next expensive checks are due; see [`AUDIT_INTERVAL`].
     audit_at: u64,
 }
@@ -287,7 +290,7 @@ impl Simulation {
         // Only a late subscriber needs this, so skip the scan of all members otherwise.
         let is_late = all.running.get(index).is_some_and(|it| it.subscriber.is_late());
         let has_disks = is_late && all.running.iter().any(|it| it.disk.is_used());
-        let Running { behaviour, subscriber, disk, audit_at, .. } = all.of(index);
+        let Running { behaviour, subscriber, disk, audit_at, offered_at_start, .. } = all.of(index);
         if behaviour.save_interval.is_some_and(|interval| disk.saved_at + nanos(interval) <= time)
             && member.number == member.id
         {
@@ -301,6 +304,20 @@ impl Simulation {
         let elapsed = Duration::from_nanos(time);
         let has_subscribed = behaviour.subscribes_at.is_none_or(|at| at <= elapsed);
         if has_subscribed && !behaviour.stalled.contains(&elapsed) {
+            if behaviour.is_after_rest {
+                let node_at = |index: usize| members[index].node.as_deref();
+                if !subscriber.is_late() {
+                    let ids = |index| checker.sent.keys().map(move |id| (index, *id));
+                    *offered_at_start = (0..members.len()).flat_map(ids).collect();
+                    offered_at_start
+                        .retain(|(at, id)| node_at(*at).is_some_and(|it| it.offers(*id)));
+                }
+                let is_forgotten = |(at, id): &mut (usize, MessageId)| {
+                    node_at(*at).is_some_and(|holder| !holder.knows_sender(id.origin))
+                };
+                let forgotten = offered_at_start.extract_if(.., is_forgotten);
+                subscriber.undatable.extend(forgotten.map(|(_, id)| id));
+            }
             if behaviour.subscribes_at.is_some() {
                 subscriber.update_late(time, member.now(time), behaviour.is_after_rest, has_disks);
             }

@@ -8,7 +8,7 @@
 //! - A *late* subscription starts during the run, and asks only for messages sent from then on.
 //! - A node *forgets* old senders to bound its memory, and then no longer knows their message ids.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use gossip_protocol::{
@@ -43,6 +43,9 @@ pub(super) struct Subscriber {
     pruned: BTreeMap<Origin, u64>,
     has_read_gap: bool,
     late: Option<LateSubscription>,
+    /// The messages whose holder has forgotten them since a late subscription began. If it had just
+    /// offered one, it can no longer supply either the message or its age.
+    pub(super) undatable: BTreeSet<MessageId>,
     /// The senders for which the node knows of a message that this subscriber has not reached yet.
     delayed: BTreeMap<Origin, Delay>,
     /// The longest gap timeout that the node has had. The timeout varies with the RTT.
@@ -148,11 +151,14 @@ impl Subscriber {
 
     /// Checks that a late subscription does not yield an item from before it began. A gap is exempt
     /// if its sender has also sent a new message, because the age of the missing ones may be
-    /// unknown.
+    /// unknown. So is one that ends in an [undatable](Subscriber::undatable) message.
     fn check_new(&self, item: &Item, sent: &AllSent) -> Result<(), String> {
         let (Some(late), id) = (self.late, Position::after(item).id) else { return Ok(()) };
-        let last =
-            if let Item::Gap(_) = item { MessageId { sequence: u64::MAX, ..id } } else { id };
+        let last = match item {
+            Item::Gap(_) if self.undatable.contains(&id) => return Ok(()),
+            Item::Gap(_) => MessageId { sequence: u64::MAX, ..id },
+            Item::Message(_) => id,
+        };
         if sent.range(id..=last).all(|(_, sent)| late.must_skip(sent)) {
             return Err(format!("read {}, which was sent before it subscribed", describe(item)));
         }
