@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gossip_protocol::{Node, NodeId, PeerState};
+use gossip_protocol::{MessageId, Node, NodeId, PeerState};
 
 use super::invariants::Sent;
 use super::member::{Life, Member};
@@ -52,12 +52,14 @@ impl Simulation {
                 || member.node.as_deref().is_some_and(refuses)
         };
         self.checker.sent.iter().find_map(|(id, sent)| {
-            let holds = |node: &u32| {
-                let node = self.members[*node as usize - 1].node.as_ref();
-                node.is_some_and(|node| node.offers(*id))
-            };
             self.alive().filter(|member| !has_message(sent, *id, member)).find_map(|member| {
-                let holder = self.neighbours(member.id.0).into_iter().find(holds)?;
+                let can_supply = |holder: &u32| {
+                    self.node(*holder).is_some_and(|holder| {
+                        let is_blocked = |node| is_blocked_at_start_of_run(node, holder, *id);
+                        holder.offers(*id) && !member.node.as_deref().is_some_and(is_blocked)
+                    })
+                };
+                let holder = self.neighbours(member.id.0).into_iter().find(can_supply)?;
                 Some(format!("node {} lacks {id}, which node {holder} holds", member.id))
             })
         })
@@ -177,6 +179,14 @@ impl Simulation {
             None => Ok(()),
         }
     }
+}
+
+/// Whether `node` has no id range for the first of the consecutive messages up to `id` that it lacks
+/// and `holder` offers. Messages are fetched in order, so it then gets none of them.
+fn is_blocked_at_start_of_run(node: &Node, holder: &Node, id: MessageId) -> bool {
+    let earlier = (1..id.sequence).rev().map(|sequence| MessageId { sequence, ..id });
+    let first = earlier.take_while(|id| holder.offers(*id) && !node.knows(*id)).last();
+    first.is_some_and(|first| node.is_blocked_by_holes(first))
 }
 
 /// A node's peers and their states, according to that node.
