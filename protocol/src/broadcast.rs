@@ -266,9 +266,9 @@ impl Broadcast {
     }
 
     pub(crate) fn on_want(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
-        let declined =
+        let unsent =
             self.recovery.on_want(fx, &mut self.store, &mut self.links, &self.transport, from, ids);
-        self.date_lacking(fx, from.node, ids, &declined);
+        self.date_lacking(fx, from.node, ids, &unsent);
     }
 
     pub(crate) fn on_lacks(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {

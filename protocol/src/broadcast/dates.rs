@@ -146,14 +146,14 @@ impl Broadcast {
     }
 
     /// Sends the dates of the `wanted` messages that were evicted after they had been offered, and
-    /// of the `declined` ones that were already old when they arrived here. The other declined ones
-    /// are still spreading, and reach the peer by another path.
+    /// of the stored but `unsent` ones that were already old when they arrived here. The other unsent
+    /// ones are still spreading, and reach the peer by another path.
     pub(super) fn date_lacking(
         &mut self,
         fx: &mut Effects,
         to: NodeId,
         wanted: &[IdRange],
-        declined: &[IdRange],
+        unsent: &[IdRange],
     ) {
         let Self { store, links, anti_entropy, .. } = self;
         let store: &Store = store;
@@ -162,7 +162,7 @@ impl Broadcast {
             record.is_some_and(|record| !record.first_copy().age().is_zero())
         };
         let evicted = wanted.iter().flat_map(|range| store.held().missing_in(*range));
-        let lacking = evicted.chain(declined.iter().copied().filter(is_old));
+        let lacking = evicted.chain(unsent.iter().copied().filter(is_old));
         let lacking: Vec<IdRange> = lacking.take(fx.config.limits.wanted_per_peer_max).collect();
         anti_entropy.dates.send(fx, store, links, to, lacking);
     }

@@ -157,7 +157,7 @@ impl Recovery {
 
     /// Handles a request for messages.
     ///
-    /// Returns the stored messages that are declined.
+    /// Returns the stored messages that are not sent.
     pub(super) fn on_want(
         &mut self,
         fx: &mut Effects,
@@ -170,9 +170,9 @@ impl Recovery {
         probes::on_answer(fx, store, links, from);
         let propagation =
             Propagation { store, links, transport, is_flooding: self.acks.are_implicit };
-        let (lost, declined) = self.replies.on_want(fx, &propagation, from, ranges);
+        let (lost, unsent) = self.replies.on_want(fx, &propagation, from, ranges);
         self.probes.on_losses(links, fx.now, lost);
-        declined
+        unsent
     }
 
     /// Forgets a peer. Messages requested from it are requested elsewhere at the next tick.

@@ -56,7 +56,7 @@ pub(super) struct Propagation<'a> {
 impl Replies {
     /// Queues the requested messages, and answers [`Frame::Lacks`] for those that it will not send.
     /// Returns how many earlier copies the request shows to be lost, and the stored messages that
-    /// are declined.
+    /// are not sent, because they are declined or presumed to be in transit.
     pub(super) fn on_want(
         &mut self,
         fx: &mut Effects,
@@ -72,10 +72,13 @@ impl Replies {
         let lacks: Vec<IdRange> = lacks.take(fx.config.limits.wanted_per_peer_max).collect();
         fx.send_ids(from.node, Frame::Lacks, lacks);
         let ids = ranges.iter().flat_map(|range| held.known_in(*range)).take(IDS_PER_FRAME_MAX);
-        let mut lost = 0;
+        let (mut lost, mut in_transit) = (0, Vec::new());
         let is_needed = |id: &MessageId| {
             let fate = fate_of_copy(fx, store, links, from, *id);
             lost += u64::from(fate == Some(Fate::Lost));
+            if fate == Some(Fate::InTransit) {
+                in_transit.push(*id);
+            }
             fate != Some(Fate::InTransit)
         };
         let is_declined = |id: &MessageId| {
@@ -100,7 +103,7 @@ impl Replies {
                 queues[at].1.push_back(id);
             }
         }
-        (lost, declined)
+        (lost, [declined, set::to_ranges(in_transit)].concat())
     }
 
     /// Returns whether any peer has a queue.
