@@ -204,7 +204,7 @@ impl AntiEntropy {
         // which costs a listing.
         recent.truncate(set::count_fitting(&recent, list_bytes_max).min(RANGES_PER_FRAME_MAX));
         // Each id is reported once, so subtract the listed ones from the checksum.
-        let listed = recent.iter().flat_map(|range| cx.store.known().known_in(*range));
+        let listed = recent.iter().flat_map(|range| counted_in(cx.store, *range));
         let checksum = listed.fold(cx.store.checksum, |rest, id| rest.minus(Checksum::of(id)));
         Summary { checksum, recent }
     }
@@ -213,9 +213,8 @@ impl AntiEntropy {
     /// this node knows. It is zero if both agree, except on the messages that arrived here at the
     /// returned time or later.
     fn difference(&self, cx: &Context<'_>, theirs: &Summary) -> (Checksum, Monotonic) {
-        let known = cx.store.known();
         // First, exclude the ids that the peer listed as recent instead of counting them.
-        let listed = theirs.recent.iter().flat_map(|range| known.known_in(*range));
+        let listed = theirs.recent.iter().flat_map(|range| counted_in(cx.store, *range));
         let mut mine = listed
             .take(RECENT_IDS_MAX)
             .fold(cx.store.checksum, |rest, id| rest.minus(Checksum::of(id)));
@@ -413,6 +412,15 @@ impl AntiEntropy {
             self.recent.pop_front();
         }
     }
+}
+
+/// Returns the ids in `range` that the store's checksum is taken to include. For a sender that may
+/// have been forgotten that is all of them, or a difference would change whenever one is forgotten
+/// or refused again.
+fn counted_in(store: &Store, range: IdRange) -> impl Iterator<Item = MessageId> {
+    let all = range.last().is_some() && store.may_have_forgotten(range.origin);
+    let known = (!all).then(|| store.known().common_with(range));
+    all.then_some(range).into_iter().chain(known.into_iter().flatten()).flat_map(IdRange::ids)
 }
 
 /// Returns whether a page covers the whole id space. If a listing has several pages, only its

@@ -134,6 +134,19 @@ fn resumed_listing_ends_in_no_agreement() {
 }
 
 #[test]
+fn recent_message_of_forgotten_sender_is_no_difference() {
+    let mut fixture = Fixture::new(&[2]);
+    fixture.network.preload(1, IdRange::one(id(1)));
+    let store = &mut fixture.node().broadcast.store;
+    let sender = store.origins.senders().next().unwrap();
+    store.expire_senders(&[sender]);
+    store.evict(&crate::Limits::default(), &mut Default::default(), |_| ());
+    store.forget(&sender);
+    let summary = Summary { checksum: Checksum::default(), recent: ids(1..=1) };
+    assert!(!sends_listing(&mut fixture, summary));
+}
+
+#[test]
 fn page_is_repeated_until_it_is_answered() {
     let mut fixture = Fixture::new(&[2]);
     assert!(sends_listing(&mut fixture, summary_of(1)));
