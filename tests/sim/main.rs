@@ -157,6 +157,7 @@ fn peer_without_session_is_not_probed() {
 /// - 7016757: the checks allowed no gap for a message that was offered and then forgotten.
 /// - 8007448, 8015406: the checks expected the last of a run of messages that needed an id range.
 /// - 8009441: a request that seemed to have crossed its copy got no date.
+/// - 9016239: on a long path, senders were held for 16 RTTs before the first probe.
 /// - 9023293: forgetting a message that a peer listed as recent changed their difference.
 /// - 1798300500: senders were dropped from a full gap table.
 /// - 1798300728, 1798300841: no date was requested for a higher id of an awaited sender.
@@ -177,7 +178,7 @@ fn peer_without_session_is_not_probed() {
 fn delivery_hazards_combine() {
     let seeds = [
         81, 131, 252, 2_937, 3_739, 10_168, 10_280, 30_484, 5_001_191, 7_001_807, 7_016_757,
-        8_007_448, 8_009_441, 8_015_406, 9_023_293,
+        8_007_448, 8_009_441, 8_015_406, 9_016_239, 9_023_293,
     ];
     let large_seeds = [
         1_798_300_500,

@@ -42,6 +42,8 @@ pub(crate) struct Links {
     /// Whether a sender has used most of its window. Acknowledgements that come back through the
     /// network may then be held up by a slow node, so the neighbours are asked directly.
     pub(crate) is_window_nearly_full: bool,
+    /// Whether senders are held for a neighbour, which may only have left messages unacknowledged.
+    pub(crate) has_lag: bool,
     /// The batch time in microseconds, which peers are presumed to have too.
     pub(crate) batch_us: u32,
     /// All nodes of the network if the strategy may send to any of them over a virtual link
@@ -210,7 +212,7 @@ impl Links {
         let timeout = if self.has_recent_loss() {
             in_flight::quick_timeout(rtt, timing)
         } else {
-            record.in_flight.ack_timeout(rtt, self.ack_time, timing)
+            record.in_flight.ack_timeout(rtt, self.ack_time, self.has_lag, timing)
         };
         if !self.is_window_nearly_full {
             return timeout;

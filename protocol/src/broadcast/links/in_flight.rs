@@ -99,11 +99,12 @@ impl InFlight {
     }
 
     /// Returns the probe timeout while nothing is being lost. `overall` is the acknowledgement time
-    /// over all links.
+    /// over all links. If `is_urgent`, a long RTT allows only for the shortest detour.
     pub(super) fn ack_timeout(
         &self,
         rtt: RoundTrip,
         overall: RoundTrip,
+        is_urgent: bool,
         timing: &Timing,
     ) -> Duration {
         let least = timing.ack_timeout_min;
@@ -116,7 +117,8 @@ impl InFlight {
         let is_timed = self.ack_time.smoothed().is_some();
         let detour = rtt * if is_timed { DETOUR_RTTS } else { UNKNOWN_DETOUR_RTTS };
         let timeout = measured.unwrap_or(timing.ack_timeout_initial.max(least)).max(detour);
-        timeout.min(timing.ack_timeout_max.max(rtt * UNKNOWN_DETOUR_RTTS))
+        let detour_max = rtt * if is_urgent { DETOUR_RTTS } else { UNKNOWN_DETOUR_RTTS };
+        timeout.min(timing.ack_timeout_max.max(detour_max))
     }
 
     /// Records an acknowledgement time, and returns the sample if one is taken. Only the largest in
