@@ -18,6 +18,7 @@ use crate::effects::Effects;
 use crate::ids::link::{LinkChange, LinkState, Sender};
 use crate::ids::set::{IdRange, IdSet};
 use crate::ids::{MessageId, NodeId};
+use crate::report::PeerState;
 use crate::report::delivery::Gap;
 use crate::time::Monotonic;
 use crate::time::timers::Due;
@@ -296,16 +297,16 @@ impl Broadcast {
         &self,
         fx: &Effects,
         now: Monotonic,
-        is_dead: &dyn Fn(NodeId) -> bool,
+        state_of: &dyn Fn(NodeId) -> Option<PeerState>,
     ) -> bool {
         let rtt = fx.sessions.overall_rtt().smoothed().unwrap_or_default();
-        self.handover().is_some_and(|it| it.is_done(now, rtt, &self.store, &self.links, is_dead))
+        self.handover().is_some_and(|it| it.is_done(now, rtt, &self.store, &self.links, state_of))
     }
 
     /// Returns the messages that may be lost if the node stops now.
-    pub(crate) fn at_risk(&self, is_dead: &dyn Fn(NodeId) -> bool) -> IdSet {
+    pub(crate) fn at_risk(&self, state_of: &dyn Fn(NodeId) -> Option<PeerState>) -> IdSet {
         match self.handover() {
-            Some(handover) => handover.at_risk(&self.store, &self.links, is_dead).collect(),
+            Some(handover) => handover.at_risk(&self.store, &self.links, state_of).collect(),
             None => receipts::unshared(&self.store).map(IdRange::one).collect(),
         }
     }

@@ -23,6 +23,7 @@ use crate::effects::Effects;
 use crate::ids::link::{Link, LinkId, LinkState};
 use crate::ids::set::{IdRange, IdSet};
 use crate::ids::{MessageId, NodeId};
+use crate::report::PeerState;
 use crate::time::Monotonic;
 
 /// The most ranges in one probe, and the most that one answer adds to a set.
@@ -245,7 +246,7 @@ impl Handover {
         rtt: Duration,
         store: &Store,
         links: &Links,
-        is_dead: &dyn Fn(NodeId) -> bool,
+        state_of: &dyn Fn(NodeId) -> Option<PeerState>,
     ) -> bool {
         if links.alive().any(|link| self.lacking(store, link.node).next().is_some()) {
             return false;
@@ -255,7 +256,7 @@ impl Handover {
         if is_joining && without(self.covered(store), &self.kept(links)).next().is_some() {
             return false;
         }
-        self.at_risk(store, links, is_dead).next().is_none()
+        self.at_risk(store, links, state_of).next().is_none()
     }
 
     /// Returns the messages that may be lost if the node stops now. Ranges may overlap.
@@ -263,12 +264,17 @@ impl Handover {
         &'a self,
         store: &'a Store,
         links: &'a Links,
-        is_dead: &'a dyn Fn(NodeId) -> bool,
+        state_of: &'a dyn Fn(NodeId) -> Option<PeerState>,
     ) -> impl Iterator<Item = IdRange> {
         let kept = self.kept(links);
         let is_relevant = move |(node, peer): &(&NodeId, &Peer)| match peer.is_lost {
-            true => is_dead(**node),
-            false => links.to(**node).is_some_and(LinkRecord::is_retained_for),
+            true => is_still_lost(state_of(**node)),
+            // Nothing is retained for a neighbour that does not hear this node, but it counts for as
+            // long as it is listed as alive.
+            false => {
+                links.to(**node).is_some_and(LinkRecord::is_retained_for)
+                    || state_of(**node) == Some(PeerState::Alive)
+            }
         };
         let lacking = self.peers.iter().filter(is_relevant);
         let lacking = lacking.flat_map(move |(node, _)| self.lacking(store, *node));
@@ -298,6 +304,15 @@ impl Handover {
         let peers = links.alive().filter_map(|link| self.peers.get(&link.node));
         peers.filter(|peer| !peer.is_stopping).flat_map(|peer| peer.kept.ids().iter()).collect()
     }
+}
+
+/// Returns whether a neighbour that was once lost is still treated as dead in this state.
+///
+/// Only a peer that left, or is alive behind a cut link, is cleared. A joining or suspected one may
+/// be a dead peer that an isolated node tries to rejoin, and a live one stays lost until its new link
+/// is confirmed.
+fn is_still_lost(state: Option<PeerState>) -> bool {
+    state.is_some_and(|state| !matches!(state, PeerState::Cut | PeerState::Removed))
 }
 
 /// Returns the parts of `ranges` that are not in `set`.

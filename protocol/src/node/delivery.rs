@@ -148,7 +148,7 @@ impl Node {
     #[must_use]
     pub fn is_handed_over(&self, now: Now) -> bool {
         !self.needs_handover()
-            || self.broadcast.is_handed_over(&self.fx, now.monotonic, &|node| self.is_dead(node))
+            || self.broadcast.is_handed_over(&self.fx, now.monotonic, &|node| self.state_of(node))
     }
 
     /// Returns the stored messages that may be lost if this node stops now, newest first.
@@ -160,7 +160,8 @@ impl Node {
     /// There are none if the node is meant to be alone, or if repair is off, because nothing is
     /// acknowledged then.
     pub fn unshared(&self) -> impl Iterator<Item = MessageId> {
-        let at_risk = self.needs_handover().then(|| self.broadcast.at_risk(&|it| self.is_dead(it)));
+        let at_risk =
+            self.needs_handover().then(|| self.broadcast.at_risk(&|it| self.state_of(it)));
         at_risk.filter(|ids| !ids.is_empty()).into_iter().flat_map(|at_risk| {
             let stored = self.broadcast.store.newest_first().map(|record| record.id);
             stored.filter(move |id| at_risk.ids().contains(*id))
@@ -173,14 +174,8 @@ impl Node {
         self.fx.config.spreading.repair && !is_alone
     }
 
-    /// Returns whether the handover still treats a neighbour that was once lost as dead.
-    ///
-    /// Only a peer that left, or is alive behind a cut link, is cleared. A joining or suspected one
-    /// may be a dead peer that an isolated node tries to rejoin, and a live one stays lost until
-    /// its new link is confirmed.
-    fn is_dead(&self, node: NodeId) -> bool {
-        let state = self.membership.peers.get(node).and_then(|peer| peer.state());
-        state.is_some_and(|state| !matches!(state, PeerState::Cut | PeerState::Removed))
+    fn state_of(&self, node: NodeId) -> Option<PeerState> {
+        self.membership.peers.get(node)?.state()
     }
 
     pub(super) fn on_receipt(&mut self, from: NodeId, verdict: Verdict, ids: &[IdRange]) {
