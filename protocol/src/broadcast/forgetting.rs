@@ -122,10 +122,22 @@ impl Broadcast {
         oldest.sort_unstable_by_key(|sender| (sender.stamp, sender.origin));
         oldest.pop();
         let gaps = &mut self.delivery.get_or_insert_default().gaps;
+        // One datagram can bring more refused senders than a step forgets, so no subscription may
+        // have read their gaps yet. Check this first, because forgetting moves the horizon.
         for sender in &oldest {
-            self.store.forget(sender);
             gaps.forget(sender.origin);
+            if sender.listing == Listing::None
+                && self.store.is_behind_horizon(sender.origin, sender.stamp)
+            {
+                gaps.keep_refused(
+                    &self.store,
+                    sender.origin,
+                    fx.now,
+                    fx.config.limits.id_ranges_max,
+                );
+            }
         }
+        oldest.iter().for_each(|sender| self.store.forget(sender));
         fx.counters.senders_forgotten += oldest.len() as u64;
         true
     }

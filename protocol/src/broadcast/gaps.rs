@@ -140,6 +140,23 @@ impl Gaps {
         !oldest.is_empty()
     }
 
+    /// Keeps the refused messages of a sender as a gap for subscriptions, although the store is
+    /// about to forget it. Does nothing if the table is full of senders that cannot be dropped.
+    pub(super) fn keep_refused(
+        &mut self,
+        store: &Store,
+        origin: Origin,
+        now: Monotonic,
+        senders_max: usize,
+    ) {
+        let Some(date) = store.date_of_evicted(origin) else { return };
+        if self.senders.len() < senders_max || self.drop_oldest(store, now) {
+            let (highest, given_up) = (date.sequence, date.sequence);
+            let sender = Missing { highest, given_up, started: now, date, ..Missing::default() };
+            self.senders.insert(origin, sender);
+        }
+    }
+
     pub(super) fn forget(&mut self, origin: Origin) {
         if let Some(sender) = self.senders.remove(&origin) {
             self.timers.remove(&(sender.started, origin));
