@@ -161,6 +161,7 @@ fn peer_without_session_is_not_probed() {
 /// - 9023293: forgetting a message that a peer listed as recent changed their difference.
 /// - 10018083: a stopping node ignored a live neighbour that did not hear it.
 /// - 10026967: a refused sender was forgotten before a subscription could read its gap.
+/// - 10033609: requests for forgotten messages were ignored and repeated for 5 s.
 /// - 1798300500: senders were dropped from a full gap table.
 /// - 1798300728, 1798300841: no date was requested for a higher id of an awaited sender.
 /// - 1798400041: link requests on a long path timed out during the key exchange.
@@ -180,7 +181,7 @@ fn peer_without_session_is_not_probed() {
 fn delivery_hazards_combine() {
     let seeds = [
         81, 131, 252, 2_937, 3_739, 10_168, 10_280, 30_484, 5_001_191, 7_001_807, 7_016_757,
-        8_007_448, 8_009_441, 8_015_406, 9_016_239, 9_023_293, 10_018_083, 10_026_967,
+        8_007_448, 8_009_441, 8_015_406, 9_016_239, 9_023_293, 10_018_083, 10_026_967, 10_033_609,
     ];
     let large_seeds = [
         1_798_300_500,

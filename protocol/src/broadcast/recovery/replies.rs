@@ -199,16 +199,18 @@ fn fate_of_copy(
     let record = store.get(id)?;
     let copies =
         record.copies.get(peer.link).filter(|copies| copies.sent > 0 || copies.received > 0)?;
+    let (age, rtt) = (fx.now.since(record.copied), fx.sessions.likely_rtt(peer.node));
     // The peer has sent a copy. Either that overtook its request, or the peer has since forgotten
     // the sender and needs the message's stamp to refuse it.
     if copies.received > 0 {
-        return (fx.now.since(record.copied) < TRANSIT_TIME_MAX).then_some(Fate::InTransit);
+        let crossing_time =
+            (rtt.latest().unwrap_or_default() * 2).max(fx.config.timing.recent_window);
+        return (age < crossing_time).then_some(Fate::InTransit);
     }
     // The copy is still queued, or only announced the message.
     if copies.sent_bare >= copies.sent {
         return None;
     }
-    let (age, rtt) = (fx.now.since(record.copied), fx.sessions.likely_rtt(peer.node));
     let may_be_in_transit = links.get(peer.link)?.in_flight.may_be_in_transit(rtt, age);
     Some(if may_be_in_transit { Fate::InTransit } else { Fate::Lost })
 }
