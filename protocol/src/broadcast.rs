@@ -120,9 +120,6 @@ impl Broadcast {
         match change {
             LinkChange::Up(link) => {
                 let before = self.links.up(link);
-                if before.is_none() {
-                    self.anti_entropy.on_new_neighbour(link.node);
-                }
                 let was_quiet = before.is_some_and(|before| before != LinkState::Alive);
                 if was_quiet && link.state == LinkState::Alive {
                     // The link is alive again, so its in-flight messages are due for a probe, and
@@ -164,6 +161,7 @@ impl Broadcast {
         }
         if probes.take_timeout(fx.now) || is_repair_or_flow_due || membership_ticked {
             let is_congested = |node| transport.has_backlog(node) || replies.is_pending_for(node);
+            links.has_lag = flow.has_lag(&fx.config.limits, store, links);
             probes.send_overdue(fx, store, links, is_congested);
             flow.check_lag(fx, store, links);
         }
@@ -183,14 +181,14 @@ impl Broadcast {
     }
 
     /// Returns when the next tick is due.
-    pub(crate) fn deadline(&self) -> Option<Monotonic> {
+    pub(crate) fn deadline(&self, fx: &Effects) -> Option<Monotonic> {
         Monotonic::earliest([
             self.recovery.deadline(),
             self.flow.deadline(),
             self.strategy.deadline(),
             self.transport.deadline(),
             self.downloads.as_ref().and_then(|downloads| downloads.deadline()),
-            self.delivery.as_ref().and_then(|delivery| delivery.deadline()),
+            self.delivery.as_ref().and_then(|delivery| delivery.deadline(|| self.gap_timeout(fx))),
         ])
     }
 
@@ -259,7 +257,7 @@ impl Broadcast {
 
     pub(crate) fn on_have(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
         self.recovery.on_have(fx, &mut self.store, &mut self.links, &mut self.flow, from, ids);
-        self.expect_if_at_range_limit(fx, from.node, ids);
+        self.expect_offered(fx, from.node, ids);
     }
 
     pub(crate) fn on_got(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
@@ -269,9 +267,9 @@ impl Broadcast {
     }
 
     pub(crate) fn on_want(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
-        let declined =
+        let unsent =
             self.recovery.on_want(fx, &mut self.store, &mut self.links, &self.transport, from, ids);
-        self.date_lacking(fx, from.node, ids, &declined);
+        self.date_lacking(fx, from.node, ids, &unsent);
     }
 
     pub(crate) fn on_lacks(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
@@ -290,6 +288,11 @@ impl Broadcast {
     }
 
     pub(crate) fn on_summary(&mut self, fx: &mut Effects, from: Sender, summary: &Summary) {
+        // A difference that was agreed while a sender was unlisted may hide its stored messages.
+        if let Some(origin) = self.store.origins.take_relisted() {
+            let first = MessageId { origin, sequence: 1 };
+            self.anti_entropy.compare_again(&mut self.recovery.repair, first);
+        }
         let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
         if let Some(before) = anti_entropy.on_summary(&mut cx, from.node, summary) {
             self.on_equal_summary(fx, from, before);

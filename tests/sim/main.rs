@@ -152,6 +152,16 @@ fn peer_without_session_is_not_probed() {
 /// - 10168: evicted messages had no dates.
 /// - 10280: offers crowded out gaps.
 /// - 30484: a new message was stuck behind many forgotten ones.
+/// - 5001191: refusing forgotten messages again displaced senders that were still on offer.
+/// - 7001807: the listings of both sides caused forgotten messages to be fetched.
+/// - 7016757: the checks allowed no gap for a message that was offered and then forgotten.
+/// - 8007448, 8015406: the checks expected the last of a run of messages that needed an id range.
+/// - 8009441: a request that seemed to have crossed its copy got no date.
+/// - 9016239: on a long path, senders were held for 16 RTTs before the first probe.
+/// - 9023293: forgetting a message that a peer listed as recent changed their difference.
+/// - 10018083: a stopping node ignored a live neighbour that did not hear it.
+/// - 10026967: a refused sender was forgotten before a subscription could read its gap.
+/// - 10033609: requests for forgotten messages were ignored and repeated for 5 s.
 /// - 1798300500: senders were dropped from a full gap table.
 /// - 1798300728, 1798300841: no date was requested for a higher id of an awaited sender.
 /// - 1798400041: link requests on a long path timed out during the key exchange.
@@ -164,11 +174,15 @@ fn peer_without_session_is_not_probed() {
 /// - 1798801406: a large message's download did not count towards its age.
 /// - 1798801427: a subscription "from now" lost its start for a forgotten sender.
 /// - 1798803747: a message that found no free id range was dropped without a gap.
+/// - 1798352374289: a paused peer's late echoes inflated an idle node's gap timeout for good.
 /// - 1798352375248: a difference that was agreed for lack of an id range stayed agreed.
 /// - 1798352377084: requests that were put back exceeded the limit on offers.
 #[test]
 fn delivery_hazards_combine() {
-    let seeds = [81, 131, 252, 2_937, 3_739, 10_168, 10_280, 30_484];
+    let seeds = [
+        81, 131, 252, 2_937, 3_739, 10_168, 10_280, 30_484, 5_001_191, 7_001_807, 7_016_757,
+        8_007_448, 8_009_441, 8_015_406, 9_016_239, 9_023_293, 10_018_083, 10_026_967, 10_033_609,
+    ];
     let large_seeds = [
         1_798_300_500,
         1_798_300_728,
@@ -184,6 +198,7 @@ fn delivery_hazards_combine() {
         1_798_801_406,
         1_798_801_427,
         1_798_803_747,
+        1_798_352_374_289,
         1_798_352_375_248,
         1_798_352_377_084,
     ];

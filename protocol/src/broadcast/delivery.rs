@@ -18,6 +18,7 @@ use crate::effects::Effects;
 use crate::ids::link::{LinkChange, LinkState, Sender};
 use crate::ids::set::{IdRange, IdSet};
 use crate::ids::{MessageId, NodeId};
+use crate::report::PeerState;
 use crate::report::delivery::Gap;
 use crate::time::Monotonic;
 use crate::time::timers::Due;
@@ -35,9 +36,6 @@ const LOST_MAX: usize = 256;
 pub(crate) struct Delivery {
     pub(crate) options: DeliveryOptions,
     pub(crate) gaps: Gaps,
-    /// The longest gap timeout that was in force when a message was found missing. Only
-    /// [`Node::gap_timeout`](crate::Node::gap_timeout) reads it.
-    pub(crate) longest_gap_timeout: Duration,
     receipts: Option<Receipts>,
     handover: Option<Box<Handover>>,
     /// The neighbours that were lost, oldest first.
@@ -50,10 +48,15 @@ pub(crate) struct Delivery {
 }
 
 impl Delivery {
-    pub(super) fn deadline(&self) -> Option<Monotonic> {
+    pub(super) fn deadline(&self, gap_timeout: impl FnOnce() -> Duration) -> Option<Monotonic> {
         let receipts = self.receipts.as_ref().map(Receipts::deadline);
         let handover = self.handover.as_deref().and_then(Handover::deadline);
-        Monotonic::earliest([self.gaps.deadline(), receipts, handover, self.expiry.earliest()])
+        Monotonic::earliest([
+            self.gaps.deadline(gap_timeout),
+            receipts,
+            handover,
+            self.expiry.earliest(),
+        ])
     }
 }
 
@@ -74,10 +77,8 @@ impl Broadcast {
     /// Notes that a message exists, and with it all earlier ones of its sender.
     pub(super) fn expect(&mut self, fx: &Effects, id: MessageId) {
         if Gaps::has_unknown_up_to(&self.store, id) {
-            let timeout = self.gap_timeout(fx);
-            let delivery = self.delivery.get_or_insert_default();
-            delivery.longest_gap_timeout = delivery.longest_gap_timeout.max(timeout);
-            delivery.gaps.expect(&self.store, id, fx.now, timeout, fx.config.limits.id_ranges_max);
+            let gaps = &mut self.delivery.get_or_insert_default().gaps;
+            gaps.expect(&self.store, id, fx.now, fx.config.limits.id_ranges_max);
         }
     }
 
@@ -108,19 +109,6 @@ impl Broadcast {
             }
         }
         self.request_dates(fx, from, ranges);
-    }
-
-    /// Like [`Broadcast::expect_offered`], but only if no id range is left. Messages that need one
-    /// are then not fetched, and the peer may never name them again.
-    pub(super) fn expect_if_at_range_limit(
-        &mut self,
-        fx: &mut Effects,
-        from: NodeId,
-        ranges: &[IdRange],
-    ) {
-        if self.store.is_at_range_limit(fx.me(), fx.config.limits.id_ranges_max) {
-            self.expect_offered(fx, from, ranges);
-        }
     }
 
     /// Notes a message that was dropped because no id range is left for it. It becomes a gap unless
@@ -309,16 +297,16 @@ impl Broadcast {
         &self,
         fx: &Effects,
         now: Monotonic,
-        is_dead: &dyn Fn(NodeId) -> bool,
+        state_of: &dyn Fn(NodeId) -> Option<PeerState>,
     ) -> bool {
         let rtt = fx.sessions.overall_rtt().smoothed().unwrap_or_default();
-        self.handover().is_some_and(|it| it.is_done(now, rtt, &self.store, &self.links, is_dead))
+        self.handover().is_some_and(|it| it.is_done(now, rtt, &self.store, &self.links, state_of))
     }
 
     /// Returns the messages that may be lost if the node stops now.
-    pub(crate) fn at_risk(&self, is_dead: &dyn Fn(NodeId) -> bool) -> IdSet {
+    pub(crate) fn at_risk(&self, state_of: &dyn Fn(NodeId) -> Option<PeerState>) -> IdSet {
         match self.handover() {
-            Some(handover) => handover.at_risk(&self.store, &self.links, is_dead).collect(),
+            Some(handover) => handover.at_risk(&self.store, &self.links, state_of).collect(),
             None => receipts::unshared(&self.store).map(IdRange::one).collect(),
         }
     }

@@ -104,9 +104,12 @@ impl Broadcast {
         let finished = low.chain(high).filter(|sender| self.is_finished(fx, sender.origin));
         // Eviction is in arrival order, so one old message that arrived late would take all others
         // with it. So take twice as many candidates as needed, and choose those that arrived first.
+        // Senders that were only refused again go before all, or a peer that offers many forgotten
+        // ones would displace those that this node still lists.
         let mut oldest: Vec<SenderInfo> = finished.take(2 * count - 2).copied().collect();
-        oldest.sort_unstable_by_key(|sender| sender.recency);
+        oldest.sort_by_cached_key(|it| (!self.store.is_covered_by_horizon(it), it.recency));
         oldest.truncate(count);
+        oldest.sort_unstable_by_key(|sender| sender.recency);
         if oldest.len() <= 2 {
             return false;
         }
@@ -119,10 +122,22 @@ impl Broadcast {
         oldest.sort_unstable_by_key(|sender| (sender.stamp, sender.origin));
         oldest.pop();
         let gaps = &mut self.delivery.get_or_insert_default().gaps;
+        // One datagram can bring more refused senders than a step forgets, so no subscription may
+        // have read their gaps yet. Check this first, because forgetting moves the horizon.
         for sender in &oldest {
-            self.store.forget(sender);
             gaps.forget(sender.origin);
+            if sender.listing == Listing::None
+                && self.store.is_behind_horizon(sender.origin, sender.stamp)
+            {
+                gaps.keep_refused(
+                    &self.store,
+                    sender.origin,
+                    fx.now,
+                    fx.config.limits.id_ranges_max,
+                );
+            }
         }
+        oldest.iter().for_each(|sender| self.store.forget(sender));
         fx.counters.senders_forgotten += oldest.len() as u64;
         true
     }

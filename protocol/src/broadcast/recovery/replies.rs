@@ -56,7 +56,7 @@ pub(super) struct Propagation<'a> {
 impl Replies {
     /// Queues the requested messages, and answers [`Frame::Lacks`] for those that it will not send.
     /// Returns how many earlier copies the request shows to be lost, and the stored messages that
-    /// are declined.
+    /// are not sent, because they are declined or presumed to be in transit.
     pub(super) fn on_want(
         &mut self,
         fx: &mut Effects,
@@ -72,10 +72,13 @@ impl Replies {
         let lacks: Vec<IdRange> = lacks.take(fx.config.limits.wanted_per_peer_max).collect();
         fx.send_ids(from.node, Frame::Lacks, lacks);
         let ids = ranges.iter().flat_map(|range| held.known_in(*range)).take(IDS_PER_FRAME_MAX);
-        let mut lost = 0;
+        let (mut lost, mut in_transit) = (0, Vec::new());
         let is_needed = |id: &MessageId| {
             let fate = fate_of_copy(fx, store, links, from, *id);
             lost += u64::from(fate == Some(Fate::Lost));
+            if fate == Some(Fate::InTransit) {
+                in_transit.push(*id);
+            }
             fate != Some(Fate::InTransit)
         };
         let is_declined = |id: &MessageId| {
@@ -100,7 +103,7 @@ impl Replies {
                 queues[at].1.push_back(id);
             }
         }
-        (lost, declined)
+        (lost, [declined, set::to_ranges(in_transit)].concat())
     }
 
     /// Returns whether any peer has a queue.
@@ -196,16 +199,18 @@ fn fate_of_copy(
     let record = store.get(id)?;
     let copies =
         record.copies.get(peer.link).filter(|copies| copies.sent > 0 || copies.received > 0)?;
+    let (age, rtt) = (fx.now.since(record.copied), fx.sessions.likely_rtt(peer.node));
     // The peer has sent a copy. Either that overtook its request, or the peer has since forgotten
     // the sender and needs the message's stamp to refuse it.
     if copies.received > 0 {
-        return (fx.now.since(record.copied) < TRANSIT_TIME_MAX).then_some(Fate::InTransit);
+        let crossing_time =
+            (rtt.latest().unwrap_or_default() * 2).max(fx.config.timing.recent_window);
+        return (age < crossing_time).then_some(Fate::InTransit);
     }
     // The copy is still queued, or only announced the message.
     if copies.sent_bare >= copies.sent {
         return None;
     }
-    let (age, rtt) = (fx.now.since(record.copied), fx.sessions.likely_rtt(peer.node));
     let may_be_in_transit = links.get(peer.link)?.in_flight.may_be_in_transit(rtt, age);
     Some(if may_be_in_transit { Fate::InTransit } else { Fate::Lost })
 }
