@@ -103,8 +103,8 @@ impl Context<'_> {
     }
 
     /// Records a peer's offers. Returns whether they include something new, and the ranges with
-    /// unknown ids of senders that may have been forgotten (see `forgetting`). Those are not recorded and do
-    /// not count as new, or every listing would cause another.
+    /// unknown ids of senders that may have been forgotten (see `forgetting`). Those are not
+    /// recorded and do not count as new, or every listing would cause another.
     fn add_offers(&mut self, from: NodeId, ranges: &[IdRange]) -> (bool, Vec<IdRange>) {
         let store = self.store;
         let (mut old, new): (Vec<IdRange>, Vec<IdRange>) =

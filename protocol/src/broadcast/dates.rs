@@ -146,8 +146,8 @@ impl Broadcast {
     }
 
     /// Sends the dates of the `wanted` messages that were evicted after they had been offered, and
-    /// of the stored but `unsent` ones that were already old when they arrived here. The other unsent
-    /// ones are still spreading, and reach the peer by another path.
+    /// of the stored but `unsent` ones that were already old when they arrived here. The other
+    /// unsent ones are still spreading, and reach the peer by another path.
     pub(super) fn date_lacking(
         &mut self,
         fx: &mut Effects,

@@ -309,8 +309,8 @@ impl Handover {
 /// Returns whether a neighbour that was once lost is still treated as dead in this state.
 ///
 /// Only a peer that left, or is alive behind a cut link, is cleared. A joining or suspected one may
-/// be a dead peer that an isolated node tries to rejoin, and a live one stays lost until its new link
-/// is confirmed.
+/// be a dead peer that an isolated node tries to rejoin, and a live one stays lost until its new
+/// link is confirmed.
 fn is_still_lost(state: Option<PeerState>) -> bool {
     state.is_some_and(|state| !matches!(state, PeerState::Cut | PeerState::Removed))
 }
