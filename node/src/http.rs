@@ -110,7 +110,7 @@ impl Request {
                 (format!("{method} {target}"), headers.collect())
             }
             // Hand-written health probes omit the version, for example. They get no headers.
-            _ => (text(head), Vec::new()),
+            _ => (str::from_utf8(head).map_err(|_| ErrorKind::InvalidData)?.into(), Vec::new()),
         };
         let mut words = line.split_ascii_whitespace();
         let (method, target) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());

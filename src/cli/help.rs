@@ -12,7 +12,8 @@ pub(crate) mod man_pages;
 mod topics;
 
 /// The command groups, in the order that a new user needs them.
-const GROUPS: [(&str, &[&str]); 8] = [
+const GROUPS: [(&str, &[&str]); 9] = [
+    ("Browser", &["open-playground", "open-network"]),
     (
         "Networks",
         &[
@@ -29,7 +30,6 @@ const GROUPS: [(&str, &[&str]); 8] = [
     (
         "Inspect",
         &[
-            "open-network",
             "trace-message",
             "show-network",
             "list-members",
@@ -43,7 +43,6 @@ const GROUPS: [(&str, &[&str]); 8] = [
     (
         "Analysis",
         &[
-            "open-playground",
             "simulate",
             "compare-strategies",
             "run-experiment",
@@ -63,7 +62,6 @@ Examples:
   gossip start-network circular --num-nodes=32
   gossip send-message 8 banana
   gossip trace-message last --html spread.html
-  gossip kill-node 4-6
   gossip partition-network 1-16 17-32
   gossip simulate random 5 -n 10000";
 

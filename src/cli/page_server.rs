@@ -4,11 +4,10 @@ use std::env;
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
-use std::sync::Arc;
 
 use super::{Error, Global, args, output};
 use crate::api;
-use crate::page::{Server, Source};
+use crate::page::Server;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct PageOptions {
@@ -21,14 +20,9 @@ pub(crate) struct PageOptions {
 }
 
 /// Serves the page, and prints its address. `what` names what it shows.
-pub(crate) fn start(
-    global: &Global,
-    options: &PageOptions,
-    what: &str,
-    source: Arc<dyn Source>,
-) -> Result<Server, Error> {
+pub(crate) fn start(global: &Global, options: &PageOptions, what: &str) -> Result<Server, Error> {
     let secrets = [args::random_bytes()?, args::random_bytes()?].map(u128::from_le_bytes);
-    let server = Server::start(options.port.unwrap_or(0), secrets, source).map_err(|error| {
+    let server = Server::start(options.port.unwrap_or(0), secrets).map_err(|error| {
         let next = "choose another --port, or omit it to use a free one";
         Error::failed("cannot serve the page", error.to_string(), next)
     })?;

@@ -1,22 +1,22 @@
 //! A network of processes as the page's source.
 //!
-//! One thread [polls](Poller) the nodes and appends to the [`Feed`], from which each page reads at
-//! its own pace. An action runs the command that the page shows for it.
+//! One thread polls the nodes, appends to the [`Feed`] from which each page reads at its own pace,
+//! and carries out actions. An action runs the command that the page shows for it.
 
-use std::io::{self, Write};
-use std::net::TcpStream;
+use std::io;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use crossbeam_channel::{Receiver, Sender, after, select};
 use gossip_sim::playground::event::{Change, Layout};
 use gossip_sim::playground::strategy_names;
 use gossip_sim::simulator::experiment::script::{Operation, ScriptError, command_line};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::Source;
+use super::{Batch, Call, Server};
 use crate::network::{self, Record, StateDir};
 
 mod feed;
@@ -24,11 +24,15 @@ mod poller;
 mod slow_motion;
 
 use feed::Feed;
-pub(crate) use poller::Poller;
+use poller::Poller;
 use slow_motion::SlowMotion;
 
 /// The longest delay of slow motion, in milliseconds.
 const SLOW_MOTION_MS_MAX: u32 = 1_000;
+
+/// How long the pages get to take their last batch, and how often that is checked.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+const CLOSE_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A network that pages watch and change.
 #[derive(Debug)]
@@ -42,9 +46,10 @@ pub(crate) struct Live {
     /// The program that runs commands.
     program: PathBuf,
     feed: Feed,
-    slow_motion: Mutex<SlowMotion>,
-    /// Whether the command has ended. Each action holds the lock, so they run one at a time.
-    is_closed: Mutex<bool>,
+    poller: Poller,
+    slow_motion: SlowMotion,
+    /// The pages that wait for the next poll, each with its cursor.
+    waiting: Vec<(String, Sender<Batch>)>,
 }
 
 #[derive(Deserialize)]
@@ -68,8 +73,8 @@ enum Error {
     Drop,
     #[error("slow motion is limited to {SLOW_MOTION_MS_MAX} ms")]
     SlowMotion,
-    #[error("the network has stopped, or the command that shows it is ending")]
-    Closed,
+    #[error("the network has stopped")]
+    Stopped,
     #[error("cannot run the command: {0}")]
     Spawn(#[from] io::Error),
     /// A command failed, and printed this.
@@ -93,18 +98,87 @@ impl Live {
             selector: if is_named { vec!["--network".into(), name.into()] } else { Vec::new() },
             program,
             feed: Feed::new(layout),
-            slow_motion: Mutex::default(),
-            is_closed: Mutex::new(false),
+            poller: Poller::default(),
+            slow_motion: SlowMotion::default(),
+            waiting: Vec::new(),
         }
     }
 
-    /// Refuses further actions, ends the pages' streams and removes slow motion.
-    pub(crate) fn close(&self) -> Result<(), network::Error> {
-        let mut is_closed = lock(&self.is_closed);
-        *is_closed = true;
-        self.feed.close();
-        let Some(record) = self.record()? else { return Ok(()) };
-        lock(&self.slow_motion).remove(&self.state, &record)
+    /// Polls the nodes, and sends the waiting pages the result. Returns the time until the next
+    /// poll, or `None` if the network has stopped.
+    pub(crate) fn poll(
+        &mut self,
+        interrupted: &AtomicBool,
+    ) -> Result<Option<Duration>, network::Error> {
+        let Some(record) = self.record()? else {
+            self.poller.on_stop(&mut self.feed);
+            return Ok(None);
+        };
+        let slow_motion = self.slow_motion.find(&record);
+        let pause = self.poller.poll(&mut self.feed, &record, slow_motion, interrupted);
+        for (cursor, reply) in self.waiting.drain(..) {
+            // The page may have hung up.
+            let _ = reply.send(self.feed.read(&cursor));
+        }
+        Ok(Some(pause))
+    }
+
+    /// Serves the pages until a signal arrives or the network stops, and returns whether it has
+    /// stopped. Then it removes slow motion, also after an error.
+    pub(crate) fn serve(
+        mut self,
+        server: &Server,
+        (signals, interrupted): (&Receiver<()>, &AtomicBool),
+    ) -> Result<bool, network::Error> {
+        let has_stopped = loop {
+            let next_poll = match self.poll(interrupted) {
+                Ok(Some(_)) if interrupted.load(Ordering::Relaxed) => break Ok(false),
+                Ok(Some(pause)) => after(pause),
+                ended => break ended.map(|_| true),
+            };
+            // After an action, poll at once to show its effect.
+            while select! {
+                recv(server.calls) -> call => call.is_ok_and(|call| !self.on_call(call)),
+                recv(next_poll) -> _ => false,
+                recv(signals) -> _ => false,
+            } {}
+        };
+        let removed = self.record().and_then(|record| {
+            record.map_or(Ok(()), |record| self.slow_motion.remove(&self.state, &record))
+        });
+        self.end_streams(server);
+        removed.and(has_stopped)
+    }
+
+    /// Handles a call, and returns whether it may have changed the network.
+    fn on_call(&mut self, call: Call) -> bool {
+        match call {
+            Call::Read { cursor, is_first: true, reply } => {
+                drop(reply.send(self.feed.read(&cursor)))
+            }
+            Call::Read { cursor, reply, .. } => self.waiting.push((cursor, reply)),
+            Call::Ask { request, reply } => {
+                let answer = self.answer(&request);
+                let answer = answer.unwrap_or_else(|error| json!({ "error": error.to_string() }));
+                let _ = reply.send(answer.to_string());
+                return true;
+            }
+        }
+        false
+    }
+
+    /// Sends each page its last batch, and gives it a moment to arrive.
+    fn end_streams(&mut self, server: &Server) {
+        let timeout = after(CLOSE_TIMEOUT);
+        while server.has_streams() && timeout.try_recv().is_err() {
+            for (cursor, reply) in self.waiting.drain(..) {
+                let _ = reply.send(Batch { next: None, ..self.feed.read(&cursor) });
+            }
+            if let Ok(Call::Read { cursor, reply, .. }) = server.calls.recv_timeout(CLOSE_INTERVAL)
+            {
+                self.waiting.push((cursor, reply));
+            }
+        }
     }
 
     /// The network's record, or `None` once it has stopped.
@@ -112,30 +186,26 @@ impl Live {
         Ok(self.state.peek(&self.name)?.filter(|record| record.started_at == self.started_at))
     }
 
-    fn try_answer(&self, request: &[u8]) -> Result<Value, Error> {
+    fn answer(&mut self, request: &[u8]) -> Result<Value, Error> {
+        let record = self.record()?.ok_or(Error::Stopped)?;
         match serde_json::from_slice(request)? {
-            Request::Hello {} => Ok(
-                json!({ "canRewind": false, "network": self.name, "strategies": strategy_names() }),
-            ),
-            Request::Act { action } => self.change(|record| self.act(record, &action)),
-            Request::SlowMotion { milliseconds } => {
-                self.change(|record| self.set_slow_motion(record, milliseconds))
+            Request::Hello {} => {
+                let strategies = strategy_names();
+                return Ok(
+                    json!({ "canRewind": false, "network": self.name, "strategies": strategies }),
+                );
             }
+            Request::Act { action } => self.act(&record, &action)?,
+            Request::SlowMotion { milliseconds } => self.set_slow_motion(&record, milliseconds)?,
         }
-    }
-
-    /// Makes a change once the previous one is done, unless the command is ending.
-    fn change(&self, change: impl FnOnce(&Record) -> Result<(), Error>) -> Result<Value, Error> {
-        let is_closed = lock(&self.is_closed);
-        change(&self.record()?.filter(|_| !*is_closed).ok_or(Error::Closed)?)?;
         Ok(json!({}))
     }
 
-    fn act(&self, record: &Record, operation: &Operation) -> Result<(), Error> {
+    fn act(&mut self, record: &Record, operation: &Operation) -> Result<(), Error> {
         let nodes: Vec<u32> = record.nodes.iter().map(|node| node.node.0).collect();
         operation.check(&nodes)?;
         let arguments = operation.arguments(&nodes).ok_or(Error::Drop)?;
-        let slow_motion = lock(&self.slow_motion).find(record);
+        let slow_motion = self.slow_motion.find(record);
         let (Operation::Heal {}, Some((kept, _))) = (operation, slow_motion) else {
             return self.run(&arguments);
         };
@@ -145,7 +215,7 @@ impl Live {
     }
 
     /// Runs a command, which has its own timeouts, and reports it to the pages.
-    fn run(&self, arguments: &[String]) -> Result<(), Error> {
+    fn run(&mut self, arguments: &[String]) -> Result<(), Error> {
         let began = self.feed.elapsed();
         let mut command = Command::new(&self.program);
         command.args(["--network", &self.name, "--color", "never", "-q"]).args(arguments);
@@ -157,23 +227,23 @@ impl Live {
         Ok(())
     }
 
-    fn report_command(&self, at: Duration, arguments: &[String]) {
+    fn report_command(&mut self, at: Duration, arguments: &[String]) {
         let command = command_line(&[&self.selector, arguments].concat());
         self.feed.push(at, Change::Command { command });
     }
 
     /// Replaces this process's delay on all links.
-    fn set_slow_motion(&self, record: &Record, milliseconds: u32) -> Result<(), Error> {
+    fn set_slow_motion(&mut self, record: &Record, milliseconds: u32) -> Result<(), Error> {
         if milliseconds > SLOW_MOTION_MS_MAX {
             return Err(Error::SlowMotion);
         }
-        let (at, mut slow_motion) = (self.feed.elapsed(), lock(&self.slow_motion));
-        if let Some((index, _)) = slow_motion.find(record) {
-            slow_motion.remove(&self.state, record)?;
+        let at = self.feed.elapsed();
+        if let Some((index, _)) = self.slow_motion.find(record) {
+            self.slow_motion.remove(&self.state, record)?;
             self.report_command(at, &heal_arguments(index));
         }
         if milliseconds > 0 {
-            slow_motion.add(&self.state, &self.name, milliseconds)?;
+            self.slow_motion.add(&self.state, &self.name, milliseconds)?;
             let delay = format!("{milliseconds}ms");
             self.report_command(at, &["inject-faults".into(), "--delay".into(), delay]);
         }
@@ -181,27 +251,7 @@ impl Live {
     }
 }
 
-impl Source for Live {
-    fn answer(&self, request: &[u8]) -> String {
-        let answer = self.try_answer(request);
-        answer.unwrap_or_else(|error| json!({ "error": error.to_string() })).to_string()
-    }
-
-    fn stream(&self, cursor: &str, page: &mut TcpStream) -> io::Result<()> {
-        let mut reader = self.feed.reader(cursor);
-        while let Some(batch) = reader.next_batch() {
-            page.write_all(format!("data: {batch}\n\n").as_bytes())?;
-        }
-        page.write_all(b"data: null\n\n")
-    }
-}
-
 /// The command that removes the fault at this index.
 fn heal_arguments(index: usize) -> [String; 2] {
     ["heal-network".into(), (index + 1).to_string()]
-}
-
-/// Locks a mutex. A panic aborts the program, so poisoning means nothing.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

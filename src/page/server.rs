@@ -3,27 +3,30 @@
 //! The first segment of every path is a random token, which keeps other local users out. `Host`
 //! and `Origin` must be the server's own, which keeps other websites out, also with DNS rebinding.
 
-use std::io;
+use std::io::{self, Write};
 use std::net::{Ipv4Addr, TcpListener};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use constant_time_eq::constant_time_eq;
+use crossbeam_channel::{Receiver, Sender, bounded};
 use gossip_node::http::{self, Limits, Request};
 use gossip_node::runtime::clock;
 use gossip_protocol::Monotonic;
 use gossip_sim::playground::REQUEST_BYTES_MAX;
 
-use super::Source;
+use super::{Batch, Call};
 
-/// A browser opens six connections, and sends the cookies of all local servers. Simulations run on
-/// the connections' threads.
+/// A browser opens six connections, and sends the cookies of all local servers.
 const LIMITS: Limits =
-    Limits { connections_max: 64, head_bytes_max: 64 << 10, stack_bytes: 2 << 20 };
+    Limits { connections_max: 64, head_bytes_max: 64 << 10, stack_bytes: 128 << 10 };
 
 /// How long a browser may take to start and use [`Server::launch_url`].
 const LAUNCH_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The longest wait for the source. An action can run a command with timeouts of its own.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The headers of every response.
 const HEADERS: [&str; 5] = [
@@ -54,6 +57,10 @@ const FILES: &[(&str, &str)] = files! {
 #[derive(Debug)]
 pub(crate) struct Server {
     _http: http::Server,
+    /// What the pages want. Each connection has at most one call here.
+    pub(crate) calls: Receiver<Call>,
+    /// Each event stream holds a clone, and so does the site.
+    streams: Arc<()>,
     /// The page's address.
     pub(crate) url: String,
     /// An address that redirects there once. It can be given to a browser as an argument, which
@@ -62,7 +69,8 @@ pub(crate) struct Server {
 }
 
 struct Site {
-    source: Arc<dyn Source>,
+    calls: Sender<Call>,
+    streams: Arc<()>,
     token: String,
     launch_token: String,
     launch_by: Monotonic,
@@ -71,20 +79,28 @@ struct Site {
 
 impl Server {
     /// Listens on `port`, or on a free one if that is 0. `secrets` are two random values.
-    pub(crate) fn start(
-        port: u16,
-        secrets: [u128; 2],
-        source: Arc<dyn Source>,
-    ) -> io::Result<Self> {
+    pub(crate) fn start(port: u16, secrets: [u128; 2]) -> io::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
         let addr = listener.local_addr()?;
         let [token, launch_token] = secrets.map(|secret| format!("{secret:032x}"));
         let [url, launch_url] = [&token, &launch_token].map(|it| format!("http://{addr}/{it}/"));
         let launch_by = clock::monotonic() + LAUNCH_TIMEOUT;
-        let site =
-            Site { source, token, launch_token, launch_by, is_launched: AtomicBool::new(false) };
+        let ((sender, calls), streams) = (bounded(LIMITS.connections_max), Arc::new(()));
+        let site = Site {
+            calls: sender,
+            streams: Arc::clone(&streams),
+            token,
+            launch_token,
+            launch_by,
+            is_launched: AtomicBool::new(false),
+        };
         let _http = http::Server::spawn("page", listener, LIMITS, move |it| site.serve(it))?;
-        Ok(Self { _http, url, launch_url })
+        Ok(Self { _http, calls, streams, url, launch_url })
+    }
+
+    /// Whether any page is still being sent events.
+    pub(crate) fn has_streams(&self) -> bool {
+        Arc::strong_count(&self.streams) > 2
     }
 }
 
@@ -108,14 +124,11 @@ impl Site {
                 let location = format!("Location: /{}/", self.token);
                 request.respond("303 See Other", &with_headers(&location), "")
             }
-            ("GET", Some("events")) => {
-                let cursor = std::mem::take(&mut request.query);
-                let headers = with_headers("Content-Type: text/event-stream");
-                self.source.stream(&cursor, &mut request.stream("200 OK", &headers)?)
-            }
+            ("GET", Some("events")) => self.stream(request),
             ("POST", Some("ask")) => match request.body(REQUEST_BYTES_MAX)? {
                 Some(body) => {
-                    respond(request, "200 OK", "application/json", &self.source.answer(&body))
+                    let answer = self.call(|reply| Call::Ask { request: body, reply })?;
+                    respond(request, "200 OK", "application/json", &answer)
                 }
                 None => refuse(request, "413 Content Too Large", "the limit is 1 MiB"),
             },
@@ -125,6 +138,27 @@ impl Site {
             },
             _ => refuse(request, "405 Method Not Allowed", "unsupported method"),
         }
+    }
+
+    /// Sends batches as server-sent events, and `null` after the last. It asks for the next only
+    /// when the page has taken one, so nothing queues up for a slow page.
+    fn stream(&self, mut request: Request) -> io::Result<()> {
+        let _counted = Arc::clone(&self.streams);
+        let (mut next, mut is_first) = (Some(std::mem::take(&mut request.query)), true);
+        let mut page =
+            request.stream("200 OK", &with_headers("Content-Type: text/event-stream"))?;
+        while let Some(cursor) = next {
+            let batch: Batch = self.call(|reply| Call::Read { cursor, is_first, reply })?;
+            page.write_all(format!("data: {}\n\n", batch.json).as_bytes())?;
+            (next, is_first) = (batch.next, false);
+        }
+        page.write_all(b"data: null\n\n")
+    }
+
+    fn call<T>(&self, call: impl FnOnce(Sender<T>) -> Call) -> io::Result<T> {
+        let (reply, answer) = bounded(1);
+        self.calls.try_send(call(reply)).map_err(|_| io::ErrorKind::WouldBlock)?;
+        answer.recv_timeout(ANSWER_TIMEOUT).map_err(io::Error::other)
     }
 }
 

@@ -438,6 +438,7 @@ fn no_unexpected_top_level_entries() {
         "examples",
         "experiments",
         "fuzz",
+        "wasm",
         "target",
     ];
     let found: Vec<String> = fs::read_dir(root())

@@ -8,6 +8,7 @@ mod reports;
 mod served;
 mod server;
 mod spread;
+mod steps;
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -162,6 +162,12 @@ impl AntiEntropy {
         self.comparisons.remove(&node);
     }
 
+    /// Compares all ids with all peers again, until nothing is left to fetch.
+    pub(super) fn forget_agreements(&mut self) {
+        self.comparisons.clear();
+        self.found_difference = true;
+    }
+
     /// Compares the ids from `first` on with all peers again, even if the difference is agreed.
     pub(super) fn compare_again(&mut self, repair: &mut Repair, first: MessageId) {
         repair.skip_everywhere(first, Obstacle::Transient);
@@ -311,6 +317,9 @@ impl AntiEntropy {
         // First, note what the peer holds and this node lacks. What it may have forgotten is left to
         // its own listing, so that it is fetched only once for each difference.
         let (wanting, old) = cx.add_offers(from, &theirs.held);
+        // The gap timer of a known sender starts now, so its messages cannot wait for that.
+        let is_known = |range: &&IdRange| cx.store.origins.listing(range.origin).is_some();
+        cx.add_old_offers(from, &old.iter().filter(is_known).copied().collect::<Vec<_>>());
         let mut listed = IdSet::default();
         // Evicted ids count as listed, because the peer would not accept their messages again.
         for range in theirs.held.iter().chain(&theirs.gone) {

@@ -26,6 +26,8 @@ use crate::time::timers::Due;
 const GAP_TIMEOUT_MIN: Duration = Duration::from_millis(10);
 /// Finding and fetching a message takes four round trips. Four more allow for retries.
 const GAP_ROUND_TRIPS: u32 = 8;
+/// The most neighbours whose RTT the gap timeout considers, which keeps it cheap at a hub.
+const GAP_NEIGHBOURS_MAX: usize = 32;
 /// How often messages are checked for their age.
 const EXPIRY_INTERVAL: Duration = Duration::from_millis(500);
 /// The most lost neighbours that a handover considers. Beyond that, the oldest is forgotten.
@@ -69,7 +71,10 @@ impl Broadcast {
 
     pub(crate) fn gap_timeout(&self, fx: &Effects) -> Duration {
         let options = self.delivery.as_ref().map(|it| it.options).unwrap_or_default();
-        let rtt = fx.sessions.overall_rtt().smoothed().unwrap_or_default();
+        // Samples of a near neighbour pull the overall RTT below that of a far one.
+        let rtts = self.links.alive().take(GAP_NEIGHBOURS_MAX).map(|it| fx.sessions.rtt(it.node));
+        let rtts = rtts.chain([fx.sessions.overall_rtt()]).filter_map(|rtt| rtt.smoothed());
+        let rtt = rtts.max().unwrap_or_default();
         let timeout = options.gap_timeout.max(GAP_TIMEOUT_MIN).max(rtt * GAP_ROUND_TRIPS);
         timeout.saturating_add(self.strategy.max_delay())
     }

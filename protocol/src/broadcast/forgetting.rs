@@ -127,6 +127,7 @@ impl Broadcast {
         for sender in &oldest {
             gaps.forget(sender.origin);
             if sender.listing == Listing::None
+                && self.store.origins.was_too_old(sender.origin)
                 && self.store.is_behind_horizon(sender.origin, sender.stamp)
             {
                 gaps.keep_refused(

@@ -188,7 +188,7 @@ impl Broadcast {
         for id in std::mem::take(&mut downloads.orphaned) {
             self.store.set_arriving(id, false);
             self.transport.on_payload_changed(id);
-            self.anti_entropy.compare_again(&mut self.recovery.repair, id);
+            self.anti_entropy.forget_agreements();
         }
     }
 

@@ -1,3 +1,5 @@
+//! The engine, through the requests that the page makes.
+
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};

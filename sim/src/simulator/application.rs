@@ -308,7 +308,8 @@ impl Simulation {
                 let node_at = |index: usize| members[index].node.as_deref();
                 if !subscriber.is_late() {
                     let ids = |index| checker.sent.keys().map(move |id| (index, *id));
-                    *offered_at_start = (0..members.len()).flat_map(ids).collect();
+                    *offered_at_start =
+                        (0..members.len()).filter(|other| *other != index).flat_map(ids).collect();
                     offered_at_start
                         .retain(|(at, id)| node_at(*at).is_some_and(|it| it.offers(*id)));
                 }

@@ -1,7 +1,5 @@
 //! `gossip open-network`.
 
-use std::sync::Arc;
-
 use gossip_sim::playground::NODES_MAX;
 use gossip_sim::playground::event::Layout;
 
@@ -10,7 +8,7 @@ use crate::cli::interrupt::{self, Interrupt};
 use crate::cli::page_server::{self, PageOptions};
 use crate::cli::{Error, Global, launched, output, plot};
 use crate::network::StateDir;
-use crate::page::live::{Live, Poller};
+use crate::page::live::Live;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -42,20 +40,13 @@ pub(crate) fn serve(
     let (scene, nodes) = (plot::scene(&record), record.nodes.iter().map(|node| node.node.0));
     let layout = Layout::of(scene.ring, &nodes.collect::<Vec<_>>(), &scene.planned, &scene.labels);
     let network = (&record, global.network != network_choice::DEFAULT);
-    let live = Arc::new(Live::new(state, network, launched::this_program()?, layout));
-    let mut poller = Poller::new(&live);
+    let mut live = Live::new(state, network, launched::this_program()?, layout);
     // Nodes record from the first poll on, so whatever follows the address is shown.
-    let mut polled = poller.poll(&interrupt.seen);
+    live.poll(&interrupt.seen)?;
     let what = format!("network {}", global.network);
-    let _server = page_server::start(global, options, &what, Arc::clone(&live) as _)?;
+    let server = page_server::start(global, options, &what)?;
     output::note("press Ctrl-C to stop serving the page");
-    while let Ok(Some(pause)) = polled
-        && interrupt.signals.recv_timeout(pause).is_err()
-    {
-        polled = poller.poll(&interrupt.seen);
-    }
-    live.close()?;
-    if polled?.is_none() {
+    if live.serve(&server, (&interrupt.signals, &interrupt.seen))? {
         output::note(&format!("{what} has stopped"));
     }
     Ok(())

@@ -1,8 +1,8 @@
 //! `gossip open-playground`.
 
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use crossbeam_channel::select;
 use gossip_sim::playground::{NODES_MAX, Playground, Run, TopologyFile};
 use gossip_sim::simulator::experiment::script::StrategyText;
 use gossip_sim::topology::Kind;
@@ -13,6 +13,7 @@ use crate::cli::page_server::{self, PageOptions};
 use crate::cli::{Error, Global, args, interrupt, output};
 use crate::experiment::topology::{BuiltTopology, TopologySpec};
 use crate::experiment::value;
+use crate::page::Call;
 
 pub(crate) const USAGE: &str = "gossip open-playground [TOPOLOGY] [OPTIONS]";
 
@@ -82,14 +83,19 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         round_phase: spreading.rounds,
         actions: Vec::new(),
     };
-    let playground = Playground::new(run).map_err(|error| refused(error.to_string()))?;
+    let mut playground = Playground::new(run).map_err(|error| refused(error.to_string()))?;
     let interrupt = interrupt::watch()?;
-    let source = Arc::new(Mutex::new(playground));
-    let _server = page_server::start(global, &args.page, "the playground", source)?;
+    let server = page_server::start(global, &args.page, "the playground")?;
     output::note("press Ctrl-C to stop");
-    // The sender lives as long as the process.
-    let _ = interrupt.signals.recv();
-    Ok(())
+    loop {
+        select! {
+            recv(interrupt.signals) -> _ => return Ok(()),
+            recv(server.calls) -> call => if let Ok(Call::Ask { request, reply }) = call {
+                // The page may have hung up.
+                let _ = reply.send(playground.answer(&request));
+            },
+        }
+    }
 }
 
 /// What a link needs to reproduce the topology without its file.

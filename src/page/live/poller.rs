@@ -11,8 +11,8 @@ use gossip_protocol::{MessageId, NodeId, Wall};
 use gossip_sim::playground::event::{self, Change, Event, NodeState};
 use gossip_sim::simulator::experiment::script::StrategyText;
 
-use super::{Live, lock};
-use crate::network::{Client, Error, Fault, NodeRecord, ProcessId, Record};
+use super::feed::Feed;
+use crate::network::{Client, Fault, NodeRecord, ProcessId, Record};
 
 /// The pause between two rounds, and what each node adds to it.
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -29,10 +29,9 @@ const CONNECT_WITHIN: Duration = Duration::from_secs(1);
 /// How many messages to remember the send time of. The page keeps fewer.
 const SHOWN_MAX: usize = 256;
 
-/// Feeds a [`Live`] network's events.
-#[derive(Debug)]
-pub(crate) struct Poller<'a> {
-    live: &'a Live,
+/// Writes the events of a network to a [`Feed`].
+#[derive(Debug, Default)]
+pub(super) struct Poller {
     nodes: BTreeMap<NodeId, Watched>,
     /// The start of the current round, which is the time of the changes that it finds.
     round_began: Duration,
@@ -54,47 +53,45 @@ struct Watched {
     retry_at: Duration,
 }
 
-impl<'a> Poller<'a> {
-    pub(crate) fn new(live: &'a Live) -> Self {
-        Self {
-            live,
-            nodes: BTreeMap::new(),
-            round_began: Duration::ZERO,
-            is_busy: false,
-            shown: VecDeque::new(),
-        }
-    }
-
-    /// Polls all nodes once, unless `interrupted` becomes true. Returns the time until the next
-    /// round, or `None` if the network has stopped.
-    pub(crate) fn poll(&mut self, interrupted: &AtomicBool) -> Result<Option<Duration>, Error> {
-        let feed = &self.live.feed;
+impl Poller {
+    /// Polls all nodes once, unless `interrupted` becomes true, and returns the time until the next
+    /// round. `slow_motion` is its position among the faults and its delay.
+    pub(super) fn poll(
+        &mut self,
+        feed: &mut Feed,
+        record: &Record,
+        slow_motion: Option<(usize, u32)>,
+        interrupted: &AtomicBool,
+    ) -> Duration {
         let began = feed.elapsed();
         (self.round_began, self.is_busy) = (began, false);
-        // Locked first, so that the record is not older than a change of slow motion.
-        let slow_motion = lock(&self.live.slow_motion);
-        let Some(record) = self.live.record()? else {
-            for &node in self.nodes.keys() {
-                feed.push(began, Change::Node { node, state: NodeState::Down });
-            }
-            feed.publish(began);
-            return Ok(None);
-        };
-        let latency = self.report_settings(&record, slow_motion.find(&record));
-        drop(slow_motion);
+        let latency = self.report_settings(feed, record, slow_motion);
         for node in record.nodes.iter().take_while(|_| !interrupted.load(Ordering::Relaxed)) {
-            let (at, state) = (feed.elapsed(), self.poll_node(&record, node, latency));
+            let (at, state) = (feed.elapsed(), self.poll_node(feed, record, node, latency));
             // A process is shown as running from the time to which its first reports are dated.
             let since = self.nodes.get(&node.node).map(|it| it.since).filter(|it| *it == began);
             feed.push(since.unwrap_or(at), Change::Node { node: node.node, state });
         }
-        feed.publish(began);
+        feed.until = began;
         let interval = if self.is_busy { BUSY_INTERVAL } else { INTERVAL };
-        Ok(Some(interval + INTERVAL_PER_NODE * record.nodes.len() as u32))
+        interval + INTERVAL_PER_NODE * record.nodes.len() as u32
+    }
+
+    /// Reports that the network has stopped.
+    pub(super) fn on_stop(&self, feed: &mut Feed) {
+        feed.until = feed.elapsed();
+        for &node in self.nodes.keys() {
+            feed.push(feed.until, Change::Node { node, state: NodeState::Down });
+        }
     }
 
     /// Reports the strategy and the faults, and returns the delay of slow motion.
-    fn report_settings(&self, record: &Record, slow_motion: Option<(usize, u32)>) -> Duration {
+    fn report_settings(
+        &self,
+        feed: &mut Feed,
+        record: &Record,
+        slow_motion: Option<(usize, u32)>,
+    ) -> Duration {
         let (at, (own, milliseconds)) = (self.round_began, slow_motion.unzip());
         let milliseconds = milliseconds.unwrap_or(0);
         let faults = record.faults.iter().enumerate().map(|(index, fault)| match fault.clone() {
@@ -102,19 +99,24 @@ impl<'a> Poller<'a> {
             Fault::Effect(rule) => event::Fault::Effect(rule),
             Fault::Partition(groups) => event::Fault::Partition { groups },
         });
-        self.live.feed.push(at, Change::Faults { faults: faults.collect() });
+        feed.push(at, Change::Faults { faults: faults.collect() });
         // The record does not have the strategy of nodes that were started by hand.
         if record.kind.is_some() {
             let strategy = StrategyText(record.settings.spreading.strategy).into();
-            self.live.feed.push(at, Change::Strategy { strategy });
+            feed.push(at, Change::Strategy { strategy });
         }
         Duration::from_millis(milliseconds.into())
     }
 
     /// Reports what a node has done, and returns its state.
-    fn poll_node(&mut self, record: &Record, node: &NodeRecord, latency: Duration) -> NodeState {
-        let (feed, id) = (&self.live.feed, node.node);
-        let now = feed.elapsed();
+    fn poll_node(
+        &mut self,
+        feed: &mut Feed,
+        record: &Record,
+        node: &NodeRecord,
+        latency: Duration,
+    ) -> NodeState {
+        let (id, now) = (node.node, feed.elapsed());
         let is_up = record.is_up(node);
         let is_replaced = |it: &Watched| !is_up || it.process != node.process;
         if self.nodes.get(&id).is_some_and(is_replaced) {

@@ -28,7 +28,7 @@ function call({ memory, buffer, answer }, request) {
 
 /** @param {string} body */
 async function post(body) {
-  const response = await fetch("ask", { method: "POST", body, signal: AbortSignal.timeout(60_000) }).catch(() => {
+  const response = await fetch("ask", { method: "POST", body, signal: AbortSignal.timeout(70_000) }).catch(() => {
     throw new Error("The server does not answer. Is the gossip command still running?");
   });
   if (!response.ok) throw new Error(await response.text());

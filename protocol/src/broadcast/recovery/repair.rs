@@ -416,7 +416,11 @@ impl Repair {
                 if wanted.asked == from {
                     (wanted.asked, wanted.until) = (NO_SOURCE, fx.now);
                     peer.asked = peer.asked.saturating_sub(1);
-                    peer.skip(*id, Obstacle::Transient);
+                    // A difference is agreed without waiting only for such senders. For others, a
+                    // stream of declined requests for messages in transit would keep listings going.
+                    if store.may_have_forgotten(id.origin) {
+                        peer.skip(*id, Obstacle::Transient);
+                    }
                 }
             }
         }

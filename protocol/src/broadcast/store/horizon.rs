@@ -62,6 +62,7 @@ impl Store {
         let listing = self.origins.listing(id.origin).unwrap_or(Listing::None);
         self.origins.insert_known(id);
         self.origins.on_arrival(id.origin, stamp, listing);
+        self.origins.on_too_old(id.origin);
     }
 
     /// Marks a message as known without storing it.

@@ -34,6 +34,8 @@ impl Slot {
 /// The index of one origin's messages.
 #[derive(Debug, Default)]
 pub(crate) struct OriginIndex {
+    /// Whether a message was refused for being behind the horizon.
+    was_too_old: bool,
     /// All known sequence numbers, including those of evicted messages.
     known: Numbers,
     /// The sequence numbers of stored messages.
@@ -169,6 +171,16 @@ impl Origins {
         self.recency += 1;
         let recency = self.recency;
         self.change(origin, |entry| entry.on_arrival(stamp, recency, listing));
+    }
+
+    /// Notes that a known sender's message was refused for being behind the horizon.
+    pub(super) fn on_too_old(&mut self, origin: Origin) {
+        self.change(origin, |entry| entry.was_too_old = true);
+    }
+
+    /// Returns whether [`Origins::on_too_old`] was called since the sender became known.
+    pub(crate) fn was_too_old(&self, origin: Origin) -> bool {
+        self.origins.get(origin).is_some_and(|entry| entry.was_too_old)
     }
 
     /// Notes a new gap, which counts as an arrival: subscriptions can only now read the messages

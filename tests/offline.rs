@@ -1,0 +1,64 @@
+//! The playground as one file, in a browser. `scripts/test-playground` builds the file and runs
+//! these tests. They are not among the others, because that needs a WebAssembly toolchain.
+
+#![expect(clippy::unwrap_used, reason = "a test may panic")]
+
+#[path = "study/page/browser.rs"]
+#[expect(dead_code, reason = "the tests of the other pages use the rest")]
+mod browser;
+mod harness;
+#[path = "study/page/steps.rs"]
+mod steps;
+
+use std::path::Path;
+
+use browser::url_of;
+use gossip_sim::playground::Playground;
+use serde_json::json;
+use steps::{Page, plays_everything};
+
+fn offline_url() -> String {
+    url_of(&Path::new(env!("CARGO_MANIFEST_DIR")).join("target/playground.html"))
+}
+
+#[test]
+fn offline_playground_works() {
+    plays_everything(&offline_url());
+}
+
+#[test]
+fn offline_events_equal_native_ones() {
+    let page = Page::open(&offline_url());
+    page.browser.eval(
+        "const packed = Uint8Array.from(atob(document.getElementById('engine').textContent), (c) => c.charCodeAt(0));
+         const bytes = new Response(new Blob([packed]).stream().pipeThrough(new DecompressionStream('gzip'))).arrayBuffer();
+         return bytes.then(WebAssembly.instantiate).then(({ instance }) => { window.wasm = instance.exports; })",
+    );
+    let topologies = ["random", "erdos-renyi", "powerlaw", "small-world", "geometric", "islands:2"];
+    for (seed, strategy) in gossip_sim::playground::strategy_names().into_iter().enumerate() {
+        let run = json!({
+            "topology": topologies[seed % topologies.len()], "nodes": 24, "seed": seed.to_string(),
+            "strategy": strategy, "actions": [
+                { "at-ms": 500, "do": "degrade", "loss-percent": 20 },
+                { "at-ms": 1000, "do": "send", "node": 1, "text": "fig" },
+                { "at-ms": 1100, "do": "kill", "nodes": [2, 3] },
+                { "at-ms": 1200, "do": "partition", "nodes": [1, 4, 5, 6] },
+                { "at-ms": 1300, "do": "send", "node": 9, "text": "🍌" },
+                { "at-ms": 6000, "do": "heal" },
+                { "at-ms": 6500, "do": "start", "nodes": [2] },
+            ],
+        });
+        let request = json!({ "ask": "events", "run": run, "until": 10_000_000 }).to_string();
+        let native = Playground::default().answer(request.as_bytes());
+        assert!(native.matches("\"received\"").count() > 24, "{native:.200}");
+        let in_browser = page.browser.eval(&format!(
+            "const request = new TextEncoder().encode({}), input = wasm.buffer(request.length);
+             new Uint8Array(wasm.memory.buffer, input).set(request);
+             const length = wasm.answer(), output = wasm.buffer(length);
+             return new TextDecoder().decode(new Uint8Array(wasm.memory.buffer, output, length))",
+            json!(request)
+        ));
+        assert!(in_browser == native, "the events of {run} differ");
+    }
+    page.finish();
+}

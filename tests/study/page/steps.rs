@@ -1,0 +1,247 @@
+//! What a user does in the interactive page, for the tests of each of its sources.
+
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
+use serde_json::{Value, json};
+
+use super::browser::{ARROW_LEFT, ARROW_RIGHT, Browser, ENTER};
+use crate::harness::make_directory;
+
+const MARKUP: &str = "</script><img src=x onerror=alert(1)> <b>'\"&amp; $(id)";
+
+pub(crate) struct Page {
+    pub(crate) browser: Browser,
+    url: String,
+}
+
+impl Page {
+    pub(crate) fn open(url: &str) -> Self {
+        let browser = Browser::start(&make_directory());
+        browser.screen((1100, 800), "light", "no-preference");
+        let page = Self { browser, url: url.into() };
+        page.go("");
+        page
+    }
+
+    /// Loads the page anew, with this fragment.
+    fn go(&self, fragment: &str) {
+        self.browser.go("about:blank");
+        self.browser.go(&format!("{}{fragment}", self.url));
+        self.browser.until("document.querySelector('.node.up')");
+    }
+
+    /// Clicks a control once it is shown.
+    #[track_caller]
+    fn click(&self, selector: &str) {
+        self.browser
+            .until(&format!("document.querySelector({})?.checkVisibility()", json!(selector)));
+        self.browser.click_on(selector);
+    }
+
+    fn text(&self, selector: &str) -> Value {
+        self.browser
+            .eval(&format!("return document.querySelector({}).textContent", json!(selector)))
+    }
+
+    #[track_caller]
+    pub(crate) fn until_text(&self, selector: &str, part: &str) {
+        let (selector, part) = (json!(selector), json!(part));
+        self.browser
+            .until(&format!("document.querySelector({selector})?.textContent.includes({part})"));
+    }
+
+    #[track_caller]
+    fn until_count(&self, selector: &str, count: usize) {
+        self.browser
+            .until(&format!("document.querySelectorAll({}).length === {count}", json!(selector)));
+    }
+
+    fn send(&self, node: u32, text: &str) {
+        self.browser.fill("#selection", &node.to_string());
+        self.until_text("#send", &format!("node {node}"));
+        self.browser.fill("#message-text", text);
+        self.click("#send");
+    }
+
+    /// Pauses at a time in milliseconds.
+    fn seek(&self, time: u32) {
+        self.browser.eval(&format!(
+            "const seek = document.getElementById('seek'); seek.value = seek.max = {time}; \
+             seek.dispatchEvent(new Event('input'))"
+        ));
+        self.until_text("#time", &format!("{:.3}", f64::from(time) / 1e3));
+    }
+
+    fn is_left_of(&self, a: u32, b: u32) -> bool {
+        let x = |node| {
+            format!("document.querySelector('[data-node=\"{node}\"]').getBoundingClientRect().x")
+        };
+        self.browser.eval(&format!("return {} < {}", x(a), x(b))) == true
+    }
+
+    fn fragment(&self) -> String {
+        self.browser.eval("return location.hash").as_str().unwrap().into()
+    }
+
+    pub(crate) fn finish(self) {
+        assert_eq!(self.browser.console_messages(), [""; 0]);
+        let is_foreign = |url: &String| !url.starts_with(&self.url) && !url.starts_with("data:");
+        assert_eq!(self.browser.fetched().into_iter().find(is_foreign), None);
+    }
+}
+
+fn link(runs: &Value) -> String {
+    format!("#v1.{}", BASE64_URL_SAFE_NO_PAD.encode(runs.to_string()))
+}
+
+/// What every source can do, on a ring of six nodes.
+pub(crate) fn sends_crashes_partitions_and_heals(page: &Page) {
+    page.until_count(".node.up", 6);
+    page.click("#events summary");
+    page.send(1, "fig");
+    page.until_text(".coverage", "100 %, 6 of 6");
+
+    page.click("[data-node='6']");
+    page.until_text("#details", "Node 6");
+    page.click("#kill");
+    page.until_text(".coverage", "100 %, 5 of 5");
+    page.until_text("#commands", "gossip kill-node 6");
+
+    page.browser.fill("#selection", "1-2");
+    page.until_count("#cut:not([hidden])", 1);
+    page.click("#partition");
+    page.until_text("#commands", "gossip partition-network 1-2 3-6");
+    page.send(2, MARKUP);
+    page.until_text(".coverage", "2 of 5");
+    page.click("#heal");
+    page.until_text(".coverage", "100 %, 5 of 5");
+    page.until_count(".node.has", 5);
+
+    for selector in ["#message", "#details"] {
+        page.until_text(selector, MARKUP);
+    }
+    page.until_text(
+        "#commands",
+        r#"2 '</script><img src=x onerror=alert(1)> <b>'\''"&amp; $(id)'"#,
+    );
+    page.until_count("img, b", 0);
+}
+
+fn plays_the_basics(page: &Page) {
+    page.go(&link(&json!([{ "topology": "circular", "nodes": 6 }])));
+    page.click("#speed");
+    page.browser.click_on("#speed [value='4']");
+    sends_crashes_partitions_and_heals(page);
+}
+
+fn rewinds_forks_and_shares(page: &Page) {
+    let send = json!({ "at-ms": 1000, "do": "send", "node": 1, "text": "fig" });
+    let kill = json!({ "at-ms": 5000, "do": "kill", "nodes": [1] });
+    page.go(&link(
+        &json!([{ "topology": "line", "nodes": 4, "repair": false, "actions": [send, kill] }]),
+    ));
+    page.seek(6_000);
+    page.until_text(".coverage", "3 of 3");
+    page.seek(1_200);
+    page.until_count(".node.has", 3);
+    page.click("#previous");
+    page.until_text("#time", "1.150");
+    page.until_count(".node.has", 2);
+
+    // The log and the diagram select the datagram to drop.
+    page.click("#events summary");
+    page.until_text("#log", "2 sends 3 a copy");
+    page.browser.eval("[...document.querySelectorAll('#log button')].find((row) => row.textContent.includes('2 sends 3')).click()");
+    page.until_text("#in-flight :checked", "2 → 3");
+    let before = page.fragment();
+    page.click("#drop");
+    page.browser.until(&format!("location.hash !== '{before}'"));
+    let shows_the_fork = || {
+        page.seek(6_000);
+        page.until_text(".coverage", "2 of 4");
+        page.until_count(".node.down", 0);
+    };
+    shows_the_fork();
+    let forked = page.fragment();
+    page.browser.eval("history.back()");
+    page.until_count("#play[aria-label='Pause']", 1);
+    page.seek(6_000);
+    page.until_text(".coverage", "3 of 3");
+    page.go(&forked);
+    shows_the_fork();
+
+    // A second pane gets the same actions, except for the dropped datagram.
+    page.click("#compare");
+    page.until_text(".pane + .pane .coverage", "4 of 4");
+    page.browser.eval("document.querySelector('[data-node=\"1\"]').focus()");
+    page.browser.press(if page.is_left_of(1, 2) { ARROW_RIGHT } else { ARROW_LEFT });
+    page.browser.press(ENTER);
+    page.until_text("#details", "Node 2");
+    page.click("#pause");
+    page.until_count(".node.paused[data-node='2']", 2);
+}
+
+fn builds_changes_and_saves_a_network(page: &Page) {
+    page.go("");
+    page.click("#new");
+    page.browser.click_on("#set-topology :nth-child(2)");
+    page.browser.fill("#set-nodes", "300");
+    page.click("#settings-start");
+    page.browser.fill("#set-nodes", &format!("3{ENTER}"));
+    page.until_count(".node.up", 3);
+    page.until_count("dialog[open]", 0);
+    page.seek(1_000);
+    page.browser.fill("#selection", "2,3");
+    page.click("#cut");
+    page.until_text("#commands", "--from 2-3 --to 2-3 --loss 100%");
+    page.browser.click_on(".strategy [value='tree']");
+    page.until_text("#commands", "set-strategy tree");
+    page.send(1, "fig");
+    page.until_text("#commands", "send-message");
+    page.seek(1_500);
+    page.until_text(".coverage", "2 of 3");
+    page.until_count(".link.cut:not([d=''])", 1);
+
+    page.browser.eval("URL.createObjectURL = (blob) => { blob.text().then((text) => { window.saved = text; }); return 'data:,'; }");
+    page.click(".save");
+    page.browser.until("window.saved?.includes('loss-percent = 100')");
+}
+
+fn refuses_bad_links(page: &Page) {
+    let markup = json!([{ "topology": MARKUP }]);
+    for (fragment, reason) in [
+        (link(&json!([{ "nodes": 1_000_000 }])), "256"),
+        (link(&markup), "topology"),
+        ("#v1.W3s".into(), "incomplete"),
+        ("#v2.x".into(), "later release"),
+    ] {
+        page.go(&fragment);
+        page.until_text("#notice", reason);
+        page.until_count(".node", 16);
+        page.until_count("img, b", 0);
+    }
+}
+
+fn finishes_each_story(page: &Page) {
+    // The choice that the story's text explains, and one of its figures.
+    let stories = [(3, "1.6 s"), (2, "100 %"), (2, "8 of 16"), (2, "100 %"), (3, "23 for 24")];
+    page.click("#stories");
+    page.browser.click_on("#stories [value='0']");
+    for (index, (choice, figure)) in stories.into_iter().enumerate() {
+        page.click(&format!("#story-choices :nth-child({choice}):enabled"));
+        page.click("#story-skip");
+        page.until_text("#story-result", figure);
+        let result = page.text("#story-result");
+        assert!(result.as_str().unwrap().starts_with("Right."), "{result}");
+        page.click(if index + 1 < stories.len() { "#story-next" } else { "#story-close" });
+    }
+}
+
+pub(crate) fn plays_everything(url: &str) {
+    let page = Page::open(url);
+    plays_the_basics(&page);
+    rewinds_forks_and_shares(&page);
+    builds_changes_and_saves_a_network(&page);
+    refuses_bad_links(&page);
+    finishes_each_story(&page);
+    page.finish();
+}
