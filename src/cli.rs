@@ -106,6 +106,13 @@ struct Global {
 
 #[derive(Debug, Subcommand)]
 enum Command {
+    /// Explore a simulated network in the browser
+    #[command(after_help = open_playground::EXAMPLES)]
+    #[command(override_usage = open_playground::USAGE)]
+    OpenPlayground(open_playground::Args),
+    /// Watch and change a running network in the browser
+    #[command(after_help = open_network::EXAMPLES)]
+    OpenNetwork(page_server::PageOptions),
     /// Start a network of nodes, one process each
     #[command(after_help = start_network::EXAMPLES)]
     #[command(override_usage = start_network::USAGE)]
@@ -158,9 +165,6 @@ enum Command {
     /// Draw a network's current overlay
     #[command(after_help = plot_network::EXAMPLES)]
     PlotNetwork(plot_network::Args),
-    /// Watch and change a running network in the browser
-    #[command(after_help = open_network::EXAMPLES)]
-    OpenNetwork(page_server::PageOptions),
     /// Add a node to a running network
     #[command(after_help = add_node::EXAMPLES)]
     AddNode(add_node::Args),
@@ -191,10 +195,6 @@ enum Command {
     /// Remove one or all faults and partitions
     #[command(after_help = heal_network::EXAMPLES)]
     HealNetwork(heal_network::Args),
-    /// Explore a simulated network in the browser
-    #[command(after_help = open_playground::EXAMPLES)]
-    #[command(override_usage = open_playground::USAGE)]
-    OpenPlayground(open_playground::Args),
     /// Simulate a network and measure how messages spread
     #[command(after_help = simulate::EXAMPLES)]
     #[command(override_usage = simulate::USAGE)]
