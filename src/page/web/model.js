@@ -275,7 +275,10 @@ export class Model {
    */
   flights(from, until) {
     const sent = this.events.slice(countUntil(this.events, from - this.longestFlight - 1), countUntil(this.events, until));
-    return sent.filter((event) => event.event === "datagram").filter(({ arrives }) => arrives >= from);
+    // A paused process holds its delayed datagrams back, so their arrival time is unknown.
+    const isHeld = (/** @type {Datagram} */ { from: sender, at, arrives }) =>
+      this.isReported && at < arrives && this.state(sender, Math.min(arrives, until)) === "paused";
+    return sent.filter((event) => event.event === "datagram").filter((it) => it.arrives >= from && !isHeld(it));
   }
 
   /**
