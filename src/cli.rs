@@ -16,6 +16,7 @@ mod command;
 mod error;
 mod event_stream;
 mod faults;
+mod follow;
 mod help;
 mod interrupt;
 mod key_changes;
@@ -23,6 +24,7 @@ mod key_file;
 pub mod launched;
 mod limit_options;
 mod logging;
+mod member_table;
 mod message_options;
 mod network_text;
 mod node_changes;
@@ -42,12 +44,13 @@ mod verbose;
 
 use args::{network_choice, strategy_options};
 use command::{
-    add_node, aggregate_network, attach_node, compare_strategies, follow_messages, get_messages,
-    heal_network, inject_faults, kill_node, list_faults, list_members, list_networks, list_peers,
-    merge_results, new_key, open_network, open_playground, partition_network, pause_node,
-    plot_network, remove_node, resume_node, rewire_network, run_experiment, run_node, send_message,
-    set_strategy, set_value, show_network, simulate, start_network, start_node, status,
-    stop_network, trace_message, wait_message, wait_network, watch_network,
+    add_node, aggregate_network, attach_node, compare_strategies, follow_members, follow_messages,
+    forget_member, get_messages, heal_network, inject_faults, kill_node, list_faults, list_members,
+    list_networks, list_peers, merge_results, new_key, open_network, open_playground,
+    partition_network, pause_node, plot_network, remove_node, resume_node, rewire_network,
+    run_experiment, run_node, send_message, set_strategy, set_tags, set_value, show_network,
+    simulate, start_network, start_node, status, stop_network, trace_message, wait_message,
+    wait_network, watch_network,
 };
 pub use error::Error;
 use gossip_node::runtime::clock;
@@ -94,7 +97,7 @@ struct GlobalOptions {
 }
 
 /// The resolved global options.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Global {
     /// The network to use or start.
     network: String,
@@ -153,9 +156,6 @@ enum Command {
     /// Show a network's settings and nodes
     #[command(after_help = show_network::EXAMPLES)]
     ShowNetwork(show_network::Args),
-    /// List the members of a network on all hosts
-    #[command(after_help = list_members::EXAMPLES)]
-    ListMembers(cluster_view::SurveyOptions),
     /// List a node's neighbours
     #[command(after_help = list_peers::EXAMPLES)]
     ListPeers(list_peers::Args),
@@ -165,6 +165,18 @@ enum Command {
     /// Draw a network's current overlay
     #[command(after_help = plot_network::EXAMPLES)]
     PlotNetwork(plot_network::Args),
+    /// List the members of a network on all hosts
+    #[command(after_help = list_members::EXAMPLES)]
+    ListMembers(list_members::Args),
+    /// Stream changes to the members, or run a command for each
+    #[command(after_help = follow_members::EXAMPLES)]
+    FollowMembers(follow_members::Args),
+    /// Change the tags that a node shows to the other members
+    #[command(after_help = set_tags::EXAMPLES)]
+    SetTags(set_tags::Args),
+    /// Remove a dead member from all nodes
+    #[command(after_help = forget_member::EXAMPLES)]
+    ForgetMember(forget_member::Args),
     /// Add a node to a running network
     #[command(after_help = add_node::EXAMPLES)]
     AddNode(add_node::Args),
@@ -419,7 +431,10 @@ fn dispatch(command: &Command, global: &Global) -> Result<(), Error> {
         Command::ListPeers(args) => list_peers::run(global, args),
         Command::ShowNetwork(args) => show_network::run(global, args),
         Command::Status(options) => status::run(global, options),
-        Command::ListMembers(options) => list_members::run(global, options),
+        Command::ListMembers(args) => list_members::run(global, args),
+        Command::FollowMembers(args) => follow_members::run(global, args),
+        Command::SetTags(args) => set_tags::run(global, args),
+        Command::ForgetMember(args) => forget_member::run(global, args),
         Command::WaitNetwork(args) => wait_network::run(global, args),
         Command::WaitMessage(args) => wait_message::run(global, args),
         Command::PlotNetwork(args) => plot_network::run(global, args),

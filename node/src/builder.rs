@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use gossip_protocol::members::{self, Tags};
 use gossip_protocol::{
     ClusterOptions, ClusterOptionsError, Config, ConfigError, Encryption, Incarnation, Key, Keys,
     Limits, NodeId, NodeOptions, PeerAddr, Security, SecurityError, SlowPeers, Spreading, Start,
@@ -55,6 +56,9 @@ pub enum SpawnError {
     #[cfg(feature = "storage")]
     #[error("the incarnation must be higher than {0}, which the data directory records")]
     Incarnation(Incarnation),
+    /// The tags are invalid, or the member table is off.
+    #[error("cannot set the tags: {0}")]
+    Tags(#[source] members::Error),
 }
 
 /// The options of a node. Only the key is required; see the [crate documentation](crate).
@@ -74,6 +78,7 @@ pub struct Builder {
     seeds: Vec<String>,
     cluster: ClusterOptions,
     options: NodeOptions,
+    tags: Tags,
     handover_timeout: Duration,
     clock: Clock,
     #[cfg(feature = "control")]
@@ -108,6 +113,7 @@ impl Builder {
             seeds: Vec::new(),
             cluster,
             options: NodeOptions::default(),
+            tags: Tags::new(),
             handover_timeout: HANDOVER_TIMEOUT,
             clock: Clock::default(),
             #[cfg(feature = "control")]
@@ -175,6 +181,12 @@ impl Builder {
     /// Sets the node's name in member lists.
     pub fn name(mut self, name: impl Into<String>) -> Self {
         self.cluster.name = Some(name.into());
+        self
+    }
+
+    /// Adds a tag to the node's entry in the [member table](crate::members).
+    pub fn tag(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
+        self.tags.insert(key.into(), value.into());
         self
     }
 
@@ -375,6 +387,9 @@ impl Builder {
             runtime.watch_key_file(path)?;
         }
         runtime.set_options(self.options.clone());
+        if !self.tags.is_empty() {
+            runtime.node.replace_tags(self.tags.clone()).map_err(SpawnError::Tags)?;
+        }
         runtime.set_handover_timeout(self.handover_timeout);
         Ok(runtime)
     }

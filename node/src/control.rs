@@ -45,6 +45,9 @@ pub mod fuzzing_frames;
 #[cfg(feature = "control")]
 mod handshake;
 #[cfg(feature = "control")]
+#[doc(hidden)]
+pub mod members;
+#[cfg(feature = "control")]
 pub mod payloads;
 #[cfg(feature = "control")]
 pub mod server;

@@ -7,9 +7,10 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, bounded};
+use gossip_protocol::members::{self, Tags};
 use gossip_protocol::{
-    DeliveryStatus, FaultRule, Keys, MemberInfo, MessageId, ParseTopicError, Query, Refused,
-    SecurityStatus, StartAt, Statistics, Status, Survey,
+    DeliveryStatus, FaultRule, Keys, MemberInfo, MessageId, NodeId, ParseTopicError, Query,
+    Refused, SecurityStatus, StartAt, Statistics, Status, Survey,
 };
 
 use crate::control::{SURVEY_TIMEOUTS, StorageFailure, Unanswered};
@@ -63,6 +64,9 @@ pub enum Error {
     /// The thread of a subscription could not be started.
     #[error("cannot start a thread: {0}")]
     Thread(#[source] std::io::Error),
+    /// An operation on the member table failed. Nothing has changed.
+    #[error(transparent)]
+    Members(#[from] members::Error),
 }
 
 impl From<Unanswered> for Error {
@@ -282,8 +286,67 @@ impl Handle {
         Ok(Reader::new(&self.0.queue, topic.map(str::parse).transpose()?, start, None)?)
     }
 
+    /// Returns a copy of the member table, without asking any other node.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the table is off or the node has stopped.
+    pub fn member_table(&self) -> Result<members::Table, Error> {
+        Ok(self.0.queue.call(|runtime| runtime.node.member_table())??)
+    }
+
+    /// Subscribes to the member table. The live members come first as
+    /// [`Joined`](members::EventKind::Joined), including this node, and then the changes.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`Handle::member_table`].
+    pub fn follow_members(&self) -> Result<Subscription<members::Event>, Error> {
+        let first = runtime::members::changes(&self.0.queue, members::Cursor::default())??;
+        Subscription::of_members(Arc::clone(&self.0.queue), first).map_err(Error::Thread)
+    }
+
+    /// Adds or replaces tags of this node, all at once. They last until it stops.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the tags would be [invalid](members::validate_tags), the member table is off, or
+    /// the node has stopped.
+    pub fn set_tags(
+        &self,
+        tags: impl IntoIterator<Item = (impl Into<String>, impl Into<String>)>,
+    ) -> Result<(), Error> {
+        let tags = tags.into_iter().map(|(key, value)| (key.into(), value.into())).collect();
+        self.0.queue.call(|runtime| runtime.update_tags(tags, &[]))??;
+        Ok(())
+    }
+
+    /// Removes tags of this node. Keys that it does not have are ignored.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`Handle::member_table`].
+    pub fn remove_tags(
+        &self,
+        keys: impl IntoIterator<Item = impl Into<String>>,
+    ) -> Result<(), Error> {
+        let keys: Vec<String> = keys.into_iter().map(Into::into).collect();
+        self.0.queue.call(move |runtime| runtime.update_tags(Tags::new(), &keys))??;
+        Ok(())
+    }
+
+    /// Removes a member that has failed or left from all tables and surveys. If it is only cut off,
+    /// it joins again when it returns.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the member is alive, the table is off, or the node has stopped.
+    pub fn forget_member(&self, node: NodeId) -> Result<(), Error> {
+        Ok(self.0.queue.call(move |runtime| runtime.forget_member(node))??)
+    }
+
     /// Asks the cluster for its members. One that does not answer within three seconds is listed as
-    /// such, and the survey then says that it is incomplete.
+    /// such, and the survey then says that it is incomplete. [`Handle::member_table`] does not wait.
     ///
     /// # Errors
     ///

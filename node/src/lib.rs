@@ -20,7 +20,7 @@
 //! ```
 //!
 //! [`Builder`] has the options, and [`Handle`] the operations. The library installs no signal
-//! handler and prints nothing. `examples/` has two complete programs.
+//! handler and prints nothing. `examples/` has three complete programs.
 //!
 //! # Features
 //!
@@ -72,6 +72,12 @@
 //! # }
 //! ```
 //!
+//! # Members
+//!
+//! Every node keeps a table of all [`members`], with the [tags](Builder::tag) that each has set.
+//! [`Handle::member_table`] returns it at once, and [`Handle::follow_members`] reports who joins,
+//! changes, leaves or fails.
+//!
 //! # Strategies
 //!
 //! Messages are flooded by default. [`Builder::spreading`] selects another [`strategy`], which may be
@@ -109,7 +115,7 @@ pub use control::StorageFailure;
 pub use gossip_protocol as protocol;
 pub use gossip_protocol::{
     Batch, Cursor, Encryption, Gap, Item, Key, Keys, Limits, Message, MessageId, NodeId, Refused,
-    Stamp, StartAt, strategy,
+    Stamp, StartAt, members, strategy,
 };
 pub use handle::{Error, Handle};
 pub use key::{read_keys, read_keys_from};

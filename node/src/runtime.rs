@@ -51,6 +51,7 @@ mod event_log;
 mod exporter;
 #[cfg(feature = "storage")]
 mod journal;
+pub(crate) mod members;
 #[cfg(feature = "metrics")]
 mod metrics;
 pub(crate) mod readers;
@@ -71,6 +72,7 @@ pub use cluster::{ClusterConfig, DRAWN_NUMBERS, draw_number};
 pub use command_queue::Stopper;
 use command_queue::{CommandQueue, Commands};
 use event_log::EventLog;
+use members::MemberWaits;
 use readers::Readers;
 use replicas::ReplicaWaits;
 pub use shutdown::HANDOVER_TIMEOUT;
@@ -146,6 +148,7 @@ pub struct Runtime {
     subscribers: Subscribers,
     readers: Readers,
     replica_waits: ReplicaWaits,
+    member_waits: MemberWaits,
     /// Messages waiting for the send window.
     admission: Admission,
     /// Replies to send after the next flush.
@@ -250,6 +253,7 @@ impl Runtime {
             clock,
             readers: Readers::default(),
             replica_waits: ReplicaWaits::default(),
+            member_waits: MemberWaits::default(),
             surveys: Vec::new(),
             cluster: None,
             log: EventLog::default(),
@@ -302,6 +306,7 @@ impl Runtime {
     /// Replaces the node's options.
     pub fn set_options(&mut self, options: NodeOptions) {
         self.node.set_options(options);
+        self.node.set_listen_addr(self.socket.local_addr());
     }
 
     /// Sets [`NodeOptions::slow_peers`].
@@ -456,6 +461,7 @@ impl Runtime {
     #[cfg_attr(not(feature = "storage"), expect(unused_variables, reason = "only it needs events"))]
     fn reply(&mut self, now: Now, events: &[Event]) {
         self.readers.serve(now, &self.node);
+        self.member_waits.serve(now, &self.node);
         #[cfg(feature = "storage")]
         if let Some(journal) = &mut self.journal {
             // Save a raised incarnation at once. The journal checks for new neighbours
@@ -500,7 +506,8 @@ impl Runtime {
             _ => None,
         };
         let (admission, replicas) = (self.admission.deadline(), self.replica_waits.deadline());
-        let due = Monotonic::earliest([self.confirm_by, admission, replicas, handover]);
+        let members = self.member_waits.deadline();
+        let due = Monotonic::earliest([self.confirm_by, admission, replicas, members, handover]);
         #[cfg(feature = "storage")]
         if let Some(journal) = &self.journal {
             return Monotonic::earliest([due, journal.deadline(&self.node)]);

@@ -4,12 +4,17 @@ use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::io;
 use std::ops::Deref;
+use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, TryRecvError, bounded, select};
 use gossip_protocol::Item;
+use gossip_protocol::members::{Changes, Event, Follower};
 
+use crate::control::Unanswered;
+use crate::runtime::command_queue::CommandQueue;
+use crate::runtime::members;
 use crate::runtime::readers::Reader;
 
 /// The capacity of the channel: two batches. With less, a batch takes several thread switches, and
@@ -33,20 +38,64 @@ const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// A subscription that is not read never slows the node, and holds at most 1,024 items or about
 /// 4 MiB, plus one batch. If the node evicts messages before they are read, a gap takes their
 /// place.
+///
+/// A `Subscription<members::Event>` from [`Handle::follow_members`](crate::Handle::follow_members)
+/// holds one copy of the member table. After a stall it yields the events that it had ready, and
+/// then the net change. It ends when the node stops.
 #[derive(Debug)]
-pub struct Subscription {
-    items: Receiver<Item>,
+pub struct Subscription<T = Item> {
+    items: Receiver<T>,
     /// Its thread ends when this is dropped.
     _alive: Sender<Infallible>,
 }
 
+impl<T: Send + 'static> Subscription<T> {
+    fn spawn(
+        capacity: usize,
+        forward: impl FnOnce(&Sender<T>, &Receiver<Infallible>) + Send + 'static,
+    ) -> io::Result<Self> {
+        let (sender, items) = bounded(capacity);
+        let (_alive, alive) = bounded(0);
+        thread::Builder::new()
+            .name("subscription".into())
+            .spawn(move || forward(&sender, &alive))?;
+        Ok(Self { items, _alive })
+    }
+}
+
 impl Subscription {
     pub(crate) fn new(reader: Reader) -> io::Result<Self> {
-        let (sender, items) = bounded(ITEMS_MAX);
-        let (_alive, alive) = bounded(0);
-        let forward = move || forward(reader, &sender, &alive);
-        thread::Builder::new().name("subscription".into()).spawn(forward)?;
-        Ok(Self { items, _alive })
+        Self::spawn(ITEMS_MAX, |items, alive| forward(reader, items, alive))
+    }
+}
+
+impl Subscription<Event> {
+    pub(crate) fn of_members(queue: Arc<CommandQueue>, first: Changes) -> io::Result<Self> {
+        // Without a buffer, changes are fetched only as fast as events are read.
+        Self::spawn(0, move |events, alive| forward_members(&queue, first, events, alive))
+    }
+}
+
+/// Sends the events of each page, until the node stops or the subscription is dropped.
+fn forward_members(
+    queue: &CommandQueue,
+    mut page: Changes,
+    events: &Sender<Event>,
+    alive: &Receiver<Infallible>,
+) {
+    let mut follower = Follower::default();
+    while alive.try_recv() == Err(TryRecvError::Empty) {
+        for event in follower.apply(page) {
+            select! {
+                send(events, event) -> sent => if sent.is_err() { return },
+                recv(alive) -> _ => return,
+            }
+        }
+        page = match members::changes(queue, follower.cursor()) {
+            Ok(Ok(page)) => page,
+            Err(Unanswered::Busy) => Changes::none(follower.cursor()),
+            Ok(Err(_)) | Err(Unanswered::Closed) => return,
+        };
     }
 }
 
@@ -100,18 +149,18 @@ impl Queued {
     }
 }
 
-impl Deref for Subscription {
-    type Target = Receiver<Item>;
+impl<T> Deref for Subscription<T> {
+    type Target = Receiver<T>;
 
-    fn deref(&self) -> &Receiver<Item> {
+    fn deref(&self) -> &Receiver<T> {
         &self.items
     }
 }
 
-impl Iterator for Subscription {
-    type Item = Item;
+impl<T> Iterator for Subscription<T> {
+    type Item = T;
 
-    fn next(&mut self) -> Option<Item> {
+    fn next(&mut self) -> Option<T> {
         self.items.recv().ok()
     }
 }

@@ -9,6 +9,7 @@ pub(crate) mod extension;
 pub(crate) mod faults;
 pub(crate) mod frame;
 pub(crate) mod header;
+pub(crate) mod members;
 pub(crate) mod observer;
 pub(crate) mod outbox;
 pub(crate) mod path;

@@ -123,6 +123,11 @@
 //! nodes agree, and a [`Gap`] for any that are lost. [`Node::send_on`] gives a message a [`Topic`].
 //! [`Node::restore`] describes how a driver keeps the messages across restarts.
 //!
+//! # Members
+//!
+//! A node can keep a table of all [`members`] of the cluster, with their tags, and report who joins,
+//! changes and departs.
+//!
 //! # Shutting down
 //!
 //! Call [`Node::hand_over`], and drive the node until [`Node::is_handed_over`] or you can wait no
@@ -150,13 +155,13 @@
 //! # Internals
 //!
 //! `datagram` authenticates, decodes and packs datagrams, and `node` dispatches their frames to
-//! four state machines. `membership` manages links and knows no messages. `broadcast` spreads
+//! five state machines. `membership` manages links and knows no messages. `broadcast` spreads
 //! messages and knows no addresses; each file in `broadcast/strategy` is one way to choose
 //! recipients. `aggregation` computes functions over all nodes' values. `survey` collects an
-//! answer to a query from every member.
+//! answer to a query from every member. `member_table` replicates the list of members.
 //!
-//! No node has a view of the whole network. It knows its neighbours, their neighbours and a small
-//! random sample.
+//! Delivery needs no view of the whole network. For that, a node knows only its neighbours, their
+//! neighbours and a small random sample.
 
 mod aggregation;
 mod broadcast;
@@ -168,6 +173,8 @@ mod ids;
 #[cfg(any(test, feature = "inspect"))]
 #[doc(hidden)]
 pub mod inspect;
+mod member_table;
+pub mod members;
 mod membership;
 mod node;
 /// What nodes send and store, for the page that animates it. Not a stable API.

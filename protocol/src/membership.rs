@@ -32,7 +32,7 @@ use sample::Sample;
 
 use crate::config::Config;
 use crate::effects::Effects;
-use crate::ids::link::{Link, LinkChange, Sender};
+use crate::ids::link::{LinkChange, Sender};
 use crate::ids::{NodeId, PeerAddr};
 use crate::time::Monotonic;
 use crate::time::timers::{self, Due, Trickle};
@@ -185,9 +185,9 @@ impl Membership {
     /// link goes down: the peer gets a new one, so anything recorded about the old link is final.
     fn report_link(&mut self, node: NodeId) {
         let Some(peer) = self.peers.get_mut(node) else { return };
-        if let Some(state) = peer.link_state() {
+        if let Some(link) = peer.link() {
             peer.reported_up = true;
-            self.changes.push(LinkChange::Up(Link { id: peer.link, node, state }));
+            self.changes.push(LinkChange::Up(link));
             return;
         }
         let is_over = peer.is_lost() || peer.status == PeerStatus::Removed;
@@ -195,6 +195,23 @@ impl Membership {
             self.peers.renew_link(node);
         }
         self.changes.push(if is_over { LinkChange::Gone(node) } else { LinkChange::Down(node) });
+    }
+
+    /// Removes a node if it is a dead peer, and from the last neighbour lists of dead peers, so that
+    /// surveys no longer look for it. A fixed peer is still probed.
+    pub(crate) fn forget_dead(&mut self, node: NodeId) {
+        let is_dead =
+            |peer: &peers::Peer| matches!(peer.status, PeerStatus::Lost { dead: true, .. });
+        if self.peers.get(node).is_some_and(is_dead) {
+            self.forget(node);
+        }
+        for peer in self.peers.iter_mut().filter(|peer| is_dead(peer)) {
+            for list in
+                peer.reported_neighbours.as_deref_mut().into_iter().chain([&mut peer.neighbours])
+            {
+                *list = list.iter().filter(|entry| entry.node != node).collect();
+            }
+        }
     }
 
     /// Removes a peer from the table, and reports it as gone.

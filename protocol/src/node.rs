@@ -26,6 +26,7 @@ use crate::effects::{Buffers, Effects};
 use crate::ids::link::{Link, LinkChange, LinkState, Sender};
 use crate::ids::topic::Topic;
 use crate::ids::{Incarnation, MessageId, NodeId, PeerAddr, incarnation_after};
+use crate::member_table::MemberTable;
 use crate::membership::Membership;
 use crate::report::{Event, Notice, Refused};
 use crate::survey::Surveys;
@@ -37,6 +38,7 @@ mod cluster;
 mod delivery;
 mod driver_counts;
 mod encoded;
+mod members;
 mod options;
 mod persistence;
 mod queries;
@@ -66,6 +68,8 @@ pub struct Node {
     options: Option<Box<NodeOptions>>,
     /// `None` until the node compares clocks with its neighbours.
     clocks: Option<Box<clocks::Clocks>>,
+    /// `None` while the table is off.
+    pub(crate) member_table: Option<Box<MemberTable>>,
     report_once: ReportOnce,
     last_was_in_session: bool,
 }
@@ -98,6 +102,7 @@ impl Node {
             surveys: None,
             options: None,
             clocks: None,
+            member_table: None,
             report_once: ReportOnce::default(),
             last_was_in_session: false,
         };
@@ -353,6 +358,7 @@ impl Node {
         let changes = std::mem::take(&mut self.membership.changes);
         changes.iter().for_each(|change| self.broadcast.on_link_change(&self.fx, *change));
         for change in changes {
+            self.report_link_to_table(change);
             if let LinkChange::Up(Link { node, state: LinkState::Alive, .. }) = change {
                 self.compare_clock_with(node);
             }
@@ -371,6 +377,9 @@ impl Node {
         let needs_summary = std::mem::take(&mut self.membership.needs_summary);
         if !needs_summary.is_empty() {
             self.broadcast.send_summaries(&mut self.fx, &needs_summary, is_periodic);
+            if let Some(table) = &mut self.member_table {
+                needs_summary.iter().for_each(|node| table.on_heartbeat_sent(&mut self.fx, *node));
+            }
         }
     }
 
@@ -390,6 +399,7 @@ impl Node {
         if let Some(surveys) = &mut self.surveys {
             surveys.tick(&mut self.fx);
         }
+        self.tick_member_table(membership_ticked);
         if membership_ticked {
             for addr in self.membership.silent_seeds(now.monotonic) {
                 self.report_once.on_silent_seed(addr);
@@ -411,12 +421,14 @@ impl Node {
             broadcast.deadline(&self.fx),
             aggregation.deadline(),
             surveys,
+            self.member_table.as_ref().and_then(|table| table.deadline()),
             self.fx.batch_deadline(),
         ])
     }
 
     /// Appends the pending datagrams and events to `out`.
     pub fn flush(&mut self, out: &mut Outputs) {
+        self.flush_member_table();
         let Self { fx, membership, broadcast, .. } = self;
         broadcast.flush(fx);
         if let Some((node, has_topic)) = broadcast.recovery.too_old.take()
@@ -569,6 +581,9 @@ impl Node {
     pub fn leave(&mut self, now: Now) {
         self.fx.set_time(now);
         self.set_batch(Duration::ZERO);
+        if let Some(table) = &mut self.member_table {
+            table.leave(&mut self.fx);
+        }
         self.membership.leave(&mut self.fx);
         self.broadcast.on_leave();
         self.sync_layers();
@@ -587,7 +602,9 @@ impl Node {
         let is_flushed = self.fx.outbox.is_empty() && self.fx.batch_deadline().is_none();
         let has_timed_out = by <= now.monotonic;
         // The `Leave` frame may still be waiting for a session.
-        let is_done = self.in_flight() == 0 && self.fx.sessions.is_quiet(now.monotonic);
+        let is_done = self.in_flight() == 0
+            && self.fx.sessions.is_quiet(now.monotonic)
+            && self.member_table.as_ref().is_none_or(|table| table.is_acknowledged());
         is_flushed && (has_timed_out || is_done)
     }
 

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use gossip_protocol::members::{EventKind, Tags};
 use gossip_protocol::{NodeId, SecurityStatus, Statistics, Status};
 use gossip_sim::analysis::trace::NodeState;
 use schemars::JsonSchema;
@@ -14,6 +15,8 @@ pub(crate) struct MemberList {
     pub(crate) network: String,
     #[serde(flatten)]
     pub(crate) view: ClusterView,
+    /// Whether the member table, which has the tags, is complete; null if no local node has one.
+    pub(crate) table_complete: Option<bool>,
 }
 
 /// The members that a command could see.
@@ -59,6 +62,26 @@ pub(crate) struct Member {
     /// The node's keys and encryption. Only `list-members` has this, and only if the node is alive.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) security: Option<SecurityStatus>,
+    /// The node's tags. Only `list-members` has this, and only if the node is in the member table.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) tags: Option<Tags>,
+}
+
+/// A change to a member table. Each is printed on its own line.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct MemberEvent {
+    /// What happened to the member.
+    pub(crate) event: EventKind,
+    /// The member's number.
+    pub(crate) node: NodeId,
+    /// The member's name; null if it has none.
+    pub(crate) name: Option<String>,
+    /// The member's UDP address; null only for the node itself, until it has had a peer.
+    pub(crate) addr: Option<SocketAddr>,
+    /// The version that the member runs.
+    pub(crate) version: String,
+    /// All of the member's tags.
+    pub(crate) tags: Tags,
 }
 
 /// How a member responded.

@@ -61,6 +61,16 @@ pub(crate) enum Change {
         /// The node's new input to aggregations.
         value: f64,
     },
+    /// From `set-tags`.
+    Tagged {
+        /// All of the node's tags.
+        tags: gossip_protocol::members::Tags,
+    },
+    /// From `forget-member`.
+    Forgotten {
+        /// Always true.
+        forgotten: bool,
+    },
 }
 
 /// The result of a command on several nodes.

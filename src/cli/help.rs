@@ -12,7 +12,7 @@ pub(crate) mod man_pages;
 mod topics;
 
 /// The command groups, in the order that a new user needs them.
-const GROUPS: [(&str, &[&str]); 9] = [
+const GROUPS: [(&str, &[&str]); 10] = [
     ("Browser", &["open-playground", "open-network"]),
     (
         "Networks",
@@ -27,17 +27,8 @@ const GROUPS: [(&str, &[&str]); 9] = [
         ],
     ),
     ("Messages", &["send-message", "get-messages", "follow-messages", "wait-message"]),
-    (
-        "Inspect",
-        &[
-            "trace-message",
-            "show-network",
-            "list-members",
-            "list-peers",
-            "watch-network",
-            "plot-network",
-        ],
-    ),
+    ("Inspect", &["trace-message", "show-network", "list-peers", "watch-network", "plot-network"]),
+    ("Members", &["list-members", "follow-members", "set-tags", "forget-member"]),
     ("Nodes", &["add-node", "remove-node", "start-node", "kill-node", "pause-node", "resume-node"]),
     ("Faults", &["inject-faults", "partition-network", "list-faults", "heal-network"]),
     (

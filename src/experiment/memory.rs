@@ -13,6 +13,8 @@ use super::workload::Bandwidths;
 const NODE_BYTES: u64 = 1_200;
 const LINK_END_BYTES: u64 = 1_200;
 const MESSAGE_BYTES: u64 = 550;
+/// The approximate size of one entry in a member table.
+const MEMBER_BYTES: u64 = 250;
 /// From this size on, simulated nodes share one copy of a payload.
 const SHARED_BYTES_MIN: u64 = 512;
 /// Approximate sizes of a session with a peer, and of one message's copy count in it.
@@ -98,7 +100,8 @@ fn nodes_bytes(scenario: &Scenario, nodes: u32) -> u64 {
         false => 0,
     };
     let node = NODE_BYTES + messages * MESSAGE_BYTES + own + incomplete + incomplete / 8;
-    shared + u64::from(nodes) * node
+    let members = if workload.node_options.member_table == Some(true) { nodes.into() } else { 0 };
+    shared + u64::from(nodes).saturating_mul(node + members * MEMBER_BYTES)
 }
 
 /// Roughly how many large messages spread at once. Each takes about log₂ n hops, and each hop two

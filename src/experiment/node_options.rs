@@ -51,6 +51,16 @@ pub(crate) const KEYS: &[Key] = &[
                limits]",
         set: |options, text| positive(text).map(|time| options.retention_age = Some(time)),
     },
+    Key {
+        name: "member-table",
+        value_name: "on|off",
+        help: "Keep a table of all members and their tags on each node [default: on for run-node \
+               and with --join, otherwise off]",
+        set: |options, text| {
+            let states = [("on", true), ("off", false)];
+            value::keyword(text, &states).map(|is_on| options.member_table = Some(is_on))
+        },
+    },
 ];
 
 /// Parses a batch time; `0` and `off` turn batching off.
@@ -98,7 +108,7 @@ mod tests {
         })]
 
         #[test]
-        fn a_key_sets_only_its_field(text in "skip|[0-9.]{1,5}(us|ms|s|d)?|.{0,8}") {
+        fn a_key_sets_only_its_field(text in "skip|on|[0-9.]{1,5}(us|ms|s|d)?|.{0,8}") {
             for key in KEYS {
                 let mut options = NodeOptions::default();
                 let is_valid = (key.set)(&mut options, &text).is_ok();

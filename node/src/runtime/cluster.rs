@@ -96,6 +96,8 @@ impl Runtime {
         let mut runtime = Self::bind_with(options, clock, |now| {
             Node::with_cluster(&options.config, &cluster.options, now)
         })?;
+        runtime.node.keep_member_table(true);
+        runtime.node.set_listen_addr(runtime.local_addr());
         runtime.cluster = Some(Box::new(Cluster {
             settings: cluster,
             config: options.config.clone(),
@@ -239,7 +241,11 @@ impl Runtime {
         let no_messages = std::iter::empty::<(&[u8], bool)>();
         node.restore(now, None, self.node.stored().end, no_messages).expect("a new node is empty");
         node.restore_clock(now, &self.node.save_clock());
+        node.keep_member_table(true);
         node.set_options(self.node.options().clone());
+        node.set_listen_addr(self.socket.local_addr());
+        // This fails only if the table is off.
+        let _ = node.replace_tags(self.node.tags());
         #[cfg(feature = "storage")]
         if let Some(journal) = &mut self.journal {
             journal.on_node_replaced(&mut node);

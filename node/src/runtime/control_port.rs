@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use crossbeam_channel::{RecvTimeoutError, Sender, after, unbounded};
 use gossip_protocol::{
-    Config, Event, Holding, Keys, MemberInfo, MessageId, Node, Query, Refused, StartAt, Survey,
-    Topic,
+    Config, Event, Holding, Keys, MemberInfo, MessageId, Node, NodeId, Query, Refused, StartAt,
+    Survey, Topic,
 };
 
 use super::activity::Recorder;
@@ -17,10 +17,11 @@ use super::admission::{Texts, WaitPolicy};
 use super::command_queue::{ANSWER_TIMEOUT, CommandQueue};
 use super::readers::Reader;
 use super::subscribers::{Queued, Subscriber, Told as Notification};
-use super::{Error, Runtime, State, bind_error, replicas};
+use super::{Error, Runtime, State, bind_error, members, replicas};
 use crate::control::activity::ACTIVITY;
 use crate::control::cluster::{ClusterService, PENDING_INTERVAL};
 use crate::control::fields::Fields;
+use crate::control::members::{FORGET_MEMBER, MEMBER_CHANGES, UPDATE_TAGS};
 use crate::control::payloads::{Excerpt, PayloadResponse, Permit, Permits, READ_WAIT};
 use crate::control::server::{self, PayloadService, ReadBatch, Sent, Service, Upload};
 use crate::control::{Request, Response, SURVEY_TIMEOUTS, Token, Unanswered};
@@ -103,6 +104,11 @@ impl Runtime {
                 let recorder = self.recorder.get_or_insert_with(|| Recorder::new(&self.node));
                 Fields::of(&recorder.activity(&self.node, fields.decode()?))
             }
+            UPDATE_TAGS => {
+                let (set, remove): (_, Vec<String>) = fields.decode()?;
+                Fields::of(&Some(self.update_tags(set, &remove)))
+            }
+            FORGET_MEMBER => Fields::of(&Some(self.forget_member(NodeId(fields.decode()?)))),
             "statistics" => Fields::of(&self.node.statistics()),
             "highest-stamp" => Fields::of(&self.node.highest_stamp()),
             "options" => Fields::of(self.node.options()),
@@ -304,6 +310,10 @@ impl PayloadService for ControlPort {
     }
 
     fn named(&self, name: String, fields: Fields) -> Result<Option<Fields>, Unanswered> {
+        if name == MEMBER_CHANGES {
+            let Some(cursor) = fields.decode() else { return Ok(None) };
+            return members::changes(&self.queue, cursor).map(|it| Some(Fields::of(&Some(it))));
+        }
         let refused = self.refused.swap(0, Ordering::Relaxed);
         self.queue.call(move |runtime| {
             runtime.node.count_refused_connections(refused);

@@ -43,6 +43,10 @@ pub struct NodeOptions {
     /// messages, but supplies no other message, not even for repair. Nodes that only it connects
     /// to the rest may therefore miss messages. Change this only before the node's first input.
     pub relaying: bool,
+    /// Whether the node keeps a [member table](crate::members). With `None`, the default, that is
+    /// up to the driver: a bare [`Node`](crate::Node) keeps none, and one that the node crate builds
+    /// does. All nodes of a network should have the same value.
+    pub member_table: Option<bool>,
 }
 
 impl NodeOptions {
@@ -52,6 +56,7 @@ impl NodeOptions {
         gap_timeout: Duration::from_secs(5),
         retention_age: None,
         relaying: true,
+        member_table: None,
     };
 
     pub(crate) fn delivery(&self) -> DeliveryOptions {

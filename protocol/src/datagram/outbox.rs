@@ -13,6 +13,7 @@ use crate::datagram::codec;
 use crate::datagram::extension::CUSTOM_SIGNAL;
 use crate::datagram::frame::{self, Frame, Rumor};
 use crate::datagram::header::{HEADER_BYTES_MAX, TAG_BYTES};
+use crate::datagram::members::FINGERPRINT;
 use crate::datagram::observer::Observer;
 use crate::datagram::path;
 use crate::datagram::purpose::Purpose;
@@ -236,6 +237,7 @@ impl Outbox {
             Frame::Beat(_) | Frame::Summary(_) | Frame::Neighbours(_) | Frame::Component(_) => {
                 Batching::Join
             }
+            Frame::Extension { kind: FINGERPRINT, .. } => Batching::Join,
             _ => Batching::Flush,
         };
         let (end, purpose) = (self.bytes.len(), Purpose::of(frame));

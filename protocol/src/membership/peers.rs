@@ -9,7 +9,7 @@ use rtt_schedule::RttSchedule;
 pub(super) use rtt_schedule::rtt_allowance;
 
 use super::peer_list::PeerList;
-use crate::ids::link::{LinkId, LinkState, count_scan};
+use crate::ids::link::{Link, LinkId, LinkState, count_scan};
 use crate::ids::{Incarnation, NodeId, PeerAddr};
 use crate::report::PeerState;
 use crate::time::Monotonic;
@@ -172,6 +172,11 @@ impl Peer {
             }
             _ => None,
         }
+    }
+
+    /// The link for pushing new messages, if there is one.
+    pub(crate) fn link(&self) -> Option<Link> {
+        Some(Link { id: self.link, node: self.addr.node, state: self.link_state()? })
     }
 
     /// Starts a link: unconfirmed, but flow control waits for it.

@@ -9,6 +9,7 @@ use crate::config::{ClusterOptions, Config};
 use crate::datagram::discovery::Discovery;
 use crate::datagram::extension::{CLOCKS, Extension, Response, SUPPORTED};
 use crate::datagram::header::{self, Dropped};
+use crate::datagram::members::TableFrame;
 use crate::effects::Effects;
 use crate::ids::{NodeId, PeerAddr};
 use crate::membership::names::NAME_SURVEY;
@@ -174,6 +175,9 @@ impl Node {
         self.fx.sessions.set_features(from, features);
         if was_unknown {
             self.compare_clock_with(from);
+            if let Some(table) = &mut self.member_table {
+                table.compare_with(&mut self.fx, from);
+            }
         }
         self.broadcast.send_waiting_dates(&mut self.fx, from);
         if let (Some(from), Some(surveys)) = (self.peer_addr(from), &mut self.surveys) {
@@ -182,10 +186,11 @@ impl Node {
     }
 
     pub(super) fn on_extension(&mut self, from: NodeId, kind: u32, body: &[u8]) {
-        let (Some(from), Some(extension)) = (self.peer_addr(from), Extension::decode(kind, body))
-        else {
-            return;
-        };
+        let Some(from) = self.peer_addr(from) else { return };
+        if let Some(frame) = TableFrame::decode(kind, body) {
+            return self.on_table_frame(from, frame);
+        }
+        let Some(extension) = Extension::decode(kind, body) else { return };
         match extension {
             Extension::Capabilities(features) => self.on_features(from.node, features),
             Extension::Clock(reading) => self.on_clock(from, reading),

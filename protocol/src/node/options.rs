@@ -25,6 +25,7 @@ impl Node {
         }
         self.broadcast.flow.slow_peers = options.slow_peers;
         self.fx.is_relaying = options.relaying;
+        options.member_table.inspect(|is_on| self.keep_member_table(*is_on));
         self.options = (options != NodeOptions::DEFAULT).then(|| Box::new(options));
     }
 

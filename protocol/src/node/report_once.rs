@@ -34,6 +34,7 @@ enum Condition {
     ClockOffset(SocketAddr),
     NoClocks(SocketAddr),
     StampsAhead,
+    NoMemberTable(SocketAddr),
 }
 
 impl ReportOnce {
@@ -124,6 +125,12 @@ impl ReportOnce {
     pub(super) fn on_stamps_ahead(&mut self, by: Duration) {
         if self.reported.insert(Condition::StampsAhead) {
             self.notices.insert(0, Notice::StampsAhead { by });
+        }
+    }
+
+    pub(super) fn on_no_member_table(&mut self, addr: SocketAddr) {
+        if self.insert_bounded(Condition::NoMemberTable(addr)) {
+            self.notices.insert(0, Notice::NoMemberTable { addr });
         }
     }
 

@@ -97,6 +97,13 @@ pub enum Notice {
         /// The peer's address.
         addr: SocketAddr,
     },
+    /// A neighbour keeps no member table, so the tables of the other nodes are incomplete. Reported
+    /// once per address, for at most 16 addresses.
+    #[non_exhaustive]
+    NoMemberTable {
+        /// The neighbour's address.
+        addr: SocketAddr,
+    },
 }
 
 impl fmt::Display for Notice {
@@ -157,6 +164,11 @@ impl fmt::Display for Notice {
             Self::PeerRequiresEncryption { addr } => write!(
                 f,
                 "cannot link to the peer at {addr}, which requires encryption; turn it on here too"
+            ),
+            Self::NoMemberTable { addr } => write!(
+                f,
+                "has an incomplete member table, because the peer at {addr} keeps none; upgrade \
+                 that peer, or turn its table on"
             ),
             Self::QueriesUnsupported { addr } => write!(
                 f,

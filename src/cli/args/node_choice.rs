@@ -191,7 +191,7 @@ fn unknown(name: &str, next: &str) -> Error {
     Error::usage(format!("no node is named '{name}'"), EXPECTED, next)
 }
 
-fn ambiguous(name: &str, nodes: &[NodeId], reason: &str) -> Error {
+pub(crate) fn ambiguous(name: &str, nodes: &[NodeId], reason: &str) -> Error {
     let some = listing(&nodes[..nodes.len().min(CANDIDATES_MAX)]);
     let including = if nodes.len() > CANDIDATES_MAX { ", including" } else { ":" };
     Error::usage(

@@ -60,6 +60,7 @@ impl<const VARIABLES: bool> clap::FromArgMatches for NodeOptionFlags<VARIABLES> 
 pub(crate) fn text(options: &NodeOptions) -> Vec<String> {
     let describe = |(name, value): (String, Value)| match value {
         Value::String(word) => format!("{} {word}", kebab_case(&name)),
+        Value::Bool(is_on) => format!("{} {}", kebab_case(&name), if is_on { "on" } else { "off" }),
         value => format!("{} {}", kebab_case(&name), shown(&value)),
     };
     changed(options).into_iter().map(describe).collect()

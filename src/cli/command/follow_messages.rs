@@ -8,6 +8,7 @@ use gossip_protocol::{Batch, Cursor, Item, Origin, Position, StartAt, Topic};
 
 use crate::cli::args::node_choice::{self, NodeChoice};
 use crate::cli::args::{self, timeout};
+use crate::cli::follow::{Handler, Stop, shell_command};
 use crate::cli::render::count;
 use crate::cli::render::item::Lines;
 use crate::cli::render::time::{self, TimeZone};
@@ -15,14 +16,11 @@ use crate::cli::{Error, Global, output, stopping};
 
 mod cursor_file;
 mod cursor_format;
-mod handler;
+pub(crate) mod job;
 mod source;
-mod stop;
 
 use cursor_file::CursorFile;
-use handler::Handler;
 use source::Source;
-use stop::Stop;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -91,11 +89,6 @@ fn with_variable(arg: clap::Arg) -> clap::Arg {
         "topic" | "from" | "cursor" | "exec" | "exec_timeout" => args::with_variable(arg),
         _ => arg,
     }
-}
-
-/// An empty command, as from an unset shell variable, would succeed and discard every message.
-fn shell_command(text: &str) -> Result<String, &'static str> {
-    if text.trim().is_empty() { Err("the command is empty") } else { Ok(text.to_owned()) }
 }
 
 /// Delivers messages until a signal, a closed stdout, `--count` or `--timeout`.
@@ -202,7 +195,7 @@ impl Consumer<'_> {
         let json = self.global.json;
         let handler = Handler { command, timeout: self.args.exec_timeout, spares_stdout: json };
         for item in items {
-            if self.stop.is_requested() || !handler.run_until_success(item, self.stop) {
+            if self.stop.is_requested() || !handler.run_until_success(&job::of(item), self.stop) {
                 return Ok(false);
             }
             let mut line = Vec::new();

@@ -20,8 +20,10 @@ use crate::cli::args::node_options::NodeOptionFlags;
 use crate::cli::args::security::SecurityChoice;
 use crate::cli::args::strategy_options;
 use crate::cli::logging::{Log, LogLevel};
+use crate::cli::render::escape;
 use crate::cli::{
-    Error, Global, args, interrupt, key_changes, key_file, limit_options, output, stopping,
+    Error, Global, args, interrupt, key_changes, key_file, limit_options, member_table, output,
+    stopping,
 };
 use crate::experiment::node_options;
 use crate::network::{self, NodeRecord, ProcessId, StateDir};
@@ -56,6 +58,10 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, clap::Args)]
 #[command(mut_args(args::with_variable))]
+// On the command line, a tag's value may contain commas.
+#[command(mut_arg("tags", |arg| arg.value_delimiter(None)))]
+// A released abbreviation that `--tag` would make ambiguous.
+#[command(mut_arg("timing", |arg| arg.alias("t")))]
 pub(crate) struct Args {
     /// Node number [default: the one in --data-dir, or random and drawn again if it is taken]
     #[arg(value_name = "N", value_parser = args::node)]
@@ -78,6 +84,9 @@ pub(crate) struct Args {
     /// Name in member lists [default: the host name]
     #[arg(long, value_name = "NAME", value_parser = name)]
     name: Option<String>,
+    /// Tag that the other members see, such as role=db; can be repeated
+    #[arg(long = "tag", value_name = "KEY=VALUE")]
+    tags: Vec<String>,
     /// Random neighbours to aim for [default: 4 with --join or without a number, otherwise none]
     #[arg(long, value_name = "K", value_parser = args::integer(ClusterOptions::LINKS))]
     links: Option<usize>,
@@ -89,6 +98,8 @@ pub(crate) struct Args {
     handover_timeout: Option<Duration>,
     /// Serve /metrics, /health and /ready over HTTP: PORT on loopback, or IP:PORT
     #[arg(long, value_name = "ADDR", value_parser = args::metrics)]
+    // Released abbreviations that `--member-table` would make ambiguous.
+    #[arg(aliases = ["m", "me"])]
     metrics: Option<SocketAddr>,
     /// What to log on stderr: off, error, warn, info or debug [default: info, or error with -q]
     #[arg(long, value_name = "LEVEL", ignore_case = true)]
@@ -132,6 +143,22 @@ impl Args {
     /// Whether the command line is one for a cluster, which release 577b404 did not accept.
     fn is_for_cluster(&self) -> bool {
         self.node.is_none() || !self.join.is_empty()
+    }
+
+    fn tags(&self) -> Result<Vec<(String, String)>, Error> {
+        let texts = match &self.tags[..] {
+            [only] if env::var("GOSSIP_TAG").is_ok_and(|it| it == *only) => {
+                only.split(',').map(str::trim).collect()
+            }
+            given => Vec::from_iter(given.iter().map(String::as_str)),
+        };
+        let parse = |text| {
+            member_table::tag(text).map_err(|why| {
+                let what = format!("invalid tag '{}'", escape::excerpt(text));
+                Error::usage(what, why, "`gossip help run-node` shows the usage")
+            })
+        };
+        texts.into_iter().map(parse).collect()
     }
 }
 
@@ -265,6 +292,8 @@ fn configure(args: &Args, node: NodeId) -> Result<(Builder, Keys, Duration), Err
         .control_port();
     let name = args.name.clone().or_else(|| name(&network::host_name()).ok());
     builder = name.into_iter().fold(builder, Builder::name);
+    builder =
+        args.tags()?.into_iter().fold(builder, |builder, (key, value)| builder.tag(key, value));
     builder = security.label.into_iter().fold(builder, Builder::cluster);
     builder = args.node.into_iter().fold(builder, Builder::number);
     builder = args.incarnation.into_iter().fold(builder, Builder::incarnation);

@@ -67,6 +67,8 @@ pub(crate) struct Args {
     /// Serve /metrics, /health and /ready over HTTP, node N on port P+N; ADDR is P (loopback) or
     /// IP:P
     #[arg(long, value_name = "ADDR", value_parser = args::metrics)]
+    // Released abbreviations that `--member-table` would make ambiguous.
+    #[arg(aliases = ["m", "me"])]
     metrics: Option<SocketAddr>,
     /// Join the nodes to the cluster at this seed [default PORT: 7000]; can be repeated. They listen
     /// on all addresses, are named HOSTNAME-1, HOSTNAME-2, ... and are numbered from a random base

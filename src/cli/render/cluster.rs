@@ -40,6 +40,7 @@ fn member_json(member: &Member) -> api::Member {
         rtt_us: remote.map(|answer| time::micros(answer.rtt)),
         clock_offset_us: remote.map(|answer| answer.clock_offset_ns / 1000),
         security: None,
+        tags: None,
     }
 }
 

@@ -23,6 +23,8 @@ pub(crate) struct ScenarioOptions {
     /// Number of messages to send
     #[arg(short, long, value_name = "M", default_value_t = 1)]
     #[arg(value_parser = |text: &str| value::integer(text, MESSAGES))]
+    // Released abbreviations that `--member-table` would make ambiguous.
+    #[arg(aliases = ["m", "me"])]
     messages: u32,
     /// Number of unmeasured messages to send first, one at a time, for strategies that learn routes
     #[arg(long, value_name = "W", default_value_t = 0)]

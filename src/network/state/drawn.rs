@@ -5,12 +5,20 @@
 use gossip_node::runtime::DRAWN_NUMBERS;
 use gossip_protocol::NodeId;
 
-use super::super::{Error, Matter, ProcessId, Record, StateDir};
+use super::super::{Error, Matter, NodeRecord, ProcessId, Record, StateDir};
 
 impl StateDir {
     /// Removes every trace of the nodes with drawn numbers that have exited.
     pub(crate) fn forget_drawn(&self, name: &str) -> Result<(), Error> {
         self.update(name, |_| {})
+    }
+
+    /// Marks a node as removed if it is recorded and its process has exited.
+    pub(crate) fn forget_exited(&self, name: &str, node: NodeId) -> Result<(), Error> {
+        self.update(name, |record| {
+            let has_exited = |it: &&mut NodeRecord| it.node == node && !it.process.is_alive();
+            record.nodes.iter_mut().filter(has_exited).for_each(|it| it.removed = true);
+        })
     }
 
     /// Records that the node in `process` has drawn another number.

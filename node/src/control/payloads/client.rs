@@ -524,7 +524,7 @@ impl PayloadClient {
     }
 
     /// Makes a named request. Returns `None` if the node's release lacks it.
-    fn ask_named<T: Default + Serialize + DeserializeOwned>(
+    pub(crate) fn ask_named<T: Default + Serialize + DeserializeOwned>(
         &mut self,
         name: &str,
         arguments: &impl Serialize,

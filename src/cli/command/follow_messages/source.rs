@@ -9,14 +9,9 @@ use gossip_node::control::payloads::Follower;
 use gossip_protocol::{Batch, NodeId, StartAt};
 
 use super::Args;
-use super::stop::Stop;
-use crate::cli::args::node_choice::NodeChoice;
+use crate::cli::follow::{self, RECONNECT_MAX, RECONNECT_MIN, Stop};
 use crate::cli::{Error, Global, output};
 use crate::network::{Record, StateDir};
-
-/// The bounds of the time between two attempts to reconnect, which doubles.
-const RETRY_MIN: Duration = Duration::from_millis(25);
-const RETRY_MAX: Duration = Duration::from_millis(500);
 
 type Batches = Receiver<Result<Batch, client::Error>>;
 
@@ -55,7 +50,7 @@ impl<'a> Source<'a> {
         start: &dyn Fn() -> StartAt,
     ) -> Result<Option<Batch>, Error> {
         while !stop.is_requested() {
-            match stop.receive(&self.batches, RETRY_MAX) {
+            match stop.receive(&self.batches, RECONNECT_MAX) {
                 Some(Ok(batch)) => return Ok(Some(batch)),
                 Some(Err(error)) => {
                     let node = self.node;
@@ -69,7 +64,7 @@ impl<'a> Source<'a> {
     }
 
     fn reconnect(&mut self, stop: &Stop, start: &StartAt) -> Result<(), Error> {
-        let mut delay = RETRY_MIN;
+        let mut delay = RECONNECT_MIN;
         while stop.sleep(delay) {
             match self.find_again(start) {
                 Ok(Some((node, follower))) => {
@@ -80,20 +75,14 @@ impl<'a> Source<'a> {
                 Ok(None) => {}
                 Err(error) => output::detail(|| error.on_one_line()),
             }
-            delay = (delay * 2).min(RETRY_MAX);
+            delay = (delay * 2).min(RECONNECT_MAX);
         }
         Ok(())
     }
 
-    /// Resolves the node again. Its port and key may have changed, and so may its number unless it
-    /// was selected by number.
     fn find_again(&self, start: &StartAt) -> Result<Option<(NodeId, Option<Follower>)>, Error> {
-        let Some(record) = StateDir::from_env()?.peek(&self.global.network)? else {
+        let Some((record, node)) = follow::find_again(self.global, &self.args.node)? else {
             return Ok(None);
-        };
-        let node = match &self.args.node {
-            NodeChoice::Number(node) => *node,
-            choice => choice.local(self.global)?,
         };
         Ok(Some((node, subscribe(&record, node, self.args, start, self.since)?)))
     }

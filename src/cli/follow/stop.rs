@@ -1,4 +1,4 @@
-//! What ends `follow-messages` early: a signal, its timeout, or a reader that closes stdout.
+//! What ends a follower early: a signal, its timeout, or a reader that closes stdout.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use crate::cli::interrupt::{self, Interrupt};
 use crate::cli::{Error, output};
 
 #[derive(Debug)]
-pub(super) struct Stop {
+pub(crate) struct Stop {
     interrupt: Interrupt,
     reader_left: Receiver<()>,
     has_reader_left: Cell<bool>,
@@ -19,7 +19,7 @@ pub(super) struct Stop {
 }
 
 impl Stop {
-    pub(super) fn watch(timeout: Option<Duration>) -> Result<Self, Error> {
+    pub(crate) fn watch(timeout: Option<Duration>) -> Result<Self, Error> {
         Ok(Self {
             interrupt: interrupt::watch()?,
             reader_left: output::reader_left(),
@@ -28,22 +28,22 @@ impl Stop {
         })
     }
 
-    pub(super) fn is_requested(&self) -> bool {
+    pub(crate) fn is_requested(&self) -> bool {
         self.interrupt.seen() || self.has_reader_left.get() || self.has_timed_out()
     }
 
-    pub(super) fn has_timed_out(&self) -> bool {
+    pub(crate) fn has_timed_out(&self) -> bool {
         self.deadline.is_some_and(|deadline| deadline <= clock::monotonic())
     }
 
     /// Sleeps, and returns whether the command should go on.
-    pub(super) fn sleep(&self, time: Duration) -> bool {
+    pub(crate) fn sleep(&self, time: Duration) -> bool {
         self.receive(&never::<()>(), time);
         !self.is_requested()
     }
 
     /// Waits for a value. Returns `None` after `timeout`, or once the command should stop.
-    pub(super) fn receive<T>(&self, channel: &Receiver<T>, timeout: Duration) -> Option<T> {
+    pub(crate) fn receive<T>(&self, channel: &Receiver<T>, timeout: Duration) -> Option<T> {
         if self.is_requested() {
             return None;
         }

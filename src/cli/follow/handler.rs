@@ -1,13 +1,13 @@
-//! `follow-messages --exec`: runs a shell command for a message or a gap.
+//! `--exec`: runs a shell command for each event.
 
 use std::io;
 use std::os::unix::process::CommandExt;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command};
 use std::thread;
 use std::time::Duration;
 
 use gossip_node::runtime::clock;
-use gossip_protocol::{Item, Monotonic};
+use gossip_protocol::Monotonic;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
 
 use super::stop::Stop;
@@ -16,7 +16,7 @@ use crate::cli::output;
 use crate::cli::render::time;
 use crate::platform;
 
-/// The bounds of the time between two runs for the same item, which doubles.
+/// The bounds of the time between two runs for the same event, which doubles.
 const RETRY_MIN: Duration = Duration::from_millis(100);
 const RETRY_MAX: Duration = Duration::from_secs(30);
 /// How long a run may go on once the command should stop.
@@ -29,35 +29,33 @@ const POLL_MAX: Duration = Duration::from_millis(20);
 
 const EVENT: &str = "GOSSIP_EVENT";
 const ATTEMPT: &str = "GOSSIP_ATTEMPT";
-const MESSAGE_VARIABLES: [&str; 8] = [
-    "GOSSIP_MESSAGE_ID",
-    "GOSSIP_MESSAGE_TOPIC",
-    "GOSSIP_MESSAGE_STAMP",
-    "GOSSIP_MESSAGE_ORIGIN",
-    "GOSSIP_MESSAGE_SENT_AT",
-    "GOSSIP_MESSAGE_RECEIVED_AT",
-    "GOSSIP_MESSAGE_REPLAYED",
-    "GOSSIP_MESSAGE_BYTES",
-];
-const GAP_VARIABLES: [&str; 3] = ["GOSSIP_GAP_FIRST", "GOSSIP_GAP_LAST", "GOSSIP_GAP_COUNT"];
+
+/// One event for the handler.
+#[derive(Debug)]
+pub(crate) struct Job<'a> {
+    /// Completes the phrase "the handler of …".
+    pub(crate) subject: String,
+    /// The value of `GOSSIP_EVENT`.
+    pub(crate) event: &'a str,
+    /// Further variables. One without a value is not inherited either.
+    pub(crate) variables: Vec<(&'static str, Option<String>)>,
+    pub(crate) stdin: &'a [u8],
+}
 
 #[derive(Debug)]
-pub(super) struct Handler<'a> {
-    pub(super) command: &'a str,
-    pub(super) timeout: Duration,
+pub(crate) struct Handler<'a> {
+    pub(crate) command: &'a str,
+    pub(crate) timeout: Duration,
     /// Whether the handler's stdout goes to stderr.
-    pub(super) spares_stdout: bool,
+    pub(crate) spares_stdout: bool,
 }
 
 impl Handler<'_> {
     /// Returns `false` if the command was stopped before a run succeeded.
-    pub(super) fn run_until_success(&self, item: &Item, stop: &Stop) -> bool {
+    pub(crate) fn run_until_success(&self, job: &Job<'_>, stop: &Stop) -> bool {
         let (mut attempt, mut delay) = (1, RETRY_MIN);
-        while let Err(why) = self.run(item, attempt, stop) {
-            let failure = match item {
-                Item::Message(message) => format!("the handler of {} {why}", message.id),
-                Item::Gap(gap) => format!("the handler of the gap at {} {why}", gap.first),
-            };
+        while let Err(why) = self.run(job, attempt, stop) {
+            let failure = format!("the handler of {} {why}", job.subject);
             if stop.is_requested() {
                 output::warn(&failure);
                 return false;
@@ -72,8 +70,8 @@ impl Handler<'_> {
     }
 
     /// The error completes the sentence "the handler …".
-    fn run(&self, item: &Item, attempt: u64, stop: &Stop) -> Result<(), String> {
-        let spawned = self.spawn(item, attempt);
+    fn run(&self, job: &Job<'_>, attempt: u64, stop: &Stop) -> Result<(), String> {
+        let spawned = self.spawn(job, attempt);
         let mut child = spawned.map_err(|error| format!("cannot start: {}", reason(&error)))?;
         let pid = Pid::from_child(&child);
         let deadline = clock::monotonic() + self.timeout;
@@ -96,38 +94,22 @@ impl Handler<'_> {
         }
     }
 
-    fn spawn(&self, item: &Item, attempt: u64) -> io::Result<Child> {
+    fn spawn(&self, job: &Job<'_>, attempt: u64) -> io::Result<Child> {
         let mut shell = Command::new("/bin/sh");
         // In a group of its own, so that a timeout also ends what the shell has started.
         shell.arg("-c").arg(self.command).process_group(0).env(ATTEMPT, attempt.to_string());
-        for inherited in MESSAGE_VARIABLES.into_iter().chain(GAP_VARIABLES) {
-            shell.env_remove(inherited);
+        shell.env(EVENT, job.event);
+        for (name, value) in &job.variables {
+            match value {
+                Some(value) => shell.env(name, value),
+                None => shell.env_remove(name),
+            };
         }
         if self.spares_stdout {
             shell.stdout(io::stderr());
         }
-        match item {
-            Item::Message(message) => {
-                let values = [
-                    message.id.to_string(),
-                    message.topic.to_string(),
-                    message.stamp.to_string(),
-                    message.id.origin.node.to_string(),
-                    time::rfc3339(message.sent_at),
-                    time::rfc3339(message.received_at),
-                    message.replayed.to_string(),
-                    message.payload.len().to_string(),
-                ];
-                shell.env(EVENT, "delivered").envs(MESSAGE_VARIABLES.into_iter().zip(values));
-                // Unlike a pipe, a file need not be read, and stays whole if this process is killed.
-                shell.stdin(platform::unnamed_file(&message.payload)?).spawn()
-            }
-            Item::Gap(gap) => {
-                let values = [gap.first.to_string(), gap.last.to_string(), gap.count().to_string()];
-                shell.env(EVENT, "gap").envs(GAP_VARIABLES.into_iter().zip(values));
-                shell.stdin(Stdio::null()).spawn()
-            }
-        }
+        // Unlike a pipe, a file need not be read, and stays whole if this process is killed.
+        shell.stdin(platform::unnamed_file(job.stdin)?).spawn()
     }
 }
 
@@ -151,6 +133,8 @@ mod tests {
 
     use super::*;
     use crate::cli::Cli;
+    use crate::cli::command::follow_members::MEMBER_VARIABLES;
+    use crate::cli::command::follow_messages::job::{GAP_VARIABLES, MESSAGE_VARIABLES};
 
     #[test]
     fn handler_variables_set_no_option() {
@@ -158,7 +142,8 @@ mod tests {
         let options = all.get_subcommands().flat_map(clap::Command::get_arguments);
         let read: Vec<_> = options.filter_map(|option| option.get_env()?.to_str()).collect();
         assert!(read.contains(&"GOSSIP_TOPIC") && read.contains(&"GOSSIP_NODE"), "{read:?}");
-        for name in MESSAGE_VARIABLES.into_iter().chain(GAP_VARIABLES).chain([EVENT, ATTEMPT]) {
+        let set = MESSAGE_VARIABLES.into_iter().chain(GAP_VARIABLES).chain(MEMBER_VARIABLES);
+        for name in set.chain([EVENT, ATTEMPT]) {
             assert!(!read.contains(&name), "{name}");
         }
     }

@@ -1,0 +1,33 @@
+//! The named requests for the member table. Not a stable API.
+
+use gossip_protocol::NodeId;
+use gossip_protocol::members::{self, Changes, Cursor, Tags};
+
+use super::client::Error;
+use super::payloads::PayloadClient;
+
+pub(crate) const MEMBER_CHANGES: &str = "member-changes";
+pub(crate) const UPDATE_TAGS: &str = "update-tags";
+pub(crate) const FORGET_MEMBER: &str = "forget-member";
+
+/// A node's answer; `None` if its release has no member table.
+pub type Answer<T> = Option<Result<T, members::Error>>;
+
+/// Errors are those of [`Client::ask`](super::client::Client::ask).
+#[doc(hidden)]
+impl PayloadClient {
+    /// Returns the next page of changes, or an empty one after a second.
+    pub fn member_changes(&mut self, since: Cursor) -> Result<Answer<Changes>, Error> {
+        Ok(self.ask_named(MEMBER_CHANGES, &since)?.flatten())
+    }
+
+    /// Removes some tags, and then adds or replaces others. Returns all of them.
+    pub fn update_tags(&mut self, set: &Tags, remove: &[String]) -> Result<Answer<Tags>, Error> {
+        Ok(self.ask_named(UPDATE_TAGS, &(set, remove))?.flatten())
+    }
+
+    /// See [`Handle::forget_member`](crate::Handle::forget_member).
+    pub fn forget_member(&mut self, node: NodeId) -> Result<Answer<()>, Error> {
+        Ok(self.ask_named(FORGET_MEMBER, &node.0)?.flatten())
+    }
+}

@@ -1,0 +1,70 @@
+//! Lets other threads read and change the member table.
+//!
+//! A reader asks for the changes after its cursor, and the loop answers as soon as there are any.
+//! Nothing is queued for a reader that does not ask.
+
+use std::time::Duration;
+
+use crossbeam_channel::Sender;
+use gossip_protocol::members::{Changes, Cursor, Error, Tags};
+use gossip_protocol::{Monotonic, Node, NodeId, Now};
+
+use super::Runtime;
+use super::command_queue::{ANSWER_TIMEOUT, CommandQueue};
+use crate::control::Unanswered;
+
+/// How long a reader waits for a change, before it checks that it is still wanted.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Returns the next page of changes, or an empty one after a second.
+pub(crate) fn changes(
+    queue: &CommandQueue,
+    cursor: Cursor,
+) -> Result<Result<Changes, Error>, Unanswered> {
+    let answer = queue.request(move |runtime, reply| {
+        let until = runtime.clock.now().monotonic + CHANGE_TIMEOUT;
+        runtime.member_waits.0.push(Wait { cursor, until, reply });
+    })?;
+    queue.wait(&answer, ANSWER_TIMEOUT)
+}
+
+impl Runtime {
+    /// Removes some of the node's tags, and then adds or replaces others. Returns all of them.
+    pub(crate) fn update_tags(&mut self, set: Tags, remove: &[String]) -> Result<Tags, Error> {
+        let mut tags = self.node.tags();
+        tags.retain(|key, _| !remove.contains(key));
+        tags.extend(set);
+        self.node.replace_tags(tags.clone()).map(|()| tags)
+    }
+
+    pub(crate) fn forget_member(&mut self, node: NodeId) -> Result<(), Error> {
+        self.node.forget_member(self.clock.now(), node)
+    }
+}
+
+#[derive(Debug)]
+struct Wait {
+    cursor: Cursor,
+    until: Monotonic,
+    reply: Sender<Result<Changes, Error>>,
+}
+
+/// The readers that wait for a change.
+#[derive(Debug, Default)]
+pub(super) struct MemberWaits(Vec<Wait>);
+
+impl MemberWaits {
+    pub(super) fn deadline(&self) -> Option<Monotonic> {
+        self.0.iter().map(|wait| wait.until).min()
+    }
+
+    pub(super) fn serve(&mut self, now: Now, node: &Node) {
+        self.0.retain(|wait| {
+            let timed_out =
+                || (wait.until <= now.monotonic).then(|| Ok(Changes::none(wait.cursor)));
+            let answer = node.member_changes(wait.cursor).transpose().or_else(timed_out);
+            // The reader may have given up.
+            answer.map(|answer| wait.reply.try_send(answer)).is_none()
+        });
+    }
+}

@@ -1,0 +1,220 @@
+//! Applies records and verdicts to the table.
+//!
+//! A verdict spreads at once, but readers see it only after a *grace period*, in which a member that
+//! is alive overrides it with a higher version. This is SWIM's suspicion. It matters most when a
+//! partition heals, because each side then learns that the other has declared it failed.
+
+use std::cmp::Ordering;
+use std::time::Duration;
+
+use super::MemberTable;
+use super::record::{Details, Record, Status};
+use crate::effects::Effects;
+use crate::ids::{Incarnation, NodeId};
+use crate::members::{Error, MEMBERS_MAX};
+use crate::time::Monotonic;
+
+/// Grace periods end at multiples of this, so that a mass failure needs few timers.
+const GRACE_STEP_NS: u64 = 20_000_000;
+/// Grace periods allow for an RTT of up to this. A longer one comes from a peer that was paused.
+const RTT_MAX: Duration = Duration::from_secs(1);
+/// The minimum time between overriding two live records of other runs with this node's number.
+const OVERRIDE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How strong the evidence for a verdict is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Evidence {
+    /// A neighbour of the member has just declared it dead.
+    Strong,
+    /// The member missed a roll call, or the verdict is old.
+    Weak,
+}
+
+impl Evidence {
+    /// The time for a verdict to reach the member and its answer to reach everyone.
+    fn grace(self, fx: &Effects) -> Duration {
+        let rtt = fx.sessions.overall_rtt().smoothed().unwrap_or_default().min(RTT_MAX);
+        match self {
+            Self::Strong => fx.config.timing.suspect_after / 2 + rtt * 8,
+            Self::Weak => fx.config.timing.suspect_after * 3 + rtt * 16,
+        }
+    }
+}
+
+impl MemberTable {
+    /// Handles a record from a peer.
+    pub(super) fn on_record(&mut self, fx: &mut Effects, from: NodeId, record: Record) {
+        let (node, known) = (record.node, self.records.get(record.node));
+        let order = known.map_or(Ordering::Greater, |known| record.rank().cmp(&known.rank()));
+        let is_new_run = known.is_none_or(|known| known.incarnation != record.incarnation);
+        let is_expired = record.expires_at().is_some_and(|at| at <= self.clock.millis());
+        match order {
+            Ordering::Less | Ordering::Equal => {}
+            Ordering::Greater if is_expired || !record.is_valid() => return,
+            Ordering::Greater if node == self.me => return self.on_own_record(fx, &record),
+            Ordering::Greater => {
+                if node == from && is_new_run && record.is_alive() {
+                    self.forget_earlier_runs(fx, &record);
+                }
+                self.store(fx, record);
+            }
+        }
+        let queued = &mut self.peers.entry(from).or_default().outgoing.queued;
+        if order == Ordering::Less {
+            queued.insert(node);
+        } else {
+            queued.remove(&node);
+        }
+    }
+
+    /// Overrides a record about this node that outranks its own.
+    fn on_own_record(&mut self, fx: &mut Effects, record: &Record) {
+        if record.is_alive() && record.incarnation != self.own().incarnation {
+            // The first is from an earlier run. More of them mean that another node has the same
+            // number, and the younger of the two has to give it up.
+            if let Some(at) = self.overrode_at {
+                record.addr.into_iter().for_each(|addr| fx.contest_own_number(addr));
+                if fx.now.since(at) < OVERRIDE_INTERVAL {
+                    return;
+                }
+            }
+            self.overrode_at = Some(fx.now);
+        }
+        self.change_own(|own| own.version = record.version.saturating_add(1));
+    }
+
+    /// Forgets the members that had the address and name of one that has just introduced itself.
+    /// They are earlier runs of a process that draws a new number at each start.
+    fn forget_earlier_runs(&mut self, fx: &mut Effects, new: &Record) {
+        let is_earlier_run = |record: &&Record| {
+            record.addr.is_some()
+                && record.addr == new.addr
+                && ![new.node, self.me].contains(&record.node)
+                && !matches!(record.status, Status::Forgotten(_))
+                && record.details().name == new.details().name
+        };
+        for record in self.records.iter().filter(is_earlier_run).cloned().collect::<Vec<_>>() {
+            self.store(fx, Record { status: Status::Forgotten(self.clock.millis()), ..record });
+        }
+    }
+
+    /// Declares a live member failed.
+    pub(super) fn declare_failed(&mut self, fx: &mut Effects, node: NodeId, evidence: Evidence) {
+        let at = self.clock.millis().saturating_add(evidence.grace(fx).as_millis() as u64);
+        self.set_status(fx, node, Status::Failed(at));
+    }
+
+    /// Handles a neighbour that was declared dead, or that said it is leaving.
+    pub(crate) fn on_neighbour_departed(
+        &mut self,
+        fx: &mut Effects,
+        (node, incarnation): (NodeId, Incarnation),
+        has_left: bool,
+    ) {
+        self.advance(fx);
+        let Some(record) = self.records.get(node) else { return };
+        match record.status {
+            Status::Forgotten(_) if record.incarnation >= incarnation => self.forgotten.push(node),
+            _ if record.incarnation > incarnation => {}
+            // The member announces this itself, but that may have been lost.
+            Status::Alive if has_left => {
+                self.set_status(fx, node, Status::Left(self.clock.millis()))
+            }
+            _ if has_left => {}
+            _ => self.declare_failed(fx, node, Evidence::Strong),
+        }
+    }
+
+    /// Removes a departed member from all tables. It needs no record: that may have expired, while
+    /// a fixed peer still lists the member as dead.
+    pub(crate) fn forget(&mut self, fx: &mut Effects, node: NodeId) -> Result<(), Error> {
+        self.advance(fx);
+        if node == self.me || self.records.is_shown_alive(node) {
+            return Err(Error::Alive(node));
+        }
+        if node == NodeId(0) {
+            // No member has this number, and peers would reject its record.
+            return Ok(());
+        }
+        let known = self.records.get(node).cloned();
+        let mut record = known.unwrap_or_else(|| Record::new(node, 0, &Details::default()));
+        if matches!(record.status, Status::Forgotten(_)) {
+            record.version = record.version.saturating_add(1);
+        }
+        self.store(fx, Record { status: Status::Forgotten(self.clock.millis()), ..record });
+        Ok(())
+    }
+
+    fn set_status(&mut self, fx: &mut Effects, node: NodeId, status: Status) {
+        let Some(known) = self.records.get(node) else { return };
+        let record = Record { status, ..known.clone() };
+        if record.rank() > known.rank() {
+            self.store(fx, record);
+        }
+    }
+
+    /// Stores another member's record, and passes it on.
+    fn store(&mut self, fx: &mut Effects, record: Record) {
+        let (node, version) = (record.node, record.version);
+        if self.records.len() >= MEMBERS_MAX && self.records.get(node).is_none() {
+            fx.counters.limit_members_dropped += 1;
+            return;
+        }
+        let grace = self.grace_for(fx, &record);
+        self.records.insert(record, grace.is_some());
+        self.push(node);
+        match grace {
+            Some(grace) => {
+                let end = (fx.now + grace).0.checked_next_multiple_of(GRACE_STEP_NS);
+                let end = Monotonic(end.unwrap_or(u64::MAX));
+                self.graces.insert((end, node, version));
+                self.due.at(end);
+            }
+            None => self.on_shown(fx, node),
+        }
+    }
+
+    /// Returns how long readers should still see the member of a new record as alive.
+    fn grace_for(&self, fx: &Effects, record: &Record) -> Option<Duration> {
+        let (clock, timing) = (self.clock.millis(), &fx.config.timing);
+        let is_shown_alive = self.records.is_shown_alive(record.node);
+        let is_known = self.records.get(record.node).is_some();
+        match record.status {
+            Status::Alive | Status::Left(_) => None,
+            Status::Failed(at) => match Duration::from_millis(at.saturating_sub(clock)) {
+                _ if is_known && !is_shown_alive => None,
+                left if left >= timing.suspect_after / 4 => Some(left),
+                // The verdict came late, so the member may not have seen it yet.
+                _ => is_shown_alive.then(|| Evidence::Weak.grace(fx)),
+            },
+            Status::Forgotten(at) => {
+                let is_late =
+                    Duration::from_millis(clock.saturating_sub(at)) > timing.suspect_after;
+                (is_shown_alive && is_late).then(|| Evidence::Weak.grace(fx))
+            }
+        }
+    }
+
+    /// Shows the departures whose grace period is over.
+    pub(super) fn end_graces(&mut self, fx: &Effects) {
+        while let Some(&(end, node, version)) = self.graces.first() {
+            if end > fx.now {
+                return self.due.at(end);
+            }
+            self.graces.pop_first();
+            if self.records.end_grace(node, version) {
+                self.on_shown(fx, node);
+            }
+        }
+    }
+
+    /// Acts on a record that readers now see.
+    fn on_shown(&mut self, fx: &Effects, node: NodeId) {
+        match self.records.get(node).map(|record| record.status) {
+            Some(Status::Failed(_)) => self.request_roll_call(fx),
+            Some(Status::Forgotten(_)) => self.forgotten.push(node),
+            _ => {}
+        }
+        self.needs_flush = true;
+    }
+}

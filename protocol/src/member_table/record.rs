@@ -1,0 +1,122 @@
+//! What nodes exchange about one member, and which of two such records wins.
+
+use std::cmp::Reverse;
+use std::net::SocketAddr;
+
+use serde::{Deserialize, Serialize};
+
+use crate::datagram::codec;
+use crate::ids::set::mix;
+use crate::ids::{Incarnation, NodeId};
+use crate::members::{Member, State, Tags, validate_tags};
+
+/// The most bytes of encoded details. The largest valid ones have about 5,000.
+const DETAILS_BYTES_MAX: usize = 6 << 10;
+/// How long a member that failed or left stays in the table.
+const DEPARTED_LIFETIME_MS: u64 = 300_000;
+/// A marker outlives every record that it replaces, also on the other side of a partition.
+const FORGOTTEN_LIFETIME_MS: u64 = 2 * DEPARTED_LIFETIME_MS;
+/// Records expire at multiples of this, so that a mass failure costs few scans.
+const EXPIRY_STEP_MS: u64 = 10_000;
+
+/// One version of a member's state. Only `status` is ever changed by another node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Record {
+    pub(super) node: NodeId,
+    pub(super) incarnation: Incarnation,
+    /// Starts at the incarnation, so that it usually exceeds those of earlier runs. If not, the
+    /// member raises it when it sees their record.
+    pub(super) version: u64,
+    pub(super) status: Status,
+    pub(super) addr: Option<SocketAddr>,
+    /// Whether the member has a neighbour without a table.
+    pub(super) is_border: bool,
+    /// The encoded [`Details`]. They are passed on as bytes, so later releases can append fields.
+    pub(super) details: Box<[u8]>,
+}
+
+/// In ascending order of precedence. The times are those of the table clock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Status {
+    Alive,
+    /// A verdict by another node. It takes effect at this time, unless the member overrides it.
+    Failed(u64),
+    Left(u64),
+    Forgotten(u64),
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Details {
+    pub(super) name: Option<String>,
+    pub(super) version: String,
+    pub(super) tags: Tags,
+}
+
+impl Record {
+    /// A live member without an address.
+    pub(super) fn new(node: NodeId, incarnation: Incarnation, details: &Details) -> Self {
+        let (version, details) = (incarnation, codec::encode(details).into());
+        Self {
+            node,
+            incarnation,
+            version,
+            status: Status::Alive,
+            addr: None,
+            is_border: false,
+            details,
+        }
+    }
+
+    /// Of two records of a member, the one with the higher rank wins.
+    pub(super) fn rank(&self) -> (u64, Incarnation, u8, Reverse<u64>) {
+        let (precedence, at) = match self.status {
+            Status::Alive => (0, 0),
+            Status::Failed(at) => (1, at),
+            Status::Left(at) => (2, at),
+            Status::Forgotten(at) => (3, at),
+        };
+        (self.version, self.incarnation, precedence, Reverse(at))
+    }
+
+    /// A hash of the member's number and the rank, which together determine the rest.
+    pub(super) fn hash(&self) -> u64 {
+        let (version, incarnation, precedence, Reverse(at)) = self.rank();
+        let fields = [self.node.0.into(), version, incarnation, precedence.into(), at];
+        fields.into_iter().fold(0, |hash, field| mix(hash ^ field))
+    }
+
+    /// When every node removes the record, by the table clock; `None` while the member is alive.
+    pub(super) fn expires_at(&self) -> Option<u64> {
+        let end = match self.status {
+            Status::Alive => return None,
+            Status::Failed(at) | Status::Left(at) => at.saturating_add(DEPARTED_LIFETIME_MS),
+            Status::Forgotten(at) => at.saturating_add(FORGOTTEN_LIFETIME_MS),
+        };
+        Some(end.checked_next_multiple_of(EXPIRY_STEP_MS).unwrap_or(u64::MAX))
+    }
+
+    pub(super) fn is_alive(&self) -> bool {
+        self.status == Status::Alive
+    }
+
+    /// Whether a record from a peer may enter the table.
+    pub(super) fn is_valid(&self) -> bool {
+        let is_valid = |(details, _): (Details, usize)| {
+            let mut texts = details.name.iter().chain([&details.version]);
+            validate_tags(&details.tags).is_ok() && !texts.any(|it| it.contains(char::is_control))
+        };
+        self.node != NodeId(0)
+            && self.details.len() <= DETAILS_BYTES_MAX
+            && codec::decode_prefix(&self.details).is_ok_and(is_valid)
+    }
+
+    pub(super) fn details(&self) -> Details {
+        codec::decode_prefix(&self.details).map(|(details, _)| details).unwrap_or_default()
+    }
+
+    pub(super) fn to_member(&self, state: State) -> Member {
+        let Self { node, incarnation, addr, .. } = *self;
+        let Details { name, version, tags } = self.details();
+        Member { node, incarnation, name, addr, version, state, tags }
+    }
+}

@@ -1,0 +1,51 @@
+//! What the handler of `follow-messages --exec` gets for each item.
+
+use gossip_protocol::Item;
+
+use crate::cli::follow::Job;
+use crate::cli::render::time;
+
+pub(crate) const MESSAGE_VARIABLES: [&str; 8] = [
+    "GOSSIP_MESSAGE_ID",
+    "GOSSIP_MESSAGE_TOPIC",
+    "GOSSIP_MESSAGE_STAMP",
+    "GOSSIP_MESSAGE_ORIGIN",
+    "GOSSIP_MESSAGE_SENT_AT",
+    "GOSSIP_MESSAGE_RECEIVED_AT",
+    "GOSSIP_MESSAGE_REPLAYED",
+    "GOSSIP_MESSAGE_BYTES",
+];
+pub(crate) const GAP_VARIABLES: [&str; 3] =
+    ["GOSSIP_GAP_FIRST", "GOSSIP_GAP_LAST", "GOSSIP_GAP_COUNT"];
+
+pub(super) fn of(item: &Item) -> Job<'_> {
+    let unset = MESSAGE_VARIABLES.into_iter().chain(GAP_VARIABLES).map(|name| (name, None));
+    let mut variables: Vec<_> = unset.collect();
+    match item {
+        Item::Message(message) => {
+            let values = [
+                message.id.to_string(),
+                message.topic.to_string(),
+                message.stamp.to_string(),
+                message.id.origin.node.to_string(),
+                time::rfc3339(message.sent_at),
+                time::rfc3339(message.received_at),
+                message.replayed.to_string(),
+                message.payload.len().to_string(),
+            ];
+            variables.extend(MESSAGE_VARIABLES.into_iter().zip(values.map(Some)));
+            let subject = message.id.to_string();
+            Job { subject, event: "delivered", variables, stdin: &message.payload }
+        }
+        Item::Gap(gap) => {
+            let values = [gap.first.to_string(), gap.last.to_string(), gap.count().to_string()];
+            variables.extend(GAP_VARIABLES.into_iter().zip(values.map(Some)));
+            Job {
+                subject: format!("the gap at {}", gap.first),
+                event: "gap",
+                variables,
+                stdin: &[],
+            }
+        }
+    }
+}

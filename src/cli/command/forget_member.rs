@@ -1,0 +1,96 @@
+//! `gossip forget-member`.
+
+use std::collections::BTreeSet;
+use std::thread;
+use std::time::Duration;
+
+use gossip_node::runtime::clock;
+use gossip_protocol::{MemberState, NodeId};
+
+use crate::api::Change;
+use crate::cli::args::node_choice::{self, NodeChoice};
+use crate::cli::cluster_view::SurveyOptions;
+use crate::cli::member_table::{Table, answered, still_alive};
+use crate::cli::node_changes::changed;
+use crate::cli::{Error, Global, output};
+use crate::network::cluster::Cluster;
+use crate::network::{Record, StateDir};
+
+pub(crate) const EXAMPLES: &str = "\
+Examples:
+  gossip forget-member web-3
+  gossip forget-member 17
+
+Removes a member that has failed or left from every member table, and from the peers of its former
+neighbours. `list-members`, `status` and `wait-message` then no longer look for it.
+
+A member that is alive cannot be forgotten. One that is only cut off or suspended joins again when
+it returns.";
+
+/// The time between two checks that the member is gone.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const NEXT: &str = "`gossip list-members` lists the members and their numbers";
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    /// The dead member, on any host: its number or its name
+    #[arg(value_name = "MEMBER", value_parser = node_choice::one)]
+    member: NodeChoice,
+    #[command(flatten)]
+    survey: SurveyOptions,
+}
+
+/// Has a local node forget the member, and waits until a survey no longer lists it.
+pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
+    let (state, timeout) = (StateDir::from_env()?, args.survey.timeout);
+    let record = state.load(&global.network)?;
+    let cluster = Cluster::list(&record, timeout);
+    let table = Table::of_any(&record, &cluster, "cannot forget a member")?;
+    let node = resolve(&args.member, &record, &cluster, &table)?;
+    let what = format!("cannot forget node {node}");
+    if cluster
+        .get(node)
+        .is_some_and(|it| it.peers.is_some() || it.state == MemberState::Unsupported)
+    {
+        return Err(still_alive(&what));
+    }
+    answered(&what, table.node, record.client(table.node)?.forget_member(node))?;
+    state.forget_exited(&global.network, node)?;
+    let deadline = clock::monotonic() + timeout;
+    while Cluster::list(&record, timeout).get_remote(node).is_some() {
+        if clock::monotonic() >= deadline {
+            return Err(Error::failed(
+                format!("node {node} is forgotten, but still listed"),
+                "a node names it as a fixed peer, has no member table, or is slow",
+                "`gossip list-peers N` shows a node's peers; restart the one that has it",
+            ));
+        }
+        thread::park_timeout(POLL_INTERVAL);
+    }
+    let document = changed(global, node, Change::Forgotten { forgotten: true });
+    output::answer(global, &document, &format!("node {node} is forgotten\n"))
+}
+
+/// Finds a member in the survey or the table. A name means a dead member if there is one.
+fn resolve(
+    choice: &NodeChoice,
+    record: &Record,
+    cluster: &Cluster,
+    table: &Table,
+) -> Result<NodeId, Error> {
+    let surveyed = cluster.members().map(|member| (member.node, member.name()));
+    let mut known = surveyed.chain(table.members.iter().map(|it| (it.node, it.name.as_deref())));
+    let NodeChoice::Name(name) = choice else {
+        let node = choice.member(record, cluster)?;
+        let unknown =
+            || Error::failed(format!("cannot forget node {node}"), "it is not a member", NEXT);
+        return known.find(|(other, _)| *other == node).map(|_| node).ok_or_else(unknown);
+    };
+    let is_dead = |node| cluster.get(node).is_none_or(|member| member.peers.is_none());
+    let named = known.filter(|(node, other)| *other == Some(name) && is_dead(*node));
+    match Vec::from_iter(named.map(|(node, _)| node).collect::<BTreeSet<_>>())[..] {
+        [] => choice.member(record, cluster),
+        [only] => Ok(only),
+        ref several => Err(node_choice::ambiguous(name, several, "have this name")),
+    }
+}

@@ -1,0 +1,47 @@
+//! `gossip set-tags`.
+
+use crate::api::Change;
+use crate::cli::args::node_choice::{self, NodeChoice};
+use crate::cli::member_table::{self, answered, tags_text};
+use crate::cli::node_changes::changed;
+use crate::cli::{Error, Global, output};
+use crate::network::StateDir;
+
+pub(crate) const EXAMPLES: &str = "\
+Examples:
+  gossip set-tags local zone=b role=db
+  gossip set-tags 3 --remove zone
+
+Changes the node's tags in one step, and keeps its other tags. A node has at most 256 tags, with
+4 KiB of keys and values in all. After a restart, it has only those of `run-node --tag`.";
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    /// Node on this host: its number, its name, or `local`
+    #[arg(value_name = "NODE", value_parser = node_choice::one)]
+    node: NodeChoice,
+    /// Tags to add or replace
+    #[arg(value_name = "KEY=VALUE", value_parser = member_table::tag)]
+    #[arg(required_unless_present = "remove")]
+    tags: Vec<(String, String)>,
+    /// Remove this tag; can be repeated
+    #[arg(long, value_name = "KEY", value_parser = key)]
+    remove: Vec<String>,
+}
+
+fn key(text: &str) -> Result<String, &'static str> {
+    if text.contains('=') { Err("expected only the key, without '='") } else { Ok(text.into()) }
+}
+
+/// Changes a node's tags, and prints all of them.
+pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
+    let node = args.node.local(global)?;
+    let mut client = StateDir::from_env()?.load(&global.network)?.client(node)?;
+    let answer = client.update_tags(&args.tags.iter().cloned().collect(), &args.remove);
+    let tags = answered(&format!("cannot set the tags of node {node}"), node, answer)?;
+    let text = match tags_text(&tags) {
+        text if text.is_empty() => format!("node {node} has no tags\n"),
+        text => format!("node {node} has the tags {text}\n"),
+    };
+    output::answer(global, &changed(global, node, Change::Tagged { tags }), &text)
+}
