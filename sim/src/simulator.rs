@@ -44,6 +44,7 @@ mod holders;
 mod hosts;
 mod invariants;
 mod member;
+mod member_tables;
 mod pcapng;
 mod quiescence;
 mod regions;
@@ -213,6 +214,9 @@ pub struct Simulation {
     cluster: Option<cluster::Cluster>,
     /// The security settings by node number. Nodes that use the defaults have no entry.
     security: BTreeMap<u32, security::Settings>,
+    table_readers: BTreeMap<NodeId, member_tables::TableReader>,
+    /// Whether nodes get new tags at each start.
+    tags_each_start: bool,
 }
 
 impl Simulation {
@@ -284,6 +288,8 @@ impl Simulation {
             out: Outputs::default(),
             cluster: None,
             security: BTreeMap::new(),
+            table_readers: BTreeMap::new(),
+            tags_each_start: false,
         }
     }
 
@@ -451,6 +457,9 @@ impl Simulation {
         }
         if self.applications.is_some() {
             self.run_application(index);
+        }
+        if self.node_options.member_table == Some(true) {
+            self.read_member_table(index);
         }
         self.send_datagrams(index);
         match ended {

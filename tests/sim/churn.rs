@@ -1,7 +1,7 @@
 //! Random churn in a cluster: nodes join, stop and crash, seed nodes restart, and partitions form.
 //!
 //! Afterwards the nodes must form one network, hold every message that any of them holds, list each
-//! other in a survey, and become idle.
+//! other in a survey and in their member tables, and become idle.
 //!
 //! A survey is a query that one node sends to all members. A seed node is a node through which
 //! others join; the seed of the random number generator is always called `rng_seed`.
@@ -17,7 +17,7 @@ use rand::{RngExt, SeedableRng};
 
 use super::cluster::unstarted_cluster;
 use super::harness::{SimulationExt, loss, millis, secs};
-use super::random_encryption;
+use super::{members, random_encryption};
 
 /// The name of every node, in the clusters that have names.
 const NAME: &str = "host";
@@ -55,6 +55,7 @@ fn run_scenario(rng_seed: u64) -> Result<(), Box<dyn Error>> {
     simulation.set_seeds(&seed_nodes);
     simulation.start_eavesdropper();
     let mut key_changes = randomize_encryption(&mut simulation, rng_seed).into_iter();
+    let mut table_rng = randomize_member_tables(&mut simulation, rng_seed);
     for node in 1..=nodes {
         if rng.random_bool(0.7) {
             simulation.schedule(millis(rng.random_range(0..2_000)), Action::Start(node));
@@ -63,6 +64,9 @@ fn run_scenario(rng_seed: u64) -> Result<(), Box<dyn Error>> {
     for _ in 0..rng.random_range(5..60) {
         simulation.run_for(millis(rng.random_range(0..1_500)))?;
         apply_random_action(&mut simulation, &mut rng, &seed_nodes)?;
+        if let Some(rng) = &mut table_rng {
+            members::apply_random_action(&mut simulation, rng)?;
+        }
         // The key rotation advances by three steps after each action.
         key_changes.by_ref().take(3).for_each(|(node, keys)| simulation.set_keys(node, &keys));
     }
@@ -106,6 +110,19 @@ fn randomize_encryption(simulation: &mut Simulation, rng_seed: u64) -> Vec<(u32,
         simulation.set_security(node, &security).unwrap();
     }
     random_encryption::rotation(rng, nodes)
+}
+
+/// Turns the member tables on in half of the clusters, and returns the RNG for their actions.
+fn randomize_member_tables(
+    simulation: &mut Simulation,
+    rng_seed: u64,
+) -> Option<Xoshiro256PlusPlus> {
+    let mut rng = Xoshiro256PlusPlus::seed_from_u64(rng_seed.rotate_left(32));
+    let is_on = !REGRESSION_SEEDS.contains(&rng_seed) && rng.random_bool(0.5);
+    is_on.then(|| {
+        members::keep_tables(simulation, true);
+        rng
+    })
 }
 
 fn apply_random_action(

@@ -20,6 +20,7 @@ mod flood;
 mod harness;
 mod hazards;
 mod liveness;
+mod members;
 mod overlay;
 mod paths;
 mod plan;
@@ -109,6 +110,7 @@ fn random_faults() {
             "mixed-limits",
             "drains",
             "short-lived-senders",
+            "member-tables",
         ];
         let hazards = hazards::enabled_except(&newer_hazards);
         REGRESSION_SEEDS_WITH_HOSTS.into_iter().for_each(|seed| run(seed, &hazards));

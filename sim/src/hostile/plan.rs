@@ -107,6 +107,9 @@ impl Plan {
             simulation.set_limits(*node, Arc::clone(limits));
         }
         simulation.set_node_options(self.node_options.clone());
+        if self.node_options.member_table == Some(true) {
+            simulation.tag_each_start();
+        }
         for node in (1..=simulation.nodes()).filter(|node| !self.late.contains(node)) {
             simulation.start(node);
         }

@@ -15,7 +15,7 @@ use rand::Rng;
 use super::eavesdropper::Recorded;
 use super::experiment::sized;
 use super::member::Member;
-use super::{Event, Life, Simulation, log_event, nanos};
+use super::{Event, Life, Simulation, log_event, member_tables, nanos};
 use crate::topology::{self, Bounds};
 
 /// The number of random peer addresses that a node knows at its start, as in the launcher.
@@ -238,6 +238,9 @@ impl Simulation {
         }
         started.tell_messages(!member.is_silent);
         started.set_options(with_relaying(&self.node_options, member.is_relaying));
+        if self.tags_each_start {
+            member_tables::tag_start(&mut started, member);
+        }
         member.node = Some(Box::new(started));
         self.live_nodes += 1;
         self.start_application(index);

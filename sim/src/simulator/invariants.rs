@@ -148,7 +148,7 @@ impl Sent {
 /// Records what was sent and received, and checks it.
 #[derive(Debug)]
 pub(super) struct Checker {
-    checks: Checks,
+    pub(super) checks: Checks,
     addresses: Addresses,
     pub(super) sent: BTreeMap<MessageId, Sent>,
     /// Whether faults make nodes duplicate or corrupt their datagrams, so that copies cannot be

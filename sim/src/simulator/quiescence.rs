@@ -13,13 +13,15 @@ use crate::topology::measure;
 impl Simulation {
     /// Describes the first reason why the network has not converged, or returns `None` if it has.
     /// In a converged network, every live node is reachable, has every message that its neighbours
-    /// hold, has no incomplete message, and has an accurate view of its neighbours.
+    /// hold, has no incomplete message, and has an accurate view of its neighbours and, if it keeps a
+    /// member table, of all members.
     #[must_use]
     pub fn unrest(&self) -> Option<String> {
         self.inaccurate_view()
             .or_else(|| self.apart())
             .or_else(|| self.lacking())
             .or_else(|| self.incomplete_message())
+            .or_else(|| self.inaccurate_table())
     }
 
     /// Whether a node raised its incarnation less than `time` ago.

@@ -30,7 +30,7 @@ pub struct Hazard {
 }
 
 /// All hazards. Append new ones, because a hazard's RNG depends on its index.
-pub const ALL: [Hazard; 19] = [
+pub const ALL: [Hazard; 20] = [
     Hazard { name: "broken-links", one_in: 3, draw: break_links },
     Hazard { name: "links-made", one_in: 3, draw: make_links },
     Hazard { name: "least-limits", one_in: 6, draw: use_minimum_limits },
@@ -50,6 +50,7 @@ pub const ALL: [Hazard; 19] = [
     Hazard { name: "drains", one_in: 3, draw: handover::drain },
     Hazard { name: "short-lived-senders", one_in: 5, draw: applications::draw_short_lived },
     Hazard { name: "late-subscribers", one_in: 4, draw: applications::draw_late_subscribers },
+    Hazard { name: "member-tables", one_in: 3, draw: keep_member_tables },
 ];
 
 impl Hazard {
@@ -67,6 +68,10 @@ impl Hazard {
 /// All nodes batch, for up to the maximum time.
 fn batch(builder: &mut PlanBuilder) {
     builder.node_options.batch = BATCH_MAX / [1, 10, 10, 100, 1_000][builder.below(5)];
+}
+
+fn keep_member_tables(builder: &mut PlanBuilder) {
+    builder.node_options.member_table = Some(true);
 }
 
 /// Picks two nodes that stay up, if at least four do.

@@ -1,0 +1,125 @@
+//! Follows the member table of each node, and checks its events and its convergence.
+
+use std::collections::BTreeMap;
+
+use gossip_protocol::members::{Event, EventKind, Follower, Member as Entry, State, Tags};
+use gossip_protocol::{Node, NodeId};
+
+use super::member::Member;
+use super::{Checks, Simulation, log_event};
+use crate::topology::measure;
+
+/// The size of a tag that takes several packets.
+const LARGE_TAG_BYTES: usize = 3_000;
+
+/// A reader of one node's table. Like `gossip follow-members`, it outlives the node's restarts.
+#[derive(Debug, Default)]
+pub(super) struct TableReader {
+    follower: Follower,
+    /// The latest event about each member that has not been forgotten.
+    latest: BTreeMap<NodeId, Event>,
+    history: Vec<(NodeId, EventKind)>,
+}
+
+impl TableReader {
+    fn on_event(&mut self, event: Event) -> Result<(), String> {
+        use EventKind::{Failed, Forgotten, Joined, Left, Updated};
+        let (node, kind) = (event.member.node, event.kind);
+        let before = self.latest.insert(node, event).map(|event| event.kind);
+        self.history.push((node, kind));
+        match (before, kind) {
+            (None | Some(Left | Failed), Joined)
+            | (Some(Joined | Updated), Updated | Left | Failed) => Ok(()),
+            (Some(Left | Failed), Forgotten) => {
+                self.latest.remove(&node);
+                Ok(())
+            }
+            _ => Err(format!("reported node {node} as {kind:?} after {before:?}")),
+        }
+    }
+
+    fn alive(&self) -> impl Iterator<Item = &Entry> {
+        self.latest.values().map(|event| &event.member).filter(|it| it.state == State::Alive)
+    }
+}
+
+impl Simulation {
+    /// Reads the events of a node that has just been flushed, and checks their order.
+    pub(super) fn read_member_table(&mut self, index: usize) {
+        let member = &self.members[index];
+        let Some(node) = member.node.as_ref().filter(|_| self.checker.checks == Checks::All) else {
+            return;
+        };
+        let reader = self.table_readers.entry(member.id).or_default();
+        for event in node.member_events(&mut reader.follower) {
+            let (kind, about) = (event.kind, event.member.node);
+            log_event(&mut self.trace, self.at, || {
+                format!("{} member {about} {kind:?}", member.id)
+            });
+            if let Err(what) = reader.on_event(event) {
+                self.checker.violated(self.at, member.id, what);
+            }
+        }
+    }
+
+    /// Gives each node that starts from now on tags that differ from those of its last run.
+    pub(crate) fn tag_each_start(&mut self) {
+        self.tags_each_start = true;
+    }
+
+    /// The events that a reader of a node's member table has seen, with [`Checks::All`]. Not a
+    /// stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn member_history(&self, node: u32) -> &[(NodeId, EventKind)] {
+        self.table_readers.get(&NodeId(node)).map_or(&[], |reader| &reader.history)
+    }
+
+    /// Describes the first error in a member table. Each must show every node that is connected to
+    /// its own as that node shows itself, and no stopped node as alive. Its reader must agree with
+    /// it. Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn inaccurate_table(&self) -> Option<String> {
+        let live_entries = |member: &Member| {
+            let table = member.node.as_ref()?.member_table().ok()?;
+            let alive = table.members.into_iter().filter(|it| it.state == State::Alive);
+            Some((member.id, (Vec::from_iter(alive), table.is_complete)))
+        };
+        let tables: BTreeMap<NodeId, _> = self.alive().filter_map(live_entries).collect();
+        let first = *tables.keys().next()?;
+        let adjacent =
+            |it: &Member| self.neighbours(it.id.0).iter().map(|it| *it as usize - 1).collect();
+        let adjacent: Vec<Vec<usize>> = self.members.iter().map(adjacent).collect();
+        let hops = measure::hops(&adjacent, [first.0 as usize - 1]);
+        let connected = || tables.iter().filter(|(node, _)| hops[node.0 as usize - 1].is_some());
+        let entry = |entries: &[Entry], node| {
+            let found = entries.binary_search_by_key(&node, |it| it.node).ok();
+            found.map(|at| entries[at].clone())
+        };
+        let own: Vec<_> = connected().map(|(node, (it, _))| (*node, entry(it, *node))).collect();
+        connected().find_map(|(node, (entries, is_complete))| {
+            if let Some((other, own)) = own.iter().find(|(it, own)| entry(entries, *it) != *own) {
+                let shown = entry(entries, *other);
+                return Some(format!("node {node} shows node {other} as {shown:?}, not {own:?}"));
+            }
+            if let Some(stopped) = entries.iter().find(|it| self.node(it.node.0).is_none()) {
+                return Some(format!("node {node} shows node {} as alive", stopped.node));
+            }
+            if self.table_readers.get(node).is_some_and(|reader| !reader.alive().eq(entries)) {
+                return Some(format!("the events of node {node} differ from its member table"));
+            }
+            let must_be_complete = own.len() > 1 && tables.len() == self.alive().count();
+            (must_be_complete && !is_complete)
+                .then(|| format!("the table of node {node} is incomplete"))
+        })
+    }
+}
+
+/// Tags a node with the count of its starts. Some nodes also get a large tag.
+pub(super) fn tag_start(node: &mut Node, member: &Member) {
+    let padding = if (member.id.0 + member.starts).is_multiple_of(7) { LARGE_TAG_BYTES } else { 0 };
+    let tags = [("start", member.starts.to_string()), ("padding", "x".repeat(padding))];
+    let tags = Tags::from(tags.map(|(key, value)| (key.into(), value)));
+    node.replace_tags(tags).expect("the table is on, and the tags are valid");
+}

@@ -1,0 +1,244 @@
+//! Member tables: joins, mass failures, loss, forgetting, long absences and size.
+//!
+//! The churn and hostile scenarios check convergence and the order of events under random faults.
+
+use std::time::Duration;
+
+use gossip_protocol::members::{Error, EventKind, State, Tags};
+use gossip_protocol::{MemberState, Node, NodeId, NodeOptions, Query};
+use gossip_sim::simulator::{Action, Checks, Simulation, Violation};
+use rand::RngExt;
+use rand::rngs::Xoshiro256PlusPlus;
+
+use super::cluster::unstarted_cluster;
+use super::harness::{RING, loss, millis, secs, started};
+
+pub(crate) fn keep_tables(simulation: &mut Simulation, is_on: bool) {
+    let mut options = NodeOptions::default();
+    options.member_table = Some(is_on);
+    simulation.set_node_options(options);
+}
+
+/// Changes a node's tags, has a node forget another, or lets enough time pass for records to expire.
+pub(crate) fn apply_random_action(
+    simulation: &mut Simulation,
+    rng: &mut Xoshiro256PlusPlus,
+) -> Result<(), Violation> {
+    let [node, other] = [(); 2].map(|()| rng.random_range(1..=simulation.nodes()));
+    match rng.random_range(0..200) {
+        0..60 => set_tag(simulation, node, &"x".repeat(rng.random_range(0..64_usize).pow(2))),
+        60..100 => drop(forget(simulation, node, other)),
+        100 => simulation.run_for(secs(rng.random_range(30..400)))?,
+        _ => {}
+    }
+    Ok(())
+}
+
+fn set_tag(simulation: &mut Simulation, node: u32, value: &str) {
+    let tags = Tags::from([("key".into(), value.into())]);
+    simulation.ask(node, |node, _| node.replace_tags(tags).unwrap());
+}
+
+fn forget(simulation: &mut Simulation, at: u32, member: u32) -> Option<Result<(), Error>> {
+    simulation.ask(at, |node, now| node.forget_member(now, NodeId(member)))
+}
+
+/// A settled cluster whose seed is node 1.
+fn cluster(nodes: u32, rng_seed: u64) -> Simulation {
+    let mut simulation = unstarted_cluster(nodes, rng_seed, |_| ());
+    keep_tables(&mut simulation, true);
+    simulation.set_seeds(&[1]);
+    (1..=nodes).for_each(|node| simulation.start(node));
+    simulation.run_for(secs(15)).unwrap();
+    assert_eq!(simulation.unrest(), None, "seed {rng_seed}");
+    simulation
+}
+
+/// The state of `member` in the table of `node`.
+fn state(simulation: &Simulation, node: u32, member: u32) -> Option<State> {
+    let table = simulation.node(node).unwrap().member_table().unwrap();
+    table.members.iter().find(|it| it.node.0 == member).map(|it| it.state)
+}
+
+/// The events about `member` that the reader at `node` has seen, except updates.
+fn history(simulation: &Simulation, node: u32, member: u32) -> Vec<EventKind> {
+    let about = simulation.member_history(node).iter().filter(|(it, _)| it.0 == member);
+    about.map(|(_, kind)| *kind).filter(|kind| *kind != EventKind::Updated).collect()
+}
+
+#[track_caller]
+fn await_accurate_tables(
+    simulation: &mut Simulation,
+    within: Duration,
+    step: Duration,
+) -> Duration {
+    let is_accurate = |it: &Simulation| it.apart().or_else(|| it.inaccurate_table()).is_none();
+    let took = simulation.run_until(within, step, is_accurate).unwrap();
+    took.unwrap_or_else(|| panic!("{:?}, {:?}", simulation.apart(), simulation.inaccurate_table()))
+}
+
+#[test]
+fn changes_spread_without_waiting_for_a_timer() {
+    let mut simulation = cluster(32, 1);
+    set_tag(&mut simulation, 7, &"x".repeat(4_093));
+    await_accurate_tables(&mut simulation, millis(3), millis(1));
+    simulation.leave(9);
+    simulation.run_for(millis(3)).unwrap();
+    assert_eq!(history(&simulation, 20, 9), [EventKind::Joined, EventKind::Left]);
+    simulation.run_for(secs(5)).unwrap();
+    simulation.start(9);
+    simulation.run_for(millis(5)).unwrap();
+    assert!((1..=32).all(|node| state(&simulation, node, 9) == Some(State::Alive)));
+}
+
+#[test]
+fn every_survivor_reports_a_mass_failure() {
+    for (rng_seed, is_crash) in [(1, true), (2, false)] {
+        let mut simulation = cluster(200, rng_seed);
+        let is_unwitnessed = |node: &u32| simulation.neighbours(*node).iter().all(|it| *it > 100);
+        assert!((101..=200).any(|node| is_unwitnessed(&node)));
+        match is_crash {
+            true => (101..=200).for_each(|node| simulation.crash(node)),
+            false => simulation.act(&Action::Partition(vec![(1, 100)])),
+        }
+        let sees_other_half_failed = |simulation: &Simulation, node: u32| {
+            let table = simulation.node(node).unwrap().member_table().unwrap();
+            let is_right = |it: &gossip_protocol::members::Member| {
+                let is_near = (it.node.0 <= 100) == (node <= 100);
+                it.state == if is_near { State::Alive } else { State::Failed }
+            };
+            table.members.len() == 200 && table.members.iter().all(is_right)
+        };
+        let is_reported =
+            |it: &Simulation| it.living().iter().all(|node| sees_other_half_failed(it, *node));
+        let took = simulation.run_until(secs(40), secs(1), is_reported).unwrap();
+        println!("crash: {is_crash}; all were reported after {:?}", took.unwrap());
+        assert_eq!(history(&simulation, 50, 150), [EventKind::Joined, EventKind::Failed]);
+        if !is_crash {
+            simulation.act(&Action::Heal);
+            await_accurate_tables(&mut simulation, secs(30), secs(1));
+        }
+    }
+}
+
+#[test]
+fn loss_fails_no_live_member() {
+    let mut simulation = cluster(32, 1);
+    simulation.set_faults(loss(0.2));
+    simulation.run_for(secs(600)).unwrap();
+    for node in 1..=32 {
+        let kinds = simulation.member_history(node).iter().map(|(_, kind)| *kind);
+        assert_eq!(kinds.filter(|kind| *kind != EventKind::Updated).count(), 32, "node {node}");
+    }
+}
+
+#[test]
+fn healing_a_partition_fails_nobody_on_the_same_side() {
+    let mut simulation = cluster(24, 3);
+    simulation.act(&Action::Partition(vec![(1, 12)]));
+    simulation.run_for(secs(40)).unwrap();
+    let seen: Vec<usize> = (1..=24).map(|node| simulation.member_history(node).len()).collect();
+    simulation.act(&Action::Heal);
+    simulation.run_for(secs(30)).unwrap();
+    assert_eq!(simulation.unrest(), None);
+    for (node, seen) in (1..).zip(seen) {
+        let later = &simulation.member_history(node)[seen..];
+        assert!(later.iter().all(|(_, kind)| *kind != EventKind::Failed), "{node}: {later:?}");
+    }
+}
+
+#[test]
+fn forgotten_member_does_not_return_through_a_suspended_node() {
+    use EventKind::{Failed, Forgotten, Joined};
+    // Shorter than the reset rule, shorter than a marker's lifetime, and far longer.
+    for away in [20, 200, 3_600] {
+        let mut simulation = cluster(6, away);
+        assert_eq!(forget(&mut simulation, 1, 6), Some(Err(Error::Alive(NodeId(6)))));
+        simulation.pause(5);
+        simulation.crash(6);
+        simulation.run_for(secs(15)).unwrap();
+        assert_eq!(forget(&mut simulation, 2, 6), Some(Ok(())));
+        simulation.run_for(secs(away)).unwrap();
+        simulation.resume(5);
+        simulation.run_for(secs(30)).unwrap();
+        assert_eq!(simulation.unrest(), None);
+        for node in 1..=5 {
+            assert_eq!(
+                history(&simulation, node, 6),
+                [Joined, Failed, Forgotten],
+                "{away}: {node}"
+            );
+        }
+        for member in 1..=4 {
+            assert_eq!(history(&simulation, 5, member), [Joined], "{away}: {member}");
+        }
+        let survey = simulation.survey(5, Query::Members, secs(2)).unwrap().unwrap();
+        let states: Vec<_> = survey.members.iter().map(|member| member.state).collect();
+        assert_eq!(states, [MemberState::Alive; 5], "{away}");
+    }
+}
+
+#[test]
+fn departed_member_expires_and_may_join_again() {
+    use EventKind::{Forgotten, Joined, Left};
+    let mut simulation = cluster(4, 1);
+    simulation.leave(4);
+    simulation.run_for(secs(295)).unwrap();
+    assert_eq!(state(&simulation, 1, 4), Some(State::Left));
+    simulation.run_for(secs(20)).unwrap();
+    assert_eq!(state(&simulation, 1, 4), None);
+    simulation.start(4);
+    await_accurate_tables(&mut simulation, secs(2), millis(100));
+    assert_eq!(history(&simulation, 2, 4), [Joined, Left, Forgotten, Joined]);
+}
+
+#[test]
+fn node_without_a_table_makes_all_tables_incomplete() {
+    let mut simulation = started(RING, 8, 1);
+    keep_tables(&mut simulation, true);
+    let set = |simulation: &mut Simulation, is_on| {
+        simulation.ask(3, |node, _| node.keep_member_table(is_on));
+        simulation.run_for(secs(10)).unwrap();
+        let table = simulation.node(7).unwrap().member_table().unwrap();
+        (table.members.len(), table.is_complete)
+    };
+    simulation.crash(3);
+    simulation.start(3);
+    assert_eq!(set(&mut simulation, false), (7, false));
+    simulation.crash(3);
+    simulation.start(3);
+    assert_eq!(set(&mut simulation, true), (8, true));
+}
+
+#[test]
+fn tables_add_few_idle_datagrams() {
+    let rates = [false, true].map(|is_on| {
+        let mut simulation = unstarted_cluster(32, 1, |it| it.checks = Checks::Deliveries);
+        keep_tables(&mut simulation, is_on);
+        simulation.set_seeds(&[1]);
+        (1..=32).for_each(|node| simulation.start(node));
+        simulation.run_for(secs(30)).unwrap();
+        let before = simulation.traffic().datagrams;
+        simulation.run_for(secs(180)).unwrap();
+        let ends: usize = (1..=32).map(|node| simulation.links(node)).sum();
+        (simulation.traffic().datagrams - before) as f64 / 180.0 / (ends as f64 + 32.0 * 1.5)
+    });
+    println!("fractions of the idle bound: {rates:.2?}");
+    assert!(rates[1] <= 1.0, "{rates:?}");
+}
+
+/// `scripts/bench` runs 2,000.
+#[test]
+fn joining_costs_less_than_a_kilobyte_per_member_and_node() {
+    const NODES: u32 = 300;
+    let mut simulation = unstarted_cluster(NODES, 1, |it| it.checks = Checks::Deliveries);
+    keep_tables(&mut simulation, true);
+    simulation.set_seeds(&[1]);
+    (1..=NODES).for_each(|node| simulation.schedule(millis(2) * node, Action::Start(node)));
+    simulation.run_for(secs(1)).unwrap();
+    await_accurate_tables(&mut simulation, secs(20), secs(1));
+    assert!(simulation.node(1).is_some_and(|it: &Node| it.member_table().unwrap().is_complete));
+    let bytes = simulation.traffic().bytes / u64::from(NODES * NODES);
+    println!("{bytes} bytes were sent per member and node");
+    assert!(bytes <= 1_000);
+}
