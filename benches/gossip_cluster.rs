@@ -23,6 +23,7 @@ use crate::report::{Outcome, failure};
 
 /// Node N is recorded as the network with this prefix and N. Node 1 is the seed.
 const HOST_PREFIX: &str = "host-";
+const KEY_FILE: &str = "cluster.key";
 /// How long a cluster may take to form, and the pause between two surveys meanwhile.
 const FORM_WITHIN: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -36,18 +37,13 @@ pub(crate) struct Cluster<'a> {
 impl<'a> Cluster<'a> {
     /// Starts all nodes at once with one seed name, and waits until they form one network.
     pub(crate) fn form(site: &'a Site, nodes: u32) -> Outcome<Self> {
-        let key = site.state_home.join("cluster.key");
+        let key = site.state_home.join(KEY_FILE);
         if !key.exists() {
             succeed(gossip_network::command(site, "new-key").arg(&key))?;
         }
         let mut cluster = Self { site, children: Vec::new() };
-        let seed = cluster.addr(1)?.port();
         for host in 1..=nodes {
-            let line = format!("run-node --join localhost:{seed} --listen {}", cluster.addr(host)?);
-            let mut command = cluster.command(host, &line);
-            command.arg("--key-file").arg(&key).stdout(Stdio::null());
-            command.stderr(fs::File::create(site.state_home.join(log_name(host)))?);
-            cluster.children.push(command.spawn()?);
+            cluster.children.push(cluster.start(host)?);
         }
         let deadline = clock::now().monotonic + FORM_WITHIN;
         while cluster.complete_survey().is_err() {
@@ -58,6 +54,16 @@ impl<'a> Cluster<'a> {
             site.sleep(POLL_INTERVAL)?;
         }
         Ok(cluster)
+    }
+
+    /// Starts the node of a host, which is named `node-HOST`. The caller ends the process.
+    pub(crate) fn start(&self, host: u32) -> Outcome<Child> {
+        let (seed, addr) = (self.addr(1)?.port(), self.addr(host)?);
+        let line = format!("run-node --join localhost:{seed} --listen {addr} --name node-{host}");
+        let mut command = self.command(host, &line);
+        command.arg("--key-file").arg(self.site.state_home.join(KEY_FILE)).stdout(Stdio::null());
+        command.stderr(fs::File::create(self.site.state_home.join(log_name(host)))?);
+        Ok(command.spawn()?)
     }
 
     /// A command line on one of the hosts.

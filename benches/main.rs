@@ -7,7 +7,7 @@
 //! The benchmarks are in `parts`. They drive a `gossip_network` or a `bare_network` through the
 //! interface in `load`, and add results to a `report`, which `table` prints and `compare` compares.
 //! The part `paths` runs `gossip_hosts` and a `tcp_flow` on a `testbed` of network namespaces.
-//! `durable` and `retention` run `embedded` nodes, `serf` compares with a `serf_cluster`, and
+//! `durable` and `retention` run `embedded` nodes, `serf` and `members` compare with a `serf_cluster`, and
 //! `stream` with a `nats_cluster`. `page` drives a `browser`.
 
 mod browser;
@@ -35,6 +35,7 @@ mod parts {
     pub(super) mod import;
     pub(super) mod latency;
     pub(super) mod lossy;
+    pub(super) mod members;
     pub(super) mod page;
     pub(super) mod paths;
     pub(super) mod retention;
@@ -53,8 +54,8 @@ use clap::Parser;
 use environment::Site;
 use options::Options;
 use parts::{
-    cluster, costs, datagrams, durable, encryption, import, latency, lossy, page, paths, retention,
-    serf, simulator, stream, throughput,
+    cluster, costs, datagrams, durable, encryption, import, latency, lossy, members, page, paths,
+    retention, serf, simulator, stream, throughput,
 };
 use report::{Outcome, Report};
 
@@ -122,5 +123,7 @@ fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
     retention::measure(site, report)?;
     lossy::measure(site, report)?;
     serf::measure(site, report)?;
+    members::beside_serf(site, report)?;
+    members::simulated(site, report)?;
     paths::measure(site, report)
 }

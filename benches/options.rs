@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Parser;
 
 /// The first component of each benchmark's name.
-const PARTS: [&str; 17] = [
+const PARTS: [&str; 18] = [
     "latency",
     "throughput",
     "stream",
@@ -22,6 +22,7 @@ const PARTS: [&str; 17] = [
     "retention",
     "loss",
     "serf",
+    "members",
     "paths",
 ];
 

@@ -26,14 +26,7 @@ impl<'a> SerfCluster<'a> {
     pub(crate) fn form(site: &'a Site, nodes: u16) -> Outcome<Self> {
         let mut cluster = Self { site, children: Vec::new() };
         for node in 1..=nodes {
-            let mut agent = Command::new("serf");
-            agent.args(["agent", "-profile=lan", &format!("-node=node-{node}")]);
-            agent.arg(format!("-bind={}", cluster.addr(GOSSIP_PORTS + node)));
-            agent.arg(format!("-rpc-addr={}", cluster.addr(RPC_PORTS + node)));
-            if node > 1 {
-                agent.arg(format!("-join={}", cluster.addr(GOSSIP_PORTS + 1)));
-            }
-            cluster.children.push(agent.stdin(Stdio::null()).stdout(Stdio::null()).spawn()?);
+            cluster.children.push(cluster.start(node)?);
             site.wait_until("a Serf agent answers", || Ok(cluster.connect(node).is_ok()))?;
         }
         for node in 1..=nodes {
@@ -43,6 +36,18 @@ impl<'a> SerfCluster<'a> {
             })?;
         }
         Ok(cluster)
+    }
+
+    /// Starts an agent named `node-NODE`. The caller ends the process.
+    pub(crate) fn start(&self, node: u16) -> Outcome<Child> {
+        let mut agent = Command::new("serf");
+        agent.args(["agent", "-profile=lan", &format!("-node=node-{node}")]);
+        agent.arg(format!("-bind={}", self.addr(GOSSIP_PORTS + node)));
+        agent.arg(format!("-rpc-addr={}", self.addr(RPC_PORTS + node)));
+        if node > 1 {
+            agent.arg(format!("-join={}", self.addr(GOSSIP_PORTS + 1)));
+        }
+        Ok(agent.stdin(Stdio::null()).stdout(Stdio::null()).spawn()?)
     }
 
     pub(crate) fn connect(&self, node: u16) -> Outcome<SerfClient> {
@@ -80,9 +85,13 @@ impl SerfClient {
         self.call("event", Some(json!({ "Name": "bench", "Payload": text, "Coalesce": false })))
     }
 
-    /// Turns the connection into a stream of user events.
-    pub(crate) fn subscribe(&mut self) -> Outcome<()> {
-        self.call("stream", Some(json!({ "Type": "user" })))?;
+    pub(crate) fn set_tag(&mut self, key: &str, value: &str) -> Outcome<()> {
+        self.call("tags", Some(json!({ "Tags": { key: value } })))
+    }
+
+    /// Turns the connection into a stream of the events of these comma-separated types.
+    pub(crate) fn subscribe(&mut self, types: &str) -> Outcome<()> {
+        self.call("stream", Some(json!({ "Type": types })))?;
         Ok(self.stream.get_ref().set_read_timeout(None)?)
     }
 
@@ -90,6 +99,13 @@ impl SerfClient {
     pub(crate) fn next_event(&mut self) -> Outcome<String> {
         self.read_header()?;
         Ok(self.read::<Event>()?.payload)
+    }
+
+    /// Returns the type of the stream's next member event, and the names of its members.
+    pub(crate) fn next_member_event(&mut self) -> Outcome<(String, Vec<String>)> {
+        self.read_header()?;
+        let Members { event, members } = self.read()?;
+        Ok((event, members.into_iter().map(|member| member.name).collect()))
     }
 
     fn alive(&mut self) -> Outcome<usize> {
@@ -135,11 +151,14 @@ struct Event {
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Members {
+    #[serde(default)]
+    event: String,
     members: Vec<Member>,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Member {
+    name: String,
     status: String,
 }

@@ -18,6 +18,7 @@ local RELAYS_MAX = 16
 local ABOUT_MAX = 36
 local SIGNAL_DATA_BYTES_MAX = 1024
 local DATES_MAX = 24
+local PART_BYTES, BUCKETS_MAX = 1024, 256
 local ROUND_MS_MIN, ROUND_MS_MAX, ROUNDS_MAX = 10, 1000, 1000
 -- The default of `suspect-after`: a longer silence is shown.
 local HEARD_LATELY_MS = 2000
@@ -831,6 +832,80 @@ local verdicts = { [0] = "does not store", [1] = "is stopping, and has", [2] = "
 
 -- The kinds of extension. Each is described like a frame, and its fields are `gossip.NAME.PART` too.
 local extension_kind = frame
+
+local member_states = { [0] = "alive", "failed", "left", "forgotten" }
+
+-- A member's state. All but "alive" are followed by a time, which is not shown.
+local member_state = leaf(ProtoField.string, function(reader)
+  local variant = reader:varint(32)
+  if not member_states[variant] then refuse("a member state %d", variant) end
+  if variant > 0 then reader:varint(64) end
+  return member_states[variant]
+end)
+
+local string_value = leaf(ProtoField.string, function(reader)
+  local length = reader:length()
+  local from = reader:take(length)
+  local value = reader.bytes:sub(from + 1, from + length)
+  if not is_utf8(value) or value:find("%c") then refuse("invalid text at byte %d", from) end
+  return value
+end)
+
+local member_tag = struct({ { "key", string_value }, { "value", string_value } })
+local member_details = struct({
+  { "name", option(string_value) },
+  { "version", string_value },
+  { "tag", list(member_tag) },
+})
+
+-- The details have their own length, so that a later release can append fields.
+local sized_details = {
+  declare = member_details.declare,
+  show = member_details.show,
+  read = function(part, reader)
+    local length = reader:length()
+    local at = reader:take(length)
+    member_details.read(part, setmetatable({ bytes = reader.bytes, at = at, upto = at + length }, Reader))
+  end,
+}
+
+local member = struct({
+  { "node", node },
+  { "incarnation", u64 },
+  { "version", u64 },
+  { "state", member_state },
+  { "endpoint", option(endpoint) },
+  { "border", flag },
+  { "details", sized_details },
+}, ProtoField.string, function(part) return ("%d %s"):format(part.node.value, part.state.value) end)
+
+-- The bytes of a part, and its records if it is a whole batch.
+local batch_bytes = {
+  declare = function(abbr, name)
+    byte_list.declare(abbr, name)
+    member.declare("gossip.member", "member")
+  end,
+  read = byte_list.read,
+  show = function(part, tree, tvb, abbr)
+    byte_list.show(part, tree, tvb, abbr)
+    for _, record in ipairs(part.records) do member.show(record, tree, tvb, "gossip.member") end
+  end,
+}
+
+local function check_member_part(e, reader)
+  local index, count, bytes = e.index.value, e.count.value, e.bytes
+  if index >= count or count > 8 then refuse("part %d of %d", index, count) end
+  if bytes.count > PART_BYTES then refuse("a part of %d bytes", bytes.count) end
+  bytes.records = {}
+  if count > 1 then return end
+  -- Like a node, keep the records before the first malformed one.
+  local within = setmetatable({ bytes = reader.bytes, at = bytes.data, upto = bytes.upto }, Reader)
+  local valid, result = pcall(function()
+    within:varint(64)
+    while within.at < within.upto do table.insert(bytes.records, read(member, within)) end
+  end)
+  if not valid and type(result) ~= "table" then error(result, 0) end
+end
 local extensions = {
   [0] = extension_kind("capabilities", { { "features", features } }, say_capabilities),
   [1] = extension_kind("request", {
@@ -941,6 +1016,31 @@ local extensions = {
   end, function(e)
     if #e.dated > DATES_MAX then refuse("%d dates", #e.dated) end
   end),
+  [24] = extension_kind("member_fingerprint", {
+    { "request", flag },
+    { "count", u32 },
+    { "hash", hash },
+    { "clock_ms", u64 },
+    { "receiver", option(endpoint) },
+  }, function(e) return "lists " .. counted(e.count.value, "member") end),
+  [25] = extension_kind("member_digest", { { "bucket", list(raw(4)) } }, function()
+    return "asks for the members that differ"
+  end, function(e)
+    if #e.bucket < 1 or #e.bucket > BUCKETS_MAX then refuse("%d buckets", #e.bucket) end
+  end),
+  [26] = extension_kind("member_part", {
+    { "batch", u32 },
+    { "index", byte },
+    { "count", byte },
+    { "bytes", batch_bytes },
+  }, function(e)
+    local part = ("in part %d of %d"):format(e.index.value + 1, e.count.value)
+    return "reports members " .. enumerated(e.bytes.records, part)
+  end, check_member_part),
+  [27] = extension_kind("member_ack", { { "batch", u32 }, { "parts", byte } }, function(e)
+    return ("acknowledges member batch %d"):format(e.batch.value)
+  end),
+  [28] = extension_kind("no_member_table", {}, function() return "keeps no member table" end),
 }
 
 -- The body of an extension. Nodes skip an unknown kind, an invalid body and bytes after the known

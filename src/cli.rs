@@ -492,10 +492,12 @@ mod tests {
                 parse(&format!("{}=aligned", &"--round-phase"[..end]));
             }
             parse("--la");
+            parse("--me=1");
             parse("--o=fixed");
             parse(if command == "start-network" { "--re=off" } else { "--g=1" });
         }
         Cli::try_parse_from(["gossip", "start-network", "--no=4"]).unwrap();
+        Cli::try_parse_from(["gossip", "run-node", "--key-file=k", "--m=1", "--t=a=1"]).unwrap();
     }
 
     #[test]

@@ -117,7 +117,7 @@ fn compare(site: &Site, name: &str, percent: u8, report: &mut Report) -> Outcome
     Ok(())
 }
 
-fn add_times(report: &mut Report, name: String, [ours, serf]: [Vec<f64>; 2]) {
+pub(super) fn add_times(report: &mut Report, name: String, [ours, serf]: [Vec<f64>; 2]) {
     let medians = quantile(&ours, 0.5).zip(quantile(&serf, 0.5));
     report.add(name, "ms", vec![ours], vec![serf]);
     report.note("times faster", medians.map_or(f64::NAN, |(ours, serf)| serf / ours));
@@ -162,7 +162,7 @@ impl<'a> Side<'a> {
         let (side, deliveries) = Self::new("Serf", Box::new(connect));
         for node in 1..=NODES {
             let mut events = cluster.connect(node)?;
-            events.subscribe()?;
+            events.subscribe("user")?;
             subscribe(node, &deliveries, move || Ok(vec![events.next_event()?]))?;
         }
         Ok(side)

@@ -25,8 +25,8 @@ const LONG_TIMEOUT: &str = "--timeout 30s";
 const SHORT_TIMEOUT: &str = "--timeout 300ms";
 
 /// Stands in for a host: a lab that runs one node.
-struct Host {
-    lab: Lab,
+pub(crate) struct Host {
+    pub(crate) lab: Lab,
     node: Child,
 }
 
@@ -37,7 +37,7 @@ impl Host {
         Self::start_with(lab, seed_lab, number, name, "")
     }
 
-    fn start_with(
+    pub(crate) fn start_with(
         lab: Lab,
         seed_lab: Option<&Lab>,
         number: u32,
@@ -54,13 +54,13 @@ impl Host {
         Self { lab, node }
     }
 
-    fn signal(&self, what: Signal) {
+    pub(crate) fn signal(&self, what: Signal) {
         signal(self.node.id().try_into().unwrap(), what);
     }
 
     /// Polls the member list until it satisfies `condition`, even if it is incomplete.
     #[track_caller]
-    fn until_members(&self, condition: impl Fn(&Value) -> bool) -> Value {
+    pub(crate) fn until_members(&self, condition: impl Fn(&Value) -> bool) -> Value {
         let mut list = Value::Null;
         wait_until("the member list", TEST_TIMEOUT, || {
             let run = self.lab.run(&format!("list-members --json {SHORT_TIMEOUT}"));
@@ -99,7 +99,7 @@ fn cluster(names: &[&str]) -> Vec<Host> {
 }
 
 /// One field of each object in a list.
-fn field_of_each(list: &Value, field: &str) -> Value {
+pub(crate) fn field_of_each(list: &Value, field: &str) -> Value {
     list.as_array().unwrap().iter().map(|item| item[field].clone()).collect()
 }
 

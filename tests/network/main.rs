@@ -22,6 +22,7 @@ mod hosts;
 mod keys;
 mod launch;
 mod launch_join;
+mod members;
 mod messages;
 mod node_options;
 mod plot;

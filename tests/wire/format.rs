@@ -16,7 +16,7 @@ use gossip_protocol::{
 use proptest::prelude::*;
 
 mod noise;
-mod reference_codec;
+pub(crate) mod reference_codec;
 
 use reference_codec::{LAUNCH, Session, hex, key, varint};
 
@@ -272,6 +272,13 @@ const RECEIPT_STOPPING: &str = "17 0f 06 01 01 08 01 01 00";
 const RECEIPT_KEPT: &str = "17 0f 06 02 01 08 01 01 00";
 const LARGE_BACK_PRESSURE: &str = "17 10 01 07";
 const DATES: &str = "17 11 08 01 08 01 01 fbb80b 05";
+const MEMBER_FINGERPRINT: &str = "17 18 05 01 01 07 00 00";
+const MEMBER_DIGEST: &str = "17 19 05 01 00000000";
+const MEMBER_PART: &str = "17 1a 24 01 00 01 20 00 08 01 01 00 01 00 7f000001 fb601b 00 10 00 05 302e312e32 01 04 726f6c65 02 6462";
+const MEMBER_ACK: &str = "17 1b 02 01 01";
+const NO_MEMBER_TABLE: &str = "17 1c 00";
+pub(crate) const MEMBER_FRAMES: [&str; 5] =
+    [MEMBER_FINGERPRINT, MEMBER_DIGEST, MEMBER_PART, MEMBER_ACK, NO_MEMBER_TABLE];
 
 /// Node 9's first message.
 const OWN_RUMOR: &str = "00 09 01 01 fd15cd853dfe9c9717 03 00 01 01 09 06 62616e616e61";
@@ -283,7 +290,7 @@ const QUERIES_ONLY: &str = "17 00 01 01";
 const EXTENSION_KIND: u8 = 0x17;
 
 /// The examples that the document must show.
-const ALL: [&str; 57] = [
+const ALL: [&str; 62] = [
     RUMOR,
     RELAYED,
     REPAIRED,
@@ -341,6 +348,11 @@ const ALL: [&str; 57] = [
     RECEIPT_KEPT,
     LARGE_BACK_PRESSURE,
     DATES,
+    MEMBER_FINGERPRINT,
+    MEMBER_DIGEST,
+    MEMBER_PART,
+    MEMBER_ACK,
+    NO_MEMBER_TABLE,
 ];
 
 pub(crate) mod examples_shown;
@@ -628,6 +640,7 @@ mod golden {
 mod annotations;
 mod clocks;
 
+mod members;
 mod missing_messages;
 
 mod custom_signals;

@@ -5,6 +5,7 @@
 mod config_map;
 mod harness;
 mod key_file;
+mod members;
 mod options;
 mod sending;
 mod shutdown;

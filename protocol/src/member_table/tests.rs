@@ -1,1 +1,161 @@
-//! Tests.
+//! Limits, hostile input and readers. `tests/sim/members.rs` tests whole clusters.
+
+use proptest::prelude::*;
+
+use super::*;
+use crate::datagram::members::{Ack, Fingerprint, PART_BYTES, Part};
+use crate::ids::PeerAddr;
+use crate::members::{Error, EventKind, Follower, State, TAG_BYTES_MAX, TAGS_MAX, validate_tags};
+use crate::testing::start;
+use crate::time::{Now, Wall};
+use crate::{Config, Key};
+
+const ME: NodeId = NodeId(1);
+
+struct Fixture {
+    fx: Effects,
+    table: MemberTable,
+    follower: Follower,
+}
+
+impl Fixture {
+    fn new() -> Self {
+        let config = Config::new(ME, start(1), Key([1; 32]), 1);
+        let fx = Effects::new(&config, Now { monotonic: Monotonic(0), wall: Wall(0) });
+        Self { table: MemberTable::new(&fx, None), fx, follower: Follower::default() }
+    }
+
+    fn feed(&mut self, record: Record) {
+        self.table.on_record(&mut self.fx, NodeId(2), record);
+    }
+
+    fn advance(&mut self, time: Duration) {
+        self.fx.set_time(Now { monotonic: self.fx.now + time, wall: Wall(0) });
+        self.table.tick(&mut self.fx, false);
+        self.table.flush(&mut self.fx, Connectivity::Alone);
+    }
+
+    fn events(&mut self) -> Vec<(u32, EventKind)> {
+        let mut events = Vec::new();
+        while let Some(page) = self.table.changes(self.follower.cursor()) {
+            events.extend(self.follower.apply(page));
+        }
+        events.into_iter().map(|event| (event.member.node.0, event.kind)).collect()
+    }
+}
+
+fn record(node: u32, version: u64, status: Status, tag: &str) -> Record {
+    let details = Details { tags: [("key".into(), tag.into())].into(), ..Details::default() };
+    Record { version, status, ..Record::new(NodeId(node), 1, &details) }
+}
+
+#[test]
+fn tag_limits() {
+    let one = |key: &str, value: &str| validate_tags(&[(key.into(), value.into())].into());
+    assert_eq!(one("k", &"v".repeat(TAG_BYTES_MAX - 1)), Ok(()));
+    assert_eq!(one("k", &"v".repeat(TAG_BYTES_MAX)), Err(Error::TagsTooLarge));
+    for (key, value) in [("", "v"), ("a=b", "v"), ("k", "\n"), ("\x1b", "")] {
+        assert_eq!(one(key, value), Err(Error::InvalidTag));
+    }
+    let many = |count| (0..count).map(|it| (format!("{it:016}"), String::new())).collect::<Tags>();
+    assert_eq!(validate_tags(&many(TAGS_MAX + 1)), Err(Error::TagsTooLarge));
+
+    let name = Some("n".repeat(ClusterOptions::NAME_BYTES_MAX));
+    let largest = Details { name, version: "0.1.2".into(), tags: many(TAGS_MAX) };
+    assert!(Record::new(ME, u64::MAX, &largest).is_valid());
+}
+
+#[test]
+fn stalled_reader_gets_the_net_change() {
+    use EventKind::{Joined, Left, Updated};
+    let mut fixture = Fixture::new();
+    (2..=3).for_each(|node| fixture.feed(record(node, 1, Status::Alive, "")));
+    assert_eq!(fixture.events(), [(1, Joined), (2, Joined), (3, Joined)]);
+    for version in 2..1_000 {
+        fixture.feed(record(2, version, Status::Alive, &version.to_string()));
+    }
+    fixture.feed(record(4, 1, Status::Alive, ""));
+    (3..=4).for_each(|node| fixture.feed(record(node, 2, Status::Left(0), "")));
+    assert_eq!(fixture.events(), [(3, Left), (2, Updated)]);
+}
+
+#[test]
+fn full_table_is_incomplete_and_read_in_pages() {
+    let mut fixture = Fixture::new();
+    (2..=MEMBERS_MAX as u32 + 5).for_each(|node| fixture.feed(record(node, 1, Status::Alive, "")));
+    fixture.advance(Duration::ZERO);
+    assert_eq!(fixture.fx.counters.limit_members_dropped, 5);
+    assert!(!fixture.table.snapshot().is_complete);
+    assert!(fixture.table.changes(Cursor::default()).unwrap().has_more);
+    assert_eq!(fixture.events().len(), MEMBERS_MAX);
+}
+
+#[test]
+fn owner_overrides_a_verdict() {
+    let mut fixture = Fixture::new();
+    for status in [Status::Failed(0), Status::Forgotten(0)] {
+        let verdict = Record { status, ..fixture.table.own().clone() };
+        fixture.feed(verdict.clone());
+        assert!(fixture.table.own().is_alive() && fixture.table.own().rank() > verdict.rank());
+    }
+}
+
+fn number() -> impl Strategy<Value = u64> {
+    prop_oneof![0..4_u64, Just(u64::MAX), any::<u64>()]
+}
+
+fn frame() -> impl Strategy<Value = TableFrame> {
+    let records = (0..5_u32, number(), 0..4_usize, number(), "[a\n]{0,2}").prop_map(
+        |(node, version, status, at, tag)| {
+            let all = [Status::Alive, Status::Failed(at), Status::Left(at), Status::Forgotten(at)];
+            record(node, version, all[status], &tag)
+        },
+    );
+    let batch = (number(), records, prop::option::of((0..40_usize, any::<u8>())), 0..3_u32);
+    let part = batch.prop_map(|(clock, record, damage, batch)| {
+        let mut bytes = codec::encode(&(clock, record));
+        damage.and_then(|(at, byte)| bytes.get_mut(at).map(|it| *it = byte));
+        bytes.truncate(PART_BYTES);
+        TableFrame::Part(Part { batch, index: 0, count: 1, bytes })
+    });
+    let fingerprint = (any::<bool>(), 0..5_u32, number(), number()).prop_map(
+        |(is_request, count, hash, clock)| {
+            TableFrame::Fingerprint(Fingerprint {
+                is_request,
+                count,
+                hash,
+                clock,
+                receiver_addr: None,
+            })
+        },
+    );
+    prop_oneof![
+        4 => part,
+        1 => fingerprint,
+        1 => prop::collection::vec(any::<[u8; 4]>(), 1..4).prop_map(TableFrame::Digest),
+        1 => (0..3_u32, any::<u8>()).prop_map(|(batch, parts)| TableFrame::Ack(Ack { batch, parts })),
+        1 => Just(TableFrame::NoTable),
+    ]
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig {
+        rng_seed: proptest::test_runner::RngSeed::Fixed(1),
+        ..ProptestConfig::default()
+    })]
+
+    #[test]
+    fn no_frame_corrupts_the_table(steps in prop::collection::vec((frame(), 0..9_000_u64), 1..30)) {
+        let mut fixture = Fixture::new();
+        let from = PeerAddr { node: NodeId(2), addr: ([127, 0, 0, 1], 2).into() };
+        for (frame, millis) in steps {
+            fixture.table.on_frame(&mut fixture.fx, from, frame);
+            fixture.advance(Duration::from_millis(millis));
+            let members = fixture.table.snapshot().members;
+            prop_assert!(members.iter().any(|it| it.node == ME && it.state == State::Alive));
+            prop_assert!(members.iter().all(|it| it.node.0 > 0 && validate_tags(&it.tags).is_ok()));
+            let records = &fixture.table.records;
+            prop_assert_eq!(records.iter().fold(0, |hash, it| hash ^ it.hash()), records.hash());
+        }
+    }
+}

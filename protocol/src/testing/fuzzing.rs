@@ -16,6 +16,7 @@ use crate::datagram::extension::Extension;
 use crate::datagram::faults::Faults;
 use crate::datagram::frame::Frame;
 use crate::datagram::header::{self, Header, KeyId, Nonces, SessionId};
+use crate::datagram::members::TableFrame;
 use crate::datagram::outbox::Outputs;
 use crate::datagram::sessions::exchange::Step;
 use crate::datagram::transfer::TransferFrame;
@@ -69,6 +70,10 @@ fn check_extension(sender: NodeId, kind: u32, body: &[u8]) {
         let (kind, encoded) = read.encode();
         assert_eq!(Extension::decode(kind, &encoded), Some(read));
     }
+    if let Some(read) = TableFrame::decode(kind, body) {
+        let (kind, encoded) = read.encode();
+        assert_eq!(TableFrame::decode(kind, &encoded), Some(read));
+    }
     if let Some(read) = TransferFrame::decode(sender, kind, body) {
         let mut encoded = Vec::new();
         assert_eq!(read.encode_into(&mut encoded), kind);
@@ -100,6 +105,7 @@ pub fn extensions_decoded(bytes: &[u8]) -> Vec<bool> {
     let is_decoded = |frame: &Frame<'_>| match frame {
         Frame::Extension { kind, body } => Some(
             Extension::decode(*kind, body).is_some()
+                || TableFrame::decode(*kind, body).is_some()
                 || Step::of(std::slice::from_ref(frame)).is_some()
                 || TransferFrame::decode(header.sender(), *kind, body).is_some(),
         ),

@@ -32,7 +32,7 @@ const RELAYED: &str = "00 08 01 01 fd15cd853dfe9c9717 03 00 02 02 08 09 06 62616
 const HAVE: &str = "01 01 08 01 01 00";
 
 /// Frames from node 9, each with the text that follows "node 9" in the Info column.
-const INFO_TEXTS: [(&str, &str); 56] = [
+const INFO_TEXTS: [(&str, &str); 62] = [
     (RELAYED, "passes on 8.1 “banana”, hop 2 (8 ➜ 9)"),
     (
         "00 08 02 01 fd15cd853dfe9c9717 03 01 fb2c01 03 08 00 09 06 62616e616e61",
@@ -94,6 +94,15 @@ const INFO_TEXTS: [(&str, &str); 56] = [
     ("17 0d 0b 9796546c 05 01 08 01 01 02 00", "sends custom signal 5 about 8.1"),
     ("17 0d 09 9796546c 06 00 02 abcd", "sends custom signal 6 with 2 bytes"),
     ("17 11 08 01 08 01 01 fbb80b 05", "dates 8.1"),
+    ("17 18 05 01 01 07 00 00", "lists 1 member"),
+    ("17 19 05 01 00000000", "asks for the members that differ"),
+    (
+        "17 1a 24 01 00 01 20 00 08 01 01 00 01 00 7f000001 fb601b 00 10 00 05 302e312e32 01 04 726f6c65 02 6462",
+        "reports members 8 alive",
+    ),
+    ("17 1a 05 01 01 02 01 00", "reports members in part 2 of 2"),
+    ("17 1b 02 01 01", "acknowledges member batch 1"),
+    ("17 1c 00", "keeps no member table"),
     ("17 00 05 fb0001 abcd", "supports no queries"),
     ("17 01 09 03 08 09 0a 07 05 00 01 00", "queries members (8 ➜ 9 ➜ 10)"),
     ("17 01 07 02 09 0a 07 05 00 00", "queries something unknown (9 ➜ 10)"),

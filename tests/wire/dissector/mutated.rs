@@ -6,6 +6,8 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng, RngExt, SeedableRng};
 
 use super::tshark::{PORT, Pcap};
+use crate::format::MEMBER_FRAMES;
+use crate::format::reference_codec::hex;
 use crate::harness::Lab;
 
 const DATAGRAMS: usize = 10_000;
@@ -20,6 +22,10 @@ fn random_datagram(rng: &mut Xoshiro256PlusPlus) -> Vec<u8> {
     }
     if rng.random_bool(0.02) {
         return key_exchange(rng);
+    }
+    if rng.random_bool(0.05) {
+        let frame = MEMBER_FRAMES[rng.random_range(0..MEMBER_FRAMES.len())];
+        return [&MAGIC[..], &HEADER, &hex(frame), &[0; TAG_BYTES]].concat();
     }
     let mut choices = vec![0; rng.random_range(8..200)];
     rng.fill_bytes(&mut choices);
@@ -212,6 +218,11 @@ fn skips_same_extensions_as_node() {
         "gossip.receipt",
         "gossip.large_back_pressure",
         "gossip.dates",
+        "gossip.member_fingerprint",
+        "gossip.member_digest",
+        "gossip.member_part",
+        "gossip.member_ack",
+        "gossip.no_member_table",
     ];
     let rows = Pcap::of(&corpus).into_tshark(lab.directory()).fields("gossip", &fields);
     assert_eq!(rows.len(), corpus.len());

@@ -116,6 +116,8 @@ fn constants_match_rust_source() {
         ("ABOUT_MAX", ABOUT_MAX.to_string()),
         private_constant("extension.rs", "SIGNAL_DATA_BYTES_MAX"),
         private_constant("extension.rs", "DATES_MAX"),
+        private_constant("members.rs", "PART_BYTES"),
+        private_constant("members.rs", "BUCKETS_MAX"),
         ("ROUND_MS_MIN", ROUND_MS_MIN.to_string()),
         ("ROUND_MS_MAX", ROUND_MS_MAX.to_string()),
         ("ROUNDS_MAX", ROUNDS_MAX.to_string()),

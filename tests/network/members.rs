@@ -1,0 +1,97 @@
+//! `follow-members`, `set-tags`, `list-members --tag` and `forget-member`.
+
+use rustix::process::Signal;
+use serde_json::{Value, json};
+
+use crate::cluster::{Host, field_of_each};
+use crate::follow::{Background, parse};
+use crate::harness::{Lab, Lines, wait_for};
+
+/// Returns the next event about a node.
+#[track_caller]
+fn next_about(lines: &mut Lines, node: u32) -> Value {
+    parse(&lines.until("a member event", |line| parse(line)["node"] == node))
+}
+
+#[test]
+fn follows_hosts_through_tags_a_crash_and_a_leave() {
+    let seed = Lab::new();
+    seed.ok("new-key my.key");
+    let seed = Host::start_with(seed, None, 1, "seed", "");
+    seed.until_members(|list| list["complete"] == true);
+    let mut follower = Background::start(&seed.lab, "follow-members local --json", "following");
+    let mut lines = follower.lines();
+    assert_eq!(next_about(&mut lines, 1)["event"], "joined");
+
+    let db = Host::start_with(Lab::new(), Some(&seed.lab), 2, "db", "--tag role=db --tag list=a,b");
+    let joined = next_about(&mut lines, 2);
+    let addr = format!("127.0.0.1:{}", db.lab.ports_origin() + 1);
+    assert_eq!([&joined["event"], &joined["name"], &joined["addr"]], ["joined", "db", &addr]);
+    assert_eq!(joined["tags"], json!({ "list": "a,b", "role": "db" }));
+    let web = Host::start_with(Lab::new(), Some(&seed.lab), 3, "web", "");
+    assert_eq!(next_about(&mut lines, 3)["event"], "joined");
+
+    let tags = json!({ "role": "db", "zone": "b" });
+    assert_eq!(db.lab.json("set-tags local zone=b --remove list")["tags"], tags);
+    let updated = next_about(&mut lines, 2);
+    assert_eq!((&updated["event"], &updated["tags"]), (&json!("updated"), &tags));
+    db.lab.run(&format!("set-tags local large={}", "x".repeat(4_090))).fails_usage("large tags");
+    web.until_members(|list| {
+        list["complete"] == true
+            && list["table_complete"] == true
+            && list["members"][1]["tags"] == tags
+    });
+    let matching =
+        |filter| web.lab.json(&format!("list-members --t 30s {filter}"))["members"].take();
+    assert_eq!(field_of_each(&matching("--tag role=db --tag zone=b"), "node"), json!([2]));
+    assert_eq!(matching("--tag role=db --tag zone=c"), json!([]));
+
+    web.lab.fails("forget-member db --timeout 30s");
+    web.lab.fails("forget-member 99 --timeout 30s");
+    db.signal(Signal::KILL);
+    assert_eq!(next_about(&mut lines, 2)["event"], "failed");
+    seed.until_members(|list| list["complete"] == false);
+    assert_eq!(seed.lab.json("forget-member db --timeout 30s")["node"], 2);
+    assert_eq!(next_about(&mut lines, 2)["event"], "forgotten");
+    web.until_members(|list| field_of_each(&list["members"], "node") == json!([1, 3]));
+
+    web.signal(Signal::TERM);
+    assert_eq!(next_about(&mut lines, 3)["event"], "left");
+    assert_eq!(follower.end(Signal::INT), Some(0));
+}
+
+#[test]
+fn handler_gets_tags_as_text_and_outlives_its_node() {
+    let lab = Lab::new();
+    lab.start("circular -n 2 --member-table on");
+    lab.run_words(["set-tags", "2", "a=$(touch injected)"]).ok("set-tags");
+    wait_for("the tag", || lab.run("list-members --tag a=b").code == Some(0));
+    let mut follow = lab.command("follow-members 1 --exec");
+    follow.arg(r#"echo "$GOSSIP_EVENT $GOSSIP_MEMBER_NODE $GOSSIP_MEMBER_TAGS|$(cat)""#);
+    let mut follower = Background::of(follow.spawn().unwrap(), "following");
+    let mut lines = follower.lines();
+    let line = lines.until("the tag", |line| line.contains(" 2 a=$(touch injected)|"));
+    assert_eq!(parse(line.split_once('|').unwrap().1)["tags"]["a"], "$(touch injected)");
+    assert!(!lab.directory().join("injected").exists());
+
+    lab.ok("kill-node 1");
+    lab.ok("set-tags 2 a=later");
+    lab.ok("start-node 1");
+    let line = lines.until("node 2", |line| line.split(' ').nth(1) == Some("2"));
+    assert!(line.starts_with("updated 2 a=later|"), "{line}");
+    assert_eq!(follower.end(Signal::TERM), Some(0));
+}
+
+#[test]
+fn launched_network_has_no_table_by_default() {
+    let lab = Lab::new();
+    lab.start("circular -n 2");
+    for line in ["follow-members 1", "set-tags 1 a=b", "list-members --tag a=b", "forget-member 2"]
+    {
+        assert!(lab.fails(line).contains("--member-table"), "{line}");
+    }
+    assert_eq!(lab.json("list-members")["table_complete"], Value::Null);
+    for line in ["set-tags 1", "set-tags 1 a", "set-tags 1 =b", "set-tags 1 --remove a=b"] {
+        lab.run(line).fails_usage(line);
+    }
+}

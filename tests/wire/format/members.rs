@@ -1,0 +1,26 @@
+//! The frames of the member table.
+
+use super::*;
+
+#[test]
+fn node_without_a_table_says_so() {
+    assert_eq!(
+        Fixture::new().joined().feed(8, MEMBER_FINGERPRINT),
+        [(addr(8), hex(NO_MEMBER_TABLE))]
+    );
+}
+
+#[test]
+fn record_is_stored_acknowledged_and_served() {
+    let mut fixture = Fixture::new().joined();
+    fixture.node.keep_member_table(true);
+    assert_eq!(fixture.feed(8, MEMBER_PART), [(addr(8), hex(MEMBER_ACK))]);
+    let member = fixture.node.member_table().unwrap().members.remove(0);
+    assert_eq!((member.node, member.addr, &*member.version), (NodeId(8), Some(addr(8)), "0.1.2"));
+    assert_eq!(member.tags, [("role".into(), "db".into())].into());
+
+    // The record follows the frame's six bytes of header, and the table clock.
+    let record = &hex(MEMBER_PART)[8..];
+    let sent = fixture.feed(10, MEMBER_DIGEST);
+    assert!(sent.iter().any(|(_, frame)| frame.windows(record.len()).any(|it| it == record)));
+}
