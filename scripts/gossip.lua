@@ -625,7 +625,7 @@ end
 
 -- The feature bits of a capabilities frame, by position.
 local feature_names =
-  { [0] = "queries", "chunks", "signals", "clocks", "receipts", "dates" }
+  { [0] = "queries", "chunks", "signals", "clocks", "receipts", "dates", "members" }
 
 local features = {
   declare = function(abbr, name)
@@ -851,7 +851,7 @@ local string_value = leaf(ProtoField.string, function(reader)
   return value
 end)
 
-local member_tag = struct({ { "key", string_value }, { "value", string_value } })
+local member_tag = struct({ { "key", string_value }, { "text", string_value } })
 local member_details = struct({
   { "name", option(string_value) },
   { "version", string_value },
@@ -1016,19 +1016,19 @@ local extensions = {
   end, function(e)
     if #e.dated > DATES_MAX then refuse("%d dates", #e.dated) end
   end),
-  [24] = extension_kind("member_fingerprint", {
+  [18] = extension_kind("member_fingerprint", {
     { "request", flag },
     { "count", u32 },
     { "hash", hash },
     { "clock_ms", u64 },
     { "receiver", option(endpoint) },
   }, function(e) return "lists " .. counted(e.count.value, "member") end),
-  [25] = extension_kind("member_digest", { { "bucket", list(raw(4)) } }, function()
+  [19] = extension_kind("member_digest", { { "bucket", list(raw(4)) } }, function()
     return "asks for the members that differ"
   end, function(e)
     if #e.bucket < 1 or #e.bucket > BUCKETS_MAX then refuse("%d buckets", #e.bucket) end
   end),
-  [26] = extension_kind("member_part", {
+  [20] = extension_kind("member_part", {
     { "batch", u32 },
     { "index", byte },
     { "count", byte },
@@ -1037,10 +1037,10 @@ local extensions = {
     local part = ("in part %d of %d"):format(e.index.value + 1, e.count.value)
     return "reports members " .. enumerated(e.bytes.records, part)
   end, check_member_part),
-  [27] = extension_kind("member_ack", { { "batch", u32 }, { "parts", byte } }, function(e)
+  [21] = extension_kind("member_ack", { { "batch", u32 }, { "parts", byte } }, function(e)
     return ("acknowledges member batch %d"):format(e.batch.value)
   end),
-  [28] = extension_kind("no_member_table", {}, function() return "keeps no member table" end),
+  [22] = extension_kind("no_member_table", {}, function() return "keeps no member table" end),
 }
 
 -- The body of an extension. Nodes skip an unknown kind, an invalid body and bytes after the known

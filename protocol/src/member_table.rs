@@ -66,7 +66,7 @@ pub(crate) struct MemberTable {
     records: Records,
     /// A subset of membership's peers.
     peers: BTreeMap<NodeId, Peer>,
-    clock: TableClock,
+    table_time: TableTime,
     /// The ends of grace periods, each with its member and version.
     graces: BTreeSet<(Monotonic, NodeId, u64)>,
     roll_call: RollCall,
@@ -89,14 +89,14 @@ pub(crate) struct MemberTable {
 }
 
 #[derive(Debug)]
-struct TableClock {
-    time: Duration,
+struct TableTime {
+    value: Duration,
     read_at: Monotonic,
 }
 
-impl TableClock {
+impl TableTime {
     fn millis(&self) -> u64 {
-        u64::try_from(self.time.as_millis()).unwrap_or(u64::MAX)
+        u64::try_from(self.value.as_millis()).unwrap_or(u64::MAX)
     }
 }
 
@@ -124,7 +124,7 @@ impl MemberTable {
             me: me.node,
             records,
             peers: BTreeMap::new(),
-            clock: TableClock { time: Duration::ZERO, read_at: fx.now },
+            table_time: TableTime { value: Duration::ZERO, read_at: fx.now },
             graces: BTreeSet::new(),
             roll_call: RollCall::default(),
             due,
@@ -167,7 +167,7 @@ impl MemberTable {
         self.advance(fx);
         if self.own().is_alive() {
             self.peers.values_mut().for_each(|peer| peer.outgoing = Outgoing::default());
-            let status = Status::Left(self.clock.millis());
+            let status = Status::Left(self.table_time.millis());
             self.change_own(|own| own.status = status);
             self.flush_peers(fx);
         }
@@ -276,23 +276,23 @@ impl MemberTable {
 
     /// Advances the table clock to the current time.
     fn advance(&mut self, fx: &Effects) {
-        let elapsed = fx.now.since(std::mem::replace(&mut self.clock.read_at, fx.now));
+        let elapsed = fx.now.since(std::mem::replace(&mut self.table_time.read_at, fx.now));
         self.advance_by(fx, elapsed);
     }
 
     /// Adopts a peer's table clock if it is ahead. Returns false if the peer has been away.
     fn on_peer_clock(&mut self, fx: &Effects, millis: u64) -> bool {
         let theirs = Duration::from_millis(millis);
-        self.advance_by(fx, theirs.saturating_sub(self.clock.time));
-        self.clock.time - theirs <= AWAY_MAX
+        self.advance_by(fx, theirs.saturating_sub(self.table_time.value));
+        self.table_time.value - theirs <= AWAY_MAX
     }
 
     fn advance_by(&mut self, fx: &Effects, elapsed: Duration) {
-        self.clock.time = self.clock.time.saturating_add(elapsed);
+        self.table_time.value = self.table_time.value.saturating_add(elapsed);
         if elapsed > AWAY_MAX {
             self.discard(fx);
         }
-        if self.records.expire(self.clock.millis(), self.me) && self.settling_since.is_none() {
+        if self.records.expire(self.table_time.millis(), self.me) && self.settling_since.is_none() {
             self.records.cursor.removals += 1;
         }
     }

@@ -12,7 +12,7 @@ pub(crate) mod man_pages;
 mod topics;
 
 /// The command groups, in the order that a new user needs them.
-const GROUPS: [(&str, &[&str]); 10] = [
+const GROUPS: [(&str, &[&str]); 9] = [
     ("Browser", &["open-playground", "open-network"]),
     (
         "Networks",
@@ -42,8 +42,7 @@ const GROUPS: [(&str, &[&str]); 10] = [
             "aggregate-network",
         ],
     ),
-    ("Deploy", &["run-node", "attach-node", "check-node", "new-key"]),
-    ("Shell", &["completions", "man"]),
+    ("Setup", &["run-node", "attach-node", "check-node", "new-key", "completions", "man"]),
 ];
 
 /// Examples for the top-level help.

@@ -49,7 +49,7 @@ const PROGRAM_LAYERS: [(&str, &[&str]); 8] = [
 
 /// The protocol's modules, and the others that each may use. Only `node` connects membership,
 /// broadcast and aggregation.
-const PROTOCOL_LAYERS: [(&str, &[&str]); 12] = [
+const PROTOCOL_LAYERS: [(&str, &[&str]); 14] = [
     ("time", &[]),
     ("ids", &["time"]),
     ("config", &["ids"]),
@@ -62,6 +62,8 @@ const PROTOCOL_LAYERS: [(&str, &[&str]); 12] = [
     ("capabilities", &["datagram", "effects", "ids", "time"]),
     ("survey", &["capabilities", "datagram", "effects", "ids", "report", "time"]),
     ("aggregation", &["datagram", "effects", "ids", "report", "time"]),
+    ("members", &["ids"]),
+    ("member_table", &["config", "datagram", "effects", "ids", "members", "time"]),
 ];
 
 /// Identifiers that indicate sockets, threads, clocks, output, files, hidden randomness and locks.

@@ -5,12 +5,14 @@ use serde_json::{Value, json};
 
 use crate::cluster::{Host, field_of_each};
 use crate::follow::{Background, parse};
-use crate::harness::{Lab, Lines, wait_for};
+use crate::harness::{Lab, Lines};
 
 /// Returns the next event about a node.
 #[track_caller]
 fn next_about(lines: &mut Lines, node: u32) -> Value {
-    parse(&lines.until("a member event", |line| parse(line)["node"] == node))
+    std::iter::repeat_with(|| parse(&lines.next("a member event")))
+        .find(|it| it["node"] == node)
+        .unwrap()
 }
 
 #[test]
@@ -65,7 +67,6 @@ fn handler_gets_tags_as_text_and_outlives_its_node() {
     let lab = Lab::new();
     lab.start("circular -n 2 --member-table on");
     lab.run_words(["set-tags", "2", "a=$(touch injected)"]).ok("set-tags");
-    wait_for("the tag", || lab.run("list-members --tag a=b").code == Some(0));
     let mut follow = lab.command("follow-members 1 --exec");
     follow.arg(r#"echo "$GOSSIP_EVENT $GOSSIP_MEMBER_NODE $GOSSIP_MEMBER_TAGS|$(cat)""#);
     let mut follower = Background::of(follow.spawn().unwrap(), "following");
@@ -74,6 +75,7 @@ fn handler_gets_tags_as_text_and_outlives_its_node() {
     assert_eq!(parse(line.split_once('|').unwrap().1)["tags"]["a"], "$(touch injected)");
     assert!(!lab.directory().join("injected").exists());
 
+    lines.forget();
     lab.ok("kill-node 1");
     lab.ok("set-tags 2 a=later");
     lab.ok("start-node 1");

@@ -252,7 +252,7 @@ const ADVERTISED: &str = "0f 01 09 00 cb007109 fb581b 01";
 const CAPABILITY_PROBE: &str = "0b 01 09 00 00000000 00";
 /// The reply to `CAPABILITY_PROBE` from a release that has no extension frames.
 const OLD_ANSWER: &str = "0c 01 09 00 00000000 00";
-const CAPABILITIES: &str = "17 00 01 3f";
+const CAPABILITIES: &str = "17 00 01 7f";
 const UNKNOWN_EXTENSION: &str = "17 63 02 abcd";
 const REQUEST: &str = "17 01 08 02 08 09 07 05 00 01 00";
 const REQUEST_FOR_10: &str = "17 01 09 03 08 09 0a 07 05 00 01 00";
@@ -272,11 +272,11 @@ const RECEIPT_STOPPING: &str = "17 0f 06 01 01 08 01 01 00";
 const RECEIPT_KEPT: &str = "17 0f 06 02 01 08 01 01 00";
 const LARGE_BACK_PRESSURE: &str = "17 10 01 07";
 const DATES: &str = "17 11 08 01 08 01 01 fbb80b 05";
-const MEMBER_FINGERPRINT: &str = "17 18 05 01 01 07 00 00";
-const MEMBER_DIGEST: &str = "17 19 05 01 00000000";
-const MEMBER_PART: &str = "17 1a 24 01 00 01 20 00 08 01 01 00 01 00 7f000001 fb601b 00 10 00 05 302e312e32 01 04 726f6c65 02 6462";
-const MEMBER_ACK: &str = "17 1b 02 01 01";
-const NO_MEMBER_TABLE: &str = "17 1c 00";
+const MEMBER_FINGERPRINT: &str = "17 12 05 01 01 07 00 00";
+const MEMBER_DIGEST: &str = "17 13 05 01 00000000";
+const MEMBER_PART: &str = "17 14 24 01 00 01 20 00 08 01 01 00 01 00 7f000001 fb601b 00 10 00 05 302e312e32 01 04 726f6c65 02 6462";
+const MEMBER_ACK: &str = "17 15 02 01 01";
+const NO_MEMBER_TABLE: &str = "17 16 00";
 pub(crate) const MEMBER_FRAMES: [&str; 5] =
     [MEMBER_FINGERPRINT, MEMBER_DIGEST, MEMBER_PART, MEMBER_ACK, NO_MEMBER_TABLE];
 

@@ -27,7 +27,7 @@ pub(crate) const RECEIPTS: u8 = 16;
 /// The feature bit for the dates of evicted messages.
 pub(crate) const DATES: u8 = 32;
 /// The feature bit for the member table; see [`super::members`].
-pub(crate) const MEMBERS: u8 = 128;
+pub(crate) const MEMBERS: u8 = 64;
 /// All features of this release.
 pub(crate) const SUPPORTED: u8 = QUERIES | CHUNKS | SIGNALS | CLOCKS | RECEIPTS | DATES | MEMBERS;
 
@@ -48,7 +48,7 @@ pub(crate) const DATES_MAX: usize = 24;
 pub(crate) type StrategyTag = [u8; 4];
 
 // The kinds of `Extension`. Kinds 3 to 10 are in `transfer`, 11 and 12 in `sessions::exchange`, and
-// 24 to 28 in `members`.
+// 18 to 22 in `members`.
 const CAPABILITIES: u32 = 0;
 const REQUEST: u32 = 1;
 const RESPONSE: u32 = 2;

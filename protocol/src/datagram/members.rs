@@ -15,11 +15,11 @@ pub(crate) const PARTS_MAX: usize = u8::BITS as usize;
 pub(crate) const BUCKETS_MAX: usize = 256;
 
 // The extension kinds.
-pub(crate) const FINGERPRINT: u32 = 24;
-const DIGEST: u32 = 25;
-const PART: u32 = 26;
-const ACK: u32 = 27;
-const NO_TABLE: u32 = 28;
+pub(crate) const FINGERPRINT: u32 = 18;
+const DIGEST: u32 = 19;
+const PART: u32 = 20;
+const ACK: u32 = 21;
+const NO_TABLE: u32 = 22;
 
 /// For each bucket, the XOR of the hashes of its records.
 pub(crate) type Digest = Vec<[u8; 4]>;
@@ -45,7 +45,7 @@ pub(crate) struct Fingerprint {
     /// The XOR of the hashes of all records.
     pub(crate) hash: u64,
     /// The sender's table clock, in milliseconds.
-    pub(crate) clock: u64,
+    pub(crate) table_time: u64,
     /// The address at which the sender sees the receiver, if they have a session.
     pub(crate) receiver_addr: Option<SocketAddr>,
 }

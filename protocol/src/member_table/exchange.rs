@@ -93,7 +93,7 @@ impl MemberTable {
             is_request,
             count: self.records.len() as u32,
             hash: self.records.hash(),
-            clock: self.clock.millis(),
+            table_time: self.table_time.millis(),
             receiver_addr: fx.sessions.addr_of(to),
         })
     }
@@ -122,7 +122,7 @@ impl MemberTable {
     }
 
     fn on_fingerprint(&mut self, fx: &mut Effects, from: NodeId, theirs: Fingerprint) {
-        let is_stale = !self.on_peer_clock(fx, theirs.clock);
+        let is_stale = !self.on_peer_clock(fx, theirs.table_time);
         let peer = self.peers.entry(from).or_default();
         let is_first = peer.has_table.replace(true) != Some(true);
         if is_first && !self.is_current {
@@ -162,8 +162,8 @@ impl MemberTable {
     }
 
     fn on_batch(&mut self, fx: &mut Effects, from: PeerAddr, bytes: &[u8]) {
-        let Some((clock, records)) = decode_batch(bytes) else { return };
-        if !self.on_peer_clock(fx, clock) {
+        let Some((table_time, records)) = decode_batch(bytes) else { return };
+        if !self.on_peer_clock(fx, table_time) {
             return;
         }
         if bytes.len() > BATCH_BYTES_MAX / 2 && !self.is_current {
@@ -198,7 +198,12 @@ impl MemberTable {
                 peer.is_answering = true;
             }
             peer.incoming.flush(fx, node);
-            peer.outgoing.flush(fx, node, (&self.records, self.clock.millis()), &mut self.batches);
+            peer.outgoing.flush(
+                fx,
+                node,
+                (&self.records, self.table_time.millis()),
+                &mut self.batches,
+            );
             peer.outgoing.deadline().inspect(|at| self.due.at(*at));
             let has_answered = peer.outgoing.is_idle() && std::mem::take(&mut peer.is_answering);
             if std::mem::take(&mut peer.owes_fingerprint) || has_answered {

@@ -47,7 +47,7 @@ impl MemberTable {
         let (node, known) = (record.node, self.records.get(record.node));
         let order = known.map_or(Ordering::Greater, |known| record.rank().cmp(&known.rank()));
         let is_new_run = known.is_none_or(|known| known.incarnation != record.incarnation);
-        let is_expired = record.expires_at().is_some_and(|at| at <= self.clock.millis());
+        let is_expired = record.expires_at().is_some_and(|at| at <= self.table_time.millis());
         match order {
             Ordering::Less | Ordering::Equal => {}
             Ordering::Greater if is_expired || !record.is_valid() => return,
@@ -94,13 +94,16 @@ impl MemberTable {
                 && record.details().name == new.details().name
         };
         for record in self.records.iter().filter(is_earlier_run).cloned().collect::<Vec<_>>() {
-            self.store(fx, Record { status: Status::Forgotten(self.clock.millis()), ..record });
+            self.store(
+                fx,
+                Record { status: Status::Forgotten(self.table_time.millis()), ..record },
+            );
         }
     }
 
     /// Declares a live member failed.
     pub(super) fn declare_failed(&mut self, fx: &mut Effects, node: NodeId, evidence: Evidence) {
-        let at = self.clock.millis().saturating_add(evidence.grace(fx).as_millis() as u64);
+        let at = self.table_time.millis().saturating_add(evidence.grace(fx).as_millis() as u64);
         self.set_status(fx, node, Status::Failed(at));
     }
 
@@ -118,7 +121,7 @@ impl MemberTable {
             _ if record.incarnation > incarnation => {}
             // The member announces this itself, but that may have been lost.
             Status::Alive if has_left => {
-                self.set_status(fx, node, Status::Left(self.clock.millis()))
+                self.set_status(fx, node, Status::Left(self.table_time.millis()))
             }
             _ if has_left => {}
             _ => self.declare_failed(fx, node, Evidence::Strong),
@@ -141,7 +144,7 @@ impl MemberTable {
         if matches!(record.status, Status::Forgotten(_)) {
             record.version = record.version.saturating_add(1);
         }
-        self.store(fx, Record { status: Status::Forgotten(self.clock.millis()), ..record });
+        self.store(fx, Record { status: Status::Forgotten(self.table_time.millis()), ..record });
         Ok(())
     }
 
@@ -176,12 +179,12 @@ impl MemberTable {
 
     /// Returns how long readers should still see the member of a new record as alive.
     fn grace_for(&self, fx: &Effects, record: &Record) -> Option<Duration> {
-        let (clock, timing) = (self.clock.millis(), &fx.config.timing);
+        let (table_time, timing) = (self.table_time.millis(), &fx.config.timing);
         let is_shown_alive = self.records.is_shown_alive(record.node);
         let is_known = self.records.get(record.node).is_some();
         match record.status {
             Status::Alive | Status::Left(_) => None,
-            Status::Failed(at) => match Duration::from_millis(at.saturating_sub(clock)) {
+            Status::Failed(at) => match Duration::from_millis(at.saturating_sub(table_time)) {
                 _ if is_known && !is_shown_alive => None,
                 left if left >= timing.suspect_after / 4 => Some(left),
                 // The verdict came late, so the member may not have seen it yet.
@@ -189,7 +192,7 @@ impl MemberTable {
             },
             Status::Forgotten(at) => {
                 let is_late =
-                    Duration::from_millis(clock.saturating_sub(at)) > timing.suspect_after;
+                    Duration::from_millis(table_time.saturating_sub(at)) > timing.suspect_after;
                 (is_shown_alive && is_late).then(|| Evidence::Weak.grace(fx))
             }
         }

@@ -114,13 +114,13 @@ impl Records {
     }
 
     /// Removes the expired records, except that of `me`. Returns whether there were any.
-    pub(super) fn expire(&mut self, clock: u64, me: NodeId) -> bool {
-        if self.next_expiry.is_none_or(|at| at > clock) {
+    pub(super) fn expire(&mut self, table_time: u64, me: NodeId) -> bool {
+        if self.next_expiry.is_none_or(|at| at > table_time) {
             return false;
         }
         let before = self.len();
         self.entries.retain(|node, entry| {
-            let is_kept = *node == me || entry.record.expires_at().is_none_or(|at| at > clock);
+            let is_kept = *node == me || entry.record.expires_at().is_none_or(|at| at > table_time);
             self.hash ^= if is_kept { 0 } else { entry.record.hash() };
             is_kept
         });

@@ -3,12 +3,12 @@
 use proptest::prelude::*;
 
 use super::*;
+use crate::config::keys::Key;
+use crate::config::{Config, Start};
 use crate::datagram::members::{Ack, Fingerprint, PART_BYTES, Part};
 use crate::ids::PeerAddr;
 use crate::members::{Error, EventKind, Follower, State, TAG_BYTES_MAX, TAGS_MAX, validate_tags};
-use crate::testing::start;
 use crate::time::{Now, Wall};
-use crate::{Config, Key};
 
 const ME: NodeId = NodeId(1);
 
@@ -20,7 +20,7 @@ struct Fixture {
 
 impl Fixture {
     fn new() -> Self {
-        let config = Config::new(ME, start(1), Key([1; 32]), 1);
+        let config = Config::new(ME, Start { incarnation: 1, nonce: [0; 16] }, Key([1; 32]), 1);
         let fx = Effects::new(&config, Now { monotonic: Monotonic(0), wall: Wall(0) });
         Self { table: MemberTable::new(&fx, None), fx, follower: Follower::default() }
     }
@@ -112,19 +112,19 @@ fn frame() -> impl Strategy<Value = TableFrame> {
         },
     );
     let batch = (number(), records, prop::option::of((0..40_usize, any::<u8>())), 0..3_u32);
-    let part = batch.prop_map(|(clock, record, damage, batch)| {
-        let mut bytes = codec::encode(&(clock, record));
+    let part = batch.prop_map(|(table_time, record, damage, batch)| {
+        let mut bytes = codec::encode(&(table_time, record));
         damage.and_then(|(at, byte)| bytes.get_mut(at).map(|it| *it = byte));
         bytes.truncate(PART_BYTES);
         TableFrame::Part(Part { batch, index: 0, count: 1, bytes })
     });
     let fingerprint = (any::<bool>(), 0..5_u32, number(), number()).prop_map(
-        |(is_request, count, hash, clock)| {
+        |(is_request, count, hash, table_time)| {
             TableFrame::Fingerprint(Fingerprint {
                 is_request,
                 count,
                 hash,
-                clock,
+                table_time,
                 receiver_addr: None,
             })
         },

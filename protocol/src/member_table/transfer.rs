@@ -63,13 +63,13 @@ impl Outgoing {
         &mut self,
         fx: &mut Effects,
         to: NodeId,
-        (records, clock): (&Records, u64),
+        (records, table_time): (&Records, u64),
         batches: &mut u32,
     ) {
         if self.in_flight.is_some() || self.queued.is_empty() {
             return;
         }
-        let mut bytes = codec::encode(&clock);
+        let mut bytes = codec::encode(&table_time);
         while let Some(&node) = self.queued.first() {
             let before = bytes.len();
             records.get(node).inspect(|record| codec::encode_into(record, &mut bytes));
@@ -167,11 +167,11 @@ impl Incoming {
 
 /// Returns a batch's clock and its records, up to the first that is malformed.
 pub(super) fn decode_batch(bytes: &[u8]) -> Option<(u64, impl Iterator<Item = Record>)> {
-    let (clock, mut offset) = codec::decode_prefix(bytes).ok()?;
+    let (table_time, mut offset) = codec::decode_prefix(bytes).ok()?;
     let records = std::iter::from_fn(move || {
         let (record, length) = codec::decode_prefix(&bytes[offset..]).ok()?;
         offset += length;
         Some(record)
     });
-    Some((clock, records))
+    Some((table_time, records))
 }
