@@ -68,9 +68,7 @@ const LAUNCH_PERIOD: Duration = Duration::from_secs(10);
 /// A session is superseded once the peer has been heard in its other session this much later than
 /// in this one. A datagram that still arrives in it must have been withheld.
 const SUPERSEDED_AFTER: Duration = Duration::from_secs(4);
-/// How long an unconfirmed session is preferred to a new one; less than a nonce's lifetime.
-const OPENING_PERIOD: Duration = Duration::from_secs(3);
-/// The maximum number of a peer's sessions that key changes may end within a nonce's lifetime.
+/// The maximum number of a peer's sessions that may be [`Ended`] within a nonce's lifetime.
 const ENDED_MAX: usize = 8;
 /// The maximum number of handshake replies between two flushes.
 const REPLIES_MAX: usize = 64;
@@ -140,12 +138,12 @@ struct HandshakeState {
     sent_clear: Option<Box<Waiting>>,
     /// Since when the peer's frames have been refused for being in clear text.
     clear_since: Option<Monotonic>,
-    /// The sessions that key changes have recently ended.
+    /// The sessions that have recently been ended early.
     ended: Vec<Ended>,
 }
 
-/// A session that was ended by a key change. It is remembered for as long as a replay of its
-/// handshake could recreate it.
+/// A session that was ended by a key change or by crossing handshakes. It is remembered for as long
+/// as a replay of its handshake could recreate it.
 #[derive(Debug)]
 struct Ended {
     id: SessionId,
@@ -230,10 +228,9 @@ impl Entry {
     /// one that the peer is about to use.
     fn is_opening(&self, peer: Origin, from: SocketAddr, now: Monotonic) -> bool {
         self.newest.iter().chain(self.previous.as_deref()).any(|session| {
-            session.is_unconfirmed()
+            session.is_opening(now)
                 && session.incarnation == peer.incarnation
                 && same_addr(session.addr, from)
-                && now.since(session.created_at) < OPENING_PERIOD
         })
     }
 
@@ -267,8 +264,8 @@ impl Entry {
 
     /// Adds a session, or returns false if that would allow a replay. A used session must not be
     /// dropped while its nonces are valid, because a recorded handshake could recreate it with an
-    /// empty replay window. A peer that has removed a key cannot wait that long, so in that case
-    /// the old session's id is remembered instead.
+    /// empty replay window. Its id is remembered instead if the new session cannot wait that long:
+    /// when the peer has removed a key, or when two handshakes cross and need both slots.
     fn renew(&mut self, mut session: Session) -> bool {
         let now = session.created_at;
         let replayable = || self.ended().filter(|ended| ended.is_replayable(now));
@@ -276,6 +273,14 @@ impl Entry {
             return false;
         }
         let may_remember = replayable().count() < ENDED_MAX;
+        // The peer may be about to send in a session that this node has just opened. Keep that one,
+        // even if this node has fallen back to an older one meanwhile.
+        if let (Some(newest), Some(previous)) = (&self.newest, &self.previous)
+            && previous.is_opening(now)
+            && previous.created_at > newest.created_at
+        {
+            self.swap();
+        }
         let Some(newest) = &self.newest else {
             self.newest = Some(session);
             return true;
@@ -292,13 +297,14 @@ impl Entry {
         } else if self.previous.as_deref().is_none_or(is_droppable) {
             self.previous = self.newest.take().map(Box::new);
         } else if let Some(previous) = self.previous.as_deref()
-            && [newest, previous].iter().any(|other| other.serial != session.serial)
+            && (newest.is_unused()
+                || [newest, previous].iter().any(|it| it.serial != session.serial))
             && may_remember
         {
             let ended = Ended::of(previous);
             self.handshake_state().note_ended(now, ended);
             self.previous = self.newest.take().map(Box::new);
-        } else if !newest.is_unused() {
+        } else {
             return false;
         }
         let original_addr = self.handshake_state().original_addr.unwrap_or(previous_addr);

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use crate::datagram::frame::Frame;
+use crate::datagram::header::{self, Header};
 use crate::inspect::has_frames;
 use crate::testing::network::{MODES, TestNetwork, addr};
 use crate::*;
@@ -296,6 +297,40 @@ fn simultaneous_hellos_succeed() {
     network.run(SECOND * 60);
     let made = network.count(|c| c.sessions_made);
     assert_eq!(made, 4, "the sessions are kept");
+}
+
+/// Regression: each end dropped its own new session for the peer's, so neither heard the other.
+#[test]
+fn simultaneous_hellos_displace_old_session() {
+    type Form = fn(&Header) -> bool;
+    let hello: Form = |it| matches!(it, Header::Hello { .. });
+    let welcome: Form = |it| matches!(it, Header::Welcome { .. });
+    let opening: Form = |it| matches!(it, Header::Opening { .. });
+    let old: Form = |it| matches!(it, Header::Session { .. } | Header::Encrypted { .. });
+    // A datagram in the old session makes its receiver fall back to that.
+    for forms in [&[hello, welcome, opening][..], &[hello, welcome, old, opening]] {
+        for mode in MODES {
+            let mut network = TestNetwork::with_links(2, &[(1, 2)]).secured(mode);
+            network.run(SECOND);
+            network.filter = Box::new(|_, _, _| false);
+            network.recorded = Some(Vec::new());
+            network.run(MS * 2_500);
+            // Deliver one datagram of each form, in both directions at once.
+            for is_form in forms {
+                for (from, to) in [(1, 2), (2, 1)] {
+                    let mut sent = recording(&network, from, to).into_iter();
+                    let last = sent.rfind(|bytes| is_form(&header::read(bytes).unwrap().header));
+                    network.inject(to, from, &last.unwrap());
+                }
+                network.run(MS * 200);
+            }
+            assert_eq!(network.count(|c| c.sessions_made), 4);
+            network.filter = Box::new(|_, _, _| true);
+            network.run(SECOND * 20);
+            assert_eq!(network.count(|c| c.sessions_made), 4, "{mode:?}, {} forms", forms.len());
+            assert_eq!([1, 2].map(|node| network.neighbours(node)), [[2], [1]]);
+        }
+    }
 }
 
 /// The node's address changes without its knowledge.

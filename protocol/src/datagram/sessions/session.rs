@@ -13,6 +13,9 @@ use crate::ids::{Incarnation, Origin};
 use crate::time::Monotonic;
 use crate::time::round_trip::RoundTrip;
 
+/// How long an unconfirmed session is preferred to a new one; less than a nonce's lifetime.
+const OPENING_PERIOD: Duration = Duration::from_secs(3);
+
 /// A session. Both directions use the same key. A datagram cannot be reflected to its sender,
 /// because it names the sender and a node drops its own datagrams.
 #[derive(Debug)]
@@ -75,6 +78,11 @@ impl Session {
     /// Whether the peer has yet to show that it has this session.
     pub(super) fn is_unconfirmed(&self) -> bool {
         self.nonces.is_some()
+    }
+
+    /// Whether this node has just opened the session, and the peer has yet to use it.
+    pub(super) fn is_opening(&self, now: Monotonic) -> bool {
+        self.is_unconfirmed() && now.since(self.created_at) < OPENING_PERIOD
     }
 
     /// Accepts a datagram if it is not a replay, has a valid tag and comes from the peer's address.
