@@ -573,6 +573,19 @@ mod tests {
     }
 
     #[test]
+    fn declined_request_causes_no_listing() {
+        let mut network = TestNetwork::with_links(2, &[(1, 2)]);
+        network.node(2).broadcast.store.refuse(MessageId::new(8, 1, 1));
+        network.run(SECOND * 10);
+        let listings = network.count(|c| c.ranges_sent);
+        assert!(listings > 0, "the difference is agreed");
+        network.feed(1, 2, &[Frame::Have(vec![IdRange::one(MessageId::new(9, 1, 1))])]);
+        network.run(SECOND * 10);
+        assert_eq!(network.count(|c| c.wants_sent), 1);
+        assert_eq!(network.count(|c| c.ranges_sent), listings);
+    }
+
+    #[test]
     fn small_difference_costs_few_bytes() {
         let mut network = TestNetwork::with_links(2, &[(1, 2)]);
         network.run(SECOND);

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use crate::datagram::frame::{Frame, Rumor};
+use crate::datagram::frame::{Frame, Page, Ranges, Rumor, Summary};
 use crate::datagram::{codec, path};
 use crate::ids::set::{Checksum, IdRange};
 use crate::testing::network::{TestNetwork, UNREAD};
@@ -162,6 +162,38 @@ fn forgotten_messages_displace_no_listed_sender() {
     let offered: Vec<IdRange> = network.node(1).broadcast.store.origins.offered().iter().collect();
     churn(&mut network, 1..=150);
     assert!(offered.iter().all(|range| network.node(1).holds(range.first_id())));
+}
+
+#[test]
+fn listing_causes_requests_only_for_known_senders() {
+    let mut network = line(&[20, 20]);
+    churn(&mut network, 1..=100);
+    // Both senders were forgotten. The refusal makes the first one known again.
+    feed_message(&mut network, 1, id(5), 5);
+    let ids = [5, 6].map(|number| MessageId { sequence: 2, ..id(number) });
+    let listing = Ranges {
+        summary: Summary { checksum: Checksum::default(), recent: Vec::new() },
+        page: Page { first: MessageId::new(0, 0, 0), end: None },
+        held: ids.map(IdRange::one).to_vec(),
+        gone: Vec::new(),
+    };
+    network.feed(1, 2, &[Frame::Ranges(Box::new(listing))]);
+    let wanted = &network.node(1).broadcast.recovery.repair.wanted;
+    assert_eq!(ids.map(|id| wanted.contains_key(&id)), [true, false]);
+}
+
+#[test]
+fn delivered_senders_leave_no_gap() {
+    let mut network = line(&[20]);
+    // The first senders arrive in reverse stamp order, so the horizon passes some that are known.
+    for number in (1..=18).rev().chain(19..=60) {
+        feed_message(&mut network, 1, MessageId::new(1_000 + number, 1, 1), number.into());
+        network.run(SECOND / 10);
+        let delivery = network.node(1).broadcast.delivery.as_ref();
+        assert!(delivery.is_none_or(|it| it.gaps.origins().count() == 0), "after sender {number}");
+    }
+    assert_eq!(network.count(|c| c.delivered), 60);
+    assert!(network.node(1).fx.counters.senders_forgotten > 18);
 }
 
 #[test]

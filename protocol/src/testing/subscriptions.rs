@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::datagram::frame::{Frame, Page, Ranges, Summary};
 use crate::ids::set::{Checksum, IdRange};
 use crate::testing::network::{TestNetwork, UNREAD};
-use crate::{Cursor, DeliveryOptions, Item, MessageId, Now, StartAt, Wall};
+use crate::{Cursor, DeliveryOptions, Item, MessageId, NodeId, Now, StartAt, Wall};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -113,6 +113,17 @@ fn gaps_after_a_listing(checksum: Checksum) -> u64 {
 fn peer_eviction_causes_gap() {
     assert_eq!(gaps_after_a_listing(Checksum::of(MessageId::new(9, 1, 1))), 1);
     assert_eq!(gaps_after_a_listing(Checksum::default()), 0);
+}
+
+#[test]
+fn gap_timeout_follows_farthest_neighbour() {
+    let mut network = TestNetwork::with_links(3, &[(1, 2), (1, 3)]);
+    network.run(SECOND);
+    let node = network.node(1);
+    for (peer, rtt) in [(3, SECOND * 2), (2, SECOND / 1_000)] {
+        (0..100).for_each(|_| node.fx.sessions.on_rtt_sample(NodeId(peer), rtt));
+    }
+    assert!(node.gap_timeout() > SECOND * 15, "eight RTTs of node 3: {:?}", node.gap_timeout());
 }
 
 #[test]
