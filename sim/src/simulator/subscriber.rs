@@ -184,6 +184,9 @@ impl Subscriber {
         self.timeout = self.timeout.max(node.gap_timeout());
         // If the node learns of a forgotten sender again, the wait for its messages starts anew.
         self.delayed.retain(|origin, _| node.knows_sender(*origin));
+        if !self.delayed.is_empty() && node.extends_gap_timeout() {
+            self.delayed.values_mut().for_each(|delay| delay.extended_at = at);
+        }
         for event in events {
             if let Event::Delivered { id, .. } = event {
                 self.note_stamp(sent, *id);
@@ -316,15 +319,8 @@ impl Subscriber {
                 }
             }
         }
-        if self.delayed.is_empty() {
-            return Ok(());
-        }
-        let is_extended = node.extends_gap_timeout();
         let since = |then: u64| Duration::from_nanos(at - then.max(resumed_at));
-        for (origin, delay) in &mut self.delayed {
-            if is_extended {
-                delay.extended_at = at;
-            }
+        for (origin, delay) in &self.delayed {
             if since(delay.extended_at) > self.timeout * TIMEOUTS_MAX
                 || since(delay.since) > self.timeout * EXTENDED_TIMEOUTS_MAX + CATCH_UP_MAX
             {

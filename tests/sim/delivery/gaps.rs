@@ -62,6 +62,28 @@ fn gaps_match_evicted_messages() {
     }
 }
 
+/// The wait for a message is extended while the node has no live neighbour, also during a stall.
+#[test]
+fn wait_is_extended_during_stall() {
+    let mut simulation = started(Kind::Full, 2, 1);
+    let start = simulation.elapsed();
+    set_application(&mut simulation, 2, |it| it.stalled = start + secs(1)..start + secs(22));
+    let [lost, _] = [loss(1.0), Vec::new()].map(|faults| {
+        simulation.set_faults(faults);
+        let id = simulation.send(1, "a message", 1).unwrap();
+        simulation.run_for(millis(1) / 10).unwrap();
+        id
+    });
+    simulation.crash(1);
+    simulation.run_for(millis(20_500)).unwrap();
+    simulation.start(1);
+    simulation.run_for(secs(4)).unwrap();
+    assert_eq!(take_delivered(&mut simulation, 2), (vec![], vec![]));
+    simulation.run_for(secs(2)).unwrap();
+    let (messages, gaps) = take_delivered(&mut simulation, 2);
+    assert_eq!((messages.len(), gap_ranges(&gaps)), (1, vec![(lost, lost)]));
+}
+
 #[test]
 fn stalled_subscriber_gets_a_gap() {
     let mut simulation = retaining_1000();
