@@ -68,6 +68,7 @@ documents! {
     MessageSent: "send-message",
     LinesSent: "send-message N -",
     MessageList: "get-messages",
+    RetainedList: "get-retained",
     Followed: "follow-messages",
     MessageAwaited: "wait-message",
     Traces: "trace-message",

@@ -43,11 +43,11 @@ mod verbose;
 use args::{network_choice, strategy_options};
 use command::{
     add_node, aggregate_network, attach_node, compare_strategies, follow_messages, get_messages,
-    heal_network, inject_faults, kill_node, list_faults, list_members, list_networks, list_peers,
-    merge_results, new_key, open_network, open_playground, partition_network, pause_node,
-    plot_network, remove_node, resume_node, rewire_network, run_experiment, run_node, send_message,
-    set_strategy, set_value, show_network, simulate, start_network, start_node, status,
-    stop_network, trace_message, wait_message, wait_network, watch_network,
+    get_retained, heal_network, inject_faults, kill_node, list_faults, list_members, list_networks,
+    list_peers, merge_results, new_key, open_network, open_playground, partition_network,
+    pause_node, plot_network, remove_node, resume_node, rewire_network, run_experiment, run_node,
+    send_message, set_strategy, set_value, show_network, simulate, start_network, start_node,
+    status, stop_network, trace_message, wait_message, wait_network, watch_network,
 };
 pub use error::Error;
 use gossip_node::runtime::clock;
@@ -90,6 +90,8 @@ struct GlobalOptions {
     verbose: bool,
     /// When to use colours; auto uses them on terminals
     #[arg(long, global = true, value_name = "auto|always|never", default_value = "auto")]
+    // A released abbreviation that `send-message --clear` would make ambiguous.
+    #[arg(alias = "c")]
     color: output::Colour,
 }
 
@@ -141,6 +143,9 @@ enum Command {
     /// List a node's messages and the paths they took
     #[command(after_help = get_messages::EXAMPLES)]
     GetMessages(get_messages::Args),
+    /// List a node's retained values
+    #[command(after_help = get_retained::EXAMPLES)]
+    GetRetained(get_retained::Args),
     /// Stream a node's messages in order, or run a command for each
     #[command(after_help = follow_messages::EXAMPLES)]
     FollowMessages(follow_messages::Args),
@@ -401,6 +406,7 @@ fn dispatch(command: &Command, global: &Global) -> Result<(), Error> {
         Command::StopNetwork => stop_network::run(global),
         Command::SendMessage(args) => send_message::run(global, args),
         Command::GetMessages(args) => get_messages::run(global, args),
+        Command::GetRetained(args) => get_retained::run(global, args),
         Command::FollowMessages(args) => follow_messages::run(global, args),
         Command::RemoveNode(args) => remove_node::run(global, args),
         Command::AddNode(args) => add_node::run(global, args),

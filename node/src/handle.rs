@@ -8,11 +8,12 @@ use std::time::Duration;
 
 use crossbeam_channel::{Receiver, bounded};
 use gossip_protocol::{
-    DeliveryStatus, FaultRule, Keys, MemberInfo, MessageId, ParseTopicError, Query, Refused,
-    SecurityStatus, StartAt, Statistics, Status, Survey,
+    DeliveryStatus, FaultRule, Keys, MemberInfo, Message, MessageId, ParseTopicError, Query,
+    Refused, RetainError, SecurityStatus, StartAt, Statistics, Status, Survey,
 };
 
 use crate::control::{SURVEY_TIMEOUTS, StorageFailure, Unanswered};
+use crate::retained;
 use crate::runtime::admission::{ADMISSION_TIMEOUT, Texts, WaitPolicy};
 use crate::runtime::command_queue::{ANSWER_TIMEOUT, CommandQueue};
 use crate::runtime::readers::Reader;
@@ -63,6 +64,9 @@ pub enum Error {
     /// The thread of a subscription could not be started.
     #[error("cannot start a thread: {0}")]
     Thread(#[source] std::io::Error),
+    /// The retained message was not sent, because it has no topic or exceeds a limit.
+    #[error(transparent)]
+    Retain(#[from] RetainError),
 }
 
 impl From<Unanswered> for Error {
@@ -239,6 +243,57 @@ impl Handle {
         Ok(())
     }
 
+    /// Like [`Handle::send`], and makes the payload the retained value of its topic. Every node
+    /// keeps the value with the highest stamp, whatever else it evicts.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`Handle::send`], and [`Error::Retain`] if the topic is empty, or the values would
+    /// exceed 10,000 topics (by default) or 16 MiB.
+    pub fn send_retained(
+        &self,
+        topic: &str,
+        payload: impl AsRef<[u8]>,
+    ) -> Result<MessageId, Error> {
+        match payload.as_ref() {
+            [] => Err(Refused::Empty.into()),
+            payload => self.set_retained(topic, payload),
+        }
+    }
+
+    /// Deletes the retained value of a topic. The topic still counts against the limit.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`Handle::send_retained`].
+    pub fn clear_retained(&self, topic: &str) -> Result<MessageId, Error> {
+        self.set_retained(topic, &[])
+    }
+
+    fn set_retained(&self, topic: &str, payload: &[u8]) -> Result<MessageId, Error> {
+        loop {
+            let texts = Texts::new([payload], topic.parse()?, RELAYS, WaitPolicy::RefuseIfHeld);
+            match self.0.queue.admit_as(texts, true)??? {
+                (ids, _) if !ids.is_empty() => return Ok(ids[0]),
+                (_, None | Some(Refused::Full)) => {}
+                (_, Some(refused)) => return Err(refused.into()),
+            }
+        }
+    }
+
+    /// Returns the retained values that this node has on the topics that begin with `prefix`,
+    /// ordered by topic.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the node has stopped.
+    pub fn retained(&self, prefix: &str) -> Result<Vec<Message>, Error> {
+        Ok(retained::collect(|after| {
+            let prefix = prefix.to_owned();
+            self.0.queue.call(move |it| retained::page(&it.node, &prefix, after.as_ref()))
+        })?)
+    }
+
     fn send_one(
         &self,
         topic: &str,
@@ -280,6 +335,26 @@ impl Handle {
     /// The same as [`Handle::subscribe`].
     pub fn reader(&self, topic: Option<&str>, start: StartAt) -> Result<Reader, Error> {
         Ok(Reader::new(&self.0.queue, topic.map(str::parse).transpose()?, start, None)?)
+    }
+
+    /// Like [`Handle::subscribe_from`], for the topics that begin with `prefix`.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`Handle::subscribe`].
+    pub fn subscribe_prefix(&self, prefix: &str, start: StartAt) -> Result<Subscription, Error> {
+        Subscription::new(self.prefix_reader(prefix, start)?).map_err(Error::Thread)
+    }
+
+    /// Like [`Handle::reader`], for the topics that begin with `prefix`.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`Handle::subscribe`].
+    pub fn prefix_reader(&self, prefix: &str, start: StartAt) -> Result<Reader, Error> {
+        let mut reader = self.reader(Some(prefix), start)?;
+        reader.match_prefix();
+        Ok(reader)
     }
 
     /// Asks the cluster for its members. One that does not answer within three seconds is listed as

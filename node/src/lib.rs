@@ -72,6 +72,11 @@
 //! # }
 //! ```
 //!
+//! # Retained values
+//!
+//! [`Handle::send_retained`] sets the value of a topic, which every node keeps whatever else it
+//! evicts. [`Handle::retained`] lists the values, and [`StartAt::Retained`] follows them.
+//!
 //! # Strategies
 //!
 //! Messages are flooded by default. [`Builder::spreading`] selects another [`strategy`], which may be
@@ -98,6 +103,7 @@ pub mod http;
 mod key;
 #[cfg(any(feature = "control", feature = "metrics"))]
 mod listener;
+mod retained;
 pub mod runtime;
 #[cfg(feature = "storage")]
 mod storage;
@@ -108,11 +114,13 @@ pub use control::StorageFailure;
 /// The sans-IO core, with the types of all further options and reports.
 pub use gossip_protocol as protocol;
 pub use gossip_protocol::{
-    Batch, Cursor, Encryption, Gap, Item, Key, Keys, Limits, Message, MessageId, NodeId, Refused,
-    Stamp, StartAt, strategy,
+    Batch, Connectivity, Cursor, Encryption, Gap, Item, Key, Keys, Limits, Message, MessageId,
+    NodeId, Refused, RetainError, Stamp, StartAt, strategy,
 };
 pub use handle::{Error, Handle};
 pub use key::{read_keys, read_keys_from};
+#[doc(hidden)]
+pub use retained::SeenValues;
 pub use runtime::readers::Reader;
 pub use runtime::shutdown::ShutdownError;
 #[cfg(feature = "storage")]

@@ -22,6 +22,7 @@ pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -53,6 +54,8 @@ pub(crate) struct Contents {
     pub(crate) first: u64,
     /// Messages with contiguous indexes, each with its read mark.
     pub(crate) messages: Vec<(Vec<u8>, bool)>,
+    /// The retained values that were not among the messages at the last pruning, by index.
+    pub(crate) retained: BTreeMap<u64, Vec<u8>>,
 }
 
 /// The changes of one transaction, applied in the order of the fields.
@@ -71,13 +74,16 @@ pub(crate) struct Batch {
     pub(crate) messages: Vec<Vec<u8>>,
     /// Indexes to mark as read. Those that are not stored are ignored.
     pub(crate) read: Vec<u64>,
+    /// Sets entries of [`Contents::retained`], or deletes them with `None`.
+    pub(crate) retained: Vec<(u64, Option<Vec<u8>>)>,
 }
 
 impl Batch {
     /// Estimates the space that the batch needs.
     fn bytes(&self) -> usize {
         let evicted = self.prune.as_ref().map(|(_, evicted)| evicted);
-        self.messages.iter().chain(&self.identity).chain(evicted).map(Vec::len).sum()
+        let values = self.retained.iter().filter_map(|(_, value)| value.as_ref());
+        self.messages.iter().chain(&self.identity).chain(evicted).chain(values).map(Vec::len).sum()
     }
 }
 

@@ -20,10 +20,12 @@
 //! | [`FlowControl`] | Limits new messages with a send window and back-pressure |
 //! | [`Delivery`] | Reports gaps, counts holders, hands messages over, and expires old ones |
 //! | [`History`] | Tracks the catch-up after the start |
+//! | [`CatchUp`] | Tracks whether the node is up to date after an outage |
 //!
 //! Anti-entropy calls into recovery, and recovery into flow control, never the other way round.
 
 use anti_entropy::{AntiEntropy, Context};
+use catch_up::CatchUp;
 use delivery::Delivery;
 use downloads::Downloads;
 use flow_control::FlowControl;
@@ -45,6 +47,7 @@ use crate::ids::{MessageId, NodeId};
 use crate::time::Monotonic;
 
 mod anti_entropy;
+mod catch_up;
 mod chunk_set;
 mod dates;
 mod delivery;
@@ -92,6 +95,7 @@ pub(crate) struct Broadcast {
     /// Before this index, some peer has stored or refused each of this node's own messages.
     own_settled_before: u64,
     pub(crate) history: History,
+    catch_up: CatchUp,
     pub(crate) delivery: Option<Box<Delivery>>,
 }
 
@@ -142,6 +146,7 @@ impl Broadcast {
                 }
             }
         }
+        self.check_isolation(fx);
     }
 
     /// Runs the timers that have expired. `membership_ticked` is whether a membership timer just
@@ -201,6 +206,9 @@ impl Broadcast {
         self.transmit(fx);
         if self.history.is_fetching && self.missing() == 0 {
             self.history.on_fetched(self.store.messages.end);
+        }
+        if self.catch_up == CatchUp::Fetching && self.missing() == 0 {
+            self.catch_up = CatchUp::Done;
         }
     }
 
@@ -298,6 +306,7 @@ impl Broadcast {
             self.on_equal_summary(fx, from, before);
         }
         self.history.on_comparison(fx.now);
+        self.catch_up_by_summary(fx, from.node, summary);
     }
 
     pub(crate) fn on_ranges(&mut self, fx: &mut Effects, from: Sender, ranges: &Ranges) {
@@ -313,6 +322,7 @@ impl Broadcast {
         anti_entropy.on_offer(&mut cx, from.node, offer);
         self.expect_offered(fx, from.node, &offer.held);
         self.check_history(fx);
+        self.catch_up_by_offer(fx, from.node, offer);
     }
 
     pub(crate) fn on_back_pressure(&mut self, fx: &mut Effects, from: NodeId, frame: BackPressure) {

@@ -221,6 +221,12 @@ impl Node {
         self.broadcast.store.get(id).is_some()
     }
 
+    /// Returns the ids of the retained values, including cleared ones.
+    pub fn retained_ids(&self) -> impl Iterator<Item = MessageId> {
+        let store = &self.broadcast.store;
+        store.value_slots(0).filter_map(|slot| Some(store.at(slot)?.id))
+    }
+
     /// Returns whether the id is known, even if the message is no longer stored.
     pub fn knows(&self, id: MessageId) -> bool {
         self.broadcast.store.knows(id)

@@ -121,6 +121,7 @@
 //! Events report messages as they arrive, in any order. An application should [`Node::subscribe`]
 //! instead: [`Node::read`] yields each sender's messages in order, with a [`Stamp`] on which all
 //! nodes agree, and a [`Gap`] for any that are lost. [`Node::send_on`] gives a message a [`Topic`].
+//! [`Node::send_retained`] sets a value that outlasts eviction.
 //! [`Node::restore`] describes how a driver keeps the messages across restarts.
 //!
 //! # Shutting down
@@ -195,7 +196,7 @@ pub use config::{
     Timing, UDP_PAYLOAD_BYTES_MAX,
 };
 pub use ids::topic::{ParseTopicError, Topic};
-pub use report::delivery::{DeliveryStatus, Gap, Item, Message, Stamp};
+pub use report::delivery::{Connectivity, DeliveryStatus, Gap, Item, Message, RetainError, Stamp};
 pub use report::security::SecurityStatus;
 // For deriving statistics from the reports of older nodes, which send none. Not a stable API.
 #[doc(hidden)]

@@ -41,6 +41,7 @@ mod options;
 mod persistence;
 mod queries;
 mod report_once;
+mod retained;
 mod security;
 mod statistics;
 mod transport;
@@ -172,7 +173,7 @@ impl Node {
     ) {
         self.fx.set_time(now);
         // Check this first, so that a paused node does not mistake its pause for silent peers.
-        self.membership.detect_own_pause(&self.fx);
+        self.detect_own_pause();
         self.sync_layers();
         self.fx.counters.datagrams_received += 1;
         self.fx.counters.bytes_received += bytes.len() as u64;
@@ -348,6 +349,12 @@ impl Node {
         broadcast.on_rumor(fx, from, rumor, Some(&mut send_now));
     }
 
+    fn detect_own_pause(&mut self) {
+        if self.membership.detect_own_pause(&self.fx) {
+            self.broadcast.on_suspended(&self.fx);
+        }
+    }
+
     /// Reports link changes to broadcast, and signs of missing messages to membership.
     fn sync_layers(&mut self) {
         let changes = std::mem::take(&mut self.membership.changes);
@@ -377,7 +384,7 @@ impl Node {
     /// Runs the timers that have expired. Calling it early is harmless.
     pub fn tick(&mut self, now: Now) {
         self.fx.set_time(now);
-        self.membership.detect_own_pause(&self.fx);
+        self.detect_own_pause();
         let membership_ticked = self.membership.tick(&mut self.fx);
         if membership_ticked {
             self.fx.sessions.expire_keys(now.monotonic);

@@ -16,7 +16,7 @@ use crate::broadcast::store::{Moment, Record, Slot, Store};
 use crate::ids::set::IdRange;
 use crate::ids::topic::Topic;
 use crate::ids::{MessageId, Origin};
-use crate::report::delivery::{Gap, Item, Message, Stamp};
+use crate::report::delivery::{Connectivity, Gap, Item, Message, Stamp};
 use crate::time::{Monotonic, Now};
 
 mod cursor;
@@ -41,6 +41,11 @@ pub enum StartAt {
     Now,
     /// After the positions of an earlier subscription.
     Cursor(Cursor),
+    /// With the current [retained values](crate::Node::send_retained), and then their changes.
+    ///
+    /// There are no other messages and no gaps. The stamps on a topic only rise, and a value that is
+    /// replaced before it is read is skipped. A cleared value is a message with an empty payload.
+    Retained,
 }
 
 /// What one call of [`Node::read`](crate::Node::read) yields.
@@ -55,13 +60,17 @@ pub struct Batch {
     ///
     /// A position with sequence number 0 removes a sender that the node has forgotten.
     pub skipped: Vec<Position>,
+    /// The state after `items`, if it has changed and the subscription
+    /// [asked for it](Subscription::report_connectivity). It is not serialized.
+    #[serde(skip)]
+    pub connectivity: Option<Connectivity>,
 }
 
 impl Batch {
     /// Returns whether the subscription had nothing to read.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.items.is_empty() && self.skipped.is_empty()
+        self.items.is_empty() && self.skipped.is_empty() && self.connectivity.is_none()
     }
 }
 
@@ -69,6 +78,15 @@ impl Batch {
 #[derive(Debug, Default)]
 pub struct Subscription {
     topic: Option<Topic>,
+    /// Whether `topic` also matches the topics that begin with it.
+    is_prefix: bool,
+    /// For [`StartAt::Retained`], the lowest slot that has not been read.
+    next_value: Option<u64>,
+    reports_connectivity: bool,
+    /// The state that was reported last.
+    reported: Option<Connectivity>,
+    /// Whether the last batch left nothing to read.
+    is_drained: bool,
     cursor: Cursor,
     /// Skipped positions not yet reported to the consumer.
     skipped: Cursor,
@@ -126,6 +144,7 @@ impl Subscription {
         let new = Self { topic, live_from: store.messages.end, ..Self::default() };
         match start {
             StartAt::Beginning => new,
+            StartAt::Retained => Self { next_value: Some(0), ..new },
             StartAt::Cursor(cursor) => {
                 let unverified = cursor.positions().map(|position| position.id.origin).collect();
                 Self { cursor, unverified, ..new }
@@ -154,6 +173,33 @@ impl Subscription {
         }
     }
 
+    /// Makes the subscription's topic match every topic that begins with it.
+    pub fn match_prefix(&mut self) {
+        self.is_prefix = true;
+    }
+
+    /// Makes batches report the current [`Connectivity`], and then its changes.
+    /// [`Connectivity::CaughtUp`] follows the messages and gaps of the catch-up.
+    pub fn report_connectivity(&mut self) {
+        self.reports_connectivity = true;
+    }
+
+    /// Returns the state to report after the last batch, if any.
+    pub(crate) fn take_change(
+        &mut self,
+        broadcast: &Broadcast,
+        state: impl FnOnce() -> Connectivity,
+    ) -> Option<Connectivity> {
+        let state =
+            self.reports_connectivity.then(state).filter(|it| Some(*it) != self.reported)?;
+        let awaits_gaps = || self.next_value.is_none() && broadcast.awaits_messages();
+        if state == Connectivity::CaughtUp && (!self.is_drained || awaits_gaps()) {
+            return None;
+        }
+        self.reported = Some(state);
+        self.reported
+    }
+
     /// Skips the messages that are older than `age` at `now`, as [`StartAt::Now`] does for those
     /// that are older than the node's last input.
     #[doc(hidden)]
@@ -165,7 +211,9 @@ impl Subscription {
         let (entries, batch) = self.advance(now, broadcast, senders_max);
         let items = entries.into_iter().map(|entry| match entry {
             Entry::Gap(gap) => Item::Gap(gap),
-            Entry::Message(record, slot) => Item::Message(self.message(broadcast, record, slot)),
+            Entry::Message(record, slot) => {
+                Item::Message(to_message(record, self.is_replayed(broadcast, record, slot)))
+            }
         });
         Batch { items: items.collect(), ..batch }
     }
@@ -180,15 +228,42 @@ impl Subscription {
         let (mut entries, mut batch) = (Vec::new(), Batch::default());
         // The consumer applies skipped positions after a batch's items. So those left over from
         // earlier batches must be reported before any new item.
-        if self.skipped.positions().len() == 0
-            && !broadcast.history.holds_subscriptions(now.monotonic)
+        if self.skipped.positions().len() > 0
+            || broadcast.history.holds_subscriptions(now.monotonic)
         {
+            self.is_drained = false;
+        } else if let Some(first) = self.next_value {
+            self.is_drained = self.read_values(&broadcast.store, first, &mut entries);
+        } else {
             self.find_pending(broadcast);
             self.merge(now, broadcast, &mut entries);
             self.prune(broadcast, senders_max);
+            self.is_drained = self.pending.is_empty();
         }
         batch.skipped.extend(std::iter::from_fn(|| self.skipped.pop_first()).take(SKIPPED_MAX));
         (entries, batch)
+    }
+
+    /// Reads the retained values from slot `first` on, and returns whether all fitted the batch. A
+    /// new value has a later slot than the one that it replaces, so one position is enough.
+    fn read_values<'a>(
+        &mut self,
+        store: &'a Store,
+        first: u64,
+        entries: &mut Vec<Entry<'a>>,
+    ) -> bool {
+        let mut bytes = 0;
+        for slot in store.value_slots(first) {
+            if entries.len() == STEPS_MAX || bytes >= BATCH_BYTES {
+                return false;
+            }
+            self.next_value = Some(slot.0 + 1);
+            if let Some(record) = store.at(slot).filter(|it| self.matches(content(it).0)) {
+                bytes += record.payload().len();
+                entries.push(Entry::Message(record, slot));
+            }
+        }
+        true
     }
 
     /// Once the cursor is a tenth above `senders_max`, drops the oldest of the senders that the node
@@ -375,23 +450,38 @@ impl Subscription {
         old.map(|date| date.sequence).filter(|last| *last >= sequence).max()
     }
 
+    /// The marker of a cleared value is skipped like a message on another topic.
     fn wants(&self, record: &Record) -> bool {
-        self.topic.as_ref().is_none_or(|topic| topic.as_str() == record.first_copy().topic())
+        let (topic, payload) = content(record);
+        !payload.is_empty() && self.matches(topic)
     }
 
-    fn message(&self, broadcast: &Broadcast, record: &Record, slot: Slot) -> Message {
-        Message {
-            id: record.id,
-            stamp: Stamp { time: record.first_copy().stamp(), id: record.id },
-            topic: Topic::from_checked(record.first_copy().topic()),
-            payload: record.payload().to_vec(),
-            sent_at: record.sent_at,
-            received_at: record.received_at,
-            replayed: self.is_replayed(broadcast, record, slot),
-        }
+    fn matches(&self, topic: &str) -> bool {
+        let rest = self.topic.as_ref().map_or(Some(""), |it| topic.strip_prefix(it.as_str()));
+        rest.is_some_and(|rest| self.is_prefix || rest.is_empty())
     }
 
     pub(crate) fn is_replayed(&self, broadcast: &Broadcast, record: &Record, slot: Slot) -> bool {
         slot.0 < self.live_from || (record.repaired && broadcast.history.includes(slot))
+    }
+}
+
+/// Returns the topic and the payload as a consumer sees them. The payload of a marker is empty.
+#[inline]
+pub(crate) fn content(record: &Record) -> (&str, &[u8]) {
+    let copy = record.first_copy();
+    copy.retained().unwrap_or_else(|| (copy.topic(), copy.payload))
+}
+
+pub(crate) fn to_message(record: &Record, replayed: bool) -> Message {
+    let (topic, payload) = content(record);
+    Message {
+        id: record.id,
+        stamp: Stamp { time: record.first_copy().stamp(), id: record.id },
+        topic: Topic::from_checked(topic),
+        payload: payload.to_vec(),
+        sent_at: record.sent_at,
+        received_at: record.received_at,
+        replayed,
     }
 }

@@ -47,6 +47,7 @@ mod member;
 mod pcapng;
 mod quiescence;
 mod regions;
+mod retained;
 mod secrecy;
 mod security;
 mod subscriber;

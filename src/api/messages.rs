@@ -77,7 +77,38 @@ pub(crate) struct Message {
     pub(crate) paths: Vec<Path>,
 }
 
-/// A message or a gap in a subscription. Each is printed on its own line.
+/// The retained values of a node.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct RetainedList {
+    /// The node that was asked.
+    pub(crate) node: NodeId,
+    /// Whether it had caught up with a neighbour. If not, the command exits with 1.
+    pub(crate) caught_up: bool,
+    /// The values, ordered by topic.
+    pub(crate) values: Vec<RetainedValue>,
+}
+
+/// The retained message with the highest stamp on its topic.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct RetainedValue {
+    /// The topic.
+    pub(crate) topic: String,
+    #[serde(flatten)]
+    pub(crate) text: Text,
+    /// The whole payload in Base64 (RFC 4648); absent if `text_exact` is true.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) payload_base64: Option<String>,
+    /// The message id, such as `8.1`.
+    pub(crate) id: String,
+    /// The node that sent the message.
+    pub(crate) origin: NodeId,
+    /// The order stamp, which is the same on all nodes. Compare stamps as text.
+    pub(crate) stamp: String,
+    /// When the origin accepted the message, by the origin's clock.
+    pub(crate) sent_at: String,
+}
+
+/// An event in a subscription. Each is printed on its own line.
 #[derive(Debug, Serialize, JsonSchema)]
 #[serde(tag = "event", rename_all = "snake_case")]
 pub(crate) enum Followed {
@@ -109,6 +140,21 @@ pub(crate) enum Followed {
         #[serde(flatten)]
         gap: Gap,
     },
+    /// A retained value was deleted. Only with `--from retained`.
+    Cleared {
+        /// The id of the message that deleted it.
+        id: String,
+        /// The topic.
+        topic: String,
+        /// The node that sent that message.
+        origin: NodeId,
+        /// The order stamp of that message.
+        stamp: String,
+    },
+    /// The node is unreachable or may be missing messages. Only with `--connectivity`.
+    CutOff,
+    /// The follower is up to date. Only with `--connectivity`.
+    CaughtUp,
 }
 
 /// Consecutive messages of one sender that were missed.

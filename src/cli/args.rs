@@ -22,6 +22,7 @@ pub(crate) mod node_options;
 pub(crate) mod security;
 pub(crate) mod strategy_options;
 pub(crate) mod timeout;
+pub(crate) mod topics;
 pub(crate) mod topology_choice;
 
 /// The maximum length of a network name, which becomes a directory name.

@@ -7,6 +7,7 @@ pub(crate) mod check_node;
 pub(crate) mod compare_strategies;
 pub(crate) mod follow_messages;
 pub(crate) mod get_messages;
+pub(crate) mod get_retained;
 pub(crate) mod heal_network;
 pub(crate) mod inject_faults;
 pub(crate) mod kill_node;

@@ -26,7 +26,10 @@ const GROUPS: [(&str, &[&str]); 9] = [
             "stop-network",
         ],
     ),
-    ("Messages", &["send-message", "get-messages", "follow-messages", "wait-message"]),
+    (
+        "Messages",
+        &["send-message", "get-messages", "get-retained", "follow-messages", "wait-message"],
+    ),
     (
         "Inspect",
         &[

@@ -5,7 +5,9 @@ use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
 use gossip_node::control::client::Error;
-use gossip_node::control::payloads::{Excerpt, ExcerptSubscription, Follower, PayloadClient};
+use gossip_node::control::payloads::{
+    Excerpt, ExcerptSubscription, FollowOptions, Follower, PayloadClient,
+};
 use gossip_node::control::{Request, Response, Token};
 use gossip_protocol::{StartAt, Topic};
 
@@ -40,13 +42,13 @@ impl Client {
     }
 
     /// Turns the connection into a subscription to messages.
-    pub(crate) fn follow_since(
+    pub(crate) fn follow_with(
         self,
         topic: Option<Topic>,
         start: &StartAt,
-        since: Option<Duration>,
+        options: FollowOptions,
     ) -> Result<Option<Follower>, Error> {
-        self.0.follow_since(topic, start, since)
+        self.0.follow_with(topic, start, options)
     }
 }
 

@@ -25,6 +25,7 @@ mod paths;
 mod plan;
 mod repair;
 mod replays;
+mod retained;
 mod send_window;
 mod soak;
 mod strategies;
@@ -109,6 +110,7 @@ fn random_faults() {
             "mixed-limits",
             "drains",
             "short-lived-senders",
+            "retained-values",
         ];
         let hazards = hazards::enabled_except(&newer_hazards);
         REGRESSION_SEEDS_WITH_HOSTS.into_iter().for_each(|seed| run(seed, &hazards));

@@ -48,11 +48,13 @@ impl Builder {
         let saved = contents.first..contents.first + contents.messages.len() as u64;
         let (now, evicted) = (runtime.clock.now(), contents.evicted.as_deref());
         let restored = runtime.node.restore(now, evicted, contents.first, contents.messages);
+        let values = contents.retained.keys().copied().collect();
+        let restored = restored.and_then(|()| runtime.node.restore_retained(contents.retained));
         restored.map_err(|error| corrupt(error.to_string()))?;
         runtime.node.restore_clock(now, &identity.clock);
         // The incarnation must be on disk before any message uses it.
         directory.commit(&Batch { identity: Some(identity.encode()), ..Batch::default() })?;
-        let opened = runtime.open_storage(directory, identity, saved);
+        let opened = runtime.open_storage(directory, identity, saved, values);
         opened.map_err(|error| runtime::Error::Io("start the storage thread", error))?;
         Ok(runtime)
     }

@@ -11,8 +11,8 @@
 use std::time::Duration;
 
 use gossip_protocol::{
-    Batch, DeliveryStatus, Event, Gap, Holding, MessageId, Position, Refused, SecurityStatus,
-    Topic, TrafficCounters, TransportStatus, Wall,
+    Batch, DeliveryStatus, Event, Gap, Holding, MessageId, Position, Refused, RetainError,
+    SecurityStatus, Topic, TrafficCounters, TransportStatus, Wall,
 };
 use serde::{Deserialize, Serialize};
 
@@ -36,6 +36,13 @@ pub const EXCERPT_BYTES_MAX: usize = SHORT_BYTES_MAX;
 /// The named request for [`StorageFailure::ids`] of the previous response on the same connection.
 pub(super) const UNSAVED: &str = "unsaved";
 
+/// The named request that makes the next send on the same connection a retained one.
+pub(super) const RETAIN: &str = "retain";
+/// The named request for the retained values with a prefix that follow a topic.
+pub(crate) const RETAINED: &str = "retained";
+/// The named request for the node's [`Connectivity`](gossip_protocol::Connectivity).
+pub(crate) const CONNECTIVITY: &str = "connectivity";
+
 /// The longest that a node waits for replicas in one request.
 pub(super) const REPLICAS_WAIT_MAX: Duration = Duration::from_secs(20);
 /// How long a node waits for a subscription's next items before it answers with none.
@@ -46,14 +53,21 @@ pub const CURSOR_SENDERS_MAX: usize = 1_000_000;
 /// The name of the request that sets the [`FollowOptions`] of a connection.
 pub(crate) const FOLLOW_OPTIONS: &str = "follow-options";
 
-/// What a client asks of the subscription that it is about to begin.
+/// What a client asks of the subscription that it is about to begin. Not a stable API.
+#[doc(hidden)]
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct FollowOptions {
+pub struct FollowOptions {
     /// Whether the client understands positions with sequence number 0, which remove a sender from
     /// its cursor. Release 0.1.1 would save them in a cursor file that it then cannot read.
     pub(crate) prunes_cursor: bool,
     /// Skips the messages that were sent before the host reached this uptime.
-    pub(crate) since: Option<Duration>,
+    pub since: Option<Duration>,
+    /// Whether the topic is a prefix.
+    pub is_prefix: bool,
+    /// Whether a `Named` response with the batch's connectivity precedes a batch that has one.
+    pub reports_connectivity: bool,
+    /// Whether the subscription is to the retained values.
+    pub(crate) is_retained: bool,
 }
 
 /// A response whose payloads are cut to [`EXCERPT_BYTES_MAX`].
@@ -173,4 +187,6 @@ pub(crate) enum PayloadResponse {
     Security(SecurityStatus),
     /// `None` if the node does not know the request.
     Named(Option<Fields>),
+    /// Only after [`RETAIN`].
+    NotRetainable(RetainError),
 }

@@ -19,7 +19,7 @@ use crate::listener::{Listening, STACK_BYTES, listen};
 
 mod payloads;
 
-pub(crate) use payloads::{PayloadService, ReadBatch, Sent, Upload};
+pub(crate) use payloads::{PayloadService, ReadBatch, SendOptions, Sent, Upload};
 
 /// The maximum number of unauthenticated connections. At the limit the oldest is closed, so that a
 /// client without the token (a stranger) cannot lock others out.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crossbeam_channel::Sender;
-use gossip_protocol::{MessageId, Monotonic, Node, Now, Refused, Topic};
+use gossip_protocol::{MessageId, Monotonic, Node, Now, Refused, RetainError, Topic};
 
 #[cfg(any(test, feature = "control"))]
 use crate::control::SHORT_BYTES_MAX;
@@ -58,6 +58,8 @@ pub(crate) struct Texts {
     pub(crate) topic: Topic,
     pub(crate) relays: u8,
     pub(crate) policy: WaitPolicy,
+    /// Present if the messages are retained. It gets the errors that [`Refused`] has no variant for.
+    pub(crate) retain: Option<Sender<RetainError>>,
 }
 
 impl Texts {
@@ -68,7 +70,7 @@ impl Texts {
         policy: WaitPolicy,
     ) -> Self {
         let payloads = payloads.into_iter().take(TEXTS_MAX).map(Into::into).collect();
-        Self { payloads, shared: None, topic, relays, policy }
+        Self { payloads, shared: None, topic, relays, policy, retain: None }
     }
 
     fn first(&self) -> Option<&[u8]> {
@@ -94,8 +96,22 @@ impl QueuedRequest {
     fn accept(&mut self, now: Now, node: &mut Node) -> Option<Refused> {
         let mut is_first = true;
         while let Some(payload) = self.texts.first() {
-            let Texts { payloads, topic, relays, .. } = &self.texts;
-            let sent = if std::mem::take(&mut is_first) {
+            let Texts { payloads, topic, relays, retain, .. } = &self.texts;
+            let is_first = std::mem::take(&mut is_first);
+            let sent = if let Some(errors) = retain {
+                if !is_first && node.send_window_for(now, payload.len()) == 0 {
+                    return None;
+                }
+                match node.send_retained(now, topic, payload, *relays) {
+                    Ok(id) => Ok((id, 1)),
+                    Err(RetainError::Refused(refused)) => Err(refused),
+                    Err(error) => {
+                        // The client may have hung up.
+                        let _ = errors.try_send(error);
+                        return Some(Refused::Full);
+                    }
+                }
+            } else if is_first {
                 node.send_anyway_on(now, topic, payload, *relays).map(|id| (id, 1))
             } else {
                 let (contiguous, _) = payloads.as_slices();

@@ -280,8 +280,7 @@ fn resend_untransmitted(now: Now, old: &Node, new: &mut Node) {
     let (unsent, sent): (Vec<_>, Vec<_>) =
         own.into_iter().partition(|it| !had_session || it.copies_sent + it.repairs_sent == 0);
     for message in unsent {
-        let topic = old.topic(message.id).unwrap_or_default();
-        match new.send_anyway_on(now, &topic, &message.payload, message.relays) {
+        match new.resend(now, old, message.id) {
             Ok(id) => warn!(before = %message.id, %id, "sent a message again with a new id"),
             Err(why) => error!(id = %message.id, %why, "lost a message with the old number"),
         }

@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
-use gossip_protocol::{Node, Query, Survey};
+use gossip_protocol::{Node, Query, RetainError, Survey};
 use rustix::net::{SendFlags, sendto};
 
 use super::admission::{Admitted, SEND_TIMEOUT, Texts};
@@ -179,6 +179,22 @@ impl CommandQueue {
             runtime.admission.put(clock::monotonic(), texts, reply, &runtime.node);
         })?;
         self.wait(&answer, SEND_TIMEOUT)
+    }
+
+    /// Like [`CommandQueue::admit`], as retained messages if `retains` is set. If a limit ends the
+    /// request after some were accepted, the reply asks for the rest again, which then fails.
+    pub(crate) fn admit_as(
+        &self,
+        texts: Texts,
+        retains: bool,
+    ) -> Result<Result<Admitted, RetainError>, Unanswered> {
+        let (retain, errors) = retains.then(|| bounded(1)).unzip();
+        let admitted = self.admit(Texts { retain, ..texts })?;
+        Ok(match (errors.and_then(|errors| errors.try_recv().ok()), admitted) {
+            (Some(error), Ok((ids, _))) if ids.is_empty() => Err(error),
+            (Some(_), Ok((ids, _))) => Ok(Ok((ids, None))),
+            (_, admitted) => Ok(admitted),
+        })
     }
 
     /// Starts a survey. The reply is `None` if the node is busy.

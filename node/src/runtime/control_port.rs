@@ -21,9 +21,12 @@ use super::{Error, Runtime, State, bind_error, replicas};
 use crate::control::activity::ACTIVITY;
 use crate::control::cluster::{ClusterService, PENDING_INTERVAL};
 use crate::control::fields::Fields;
-use crate::control::payloads::{Excerpt, PayloadResponse, Permit, Permits, READ_WAIT};
-use crate::control::server::{self, PayloadService, ReadBatch, Sent, Service, Upload};
+use crate::control::payloads::{
+    CONNECTIVITY, Excerpt, FollowOptions, PayloadResponse, Permit, Permits, READ_WAIT, RETAINED,
+};
+use crate::control::server::{self, PayloadService, ReadBatch, SendOptions, Sent, Service, Upload};
 use crate::control::{Request, Response, SURVEY_TIMEOUTS, Token, Unanswered};
+use crate::retained;
 
 /// The most texts taken from a [`Request::Send`].
 const SEND_REQUEST_TEXTS_MAX: usize = 1_024;
@@ -102,6 +105,11 @@ impl Runtime {
             ACTIVITY => {
                 let recorder = self.recorder.get_or_insert_with(|| Recorder::new(&self.node));
                 Fields::of(&recorder.activity(&self.node, fields.decode()?))
+            }
+            CONNECTIVITY => Fields::of(&Some(self.node.connectivity())),
+            RETAINED => {
+                let (prefix, after): (String, Option<Topic>) = fields.decode()?;
+                Fields::of(&retained::page(&self.node, &prefix, after.as_ref()))
             }
             "statistics" => Fields::of(&self.node.statistics()),
             "highest-stamp" => Fields::of(&self.node.highest_stamp()),
@@ -268,14 +276,16 @@ impl PayloadService for ControlPort {
         Err(Refused::TooLong { bytes, bytes_max })
     }
 
-    fn send(&self, upload: Arc<Upload>, topic: &Topic, relays: u8) -> Result<Sent, Unanswered> {
+    fn send(&self, upload: Arc<Upload>, options: SendOptions) -> Result<Sent, Unanswered> {
+        let SendOptions { topic, relays, retains } = options;
         let no_payloads =
-            Texts::new(Vec::<Vec<u8>>::new(), topic.clone(), relays, WaitPolicy::RefuseIfHeld);
-        self.queue.admit(Texts { shared: Some(upload), ..no_payloads })
+            Texts::new(Vec::<Vec<u8>>::new(), topic, relays, WaitPolicy::RefuseIfHeld);
+        self.queue.admit_as(Texts { shared: Some(upload), ..no_payloads }, retains)
     }
 
-    fn send_texts(&self, texts: Vec<String>, topic: Topic, relays: u8) -> Result<Sent, Unanswered> {
-        self.queue.admit(Texts::new(texts, topic, relays, WaitPolicy::RefuseIfHeld))
+    fn send_texts(&self, texts: Vec<String>, options: SendOptions) -> Result<Sent, Unanswered> {
+        let SendOptions { topic, relays, retains } = options;
+        self.queue.admit_as(Texts::new(texts, topic, relays, WaitPolicy::RefuseIfHeld), retains)
     }
 
     fn replicas(&self, id: MessageId, wanted: u64, timeout: Duration) -> Result<u64, Unanswered> {
@@ -287,9 +297,15 @@ impl PayloadService for ControlPort {
         &self,
         topic: Option<Topic>,
         start: StartAt,
-        since: Option<Duration>,
+        options: &FollowOptions,
     ) -> Result<ReadBatch<'_>, Unanswered> {
-        let mut reader = Reader::new(&self.queue, topic, start, since)?;
+        let mut reader = Reader::new(&self.queue, topic, start, options.since)?;
+        if options.is_prefix {
+            reader.match_prefix();
+        }
+        if options.reports_connectivity {
+            reader.report_connectivity();
+        }
         // Return the first batch without waiting, because the client needs it to save its position.
         let read = move || {
             let start = reader.take_start().map(Into::into);

@@ -26,6 +26,9 @@ use crate::storage::{Batch, DataDir, Identity, StorageError};
 
 #[cfg(test)]
 mod tests;
+mod values;
+
+use values::SavedValues;
 
 /// How long changes that no sender waits for may accumulate. The delay is safe because peers have
 /// the messages too.
@@ -54,6 +57,7 @@ pub(super) struct Journal {
     worker: JoinHandle<()>,
     /// The indexes of the messages on disk.
     saved: Range<u64>,
+    values: SavedValues,
     /// The transaction in progress: what `saved` becomes, and the read marks in it.
     writing: Option<(Range<u64>, Vec<u64>)>,
     /// When the latest transaction began.
@@ -84,14 +88,17 @@ struct Reply {
 }
 
 impl Runtime {
-    /// Starts saving to `directory`, which holds `identity` and the messages at `saved`.
+    /// Starts saving to `directory`, which holds `identity`, the messages at `saved`, and the
+    /// retained values with the indexes `values`.
     pub(crate) fn open_storage(
         &mut self,
         directory: DataDir,
         identity: Identity,
         saved: Range<u64>,
+        values: BTreeSet<u64>,
     ) -> io::Result<()> {
-        let journal = Journal::open(directory, identity, saved, Arc::downgrade(&self.queue))?;
+        let mut journal = Journal::open(directory, identity, saved, Arc::downgrade(&self.queue))?;
+        journal.values = SavedValues::new(values, journal.saved.start);
         self.journal = Some(Box::new(journal));
         self.admission.is_durable = true;
         self.node.report_storage(Ok(()));
@@ -132,6 +139,7 @@ impl Journal {
             results,
             worker: thread::Builder::new().name("storage".into()).spawn(run)?,
             saved,
+            values: SavedValues::default(),
             writing: None,
             written_at: Monotonic(0),
             unsaved_since: None,
@@ -265,6 +273,9 @@ impl Journal {
             saved.end += 1;
             batch.messages.push(message);
         }
+        if batch.prune.is_some() {
+            batch.retained = self.values.changes(node, &saved);
+        }
         // The marks of messages that are not saved yet wait for a later transaction.
         let later = self.read.split_off(&saved.end);
         batch.read = std::mem::replace(&mut self.read, later).into_iter().collect();
@@ -283,6 +294,7 @@ impl Journal {
 
     fn on_written(&mut self, result: Result<(), String>) {
         let Some((saved, read)) = self.writing.take() else { return };
+        self.values.on_written(result.is_err());
         self.set_error(result.err());
         if self.error.is_none() {
             self.saved = saved;

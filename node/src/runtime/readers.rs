@@ -12,6 +12,7 @@ use gossip_protocol::{Batch, Monotonic, Node, Now, StartAt, Subscription, Topic,
 use super::clock;
 use super::command_queue::{ANSWER_TIMEOUT, CommandQueue};
 use crate::control::Unanswered;
+use crate::retained::SeenValues;
 
 /// The time at which a stopped node is read. It is past every deadline, so that a subscription does
 /// not wait for a catch-up that cannot happen.
@@ -26,6 +27,9 @@ pub struct Reader {
     subscription: Option<Subscription>,
     /// For [`StartAt::Now`], the initial batch, which carries the starting position.
     start: Option<Batch>,
+    /// Present for [`StartAt::Retained`].
+    seen: Option<SeenValues>,
+    reports_connectivity: bool,
     return_to: Sender<(Subscription, RawBatch)>,
     returned: Receiver<(Subscription, RawBatch)>,
     /// The loop holds a weak reference to this, to detect that the reader has been dropped.
@@ -80,6 +84,7 @@ impl Reader {
         start: StartAt,
         since: Option<Duration>,
     ) -> Result<Self, Unanswered> {
+        let seen = (start == StartAt::Retained).then(SeenValues::default);
         let (subscription, start) = queue.call(move |runtime| {
             let is_from_now = start == StartAt::Now;
             let mut subscription = runtime.node.subscribe(topic, start);
@@ -98,10 +103,23 @@ impl Reader {
             queue: Arc::clone(queue),
             subscription,
             start,
+            seen,
+            reports_connectivity: false,
             return_to,
             returned,
             alive: Arc::new(()),
         })
+    }
+
+    /// Makes the topic a prefix. Call it before the first read.
+    pub(crate) fn match_prefix(&mut self) {
+        self.subscription.iter_mut().for_each(Subscription::match_prefix);
+    }
+
+    /// Makes [`Batch::connectivity`] report whether the node is cut off or has caught up: first the
+    /// current state, and then its changes.
+    pub fn report_connectivity(&mut self) {
+        self.reports_connectivity = true;
     }
 
     /// Returns the first batch of [`StartAt::Now`] without waiting, even if it is empty.
@@ -109,10 +127,12 @@ impl Reader {
         self.start.take()
     }
 
-    /// Returns the next items, or an empty batch after `timeout`. Returns `None` once the node has
-    /// stopped and everything that it stored has been read.
+    /// Returns the next items, or an empty batch after `timeout` at the latest. Returns `None` once
+    /// the node has stopped and everything that it stored has been read.
     pub fn read(&mut self, timeout: Duration) -> Option<Batch> {
-        self.read_raw(timeout, false).map(|raw| raw.batch)
+        let mut batch = self.read_raw(timeout, false)?.batch;
+        self.seen.iter_mut().for_each(|seen| seen.filter(&mut batch.items));
+        Some(batch)
     }
 
     /// Like [`Reader::read`]. If `encodes` is set, the loop returns the items already encoded. The
@@ -121,7 +141,10 @@ impl Reader {
         if let Some(batch) = self.take_start().filter(|batch| !batch.is_empty()) {
             return Some(batch.into());
         }
-        if let Some(subscription) = self.subscription.take() {
+        if let Some(mut subscription) = self.subscription.take() {
+            if self.reports_connectivity {
+                subscription.report_connectivity();
+            }
             let (return_to, reader) = (self.return_to.clone(), Arc::downgrade(&self.alive));
             let loan = Loan { subscription, encodes, raw: RawBatch::default(), return_to, reader };
             // If this fails, the loan is dropped, which returns the subscription at once.

@@ -5,13 +5,14 @@
 //! | `meta` | 0, 1, 2 | the first and the end index; the identity; the eviction record |
 //! | `messages` | the index after the row's last message | messages, each after its `u32` length |
 //! | `marks` | index / 1024 | a bitmap of read marks |
+//! | `retained` | index | a retained value. The table is created with its first row |
 //!
 //! Pruning deletes whole rows. The first index hides what remains of a partly pruned one.
 
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::ops::{Bound, Range, RangeBounds};
 
-use redb::{ReadTransaction, ReadableTable, TableDefinition, WriteTransaction};
+use redb::{ReadTransaction, ReadableTable, TableDefinition, TableError, WriteTransaction};
 
 use super::error::ErrorCause;
 use super::row::{self, Rows};
@@ -20,6 +21,7 @@ use super::{Batch, Contents};
 const META: TableDefinition<u64, &[u8]> = TableDefinition::new("meta");
 const MESSAGES: TableDefinition<u64, &[u8]> = TableDefinition::new("messages");
 const MARKS: TableDefinition<u64, &[u8]> = TableDefinition::new("marks");
+const RETAINED: TableDefinition<u64, &[u8]> = TableDefinition::new("retained");
 
 const BOUNDS_KEY: u64 = 0;
 const IDENTITY_KEY: u64 = 1;
@@ -69,7 +71,20 @@ pub(super) fn load(transaction: &ReadTransaction) -> Result<Contents, ErrorCause
     }
 
     let (identity, evicted) = (row::get(&meta, IDENTITY_KEY)?, row::get(&meta, EVICTED_KEY)?);
-    Ok(Contents { identity, evicted, first: bounds.start, messages })
+    let retained = load_retained(transaction)?;
+    Ok(Contents { identity, evicted, first: bounds.start, messages, retained })
+}
+
+fn load_retained(transaction: &ReadTransaction) -> Result<BTreeMap<u64, Vec<u8>>, ErrorCause> {
+    let table = match transaction.open_table(RETAINED) {
+        Err(TableError::TableDoesNotExist(_)) => return Ok(BTreeMap::new()),
+        table => table?,
+    };
+    let rows = table.iter()?.map(|entry| {
+        let (index, stored) = entry?;
+        Ok((index.value(), row::body(index.value(), stored.value())?.to_vec()))
+    });
+    rows.collect()
 }
 
 pub(super) fn apply(transaction: &WriteTransaction, batch: &Batch) -> Result<(), ErrorCause> {
@@ -88,6 +103,15 @@ pub(super) fn apply(transaction: &WriteTransaction, batch: &Batch) -> Result<(),
     }
     log.write(batch.first, &batch.messages)?;
     log.mark(&batch.read)?;
+    if !batch.retained.is_empty() {
+        let mut table = transaction.open_table(RETAINED)?;
+        for (index, value) in &batch.retained {
+            match value {
+                Some(value) => row::put(&mut table, *index, value.clone())?,
+                None => drop(table.remove(index)?),
+            }
+        }
+    }
     put_bounds(&mut meta, &log.bounds)
 }
 

@@ -194,6 +194,10 @@ impl Contents {
             let pruned = self.first.saturating_sub(batch.first) as usize;
             self.messages.extend(batch.messages.iter().skip(pruned).map(|m| (m.clone(), false)));
         }
+        for (index, value) in batch.retained.iter().cloned() {
+            self.retained.remove(&index);
+            self.retained.extend(value.map(|value| (index, value)));
+        }
         for &index in &batch.read {
             if (self.first..self.end()).contains(&index) {
                 self.messages[(index - self.first) as usize].1 = true;
@@ -217,5 +221,8 @@ pub(super) fn appending(rng: &mut Xoshiro256PlusPlus, contents: &Contents, count
         first,
         messages: (0..count).map(|_| bytes(rng, 300)).collect(),
         read: (0..count / 2).map(|_| rng.random_range(contents.first..first + count)).collect(),
+        retained: (0..count / 4)
+            .map(|n| (n, rng.random_bool(0.7).then(|| bytes(rng, 60))))
+            .collect(),
     }
 }

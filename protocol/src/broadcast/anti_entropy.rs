@@ -162,6 +162,11 @@ impl AntiEntropy {
         self.comparisons.remove(&node);
     }
 
+    /// Returns whether a listing to `node` awaits its answer.
+    pub(super) fn is_listing(&self, node: NodeId) -> bool {
+        self.comparisons.get(&node).is_some_and(|it| it.listing.is_some())
+    }
+
     /// Compares all ids with all peers again, until nothing is left to fetch.
     pub(super) fn forget_agreements(&mut self) {
         self.comparisons.clear();

@@ -153,9 +153,11 @@ impl Broadcast {
     }
 
     /// Refuses a new message that is older than the retention age, and returns whether it did.
-    /// Eviction is in arrival order, so it would otherwise live on behind younger messages.
+    /// Eviction is in arrival order, so it would otherwise live on behind younger messages. Retained
+    /// values do not expire.
     pub(super) fn refuse_if_expired(&mut self, fx: &mut Effects, rumor: &Rumor<'_>) -> bool {
-        let is_expired = self.retention_age().is_some_and(|age_max| rumor.age() > age_max);
+        let is_expired = self.retention_age().is_some_and(|age_max| rumor.age() > age_max)
+            && !self.store.is_new_value(rumor);
         if is_expired {
             self.refuse(fx, rumor);
         }
@@ -383,5 +385,27 @@ impl Broadcast {
         let known: Vec<IdRange> = self.store.known().iter().collect();
         self.expect_all(fx, &known);
         Ok(())
+    }
+
+    /// See [`Node::restore_retained`](crate::Node::restore_retained).
+    pub(crate) fn restore_values<M: AsRef<[u8]>>(
+        &mut self,
+        fx: &mut Effects,
+        values: impl IntoIterator<Item = (u64, M)>,
+    ) -> Result<(), RestoreError> {
+        for (index, bytes) in values {
+            let stamp = self.store.restore_value(fx.config.node, fx.now, index, bytes.as_ref())?;
+            self.stamps.observe(fx.now, stamp.time);
+            self.expect(fx, stamp.id);
+        }
+        self.store.restored.0 = self.store.messages.end;
+        self.recovery.on_restored(&self.store);
+        self.evict(fx);
+        Ok(())
+    }
+
+    /// Returns whether a missing message has neither arrived nor become a gap yet.
+    pub(crate) fn awaits_messages(&self) -> bool {
+        self.delivery.as_ref().is_some_and(|it| it.gaps.awaits_any(&self.store))
     }
 }

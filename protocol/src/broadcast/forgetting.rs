@@ -34,7 +34,9 @@ impl Broadcast {
         senders.sort_unstable_by_key(|sender| (sender.stamp, sender.origin));
         // Never forget the sender of the latest arrival, whatever its stamp.
         let latest = senders.iter().map(|sender| sender.recency).max();
-        senders.retain(|sender| Some(sender.recency) != latest);
+        // Nor the sender of a retained value, which must stay on offer.
+        let retained = self.store.value_senders();
+        senders.retain(|it| Some(it.recency) != latest && !retained.contains(&it.origin));
         self.unlist_oldest(&senders, limit);
         while self.is_full(fx, limit) && self.forget_oldest(fx, &senders) {
             senders.retain(|sender| self.store.origins.listing(sender.origin).is_some());

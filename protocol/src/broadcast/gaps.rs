@@ -169,6 +169,10 @@ impl Gaps {
         sender.is_some_and(|it| unknown(store, origin, it.given_up, it.highest).next().is_some())
     }
 
+    pub(super) fn awaits_any(&self, store: &Store) -> bool {
+        self.timers.iter().any(|(_, origin)| self.awaits(store, *origin))
+    }
+
     /// Counts a message as late if it had been given up.
     pub(super) fn on_stored(&mut self, ids: IdRange) {
         // `ids` holds `more + 1` messages. Those up to `given_up` are late.

@@ -17,7 +17,7 @@ use super::recovery::repair::Obstacle;
 use super::store::{self, Arrival, Lookup, Record, SentCopies, Slot, Store};
 use super::strategy::{CopyKind, Message, Output};
 use super::strategy_driver::{Cause, context};
-use crate::datagram::annotation::Annotation;
+use crate::datagram::annotation::{Annotation, Retain};
 use crate::datagram::frame::Rumor;
 use crate::datagram::outbox::FRAME_BYTES_MAX;
 use crate::datagram::transfer::CHUNK_BYTES;
@@ -50,14 +50,14 @@ impl Broadcast {
     pub(crate) fn send(
         &mut self,
         fx: &mut Effects,
-        topic: &str,
+        (topic, retain): (&str, Retain),
         (payload, more): (&[u8], &[Vec<u8>]),
         relays: u8,
     ) -> IdRange {
         let id = self.next_id(fx);
         let (sent_at, repaired, hops) = (fx.wall, false, 0);
         let lead_ns = self.stamps.next(fx.now()) - sent_at.0;
-        let annotation = &Annotation { lead_ns, topic }.encode();
+        let annotation = &Annotation { lead_ns, topic }.encode_with(retain);
         let first = Rumor { id, sent_at, relays, repaired, hops, path: &[], payload, annotation };
         let limits = &fx.config.limits;
         let own_run_max = limits.retained_bytes_max as u64
@@ -262,7 +262,9 @@ impl Broadcast {
         bytes: usize,
     ) -> bool {
         let limits = &fx.config.limits;
-        let is_old = self.store.is_behind_horizon(rumor.id.origin, rumor.stamp());
+        // A message that would become a value was never stored here, or its stamp would not win.
+        let is_old = self.store.is_behind_horizon(rumor.id.origin, rumor.stamp())
+            && !self.store.is_new_value(rumor);
         if is_old && fx.config.spreading.repair && self.links.get(from.link).is_some() {
             // Answer now: by the peer's next probe, the id may be forgotten and requested again.
             self.recovery.acks.queue(from.node, rumor.id);

@@ -2,8 +2,8 @@
 //!
 //! Messages are retained in arrival order, up to a limit on their number and one on their bytes.
 //! Beyond these, the oldest are evicted. Their ids stay known, so that they are neither delivered
-//! again nor counted as missing, until their sender is forgotten. The store knows nothing about
-//! neighbours or timeouts.
+//! again nor counted as missing, until their sender is forgotten. Only retained values (`values`)
+//! outlast eviction. The store knows nothing about neighbours or timeouts.
 
 mod age;
 mod date;
@@ -13,6 +13,7 @@ mod log;
 mod origins;
 mod record;
 mod saved;
+mod values;
 
 use std::ops::Range;
 
@@ -24,6 +25,7 @@ use origins::Origins;
 pub(crate) use origins::{Listing, Lookup, OriginIndex, SenderInfo, Slot};
 pub(crate) use record::{AckLevel, Arrival, Record, SentCopies, in_flight_bytes};
 pub use saved::RestoreError;
+use values::Values;
 
 use crate::config::Limits;
 use crate::ids::set::{Checksum, IdRange, Ids};
@@ -50,6 +52,7 @@ pub(crate) struct Store {
     pub(crate) origins: Origins,
     horizon: Option<Box<Horizon>>,
     large: Option<Box<Large>>,
+    values: Option<Box<Values>>,
     /// The count and fingerprint of all known and forgotten ids.
     pub(crate) checksum: Checksum,
     /// The count and fingerprint of the known ids whose messages are not stored.
@@ -124,10 +127,11 @@ impl Store {
 
     /// Iterates over the stored messages, from the last to arrive.
     pub(crate) fn newest_first(&self) -> impl Iterator<Item = &Record> {
-        (self.messages.first..self.messages.end).rev().filter_map(|at| self.at(Slot(at)))
+        let log = (self.messages.first..self.messages.end).rev().filter_map(|at| self.at(Slot(at)));
+        log.chain(self.values.iter().flat_map(|values| values.kept.values().rev()))
     }
 
-    /// Returns the number of stored messages.
+    /// Returns the number of messages in the log.
     pub(crate) fn len(&self) -> usize {
         self.messages.len()
     }
@@ -217,7 +221,8 @@ impl Store {
         Mark { bytes_before: mark.bytes_before + self.large_bytes_from(mark.first), ..mark }
     }
 
-    /// Looks up a message. Slots are never reused, so a stale slot cannot refer to another message.
+    /// Looks up a message for relaying, so a value that has left the log counts as gone. Slots are
+    /// never reused, so a stale slot cannot refer to another message.
     pub(crate) fn find(&self, id: MessageId) -> Lookup {
         // Fast path: most copies are duplicates of the newest message, or of one from the same run
         // of consecutive messages.
@@ -225,32 +230,39 @@ impl Store {
             && let Some(back) = newest.id.sequence.checked_sub(id.sequence)
             && let Some(slot) = (self.messages.end - 1).checked_sub(back).map(Slot)
             && newest.id.origin == id.origin
-            && self.at(slot).is_some_and(|record| record.id == id)
+            && self.messages.get(slot).is_some_and(|record| record.id == id)
         {
             return Lookup::Held(slot);
         }
-        self.origins.find(id)
+        match self.origins.find(id) {
+            Lookup::Held(slot) if slot.0 < self.messages.first => Lookup::Gone,
+            found => found,
+        }
     }
 
     /// Returns the slot of a stored message.
     pub(crate) fn slot(&self, id: MessageId) -> Option<Slot> {
         match self.find(id) {
             Lookup::Held(slot) => Some(slot),
+            Lookup::Gone if self.values.is_some() => match self.origins.find(id) {
+                Lookup::Held(slot) => Some(slot),
+                Lookup::Gone | Lookup::Unknown => None,
+            },
             Lookup::Gone | Lookup::Unknown => None,
         }
     }
 
     /// Returns the message in `slot`, unless it has been evicted.
     pub(crate) fn at(&self, slot: Slot) -> Option<&Record> {
-        self.messages.get(slot)
+        self.messages.get(slot).or_else(|| self.values.as_ref()?.kept.get(&slot.0))
     }
 
     /// Returns a stored message.
     pub(crate) fn get(&self, id: MessageId) -> Option<&Record> {
-        self.messages.get(self.slot(id)?)
+        self.at(self.slot(id)?)
     }
 
-    /// Modifies a stored message and updates the byte count.
+    /// Modifies a message in the log and updates the byte count.
     pub(crate) fn update<T>(
         &mut self,
         id: MessageId,
@@ -303,6 +315,7 @@ impl Store {
             }
             let slot = self.messages.push(record);
             self.track_large_or_incompatible(slot, &arrival.rumor);
+            self.track_value(slot, &arrival.rumor);
             (first, stamp) = (first.or(Some(id)), stamp.max(arrival.rumor.stamp()));
         }
         if let Some(first) = first {
@@ -330,6 +343,7 @@ impl Store {
         counters: &mut Recorded,
         mut on_evicted: impl FnMut(&Record),
     ) {
+        self.limit_values(limits, counters);
         // The index is updated once for consecutive messages of one origin.
         let mut run: Option<(IdRange, Date)> = None;
         loop {
@@ -342,9 +356,20 @@ impl Store {
                 break;
             }
             let slot = Slot(self.messages.first);
-            let (Some(date), Some(record)) = (self.date_at(slot), self.messages.pop_first()) else {
+            let (Some(date), Some(mut record)) = (self.date_at(slot), self.messages.pop_first())
+            else {
                 break;
             };
+            self.bytes -= record.bytes();
+            self.evicted_bytes += record.in_flight_bytes();
+            self.unread -= u64::from(!record.read);
+            self.trim_large_offsets();
+            on_evicted(&record);
+            if self.is_value(slot) {
+                record.copies.stop_awaiting();
+                self.values.get_or_insert_default().kept.insert(slot.0, record);
+                continue;
+            }
             match &mut run {
                 Some((ids, last))
                     if ids.origin == record.id.origin
@@ -360,13 +385,10 @@ impl Store {
             }
             self.forget_large(record.id);
             self.evicted_checksum = self.evicted_checksum.plus(Checksum::of(record.id));
-            self.bytes -= record.bytes();
-            self.evicted_bytes += record.in_flight_bytes();
-            self.unread -= u64::from(!record.read);
-            on_evicted(&record);
         }
-        let Some((ids, last)) = run else { return };
-        self.origins.mark_evicted(ids, last);
+        if let Some((ids, last)) = run {
+            self.origins.mark_evicted(ids, last);
+        }
         // Evicted messages count as acknowledged, because nothing waits for them.
         if self.acknowledged_before < self.messages.first {
             self.acknowledged_before = self.messages.first;

@@ -1,12 +1,12 @@
 //! Annotations: what a copy of a message carries beyond the fields of wire version 2, namely its
-//! topic, its clock lead and its age.
+//! topic, its clock lead, its age and whether it is retained.
 //!
 //! On the wire, a copy's time field holds its *order stamp*, the timestamp by which messages are
 //! ordered, so even nodes of release 577b404 pass the stamp on. The stamp normally equals the send
 //! time. If the origin had seen a later stamp, the *lead* says by how much the stamp is ahead of
 //! the send time.
 //!
-//! The age is an optional last field, which nodes of release dc9e2ea relay unchanged.
+//! The age and [`Retain`] are optional last fields, which nodes of release dc9e2ea relay unchanged.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -19,6 +19,20 @@ use crate::ids::topic::Topic;
 pub(crate) const ANNOTATION_BYTES_MAX: usize = 320;
 /// A younger message travels without its age, so that a fresh copy needs no annotation.
 const ANNOTATED_AGE_MIN: Duration = Duration::from_secs(1);
+
+/// The topic of a [`Retain::Marker`] on the wire. A node of release dc9e2ea delivers a marker as an
+/// ordinary message, so its followers would take one on the cleared topic for a new value.
+pub(crate) const MARKER_TOPIC: &str = "$cleared";
+
+/// What a message does to the retained value of a topic. The numbers are its encoding.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Retain {
+    No = 0,
+    /// Its payload is the value of its topic.
+    Value = 1,
+    /// It clears the value of the topic that its payload names.
+    Marker = 2,
+}
 
 /// A decoded annotation. Most messages have the default one, which is encoded as no bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -33,6 +47,25 @@ impl<'a> Annotation<'a> {
             Vec::new()
         } else {
             codec::encode(&(self.lead_ns, self.topic))
+        }
+    }
+
+    /// Like [`Annotation::encode`], for a new message that may be retained.
+    pub(crate) fn encode_with(self, retain: Retain) -> Vec<u8> {
+        let age_ms = 0u64;
+        match retain {
+            Retain::No => self.encode(),
+            _ => codec::encode(&(self.lead_ns, self.topic, age_ms, retain as u8)),
+        }
+    }
+
+    /// Returns the field after the age. A missing or unknown one means an ordinary message.
+    #[inline]
+    pub(crate) fn retain(bytes: &[u8]) -> Retain {
+        match Annotation::split(bytes).map(|(_, rest)| split_age(rest).1) {
+            Some([1, ..]) => Retain::Value,
+            Some([2, ..]) => Retain::Marker,
+            _ => Retain::No,
         }
     }
 
@@ -135,10 +168,15 @@ mod tests {
 
             // Setting the age changes no other field.
             let age = Duration::from_millis(rng.random::<u64>() >> rng.random_range(0..64));
-            for bytes in [annotation.encode()].into_iter().chain(parsed.map(|_| bytes.clone())) {
+            let retain = [Retain::No, Retain::Value, Retain::Marker][rng.random_range(0..3)];
+            let retained = annotation.encode_with(retain);
+            assert_eq!(Annotation::parse(&retained), Some(annotation));
+            assert_eq!(Annotation::retain(&retained), retain);
+            for bytes in [retained].into_iter().chain(parsed.map(|_| bytes.clone())) {
                 let aged = Annotation::with_age(&bytes, age).unwrap();
                 assert_eq!(Annotation::parse(&aged), Annotation::parse(&bytes));
                 assert_eq!(Annotation::age(&aged), age);
+                assert_eq!(Annotation::retain(&aged), Annotation::retain(&bytes));
             }
         }
     }

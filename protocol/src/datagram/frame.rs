@@ -11,11 +11,12 @@ use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use crate::config::{RELAYS_MAX, WHOLE_BYTES_MAX};
-use crate::datagram::annotation::Annotation;
+use crate::datagram::annotation::{Annotation, Retain};
 use crate::datagram::codec;
 use crate::datagram::header::{HEADER_BYTES_MAX, TAG_BYTES};
 use crate::datagram::path;
 use crate::ids::set::{Checksum, IdRange};
+use crate::ids::topic::Topic;
 use crate::ids::{MessageId, NodeId, Origin, PeerAddr};
 use crate::report::{AggregationId, AggregationTask, Mass, MessageInfo};
 use crate::time::Wall;
@@ -423,6 +424,21 @@ impl<'a> Rumor<'a> {
 
     pub(crate) fn topic(&self) -> &'a str {
         Annotation::of(self.annotation).topic
+    }
+
+    pub(crate) fn retain(&self) -> Retain {
+        Annotation::retain(self.annotation)
+    }
+
+    /// The topic whose retained value this message sets, and that value, which is empty if it is
+    /// cleared. `None` for an ordinary message, and for one that names no valid topic.
+    pub(crate) fn retained(&self) -> Option<(&'a str, &'a [u8])> {
+        let (topic, value) = match self.retain() {
+            Retain::No => return None,
+            Retain::Value => (self.topic(), self.payload),
+            Retain::Marker => (std::str::from_utf8(self.payload).ok()?, &[][..]),
+        };
+        (!topic.is_empty() && Topic::check(topic).is_ok()).then_some((topic, value))
     }
 
     /// Whether a node of release 577b404 can receive this message.

@@ -166,12 +166,12 @@ impl Membership {
     }
 
     /// Restarts all peer timeouts if this node's tick is late. A node that was suspended or starved
-    /// of CPU must not mistake its own pause for the silence of its peers.
-    pub(crate) fn detect_own_pause(&mut self, fx: &Effects) {
-        let late =
-            self.due.earliest().is_some_and(|due| fx.now.since(due) > fx.config.timing.late_tick);
-        if !late {
-            return;
+    /// of CPU must not mistake its own pause for the silence of its peers. Returns whether the pause
+    /// was long enough for them to suspect this node.
+    pub(crate) fn detect_own_pause(&mut self, fx: &Effects) -> bool {
+        let late_by = self.due.earliest().map(|due| fx.now.since(due)).unwrap_or_default();
+        if late_by <= fx.config.timing.late_tick {
+            return false;
         }
         // A neighbour that is still joining gets the same timeout as at startup.
         let join_deadline = fx.now + fx.config.timing.first_contact_timeout;
@@ -193,6 +193,7 @@ impl Membership {
         }
         cleared.into_iter().for_each(|node| self.report_link(node));
         self.due.at(fx.now);
+        late_by > fx.config.timing.suspect_after
     }
 
     /// Suspects neighbours that are silent or do not hear this node, probes suspected and lost

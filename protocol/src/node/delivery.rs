@@ -1,11 +1,12 @@
 //! The node's interface for applications: topics, subscriptions, gaps, replicas and handover.
 
 use super::Node;
+use crate::datagram::annotation::Retain;
 use crate::datagram::extension::Verdict;
 use crate::ids::set::IdRange;
 use crate::ids::topic::Topic;
 use crate::ids::{MessageId, NodeId};
-use crate::report::delivery::{DeliveryStatus, Gap};
+use crate::report::delivery::{Connectivity, DeliveryStatus, Gap};
 use crate::report::{PeerState, Refused};
 use crate::subscription::{Batch, StartAt, Subscription};
 use crate::time::Now;
@@ -48,7 +49,8 @@ impl Node {
             return Err(Refused::Full);
         };
         let more = &more[..room.min(more.len())];
-        let ids = self.broadcast.send(&mut self.fx, topic.as_str(), (payload, more), relays);
+        let label = (topic.as_str(), Retain::No);
+        let ids = self.broadcast.send(&mut self.fx, label, (payload, more), relays);
         Ok((ids.first_id(), ids.more as usize + 1))
     }
 
@@ -64,9 +66,7 @@ impl Node {
         payload: &[u8],
         relays: u8,
     ) -> Result<MessageId, Refused> {
-        self.fx.set_time(now);
-        self.check(payload, relays)?;
-        Ok(self.broadcast.send(&mut self.fx, topic.as_str(), (payload, &[]), relays).first_id())
+        self.send_as(now, (topic.as_str(), Retain::No), payload, relays)
     }
 
     /// Returns the topic of a stored message.
@@ -89,7 +89,9 @@ impl Node {
     /// Messages that are stored together come in stamp order. If a node that has just started has
     /// earlier messages to fetch, it yields nothing until they arrive, for at most five seconds.
     pub fn read(&self, now: Now, subscription: &mut Subscription) -> Batch {
-        subscription.read(now, &self.broadcast, self.fx.config.limits.id_ranges_max)
+        let batch = subscription.read(now, &self.broadcast, self.fx.config.limits.id_ranges_max);
+        let connectivity = subscription.take_change(&self.broadcast, || self.connectivity());
+        Batch { connectivity, ..batch }
     }
 
     /// Like [`Node::read`], but returns the items apart from the batch, as
@@ -97,7 +99,25 @@ impl Node {
     /// items.
     #[doc(hidden)]
     pub fn read_encoded(&self, now: Now, subscription: &mut Subscription) -> (Vec<u8>, Batch) {
-        subscription.read_encoded(now, &self.broadcast, self.fx.config.limits.id_ranges_max)
+        let senders_max = self.fx.config.limits.id_ranges_max;
+        let (items, batch) = subscription.read_encoded(now, &self.broadcast, senders_max);
+        let connectivity = subscription.take_change(&self.broadcast, || self.connectivity());
+        (items, Batch { connectivity, ..batch })
+    }
+
+    /// Returns whether the node is up to date, as far as it can tell.
+    #[must_use]
+    pub fn connectivity(&self) -> Connectivity {
+        let is_alone = || {
+            let mut states = self.membership.peers.iter().filter_map(|peer| peer.state());
+            states.all(|state| state == PeerState::Removed)
+        };
+        let is_current = self.broadcast.has_caught_up(&self.fx) || is_alone();
+        if is_current && !self.membership.is_cut_off(&self.fx) {
+            Connectivity::CaughtUp
+        } else {
+            Connectivity::CutOff
+        }
     }
 
     /// Removes and returns the oldest gap that the node has found.

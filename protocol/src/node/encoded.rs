@@ -7,7 +7,7 @@ use crate::broadcast::Broadcast;
 use crate::datagram::codec::{self, put_bytes, put_id, put_u64, take_bytes, take_u32, take_u64};
 use crate::ids::MessageId;
 use crate::report::delivery::{Item, Message, Stamp};
-use crate::subscription::{Batch, Entry, STEPS_MAX, Subscription};
+use crate::subscription::{Batch, Entry, STEPS_MAX, Subscription, content};
 use crate::time::{Now, Wall};
 
 /// The variant number of [`Item::Message`].
@@ -48,8 +48,9 @@ impl Subscription {
                     // A `Stamp` is a time and the id again.
                     put_u64(copy.stamp(), to);
                     put_id(copy.id, to);
-                    put_bytes(copy.topic().as_bytes(), to);
-                    put_bytes(copy.payload, to);
+                    let (topic, payload) = content(record);
+                    put_bytes(topic.as_bytes(), to);
+                    put_bytes(payload, to);
                     put_u64(record.sent_at.0, to);
                     put_u64(record.received_at.0, to);
                     to.push(self.is_replayed(broadcast, record, slot).into());
@@ -77,7 +78,7 @@ impl Batch {
                 items.push(item);
             }
         }
-        Some(Self { items, skipped: codec::decode(bytes).ok()? })
+        Some(Self { items, skipped: codec::decode(bytes).ok()?, connectivity: None })
     }
 }
 

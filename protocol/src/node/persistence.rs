@@ -2,7 +2,8 @@
 //!
 //! The store is a log: each message has an index in the order of arrival. A driver saves the
 //! messages in that order and at its own pace. Whenever it deletes saved messages, it must also
-//! save the result of [`Node::save_evicted`], so that their ids stay known.
+//! save the result of [`Node::save_evicted`], so that their ids stay known, and the
+//! [retained values](Node::retained_indexes) that are not among the saved messages.
 
 use std::ops::Range;
 
@@ -54,6 +55,24 @@ impl Node {
     ) -> Result<(), RestoreError> {
         self.fx.set_time(now);
         self.broadcast.restore(&mut self.fx, evicted, first, messages)
+    }
+
+    /// Returns the indexes of the retained values, including cleared ones. [`Node::save_message`]
+    /// encodes them even if they precede [`Node::stored`].
+    pub fn retained_indexes(&self) -> impl Iterator<Item = u64> {
+        self.broadcast.store.value_slots(0).map(|slot| slot.0)
+    }
+
+    /// Adds saved retained values, each with its index. Call it right after [`Node::restore`].
+    ///
+    /// # Errors
+    ///
+    /// Fails if the bytes are invalid. Discard the node then.
+    pub fn restore_retained<M: AsRef<[u8]>>(
+        &mut self,
+        values: impl IntoIterator<Item = (u64, M)>,
+    ) -> Result<(), RestoreError> {
+        self.broadcast.restore_values(&mut self.fx, values)
     }
 
     /// Records whether the driver can write to its disk, for [`Node::delivery_status`].

@@ -4,8 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::bytes;
 use super::statistic::with_statistics;
+use super::{Refused, bytes};
 use crate::ids::topic::Topic;
 use crate::ids::{MessageId, Origin};
 use crate::time::Wall;
@@ -55,7 +55,8 @@ pub struct Message {
     pub stamp: Stamp,
     /// Its topic.
     pub topic: Topic,
-    /// The bytes that were sent.
+    /// The bytes that were sent. They are empty only if a retained value was cleared, which only
+    /// [`StartAt::Retained`](crate::StartAt::Retained) reports.
     #[serde(serialize_with = "bytes::as_bytes", deserialize_with = "bytes::from_bytes")]
     pub payload: Vec<u8>,
     /// When its sender accepted it, by the sender's clock.
@@ -114,6 +115,44 @@ pub enum Item {
     Message(Message),
     /// Messages that this subscription will not get.
     Gap(Gap),
+}
+
+/// Whether a node, or a subscription to it, is up to date.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Connectivity {
+    /// The node may be missing messages: it has no live neighbour although it should, or has not
+    /// caught up since it started, had none, or was suspended.
+    CutOff,
+    /// The node has what a live neighbour had, or is meant to be alone. A partition that leaves it
+    /// a neighbour goes unnoticed.
+    CaughtUp,
+}
+
+/// Why a node rejected a retained message. It was neither stored nor sent.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum RetainError {
+    /// It would be rejected as an ordinary message too.
+    #[error(transparent)]
+    Refused(#[from] Refused),
+    /// The topic is empty.
+    #[error("a retained message needs a topic")]
+    NoTopic,
+    /// The topic is new, and there is no room for it. Cleared topics count.
+    #[error("the limit of {topics_max} retained topics, including cleared ones, is reached")]
+    TooManyTopics {
+        /// A tenth of [`Limits::id_ranges_max`](crate::Limits::id_ranges_max).
+        topics_max: usize,
+    },
+    /// The payloads of all retained values would exceed 16 MiB.
+    #[error("the retained values would take {bytes} bytes, but the limit is {bytes_max}")]
+    TooManyBytes {
+        /// Their total with this one.
+        bytes: usize,
+        /// The limit.
+        bytes_max: usize,
+    },
 }
 
 with_statistics! {

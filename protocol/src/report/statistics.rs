@@ -44,6 +44,10 @@ with_statistics! {
         pub senders_forgotten: u64 as Counter,
         /// Messages refused, and reported as a gap, because they are as old as forgotten ones.
         pub messages_behind_horizon: u64 as Counter,
+        /// Topics that have a retained value, or had one that was cleared.
+        pub retained_topics: u64 as Gauge,
+        /// Retained values dropped because concurrent senders exceeded a limit fourfold.
+        pub retained_topics_dropped: u64 as Counter,
         /// How far the wall clock is ahead of those of most neighbours, at least.
         pub clock_ahead_us: u64 as Gauge,
         /// How far the wall clock is behind those of most neighbours, at least.

@@ -1,7 +1,7 @@
 //! Fuzzer input for large messages: payloads derived from their id, and transfer frames.
 
 use crate::config::MESSAGE_BYTES_MAX;
-use crate::datagram::annotation::{ANNOTATION_BYTES_MAX, Annotation};
+use crate::datagram::annotation::{ANNOTATION_BYTES_MAX, Annotation, Retain};
 use crate::datagram::codec;
 use crate::datagram::frame::{Frame, Rumor};
 use crate::datagram::transfer::{
@@ -91,7 +91,8 @@ impl Input<'_> {
             _ => char::from(self.byte()).to_string(),
         };
         let lead_ns = if self.flag() { self.skewed_u64() } else { 0 };
-        let mut bytes = Annotation { lead_ns, topic: &topic }.encode();
+        let retain = [Retain::No, Retain::Value, Retain::Marker][usize::from(self.below(3))];
+        let mut bytes = Annotation { lead_ns, topic: &topic }.encode_with(retain);
         if self.byte() >= 240 {
             bytes.resize(ANNOTATION_BYTES_MAX + usize::from(self.below(2)), 0);
         }

@@ -124,7 +124,9 @@ impl Simulation {
         log_event(&mut self.trace, self.at, || format!("{action:?}"));
         match action {
             Action::Send { node, text, relays } => {
-                if self.life(*node) == Life::Up {
+                if self.life(*node) == Life::Up && self.retains(*node) {
+                    self.send_as_value(*node, &sized(text, self.payload_bytes));
+                } else if self.life(*node) == Life::Up {
                     // Ignore a refusal, for example by a node that is leaving.
                     let _ = self.send_bytes(*node, &sized(text, self.payload_bytes), *relays);
                 }

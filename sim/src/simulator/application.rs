@@ -13,6 +13,7 @@ use gossip_protocol::{Event, Incarnation, Item, MessageId, Node, NodeId, Now, To
 use super::disk::Disk;
 use super::drain::Drain;
 use super::holders::Holders;
+use super::retained::Values;
 use super::subscriber::{Subscriber, describe};
 use super::{Checks, Simulation, log_event, nanos};
 
@@ -55,6 +56,8 @@ pub struct Application {
     /// Whether the network has long been idle at `subscribes_at`. The age of every earlier message
     /// is then unambiguous, so reading one is a violation.
     pub(crate) is_after_rest: bool,
+    /// Whether [`Action::Send`](super::Action::Send) sets or clears a retained value.
+    pub(crate) retains: bool,
 }
 
 /// An [`Application`] and its state, which outlives the node.
@@ -62,6 +65,7 @@ pub struct Application {
 pub(super) struct Running {
     behaviour: Application,
     subscriber: Subscriber,
+    values: Values,
     disk: Disk,
     backup: Option<Disk>,
     /// The messages that lack replicas, each with the deadline for getting them.
@@ -191,6 +195,11 @@ impl Simulation {
         running.map(|it| it.behaviour.sends_on.clone()).unwrap_or_default()
     }
 
+    pub(super) fn retains(&self, node: u32) -> bool {
+        let running = self.applications.as_ref().and_then(|all| all.running.get(node as usize - 1));
+        running.is_some_and(|it| it.behaviour.retains)
+    }
+
     /// Prepares the disk of a member that is about to start. Returns the incarnation saved on it,
     /// or 0 if there is none.
     pub(super) fn open_disk(&mut self, index: usize) -> Incarnation {
@@ -214,6 +223,7 @@ impl Simulation {
         };
         let (now, has_own_number) = (member.now(self.at), member.number == member.id);
         let (running, Some(node)) = (all.of(index), &mut member.node) else { return };
+        running.values = Values::default();
         running.subscriber.on_start(running.behaviour.forgets_cursor);
         if running.disk.is_used() && has_own_number {
             if let Err(error) = running.disk.restore(node, now) {
@@ -290,7 +300,8 @@ impl Simulation {
         // Only a late subscriber needs this, so skip the scan of all members otherwise.
         let is_late = all.running.get(index).is_some_and(|it| it.subscriber.is_late());
         let has_disks = is_late && all.running.iter().any(|it| it.disk.is_used());
-        let Running { behaviour, subscriber, disk, audit_at, offered_at_start, .. } = all.of(index);
+        let Running { behaviour, subscriber, values, disk, audit_at, offered_at_start, .. } =
+            all.of(index);
         if behaviour.save_interval.is_some_and(|interval| disk.saved_at + nanos(interval) <= time)
             && member.number == member.id
         {
@@ -301,6 +312,9 @@ impl Simulation {
             *audit_at = time + nanos(AUDIT_INTERVAL);
         }
         subscriber.on_step(node, time, &checker.sent, &out.events);
+        if checker.has_values {
+            values.on_step(node, member.now(time), &checker.sent, is_audit)?;
+        }
         let elapsed = Duration::from_nanos(time);
         let has_subscribed = behaviour.subscribes_at.is_none_or(|at| at <= elapsed);
         if has_subscribed && !behaviour.stalled.contains(&elapsed) {

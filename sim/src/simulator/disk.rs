@@ -16,6 +16,8 @@ pub(super) struct Disk {
     /// The index in the node's store of the first entry of `messages`.
     first: u64,
     messages: VecDeque<Vec<u8>>,
+    /// The retained values that precede `first`, each with its index.
+    retained: Vec<(u64, Vec<u8>)>,
 }
 
 impl Disk {
@@ -31,6 +33,8 @@ impl Disk {
             let evicted = (stored.start - self.first).min(self.messages.len() as u64);
             self.messages.drain(..evicted as usize);
             (self.first, self.evicted) = (stored.start, Some(node.save_evicted()));
+            let kept = node.retained_indexes().take_while(|index| *index < stored.start);
+            self.retained = kept.filter_map(|it| Some((it, node.save_message(it)?))).collect();
         }
         let unsaved = self.first + self.messages.len() as u64..stored.end;
         self.messages.extend(unsaved.filter_map(|index| node.save_message(index)));
@@ -42,6 +46,7 @@ impl Disk {
         let is_read = false;
         let messages = self.messages.iter().map(|bytes| (bytes, is_read));
         node.restore_clock(now, &self.stamp_clock);
-        node.restore(now, self.evicted.as_deref(), self.first, messages)
+        node.restore(now, self.evicted.as_deref(), self.first, messages)?;
+        node.restore_retained(self.retained.iter().map(|(index, bytes)| (*index, bytes)))
     }
 }

@@ -54,6 +54,7 @@ pub(super) struct Sent {
     pub(super) payload: Payload,
     pub(super) bytes: usize,
     pub(super) topic: Topic,
+    pub(super) effect: Option<ValueEffect>,
     /// The send time by the origin's wall clock.
     pub(super) sent_at: Wall,
     /// The time of the message's order stamp.
@@ -70,6 +71,13 @@ pub(super) struct Sent {
     failures: Vec<Option<Cause>>,
     /// The number of flood copies sent, keyed by sender, the sender's start count, and receiver.
     copies: HashMap<(NodeId, u32, u32), u8>,
+}
+
+/// What a retained message does to the value of its topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ValueEffect {
+    Sets,
+    Clears,
 }
 
 /// What a delivered payload is compared with.
@@ -155,6 +163,8 @@ pub(super) struct Checker {
     /// counted.
     pub(super) nodes_tamper: bool,
     is_flood: bool,
+    /// Whether any retained message has been sent.
+    pub(super) has_values: bool,
     /// The longest suspicion timeout of any node.
     pub(super) suspect_after: Duration,
     /// The number of messages delivered to live members, summed over those members.
@@ -177,6 +187,7 @@ impl Checker {
             sent: BTreeMap::new(),
             nodes_tamper: false,
             is_flood: strategy == StrategyChoice::default(),
+            has_values: false,
             suspect_after: Timing::default().suspect_after,
             held: 0,
             last_received_at: HashMap::default(),
@@ -228,6 +239,7 @@ impl Checker {
             payload,
             bytes,
             topic: topic.clone(),
+            effect: None,
             sent_at: member.now(at).wall,
             stamp_time: member.node.as_ref().and_then(|node| node.stamp_time(id)).unwrap_or(0),
             relays,
@@ -242,6 +254,12 @@ impl Checker {
         if self.sent.insert(id, sent).is_some() {
             self.violated(at, member.id, format!("assigned the ID {id} to two messages"));
         }
+    }
+
+    /// Records that an accepted message is a retained one.
+    pub(super) fn on_retained(&mut self, id: MessageId, effect: ValueEffect) {
+        self.has_values = true;
+        self.sent.entry(id).and_modify(|sent| sent.effect = Some(effect));
     }
 
     /// Records the messages that a member restored from its disk, and returns their highest stamp.

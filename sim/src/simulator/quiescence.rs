@@ -13,12 +13,13 @@ use crate::topology::measure;
 impl Simulation {
     /// Describes the first reason why the network has not converged, or returns `None` if it has.
     /// In a converged network, every live node is reachable, has every message that its neighbours
-    /// hold, has no incomplete message, and has an accurate view of its neighbours.
+    /// hold and the same retained values, has no incomplete message, and has an accurate view of its neighbours.
     #[must_use]
     pub fn unrest(&self) -> Option<String> {
         self.inaccurate_view()
             .or_else(|| self.apart())
             .or_else(|| self.lacking())
+            .or_else(|| self.diverging_value())
             .or_else(|| self.incomplete_message())
     }
 

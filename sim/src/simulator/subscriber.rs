@@ -16,7 +16,7 @@ use gossip_protocol::{
     Subscription, Topic, Wall,
 };
 
-use super::invariants::{Sent, Stamp};
+use super::invariants::{Sent, Stamp, ValueEffect};
 
 /// The longest wait for a missing message that no peer offers, in gap timeouts.
 const TIMEOUTS_MAX: u32 = 2;
@@ -271,7 +271,7 @@ impl Subscriber {
     }
 
     /// Advances the sender's position to `position`. Any ids skipped before `first` must belong to
-    /// topics that `filter` excludes, or precede a late subscription.
+    /// topics that `filter` excludes, clear a value, or precede a late subscription.
     fn advance(
         &mut self,
         first: MessageId,
@@ -284,7 +284,10 @@ impl Subscriber {
         }
         let origin = first.origin;
         let is_filtered = |id: &MessageId| {
-            filter.zip(sent.get(id)).is_some_and(|(filter, sent)| sent.topic != *filter)
+            sent.get(id).is_some_and(|sent| {
+                sent.effect == Some(ValueEffect::Clears)
+                    || filter.is_some_and(|it| sent.topic != *it)
+            })
         };
         let skipped = self.position(origin) + 1..first.sequence;
         let skipped = skipped.map(|sequence| MessageId { origin, sequence });
@@ -354,6 +357,7 @@ fn check_message(message: &Message, filter: Option<&Topic>, sent: &AllSent) -> R
     let id = message.id;
     let sent = sent.get(&id).ok_or_else(|| format!("read {id}, which was never sent"))?;
     let altered = match () {
+        () if sent.effect == Some(ValueEffect::Clears) => "kind of subscription",
         () if !sent.payload.matches(&message.payload) => "payload",
         () if message.topic != sent.topic || filter.is_some_and(|it| *it != sent.topic) => "topic",
         () if (message.stamp.time, message.stamp.id) != (sent.stamp_time, id) => "stamp",

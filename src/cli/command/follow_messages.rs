@@ -3,10 +3,12 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use gossip_node::SeenValues;
 use gossip_node::runtime::clock;
-use gossip_protocol::{Batch, Cursor, Item, Origin, Position, StartAt, Topic};
+use gossip_protocol::{Batch, Connectivity, Cursor, Item, Origin, Position, StartAt};
 
 use crate::cli::args::node_choice::{self, NodeChoice};
+use crate::cli::args::topics::Topics;
 use crate::cli::args::{self, timeout};
 use crate::cli::render::count;
 use crate::cli::render::item::Lines;
@@ -29,12 +31,17 @@ Examples:
   gossip follow-messages 4
   gossip follow-messages local --topic cache --from now --json
   gossip follow-messages local --topic config --cursor config.cursor --exec ./apply.sh
+  gossip follow-messages local --topic-prefix config/ --from retained --connectivity
   gossip follow-messages 4 --count 10 --timeout 5s
 
 Prints one line per message, with its time, id, topic and text: first those that the node retains,
 in stamp order, then new ones. Each sender's messages come in order, and any that can no longer be
 had are reported as a gap. A slow reader loses nothing that the node retains. With --json, a payload
 that is not UTF-8 is in `payload_base64`.
+
+--from retained prints only retained values: the current ones, then their changes, and never an
+older value after a newer one. --connectivity adds an event when the node is cut off or
+unreachable, and when the follower has caught up; the first one is the current state.
 
 If the node goes away, the command waits for it and continues where it was. With --cursor, it also
 continues after its own restart. A message may then come twice, with the same id.
@@ -43,12 +50,13 @@ continues after its own restart. A message may then come twice, with the same id
 A run that fails or exceeds --exec-timeout is repeated with backoff until it succeeds. The payload
 is on stdin, and the rest is in the environment:
 
-  GOSSIP_EVENT       delivered or gap
+  GOSSIP_EVENT       delivered, gap, cleared, cut_off or caught_up
   GOSSIP_ATTEMPT     1 for the first run
   GOSSIP_MESSAGE_*   ID, TOPIC, STAMP, ORIGIN, SENT_AT, RECEIVED_AT, REPLAYED and BYTES
   GOSSIP_GAP_*       FIRST, LAST and COUNT
 
-GOSSIP_TOPIC, GOSSIP_FROM, GOSSIP_CURSOR, GOSSIP_EXEC and GOSSIP_EXEC_TIMEOUT set those options.";
+GOSSIP_TOPIC, GOSSIP_TOPIC_PREFIX, GOSSIP_FROM, GOSSIP_CONNECTIVITY, GOSSIP_CURSOR, GOSSIP_EXEC and
+GOSSIP_EXEC_TIMEOUT set those options.";
 
 #[derive(Debug, clap::Args)]
 #[command(mut_args(with_variable))]
@@ -56,12 +64,14 @@ pub(crate) struct Args {
     /// Node to follow: its number, its name, or `local`
     #[arg(value_name = "NODE", value_parser = node_choice::one)]
     node: NodeChoice,
-    /// Follow only this topic; '' is for messages without one [default: all]
-    #[arg(long, value_name = "T")]
-    topic: Option<Topic>,
+    #[command(flatten)]
+    topics: Topics,
     /// Where to begin, unless the cursor file exists
-    #[arg(long, value_name = "start|now", default_value = "start")]
+    #[arg(long, value_name = "start|now|retained", default_value = "start")]
     from: Beginning,
+    /// Also report when the node is cut off, and when it has caught up
+    #[arg(long, value_parser = clap::builder::BoolishValueParser::new())]
+    connectivity: bool,
     /// Keep the position in this file, and continue from it
     #[arg(long, value_name = "FILE")]
     cursor: Option<PathBuf>,
@@ -83,12 +93,15 @@ pub(crate) struct Args {
 enum Beginning {
     Start,
     Now,
+    Retained,
 }
 
 /// Only the options that a service would set have a variable.
 fn with_variable(arg: clap::Arg) -> clap::Arg {
     match arg.get_id().as_str() {
-        "topic" | "from" | "cursor" | "exec" | "exec_timeout" => args::with_variable(arg),
+        "topic" | "topic_prefix" | "from" | "connectivity" | "cursor" | "exec" | "exec_timeout" => {
+            args::with_variable(arg)
+        }
         _ => arg,
     }
 }
@@ -100,12 +113,19 @@ fn shell_command(text: &str) -> Result<String, &'static str> {
 
 /// Delivers messages until a signal, a closed stdout, `--count` or `--timeout`.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
-    let opened = args.cursor.as_deref().map(|path| CursorFile::open(path, args.topic.as_ref()));
+    if args.from == Beginning::Retained && args.cursor.is_some() {
+        return Err(Error::usage(
+            "cannot use --cursor with --from retained",
+            "it always begins with all current values, so there is no position to keep",
+            "leave out --cursor",
+        ));
+    }
+    let opened = args.cursor.as_deref().map(|path| CursorFile::open(path, &args.topics));
     let (mut file, saved) = opened.transpose()?.unzip();
     let saved = saved.flatten();
     let since = match &mut file {
         Some(file) if saved.is_some() => file.since(),
-        _ if args.from == Beginning::Start => None,
+        _ if args.from != Beginning::Now => None,
         Some(file) => Some(file.begin_at(clock::uptime())),
         None => Some(clock::uptime()),
     };
@@ -119,6 +139,8 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         since,
         file,
         delivered: 0,
+        seen: SeenValues::default(),
+        connectivity: None,
     };
     let followed = consumer.follow();
     // Also after a failure, so that what was delivered is not repeated.
@@ -148,6 +170,10 @@ struct Consumer<'a> {
     file: Option<CursorFile>,
     /// The number of messages delivered.
     delivered: u64,
+    /// For `--from retained`, the values delivered. They replace the cursor.
+    seen: SeenValues,
+    /// The state that was reported last.
+    connectivity: Option<Connectivity>,
 }
 
 impl Consumer<'_> {
@@ -157,7 +183,10 @@ impl Consumer<'_> {
         self.save()?;
         let mut is_announced = false;
         while !self.is_done() {
-            let Some(batch) = source.next(self.stop, &|| self.start())? else { break };
+            let Some(batch) = source.next(self.stop, &|| self.start())? else {
+                self.report(Connectivity::CutOff)?;
+                continue;
+            };
             // Once this is announced, nothing is missed even if the process is killed.
             if !std::mem::replace(&mut is_announced, true) {
                 if self.cursor.is_none() {
@@ -172,7 +201,10 @@ impl Consumer<'_> {
         Ok(())
     }
 
-    fn on_batch(&mut self, batch: Batch) -> Result<(), Error> {
+    fn on_batch(&mut self, mut batch: Batch) -> Result<(), Error> {
+        if self.args.from == Beginning::Retained {
+            self.seen.filter(&mut batch.items);
+        }
         let items = self.wanted(&batch.items);
         let is_delivered = match &self.args.exec {
             Some(command) => self.execute(command, items)?,
@@ -186,7 +218,29 @@ impl Consumer<'_> {
         if !batch.items.is_empty() || self.file.as_ref().is_some_and(CursorFile::is_due) {
             self.save()?;
         }
-        Ok(())
+        batch.connectivity.map_or(Ok(()), |state| self.report(state))
+    }
+
+    /// Delivers a change of connectivity, if that was asked for.
+    fn report(&mut self, state: Connectivity) -> Result<(), Error> {
+        let is_new = self.connectivity.replace(state) != Some(state);
+        if !self.args.connectivity || !is_new || self.is_done() {
+            return Ok(());
+        }
+        if let Some(command) = &self.args.exec {
+            let event = if state == Connectivity::CaughtUp { "caught_up" } else { "cut_off" };
+            let has_succeeded = self.handler(command).run_until_success(event, None, self.stop);
+            if !has_succeeded || !self.global.json {
+                return Ok(());
+            }
+        }
+        let mut line = Vec::new();
+        self.lines.push_connectivity(&mut line, state);
+        output::result_unless(&line, &|| self.stop.is_requested()).map(drop)
+    }
+
+    fn handler<'b>(&self, command: &'b str) -> Handler<'b> {
+        Handler { command, timeout: self.args.exec_timeout, spares_stdout: self.global.json }
     }
 
     /// Returns the items up to the last message that `--count` allows.
@@ -199,10 +253,15 @@ impl Consumer<'_> {
 
     /// Runs the handler for each item. Returns `false` if the command was stopped first.
     fn execute(&mut self, command: &str, items: &[Item]) -> Result<bool, Error> {
-        let json = self.global.json;
-        let handler = Handler { command, timeout: self.args.exec_timeout, spares_stdout: json };
+        let (json, handler) = (self.global.json, self.handler(command));
         for item in items {
-            if self.stop.is_requested() || !handler.run_until_success(item, self.stop) {
+            let event = match item {
+                Item::Message(message) if message.payload.is_empty() => "cleared",
+                Item::Message(_) => "delivered",
+                Item::Gap(_) => "gap",
+            };
+            if self.stop.is_requested() || !handler.run_until_success(event, Some(item), self.stop)
+            {
                 return Ok(false);
             }
             let mut line = Vec::new();
@@ -243,7 +302,8 @@ impl Consumer<'_> {
         let cursor = self.cursor.get_or_insert_default();
         for (at, item) in items.iter().enumerate() {
             // Only the last of a sender's consecutive items sets its position.
-            if items.get(at + 1).is_none_or(|next| sender(next) != sender(item)) {
+            let is_last = items.get(at + 1).is_none_or(|next| sender(next) != sender(item));
+            if is_last && self.args.from != Beginning::Retained {
                 cursor.advance(item);
             }
             self.delivered += u64::from(is_message(item));
@@ -256,7 +316,10 @@ impl Consumer<'_> {
     }
 
     fn start(&self) -> StartAt {
-        self.cursor.clone().map_or(StartAt::Now, StartAt::Cursor)
+        match self.args.from {
+            Beginning::Retained => StartAt::Retained,
+            _ => self.cursor.clone().map_or(StartAt::Now, StartAt::Cursor),
+        }
     }
 
     fn is_done(&self) -> bool {

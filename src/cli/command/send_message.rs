@@ -31,6 +31,8 @@ Examples:
   seq 1000 | gossip send-message 4 -
   gossip send-message 4 --file a.png
   gossip send-message local --topic config --replicas 2 colour=blue
+  gossip send-message local --topic config/colour --retain blue
+  gossip send-message local --topic config/colour --retain --clear
   gossip send-message 8 -- \"-5 degrees\"
 
 Prints the message id: 8.1 is the first message of node 8. The command returns once the node has
@@ -46,6 +48,9 @@ all earlier lines have been sent.
 With --file, any bytes are sent as one message, and `get-messages --output` writes them back. A
 message holds up to 4 MiB, or up to 16 MiB with the limit text-bytes-max.
 
+With --retain, every node keeps the latest such message on the topic, whatever else it evicts, and
+`get-retained` lists it. There is room for 10,000 topics, including cleared ones, and 16 MiB.
+
 While senders are held for a slow peer, the command says so on stderr and waits until that peer
 has caught up or is declared dead, or for --timeout, which is checked every two seconds.
 
@@ -59,17 +64,21 @@ pub(crate) struct Args {
     #[arg(value_name = "N", value_parser = node_choice::one)]
     node: NodeChoice,
     /// Message text (UTF-8), or - to send each line of stdin
-    #[arg(value_name = "TEXT", required_unless_present = "file")]
+    #[arg(value_name = "TEXT", required_unless_present_any = ["file", "clear"])]
     text: Option<OsString>,
     /// Send this file's bytes as one message; - is all of stdin
     #[arg(short, long, value_name = "PATH", conflicts_with = "text")]
     file: Option<PathBuf>,
+    /// With --retain: delete the topic's value instead of sending one
+    #[arg(long, requires = "retain", conflicts_with_all = ["text", "file"])]
+    clear: bool,
     #[command(flatten)]
     options: Options,
 }
 
 /// Sends the message and prints its id.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
+    args.options.check()?;
     if let Some(path) = &args.file {
         let (record, node, payload) = file::read(global, &args.node, path, &args.options)?;
         return send(global, &record, node, &payload, &args.options);
@@ -79,7 +88,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     if text == "-" {
         return stdin_lines::run(global, node, &args.options);
     }
-    if text.is_empty() {
+    if text.is_empty() && !args.clear {
         return Err(Error::refused(node, &Refused::Empty));
     }
     let record = StateDir::from_env()?.load(&global.network)?;
@@ -117,6 +126,7 @@ fn send(
             Err(Error::from(crate::network::Error::Control(node, error)).maybe_sent(WHAT))
         }
         Err(SendError::Storage(failure)) => Err(error::unsaved(node, WHAT, &failure)),
+        Err(SendError::Retain(why)) => Err(error::not_retained(node, WHAT, &why)),
         Err(SendError::Refused(Refused::Full)) => Err(error::held(node, WHAT)),
         Err(SendError::Refused(refused)) if !matches!(refused, Refused::TooLong { .. }) => {
             Err(Error::refused(node, &refused))

@@ -4,7 +4,7 @@ use std::io::Write;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use gossip_node::runtime::clock;
-use gossip_protocol::{Gap, Item, Message, MessageId, Wall};
+use gossip_protocol::{Connectivity, Gap, Item, Message, MessageId, Wall};
 
 use super::escape;
 use super::payload::Payload;
@@ -36,6 +36,19 @@ impl Lines {
         }
     }
 
+    /// Appends the line that reports `state`.
+    pub(crate) fn push_connectivity(&mut self, to: &mut Vec<u8>, state: Connectivity) {
+        let (document, text) = match state {
+            Connectivity::CaughtUp => (api::Followed::CaughtUp, "caught up"),
+            _ => (api::Followed::CutOff, "cut off"),
+        };
+        if self.is_json {
+            to.extend_from_slice(escape::json(&document.written()).as_bytes());
+        } else {
+            let _ = writeln!(to, "{}  {text}", self.time(clock::now().wall));
+        }
+    }
+
     /// `14:03:22  8.1  [cache]  user:42`. Texts are escaped, but not shortened.
     fn push_message(&mut self, to: &mut Vec<u8>, message: &Message) {
         let Message { id, topic, payload, sent_at, .. } = message;
@@ -43,6 +56,11 @@ impl Lines {
         to.extend_from_slice(b"  ");
         push_id(to, id);
         to.extend_from_slice(b"  ");
+        // The word precedes the topic, so that no payload can look like it.
+        if payload.is_empty() {
+            let _ = writeln!(to, "cleared [{}]", escape::text(topic.as_str()));
+            return;
+        }
         if !topic.is_empty() {
             let _ = write!(to, "[{}]  ", escape::text(topic.as_str()));
         }
@@ -91,6 +109,7 @@ pub(crate) fn push_id(to: &mut Vec<u8>, id: &MessageId) {
 fn push_json(to: &mut Vec<u8>, item: &Item) {
     if let Item::Message(message) = item
         && let Ok(text) = std::str::from_utf8(&message.payload)
+        && !text.is_empty()
     {
         let Message { id, topic, stamp, replayed, sent_at, received_at, .. } = message;
         let (format, bytes, origin) = (api::FORMAT, text.len(), id.origin.node);
@@ -109,13 +128,18 @@ fn push_json(to: &mut Vec<u8>, item: &Item) {
 
 fn document(item: &Item) -> api::Followed {
     match item {
+        Item::Message(message) if message.payload.is_empty() => api::Followed::Cleared {
+            id: message.id.to_string(),
+            topic: message.topic.to_string(),
+            origin: message.id.origin.node,
+            stamp: message.stamp.to_string(),
+        },
         Item::Message(message) => {
-            let text = Payload::whole(&message.payload).json();
+            let (text, payload_base64) = payload_json(&message.payload);
             api::Followed::Delivered {
                 id: message.id.to_string(),
                 topic: message.topic.as_str().to_owned(),
-                payload_base64: (!text.text_exact)
-                    .then(|| BASE64_STANDARD.encode(&message.payload)),
+                payload_base64,
                 text,
                 origin: message.id.origin.node,
                 stamp: message.stamp.to_string(),
@@ -126,6 +150,13 @@ fn document(item: &Item) -> api::Followed {
         }
         Item::Gap(gap) => api::Followed::Gap { gap: gap_json(gap) },
     }
+}
+
+/// Returns a payload as text, and also in Base64 if that text is not exact.
+pub(crate) fn payload_json(payload: &[u8]) -> (api::Text, Option<String>) {
+    let text = Payload::whole(payload).json();
+    let base64 = (!text.text_exact).then(|| BASE64_STANDARD.encode(payload));
+    (text, base64)
 }
 
 pub(crate) fn gap_json(gap: &Gap) -> api::Gap {

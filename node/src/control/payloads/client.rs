@@ -6,21 +6,24 @@ use std::time::Duration;
 
 use crossbeam_channel::after;
 use gossip_protocol::{
-    DeliveryStatus, Holding, MESSAGE_BYTES_MAX, MemberInfo, MessageId, NodeOptions, Position,
-    Query, Refused, Reports, SecurityStatus, Stamp, StartAt, Statistics, StrategyChoice, Survey,
-    Topic, TrafficCounters, TransportStatus,
+    Connectivity, DeliveryStatus, Holding, MESSAGE_BYTES_MAX, MemberInfo, Message, MessageId,
+    NodeOptions, Position, Query, Refused, Reports, RetainError, SecurityStatus, Stamp, StartAt,
+    Statistics, StrategyChoice, Survey, Topic, TrafficCounters, TransportStatus,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::{
-    EXCERPT_BYTES_MAX, Excerpt, FOLLOW_OPTIONS, FollowOptions, Follower, PayloadRequest,
-    PayloadResponse, REPLICAS_WAIT_MAX, UNSAVED, VERSION,
+    CONNECTIVITY, EXCERPT_BYTES_MAX, Excerpt, FOLLOW_OPTIONS, FollowOptions, Follower,
+    PayloadRequest, PayloadResponse, REPLICAS_WAIT_MAX, RETAIN, RETAINED, UNSAVED, VERSION,
 };
 use crate::control::activity::{ACTIVITY, Activity, ActivityCursor};
 use crate::control::client::{Client, Error, Subscription, failed};
 use crate::control::fields::Fields;
-use crate::control::{self, Request, Response, StorageFailure, Token, cluster, frame};
+use crate::control::{
+    self, RESPONSE_BYTES_MAX, Request, Response, StorageFailure, Token, cluster, frame,
+};
+use crate::retained;
 use crate::runtime::admission::SEND_TIMEOUT;
 use crate::runtime::clock;
 
@@ -47,6 +50,8 @@ pub struct PayloadClient {
     /// Whether the node runs release 577b404, which has only protocol 11.
     is_old: bool,
     topic: Topic,
+    /// Whether messages are sent as retained ones.
+    retains: bool,
 }
 
 /// Why [`PayloadClient::send`] failed.
@@ -68,6 +73,9 @@ pub enum SendError {
     /// The connection failed. The message may have been sent.
     #[error(transparent)]
     Control(#[from] Error),
+    /// The retained message was not sent, because it has no topic or exceeds a limit.
+    #[error(transparent)]
+    Retain(#[from] RetainError),
 }
 
 impl PayloadClient {
@@ -84,7 +92,7 @@ impl PayloadClient {
             client => (client?, VERSION),
         };
         let (is_old, topic) = (version != VERSION, Topic::default());
-        Ok(Self { client, version: Some(version), token: *token, is_old, topic })
+        Ok(Self { client, version: Some(version), token: *token, is_old, topic, retains: false })
     }
 
     /// Whether the node accepts payloads that are binary or large.
@@ -116,6 +124,42 @@ impl PayloadClient {
         self.topic = topic;
     }
 
+    /// Makes all later sends retained ones, for which an empty payload clears the value. Returns
+    /// `false` if the node's release has none; the sends then fail. Not a stable API.
+    #[doc(hidden)]
+    pub fn retain(&mut self) -> Result<bool, Error> {
+        self.retains = true;
+        Ok(self.ask_named::<()>(RETAIN, &())?.is_some())
+    }
+
+    /// Sends a request that submits messages. The connection may be new, so it is told each time.
+    fn submit(&mut self, request: &impl Serialize) -> Result<PayloadResponse, SendError> {
+        if self.retains && !self.retain()? {
+            return Err(SendError::Unsupported);
+        }
+        Ok(self.exchange(request)?)
+    }
+
+    /// Returns the node's retained values whose topics begin with `prefix`, or `None` if its
+    /// release has none. Not a stable API.
+    #[doc(hidden)]
+    pub fn retained(&mut self, prefix: &str) -> Result<Option<Vec<Message>>, Error> {
+        let mut is_supported = true;
+        let values = retained::collect(|after| {
+            let page = self.ask_named(RETAINED, &(prefix, after))?;
+            is_supported &= page.is_some();
+            Ok(page.unwrap_or_default())
+        })?;
+        Ok(is_supported.then_some(values))
+    }
+
+    /// Returns whether the node is up to date, or `None` if its release does not report it. Not a
+    /// stable API.
+    #[doc(hidden)]
+    pub fn connectivity(&mut self) -> Result<Option<Connectivity>, Error> {
+        Ok(self.ask_named::<Option<Connectivity>>(CONNECTIVITY, &())?.flatten())
+    }
+
     /// Broadcasts short texts in order. Returns the ids of those that the node accepted, which are
     /// a prefix, and why it refused the next one, if it did. Resend the rest if there is no refusal
     /// or it is [`Refused::Full`].
@@ -142,7 +186,7 @@ impl PayloadClient {
         relays: u8,
     ) -> Result<(Vec<MessageId>, Option<Refused>), SendError> {
         self.client.raise_timeout(SEND_TIMEOUT_MIN)?;
-        if self.is_old && !self.topic.is_empty() {
+        if self.is_old && (self.retains || !self.topic.is_empty()) {
             return Err(SendError::Unsupported);
         }
         if self.is_old {
@@ -153,8 +197,9 @@ impl PayloadClient {
             };
         }
         // This tuple encodes like `PayloadRequest::SendTexts`, without copying the texts.
-        match self.exchange(&(super::SEND_TEXTS, texts, relays, self.topic.clone()))? {
+        match self.submit(&(super::SEND_TEXTS, texts, relays, self.topic.clone()))? {
             PayloadResponse::SentTexts { ids, refused } => Ok((ids, refused)),
+            PayloadResponse::NotRetainable(error) => Err(error.into()),
             PayloadResponse::StorageFailed(failure) => Err(self.with_ids(failure)),
             _ => Err(self.unexpected_response().into()),
         }
@@ -218,28 +263,34 @@ impl PayloadClient {
         }
     }
 
-    /// Subscribes to one topic, or to all. Returns `None` if the node runs release 577b404.
+    /// Subscribes to one topic, or to all. Returns `None` if the node runs release 577b404, or
+    /// lacks [`StartAt::Retained`] and that is asked for.
     ///
     /// # Errors
     ///
     /// The same as [`Client::ask`].
     pub fn follow(self, topic: Option<Topic>, start: &StartAt) -> Result<Option<Follower>, Error> {
-        self.follow_since(topic, start, None)
+        self.follow_with(topic, start, FollowOptions::default())
     }
 
-    /// Like [`PayloadClient::follow`], and skips the messages that were sent before the host had
-    /// the [uptime](clock::uptime) `since`. A node of release 0.1.1 ignores that.
+    /// Like [`PayloadClient::follow`], with options. A node of release 0.1.1 ignores `since`, and
+    /// with any other the result is `None`.
     #[doc(hidden)]
-    pub fn follow_since(
+    pub fn follow_with(
         mut self,
         topic: Option<Topic>,
         start: &StartAt,
-        since: Option<Duration>,
+        options: FollowOptions,
     ) -> Result<Option<Follower>, Error> {
         if self.is_old {
             return Ok(None);
         }
-        self.ask_named::<()>(FOLLOW_OPTIONS, &FollowOptions { prunes_cursor: true, since })?;
+        let is_retained = *start == StartAt::Retained;
+        let options = FollowOptions { prunes_cursor: true, is_retained, ..options };
+        let is_required = is_retained || options.is_prefix || options.reports_connectivity;
+        if self.ask_named::<()>(FOLLOW_OPTIONS, &options)?.is_none() && is_required {
+            return Ok(None);
+        }
         self.client.raise_timeout(STEP_TIMEOUT_MIN)?;
         let positions: Vec<Position> = match start {
             StartAt::Cursor(cursor) => cursor.positions().collect(),
@@ -289,10 +340,10 @@ impl PayloadClient {
         }
         let topic = self.topic.clone();
         let request = PayloadRequest::Send { bytes: payload.len() as u64, relays, topic };
-        let mut response = self.exchange(&request)?;
+        let mut response = self.submit(&request)?;
         loop {
             response = match response {
-                PayloadResponse::Wait if keep_waiting() => self.exchange(&request)?,
+                PayloadResponse::Wait if keep_waiting() => self.submit(&request)?,
                 PayloadResponse::Wait => return Err(Refused::Full.into()),
                 PayloadResponse::Proceed => {
                     let Client { stream, addr, timeout } = &mut self.client;
@@ -302,6 +353,7 @@ impl PayloadClient {
                 // The node asks whether to keep waiting, and the reply is a bare `bool`.
                 PayloadResponse::Held => self.exchange(&keep_waiting())?,
                 PayloadResponse::Sent(id) => return Ok(id),
+                PayloadResponse::NotRetainable(error) => return Err(error.into()),
                 PayloadResponse::StorageFailed(failure) => return Err(self.with_ids(failure)),
                 PayloadResponse::Refused(refused) => return Err(refused.into()),
                 _ => return Err(self.unexpected_response().into()),
@@ -549,7 +601,10 @@ impl PayloadClient {
     }
 
     fn read(&mut self) -> Result<PayloadResponse, Error> {
-        match self.client.read_frame()? {
+        let Client { stream, addr, timeout } = &mut self.client;
+        // A page of retained values may end in a large one.
+        let response = frame::read_up_to(&mut frame::timed(stream, *timeout), RESPONSE_BYTES_MAX);
+        match response.map_err(failed(*addr, *timeout))? {
             PayloadResponse::Busy => Err(Error::Busy(self.client.addr)),
             response => Ok(response),
         }

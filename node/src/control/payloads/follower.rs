@@ -21,13 +21,27 @@ impl Follower {
     /// The same as [`Client::ask`].
     pub fn read(&mut self) -> Result<Batch, Error> {
         self.0.write(&PayloadRequest::Read)?;
+        match self.read_frame()? {
+            PayloadResponse::Batch(batch) => Ok(batch),
+            PayloadResponse::Named(Some(fields)) => match (self.read_frame()?, fields.decode()) {
+                (PayloadResponse::Batch(mut batch), Some(connectivity)) => {
+                    batch.connectivity = connectivity;
+                    Ok(batch)
+                }
+                _ => Err(Error::Rubbish(self.0.addr)),
+            },
+            PayloadResponse::Busy => Err(Error::Busy(self.0.addr)),
+            _ => Err(Error::Rubbish(self.0.addr)),
+        }
+    }
+
+    fn read_frame(&mut self) -> Result<PayloadResponse, Error> {
         let Client { stream, addr, timeout } = &mut self.0;
         let bytes = frame::read_bytes(&mut frame::timed(stream, *timeout), RESPONSE_BYTES_MAX);
         let bytes = bytes.map_err(failed(*addr, *timeout))?;
         match bytes.strip_prefix(&[BATCH]).and_then(Batch::decode) {
-            Some(batch) => Ok(batch),
-            None if codec::decode(&bytes) == Ok(PayloadResponse::Busy) => Err(Error::Busy(*addr)),
-            None => Err(Error::Rubbish(*addr)),
+            Some(batch) => Ok(PayloadResponse::Batch(batch)),
+            None => codec::decode(&bytes).map_err(|_| Error::Rubbish(*addr)),
         }
     }
 }

@@ -5,15 +5,18 @@ use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::Duration;
 
-use gossip_protocol::{Cursor, Holding, MessageId, Node, Refused, StartAt, Topic, codec};
+use gossip_protocol::{
+    Cursor, Holding, MessageId, Node, Refused, RetainError, StartAt, Topic, codec,
+};
 
 use super::{IDLE_TIMEOUT, SUBSCRIBER_TIMEOUT, Service};
 use crate::control::fields::Fields;
 use crate::control::payloads::{
     BATCH, CURSOR_SENDERS_MAX, EXCERPT_BYTES_MAX, Excerpt, FOLLOW_OPTIONS, FollowOptions,
-    PayloadRequest, PayloadResponse, Permit, Permits, REPLICAS_WAIT_MAX, UNSAVED,
+    PayloadRequest, PayloadResponse, Permit, Permits, REPLICAS_WAIT_MAX, RETAIN, UNSAVED,
 };
-use crate::control::{RESPONSE_BYTES_MAX, Request, Response, StorageFailure, Unanswered, frame};
+use crate::control::{RESPONSE_BYTES_MAX, Request, Response, Unanswered, frame};
+use crate::runtime::admission::Admitted;
 use crate::runtime::readers::RawBatch;
 
 /// How long a request waits for a permit before the client is asked to retry.
@@ -23,10 +26,19 @@ const OLD_CLIENT_PERMIT_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long the consumer of a subscription may stall before it is disconnected.
 const FOLLOWER_TIMEOUT: Duration = Duration::from_secs(3_600);
 
-/// The accepted ids and why the next message was refused, unless the disk failed.
-pub(crate) type Sent = Result<(Vec<MessageId>, Option<Refused>), StorageFailure>;
+/// The accepted ids and why the next message was refused, unless the disk failed or a retained
+/// message exceeds a limit.
+pub(crate) type Sent = Result<Admitted, RetainError>;
 /// Returns a subscription's next batch, which is empty after a short wait.
 pub(crate) type ReadBatch<'a> = Box<dyn FnMut() -> Result<RawBatch, Unanswered> + 'a>;
+
+/// How the messages of a request are sent.
+#[derive(Clone, Debug)]
+pub(crate) struct SendOptions {
+    pub(crate) topic: Topic,
+    pub(crate) relays: u8,
+    pub(crate) retains: bool,
+}
 
 /// A payload on its way from a client to the node.
 #[derive(Debug)]
@@ -52,19 +64,19 @@ pub(crate) trait PayloadService: Service {
     fn check(&self, bytes: u64) -> Result<(), Refused>;
 
     /// Submits a message. [`Refused::Full`] means that senders are held for a slow peer.
-    fn send(&self, upload: Arc<Upload>, topic: &Topic, relays: u8) -> Result<Sent, Unanswered>;
+    fn send(&self, upload: Arc<Upload>, options: SendOptions) -> Result<Sent, Unanswered>;
 
     /// Like [`PayloadService::send`], for as many of `texts` as the send window allows.
-    fn send_texts(&self, texts: Vec<String>, topic: Topic, relays: u8) -> Result<Sent, Unanswered>;
+    fn send_texts(&self, texts: Vec<String>, options: SendOptions) -> Result<Sent, Unanswered>;
 
     fn replicas(&self, id: MessageId, wanted: u64, timeout: Duration) -> Result<u64, Unanswered>;
 
-    /// Begins a subscription. For `since`, see [`FollowOptions::since`].
+    /// Begins a subscription.
     fn follow(
         &self,
         topic: Option<Topic>,
         start: StartAt,
-        since: Option<Duration>,
+        options: &FollowOptions,
     ) -> Result<ReadBatch<'_>, Unanswered>;
 
     /// Builds a response from the node's state.
@@ -86,7 +98,9 @@ pub(super) fn serve(stream: &mut TcpStream, service: &dyn PayloadService) -> io:
     let (mut cursor, mut options) = (Cursor::default(), FollowOptions::default());
     // The ids in the previous response, if that was a storage failure; see `UNSAVED`.
     let mut unsaved: Vec<MessageId> = Vec::new();
+    let mut retains_next = false;
     loop {
+        let retains = std::mem::take(&mut retains_next);
         let answered = match frame::read(stream)? {
             PayloadRequest::Seek(positions) if cursor.positions().len() < CURSOR_SENDERS_MAX => {
                 cursor.extend(positions);
@@ -95,7 +109,8 @@ pub(super) fn serve(stream: &mut TcpStream, service: &dyn PayloadService) -> io:
             PayloadRequest::Follow { topic, from_now } => {
                 let cursor = std::mem::take(&mut cursor);
                 let start = if from_now { StartAt::Now } else { StartAt::Cursor(cursor) };
-                match service.follow(topic, start, options.since) {
+                let start = if options.is_retained { StartAt::Retained } else { start };
+                match service.follow(topic, start, &options) {
                     Ok(read) => return follow(stream, read, &options),
                     Err(unanswered) => Err(unanswered),
                 }
@@ -105,9 +120,11 @@ pub(super) fn serve(stream: &mut TcpStream, service: &dyn PayloadService) -> io:
                 return Err(io::ErrorKind::InvalidData.into());
             }
             PayloadRequest::SendTexts { texts, relays, topic } => {
-                service.send_texts(texts, topic, relays).map(|sent| match sent {
-                    Ok((ids, refused)) => PayloadResponse::SentTexts { ids, refused },
-                    Err(failure) => PayloadResponse::StorageFailed(failure),
+                let options = SendOptions { topic, relays, retains };
+                service.send_texts(texts, options).map(|sent| match sent {
+                    Ok(Ok((ids, refused))) => PayloadResponse::SentTexts { ids, refused },
+                    Ok(Err(failure)) => PayloadResponse::StorageFailed(failure),
+                    Err(error) => PayloadResponse::NotRetainable(error),
                 })
             }
             PayloadRequest::Security => {
@@ -118,6 +135,10 @@ pub(super) fn serve(stream: &mut TcpStream, service: &dyn PayloadService) -> io:
             }
             PayloadRequest::Named { name, fields } if name == FOLLOW_OPTIONS => {
                 options = fields.decode().ok_or(io::ErrorKind::InvalidData)?;
+                Ok(PayloadResponse::Named(Some(Fields::of(&()))))
+            }
+            PayloadRequest::Named { name, .. } if name == RETAIN => {
+                retains_next = true;
                 Ok(PayloadResponse::Named(Some(Fields::of(&()))))
             }
             PayloadRequest::Named { name, .. } if name == UNSAVED => {
@@ -140,7 +161,7 @@ pub(super) fn serve(stream: &mut TcpStream, service: &dyn PayloadService) -> io:
                 .check(bytes)
                 .map_or_else(PayloadResponse::Refused, |()| PayloadResponse::Proceed)),
             PayloadRequest::Send { bytes, relays, topic } => {
-                on_send(stream, service, bytes, &topic, relays)?
+                on_send(stream, service, bytes, &SendOptions { topic, relays, retains })?
             }
             PayloadRequest::Get(id) => match get(service, id) {
                 Ok(Some((payload, _permit))) => {
@@ -159,7 +180,7 @@ pub(super) fn serve(stream: &mut TcpStream, service: &dyn PayloadService) -> io:
             _ => Vec::new(),
         };
         match answered {
-            Ok(response) => frame::write(stream, &response)?,
+            Ok(response) => frame::write_up_to(stream, &[response], RESPONSE_BYTES_MAX)?,
             Err(Unanswered::Busy) => frame::write(stream, &PayloadResponse::Busy)?,
             Err(Unanswered::Closed) => return Ok(()),
         }
@@ -187,6 +208,9 @@ fn follow(
         let Ok(RawBatch { encoded_items, mut batch }) = read() else { break };
         // Sequence number 0 removes a sender from the cursor, which not every client understands.
         batch.skipped.retain(|position| options.prunes_cursor || position.id.sequence > 0);
+        if batch.connectivity.is_some() {
+            frame::write(stream, &PayloadResponse::Named(Some(Fields::of(&batch.connectivity))))?;
+        }
         if encoded_items.is_empty() {
             frame::write_up_to(stream, &[PayloadResponse::Batch(batch)], RESPONSE_BYTES_MAX)?;
         } else {
@@ -203,8 +227,7 @@ fn on_send(
     stream: &mut TcpStream,
     service: &dyn PayloadService,
     bytes: u64,
-    topic: &Topic,
-    relays: u8,
+    options: &SendOptions,
 ) -> io::Result<Result<PayloadResponse, Unanswered>> {
     if let Err(refused) = service.check(bytes) {
         return Ok(Ok(PayloadResponse::Refused(refused)));
@@ -221,10 +244,11 @@ fn on_send(
     frame::timed(stream, IDLE_TIMEOUT).read_exact(&mut upload.payload)?;
     let upload = Arc::new(upload);
     loop {
-        let response = service.send(Arc::clone(&upload), topic, relays).map(|sent| match sent {
-            Ok((ids, _)) if !ids.is_empty() => PayloadResponse::Sent(ids[0]),
-            Ok((_, refused)) => PayloadResponse::Refused(refused.unwrap_or(Refused::Full)),
-            Err(failure) => PayloadResponse::StorageFailed(failure),
+        let response = service.send(Arc::clone(&upload), options.clone()).map(|sent| match sent {
+            Ok(Ok((ids, _))) if !ids.is_empty() => PayloadResponse::Sent(ids[0]),
+            Ok(Ok((_, refused))) => PayloadResponse::Refused(refused.unwrap_or(Refused::Full)),
+            Ok(Err(failure)) => PayloadResponse::StorageFailed(failure),
+            Err(error) => PayloadResponse::NotRetainable(error),
         });
         if response == Ok(PayloadResponse::Refused(Refused::Full)) {
             frame::write(stream, &PayloadResponse::Held)?;

@@ -25,7 +25,8 @@ pub(crate) enum Ack {
     Queued,
     /// Awaited because the message was offered.
     Offered,
-    /// Not awaited, because the copy was dropped while the peer was unreachable.
+    /// Not awaited, because the copy was dropped while the peer was unreachable, or the message
+    /// has left the log.
     Dropped,
     /// Not awaited: the peer has the message or cannot receive it.
     Settled,
@@ -112,6 +113,11 @@ impl Copies {
         if copies.sent_bare == copies.sent {
             copies.sent_bare = copies.sent_bare.saturating_sub(1);
         }
+    }
+
+    /// Takes the message out of flight on all links.
+    pub(crate) fn stop_awaiting(&mut self) {
+        self.links.iter_mut().filter(|it| it.is_in_flight()).for_each(|it| it.ack = Ack::Dropped);
     }
 
     /// Reserves memory for this many links, in one allocation.

@@ -155,7 +155,7 @@ impl Probes {
         links: &mut Links,
         is_congested: impl Fn(NodeId) -> bool,
     ) {
-        links.forget_evicted(|slot| store.at(slot).is_none());
+        links.forget_evicted(|slot| store.messages.get(slot).is_none());
         // On a lossy network, a joining neighbour may only have lost its first heartbeat.
         let is_probed = |link: &Link| match link.state {
             LinkState::Alive => true,

@@ -8,7 +8,7 @@ use stuck::StuckMessages;
 use super::IDS_PER_FRAME_MAX;
 use crate::broadcast::form::Form;
 use crate::broadcast::links::Links;
-use crate::broadcast::store::{Lookup, Store};
+use crate::broadcast::store::Store;
 use crate::broadcast::transmit;
 use crate::broadcast::transport::Transport;
 use crate::datagram::frame::{Frame, Rumor};
@@ -143,7 +143,7 @@ impl Replies {
             let channel = transport.channel(fx, *to);
             while let Some(&id) = ids.front() {
                 // The message may have been evicted since it was requested.
-                if let Lookup::Held(slot) = store.find(id)
+                if let Some(slot) = store.slot(id)
                     && let Some(record) = store.at(slot)
                 {
                     let annotation = &store.annotation_at(slot, fx.now);

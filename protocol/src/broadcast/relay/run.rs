@@ -61,6 +61,7 @@ mod tests {
     use proptest::prelude::*;
     use proptest::test_runner::RngSeed;
 
+    use crate::datagram::annotation::Retain;
     use crate::testing::network::TestNetwork;
     use crate::{MessageQuery, Which};
 
@@ -79,7 +80,7 @@ mod tests {
         node.fx.set_time(now);
         let (mut rest, mut runs) = (payloads, 0);
         while let [first, more @ ..] = rest {
-            let ids = node.broadcast.send(&mut node.fx, topic, (first, more), relays);
+            let ids = node.broadcast.send(&mut node.fx, (topic, Retain::No), (first, more), relays);
             (rest, runs) = (&more[ids.more as usize..], runs + 1);
         }
         runs

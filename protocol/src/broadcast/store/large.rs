@@ -48,7 +48,8 @@ impl Store {
     }
 
     pub(crate) fn manifest(&mut self, slot: Slot) -> Option<Manifest> {
-        let record = self.messages.get(slot)?;
+        let kept = || self.values.as_ref()?.kept.get(&slot.0);
+        let record = self.messages.get(slot).or_else(kept)?;
         if record.payload().len() <= CHUNK_BYTES {
             return Some(Manifest::of(record.payload()));
         }
@@ -73,7 +74,7 @@ impl Store {
     /// Adds a newly stored message to `offsets` if it is large, and to `legacy_incompatible` if
     /// release 577b404 cannot receive it.
     pub(super) fn track_large_or_incompatible(&mut self, slot: Slot, rumor: &Rumor<'_>) {
-        if rumor.payload.len() > WHOLE_BYTES_MAX {
+        if rumor.payload.len() > WHOLE_BYTES_MAX && slot.0 >= self.messages.first {
             let large = self.large.get_or_insert_default();
             large.offsets.push_back((slot.0, large.bytes));
             large.bytes += in_flight_bytes(rumor.payload.len());
@@ -87,9 +88,15 @@ impl Store {
         if let Some(large) = &mut self.large {
             large.manifests.remove(&id);
             large.legacy_incompatible.remove(id);
-            if large.offsets.front().is_some_and(|(index, _)| *index < self.messages.first) {
-                large.offsets.pop_front();
-            }
+        }
+    }
+
+    /// Call this for each message that leaves the log.
+    pub(super) fn trim_large_offsets(&mut self) {
+        if let Some(large) = &mut self.large
+            && large.offsets.front().is_some_and(|(index, _)| *index < self.messages.first)
+        {
+            large.offsets.pop_front();
         }
     }
 }

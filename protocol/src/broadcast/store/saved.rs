@@ -4,13 +4,14 @@
 
 use std::time::Duration;
 
-use super::{Arrival, Date, Horizon, Listing, SentCopies, Slot, Store};
+use super::{Arrival, Date, Horizon, Listing, Record, SentCopies, Slot, Store};
 use crate::config::RELAYS_MAX;
 use crate::datagram::frame::Rumor;
 use crate::datagram::{codec, path};
 use crate::ids::NodeId;
 use crate::ids::link::LinkId;
 use crate::ids::set::{Checksum, IdRange};
+use crate::report::delivery::Stamp;
 use crate::time::{Monotonic, Wall};
 
 /// Saved bytes could not be decoded, or contradict each other.
@@ -61,7 +62,11 @@ impl Store {
         let senders = ranges.iter().map(sender).collect();
         let evicted: Evicted = (stamp_floor, self.evicted_checksum, ranges);
         let senders: Senders = (self.horizon.as_deref().copied().unwrap_or_default(), senders);
-        codec::encode(&(evicted, senders))
+        let mut bytes = codec::encode(&(evicted, senders));
+        if let Some(floor) = self.values.as_ref().and_then(|values| values.floor) {
+            codec::encode_into(&floor, &mut bytes);
+        }
+        bytes
     }
 
     /// Sets the evicted ids of an empty store, and the index of its next message. Returns the saved
@@ -76,7 +81,7 @@ impl Store {
             return Err(RestoreError::NotEmpty);
         }
         let decoded = bytes.map_or(Some(Default::default()), decode_evicted);
-        let ((stamp_floor, checksum, ranges), (horizon, senders)) =
+        let ((stamp_floor, checksum, ranges), (horizon, senders), floor) =
             decoded.ok_or(RestoreError::Evicted)?;
         // The index must have room to grow.
         if first > u64::MAX / 2 {
@@ -90,6 +95,9 @@ impl Store {
             self.origins.set_date(range.origin, date);
         }
         self.horizon = (horizon != Horizon::default()).then(|| Box::new(horizon));
+        if floor.is_some() {
+            self.values.get_or_insert_default().floor = floor;
+        }
         (self.checksum, self.evicted_checksum) = (checksum, checksum);
         (self.messages.first, self.messages.end, self.acknowledged_before) = (first, first, first);
         Ok(stamp_floor)
@@ -111,18 +119,52 @@ impl Store {
         }
         Ok(arrival.rumor.stamp())
     }
+
+    /// Adds a saved value that was at `index`, unless its id is known, and returns its stamp.
+    pub(crate) fn restore_value(
+        &mut self,
+        me: NodeId,
+        now: Monotonic,
+        index: u64,
+        bytes: &[u8],
+    ) -> Result<Stamp, RestoreError> {
+        let arrival = decode_message(me, now, bytes).filter(|it| it.rumor.retained().is_some());
+        let arrival = arrival.ok_or(RestoreError::Message(index))?;
+        let (rumor, slot) = (&arrival.rumor, Slot(index));
+        let stamp = Stamp { time: rumor.stamp(), id: rumor.id };
+        if self.knows(rumor.id) {
+            return Ok(stamp);
+        }
+        if !self.is_new_value(rumor) {
+            self.refuse_copy(now, rumor);
+        } else if index >= self.messages.first || self.at(slot).is_some() {
+            // It was saved ahead of the log.
+            self.insert(&arrival, SentCopies::default());
+        } else {
+            self.checksum = self.checksum.plus(Checksum::of(rumor.id));
+            self.origins.insert_stored(IdRange::one(rumor.id), slot, stamp.time);
+            self.track_large_or_incompatible(slot, rumor);
+            self.track_value(slot, rumor);
+            let record = Record::new(&arrival, SentCopies::default(), 0);
+            self.values.get_or_insert_default().kept.insert(index, record);
+        }
+        Ok(stamp)
+    }
 }
 
-fn decode_evicted(bytes: &[u8]) -> Option<(Evicted, Senders)> {
+/// The last field is the floor of the retained values, which is saved only if there is one.
+fn decode_evicted(bytes: &[u8]) -> Option<(Evicted, Senders, Option<Stamp>)> {
     let (evicted, used): (Evicted, _) = codec::decode_prefix(bytes).ok()?;
     let (stamp_floor, _, ranges) = &evicted;
     let range_count = ranges.len();
-    let (horizon, senders): Senders = match &bytes[used..] {
+    let rest = &bytes[used..];
+    let ((horizon, senders), used): (Senders, _) = match rest {
         // Saved before release 0.1.2.
-        [] => (Horizon::unstamped(*stamp_floor), vec![SavedSender::default(); range_count]),
-        rest => codec::decode_prefix(rest).ok()?.0,
+        [] => ((Horizon::unstamped(*stamp_floor), vec![SavedSender::default(); range_count]), 0),
+        _ => codec::decode_prefix(rest).ok()?,
     };
-    (senders.len() == range_count).then_some((evicted, (horizon, senders)))
+    let floor = codec::decode_prefix(&rest[used..]).ok().map(|(floor, _)| floor);
+    (senders.len() == range_count).then_some((evicted, (horizon, senders), floor))
 }
 
 fn decode_message(me: NodeId, now: Monotonic, bytes: &[u8]) -> Option<Arrival<'_>> {

@@ -7,11 +7,12 @@ use std::path::{self, Path, PathBuf};
 use std::time::Duration;
 
 use gossip_node::runtime::clock;
-use gossip_protocol::{Cursor, Monotonic, Topic};
+use gossip_protocol::{Cursor, Monotonic};
 use rustix::io::Errno;
 
 use super::cursor_format::{self, BYTES_MAX, FormatError, Since};
 use crate::cli::Error;
+use crate::cli::args::topics::Topics;
 use crate::platform::{self, boot_id};
 
 /// How often positions that only skip other topics are saved.
@@ -22,7 +23,7 @@ const SKIPPED_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) struct CursorFile {
     /// Absolute, and not a symbolic link, which the rename would replace.
     path: PathBuf,
-    topic: Option<Topic>,
+    topics: Topics,
     saved: Option<Cursor>,
     since: Option<Since>,
     checked_at: Monotonic,
@@ -35,23 +36,20 @@ pub(super) struct CursorFile {
 
 impl CursorFile {
     /// Also returns the saved cursor, if the file exists.
-    pub(super) fn open(
-        path: &Path,
-        topic: Option<&Topic>,
-    ) -> Result<(Self, Option<Cursor>), Error> {
+    pub(super) fn open(path: &Path, topics: &Topics) -> Result<(Self, Option<Cursor>), Error> {
         // Nothing is created beside a file that is refused.
-        read(path, topic)?;
+        read(path, topics)?;
         let resolved = fs::canonicalize(path).or_else(|_| path::absolute(path));
         let resolved = resolved.map_err(|error| Error::file("find", path, &error))?;
         let lock = lock(path, &beside(&resolved, ".lock"))?;
         // Another follower may have written it until now.
-        let (saved, since) = read(path, topic)?.unzip();
+        let (saved, since) = read(path, topics)?.unzip();
         let since = since.flatten().filter(|since| boot_id().is_some_and(|id| id == since.boot_id));
-        let (topic, checked_at) = (topic.cloned(), clock::monotonic());
+        let (topics, checked_at) = (topics.clone(), clock::monotonic());
         Ok((
             Self {
                 path: resolved,
-                topic,
+                topics,
                 saved: saved.clone(),
                 since,
                 checked_at,
@@ -93,7 +91,7 @@ impl CursorFile {
         if self.saved.as_ref() == Some(cursor) {
             return Ok(());
         }
-        let text = cursor_format::encode(self.topic.as_ref(), cursor, self.since.as_ref());
+        let text = cursor_format::encode(&self.topics, cursor, self.since.as_ref());
         if text.len() > BYTES_MAX {
             return Err(Error::failed(
                 format!("cannot write {}", self.path.display()),
@@ -118,7 +116,7 @@ impl CursorFile {
     }
 }
 
-fn read(path: &Path, topic: Option<&Topic>) -> Result<Option<(Cursor, Option<Since>)>, Error> {
+fn read(path: &Path, topics: &Topics) -> Result<Option<(Cursor, Option<Since>)>, Error> {
     let refusal = |why: String, next: &str| {
         Error::usage(format!("cannot use {} as a cursor", path.display()), why, next)
     };
@@ -135,7 +133,7 @@ fn read(path: &Path, topic: Option<&Topic>) -> Result<Option<(Cursor, Option<Sin
     File::open(path)
         .and_then(|file| file.take(BYTES_MAX as u64 + 1).read_to_end(&mut bytes))
         .map_err(|error| Error::file("read", path, &error))?;
-    let (saved_topic, cursor, since) = cursor_format::decode(&bytes).map_err(|error| {
+    let (saved_topics, cursor, since) = cursor_format::decode(&bytes).map_err(|error| {
         let next = match error {
             FormatError::Newer(_) => "use the release that wrote it, or a later one",
             FormatError::Corrupt(_) => "restore it, or remove it to begin at --from again",
@@ -144,13 +142,13 @@ fn read(path: &Path, topic: Option<&Topic>) -> Result<Option<(Cursor, Option<Sin
         };
         refusal(error.to_string(), next)
     })?;
-    if saved_topic.as_ref() != topic {
+    if saved_topics != *topics {
         // It has skipped messages of other topics, which would be lost without a gap.
-        let name = |topic: Option<&Topic>| {
-            topic.map_or("all topics".into(), |topic| format!("topic '{topic}'"))
-        };
-        let why = format!("it follows {}, not {}", name(saved_topic.as_ref()), name(topic));
-        return Err(refusal(why, "use the same --topic as before, or another cursor file"));
+        let why = format!("it follows {saved_topics}, not {topics}");
+        return Err(refusal(
+            why,
+            "use the same --topic or --topic-prefix as before, or another cursor file",
+        ));
     }
     Ok(Some((cursor, since)))
 }
@@ -210,19 +208,19 @@ mod tests {
     fn failed_sync_of_output_stops_the_cursor() {
         let directory = TempDir::new();
         let path = directory.path().join("cursor");
-        let (mut file, _) = CursorFile::open(&path, None).unwrap();
+        let (mut file, _) = CursorFile::open(&path, &Topics::default()).unwrap();
         file.save_after(&after(1), || Err(Errno::INVAL)).unwrap();
         file.save_after(&after(2), || Err(Errno::IO)).unwrap_err();
         file.save_after(&after(2), || Ok(())).unwrap_err();
         drop(file);
-        assert_eq!(CursorFile::open(&path, None).unwrap().1, Some(after(1)));
+        assert_eq!(CursorFile::open(&path, &Topics::default()).unwrap().1, Some(after(1)));
     }
 
     #[test]
     fn replacing_keeps_the_mode() {
         let directory = TempDir::new();
         let path = directory.path().join("cursor");
-        let (mut file, _) = CursorFile::open(&path, None).unwrap();
+        let (mut file, _) = CursorFile::open(&path, &Topics::default()).unwrap();
         file.save_after(&after(1), || Ok(())).unwrap();
         for mode in [0o600, 0o664] {
             fs::set_permissions(&path, fs::Permissions::from_mode(mode)).unwrap();

@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 use gossip_protocol::{Cursor, MessageId, Position, Topic};
 use serde::{Deserialize, Serialize};
 
+use crate::cli::args::topics::Topics;
+
 /// The maximum size of a file. It holds at least 150,000 senders.
 pub(super) const BYTES_MAX: usize = 16 << 20;
 
@@ -39,6 +41,10 @@ struct Contents {
     kind: String,
     format: u64,
     topic: Option<Topic>,
+    /// Whether `topic` is a prefix. Release 0.1.1 then resumes only for that exact topic, of which
+    /// the cursor has skipped nothing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_prefix: bool,
     positions: Vec<Entry>,
     #[serde(skip_serializing_if = "Option::is_none")]
     since: Option<Since>,
@@ -52,8 +58,8 @@ pub(super) struct Since {
     pub(super) uptime_us: u64,
 }
 
-/// The topic that a cursor follows, if any, its positions, and its beginning.
-pub(super) type Saved = (Option<Topic>, Cursor, Option<Since>);
+/// The topics that a cursor follows, its positions, and its beginning.
+pub(super) type Saved = (Topics, Cursor, Option<Since>);
 
 /// Both fields are text, because many JSON tools round 64-bit integers.
 #[derive(Serialize, Deserialize)]
@@ -63,7 +69,7 @@ struct Entry {
     stamp_time: Option<String>,
 }
 
-pub(super) fn encode(topic: Option<&Topic>, cursor: &Cursor, since: Option<&Since>) -> String {
+pub(super) fn encode(topics: &Topics, cursor: &Cursor, since: Option<&Since>) -> String {
     let entry = |position: Position| Entry {
         id: position.id.to_string(),
         stamp_time: position.stamp_time.map(|time| format!("{time:016x}")),
@@ -72,7 +78,8 @@ pub(super) fn encode(topic: Option<&Topic>, cursor: &Cursor, since: Option<&Sinc
     let contents = Contents {
         kind: KIND.into(),
         format: FORMAT,
-        topic: topic.cloned(),
+        topic: topics.start().cloned(),
+        is_prefix: topics.topic_prefix.is_some(),
         positions,
         since: since.cloned(),
     };
@@ -97,7 +104,7 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Saved, FormatError> {
         Err(error) if names_kind() => return Err(corrupt(error)),
         Err(_) => return Err(FormatError::Foreign),
     }
-    let Contents { topic, positions, since, .. } =
+    let Contents { topic, is_prefix, positions, since, .. } =
         serde_json::from_slice(bytes).map_err(corrupt)?;
     let mut senders = BTreeSet::new();
     let position = |(index, entry): (usize, &Entry)| {
@@ -110,7 +117,8 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Saved, FormatError> {
         Ok(Position::new(id, entry.stamp_time.as_deref().map(time).transpose()?))
     };
     let positions: Result<Vec<_>, _> = positions.iter().enumerate().map(position).collect();
-    Ok((topic, positions?.into(), since))
+    let (topic, topic_prefix) = if is_prefix { (None, topic) } else { (topic, None) };
+    Ok((Topics { topic, topic_prefix }, positions?.into(), since))
 }
 
 fn parse_time(text: &str) -> Option<u64> {
@@ -126,16 +134,17 @@ mod tests {
 
     use super::*;
 
-    fn draw(rng: &mut Xoshiro256PlusPlus) -> (Option<Topic>, Cursor) {
+    fn draw(rng: &mut Xoshiro256PlusPlus) -> (Topics, Cursor) {
         let topics = [None, Some(""), Some("cache"), Some("\"ö\\")];
         let topic = topics.choose(rng).unwrap().map(|topic| topic.parse().unwrap());
+        let (topic, topic_prefix) = if rng.random() { (None, topic) } else { (topic, None) };
         let senders = rng.random_range(0..6);
         let mut number = || (rng.random::<u64>() >> rng.random_range(0..64)).max(1);
         let position = |_| {
             let id = MessageId::new((number() as u32).max(1), number(), number());
             Position::new(id, Some(number()).filter(|time| time % 3 > 0))
         };
-        (topic, (0..senders).map(position).collect::<Vec<_>>().into())
+        (Topics { topic, topic_prefix }, (0..senders).map(position).collect::<Vec<_>>().into())
     }
 
     #[test]
@@ -145,7 +154,7 @@ mod tests {
             let (topic, cursor) = draw(&mut rng);
             let since = Since { boot_id: "ab-12".into(), uptime_us: rng.random() };
             let since = rng.random_bool(0.5).then_some(since);
-            let mut bytes = encode(topic.as_ref(), &cursor, since.as_ref()).into_bytes();
+            let mut bytes = encode(&topic, &cursor, since.as_ref()).into_bytes();
             assert_eq!(decode(&bytes), Ok((topic, cursor, since)), "seed {seed}");
             let cut = rng.random_range(0..bytes.len() - 1);
             assert!(decode(&bytes[..cut]).is_err(), "seed {seed}");
@@ -157,7 +166,7 @@ mod tests {
                     _ => drop(bytes.remove(at)),
                 }
                 if let Ok((topic, cursor, since)) = decode(&bytes) {
-                    let again = decode(encode(topic.as_ref(), &cursor, since.as_ref()).as_bytes());
+                    let again = decode(encode(&topic, &cursor, since.as_ref()).as_bytes());
                     assert_eq!(again, Ok((topic, cursor, since)), "seed {seed}");
                 }
             }

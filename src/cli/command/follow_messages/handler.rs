@@ -51,12 +51,13 @@ pub(super) struct Handler<'a> {
 
 impl Handler<'_> {
     /// Returns `false` if the command was stopped before a run succeeded.
-    pub(super) fn run_until_success(&self, item: &Item, stop: &Stop) -> bool {
+    pub(super) fn run_until_success(&self, event: &str, item: Option<&Item>, stop: &Stop) -> bool {
         let (mut attempt, mut delay) = (1, RETRY_MIN);
-        while let Err(why) = self.run(item, attempt, stop) {
+        while let Err(why) = self.run(event, item, attempt, stop) {
             let failure = match item {
-                Item::Message(message) => format!("the handler of {} {why}", message.id),
-                Item::Gap(gap) => format!("the handler of the gap at {} {why}", gap.first),
+                Some(Item::Message(message)) => format!("the handler of {} {why}", message.id),
+                Some(Item::Gap(gap)) => format!("the handler of the gap at {} {why}", gap.first),
+                None => format!("the handler of {event} {why}"),
             };
             if stop.is_requested() {
                 output::warn(&failure);
@@ -72,8 +73,14 @@ impl Handler<'_> {
     }
 
     /// The error completes the sentence "the handler …".
-    fn run(&self, item: &Item, attempt: u64, stop: &Stop) -> Result<(), String> {
-        let spawned = self.spawn(item, attempt);
+    fn run(
+        &self,
+        event: &str,
+        item: Option<&Item>,
+        attempt: u64,
+        stop: &Stop,
+    ) -> Result<(), String> {
+        let spawned = self.spawn(event, item, attempt);
         let mut child = spawned.map_err(|error| format!("cannot start: {}", reason(&error)))?;
         let pid = Pid::from_child(&child);
         let deadline = clock::monotonic() + self.timeout;
@@ -96,7 +103,7 @@ impl Handler<'_> {
         }
     }
 
-    fn spawn(&self, item: &Item, attempt: u64) -> io::Result<Child> {
+    fn spawn(&self, event: &str, item: Option<&Item>, attempt: u64) -> io::Result<Child> {
         let mut shell = Command::new("/bin/sh");
         // In a group of its own, so that a timeout also ends what the shell has started.
         shell.arg("-c").arg(self.command).process_group(0).env(ATTEMPT, attempt.to_string());
@@ -107,7 +114,8 @@ impl Handler<'_> {
             shell.stdout(io::stderr());
         }
         match item {
-            Item::Message(message) => {
+            None => shell.env(EVENT, event).stdin(Stdio::null()).spawn(),
+            Some(Item::Message(message)) => {
                 let values = [
                     message.id.to_string(),
                     message.topic.to_string(),
@@ -118,13 +126,13 @@ impl Handler<'_> {
                     message.replayed.to_string(),
                     message.payload.len().to_string(),
                 ];
-                shell.env(EVENT, "delivered").envs(MESSAGE_VARIABLES.into_iter().zip(values));
+                shell.env(EVENT, event).envs(MESSAGE_VARIABLES.into_iter().zip(values));
                 // Unlike a pipe, a file need not be read, and stays whole if this process is killed.
                 shell.stdin(platform::unnamed_file(&message.payload)?).spawn()
             }
-            Item::Gap(gap) => {
+            Some(Item::Gap(gap)) => {
                 let values = [gap.first.to_string(), gap.last.to_string(), gap.count().to_string()];
-                shell.env(EVENT, "gap").envs(GAP_VARIABLES.into_iter().zip(values));
+                shell.env(EVENT, event).envs(GAP_VARIABLES.into_iter().zip(values));
                 shell.stdin(Stdio::null()).spawn()
             }
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crossbeam_channel::{Receiver, bounded};
 use gossip_node::control::client;
-use gossip_node::control::payloads::Follower;
+use gossip_node::control::payloads::{FollowOptions, Follower};
 use gossip_protocol::{Batch, NodeId, StartAt};
 
 use super::Args;
@@ -27,6 +27,7 @@ pub(super) struct Source<'a> {
     since: Option<Duration>,
     node: NodeId,
     batches: Batches,
+    is_lost: bool,
 }
 
 impl<'a> Source<'a> {
@@ -40,27 +41,30 @@ impl<'a> Source<'a> {
         let node = args.node.local(global)?;
         let record = StateDir::from_env()?.load(&global.network)?;
         let batches = read_ahead(node, subscribe(&record, node, args, start, since)?)?;
-        Ok(Self { global, args, since, node, batches })
+        Ok(Self { global, args, since, node, batches, is_lost: false })
     }
 
     pub(super) fn node(&self) -> NodeId {
         self.node
     }
 
-    /// Returns the next batch, which may be empty, or `None` once the command should stop. After a
-    /// lost connection, it continues at `start`.
+    /// Returns the next batch, which may be empty, or `None` if the connection is lost or the
+    /// command should stop. The call after a lost connection continues at `start`.
     pub(super) fn next(
         &mut self,
         stop: &Stop,
         start: &dyn Fn() -> StartAt,
     ) -> Result<Option<Batch>, Error> {
-        while !stop.is_requested() {
+        if std::mem::take(&mut self.is_lost) {
+            self.reconnect(stop, &start())?;
+        }
+        while !stop.is_requested() && !self.is_lost {
             match stop.receive(&self.batches, RETRY_MAX) {
                 Some(Ok(batch)) => return Ok(Some(batch)),
                 Some(Err(error)) => {
                     let node = self.node;
                     output::note(&format!("lost node {node}: {error}; waiting for it to return"));
-                    self.reconnect(stop, &start())?;
+                    self.is_lost = true;
                 }
                 None => {}
             }
@@ -99,7 +103,7 @@ impl<'a> Source<'a> {
     }
 }
 
-/// Returns `None` if the node's release has no subscriptions.
+/// Returns `None` if the node's release has no subscriptions, or lacks one of the options.
 fn subscribe(
     record: &Record,
     node: NodeId,
@@ -108,8 +112,11 @@ fn subscribe(
     since: Option<Duration>,
 ) -> Result<Option<Follower>, Error> {
     let client = record.client(node)?;
+    let mut options = FollowOptions::default();
+    (options.since, options.reports_connectivity) = (since, args.connectivity);
+    options.is_prefix = args.topics.topic_prefix.is_some();
     client
-        .follow_since(args.topic.clone(), start, since)
+        .follow_with(args.topics.start().cloned(), start, options)
         .map_err(|error| Error::no_answer(node, &error))
 }
 
@@ -120,7 +127,7 @@ fn read_ahead(node: NodeId, follower: Option<Follower>) -> Result<Batches, Error
         let next = "restart it with this release; until then, `gossip get-messages N` lists them";
         return Err(Error::failed(
             what,
-            "its older release cannot deliver messages in order",
+            "its older release cannot deliver messages in order, or not with these options",
             next,
         ));
     };

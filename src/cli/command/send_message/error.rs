@@ -1,7 +1,7 @@
 //! Explains why a node did not take a message that is valid.
 
 use gossip_node::StorageFailure;
-use gossip_protocol::NodeId;
+use gossip_protocol::{NodeId, RetainError};
 
 use crate::cli::Error;
 
@@ -11,6 +11,21 @@ pub(super) fn held(node: NodeId, what: &str) -> Error {
         format!("node {node} did not accept {what} within --timeout"),
         "senders are held for a slow peer, or the node is busy; it was not sent",
         "send it again, or allow more time; `gossip status` names any slow peer",
+    )
+}
+
+/// A retained message exceeds a limit.
+pub(super) fn not_retained(node: NodeId, what: &str, why: &RetainError) -> Error {
+    let next = match why {
+        RetainError::TooManyTopics { .. } => {
+            "reuse a topic, or raise the limit id-ranges-max on all nodes, by 10 for each topic"
+        }
+        _ => "shorten it, or delete other values with --retain --clear",
+    };
+    Error::failed(
+        format!("node {node} did not accept {what}"),
+        format!("{why}; it was not sent"),
+        next,
     )
 }
 

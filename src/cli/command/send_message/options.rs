@@ -17,6 +17,9 @@ pub(super) struct Options {
     /// Topic by which followers filter, up to 255 bytes [default: none]
     #[arg(long, value_name = "T")]
     topic: Option<Topic>,
+    /// Make it the topic's value, which every node keeps until it is replaced
+    #[arg(long)]
+    retain: bool,
     /// Return only once K other nodes hold the message
     #[arg(long, value_name = "K", value_parser = args::integer::<u64>(1..))]
     pub(super) replicas: Option<u64>,
@@ -26,13 +29,28 @@ pub(super) struct Options {
 }
 
 impl Options {
+    pub(super) fn check(&self) -> Result<(), Error> {
+        if self.retain && self.topic.as_ref().is_none_or(Topic::is_empty) {
+            let (what, why) =
+                ("cannot retain a message without a topic", "the topic names the value");
+            return Err(Error::usage(what, why, "add one, such as --topic config/colour"));
+        }
+        Ok(())
+    }
+
     /// Connects to a node, and fails if its release lacks one of the options.
     pub(super) fn connect(&self, record: &Record, node: NodeId) -> Result<Client, Error> {
         let mut client = record.client(node)?;
         let topic = self.topic.clone().unwrap_or_default();
         let used = [("--topic", !topic.is_empty()), ("--replicas", self.replicas.is_some())];
-        let used: Vec<&str> = used.iter().filter(|it| it.1).map(|it| it.0).collect();
-        if !client.supports_any_payload() && !used.is_empty() {
+        let mut used: Vec<&str> = used.iter().filter(|it| it.1).map(|it| it.0).collect();
+        if client.supports_any_payload() {
+            used.clear();
+        }
+        if self.retain && !client.retain().map_err(|error| Error::no_answer(node, &error))? {
+            used.push("--retain");
+        }
+        if !used.is_empty() {
             return Err(Error::failed(
                 format!("cannot send from node {node} with {}", used.join(" and ")),
                 "it runs an older release, which does not support that; nothing was sent",

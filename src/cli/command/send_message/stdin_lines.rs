@@ -224,6 +224,9 @@ impl Sending<'_> {
                 };
                 return Err(error::unsaved(self.node, &what, &failure));
             }
+            Err(SendError::Retain(why)) => {
+                return Err(error::not_retained(self.node, &format!("line {number}"), &why));
+            }
             Err(_) => return Err(Error::unexpected_response(self.node)),
         };
         backlog.on_accepted(ids.len(), offered);

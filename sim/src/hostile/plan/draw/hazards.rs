@@ -30,7 +30,7 @@ pub struct Hazard {
 }
 
 /// All hazards. Append new ones, because a hazard's RNG depends on its index.
-pub const ALL: [Hazard; 19] = [
+pub const ALL: [Hazard; 20] = [
     Hazard { name: "broken-links", one_in: 3, draw: break_links },
     Hazard { name: "links-made", one_in: 3, draw: make_links },
     Hazard { name: "least-limits", one_in: 6, draw: use_minimum_limits },
@@ -50,6 +50,7 @@ pub const ALL: [Hazard; 19] = [
     Hazard { name: "drains", one_in: 3, draw: handover::drain },
     Hazard { name: "short-lived-senders", one_in: 5, draw: applications::draw_short_lived },
     Hazard { name: "late-subscribers", one_in: 4, draw: applications::draw_late_subscribers },
+    Hazard { name: "retained-values", one_in: 3, draw: applications::draw_retained },
 ];
 
 impl Hazard {

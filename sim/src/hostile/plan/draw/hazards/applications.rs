@@ -76,3 +76,16 @@ pub(super) fn draw_late_subscribers(builder: &mut PlanBuilder) {
             builder.rng.random_bool(0.3).then(|| builder.time());
     }
 }
+
+/// Some applications set and clear retained values instead of sending ordinary messages. Usually
+/// the nodes retain so few messages that the values outlast all others.
+pub(super) fn draw_retained(builder: &mut PlanBuilder) {
+    for index in 0..builder.applications.len() {
+        builder.applications[index].retains = builder.rng.random_bool(0.5);
+    }
+    if builder.rng.random_bool(0.7) {
+        let least = super::minimum_of(|limits| &mut limits.messages_max, builder.nodes);
+        let limits = Arc::make_mut(&mut builder.options.limits);
+        limits.messages_max = least + builder.rng.random_range(0..8);
+    }
+}

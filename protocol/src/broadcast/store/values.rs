@@ -1,0 +1,167 @@
+//! Retained values: for each topic, the retained message with the highest stamp.
+//!
+//! Such a message enters the log like any other. When its turn to be evicted comes, it is *kept*
+//! instead: it leaves the log, its limits and the flood, but stays stored under its slot, so repair
+//! and subscriptions still find it. It is dropped once a higher stamp replaces it. A cleared value
+//! is a *marker*, which is retained in the same way.
+//!
+//! A sender refuses to exceed the limits, but concurrent senders can do so together. A receiver that
+//! refused their values would disagree with its peers for ever, so it allows [`OVERDRAFT`] times as
+//! much. Beyond that it drops the lowest stamps, an order on which all nodes agree.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
+
+use super::{Record, Slot, Store};
+use crate::config::Limits;
+use crate::datagram::annotation::Retain;
+use crate::datagram::frame::Rumor;
+use crate::ids::Origin;
+use crate::ids::set::{Checksum, IdRange};
+use crate::report::delivery::{RetainError, Stamp};
+use crate::report::statistics::Recorded;
+
+/// The most payload bytes of all values that a sender allows.
+const BYTES_MAX: usize = 16 << 20;
+/// A sender allows one topic for this many id ranges. Each topic may take a range for ever, and
+/// even with the overdraft, most ranges must remain for other senders.
+const RANGES_PER_TOPIC: usize = 10;
+/// A receiver allows this multiple of a sender's limits.
+const OVERDRAFT: usize = 4;
+
+/// Allocated with the first retained message.
+#[derive(Debug, Default)]
+pub(super) struct Values {
+    by_topic: BTreeMap<Box<str>, Value>,
+    /// The slots of `by_topic`, which are in the order of the changes.
+    slots: BTreeSet<u64>,
+    /// The sum of [`Value::bytes`].
+    bytes: usize,
+    /// The records that have left the log, by slot.
+    pub(super) kept: BTreeMap<u64, Record>,
+    /// The highest stamp that was dropped for lack of room. No lower one is retained afterwards, or
+    /// a dropped marker would let its value return.
+    pub(super) floor: Option<Stamp>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Value {
+    stamp: Stamp,
+    slot: Slot,
+    /// The length of the payload; 0 for a marker.
+    bytes: usize,
+}
+
+fn topics_max(limits: &Limits) -> usize {
+    (limits.id_ranges_max / RANGES_PER_TOPIC).max(1)
+}
+
+fn stamp_of(rumor: &Rumor<'_>) -> Stamp {
+    Stamp { time: rumor.stamp(), id: rumor.id }
+}
+
+impl Store {
+    /// Checks that this node may set `topic` to a value of this length, or clear it with 0.
+    pub(crate) fn check_value(
+        &self,
+        topic: &str,
+        bytes: usize,
+        limits: &Limits,
+    ) -> Result<(), RetainError> {
+        let values = self.values.as_deref();
+        let (topics, total) = values.map_or((0, 0), |it| (it.by_topic.len(), it.bytes));
+        let replaced = values.and_then(|it| it.by_topic.get(topic)).map(|value| value.bytes);
+        let freed = replaced.unwrap_or(0);
+        if topic.is_empty() {
+            Err(RetainError::NoTopic)
+        } else if replaced.is_none() && topics >= topics_max(limits) {
+            Err(RetainError::TooManyTopics { topics_max: topics_max(limits) })
+        } else if bytes > freed && total - freed + bytes > BYTES_MAX {
+            Err(RetainError::TooManyBytes { bytes: total - freed + bytes, bytes_max: BYTES_MAX })
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Returns whether an unknown message would become the value of its topic. A marker that comes
+    /// without its payload may, because its topic is not known yet.
+    pub(crate) fn is_new_value(&self, rumor: &Rumor<'_>) -> bool {
+        let Some((topic, _)) = rumor.retained() else {
+            return rumor.payload.is_empty() && rumor.retain() == Retain::Marker;
+        };
+        let current = |it: &Values| it.by_topic.get(topic).map(|value| value.stamp).or(it.floor);
+        self.values.as_deref().and_then(current) < Some(stamp_of(rumor))
+    }
+
+    /// Makes a newly stored message the value of its topic, unless that has a higher stamp.
+    pub(super) fn track_value(&mut self, slot: Slot, rumor: &Rumor<'_>) {
+        let Some((topic, value)) = rumor.retained().filter(|_| self.is_new_value(rumor)) else {
+            return;
+        };
+        self.remove_value(topic);
+        let (values, bytes) = (self.values.get_or_insert_default(), value.len());
+        values.by_topic.insert(topic.into(), Value { stamp: stamp_of(rumor), slot, bytes });
+        values.slots.insert(slot.0);
+        values.bytes += bytes;
+    }
+
+    /// Makes the value of a topic an ordinary message, and evicts that if it has left the log.
+    fn remove_value(&mut self, topic: &str) {
+        let Some(old) = self.values.as_mut().and_then(|it| it.by_topic.remove(topic)) else {
+            return;
+        };
+        let (date, values) = (self.date_at(old.slot), self.values.get_or_insert_default());
+        values.slots.remove(&old.slot.0);
+        values.bytes -= old.bytes;
+        if let (Some(record), Some(date)) = (values.kept.remove(&old.slot.0), date) {
+            self.origins.mark_evicted(IdRange::one(record.id), date);
+            self.forget_large(record.id);
+            self.evicted_checksum = self.evicted_checksum.plus(Checksum::of(record.id));
+        }
+    }
+
+    /// Drops the values with the lowest stamps while the overdraft is exceeded.
+    pub(super) fn limit_values(&mut self, limits: &Limits, counters: &mut Recorded) {
+        while let Some(values) = &mut self.values {
+            counters.retained_topics = values.by_topic.len() as u64;
+            let is_over = values.by_topic.len() > OVERDRAFT * topics_max(limits)
+                || values.bytes > OVERDRAFT * BYTES_MAX;
+            let oldest = is_over.then(|| values.by_topic.iter().min_by_key(|(_, it)| it.stamp));
+            let Some((topic, value)) = oldest.flatten() else { return };
+            let topic = topic.clone();
+            values.floor = Some(value.stamp);
+            counters.retained_topics_dropped += 1;
+            self.remove_value(&topic);
+        }
+    }
+
+    /// Returns whether the message in `slot` is a current value or marker.
+    pub(super) fn is_value(&self, slot: Slot) -> bool {
+        self.values.as_ref().is_some_and(|values| values.slots.contains(&slot.0))
+    }
+
+    /// Iterates over the current values and markers from slot `first` on, in arrival order.
+    pub(crate) fn value_slots(&self, first: u64) -> impl Iterator<Item = Slot> {
+        self.values.iter().flat_map(move |it| it.slots.range(first..)).map(|slot| Slot(*slot))
+    }
+
+    /// Iterates over the values, without markers, whose topics begin with `prefix` and sort after
+    /// `after`.
+    pub(crate) fn values_by_topic<'a>(
+        &'a self,
+        prefix: &'a str,
+        after: &'a str,
+    ) -> impl Iterator<Item = Slot> {
+        let first = if after < prefix { Bound::Included(prefix) } else { Bound::Excluded(after) };
+        let range = (first, Bound::Unbounded);
+        let rest = self.values.iter().flat_map(move |it| it.by_topic.range::<str, _>(range));
+        let matching = rest.take_while(move |(topic, _)| topic.starts_with(prefix));
+        matching.filter(|(_, value)| value.bytes > 0).map(|(_, value)| value.slot)
+    }
+
+    /// Returns the senders of the current values and markers, which must not be forgotten.
+    pub(crate) fn value_senders(&self) -> BTreeSet<Origin> {
+        let values = self.values.iter().flat_map(|it| it.by_topic.values());
+        values.map(|value| value.stamp.id.origin).collect()
+    }
+}

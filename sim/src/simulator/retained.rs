@@ -1,0 +1,137 @@
+//! Retained values in a simulation, and the invariants on them.
+//!
+//! A subscriber reads each value as it was sent, and neither it nor its node ever goes back to an
+//! older one. At rest,
+//! [`Simulation::diverging_value`] checks that all nodes have the same values.
+
+use std::collections::BTreeMap;
+
+use gossip_protocol::{Item, MessageId, Node, Now, RetainError, StartAt, Subscription, Topic};
+
+use super::invariants::{Sent, Stamp, ValueEffect};
+use super::{Life, Simulation};
+
+/// The number of topics over which an application spreads its values. Even the lowest drawn limit
+/// on id ranges lets a node hold them all.
+const TOPICS: u8 = 5;
+
+/// A subscriber to the retained values of one start of a node.
+#[derive(Debug, Default)]
+pub(super) struct Values {
+    subscription: Option<Subscription>,
+    read: BTreeMap<Topic, Stamp>,
+}
+
+impl Values {
+    /// Reads and checks the changes. With `is_audit`, also checks the node's current values.
+    pub(super) fn on_step(
+        &mut self,
+        node: &Node,
+        now: Now,
+        sent: &BTreeMap<MessageId, Sent>,
+        is_audit: bool,
+    ) -> Result<(), String> {
+        let subscribe = || node.subscribe(None, StartAt::Retained);
+        let subscription = self.subscription.get_or_insert_with(subscribe);
+        let batches = std::iter::repeat_with(|| node.read(now, subscription).items);
+        for item in batches.take_while(|items| !items.is_empty()).flatten() {
+            let Item::Message(value) = item else { return Err("read a gap of values".into()) };
+            let (id, stamp) = (value.id, (value.stamp.time, value.id));
+            let is_as_sent = |it: &Sent| match it.effect.filter(|_| it.topic == value.topic) {
+                Some(ValueEffect::Sets) => it.payload.matches(&value.payload),
+                Some(ValueEffect::Clears) => value.payload.is_empty(),
+                None => false,
+            };
+            if !sent.get(&id).is_some_and(is_as_sent) {
+                return Err(format!("read the value {id}, which was not sent like that"));
+            }
+            if let Some((_, newer)) = self.read.insert(value.topic, stamp).filter(|it| *it >= stamp)
+            {
+                return Err(format!("read the value {id} after {newer}"));
+            }
+        }
+        if !is_audit {
+            return Ok(());
+        }
+        let current = current(node, sent);
+        match self.read.iter().find(|(topic, stamp)| current.get(topic) < Some(stamp)) {
+            Some((topic, (_, id))) => Err(format!("has lost the value {id} on {topic}")),
+            None => Ok(()),
+        }
+    }
+}
+
+/// The stamps of a node's values, including cleared ones.
+fn current<'a>(node: &Node, sent: &'a BTreeMap<MessageId, Sent>) -> BTreeMap<&'a Topic, Stamp> {
+    let value = |id| {
+        let sent = sent.get(&id)?;
+        Some((&sent.topic, (sent.stamp_time, id)))
+    };
+    node.retained_ids().filter_map(value).collect()
+}
+
+impl Simulation {
+    /// Sets the retained value of a topic from a node. An empty payload clears it.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`RetainError`] if the node rejects the message.
+    ///
+    /// # Panics
+    ///
+    /// If the node is not up.
+    #[doc(hidden)]
+    pub fn send_retained(
+        &mut self,
+        node: u32,
+        topic: &Topic,
+        payload: &[u8],
+    ) -> Result<MessageId, RetainError> {
+        let (index, relays) = (node as usize - 1, 1);
+        let member = &mut self.members[index];
+        assert!(member.life == Life::Up, "node {node} is not up");
+        let now = member.now(self.at);
+        let node = member.node.as_mut().expect("a node that is up");
+        let id = node.send_retained(now, topic, payload, relays)?;
+        // The marker of a cleared value has its topic as the payload.
+        let (bytes, effect) = match payload {
+            [] => (topic.as_str().as_bytes(), ValueEffect::Clears),
+            _ => (payload, ValueEffect::Sets),
+        };
+        let (member, members) = (&self.members[index], self.members.len());
+        self.checker.accepted(self.at, member, (id, topic, bytes, relays), members);
+        self.checker.on_retained(id, effect);
+        self.on_accepted(index, id, bytes.len());
+        self.network.draw_hop_times();
+        self.drive(index, |_, _, _| ());
+        Ok(id)
+    }
+
+    /// Sends a payload as a value, or clears one. A hash chooses which, and the topic.
+    pub(super) fn send_as_value(&mut self, node: u32, payload: &[u8]) {
+        let &[topic, action, ..] = blake3::hash(payload).as_bytes();
+        let topic = format!("value/{}", topic % TOPICS).parse().expect("a valid topic");
+        // Ignore a refusal, for example at the limit on topics.
+        let _ = self.send_retained(node, &topic, if action % 4 == 0 { &[] } else { payload });
+    }
+
+    /// Describes the first retained value that a node lacks, although it has no newer one and a
+    /// neighbour has it. In a connected network, `None` means that all nodes have the same values.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn diverging_value(&self) -> Option<String> {
+        let sent = &self.checker.sent;
+        self.alive().filter(|_| self.checker.has_values).find_map(|member| {
+            let node = member.node.as_deref()?;
+            let (own, neighbours) = (current(node, sent), self.neighbours(member.id.0));
+            let theirs = neighbours.iter().filter_map(|it| self.node(*it));
+            let mut theirs = theirs.flat_map(|neighbour| current(neighbour, sent));
+            let (topic, (_, id)) = theirs.find(|(topic, stamp @ (_, id))| {
+                let is_acceptable =
+                    sent[id].bytes <= member.message_bytes_max && !node.is_blocked_by_holes(*id);
+                own.get(topic) < Some(stamp) && is_acceptable
+            })?;
+            Some(format!("node {} lacks the value {id} on {topic}", member.id))
+        })
+    }
+}

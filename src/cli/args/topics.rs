@@ -1,0 +1,34 @@
+//! `--topic` and `--topic-prefix`, for the commands that read messages.
+
+use std::fmt;
+
+use gossip_protocol::Topic;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, clap::Args)]
+pub(crate) struct Topics {
+    /// Only this topic; '' is for messages without one [default: all]
+    #[arg(long, value_name = "T")]
+    // Released abbreviations that `--topic-prefix` would make ambiguous.
+    #[arg(aliases = ["to", "top", "topi"])]
+    pub(crate) topic: Option<Topic>,
+    /// Only the topics that begin with P
+    #[arg(long, value_name = "P", conflicts_with = "topic")]
+    pub(crate) topic_prefix: Option<Topic>,
+}
+
+impl Topics {
+    /// What every selected topic begins with.
+    pub(crate) fn start(&self) -> Option<&Topic> {
+        self.topic.as_ref().or(self.topic_prefix.as_ref())
+    }
+}
+
+impl fmt::Display for Topics {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (&self.topic, &self.topic_prefix) {
+            (Some(topic), _) => write!(f, "topic '{topic}'"),
+            (None, Some(prefix)) => write!(f, "the topics that begin with '{prefix}'"),
+            (None, None) => f.write_str("all topics"),
+        }
+    }
+}
