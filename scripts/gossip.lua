@@ -702,6 +702,7 @@ local function annotation(is_optional)
     declare = function(abbr, name)
       content.declare(abbr, name)
       u64.declare(abbr .. ".age", "age")
+      byte.declare(abbr .. ".retain", "retain")
     end,
     read = function(part, reader)
       if is_optional and reader.at == reader.upto then return end
@@ -713,10 +714,12 @@ local function annotation(is_optional)
       -- An age that is missing or invalid counts as none.
       local has_age, age = pcall(read, u64, within)
       part.age = has_age and age or nil
+      if has_age and within.at < within.upto then part.retain = read(byte, within) end
     end,
     show = function(part, tree, tvb, abbr)
       if part.given then content.show(part.given, tree, tvb, abbr) end
       if part.age then u64.show(part.age, tree, tvb, abbr .. ".age") end
+      if part.retain then byte.show(part.retain, tree, tvb, abbr .. ".retain") end
     end,
   }
 end
@@ -734,9 +737,11 @@ local function say_annotation(rumor)
   local given = rumor.annotation.given
   if not given then return "" end
   local name, lead, age = given.topic.value, given.lead.value, rumor.annotation.age
+  local retain = rumor.annotation.retain
   return (name == "" and "" or ", topic " .. quoted(name))
     .. (lead == UInt64.new(0) and "" or (", stamped %s ns ahead"):format(tostring(lead)))
-    .. (age and (", %s ms old"):format(tostring(age.value)) or "")
+    .. (age and age.value > UInt64.new(0) and (", %s ms old"):format(tostring(age.value)) or "")
+    .. (retain and ({ ", retained", ", clears a retained value" })[retain.value] or "")
 end
 
 local function check_copy(copy, reader)

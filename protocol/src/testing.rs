@@ -35,6 +35,8 @@ mod replays;
 #[cfg(test)]
 mod restoring;
 #[cfg(test)]
+mod retained;
+#[cfg(test)]
 mod rules;
 pub(crate) mod session_peer;
 #[cfg(test)]

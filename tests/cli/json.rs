@@ -27,6 +27,8 @@ const SESSION: &str = "\
     MessageList get-messages 1 --id 1.2 --output copy.toml
     Followed follow-messages 3 --count 1
     MessageSent send-message 1 --topic fruit --replicas 1 --timeout 60s fig
+    MessageSent send-message 1 --topic colour --retain blue
+    RetainedList get-retained 1 --timeout 60s
     MemberList list-members
     PeerList list-peers 1
     PeerList list-peers 1 --depth 2

@@ -25,6 +25,7 @@ mod launch_join;
 mod messages;
 mod node_options;
 mod plot;
+mod retained;
 mod service;
 mod shared_state;
 mod slow_peers;

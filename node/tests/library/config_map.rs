@@ -1,13 +1,9 @@
-//! Tests that the replicated map in `examples/config_map` converges on real nodes.
-
-#[path = "../../examples/config_map/map.rs"]
-mod map;
+//! Tests that a configuration map of retained values converges on real nodes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use gossip_node::{Builder, Handle, NodeId};
-use map::ConfigMap;
+use gossip_node::{Builder, Handle, Item, NodeId, StartAt, Subscription};
 
 use crate::harness::*;
 
@@ -19,7 +15,8 @@ const LOSS: f64 = 0.1;
 
 struct Member {
     node: Handle,
-    map: ConfigMap,
+    changes: Subscription,
+    map: BTreeMap<String, String>,
 }
 
 impl Member {
@@ -36,7 +33,19 @@ impl Member {
             .spawn()
             .unwrap();
         node.set_faults(vec![loss(LOSS, &[])]).unwrap();
-        Self { map: ConfigMap::new(node.clone()).unwrap(), node }
+        let changes = node.subscribe_from(None, StartAt::Retained).unwrap();
+        Self { node, changes, map: BTreeMap::new() }
+    }
+
+    fn set(&self, key: &str, value: &str) {
+        self.node.send_retained(key, value).unwrap();
+    }
+
+    fn poll(&mut self) {
+        for item in self.changes.try_iter() {
+            let Item::Message(value) = item else { panic!("{item:?}") };
+            self.map.insert(value.topic.to_string(), String::from_utf8(value.payload).unwrap());
+        }
     }
 }
 
@@ -44,10 +53,10 @@ impl Member {
 #[track_caller]
 fn converge<'a>(members: &mut [Member], keys: &[&'a str]) -> BTreeMap<&'a str, String> {
     let values = |member: &Member| -> BTreeMap<&str, String> {
-        keys.iter().filter_map(|key| Some((*key, member.map.get(key)?.to_owned()))).collect()
+        keys.iter().filter_map(|key| Some((*key, member.map.get(*key)?.clone()))).collect()
     };
     wait_until("the maps agree", || {
-        members.iter_mut().for_each(|member| member.map.poll(Duration::ZERO).unwrap());
+        members.iter_mut().for_each(Member::poll);
         let first = values(&members[0]);
         first.len() == keys.len() && members.iter().all(|member| values(member) == first)
     });
@@ -57,7 +66,7 @@ fn converge<'a>(members: &mut [Member], keys: &[&'a str]) -> BTreeMap<&'a str, S
 /// Sets a key and waits until all `members` have that value.
 #[track_caller]
 fn set_everywhere(members: &mut [Member], writer: usize, key: &str, value: &str) {
-    members[writer].map.set(key, value).unwrap();
+    members[writer].set(key, value);
     wait_until("the write has won", || converge(members, &[key])[key] == value);
 }
 
@@ -87,7 +96,7 @@ fn maps_converge_under_faults() {
     set_everywhere(&mut members[7..8], 0, "right", "set");
     // Every node writes the same key.
     for (index, member) in members.chunks_mut(1).enumerate() {
-        member[0].map.set("contested", &index.to_string()).unwrap();
+        member[0].set("contested", &index.to_string());
         converge(member, &["contested"]);
     }
     // Messages on another topic evict the writes.
@@ -108,14 +117,16 @@ fn maps_converge_under_faults() {
     converge(&mut members, &keys);
     for number in [2, 3, 7] {
         let index = number as usize - 1;
-        // Its last requests and answers may be lost, as in a crash.
+        // It has no time for a handover, as in a crash.
         let _ = members[index].node.shutdown();
-        members[0].map.set(&format!("while {number} is down"), "set").unwrap();
+        members[0].set(&format!("while {number} is down"), "set");
         members[index] = start(number);
     }
     let keys = [&keys[..], &["while 2 is down", "while 3 is down", "while 7 is down"]].concat();
     assert_eq!(converge(&mut members, &keys)["causal"], "9");
-    assert!(members[1].node.delivery_status().unwrap().gaps > 0, "recovery was not needed");
+    wait_until("node 2 finds other messages evicted", || {
+        members[1].node.delivery_status().unwrap().gaps > 0
+    });
     // Node 2 has restarted without a disk, and its clock is behind.
     set_everywhere(&mut members, 1, "contested", "last");
 }

@@ -6,6 +6,7 @@ mod config_map;
 mod harness;
 mod key_file;
 mod options;
+mod retained;
 mod sending;
 mod shutdown;
 mod strategies;

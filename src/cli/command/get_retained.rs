@@ -1,9 +1,7 @@
 //! `gossip get-retained`.
 
-use std::thread;
 use std::time::Duration;
 
-use gossip_node::runtime::clock;
 use gossip_protocol::{Connectivity, Message, Topic};
 
 use crate::api;
@@ -27,8 +25,6 @@ Lists the values that `send-message --retain` has set, ordered by topic. Cleared
 The command first waits until the node has caught up with its neighbours. If that takes longer than
 --timeout, it lists what the node has and exits with 1.";
 
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
-
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// Node to ask: its number, its name, or `local`
@@ -45,14 +41,18 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let node = args.node.local(global)?;
     let mut client = StateDir::from_env()?.load(&global.network)?.client(node)?;
     let no_answer = |error| Error::no_answer(node, &error);
-    let deadline = clock::monotonic() + args.timeout;
-    let caught_up = loop {
-        match client.connectivity().map_err(no_answer)? {
-            Some(Connectivity::CutOff) if clock::monotonic() < deadline => {
-                thread::park_timeout(POLL_INTERVAL);
-            }
-            state => break state == Some(Connectivity::CaughtUp),
-        }
+    // A failed connection ends the wait at once.
+    let waited = timeout::retry(args.timeout, || match client.connectivity() {
+        Ok(Some(Connectivity::CutOff)) => Err(Error::failed(
+            format!("the values of node {node} may be out of date"),
+            format!("it was cut off or catching up for {}", time::exact(args.timeout)),
+            "check its neighbours with `gossip status`, or allow more time with --timeout",
+        )),
+        answer => Ok(answer.map(drop)),
+    });
+    let caught_up = match waited {
+        Ok(answer) => answer.map(Ok).map_err(no_answer)?,
+        Err(error) => Err(error),
     };
     let values = client.retained(args.topics.start().map_or("", Topic::as_str));
     let mut values = values.map_err(no_answer)?.ok_or_else(|| {
@@ -62,20 +62,13 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     values.retain(|value| args.topics.topic.as_ref().is_none_or(|topic| *topic == value.topic));
     if global.json {
         let values = values.iter().map(document).collect();
-        output::json(&api::RetainedList { node, caught_up, values })?;
+        output::json(&api::RetainedList { node, caught_up: caught_up.is_ok(), values })?;
     } else if values.is_empty() {
         output::note(&format!("node {node} has no retained value on {}", args.topics));
     } else {
         output::result(&table(["topic", "id", "value"], values.iter().map(row).collect()))?;
     }
-    if caught_up {
-        return Ok(());
-    }
-    Err(Error::failed(
-        format!("the values of node {node} may be out of date"),
-        format!("it was cut off or catching up for {}", time::exact(args.timeout)),
-        "check its neighbours with `gossip status`, or allow more time with --timeout",
-    ))
+    caught_up
 }
 
 fn row(value: &Message) -> [String; 3] {

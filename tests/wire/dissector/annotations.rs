@@ -28,6 +28,9 @@ fn info_shows_topic_and_lead() {
         ("02 05 00", ", stamped 5 ns ahead"),
         ("04 00 01 74 ff ff", ", topic “t”"),
         ("05 00 00 fbd007", ", 2000 ms old"),
+        ("05 00 01 74 00 01", ", topic “t”, retained"),
+        ("07 00 01 74 fbd007 02", ", topic “t”, 2000 ms old, clears a retained value"),
+        ("05 00 01 74 00 03", ", topic “t”"),
         ("00", ""),
     ];
     let long_topic = format!("fb0401 00 fb0001 {}", "74".repeat(256));

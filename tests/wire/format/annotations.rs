@@ -21,6 +21,10 @@ const WITHOUT_LEAD: &str = "00 09 01 01 fd16cd853dfe9c9717 03 00 01 01 09 06 636
 /// Node 9's large message on the topic `cache`. `HASH` stands for the payload's hash.
 const LARGE_ON_TOPIC: &str =
     "17 03 3d 09 01 01 fd15cd853dfe9c9717 03 00 01 01 09 00 fb0608 HASH 07 00 05 6361636865";
+/// Node 9 sets the retained value of `cache` to "blue", or clears it.
+const VALUE: &str =
+    "17 0a 20 09 01 01 fd15cd853dfe9c9717 03 00 01 01 09 04 626c7565 09 00 05 6361636865 00 01";
+const MARKER: &str = "17 0a 24 09 01 01 fd15cd853dfe9c9717 03 00 01 01 09 05 6361636865 0c 00 08 24636c6561726564 00 02";
 
 fn cache() -> Topic {
     "cache".parse().unwrap()
@@ -29,7 +33,7 @@ fn cache() -> Topic {
 #[test]
 fn document_shows_examples() {
     let all = [ON_TOPIC, ON_TOPIC_RELAYED, WITH_LEAD, WITH_AGE, WITHOUT_LEAD, LARGE_ON_TOPIC];
-    assert!(all.into_iter().all(is_documented));
+    assert!(all.into_iter().chain([VALUE, MARKER]).all(is_documented));
 }
 
 #[test]
@@ -67,6 +71,15 @@ fn repaired_copy_includes_message_age() {
     fixture.now_ms = 2_000;
     let want_cherry = "03 01 09 01 01 00";
     assert_sent(&fixture.feed(10, want_cherry), 10, WITH_AGE);
+}
+
+#[test]
+fn retained_messages_are_annotated() {
+    for (payload, expected) in [("blue", VALUE), ("", MARKER)] {
+        let mut fixture = Fixture::new().joined();
+        fixture.node.send_retained(at(0), &cache(), payload.as_bytes(), 3).unwrap();
+        assert_sent(&fixture.flush(), 10, expected);
+    }
 }
 
 #[test]

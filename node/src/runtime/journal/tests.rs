@@ -192,3 +192,33 @@ fn close_times_out_if_database_hangs() {
     let _hang = fixture.disk.hang();
     assert_eq!(fixture.journal.close_by(&fixture.node, Monotonic(0)), Ok(()));
 }
+
+/// The transaction that deletes a value has no room for the message that replaced it.
+#[test]
+fn crash_with_a_backlog_keeps_a_value() {
+    let (mut fixture, hang) = Fixture::hanging();
+    drop(hang);
+    let (now, topic) = (fixture.now, "colour".parse().unwrap());
+    let mut config = Config::new(NodeId(1), start(1), Key([1; 32]), 1);
+    config.limits_mut().messages_max = 16;
+    fixture.node = Node::new(&config, now);
+    let Fixture { journal, node, .. } = &mut fixture;
+    node.send_retained(now, &topic, b"red", 1).unwrap();
+    for _ in 0..16 {
+        node.send_anyway(now, &vec![0; BATCH_BYTES / 8], 1).unwrap();
+    }
+    node.send_retained(now, &topic, b"blue", 1).unwrap();
+    journal.start(now.monotonic, node);
+    fixture.await_result();
+    let Fixture { journal: Journal { batches, worker, .. }, node, _directory, .. } = fixture;
+    drop(batches);
+    worker.join().unwrap();
+
+    let (_, saved) = DataDir::open(&_directory.0).unwrap();
+    assert!(saved.first > 0 && saved.first + (saved.messages.len() as u64) < node.stored().end);
+    config.start = start(2);
+    let mut node = Node::new(&config, now);
+    node.restore(now, saved.evicted.as_deref(), saved.first, saved.messages).unwrap();
+    node.restore_retained(saved.retained).unwrap();
+    assert_eq!(node.retained("", None).map(|it| it.payload).collect::<Vec<_>>(), [b"blue"]);
+}

@@ -1,0 +1,116 @@
+//! Retained values and connectivity events.
+
+use gossip_node::{
+    Connectivity, Error, Handle, Item, Limits, Reader, Refused, RetainError, StartAt,
+};
+
+use crate::harness::*;
+
+fn values(node: &Handle) -> Vec<(String, Vec<u8>)> {
+    node.retained("").unwrap().into_iter().map(|it| (it.topic.to_string(), it.payload)).collect()
+}
+
+/// Reads up to the next change of connectivity. Returns it with the payloads before it.
+fn next_change(reader: &mut Reader) -> (Vec<Vec<u8>>, Connectivity) {
+    let (mut payloads, mut change) = (Vec::new(), None);
+    wait_until("the connectivity changes", || {
+        let batch = reader.read(SHORT_WAIT).unwrap();
+        payloads.extend(batch.items.into_iter().map(|item| match item {
+            Item::Message(message) => message.payload,
+            Item::Gap(gap) => panic!("missed {gap}"),
+        }));
+        change = batch.connectivity;
+        change.is_some()
+    });
+    (payloads, change.unwrap())
+}
+
+#[test]
+fn values_outlast_eviction_and_a_restart_of_all_nodes() {
+    let directories = [TempDir::new(), TempDir::new()];
+    let limits = Limits { retained_bytes_max: 2 << 20, text_bytes_max: 1 << 17, ..<_>::default() };
+    let durable = |at: usize| builder().limits(limits.clone()).data_dir(directories[at].path());
+    let first = durable(0).spawn().unwrap();
+    let second = durable(1).join([first.local_addr()]).spawn().unwrap();
+    let mut expected = vec![("a".into(), b"new".into()), ("large".into(), vec![0xff; 100_000])];
+    // More than one page of them.
+    expected.extend((0..600).map(|n| (format!("n/{n:03}"), n.to_string().into_bytes())));
+    first.send_retained("a", "old").unwrap();
+    first.send_retained("cleared", "secret").unwrap();
+    std::thread::scope(|scope| {
+        // Concurrent senders share their syncs.
+        for part in expected[1..].chunks(30) {
+            scope.spawn(|| {
+                part.iter().for_each(|it| _ = first.send_retained(&it.0, &it.1).unwrap());
+            });
+        }
+    });
+    let flood = || first.send_all("noise", &vec![[0; 50_000]; 50], &mut Vec::new()).unwrap();
+    flood();
+    // These replace values that have left the log.
+    first.send_retained("a", "new").unwrap();
+    first.clear_retained("cleared").unwrap();
+    flood();
+    wait_until("the second node has the values", || values(&second) == expected);
+    assert!(first.status().unwrap().counters.limit_bytes_evicted > 600);
+    [first, second].iter().for_each(|node| node.shutdown().unwrap());
+
+    // Each directory has them all, also after a second restart.
+    for at in [0, 1, 0] {
+        let node = durable(at).spawn().unwrap();
+        assert!(values(&node) == expected, "directory {at}");
+        assert_eq!(node.statistics().unwrap().get("retained_topics"), Some(603));
+        let _ = node.shutdown();
+    }
+    let restarted = durable(1).spawn().unwrap();
+    let joiner = builder().join([restarted.local_addr()]).spawn().unwrap();
+    wait_until("a new node has the values", || values(&joiner) == expected);
+}
+
+#[test]
+fn subscription_yields_values_then_changes() {
+    let node = builder().spawn().unwrap();
+    for (topic, value) in [("a/1", "old"), ("a/2", "gone"), ("b", "other"), ("a/1", "new")] {
+        node.send_retained(topic, value).unwrap();
+    }
+    node.clear_retained("a/2").unwrap();
+    node.send("a/1", "ordinary").unwrap();
+    let changes = node.subscribe_prefix("a/", StartAt::Retained).unwrap();
+    let value = next_message(&changes);
+    assert_eq!((value.topic.as_str(), &value.payload[..]), ("a/1", &b"new"[..]));
+    node.clear_retained("a/1").unwrap();
+    let cleared = next_message(&changes);
+    assert_eq!((cleared.topic.as_str(), cleared.payload.len()), ("a/1", 0));
+
+    // An ordinary subscription gets every value, and no clearing.
+    node.send("a/3", "last").unwrap();
+    let all = node.subscribe_prefix("a/", StartAt::Beginning).unwrap();
+    for expected in ["old", "gone", "new", "ordinary", "last"] {
+        assert_eq!(next_message(&all).payload, expected.as_bytes());
+    }
+}
+
+#[test]
+fn sender_refuses_invalid_and_excess_values() {
+    let node = builder().limits(Limits { id_ranges_max: 20, ..<_>::default() }).spawn().unwrap();
+    assert!(matches!(node.send_retained("", "x"), Err(Error::Retain(RetainError::NoTopic))));
+    assert!(matches!(node.send_retained("a", ""), Err(Error::Refused(Refused::Empty))));
+    node.send_retained("a", "x").unwrap();
+    node.clear_retained("b").unwrap();
+    let full = node.send_retained("c", "x");
+    assert!(matches!(full, Err(Error::Retain(RetainError::TooManyTopics { topics_max: 2 }))));
+    assert_eq!(node.status().unwrap().counters.accepted, 2);
+}
+
+#[test]
+fn reader_is_caught_up_after_the_missed_messages() {
+    let nodes = line(2);
+    let mut reader = nodes[1].reader(None, StartAt::Beginning).unwrap();
+    reader.report_connectivity();
+    while next_change(&mut reader).1 != Connectivity::CaughtUp {}
+    mute(&nodes[0]);
+    assert_eq!(next_change(&mut reader), (Vec::new(), Connectivity::CutOff));
+    nodes[0].send("", "missed").unwrap();
+    nodes[0].set_faults(Vec::new()).unwrap();
+    assert_eq!(next_change(&mut reader), (vec![b"missed".into()], Connectivity::CaughtUp));
+}

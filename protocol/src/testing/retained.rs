@@ -1,0 +1,291 @@
+//! Tests of retained values and of connectivity events.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use rand::rngs::Xoshiro256PlusPlus;
+use rand::seq::SliceRandom;
+use rand::{RngExt, SeedableRng};
+
+use crate::datagram::annotation::{Annotation, MARKER_TOPIC, Retain};
+use crate::datagram::frame::{Frame, Rumor};
+use crate::datagram::path;
+use crate::datagram::transfer::TransferFrame;
+use crate::testing::network::{TestNetwork, UNREAD};
+use crate::{Connectivity, Item, MessageId, NodeId, RetainError, StartAt, Subscription, Wall};
+
+const SECOND: Duration = Duration::from_secs(1);
+/// The peer that sends forged copies. It is not a full node.
+const SOURCE: u32 = 9;
+
+fn set(
+    network: &mut TestNetwork,
+    node: u32,
+    topic: &str,
+    value: &[u8],
+) -> Result<MessageId, RetainError> {
+    let now = network.now();
+    network.node(node).send_retained(now, &topic.parse().unwrap(), value, 1)
+}
+
+fn values(network: &mut TestNetwork, node: u32) -> BTreeMap<String, Vec<u8>> {
+    network.node(node).retained("", None).map(|it| (it.topic.to_string(), it.payload)).collect()
+}
+
+/// Feeds node 1 a copy with this stamp time.
+fn feed(
+    network: &mut TestNetwork,
+    id: MessageId,
+    stamp: u64,
+    label: (&str, Retain),
+    payload: &[u8],
+) {
+    let mut path = Vec::new();
+    [id.origin.node, NodeId(SOURCE)].into_iter().for_each(|node| path::push(&mut path, node));
+    let annotation = &Annotation { lead_ns: 0, topic: label.0 }.encode_with(label.1);
+    let (sent_at, path, mut body) = (Wall(stamp), &path[..], Vec::new());
+    let rumor =
+        Rumor { id, sent_at, relays: 1, repaired: false, hops: 2, path, payload, annotation };
+    let kind = TransferFrame::Annotated(rumor).encode_into(&mut body);
+    network.feed(1, SOURCE, &[Frame::Extension { kind, body: &body }]);
+}
+
+/// Restarts node 1 from what a driver would have saved, after `damage` has changed its values.
+fn restart(network: &mut TestNetwork, damage: impl FnOnce(&mut [(u64, Vec<u8>)])) -> bool {
+    let (now, node) = (network.now(), network.node(1));
+    let (evicted, first, mut config) =
+        (node.save_evicted(), node.stored().start, node.fx.config.clone());
+    let saved = |index| node.save_message(index).unwrap();
+    let messages: Vec<_> = node.stored().map(|index| (saved(index), UNREAD)).collect();
+    let mut values: Vec<_> = node.retained_indexes().map(|index| (index, saved(index))).collect();
+    damage(&mut values);
+    config.start.incarnation += 1;
+    *node = crate::Node::new(&config, now);
+    node.restore(now, Some(&evicted), first, messages).unwrap();
+    node.restore_retained(values).is_ok()
+}
+
+#[test]
+fn sender_enforces_the_default_limits() {
+    let mut network = TestNetwork::with_links(1, &[]);
+    let (large, bytes_max) = (vec![0; 4 << 20], 16 << 20);
+    for topic in ["a", "b", "c", "d", "a"] {
+        set(&mut network, 1, topic, &large).unwrap();
+    }
+    let too_large = RetainError::TooManyBytes { bytes: bytes_max + 1, bytes_max };
+    assert_eq!(set(&mut network, 1, "e", b"x"), Err(too_large));
+    set(&mut network, 1, "a", b"").unwrap();
+    for number in 4..10_000 {
+        set(&mut network, 1, &number.to_string(), b"x").unwrap();
+    }
+    for value in [&b"x"[..], b""] {
+        let too_many = RetainError::TooManyTopics { topics_max: 10_000 };
+        assert_eq!(set(&mut network, 1, "e", value), Err(too_many));
+    }
+    set(&mut network, 1, "a", b"x").unwrap();
+    assert_eq!(values(&mut network, 1).len(), 10_000);
+}
+
+#[test]
+fn concurrent_senders_beyond_the_limit_lose_nothing() {
+    let mut network = TestNetwork::with(2, &[(1, 2)], |it| it.limits_mut().id_ranges_max = 20);
+    for (node, topic) in [(1, "a"), (1, "b"), (2, "c"), (2, "d")] {
+        set(&mut network, node, topic, b"x").unwrap();
+    }
+    network.run(SECOND * 3);
+    for node in [1, 2] {
+        assert_eq!(values(&mut network, node).len(), 4);
+        assert!(set(&mut network, node, "e", b"x").is_err());
+        set(&mut network, node, "a", b"y").unwrap();
+    }
+}
+
+#[test]
+fn overflow_keeps_the_highest_stamps_in_any_order() {
+    for seed in 0..100 {
+        let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
+        // Room for 40 topics, of 60.
+        let mut network = TestNetwork::with(1, &[], |config| {
+            (config.limits_mut().id_ranges_max, config.limits_mut().messages_max) = (100, 16);
+        });
+        let mut writes: Vec<(u64, u32, bool)> =
+            (1..=90).map(|stamp| (stamp, rng.random_range(0..60), rng.random_bool(0.7))).collect();
+        let latest: BTreeMap<u32, _> = writes.iter().map(|it| (it.1, *it)).collect();
+        let mut latest: Vec<_> = latest.into_values().collect();
+        latest.sort_unstable();
+        let kept = latest.iter().rev().take(40).filter(|(.., is_set)| *is_set);
+        let expected = kept.map(|(stamp, topic, _)| (topic.to_string(), vec![*stamp as u8]));
+        writes.shuffle(&mut rng);
+        for (stamp, topic, is_set) in writes {
+            let (id, topic) = (MessageId::new(50, 1, stamp), topic.to_string());
+            match is_set {
+                true => feed(&mut network, id, stamp, (&topic, Retain::Value), &[stamp as u8]),
+                false => {
+                    feed(&mut network, id, stamp, (MARKER_TOPIC, Retain::Marker), topic.as_bytes())
+                }
+            }
+        }
+        let expected = expected.collect();
+        assert_eq!(values(&mut network, 1), expected, "seed {seed}");
+        assert!(restart(&mut network, |_| ()));
+        assert_eq!(values(&mut network, 1), expected, "seed {seed}");
+    }
+}
+
+#[test]
+fn dropped_marker_keeps_its_value_out() {
+    let mut network = TestNetwork::with(1, &[], |it| it.limits_mut().text_bytes_max = 16 << 20);
+    let (id, large) = (|sequence| MessageId::new(50, 1, sequence), vec![0; 16 << 20]);
+    feed(&mut network, id(2), 2, (MARKER_TOPIC, Retain::Marker), b"cleared");
+    // Only concurrent senders could do this.
+    let (now, node) = (network.now(), network.node(1));
+    for topic in ["a", "b", "c", "d", "e"] {
+        node.fx.set_time(now);
+        node.broadcast.send(&mut node.fx, (topic, Retain::Value), (&large, &[]), 1);
+    }
+    assert_eq!(node.statistics().get("retained_topics_dropped"), Some(2));
+    for topic in ["b", "c", "d", "e"] {
+        set(&mut network, 1, topic, b"").unwrap();
+    }
+    // There is room again. The restarted node has no session with the source.
+    assert!(restart(&mut network, |_| ()));
+    let restarted = network.nodes[0].take();
+    network = TestNetwork::with_links(1, &[]);
+    network.nodes[0] = restarted;
+    feed(&mut network, id(1), 1, ("cleared", Retain::Value), b"old");
+    assert!(network.node(1).knows(id(1)) && values(&mut network, 1).is_empty());
+}
+
+#[test]
+fn values_outlast_forgotten_senders() {
+    let mut network = TestNetwork::with(2, &[], |it| it.limits_mut().id_ranges_max = 40);
+    let id = |sender: u32| MessageId::new(100 + sender, sender.into(), 1);
+    feed(&mut network, id(2), 2, ("first", Retain::Value), b"x");
+    for sender in (1..200).filter(|sender| ![2, 3].contains(sender)) {
+        feed(&mut network, id(sender), sender.into(), ("noise", Retain::No), b"x");
+        network.run(SECOND / 10);
+    }
+    assert!(network.node(1).is_behind_horizon(id(3), 3));
+    feed(&mut network, id(3), 3, ("late", Retain::Value), b"x");
+    network.start(2, 2, &[1]);
+    network.run(SECOND * 5);
+    for node in [1, 2] {
+        assert_eq!(values(&mut network, node).into_keys().collect::<Vec<_>>(), ["first", "late"]);
+    }
+}
+
+#[test]
+fn subscription_from_now_skips_old_values() {
+    let mut network = TestNetwork::with(2, &[], |it| it.limits_mut().messages_max = 16);
+    for topic in ["a", "b", "c"] {
+        set(&mut network, 1, topic, b"x").unwrap();
+        (0..20).for_each(|_| _ = network.send(1, "noise"));
+    }
+    network.run(SECOND * 60);
+    network.start(2, 2, &[1]);
+    let mut subscription = network.node(2).subscribe(None, StartAt::Now);
+    network.run(SECOND * 20);
+    let (new, now) = (network.send(1, "new"), network.now());
+    network.run(SECOND);
+    let items = network.node(2).read(now, &mut subscription).items;
+    assert!(matches!(&items[..], [Item::Message(only)] if only.id == new), "{items:?}");
+    assert_eq!(values(&mut network, 2).len(), 3);
+}
+
+#[test]
+fn handover_reports_a_value_that_has_left_the_log() {
+    let mut network = TestNetwork::with(2, &[(1, 2)], |it| it.limits_mut().messages_max = 16);
+    network.run(SECOND);
+    network.filter = Box::new(|_, _, _| false);
+    let id = set(&mut network, 1, "a", b"x").unwrap();
+    (0..20).for_each(|_| _ = network.send(1, "noise"));
+    let now = network.now();
+    network.node(1).hand_over(now);
+    assert!(network.node(1).unshared().any(|it| it == id));
+    network.filter = Box::new(|_, _, _| true);
+    network.run(SECOND * 3);
+    assert_eq!((network.node(1).unshared().count(), values(&mut network, 2).len()), (0, 1));
+}
+
+#[test]
+fn arbitrary_markers_and_damaged_values_are_harmless() {
+    for seed in 0..300 {
+        let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
+        let mut network = TestNetwork::with(1, &[], |it| it.limits_mut().messages_max = 2);
+        for sequence in 1..=8 {
+            let length = [1, 2, 255, 256][rng.random_range(0..4)];
+            let payload = vec![b"ab\n\xff"[rng.random_range(0..4)]; length];
+            let topic = ["", "a", "b"][rng.random_range(0..3)];
+            let retain = [Retain::Value, Retain::Marker][rng.random_range(0..2)];
+            let id = MessageId::new(50, 1, sequence);
+            feed(&mut network, id, rng.random_range(0..4), (topic, retain), &payload);
+        }
+        let is_restored = restart(&mut network, |values| {
+            for (index, bytes) in values {
+                let at = rng.random_range(0..bytes.len());
+                match rng.random_range(0..6) {
+                    0 => bytes[at] = rng.random(),
+                    1 => *index = rng.random_range(0..10),
+                    _ => {}
+                }
+            }
+        });
+        if is_restored {
+            assert_eq!(network.node(1).audit(), Ok(()), "seed {seed}");
+            for item in network.read(1, StartAt::Retained) {
+                let Item::Message(value) = item else { panic!("seed {seed}: {item:?}") };
+                assert_eq!(value.topic.as_str().parse(), Ok(value.topic.clone()), "seed {seed}");
+                assert!(!value.topic.is_empty(), "seed {seed}");
+            }
+        }
+    }
+}
+
+/// Runs the network, and returns what the subscription to node 2 reads: `m` for a batch with
+/// messages, `g` for one with a gap, and `-` and `+` for being cut off and caught up.
+fn watch(network: &mut TestNetwork, subscription: &mut Subscription, seconds: u32) -> String {
+    let mut seen = Vec::new();
+    for _ in 0..seconds * 200 {
+        network.run(SECOND / 200);
+        let now = network.now();
+        let batch = network.node(2).read(now, subscription);
+        seen.extend(
+            batch.items.iter().map(|it| if matches!(it, Item::Gap(_)) { 'g' } else { 'm' }),
+        );
+        seen.extend(
+            batch.connectivity.map(|it| if it == Connectivity::CutOff { '-' } else { '+' }),
+        );
+    }
+    seen.dedup();
+    seen.into_iter().collect()
+}
+
+fn watched_pair() -> (TestNetwork, Subscription) {
+    let mut network = TestNetwork::with(2, &[(1, 2)], |it| it.limits_mut().messages_max = 1_000);
+    let mut subscription = network.node(2).subscribe(None, StartAt::Beginning);
+    subscription.report_connectivity();
+    assert_eq!(watch(&mut network, &mut subscription, 5).trim_start_matches('-'), "+");
+    (network, subscription)
+}
+
+#[test]
+fn caught_up_follows_missed_messages_and_gaps() {
+    for (missed, expected) in [(0, "+"), (900, "m+"), (1_100, "gm+")] {
+        let (mut network, mut subscription) = watched_pair();
+        network.filter = Box::new(|_, _, _| false);
+        assert_eq!(watch(&mut network, &mut subscription, 20), "-");
+        (0..missed).for_each(|_| _ = network.send(1, "missed"));
+        network.filter = Box::new(|_, _, _| true);
+        assert_eq!(watch(&mut network, &mut subscription, 30), expected);
+    }
+}
+
+#[test]
+fn suspended_node_counts_as_cut_off() {
+    let (mut network, mut subscription) = watched_pair();
+    let suspended = network.nodes[1].take();
+    network.run(SECOND * 30);
+    network.send(1, "missed");
+    network.nodes[1] = suspended;
+    assert_eq!(watch(&mut network, &mut subscription, 20), "-m+");
+}

@@ -1,0 +1,110 @@
+//! `send-message --retain`, `get-retained`, and the options of `follow-messages` for both.
+
+use std::fs;
+
+use rustix::process::Signal;
+use serde_json::Value;
+
+use crate::follow::{Background, followed, parse, send_numbers, texts};
+use crate::harness::{Lab, Lines, finish};
+
+fn listed(document: &Value) -> Vec<&str> {
+    texts(document["values"].as_array().unwrap())
+}
+
+/// The next event, with its text if it has one.
+fn next(lines: &mut Lines) -> String {
+    let event = parse(&lines.next("an event"));
+    event["text"].as_str().or(event["event"].as_str()).unwrap().to_owned()
+}
+
+#[test]
+fn new_node_gets_values_that_other_traffic_has_passed() {
+    let lab = Lab::new();
+    lab.start("circular -n 2 --limit messages-max=100");
+    fs::write(lab.directory().join("large"), vec![0xff; 2 << 20]).unwrap();
+    lab.ok("send-message 1 --topic config/size --retain --replicas 1 large");
+    lab.ok("send-message 1 --topic blob --retain --file large");
+    lab.run_words(["send-message", "1", "--topic", "config/colour", "--retain", "b\x1blue"])
+        .ok("set");
+    lab.ok("send-message 2 --topic config/size --retain --clear");
+    send_numbers(&lab, "1 --topic count --retain", 1..=300);
+    send_numbers(&lab, "1 --topic noise --replicas 1", 1..=300);
+    lab.ok("remove-node 1");
+    lab.ok("add-node --peers 2");
+
+    let all = lab.json("get-retained 3 --timeout 60s");
+    assert_eq!(listed(&all)[1..], ["b\x1blue", "300"]);
+    assert_eq!(all["values"][0]["payload_bytes"], 2 << 20);
+    assert_eq!(listed(&lab.json("get-retained 3 --topic-prefix co")).len(), 2);
+    assert_eq!(listed(&lab.json("get-retained 3 --topic co")).len(), 0);
+    let table = lab.ok("get-retained 3");
+    assert!(table.contains("config/colour") && !table.contains('\x1b'), "{table}");
+    let values = followed(&lab, "3 --from retained --topic-prefix config/ -n 1 --timeout 60s");
+    assert_eq!(texts(&values), ["b\x1blue"]);
+}
+
+#[test]
+fn follower_gets_changes_and_connectivity_across_a_restart() {
+    let lab = Lab::new();
+    lab.start("circular -n 2");
+    lab.ok("send-message 1 --topic a --retain --replicas 1 red");
+    lab.ok("send-message 1 --topic b --retain --replicas 1 large");
+    lab.ok("get-retained 2 --timeout 60s");
+    let mut follower = Background::follow(&lab, "2 --from retained --connectivity");
+    let mut plain = Background::follow(&lab, "2");
+    let (mut lines, mut plain_lines) = (follower.lines(), plain.lines());
+    assert_eq!([(); 3].map(|()| next(&mut lines)), ["red", "large", "caught_up"]);
+    assert_eq!([(); 2].map(|()| next(&mut plain_lines)), ["red", "large"]);
+
+    lab.ok("kill-node 2");
+    assert_eq!(next(&mut lines), "cut_off");
+    lab.ok("send-message 1 --topic a --retain --clear");
+    lab.ok("start-node 2");
+    // The restarted node fetches `red` and `large` again.
+    assert_eq!([(); 2].map(|()| next(&mut lines)), ["cleared", "caught_up"]);
+    lab.ok("send-message 1 --topic a --retain blue");
+    assert_eq!([next(&mut lines), next(&mut plain_lines)], ["blue", "blue"]);
+
+    lab.ok("kill-node 1");
+    assert_eq!(next(&mut lines), "cut_off");
+    let run = lab.run("get-retained 2 --timeout 10ms");
+    assert!(run.code == Some(1) && run.stdout.contains("blue"), "{run:?}");
+    assert_eq!([follower.end(Signal::INT), plain.end(Signal::INT)], [Some(0); 2]);
+}
+
+#[test]
+fn handler_gets_the_new_events() {
+    let lab = Lab::new();
+    lab.start("circular -n 1");
+    lab.ok("send-message 1 --topic a --retain red");
+    let mut command = lab.command("follow-messages 1 --from retained --connectivity -n 2 --exec");
+    let script =
+        r#"echo "$GOSSIP_EVENT:$GOSSIP_MESSAGE_TOPIC:$(cat)"; echo "ran $GOSSIP_EVENT" >&2"#;
+    let follower = Background::of(command.arg(script).spawn().unwrap(), "ran caught_up");
+    lab.ok("send-message 1 --topic a --retain --clear");
+    assert_eq!(finish(follower.child).stdout, "delivered:a:red\ncaught_up::\ncleared:a:\n");
+}
+
+#[test]
+fn refuses_what_it_cannot_do() {
+    let lab = Lab::new();
+    lab.start("circular -n 1 --limit id-ranges-max=10");
+    for line in [
+        "send-message 1 --retain x",
+        "send-message 1 --topic a --clear",
+        "send-message 1 --topic a --retain --clear x",
+        "follow-messages 1 --topic a --topic-prefix a",
+        "follow-messages 1 --from retained --cursor cursor",
+    ] {
+        lab.run(line).fails_usage(line);
+    }
+    lab.ok("send-message 1 --topic a/1 --retain x");
+    assert!(lab.fails("send-message 1 --topic b --retain x").contains("id-ranges-max"));
+    assert_eq!(lab.ok("send-message 1 --topic a/2 y"), "1.2\n");
+
+    // A cursor belongs to its prefix.
+    assert_eq!(texts(&followed(&lab, "1 --topic-prefix a/ --cursor cursor -n 1")), ["x"]);
+    lab.run("follow-messages 1 --topi a/ --cursor cursor").fails_usage("another filter");
+    assert_eq!(texts(&followed(&lab, "1 --topic-prefix a/ --cursor cursor -n 1")), ["y"]);
+}
