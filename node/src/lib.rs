@@ -72,6 +72,11 @@
 //! # }
 //! ```
 //!
+//! # Retained values
+//!
+//! [`Handle::send_retained`] sets the value of a topic, which every node keeps whatever else it
+//! evicts. [`Handle::retained`] lists the values, and [`StartAt::Retained`] follows them.
+//!
 //! # Members
 //!
 //! Every node keeps a table of all [`members`], with the [tags](Builder::tag) that each has set.
@@ -104,6 +109,7 @@ pub mod http;
 mod key;
 #[cfg(any(feature = "control", feature = "metrics"))]
 mod listener;
+mod retained;
 pub mod runtime;
 #[cfg(feature = "storage")]
 mod storage;
@@ -114,11 +120,13 @@ pub use control::StorageFailure;
 /// The sans-IO core, with the types of all further options and reports.
 pub use gossip_protocol as protocol;
 pub use gossip_protocol::{
-    Batch, Cursor, Encryption, Gap, Item, Key, Keys, Limits, Message, MessageId, NodeId, Refused,
-    Stamp, StartAt, members, strategy,
+    Batch, Connectivity, Cursor, Encryption, Gap, Item, Key, Keys, Limits, Message, MessageId,
+    NodeId, Refused, RetainError, Stamp, StartAt, members, strategy,
 };
 pub use handle::{Error, Handle};
 pub use key::{read_keys, read_keys_from};
+#[doc(hidden)]
+pub use retained::SeenValues;
 pub use runtime::readers::Reader;
 pub use runtime::shutdown::ShutdownError;
 #[cfg(feature = "storage")]

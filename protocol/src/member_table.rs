@@ -102,7 +102,7 @@ impl TableTime {
 
 /// What membership knows about the node's place in the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Connectivity {
+pub(crate) enum Linkage {
     Linked,
     /// It has no neighbour and expects none.
     Alone,
@@ -226,7 +226,7 @@ impl MemberTable {
     }
 
     /// Updates what is derived from the records and the peers, and sends what is queued.
-    pub(crate) fn flush(&mut self, fx: &mut Effects, connectivity: Connectivity) {
+    pub(crate) fn flush(&mut self, fx: &mut Effects, linkage: Linkage) {
         self.advance(fx);
         let (addr, is_border) = (self.own_addr(), self.neighbours_without_table().next().is_some());
         let (own, incarnation) = (self.own(), fx.me().incarnation);
@@ -235,8 +235,8 @@ impl MemberTable {
                 (own.addr, own.is_border, own.incarnation) = (addr, is_border, incarnation);
             });
         }
-        if connectivity != Connectivity::Linked {
-            self.is_current = connectivity == Connectivity::Alone;
+        if linkage != Linkage::Linked {
+            self.is_current = linkage == Linkage::Alone;
         }
         self.records.cursor.is_complete =
             self.is_current && !self.records.has_border() && self.records.len() < MEMBERS_MAX;

@@ -48,6 +48,7 @@ mod member_tables;
 mod pcapng;
 mod quiescence;
 mod regions;
+mod retained;
 mod secrecy;
 mod security;
 mod subscriber;

@@ -9,6 +9,7 @@ pub(crate) mod follow_members;
 pub(crate) mod follow_messages;
 pub(crate) mod forget_member;
 pub(crate) mod get_messages;
+pub(crate) mod get_retained;
 pub(crate) mod heal_network;
 pub(crate) mod inject_faults;
 pub(crate) mod kill_node;

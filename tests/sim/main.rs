@@ -26,6 +26,7 @@ mod paths;
 mod plan;
 mod repair;
 mod replays;
+mod retained;
 mod send_window;
 mod soak;
 mod strategies;
@@ -110,6 +111,7 @@ fn random_faults() {
             "mixed-limits",
             "drains",
             "short-lived-senders",
+            "retained-values",
             "member-tables",
         ];
         let hazards = hazards::enabled_except(&newer_hazards);

@@ -7,6 +7,7 @@ mod harness;
 mod key_file;
 mod members;
 mod options;
+mod retained;
 mod sending;
 mod shutdown;
 mod strategies;

@@ -3,8 +3,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::config::keys::Key;
-use crate::config::{Config, Start};
+use crate::config::{Config, Key, Start};
 use crate::datagram::members::{Ack, Fingerprint, PART_BYTES, Part};
 use crate::ids::PeerAddr;
 use crate::members::{Error, EventKind, Follower, State, TAG_BYTES_MAX, TAGS_MAX, validate_tags};
@@ -32,7 +31,7 @@ impl Fixture {
     fn advance(&mut self, time: Duration) {
         self.fx.set_time(Now { monotonic: self.fx.now + time, wall: Wall(0) });
         self.table.tick(&mut self.fx, false);
-        self.table.flush(&mut self.fx, Connectivity::Alone);
+        self.table.flush(&mut self.fx, Linkage::Alone);
     }
 
     fn events(&mut self) -> Vec<(u32, EventKind)> {

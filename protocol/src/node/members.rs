@@ -6,7 +6,7 @@ use super::Node;
 use crate::datagram::members::TableFrame;
 use crate::ids::link::LinkChange;
 use crate::ids::{NodeId, PeerAddr};
-use crate::member_table::{self, Connectivity, MemberTable};
+use crate::member_table::{self, Linkage, MemberTable};
 use crate::members::{Changes, Cursor, Error, Event, Follower, Table, Tags, validate_tags};
 use crate::membership::peers::{Peer, PeerStatus};
 use crate::report::PeerState;
@@ -139,15 +139,15 @@ impl Node {
             self.membership.forget_dead(node);
         }
         self.sync_layers();
-        let connectivity = if self.membership.is_cut_off(&self.fx) {
-            Connectivity::CutOff
+        let linkage = if self.membership.is_cut_off(&self.fx) {
+            Linkage::CutOff
         } else if self.membership.peers.linked().next().is_some() {
-            Connectivity::Linked
+            Linkage::Linked
         } else {
-            Connectivity::Alone
+            Linkage::Alone
         };
         if let Some(table) = &mut self.member_table {
-            table.flush(&mut self.fx, connectivity);
+            table.flush(&mut self.fx, linkage);
         }
     }
 }

@@ -18,9 +18,14 @@ pub(crate) const MESSAGE_VARIABLES: [&str; 8] = [
 pub(crate) const GAP_VARIABLES: [&str; 3] =
     ["GOSSIP_GAP_FIRST", "GOSSIP_GAP_LAST", "GOSSIP_GAP_COUNT"];
 
-pub(super) fn of(item: &Item) -> Job<'_> {
+/// An event without an item.
+pub(super) fn bare(event: &str) -> Job<'_> {
     let unset = MESSAGE_VARIABLES.into_iter().chain(GAP_VARIABLES).map(|name| (name, None));
-    let mut variables: Vec<_> = unset.collect();
+    Job { subject: event.into(), event, variables: unset.collect(), stdin: &[] }
+}
+
+pub(super) fn of(item: &Item) -> Job<'_> {
+    let mut variables = bare("").variables;
     match item {
         Item::Message(message) => {
             let values = [
@@ -34,8 +39,8 @@ pub(super) fn of(item: &Item) -> Job<'_> {
                 message.payload.len().to_string(),
             ];
             variables.extend(MESSAGE_VARIABLES.into_iter().zip(values.map(Some)));
-            let subject = message.id.to_string();
-            Job { subject, event: "delivered", variables, stdin: &message.payload }
+            let event = if message.payload.is_empty() { "cleared" } else { "delivered" };
+            Job { subject: message.id.to_string(), event, variables, stdin: &message.payload }
         }
         Item::Gap(gap) => {
             let values = [gap.first.to_string(), gap.last.to_string(), gap.count().to_string()];
