@@ -1023,6 +1023,7 @@ local extensions = {
   end),
   [18] = extension_kind("member_fingerprint", {
     { "request", flag },
+    { "current", flag },
     { "count", u32 },
     { "hash", hash },
     { "clock_ms", u64 },

@@ -10,7 +10,7 @@ fn hash(text: &str) -> [u8; 32] {
 }
 
 #[cfg_attr(test, test)]
-#[expect(clippy::print_stdout, reason = "it shows what happens")]
+#[allow(clippy::print_stdout, reason = "it shows what happens")]
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let builder = Builder::new(Key([7; 32])).listen("127.0.0.1:0".parse()?);
     let first = builder.clone().tag("weight", "50").spawn()?;

@@ -8,7 +8,8 @@
 //! advances with its monotonic clock and raises to the highest that it hears of. A node that was
 //! away for a minute discards its table, because it could bring back members whose departure the
 //! others no longer remember (the reset rule of chitchat). It notices that by a jump of its own
-//! clock or, if its host stopped that too, by its table clock being behind.
+//! clock or, if its host stopped that too, by its table clock being behind. So does a node that
+//! returns after it was cut off alone and declared the others failed.
 //!
 //! | File | Responsibility |
 //! |---|---|
@@ -24,7 +25,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use exchange::Peer;
-use record::{Details, Record, Status};
+use merge::Grace;
+use record::{DEPARTED_LIFETIME_MS, Details, Record, Status};
 use records::Records;
 use roll_call::RollCall;
 use transfer::Outgoing;
@@ -67,16 +69,22 @@ pub(crate) struct MemberTable {
     /// A subset of membership's peers.
     peers: BTreeMap<NodeId, Peer>,
     table_time: TableTime,
-    /// The ends of grace periods, each with its member and version.
-    graces: BTreeSet<(Monotonic, NodeId, u64)>,
+    graces: BTreeSet<Grace>,
+    /// When a member last overrode a verdict within its grace period.
+    refuted_at: Option<Monotonic>,
+    /// Whether this node has declared members failed while it had no live neighbour.
+    has_lone_verdicts: bool,
     roll_call: RollCall,
     due: Due,
     needs_flush: bool,
-    /// Whether the table has matched a peer's since the node was last cut off.
+    /// Whether the table has matched that of a current peer, or those of all neighbours, since the
+    /// node was last cut off or saw a much larger one.
     is_current: bool,
     /// When the table was created or discarded; `None` once it has settled.
     settling_since: Option<Monotonic>,
-    discarded_at: Option<Monotonic>,
+    /// When the node returned from an absence that outlasted departed members, and the size of its
+    /// table before that.
+    long_absence: Option<(Monotonic, usize)>,
     /// The earliest time for the next pull.
     next_pull: Monotonic,
     /// The number of batches sent.
@@ -126,12 +134,14 @@ impl MemberTable {
             peers: BTreeMap::new(),
             table_time: TableTime { value: Duration::ZERO, read_at: fx.now },
             graces: BTreeSet::new(),
+            refuted_at: None,
+            has_lone_verdicts: false,
             roll_call: RollCall::default(),
             due,
             needs_flush: true,
             is_current: false,
             settling_since: Some(fx.now),
-            discarded_at: None,
+            long_absence: None,
             next_pull: fx.now,
             batches: 0,
             overrode_at: None,
@@ -186,9 +196,11 @@ impl MemberTable {
     }
 
     /// Whether a peer that was last heard at this time departed, and expired from all tables, while
-    /// this node was away.
+    /// this node was away. A table that is now much smaller may be that of a partition.
     pub(crate) fn has_expired_meanwhile(&self, node: NodeId, last_heard: Monotonic) -> bool {
-        self.is_current && Some(last_heard) <= self.discarded_at && self.records.get(node).is_none()
+        let Some((returned_at, size)) = self.long_absence else { return false };
+        let is_back = self.is_current && self.records.len() > size / 2;
+        is_back && last_heard <= returned_at && self.records.get(node).is_none()
     }
 
     pub(crate) fn on_link_change(&mut self, change: LinkChange) {
@@ -235,8 +247,10 @@ impl MemberTable {
                 (own.addr, own.is_border, own.incarnation) = (addr, is_border, incarnation);
             });
         }
-        if linkage != Linkage::Linked {
-            self.is_current = linkage == Linkage::Alone;
+        match linkage {
+            Linkage::Linked => self.is_current |= self.has_matched_all_neighbours(),
+            Linkage::Alone => self.is_current = true,
+            Linkage::CutOff => self.doubt_table(),
         }
         self.records.cursor.is_complete =
             self.is_current && !self.records.has_border() && self.records.len() < MEMBERS_MAX;
@@ -289,6 +303,9 @@ impl MemberTable {
 
     fn advance_by(&mut self, fx: &Effects, elapsed: Duration) {
         self.table_time.value = self.table_time.value.saturating_add(elapsed);
+        if elapsed.as_millis() > DEPARTED_LIFETIME_MS.into() {
+            self.long_absence = Some((fx.now, self.records.len()));
+        }
         if elapsed > AWAY_MAX {
             self.discard(fx);
         }
@@ -304,8 +321,9 @@ impl MemberTable {
         self.records.insert(own, false);
         self.graces.clear();
         self.peers.values_mut().for_each(Peer::on_table_discarded);
-        (self.settling_since, self.discarded_at) = (Some(fx.now), Some(fx.now));
-        (self.is_current, self.next_pull) = (false, fx.now);
+        self.doubt_table();
+        (self.settling_since, self.next_pull, self.has_lone_verdicts) =
+            (Some(fx.now), fx.now, false);
         self.push(self.me);
     }
 }

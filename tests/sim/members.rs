@@ -66,6 +66,15 @@ fn history(simulation: &Simulation, node: u32, member: u32) -> Vec<EventKind> {
     about.map(|(_, kind)| *kind).filter(|kind| *kind != EventKind::Updated).collect()
 }
 
+/// Asserts that every reader has seen every node join once, and none depart.
+#[track_caller]
+fn assert_only_joins(simulation: &Simulation) {
+    let all = || 1..=simulation.nodes();
+    for (node, member) in all().flat_map(|node| all().map(move |member| (node, member))) {
+        assert_eq!(history(simulation, node, member), [EventKind::Joined], "{member} at {node}");
+    }
+}
+
 #[track_caller]
 fn await_accurate_tables(
     simulation: &mut Simulation,
@@ -126,24 +135,86 @@ fn loss_fails_no_live_member() {
     let mut simulation = cluster(32, 1);
     simulation.set_faults(loss(0.2));
     simulation.run_for(secs(600)).unwrap();
-    for node in 1..=32 {
-        let kinds = simulation.member_history(node).iter().map(|(_, kind)| *kind);
-        assert_eq!(kinds.filter(|kind| *kind != EventKind::Updated).count(), 32, "node {node}");
+    assert_only_joins(&simulation);
+}
+
+/// With large tags on long paths, the verdicts and their overrides take longer than a grace period.
+#[test]
+fn healing_a_partition_fails_no_further_member() {
+    for (nodes, near) in [(40, 20), (40, 1)] {
+        let mut simulation = cluster(nodes, 3);
+        (1..=nodes).for_each(|node| set_tag(&mut simulation, node, &"x".repeat(4_093)));
+        simulation.run_for(secs(1)).unwrap();
+        simulation.act(&Action::Latency(millis(50)));
+        simulation.act(&Action::Partition(vec![(nodes + 1 - near, nodes)]));
+        simulation.run_for(secs(50)).unwrap();
+        let seen = Vec::from_iter((1..=nodes).map(|node| simulation.member_history(node).len()));
+        let bytes = simulation.traffic().bytes;
+        simulation.act(&Action::Heal);
+        simulation.run_for(secs(45)).unwrap();
+        assert_eq!(simulation.unrest(), None);
+        for (node, seen) in (1..).zip(seen) {
+            let later = &simulation.member_history(node)[seen..];
+            assert!(later.iter().all(|(_, kind)| *kind == EventKind::Joined), "{node}: {later:?}");
+        }
+        // A node that was alone fetches the table, and only its own record reaches the others.
+        let tables = (simulation.traffic().bytes - bytes) / (4_096 * u64::from(nodes));
+        assert!(near > 1 || tables < 25, "the traffic was that of {tables} tables");
     }
 }
 
 #[test]
-fn healing_a_partition_fails_nobody_on_the_same_side() {
-    let mut simulation = cluster(24, 3);
-    simulation.act(&Action::Partition(vec![(1, 12)]));
-    simulation.run_for(secs(40)).unwrap();
-    let seen: Vec<usize> = (1..=24).map(|node| simulation.member_history(node).len()).collect();
-    simulation.act(&Action::Heal);
-    simulation.run_for(secs(30)).unwrap();
+fn suspending_the_whole_cluster_fails_nobody() {
+    let mut simulation = cluster(12, 1);
+    (1..=12).for_each(|node| simulation.pause(node));
+    simulation.run_for(secs(3_600)).unwrap();
+    (1..=12).for_each(|node| simulation.resume(node));
+    simulation.run_for(secs(70)).unwrap();
     assert_eq!(simulation.unrest(), None);
-    for (node, seen) in (1..).zip(seen) {
-        let later = &simulation.member_history(node)[seen..];
-        assert!(later.iter().all(|(_, kind)| *kind != EventKind::Failed), "{node}: {later:?}");
+    assert_only_joins(&simulation);
+}
+
+#[test]
+fn neighbours_that_resume_without_the_rest_keep_their_dead_peers() {
+    let mut simulation = cluster(12, 1);
+    let pair = [12, simulation.neighbours(12)[0]];
+    pair.iter().for_each(|node| simulation.pause(*node));
+    simulation.act(&Action::Partition(pair.map(|node| (node, node)).into()));
+    simulation.run_for(secs(400)).unwrap();
+    pair.iter().for_each(|node| simulation.resume(*node));
+    simulation.run_for(secs(1)).unwrap();
+    assert!(!simulation.node(12).unwrap().member_table().unwrap().is_complete);
+    simulation.run_for(secs(30)).unwrap();
+    assert!(!simulation.survey(12, Query::Members, secs(2)).unwrap().unwrap().is_complete());
+}
+
+#[test]
+fn clusters_of_different_ages_merge() {
+    let mut simulation = unstarted_cluster(12, 1, |_| ());
+    keep_tables(&mut simulation, true);
+    simulation.set_seeds(&[1, 7]);
+    simulation.act(&Action::Partition(vec![(1, 6)]));
+    for node in 1..=12 {
+        simulation.start(node);
+        simulation.run_for(secs(if node == 6 { 400 } else { 2 })).unwrap();
+    }
+    simulation.act(&Action::Heal);
+    simulation.run_for(secs(70)).unwrap();
+    assert_eq!(simulation.unrest(), None);
+    assert_only_joins(&simulation);
+}
+
+#[test]
+fn restart_after_a_crash_is_reported_once_even_with_loss() {
+    use EventKind::{Failed, Joined};
+    let mut simulation = cluster(16, 1);
+    simulation.set_faults(loss(0.2));
+    for node in 2..=8 {
+        simulation.crash(node);
+        simulation.run_for(secs(10)).unwrap();
+        simulation.start(node);
+        simulation.run_for(secs(10)).unwrap();
+        assert_eq!(history(&simulation, 16, node), [Joined, Failed, Joined], "node {node}");
     }
 }
 
@@ -151,7 +222,7 @@ fn healing_a_partition_fails_nobody_on_the_same_side() {
 fn forgotten_member_does_not_return_through_a_suspended_node() {
     use EventKind::{Failed, Forgotten, Joined};
     // Shorter than the reset rule, shorter than a marker's lifetime, and far longer.
-    for away in [20, 200, 3_600] {
+    for (away, is_frozen) in [(20, false), (200, false), (3_600, false), (3_601, true)] {
         let mut simulation = cluster(6, away);
         assert_eq!(forget(&mut simulation, 1, 6), Some(Err(Error::Alive(NodeId(6)))));
         simulation.pause(5);
@@ -159,6 +230,7 @@ fn forgotten_member_does_not_return_through_a_suspended_node() {
         simulation.run_for(secs(15)).unwrap();
         assert_eq!(forget(&mut simulation, 2, 6), Some(Ok(())));
         simulation.run_for(secs(away)).unwrap();
+        simulation.set_back_monotonic(5, secs(if is_frozen { away + 15 } else { 0 }));
         simulation.resume(5);
         simulation.run_for(secs(30)).unwrap();
         assert_eq!(simulation.unrest(), None);

@@ -41,6 +41,8 @@ pub(crate) enum TableFrame {
 pub(crate) struct Fingerprint {
     /// Whether the receiver should answer with its own.
     pub(crate) is_request: bool,
+    /// Whether the sender believes that its table is up to date.
+    pub(crate) is_current: bool,
     pub(crate) count: u32,
     /// The XOR of the hashes of all records.
     pub(crate) hash: u64,

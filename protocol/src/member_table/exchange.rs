@@ -41,6 +41,8 @@ pub(super) struct Peer {
     pub(super) outgoing: Outgoing,
     incoming: Incoming,
     owes_fingerprint: bool,
+    /// Whether its table has been equal to this one since that was last in doubt.
+    has_matched: bool,
     /// Its pull, until the next flush.
     digest: Option<Digest>,
     /// Whether `outgoing` holds the answer to its pull. The tables are compared again afterwards.
@@ -91,6 +93,7 @@ impl MemberTable {
     pub(super) fn fingerprint(&self, fx: &Effects, to: NodeId, is_request: bool) -> TableFrame {
         TableFrame::Fingerprint(Fingerprint {
             is_request,
+            is_current: self.is_reliable(),
             count: self.records.len() as u32,
             hash: self.records.hash(),
             table_time: self.table_time.millis(),
@@ -123,6 +126,16 @@ impl MemberTable {
 
     fn on_fingerprint(&mut self, fx: &mut Effects, from: NodeId, theirs: Fingerprint) {
         let is_stale = !self.on_peer_clock(fx, theirs.table_time);
+        if self.has_lone_verdicts && theirs.is_current && !is_stale {
+            // It was this node that was away. Its verdicts would reach every node, and so would an
+            // answer from every member.
+            self.discard(fx);
+        }
+        let (count, own_count) = (theirs.count as usize, self.records.len());
+        if !is_stale && count > own_count + own_count / 8 + 1 {
+            self.doubt_table();
+            self.needs_flush = true;
+        }
         let peer = self.peers.entry(from).or_default();
         let is_first = peer.has_table.replace(true) != Some(true);
         if is_first && !self.is_current {
@@ -137,10 +150,30 @@ impl MemberTable {
         let difference = theirs.hash ^ self.records.hash();
         if difference == 0 {
             peer.last_pull = None;
-            self.needs_flush |= !std::mem::replace(&mut self.is_current, true);
-        } else if !is_stale && theirs.count as usize >= self.records.len() {
+            peer.has_matched = true;
+            self.has_lone_verdicts &= peer.link.is_none();
+            self.needs_flush |= !self.is_current;
+            self.is_current |= theirs.is_current;
+        } else if !is_stale && (count, theirs.is_current) >= (own_count, self.is_reliable()) {
             self.pull(fx, from, difference);
         }
+    }
+
+    /// Whether peers should take this table as current.
+    fn is_reliable(&self) -> bool {
+        self.is_current && !self.has_lone_verdicts
+    }
+
+    pub(super) fn doubt_table(&mut self) {
+        self.is_current = false;
+        self.peers.values_mut().for_each(|peer| peer.has_matched = false);
+    }
+
+    /// Whether no neighbour knows more. One peer's word is not enough if both have just started.
+    pub(super) fn has_matched_all_neighbours(&self) -> bool {
+        let is_awaited =
+            |it: &Peer| it.link.is_some() && it.has_table != Some(false) && !it.has_matched;
+        self.peers.values().any(|peer| peer.has_matched) && !self.peers.values().any(is_awaited)
     }
 
     fn pull(&mut self, fx: &mut Effects, from: NodeId, difference: u64) {
@@ -168,6 +201,7 @@ impl MemberTable {
         }
         if bytes.len() > BATCH_BYTES_MAX / 2 && !self.is_current {
             self.pause_pulls(fx, from.node);
+            self.settling_since = self.settling_since.map(|_| fx.now);
         }
         for mut record in records {
             let (node, reporter) = (record.node, Some(from.addr));
@@ -178,9 +212,9 @@ impl MemberTable {
     }
 
     /// Queues a member's record for the neighbours. This node's own also goes to its contacts while
-    /// it is joining.
+    /// it is joining, or may have only neighbours without a table.
     pub(super) fn push(&mut self, node: NodeId) {
-        let includes_contacts = node == self.me && !self.is_current;
+        let includes_contacts = node == self.me && (!self.is_current || self.records.has_border());
         for peer in self.peers.values_mut().filter(|peer| peer.has_table == Some(true)) {
             if peer.link.is_some() || includes_contacts {
                 peer.outgoing.queued.insert(node);

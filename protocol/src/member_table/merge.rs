@@ -21,6 +21,16 @@ const RTT_MAX: Duration = Duration::from_secs(1);
 /// The minimum time between overriding two live records of other runs with this node's number.
 const OVERRIDE_INTERVAL: Duration = Duration::from_secs(1);
 
+/// The grace period of one version of a member's record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Grace {
+    end: Monotonic,
+    node: NodeId,
+    version: u64,
+    /// Whether the verdict arrived after it should have taken effect, as from a healed partition.
+    is_late: bool,
+}
+
 /// How strong the evidence for a verdict is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Evidence {
@@ -49,12 +59,20 @@ impl MemberTable {
         let is_new_run = known.is_none_or(|known| known.incarnation != record.incarnation);
         let is_expired = record.expires_at().is_some_and(|at| at <= self.table_time.millis());
         match order {
+            // The node has had another table in this run.
+            Ordering::Equal if node == self.me && record.details != self.own().details => {
+                return self.on_own_record(fx, &record);
+            }
             Ordering::Less | Ordering::Equal => {}
             Ordering::Greater if is_expired || !record.is_valid() => return,
             Ordering::Greater if node == self.me => return self.on_own_record(fx, &record),
             Ordering::Greater => {
                 if node == from && is_new_run && record.is_alive() {
                     self.forget_earlier_runs(fx, &record);
+                }
+                if is_new_run && is_earlier_run(&record, self.own()) {
+                    let status = Status::Forgotten(self.table_time.millis());
+                    return self.store(fx, Record { status, ..record });
                 }
                 self.store(fx, record);
             }
@@ -86,14 +104,9 @@ impl MemberTable {
     /// Forgets the members that had the address and name of one that has just introduced itself.
     /// They are earlier runs of a process that draws a new number at each start.
     fn forget_earlier_runs(&mut self, fx: &mut Effects, new: &Record) {
-        let is_earlier_run = |record: &&Record| {
-            record.addr.is_some()
-                && record.addr == new.addr
-                && ![new.node, self.me].contains(&record.node)
-                && !matches!(record.status, Status::Forgotten(_))
-                && record.details().name == new.details().name
-        };
-        for record in self.records.iter().filter(is_earlier_run).cloned().collect::<Vec<_>>() {
+        let earlier =
+            self.records.iter().filter(|it| it.node != self.me && is_earlier_run(it, new));
+        for record in earlier.cloned().collect::<Vec<_>>() {
             self.store(
                 fx,
                 Record { status: Status::Forgotten(self.table_time.millis()), ..record },
@@ -164,21 +177,29 @@ impl MemberTable {
             return;
         }
         let grace = self.grace_for(fx, &record);
+        if record.is_alive() && self.records.is_in_grace(node) {
+            self.refuted_at = Some(fx.now);
+        }
         self.records.insert(record, grace.is_some());
         self.push(node);
         match grace {
-            Some(grace) => {
-                let end = (fx.now + grace).0.checked_next_multiple_of(GRACE_STEP_NS);
-                let end = Monotonic(end.unwrap_or(u64::MAX));
-                self.graces.insert((end, node, version));
-                self.due.at(end);
+            Some((time, is_late)) => {
+                self.add_grace(Grace { end: fx.now + time, node, version, is_late })
             }
             None => self.on_shown(fx, node),
         }
     }
 
-    /// Returns how long readers should still see the member of a new record as alive.
-    fn grace_for(&self, fx: &Effects, record: &Record) -> Option<Duration> {
+    fn add_grace(&mut self, grace: Grace) {
+        let end =
+            Monotonic(grace.end.0.checked_next_multiple_of(GRACE_STEP_NS).unwrap_or(u64::MAX));
+        self.graces.insert(Grace { end, ..grace });
+        self.due.at(end);
+    }
+
+    /// Returns how long readers should still see the member of a new record as alive, and whether
+    /// the verdict is late.
+    fn grace_for(&self, fx: &Effects, record: &Record) -> Option<(Duration, bool)> {
         let (table_time, timing) = (self.table_time.millis(), &fx.config.timing);
         let is_shown_alive = self.records.is_shown_alive(record.node);
         let is_known = self.records.get(record.node).is_some();
@@ -186,27 +207,31 @@ impl MemberTable {
             Status::Alive | Status::Left(_) => None,
             Status::Failed(at) => match Duration::from_millis(at.saturating_sub(table_time)) {
                 _ if is_known && !is_shown_alive => None,
-                left if left >= timing.suspect_after / 4 => Some(left),
+                left if left >= timing.suspect_after / 4 => Some((left, false)),
                 // The verdict came late, so the member may not have seen it yet.
-                _ => is_shown_alive.then(|| Evidence::Weak.grace(fx)),
+                _ => is_shown_alive.then(|| (Evidence::Weak.grace(fx), true)),
             },
             Status::Forgotten(at) => {
                 let is_late =
                     Duration::from_millis(table_time.saturating_sub(at)) > timing.suspect_after;
-                (is_shown_alive && is_late).then(|| Evidence::Weak.grace(fx))
+                (is_shown_alive && is_late).then(|| (Evidence::Weak.grace(fx), true))
             }
         }
     }
 
     /// Shows the departures whose grace period is over.
     pub(super) fn end_graces(&mut self, fx: &Effects) {
-        while let Some(&(end, node, version)) = self.graces.first() {
+        // In a large cluster, the answers to a partition's verdicts take a while to pass the links.
+        let busy_until = self.refuted_at.map(|at| at + Evidence::Weak.grace(fx));
+        while let Some(&grace @ Grace { end, node, version, is_late }) = self.graces.first() {
             if end > fx.now {
                 return self.due.at(end);
             }
             self.graces.pop_first();
-            if self.records.end_grace(node, version) {
-                self.on_shown(fx, node);
+            match busy_until.filter(|until| is_late && *until > fx.now) {
+                Some(end) => self.add_grace(Grace { end, ..grace }),
+                None if self.records.end_grace(node, version) => self.on_shown(fx, node),
+                None => {}
             }
         }
     }
@@ -220,4 +245,13 @@ impl MemberTable {
         }
         self.needs_flush = true;
     }
+}
+
+/// Whether a record has another number, but the address and name of `new`.
+fn is_earlier_run(record: &Record, new: &Record) -> bool {
+    record.addr.is_some()
+        && record.addr == new.addr
+        && record.node != new.node
+        && !matches!(record.status, Status::Forgotten(_))
+        && record.details().name == new.details().name
 }

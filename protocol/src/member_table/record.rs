@@ -13,7 +13,7 @@ use crate::members::{Member, State, Tags, validate_tags};
 /// The most bytes of encoded details. The largest valid ones have about 5,000.
 const DETAILS_BYTES_MAX: usize = 6 << 10;
 /// How long a member that failed or left stays in the table.
-const DEPARTED_LIFETIME_MS: u64 = 300_000;
+pub(super) const DEPARTED_LIFETIME_MS: u64 = 300_000;
 /// A marker outlives every record that it replaces, also on the other side of a partition.
 const FORGOTTEN_LIFETIME_MS: u64 = 2 * DEPARTED_LIFETIME_MS;
 /// Records expire at multiples of this, so that a mass failure costs few scans.

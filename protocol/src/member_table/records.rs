@@ -89,6 +89,10 @@ impl Records {
         self.entries.get(&node).is_some_and(|entry| entry.shown() == Some(State::Alive))
     }
 
+    pub(super) fn is_in_grace(&self, node: NodeId) -> bool {
+        self.entries.get(&node).is_some_and(|entry| entry.is_in_grace)
+    }
+
     /// Adds or replaces a record.
     pub(super) fn insert(&mut self, record: Record, is_in_grace: bool) {
         let is_border = |record: &Record| usize::from(record.is_border && record.is_alive());

@@ -14,7 +14,7 @@ use super::record::Record;
 use crate::datagram::frame::Frame;
 use crate::effects::Effects;
 use crate::ids::link::LinkState;
-use crate::ids::{NodeId, PeerAddr};
+use crate::ids::{Incarnation, NodeId, PeerAddr};
 use crate::time::{Monotonic, timers};
 
 /// The mean time between roll calls while nothing changes.
@@ -33,6 +33,8 @@ pub(super) struct RollCall {
     round: Option<Round>,
     /// Whether another roll call was requested during this one.
     is_requested: bool,
+    /// The successor that last failed to answer, with its incarnation, and when.
+    last_silent: Option<((NodeId, Incarnation), Monotonic)>,
 }
 
 #[derive(Debug)]
@@ -64,6 +66,13 @@ impl MemberTable {
     }
 
     pub(super) fn tick_roll_call(&mut self, fx: &mut Effects) {
+        // A successor that overrode its verdict cannot be probed, and would fail every roll call.
+        if let Some((silent, at)) = self.roll_call.last_silent
+            && self.roll_call.round.is_none()
+            && self.first_successor() == Some(silent)
+        {
+            self.roll_call.next = self.roll_call.next.max(at + INTERVAL);
+        }
         if self.roll_call.next <= fx.now {
             let round = self.roll_call.round.take().unwrap_or_else(|| {
                 self.roll_call.is_requested = false;
@@ -77,6 +86,11 @@ impl MemberTable {
     /// The members after this node that have no verdict yet.
     fn successors(&self) -> impl Iterator<Item = NodeId> {
         self.records.after(self.me).filter(|record| record.is_alive()).map(|record| record.node)
+    }
+
+    fn first_successor(&self) -> Option<(NodeId, Incarnation)> {
+        let record = self.records.get(self.successors().next()?)?;
+        Some((record.node, record.incarnation))
     }
 
     fn new_round(&self, fx: &Effects, width: usize) -> Round {
@@ -108,6 +122,10 @@ impl MemberTable {
             self.roll_call.next = fx.now + fx.config.timing.probe_interval + rtt / 2;
             self.roll_call.round = Some(round);
             return;
+        }
+        self.has_lone_verdicts |= self.peers.values().all(|it| it.link != Some(LinkState::Alive));
+        if round.width == 1 {
+            self.roll_call.last_silent = self.first_successor().map(|silent| (silent, fx.now));
         }
         silent.iter().for_each(|node| self.declare_failed(fx, *node, Evidence::Weak));
         if silent.len() < round.probed.len() {

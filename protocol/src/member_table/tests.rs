@@ -3,9 +3,9 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::config::{Config, Key, Start};
+use crate::config::{Config, Key};
 use crate::datagram::members::{Ack, Fingerprint, PART_BYTES, Part};
-use crate::ids::PeerAddr;
+use crate::ids::{PeerAddr, Start};
 use crate::members::{Error, EventKind, Follower, State, TAG_BYTES_MAX, TAGS_MAX, validate_tags};
 use crate::time::{Now, Wall};
 
@@ -90,6 +90,18 @@ fn full_table_is_incomplete_and_read_in_pages() {
 }
 
 #[test]
+fn earlier_run_under_another_number_is_forgotten() {
+    let addr = |port| Some(SocketAddr::from(([192, 0, 2, 1], port)));
+    let at = |node, port| Record { addr: addr(port), ..record(node, 1, Status::Alive, "") };
+    let mut fixture = Fixture::new();
+    fixture.table.set_initial_addr(addr(1).unwrap());
+    // Node 7 was this node, and node 8 was the peer that sends the records.
+    [at(7, 1), at(8, 2), at(9, 3), at(2, 2)].into_iter().for_each(|it| fixture.feed(it));
+    let members = fixture.table.snapshot().members;
+    assert_eq!(Vec::from_iter(members.iter().map(|it| it.node.0)), [1, 2, 9]);
+}
+
+#[test]
 fn owner_overrides_a_verdict() {
     let mut fixture = Fixture::new();
     for status in [Status::Failed(0), Status::Forgotten(0)] {
@@ -121,6 +133,7 @@ fn frame() -> impl Strategy<Value = TableFrame> {
         |(is_request, count, hash, table_time)| {
             TableFrame::Fingerprint(Fingerprint {
                 is_request,
+                is_current: hash % 2 == 0,
                 count,
                 hash,
                 table_time,

@@ -57,12 +57,6 @@ impl Changes {
 }
 
 impl Follower {
-    /// Whether the table was [complete](super::Table::is_complete) when it was last read.
-    #[must_use]
-    pub fn is_complete(&self) -> bool {
-        self.cursor.is_complete
-    }
-
     #[doc(hidden)]
     #[must_use]
     pub fn cursor(&self) -> Cursor {

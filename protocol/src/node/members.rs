@@ -111,7 +111,7 @@ impl Node {
         table.on_link_change(change);
         if let LinkChange::Gone(node) = change
             && let Some(peer) = self.membership.peers.get(node)
-            && (is_dead(peer) || peer.status == PeerStatus::Removed)
+            && (has_died(peer) || peer.status == PeerStatus::Removed)
         {
             table.on_neighbour_departed(&mut self.fx, (node, peer.incarnation), !is_dead(peer));
         }
@@ -150,6 +150,11 @@ impl Node {
             table.flush(&mut self.fx, linkage);
         }
     }
+}
+
+/// False if the peer has been heard since, as when its link is gone because it has restarted.
+fn has_died(peer: &Peer) -> bool {
+    matches!(peer.status, PeerStatus::Lost { dead: true, since, .. } if peer.last_heard <= Some(since))
 }
 
 fn is_dead(peer: &Peer) -> bool {

@@ -1,12 +1,13 @@
 //! Follows the member table of each node, and checks its events and its convergence.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use gossip_protocol::members::{Event, EventKind, Follower, Member as Entry, State, Tags};
 use gossip_protocol::{Node, NodeId};
 
 use super::member::Member;
-use super::{Checks, Simulation, log_event};
+use super::{Checks, Simulation, log_event, nanos};
 use crate::topology::measure;
 
 /// The size of a tag that takes several packets.
@@ -65,6 +66,13 @@ impl Simulation {
     /// Gives each node that starts from now on tags that differ from those of its last run.
     pub(crate) fn tag_each_start(&mut self) {
         self.tags_each_start = true;
+    }
+
+    /// Sets back the monotonic clock of a paused node, as if its host had been suspended too. Not a
+    /// stable API.
+    #[doc(hidden)]
+    pub fn set_back_monotonic(&mut self, node: u32, by: Duration) {
+        self.members[node as usize - 1].clock_offset_ns -= nanos(by);
     }
 
     /// The events that a reader of a node's member table has seen, with [`Checks::All`]. Not a

@@ -94,7 +94,7 @@ const INFO_TEXTS: [(&str, &str); 62] = [
     ("17 0d 0b 9796546c 05 01 08 01 01 02 00", "sends custom signal 5 about 8.1"),
     ("17 0d 09 9796546c 06 00 02 abcd", "sends custom signal 6 with 2 bytes"),
     ("17 11 08 01 08 01 01 fbb80b 05", "dates 8.1"),
-    ("17 12 05 01 01 07 00 00", "lists 1 member"),
+    ("17 12 06 01 00 01 07 00 00", "lists 1 member"),
     ("17 13 05 01 00000000", "asks for the members that differ"),
     (
         "17 14 24 01 00 01 20 00 08 01 01 00 01 00 7f000001 fb601b 00 10 00 05 302e312e32 01 04 726f6c65 02 6462",
