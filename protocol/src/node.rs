@@ -325,6 +325,7 @@ impl Node {
             Frame::Answer { on_behalf_of } => membership.on_answer(fx, from, *on_behalf_of),
             Frame::ProbeFor { target } => membership.on_probe_for(fx, from, *target),
             Frame::Vouch { node } => {
+                self.member_table.iter_mut().for_each(|table| table.on_vouch(*node));
                 membership.on_vouch(fx, *node);
                 broadcast.links.on_vouch(*node);
             }

@@ -164,6 +164,22 @@ fn healing_a_partition_fails_no_further_member() {
 }
 
 #[test]
+fn broken_path_to_a_successor_causes_no_verdict() {
+    let mut simulation = cluster(16, 1);
+    let from = (1..16).find(|node| !simulation.linked(*node, node + 1)).unwrap();
+    simulation.act(&Action::Break { from, to: from + 1 });
+    set_tag(&mut simulation, from + 1, &"x".repeat(4_093));
+    simulation.run_for(secs(1)).unwrap();
+    let mut peak = 0;
+    for _ in 0..100 {
+        let before = simulation.traffic().bytes;
+        simulation.run_for(secs(1)).unwrap();
+        peak = peak.max(simulation.traffic().bytes - before);
+    }
+    assert!(peak < 16 * 4_096, "a record was sent to all nodes: {peak} bytes in a second");
+}
+
+#[test]
 fn suspending_the_whole_cluster_fails_nobody() {
     let mut simulation = cluster(12, 1);
     (1..=12).for_each(|node| simulation.pause(node));

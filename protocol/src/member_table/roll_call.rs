@@ -4,8 +4,9 @@
 //! that is alive. It probes its *successor* after every failure in the cluster, when the successor
 //! changes, and once a minute. If that gets no answer, it declares the member failed and goes on
 //! with eight times as many. Even a node that is cut off alone thus covers the whole table in a few
-//! rounds. A member that cannot be probed directly, as behind NAT, overrides the verdict in time.
+//! rounds. A member that not even a neighbour can probe, as behind NAT, overrides the verdict in time.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::MemberTable;
@@ -23,6 +24,8 @@ const INTERVAL: Duration = Duration::from_secs(60);
 const INTERVAL_AFTER_SILENCE: Duration = Duration::from_secs(600);
 /// The most members that one round probes, and the factor by which rounds grow.
 const PROBED_MAX: usize = 8;
+/// After this many probes, each further one is also made through a neighbour.
+const DIRECT_PROBES: u32 = 2;
 
 #[derive(Debug, Default)]
 pub(super) struct RollCall {
@@ -42,6 +45,8 @@ struct Round {
     /// How many members are declared failed if none of `probed` answers.
     width: usize,
     probed: Vec<NodeId>,
+    /// Those of `probed` that a neighbour has heard from.
+    vouched: BTreeSet<NodeId>,
     began: Monotonic,
     probes: u32,
 }
@@ -95,16 +100,17 @@ impl MemberTable {
 
     fn new_round(&self, fx: &Effects, width: usize) -> Round {
         let probed = self.successors().take(width.min(PROBED_MAX)).collect();
-        Round { width, probed, began: fx.now, probes: 0 }
+        Round { width, probed, vouched: BTreeSet::new(), began: fx.now, probes: 0 }
     }
 
     fn continue_round(&mut self, fx: &mut Effects, mut round: Round) {
         let has_answered = |node: &NodeId| {
-            self.peers.get(node).is_some_and(|peer| {
-                let is_watched =
-                    peer.link == Some(LinkState::Alive) && peer.has_table == Some(true);
-                is_watched || peer.heard_at >= Some(round.began)
-            })
+            round.vouched.contains(node)
+                || self.peers.get(node).is_some_and(|peer| {
+                    let is_watched =
+                        peer.link == Some(LinkState::Alive) && peer.has_table == Some(true);
+                    is_watched || peer.heard_at >= Some(round.began)
+                })
         };
         // Those after the first that answers are its responsibility.
         let silent: Vec<NodeId> =
@@ -115,7 +121,7 @@ impl MemberTable {
             return self.end_roll_call(fx, round.width > 1);
         }
         if round.probes < fx.config.timing.probes {
-            silent.iter().for_each(|node| self.probe(fx, *node));
+            silent.iter().for_each(|node| self.probe(fx, *node, round.probes));
             round.probes += 1;
             // A handshake, a key exchange and the probe take up to three RTTs.
             let rtt = fx.sessions.overall_rtt().smoothed().unwrap_or_default();
@@ -141,10 +147,25 @@ impl MemberTable {
     }
 
     /// Asks a member for its fingerprint. Its record shows that it understands the frame.
-    fn probe(&self, fx: &mut Effects, node: NodeId) {
-        if let Some(&Record { addr: Some(addr), .. }) = self.records.get(node) {
-            let (kind, body) = self.fingerprint(fx, node, true).encode();
-            fx.send_to(PeerAddr { node, addr }, &Frame::Extension { kind, body: &body });
+    fn probe(&self, fx: &mut Effects, node: NodeId, attempt: u32) {
+        let Some(&Record { addr: Some(addr), .. }) = self.records.get(node) else { return };
+        let (target, (kind, body)) =
+            (PeerAddr { node, addr }, self.fingerprint(fx, node, true).encode());
+        fx.send_to(target, &Frame::Extension { kind, body: &body });
+        // A vouch does not show that the member still keeps a table, so beside nodes without one,
+        // its record could outlive its run.
+        if attempt >= DIRECT_PROBES && !self.records.has_border() {
+            let alive = self.peers.iter().filter(|(_, peer)| peer.link == Some(LinkState::Alive));
+            if let Some((helper, _)) = alive.cycle().nth(attempt as usize) {
+                fx.send(*helper, &Frame::ProbeFor { target });
+            }
+        }
+    }
+
+    /// Handles a neighbour's report that it has just heard from a member.
+    pub(crate) fn on_vouch(&mut self, node: NodeId) {
+        if let Some(round) = self.roll_call.round.as_mut().filter(|it| it.probed.contains(&node)) {
+            round.vouched.insert(node);
         }
     }
 

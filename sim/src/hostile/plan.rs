@@ -134,7 +134,10 @@ impl Plan {
             simulation.set_hosts(|hosts| hosts.packet_loss = 0.0);
         }
         let allowance = hosts::allowance(self);
-        let everywhere_after = Self::await_delivery(simulation, DELIVERY_TIMEOUT + allowance)?;
+        // Each hop may hold a message for the batch time, and no path has more hops than nodes.
+        let batching = self.node_options.batch * simulation.nodes();
+        let everywhere_after =
+            Self::await_delivery(simulation, DELIVERY_TIMEOUT + allowance + batching)?;
         let rest_after =
             everywhere_after + Self::await_quiescence(simulation, QUIESCENCE_TIMEOUT + allowance)?;
         let datagrams = Self::datagrams_at_rest(simulation)?;
