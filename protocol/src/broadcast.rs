@@ -121,6 +121,7 @@ impl Broadcast {
     pub(crate) fn on_link_change(&mut self, fx: &Effects, change: LinkChange) {
         let now = fx.now;
         self.track_link(fx, change);
+        self.check_isolation(fx, change);
         match change {
             LinkChange::Up(link) => {
                 let before = self.links.up(link);
@@ -146,7 +147,6 @@ impl Broadcast {
                 }
             }
         }
-        self.check_isolation(fx);
     }
 
     /// Runs the timers that have expired. `membership_ticked` is whether a membership timer just

@@ -85,7 +85,7 @@ pub(crate) struct RetainedList {
     /// Whether it had caught up with a neighbour. If not, the command exits with 1.
     pub(crate) caught_up: bool,
     /// The values, ordered by topic.
-    pub(crate) values: Vec<RetainedValue>,
+    pub(crate) retained_values: Vec<RetainedValue>,
 }
 
 /// The retained message with the highest stamp on its topic.

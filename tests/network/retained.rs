@@ -9,7 +9,7 @@ use crate::follow::{Background, followed, parse, send_numbers, texts};
 use crate::harness::{Lab, Lines, finish};
 
 fn listed(document: &Value) -> Vec<&str> {
-    texts(document["values"].as_array().unwrap())
+    texts(document["retained_values"].as_array().unwrap())
 }
 
 /// The next event, with its text if it has one.
@@ -35,7 +35,7 @@ fn new_node_gets_values_that_other_traffic_has_passed() {
 
     let all = lab.json("get-retained 3 --timeout 60s");
     assert_eq!(listed(&all)[1..], ["b\x1blue", "300"]);
-    assert_eq!(all["values"][0]["payload_bytes"], 2 << 20);
+    assert_eq!(all["retained_values"][0]["payload_bytes"], 2 << 20);
     assert_eq!(listed(&lab.json("get-retained 3 --topic-prefix co")).len(), 2);
     assert_eq!(listed(&lab.json("get-retained 3 --topic co")).len(), 0);
     let table = lab.ok("get-retained 3");

@@ -1,5 +1,7 @@
 //! Retained values and connectivity events.
 
+use std::time::Duration;
+
 use gossip_node::{
     Connectivity, Error, Handle, Item, Limits, Reader, Refused, RetainError, StartAt,
 };
@@ -29,7 +31,9 @@ fn next_change(reader: &mut Reader) -> (Vec<Vec<u8>>, Connectivity) {
 fn values_outlast_eviction_and_a_restart_of_all_nodes() {
     let directories = [TempDir::new(), TempDir::new()];
     let limits = Limits { retained_bytes_max: 2 << 20, text_bytes_max: 1 << 17, ..<_>::default() };
-    let durable = |at: usize| builder().limits(limits.clone()).data_dir(directories[at].path());
+    // A restarted node would wait for its stopped peer.
+    let base = builder().limits(limits).handover_timeout(Duration::ZERO);
+    let durable = |at: usize| base.clone().data_dir(directories[at].path());
     let first = durable(0).spawn().unwrap();
     let second = durable(1).join([first.local_addr()]).spawn().unwrap();
     let mut expected = vec![("a".into(), b"new".into()), ("large".into(), vec![0xff; 100_000])];
@@ -60,7 +64,7 @@ fn values_outlast_eviction_and_a_restart_of_all_nodes() {
         let node = durable(at).spawn().unwrap();
         assert!(values(&node) == expected, "directory {at}");
         assert_eq!(node.statistics().unwrap().get("retained_topics"), Some(603));
-        let _ = node.shutdown();
+        node.shutdown().unwrap();
     }
     let restarted = durable(1).spawn().unwrap();
     let joiner = builder().join([restarted.local_addr()]).spawn().unwrap();

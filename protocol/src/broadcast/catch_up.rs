@@ -7,7 +7,7 @@ use super::Broadcast;
 use crate::datagram::frame::{Offer, Summary};
 use crate::effects::Effects;
 use crate::ids::NodeId;
-use crate::ids::link::LinkState;
+use crate::ids::link::{Link, LinkChange, LinkState};
 use crate::time::Monotonic;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -40,13 +40,22 @@ impl Broadcast {
         }
     }
 
-    /// Call this after each change of a link.
-    pub(super) fn check_isolation(&mut self, fx: &Effects) {
-        if self.links.alive().next().is_none() {
+    /// Call this before a change is applied. Links are scanned only if a live one is affected, or a
+    /// hub would take quadratic time to start.
+    pub(super) fn check_isolation(&mut self, fx: &Effects, change: LinkChange) {
+        let (LinkChange::Up(Link { node, .. }) | LinkChange::Down(node) | LinkChange::Gone(node)) =
+            change;
+        if matches!(change, LinkChange::Up(Link { state: LinkState::Alive, .. })) {
+            if self.catch_up == CatchUp::Isolated {
+                self.catch_up = CatchUp::comparing(fx, false);
+            }
+        } else if self.is_live_neighbour(node) && self.links.alive().all(|it| it.node == node) {
             self.catch_up = CatchUp::Isolated;
-        } else if self.catch_up == CatchUp::Isolated {
-            self.catch_up = CatchUp::comparing(fx, false);
         }
+    }
+
+    fn is_live_neighbour(&self, node: NodeId) -> bool {
+        self.links.to(node).is_some_and(|it| it.link.state == LinkState::Alive)
     }
 
     /// Handles a pause for which the neighbours may have given this node up.
@@ -78,9 +87,8 @@ impl Broadcast {
         let CatchUp::Comparing { settled_at, was_suspended } = self.catch_up else { return };
         let mut unknown = summary.recent.iter().flat_map(|it| self.store.known().missing_in(*it));
         let is_current = fx.now >= settled_at || (!was_suspended && unknown.next().is_none());
-        let is_neighbour = self.links.to(from).is_some_and(|it| it.link.state == LinkState::Alive);
         drop(unknown);
-        if is_current && is_neighbour && is_complete(self) {
+        if is_current && self.is_live_neighbour(from) && is_complete(self) {
             self.catch_up = CatchUp::Fetching;
         }
     }

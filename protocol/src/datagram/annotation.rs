@@ -62,7 +62,8 @@ impl<'a> Annotation<'a> {
     /// Returns the field after the age. A missing or unknown one means an ordinary message.
     #[inline]
     pub(crate) fn retain(bytes: &[u8]) -> Retain {
-        match Annotation::split(bytes).map(|(_, rest)| split_age(rest).1) {
+        let rest = Annotation::split(bytes).map(|(_, rest)| rest).filter(|rest| !rest.is_empty());
+        match rest.map(|rest| split_age(rest).1) {
             Some([1, ..]) => Retain::Value,
             Some([2, ..]) => Retain::Marker,
             _ => Retain::No,

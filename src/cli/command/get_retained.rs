@@ -61,8 +61,8 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     })?;
     values.retain(|value| args.topics.topic.as_ref().is_none_or(|topic| *topic == value.topic));
     if global.json {
-        let values = values.iter().map(document).collect();
-        output::json(&api::RetainedList { node, caught_up: caught_up.is_ok(), values })?;
+        let retained_values = values.iter().map(document).collect();
+        output::json(&api::RetainedList { node, caught_up: caught_up.is_ok(), retained_values })?;
     } else if values.is_empty() {
         output::note(&format!("node {node} has no retained value on {}", args.topics));
     } else {
