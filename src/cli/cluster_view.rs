@@ -43,9 +43,13 @@ pub(crate) fn warn_if_partial(cluster: &Cluster) {
 /// Fails with the headline `what` if the view is partial.
 pub(crate) fn require_complete(cluster: &Cluster, what: &str) -> Result<(), Error> {
     let Some(gaps) = gaps_text(cluster) else { return Ok(()) };
-    let next = match cluster.members().any(|member| member.state == MemberState::Unsupported) {
-        true => "upgrade the nodes that run an earlier release, and check any others",
-        false => "check those nodes and the paths to them, or allow more time with --timeout",
+    let has = |state| cluster.unanswered().any(|member| member.state == state);
+    let next = if cluster.members().any(|member| member.state == MemberState::Unsupported) {
+        "upgrade the nodes that run an earlier release, and check any others"
+    } else if has(MemberState::Dead) && !has(MemberState::NoAnswer) {
+        "check those nodes and the paths to them; `gossip forget-member N` removes one that is gone"
+    } else {
+        "check those nodes and the paths to them, or allow more time with --timeout"
     };
     Err(Error::failed(what, gaps, next))
 }
