@@ -66,7 +66,7 @@ mod subscribers;
 pub use crate::addresses::canonical;
 use crate::addresses::reachable;
 use admission::Admission;
-use clock::Clock;
+use clock::{Clock, SleepDetector};
 use cluster::Cluster;
 pub use cluster::{ClusterConfig, DRAWN_NUMBERS, draw_number};
 pub use command_queue::Stopper;
@@ -140,6 +140,7 @@ pub struct Runtime {
     socket: Socket,
     pub(crate) node: Node,
     pub(crate) clock: Clock,
+    sleep: SleepDetector,
     /// The fault injector between the node and the socket.
     pub(crate) faults: Faults,
     number: gossip_protocol::NodeId,
@@ -251,6 +252,7 @@ impl Runtime {
             admission: Admission::default(),
             after_flush: Vec::new(),
             clock,
+            sleep: SleepDetector::new(now, options.config.timing.suspect_after),
             readers: Readers::default(),
             replica_waits: ReplicaWaits::default(),
             member_waits: MemberWaits::default(),
@@ -542,7 +544,16 @@ impl Runtime {
         } else {
             (self.blocking_receives + 1) % BLOCKING_RECEIVES_MAX
         };
-        arrived_at.unwrap_or_else(|| self.clock.now())
+        arrived_at.unwrap_or_else(|| self.now_after_wait())
+    }
+
+    /// Reads the clocks, and tells the node if the host has been suspended.
+    fn now_after_wait(&mut self) -> Now {
+        let now = self.clock.now();
+        if let Some(slept) = self.sleep.check(now) {
+            self.node.on_host_resumed(now, slept);
+        }
+        now
     }
 
     /// Receives one datagram and returns its arrival time. If `early_out` is given, the datagram has no
@@ -555,7 +566,7 @@ impl Runtime {
     ) -> Option<Now> {
         match self.socket.receive(buffer, flags) {
             Ok(Arrival { bytes, from, at }) => {
-                let now = self.clock.now();
+                let now = self.now_after_wait();
                 // An empty datagram from this socket itself is only a wake-up.
                 if let Some(from) = from.filter(|from| bytes > 0 || !self.queue.is_self(*from)) {
                     let bytes = &buffer[..bytes];

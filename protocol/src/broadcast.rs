@@ -207,9 +207,7 @@ impl Broadcast {
         if self.history.is_fetching && self.missing() == 0 {
             self.history.on_fetched(self.store.messages.end);
         }
-        if self.catch_up == CatchUp::Fetching && self.missing() == 0 {
-            self.catch_up = CatchUp::Done;
-        }
+        self.check_fetched(fx);
     }
 
     /// Returns how many messages are known to exist but have not arrived.
@@ -318,11 +316,12 @@ impl Broadcast {
     }
 
     pub(crate) fn on_offer(&mut self, fx: &mut Effects, from: Sender, offer: &Offer) {
+        let listing_began = self.anti_entropy.listing_ended_by(from.node, offer);
         let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
         anti_entropy.on_offer(&mut cx, from.node, offer);
         self.expect_offered(fx, from.node, &offer.held);
         self.check_history(fx);
-        self.catch_up_by_offer(fx, from.node, offer);
+        self.catch_up_by_offer(fx, from.node, offer, listing_began);
     }
 
     pub(crate) fn on_back_pressure(&mut self, fx: &mut Effects, from: NodeId, frame: BackPressure) {

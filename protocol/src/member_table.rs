@@ -301,7 +301,7 @@ impl MemberTable {
         self.table_time.value - theirs <= AWAY_MAX
     }
 
-    fn advance_by(&mut self, fx: &Effects, elapsed: Duration) {
+    pub(crate) fn advance_by(&mut self, fx: &Effects, elapsed: Duration) {
         self.table_time.value = self.table_time.value.saturating_add(elapsed);
         if elapsed.as_millis() > DEPARTED_LIFETIME_MS.into() {
             self.long_absence = Some((fx.now, self.records.len()));

@@ -355,6 +355,15 @@ impl Node {
         broadcast.on_rumor(fx, from, rumor, Some(&mut send_now));
     }
 
+    /// Reports that the host was suspended for `slept`, which monotonic time does not include. Call
+    /// it before any later datagram, from which the member table would learn of that time too.
+    #[doc(hidden)]
+    pub fn on_host_resumed(&mut self, now: Now, slept: Duration) {
+        self.fx.set_time(now);
+        self.broadcast.on_suspended(&self.fx);
+        self.member_table.iter_mut().for_each(|table| table.advance_by(&self.fx, slept));
+    }
+
     fn detect_own_pause(&mut self) {
         if self.membership.detect_own_pause(&self.fx) {
             self.broadcast.on_suspended(&self.fx);

@@ -48,3 +48,65 @@ impl Clock {
         Now { monotonic, wall: Wall(wall.0.saturating_add_signed(self.skew_ns)) }
     }
 }
+
+/// Detects that the host was suspended, which stops the monotonic clock but not the uptime.
+#[derive(Debug)]
+pub(crate) struct SleepDetector {
+    /// Shorter times are ignored until they add up to this.
+    threshold: Duration,
+    /// The leads of the wall clock and of the uptime over the monotonic clock, in nanoseconds.
+    wall_lead: i128,
+    uptime_lead: i128,
+}
+
+impl SleepDetector {
+    pub(crate) fn new(now: Now, threshold: Duration) -> Self {
+        Self { threshold, wall_lead: wall_lead(now), uptime_lead: uptime_lead() }
+    }
+
+    /// Returns how long the host has slept since the last report. The uptime is read only after the
+    /// wall clock has jumped, so this is cheap enough for each datagram.
+    pub(crate) fn check(&mut self, now: Now) -> Option<Duration> {
+        self.check_with(now, uptime_lead)
+    }
+
+    fn check_with(&mut self, now: Now, uptime_lead: impl FnOnce() -> i128) -> Option<Duration> {
+        if wall_lead(now).abs_diff(self.wall_lead) <= self.threshold.as_nanos() {
+            return None;
+        }
+        self.wall_lead = wall_lead(now);
+        let lead = uptime_lead();
+        let slept = Duration::from_nanos((lead - self.uptime_lead).try_into().ok()?);
+        (slept > self.threshold).then(|| {
+            self.uptime_lead = lead;
+            slept
+        })
+    }
+}
+
+fn wall_lead(now: Now) -> i128 {
+    i128::from(now.wall.0) - i128::from(now.monotonic.0)
+}
+
+/// The uptime is read first, so that a delay between the readings does not look like sleep.
+fn uptime_lead() -> i128 {
+    i128::try_from(uptime().as_nanos()).unwrap_or(i128::MAX) - i128::from(monotonic().0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn detects_sleep_but_not_clock_steps() {
+        const SECOND: u64 = 1_000_000_000;
+        let threshold = Duration::from_secs(2);
+        let mut detector = SleepDetector { threshold, wall_lead: 0, uptime_lead: 0 };
+        let mut check = |stepped: u64, slept: u64| {
+            let now = Now { monotonic: Monotonic(0), wall: Wall((stepped + slept) * SECOND) };
+            detector.check_with(now, || (slept * SECOND).into()).map(|it| it.as_secs())
+        };
+        let seen = [check(0, 0), check(50, 0), check(50, 90), check(50, 90), check(0, 91)];
+        assert_eq!(seen, [None, None, Some(90), None, None]);
+    }
+}

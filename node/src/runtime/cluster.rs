@@ -8,13 +8,14 @@ use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
 use gossip_protocol::{
-    ClusterOptions, Config, Faults, MessageInfo, MessageQuery, Monotonic, Node, NodeId, Now, Query,
-    Start, Survey, Which, fresh_incarnation,
+    ClusterOptions, Config, Faults, Item, MessageInfo, MessageQuery, Monotonic, Node, NodeId, Now,
+    Origin, Query, Start, StartAt, Survey, Which, fresh_incarnation,
 };
 use serde::{Deserialize, Serialize};
 use tracing::{error, warn};
 
 use super::clock::Clock;
+use super::readers::END_OF_TIME;
 use super::{Error, Options, Runtime, State};
 use crate::discovery::resolver::{Resolved, Resolver};
 use crate::discovery::{SEEDS_MAX, Seed};
@@ -299,9 +300,23 @@ fn resend_untransmitted(now: Now, old: &Node, new: &mut Node) {
     }
 }
 
-/// The retained messages that `node` itself accepted, in order.
+/// The values and markers that `node` accepted and that have left its log, in order. Those of earlier
+/// starts are left out, because a new stamp would let them replace newer values.
+fn own_kept_values(node: &Node) -> Vec<MessageInfo> {
+    let (me, mut values) = (node.member_info(), node.subscribe(None, StartAt::Retained));
+    let origin = Origin { node: me.node, incarnation: me.incarnation };
+    let batches = std::iter::repeat_with(|| node.read(END_OF_TIME, &mut values).items);
+    let ids = batches.take_while(|items| !items.is_empty()).flatten().filter_map(|it| match it {
+        Item::Message(value) if value.id.origin == origin => Some(value.id),
+        _ => None,
+    });
+    let kept = ids.filter(|id| node.index_of(*id) < Some(node.stored().start));
+    kept.filter_map(|id| node.message(id)).collect()
+}
+
+/// The stored messages that `node` itself accepted, in order.
 fn own_messages(node: &Node, number: NodeId) -> Vec<MessageInfo> {
-    let (mut own, mut after) = (Vec::new(), None);
+    let (mut own, mut after) = (own_kept_values(node), None);
     loop {
         let page = node.messages(&MessageQuery { which: Which::All, last: None, after });
         own.extend(
@@ -445,6 +460,24 @@ mod tests {
         assert!(runtime.redraw_number(crate::runtime::clock::now()));
         assert_eq!(*runtime.node.options(), options);
         assert_eq!(runtime.node.transport_status().slow_peers, SlowPeers::Skip);
+    }
+
+    #[test]
+    fn kept_values_survive_number_redraw() {
+        let cluster = ClusterConfig { redraw_number: true, ..ClusterConfig::default() };
+        let mut config = config(1);
+        config.limits_mut().messages_max = 16;
+        let mut runtime = bind(&config, &cluster).unwrap();
+        let now = crate::runtime::clock::now();
+        for number in 0..20 {
+            let value = if number == 0 { &b""[..] } else { b"x" };
+            runtime
+                .node
+                .send_retained(now, &number.to_string().parse().unwrap(), value, 1)
+                .unwrap();
+        }
+        assert!(runtime.redraw_number(now));
+        assert_eq!(runtime.node.retained_indexes().count(), 20);
     }
 
     #[test]

@@ -16,7 +16,7 @@ use crate::retained::SeenValues;
 
 /// The time at which a stopped node is read. It is past every deadline, so that a subscription does
 /// not wait for a catch-up that cannot happen.
-const END_OF_TIME: Now = Now { monotonic: Monotonic(u64::MAX), wall: Wall(0) };
+pub(super) const END_OF_TIME: Now = Now { monotonic: Monotonic(u64::MAX), wall: Wall(0) };
 
 /// A subscription that is read in batches; see [`Handle::reader`](crate::Handle::reader).
 #[derive(Debug)]

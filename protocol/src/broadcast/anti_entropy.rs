@@ -80,6 +80,8 @@ struct Listing {
     /// answered, because a later one can include ids that arrived after their page was compared.
     /// `None` if a page found a missing message, or if the listing did not begin at [`START`].
     difference: Option<Checksum>,
+    /// When the listing began; `None` if it did not begin at [`START`].
+    began: Option<Monotonic>,
 }
 
 /// What anti-entropy borrows from the coordinator to handle one input.
@@ -165,6 +167,12 @@ impl AntiEntropy {
     /// Returns whether a listing to `node` awaits its answer.
     pub(super) fn is_listing(&self, node: NodeId) -> bool {
         self.comparisons.get(&node).is_some_and(|it| it.listing.is_some())
+    }
+
+    /// If `offer` answers the last page of a listing of all ids, returns when that began.
+    pub(super) fn listing_ended_by(&self, from: NodeId, offer: &Offer) -> Option<Monotonic> {
+        let listing = self.comparisons.get(&from)?.listing?;
+        listing.began.filter(|_| listing.first == offer.page.first && offer.page.end.is_none())
     }
 
     /// Compares all ids with all peers again, until nothing is left to fetch.
@@ -268,28 +276,29 @@ impl AntiEntropy {
             cx.request(from);
         } else if let Some(listing) = listing {
             if listing.until <= cx.fx.now {
-                self.list_ranges(cx, from, listing.first, listing.difference);
+                self.list_ranges(cx, from, listing.first, listing.difference, listing.began);
             }
         } else if difference != agreed {
             // A complete listing finds the skipped ids again.
             cx.forget_skipped(from);
-            self.list_ranges(cx, from, START, None);
+            self.list_ranges(cx, from, START, None, Some(cx.fx.now));
         } else if let Some(first) = cx.take_resume_point(from) {
-            self.list_ranges(cx, from, first, None);
+            self.list_ranges(cx, from, first, None, None);
         }
         // Even an agreed difference proves nothing, because the peer may still be fetching a large
         // message.
         None
     }
 
-    /// Sends a peer one page of the known ids, starting at `first`. For `difference`, see
-    /// [`Listing::difference`].
+    /// Sends a peer one page of the known ids, starting at `first`. For the last two arguments, see
+    /// [`Listing`].
     fn list_ranges(
         &mut self,
         cx: &mut Context<'_>,
         to: NodeId,
         first: MessageId,
         difference: Option<Checksum>,
+        began: Option<Monotonic>,
     ) {
         let list_bytes_max = list_bytes_max(cx.fx, to);
         let (page, mut held, mut gone) = page_of_ranges(cx.store, first, list_bytes_max);
@@ -311,7 +320,7 @@ impl AntiEntropy {
         }
         let summary = self.summary(cx, list_bytes_max);
         let until = cx.fx.now + cx.fx.config.timing.listing_timeout;
-        self.comparison(cx, to).listing = Some(Listing { first, until, difference });
+        self.comparison(cx, to).listing = Some(Listing { first, until, difference, began });
         cx.fx.counters.ranges_sent += 1;
         cx.fx.send(to, &Frame::Ranges(Box::new(Ranges { summary, page, held, gone })));
         self.dates.send(cx.fx, cx.store, cx.links, to, evicted);
@@ -390,7 +399,7 @@ impl AntiEntropy {
             // page found anything; otherwise the next summary compares again. A page must advance,
             // or the same one would be listed for ever.
             if let Some(next) = offer.page.end.filter(|next| *next > listing.first) {
-                self.list_ranges(cx, from, next, difference);
+                self.list_ranges(cx, from, next, difference, listing.began);
             } else if let Some(difference) = difference {
                 self.comparison(cx, from).agreed = difference;
             }

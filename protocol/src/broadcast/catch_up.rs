@@ -10,33 +10,42 @@ use crate::ids::NodeId;
 use crate::ids::link::{Link, LinkChange, LinkState};
 use crate::time::Monotonic;
 
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct CatchUp {
+    state: State,
+    /// A listing that began before this time does not end the comparison.
+    since: Monotonic,
+    /// After this time, what a neighbour sends reflects all that this node has missed. Earlier,
+    /// a summary leaves recent ids out of its checksum, and may have waited in the socket.
+    settled_at: Monotonic,
+    /// Whether `settled_at` follows a suspension.
+    was_suspended: bool,
+}
+
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum CatchUp {
+enum State {
     #[default]
     Isolated,
     /// A neighbour is alive, but no comparison has ended.
-    Comparing {
-        /// After this time, what a neighbour sends reflects all that this node has missed. Earlier,
-        /// a summary leaves recent ids out of its checksum, and may have waited in the socket.
-        settled_at: Monotonic,
-        was_suspended: bool,
-    },
+    Comparing,
     Fetching,
     Done,
 }
 
 impl CatchUp {
-    fn comparing(fx: &Effects, was_suspended: bool) -> Self {
-        Self::Comparing { settled_at: fx.now + fx.config.timing.recent_window * 2, was_suspended }
+    fn restart(&mut self, fx: &Effects, state: State, is_suspended: bool) {
+        let was_suspended = is_suspended || (self.was_suspended && fx.now < self.settled_at);
+        let settled_at = fx.now + fx.config.timing.recent_window * 2;
+        *self = Self { state, since: fx.now, settled_at, was_suspended };
     }
 }
 
 impl Broadcast {
     pub(crate) fn has_caught_up(&self, fx: &Effects) -> bool {
-        match self.catch_up {
-            CatchUp::Isolated => false,
+        match self.catch_up.state {
+            State::Isolated => false,
             // Without repair there is nothing to wait for.
-            state => state == CatchUp::Done || !fx.config.spreading.repair,
+            state => state == State::Done || !fx.config.spreading.repair,
         }
     }
 
@@ -46,11 +55,11 @@ impl Broadcast {
         let (LinkChange::Up(Link { node, .. }) | LinkChange::Down(node) | LinkChange::Gone(node)) =
             change;
         if matches!(change, LinkChange::Up(Link { state: LinkState::Alive, .. })) {
-            if self.catch_up == CatchUp::Isolated {
-                self.catch_up = CatchUp::comparing(fx, false);
+            if self.catch_up.state == State::Isolated {
+                self.catch_up.restart(fx, State::Comparing, false);
             }
         } else if self.is_live_neighbour(node) && self.links.alive().all(|it| it.node == node) {
-            self.catch_up = CatchUp::Isolated;
+            self.catch_up.state = State::Isolated;
         }
     }
 
@@ -60,8 +69,26 @@ impl Broadcast {
 
     /// Handles a pause for which the neighbours may have given this node up.
     pub(crate) fn on_suspended(&mut self, fx: &Effects) {
-        if self.catch_up != CatchUp::Isolated {
-            self.catch_up = CatchUp::comparing(fx, true);
+        let is_isolated = self.catch_up.state == State::Isolated;
+        let state = if is_isolated { State::Isolated } else { State::Comparing };
+        self.catch_up.restart(fx, state, true);
+    }
+
+    /// Ends the catch-up once nothing is missing. Compares again if a message was given up or
+    /// skipped, because it then no longer counts as missing.
+    pub(super) fn check_fetched(&mut self, fx: &Effects) {
+        let has_given_up = std::mem::take(&mut self.recovery.repair.has_given_up);
+        let needs_range = || {
+            let mut sources = self.recovery.repair.sources.iter();
+            sources.any(|(node, source)| source.needs_range() && self.is_live_neighbour(*node))
+        };
+        match self.catch_up.state {
+            State::Comparing if has_given_up => self.catch_up.since = fx.now,
+            State::Fetching if has_given_up || needs_range() => {
+                (self.catch_up.state, self.catch_up.since) = (State::Comparing, fx.now);
+            }
+            State::Fetching if self.missing() == 0 => self.catch_up.state = State::Done,
+            _ => {}
         }
     }
 
@@ -73,8 +100,16 @@ impl Broadcast {
     }
 
     /// Under a lossy stream, no summary may ever match. A complete listing then has to do.
-    pub(super) fn catch_up_by_offer(&mut self, fx: &Effects, from: NodeId, offer: &Offer) {
-        self.end_comparison(fx, from, &offer.summary, |_| offer.page.end.is_none());
+    pub(super) fn catch_up_by_offer(
+        &mut self,
+        fx: &Effects,
+        from: NodeId,
+        offer: &Offer,
+        listing_began: Option<Monotonic>,
+    ) {
+        self.end_comparison(fx, from, &offer.summary, |it| {
+            listing_began >= Some(it.catch_up.since)
+        });
     }
 
     fn end_comparison(
@@ -84,12 +119,15 @@ impl Broadcast {
         summary: &Summary,
         is_complete: impl FnOnce(&Self) -> bool,
     ) {
-        let CatchUp::Comparing { settled_at, was_suspended } = self.catch_up else { return };
+        let CatchUp { state: State::Comparing, settled_at, was_suspended, .. } = self.catch_up
+        else {
+            return;
+        };
         let mut unknown = summary.recent.iter().flat_map(|it| self.store.known().missing_in(*it));
         let is_current = fx.now >= settled_at || (!was_suspended && unknown.next().is_none());
         drop(unknown);
         if is_current && self.is_live_neighbour(from) && is_complete(self) {
-            self.catch_up = CatchUp::Fetching;
+            self.catch_up.state = State::Fetching;
         }
     }
 }

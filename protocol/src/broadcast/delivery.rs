@@ -10,7 +10,7 @@ use super::Broadcast;
 use super::gaps::Gaps;
 use super::handover::{self, Evidence, Handover};
 use super::receipts::{self, Receipts};
-use super::store::{AckLevel, Date, Record, RestoreError, Slot};
+use super::store::{AckLevel, Date, Record, RestoreError};
 use crate::config::DeliveryOptions;
 use crate::datagram::extension::Verdict;
 use crate::datagram::frame::{Frame, Rumor};
@@ -219,11 +219,9 @@ impl Broadcast {
         link.known_before = link.known_before.max(before);
         let is_unsettled = |it: &&Record| it.is_unshared() && it.ack_level == AckLevel::None;
         // Skip the messages that are settled or evicted, so that each is scanned only once.
-        *own_settled_before = store.messages.first.max(*own_settled_before);
-        while store.at(Slot(*own_settled_before)).is_some_and(|record| !is_unsettled(&record)) {
-            *own_settled_before += 1;
-        }
-        let rest = (*own_settled_before..store.messages.end).filter_map(|at| store.at(Slot(at)));
+        let first = store.records_from(*own_settled_before).find(|(_, it)| is_unsettled(it));
+        *own_settled_before = first.map_or(store.messages.end, |(slot, _)| slot.0);
+        let rest = store.records_from(*own_settled_before).map(|(_, record)| record);
         let unsettled = rest.take_while(|record| record.arrived < before).filter(is_unsettled);
         let unsettled = unsettled.filter(|record| !record.awaits_ack_from(from.link));
         let ids: Vec<MessageId> =
@@ -343,8 +341,10 @@ impl Broadcast {
                 .chain(recovery.repair.first_fetching(range))
                 .min()
         };
-        for origin in delivery.gaps.tick(fx.now, timeout, store, first_awaited) {
-            store.origins.on_gap(origin);
+        let with_gap = delivery.gaps.tick(fx.now, timeout, store, first_awaited);
+        with_gap.iter().for_each(|origin| store.origins.on_gap(*origin));
+        if !with_gap.is_empty() {
+            delivery.gaps.close_old_holes(store, fx.config.limits.id_ranges_max, first_awaited);
         }
         if let Some(handover) = &mut delivery.handover {
             handover.tick(fx, store, links);

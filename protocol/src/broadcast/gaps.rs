@@ -2,7 +2,8 @@
 //!
 //! Senders number their messages from 1, so any id shows that all lower ones exist. A missing one
 //! that no peer offers within the timeout is given up and reported. It stays unknown to the store,
-//! so the node still accepts and relays it if it turns up.
+//! so the node still accepts and relays it if it turns up, unless [`Gaps::close_old_holes`] needs
+//! its id range.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -256,6 +257,33 @@ impl Gaps {
             }
         }
         with_gap
+    }
+
+    /// Frees id ranges once holes take half of them, by marking the older half of each sender's
+    /// given-up holes as known. Each version of a value that is fetched between evicted messages
+    /// leaves a hole, and its sender may never be forgotten.
+    ///
+    /// The checksum stays the same, so agreed differences remain valid.
+    pub(super) fn close_old_holes(
+        &self,
+        store: &mut Store,
+        ranges_max: usize,
+        first_awaited: impl Fn(IdRange) -> Option<u64>,
+    ) {
+        let holes = store.known().ranges().saturating_sub(store.origins.len());
+        if holes <= ranges_max / 2 || !store.has_values() {
+            return;
+        }
+        for (&origin, sender) in &self.senders {
+            let all = IdRange { origin, first: 1, more: sender.given_up.min(u64::MAX - 1) };
+            let end = first_awaited(all).unwrap_or(u64::MAX);
+            let ranges = store.known().common_with(all).take_while(|range| range.first < end);
+            let ranges: Vec<IdRange> = ranges.collect();
+            if ranges.len() > 1 {
+                let last = ranges[ranges.len() / 2].first;
+                store.origins.insert_known_range(ranges[0].first_id(), last);
+            }
+        }
     }
 
     pub(super) fn report(&mut self, gap: Gap) {

@@ -131,6 +131,14 @@ impl Store {
         log.chain(self.values.iter().flat_map(|values| values.kept.values().rev()))
     }
 
+    /// Iterates over the stored messages from slot `first` on, in arrival order.
+    pub(crate) fn records_from(&self, first: u64) -> impl Iterator<Item = (Slot, &Record)> {
+        let kept = self.values.iter().flat_map(move |values| values.kept.range(first..));
+        let log = (first.max(self.messages.first)..self.messages.end).map(Slot);
+        let log = log.filter_map(|slot| Some((slot, self.messages.get(slot)?)));
+        kept.map(|(slot, record)| (Slot(*slot), record)).chain(log)
+    }
+
     /// Returns the number of messages in the log.
     pub(crate) fn len(&self) -> usize {
         self.messages.len()
@@ -234,21 +242,15 @@ impl Store {
         {
             return Lookup::Held(slot);
         }
-        match self.origins.find(id) {
-            Lookup::Held(slot) if slot.0 < self.messages.first => Lookup::Gone,
-            found => found,
-        }
+        self.origins.find(id)
     }
 
     /// Returns the slot of a stored message.
     pub(crate) fn slot(&self, id: MessageId) -> Option<Slot> {
         match self.find(id) {
             Lookup::Held(slot) => Some(slot),
-            Lookup::Gone if self.values.is_some() => match self.origins.find(id) {
-                Lookup::Held(slot) => Some(slot),
-                Lookup::Gone | Lookup::Unknown => None,
-            },
-            Lookup::Gone | Lookup::Unknown => None,
+            Lookup::Gone => self.kept_slot(id),
+            Lookup::Unknown => None,
         }
     }
 
@@ -367,7 +369,7 @@ impl Store {
             on_evicted(&record);
             if self.is_value(slot) {
                 record.copies.stop_awaiting();
-                self.values.get_or_insert_default().kept.insert(slot.0, record);
+                self.keep(slot, record);
                 continue;
             }
             match &mut run {
@@ -510,6 +512,19 @@ mod tests {
         assert!(store.knows(id(1)) && store.get(id(1)).is_none());
         assert_eq!((store.len(), store.checksum.count), (3, 5));
         assert_eq!((store.known().ranges(), store.held().ranges()), (1, 1));
+    }
+
+    #[test]
+    fn kept_value_leaves_the_slot_list() {
+        use crate::datagram::annotation::{Annotation, Retain};
+        let (mut store, mut value) = (Store::default(), Arrival::of(id(1), b"x", 1, &[1]));
+        let annotation = Annotation { lead_ns: 0, topic: "a" }.encode_with(Retain::Value);
+        value.rumor.annotation = &annotation;
+        store.insert(&value, SentCopies::default());
+        insert(&mut store, 2, "apple");
+        evict(&mut store, &Limits { messages_max: 1, ..Limits::default() });
+        assert_eq!((store.origins.find(id(1)), store.slot(id(1))), (Lookup::Gone, Some(Slot(0))));
+        assert!(store.held().contains(id(1)));
     }
 
     #[test]

@@ -189,6 +189,7 @@ impl Broadcast {
             self.store.set_arriving(id, false);
             self.transport.on_payload_changed(id);
             self.anti_entropy.forget_agreements();
+            self.recovery.repair.has_given_up = true;
         }
     }
 

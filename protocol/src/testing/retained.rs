@@ -8,9 +8,10 @@ use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 
 use crate::datagram::annotation::{Annotation, MARKER_TOPIC, Retain};
-use crate::datagram::frame::{Frame, Rumor};
+use crate::datagram::frame::{Frame, Offer, Page, Rumor, Summary};
 use crate::datagram::path;
 use crate::datagram::transfer::TransferFrame;
+use crate::ids::set::Checksum;
 use crate::testing::network::{TestNetwork, UNREAD};
 use crate::{Connectivity, Item, MessageId, NodeId, RetainError, StartAt, Subscription, Wall};
 
@@ -288,4 +289,124 @@ fn suspended_node_counts_as_cut_off() {
     network.send(1, "missed");
     network.nodes[1] = suspended;
     assert_eq!(watch(&mut network, &mut subscription, 20), "-m+");
+}
+
+fn is_caught_up(network: &mut TestNetwork) -> bool {
+    network.node(2).connectivity() == Connectivity::CaughtUp
+}
+
+/// Separates nodes 1 and 2 until they have noticed it, and then calls `meanwhile`.
+fn outage(network: &mut TestNetwork, meanwhile: impl FnOnce(&mut TestNetwork)) {
+    network.filter = Box::new(|_, _, _| false);
+    network.run(SECOND * 20);
+    meanwhile(network);
+    network.filter = Box::new(|_, _, _| true);
+}
+
+fn resume(network: &mut TestNetwork, slept: Duration) {
+    let now = network.now();
+    network.node(2).on_host_resumed(now, slept);
+}
+
+#[test]
+fn repeated_outages_leave_id_ranges() {
+    let mut network = TestNetwork::with(2, &[(1, 2)], |config| {
+        (config.limits_mut().id_ranges_max, config.limits_mut().messages_max) = (40, 16);
+    });
+    network.run(SECOND);
+    for round in 0..20 {
+        outage(&mut network, |network| {
+            for topic in ["a", "b", "c", "d"] {
+                set(network, 1, topic, &[round]).unwrap();
+                (0..20).for_each(|_| _ = network.send(1, "noise"));
+            }
+        });
+        network.run(SECOND * 40);
+        assert_eq!(values(&mut network, 2), values(&mut network, 1), "round {round}");
+        assert!(is_caught_up(&mut network), "round {round}");
+    }
+    let listings = network.count(|c| c.ranges_sent);
+    network.run(SECOND * 60);
+    assert_eq!(network.count(|c| c.ranges_sent), listings);
+    assert_eq!(network.count(|c| c.limit_ranges_refused), 0);
+}
+
+#[test]
+fn node_without_a_free_range_is_not_caught_up() {
+    let mut network = TestNetwork::with(2, &[(1, 2)], |config| {
+        config.limits_mut().id_ranges_max = if config.node == NodeId(2) { 1 } else { 100 };
+    });
+    network.run(SECOND);
+    network.send(2, "takes the range");
+    outage(&mut network, |network| _ = set(network, 1, "a", b"x"));
+    network.run(SECOND * 40);
+    assert!(values(&mut network, 2).is_empty() && !is_caught_up(&mut network));
+}
+
+#[test]
+fn host_sleep_counts_as_cut_off() {
+    let (mut network, mut subscription) = watched_pair();
+    resume(&mut network, SECOND * 90);
+    assert_eq!(watch(&mut network, &mut subscription, 10), "-+");
+}
+
+#[test]
+fn stale_summary_does_not_end_an_isolated_pause() {
+    let mut network = TestNetwork::with_links(2, &[(1, 2)]);
+    resume(&mut network, SECOND * 90);
+    network.run(SECOND / 2);
+    let summary = Summary { checksum: Checksum::default(), recent: Vec::new() };
+    network.feed(2, 1, &[Frame::Summary(summary)]);
+    network.run(SECOND / 10);
+    assert!(!is_caught_up(&mut network));
+    network.run(SECOND * 5);
+    assert!(is_caught_up(&mut network));
+}
+
+#[test]
+fn abandoned_request_is_not_caught_up() {
+    let (mut network, mut subscription) = watched_pair();
+    outage(&mut network, |network| _ = network.send(1, "missed"));
+    network.filter = Box::new(|_, _, frames| !frames.iter().any(|it| matches!(it, Frame::Want(_))));
+    assert!(!watch(&mut network, &mut subscription, 90).contains('+'));
+    network.filter = Box::new(|_, _, _| true);
+    network.run(SECOND * 20);
+    assert!(is_caught_up(&mut network));
+}
+
+#[test]
+fn only_a_whole_new_listing_ends_the_comparison() {
+    for first in [MessageId::new(0, 0, 0), MessageId::new(7, 1, 1)] {
+        let (mut network, _) = watched_pair();
+        // The difference starts a listing that is not answered.
+        network.node(1).broadcast.store.refuse(MessageId::new(8, 1, 1));
+        network.filter =
+            Box::new(|_, _, frames| !frames.iter().any(|it| matches!(it, Frame::Ranges(_))));
+        network.run(SECOND * 5);
+        resume(&mut network, SECOND * 90);
+        network.run(SECOND * 2);
+        let summary = Summary { checksum: Checksum::default(), recent: Vec::new() };
+        let page = Page { first, end: None };
+        let offer = Offer { summary, page, wanting: false, held: Vec::new() };
+        network.feed(2, 1, &[Frame::Offer(Box::new(offer))]);
+        network.run(SECOND / 100);
+        assert!(!is_caught_up(&mut network), "{first}");
+    }
+}
+
+#[test]
+fn kept_value_is_confirmed_by_a_peer() {
+    let mut network = TestNetwork::with(2, &[(1, 2)], |it| it.limits_mut().messages_max = 16);
+    network.run(SECOND);
+    network.filter = Box::new(|from, _, _| from == 1);
+    let id = set(&mut network, 1, "a", b"x").unwrap();
+    for _ in 0..20 {
+        network.run(SECOND / 100);
+        network.send(1, "noise");
+    }
+    network.run(SECOND / 100);
+    assert!(network.node(1).unshared().any(|it| it == id));
+    network.filter = Box::new(|_, _, _| true);
+    network.run(SECOND * 20);
+    assert_eq!(network.node(1).unshared().count(), 0);
 }

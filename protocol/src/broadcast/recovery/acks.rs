@@ -167,10 +167,15 @@ impl Acks {
         why: Settled,
         id: MessageId,
     ) {
-        let Lookup::Held(slot) = store.find(id) else { return };
         let (ack_level, is_up) = match why {
             Settled::Answered { ack_level, is_up } => (ack_level, is_up),
             Settled::GivenUp => (AckLevel::None, true),
+        };
+        let Lookup::Held(slot) = store.find(id) else {
+            if let Some(record) = store.kept_mut(id) {
+                record.ack_level = record.ack_level.max(ack_level);
+            }
+            return;
         };
         let acknowledged = store.update_at(slot, |record| {
             record.ack_level = record.ack_level.max(ack_level);

@@ -55,6 +55,8 @@ pub(crate) struct Repair {
     /// Set when a non-neighbour supplied a missing message. The neighbours may then have evicted
     /// more messages that other nodes still hold.
     pub(crate) repaired_by_non_neighbour: bool,
+    /// Set when a request or an offer was dropped although its message has not arrived.
+    pub(in crate::broadcast) has_given_up: bool,
     /// Whether the node is in catch-up mode, which lasts until nothing is missing.
     catching_up: bool,
 }
@@ -104,6 +106,7 @@ impl Repair {
 
     /// Forgets a source. Returns whether `node` was one.
     pub(super) fn remove_source(&mut self, node: NodeId) -> bool {
+        self.has_given_up |= self.is_fetching_from(node);
         self.sources.remove(&node).is_some()
     }
 
@@ -341,6 +344,7 @@ impl Repair {
                     && self.sources.get(&wanted.asked).is_some_and(is_silent)
                 {
                     self.sources.remove(&wanted.asked);
+                    self.has_given_up = true;
                 }
                 (wanted.attempts, wanted.is_overtaken) = (wanted.attempts + 1, false);
                 // Round robin: the last source moves to the end of the queue.
@@ -367,6 +371,7 @@ impl Repair {
         }
         // Abandoned requests must not keep the node in catch-up mode.
         self.catching_up &= self.wanted.len() > given_up.len();
+        self.has_given_up |= !given_up.is_empty();
         for id in given_up {
             let Some(wanted) = self.wanted.remove(&id) else { continue };
             for node in wanted.others {

@@ -8,7 +8,7 @@ use stuck::StuckMessages;
 use super::IDS_PER_FRAME_MAX;
 use crate::broadcast::form::Form;
 use crate::broadcast::links::Links;
-use crate::broadcast::store::Store;
+use crate::broadcast::store::{Record, Store};
 use crate::broadcast::transmit;
 use crate::broadcast::transport::Transport;
 use crate::datagram::frame::{Frame, Rumor};
@@ -156,9 +156,10 @@ impl Replies {
                         fx.send(*to, &Frame::Lacks(vec![IdRange::one(id)]));
                         failures.push((*to, id, Failure::Unsupported));
                     } else if let Some(frame) = transmit::encode(fx, store, slot, form, is_repair) {
-                        store.update_at(slot, |it| {
-                            it.repairs_sent = it.repairs_sent.saturating_add(1)
-                        });
+                        let count = |it: &mut Record| {
+                            it.repairs_sent = it.repairs_sent.saturating_add(1);
+                        };
+                        store.update_at(slot, count).or_else(|| store.kept_mut(id).map(count));
                         fx.outbox.put(*to, frame.with_purpose(Purpose::Repair));
                         channel.on_sent(fx.now, frame.len());
                         fx.counters.repairs_sent += 1;

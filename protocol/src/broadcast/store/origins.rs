@@ -40,7 +40,8 @@ pub(crate) struct OriginIndex {
     known: Numbers,
     /// The sequence numbers of stored messages.
     held: Numbers,
-    /// The sequence number and slot of each stored message, sorted by sequence number.
+    /// The sequence number and slot of each message in the log, sorted by sequence number. Kept
+    /// values are left out, or each eviction would have to move them.
     slots: VecDeque<(u64, u64)>,
     /// See [`SenderInfo`].
     stamp: u64,
@@ -91,7 +92,7 @@ pub(crate) struct Origins {
 pub(crate) enum Lookup {
     /// The message is stored in this slot.
     Held(Slot),
-    /// The id is known, but the message was evicted or refused.
+    /// The id is known, but the message has left the log or was refused.
     Gone,
     Unknown,
 }
@@ -191,7 +192,7 @@ impl Origins {
         }
     }
 
-    /// Returns the slot of the sender's stored message that arrived last.
+    /// Returns the slot of the sender's last message in the log.
     pub(super) fn last_slot(&self, origin: Origin) -> Option<Slot> {
         self.origins.get(origin)?.slots.iter().map(|(_, slot)| *slot).max().map(Slot)
     }
@@ -246,11 +247,14 @@ impl Origins {
     pub(crate) fn mark_evicted(&mut self, ids: IdRange, date: Date) {
         self.change(ids.origin, |entry| {
             entry.date.update(date);
-            let Ok(at) = entry.search(ids.first) else { return };
-            entry.slots.drain(at..=at + ids.more as usize);
             entry.held.remove_range(ids.first, ids.first + ids.more);
-            entry.shrink();
+            entry.remove_slots(ids);
         });
+    }
+
+    /// Removes the slot of a value that has left the log. Its id still counts as stored.
+    pub(super) fn mark_kept(&mut self, id: MessageId) {
+        self.change(id.origin, |entry| entry.remove_slots(IdRange::one(id)));
     }
 
     /// Modifies an origin's entry and updates the range counts.
@@ -261,7 +265,7 @@ impl Origins {
         };
         let (before, was_offered) = (ranges(entry), entry.listing == Listing::Full);
         change(entry);
-        if !was_offered && entry.listing == Listing::Full && !entry.slots.is_empty() {
+        if !was_offered && entry.listing == Listing::Full && !entry.held.is_empty() {
             self.relisted = Some(self.relisted.map_or(origin, |lowest| lowest.min(origin)));
         }
         let after = ranges(entry);
@@ -280,13 +284,20 @@ impl OriginIndex {
         if self.listing == Listing::None { &NO_NUMBERS } else { &self.known }
     }
 
-    /// Frees unused capacity, so that an origin that was once busy does not keep its peak memory.
-    fn shrink(&mut self) {
+    /// Also frees unused capacity, so that an origin that was once busy does not keep its peak
+    /// memory.
+    fn remove_slots(&mut self, ids: IdRange) {
+        if let Ok(at) = self.search(ids.first) {
+            self.slots.drain(at..=at + ids.more as usize);
+        }
+        if self.held.is_empty() {
+            self.held = Numbers::default();
+        }
         // Halve the list only when it is three quarters empty, so that it does not alternate
         // between shrinking and growing.
         let (capacity, len) = (self.slots.capacity(), self.slots.len());
         if len == 0 {
-            (self.held, self.slots) = Default::default();
+            self.slots = VecDeque::new();
         } else if capacity > CAPACITY_KEPT && len < capacity / 4 {
             self.slots.shrink_to(capacity / 2);
         }

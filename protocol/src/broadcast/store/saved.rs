@@ -146,7 +146,7 @@ impl Store {
             self.track_large_or_incompatible(slot, rumor);
             self.track_value(slot, rumor);
             let record = Record::new(&arrival, SentCopies::default(), 0);
-            self.values.get_or_insert_default().kept.insert(index, record);
+            self.keep(slot, record);
         }
         Ok(stamp)
     }

@@ -11,13 +11,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
+use std::sync::Arc;
 
 use super::{Record, Slot, Store};
 use crate::config::Limits;
 use crate::datagram::annotation::Retain;
 use crate::datagram::frame::Rumor;
-use crate::ids::Origin;
 use crate::ids::set::{Checksum, IdRange};
+use crate::ids::{MessageId, Origin};
 use crate::report::delivery::{RetainError, Stamp};
 use crate::report::statistics::Recorded;
 
@@ -32,13 +33,17 @@ const OVERDRAFT: usize = 4;
 /// Allocated with the first retained message.
 #[derive(Debug, Default)]
 pub(super) struct Values {
-    by_topic: BTreeMap<Box<str>, Value>,
+    by_topic: BTreeMap<Arc<str>, Value>,
+    /// The topics of `by_topic`, in the order in which they are dropped.
+    by_stamp: BTreeMap<Stamp, Arc<str>>,
     /// The slots of `by_topic`, which are in the order of the changes.
     slots: BTreeSet<u64>,
     /// The sum of [`Value::bytes`].
     bytes: usize,
     /// The records that have left the log, by slot.
     pub(super) kept: BTreeMap<u64, Record>,
+    /// The slots of `kept`.
+    kept_slots: BTreeMap<MessageId, Slot>,
     /// The highest stamp that was dropped for lack of room. No lower one is retained afterwards, or
     /// a dropped marker would let its value return.
     pub(super) floor: Option<Stamp>,
@@ -100,7 +105,9 @@ impl Store {
         };
         self.remove_value(topic);
         let (values, bytes) = (self.values.get_or_insert_default(), value.len());
-        values.by_topic.insert(topic.into(), Value { stamp: stamp_of(rumor), slot, bytes });
+        let (topic, stamp) = (Arc::from(topic), stamp_of(rumor));
+        values.by_stamp.insert(stamp, Arc::clone(&topic));
+        values.by_topic.insert(topic, Value { stamp, slot, bytes });
         values.slots.insert(slot.0);
         values.bytes += bytes;
     }
@@ -112,6 +119,8 @@ impl Store {
         };
         let (date, values) = (self.date_at(old.slot), self.values.get_or_insert_default());
         values.slots.remove(&old.slot.0);
+        values.by_stamp.remove(&old.stamp);
+        values.kept_slots.remove(&old.stamp.id);
         values.bytes -= old.bytes;
         if let (Some(record), Some(date)) = (values.kept.remove(&old.slot.0), date) {
             self.origins.mark_evicted(IdRange::one(record.id), date);
@@ -126,13 +135,35 @@ impl Store {
             counters.retained_topics = values.by_topic.len() as u64;
             let is_over = values.by_topic.len() > OVERDRAFT * topics_max(limits)
                 || values.bytes > OVERDRAFT * BYTES_MAX;
-            let oldest = is_over.then(|| values.by_topic.iter().min_by_key(|(_, it)| it.stamp));
-            let Some((topic, value)) = oldest.flatten() else { return };
-            let topic = topic.clone();
-            values.floor = Some(value.stamp);
+            let oldest = is_over.then(|| values.by_stamp.pop_first());
+            let Some((stamp, topic)) = oldest.flatten() else { return };
+            values.floor = Some(stamp);
             counters.retained_topics_dropped += 1;
             self.remove_value(&topic);
         }
+    }
+
+    /// Keeps a value that has left the log.
+    pub(super) fn keep(&mut self, slot: Slot, record: Record) {
+        self.origins.mark_kept(record.id);
+        let values = self.values.get_or_insert_default();
+        values.kept_slots.insert(record.id, slot);
+        values.kept.insert(slot.0, record);
+    }
+
+    pub(super) fn kept_slot(&self, id: MessageId) -> Option<Slot> {
+        self.values.as_ref()?.kept_slots.get(&id).copied()
+    }
+
+    /// Returns a value that has left the log, which [`Store::update`] does not cover.
+    pub(crate) fn kept_mut(&mut self, id: MessageId) -> Option<&mut Record> {
+        let slot = self.kept_slot(id)?;
+        self.values.as_mut()?.kept.get_mut(&slot.0)
+    }
+
+    /// Returns whether the store has ever had a value.
+    pub(crate) fn has_values(&self) -> bool {
+        self.values.is_some()
     }
 
     /// Returns whether the message in `slot` is a current value or marker.

@@ -41,6 +41,11 @@ impl Source {
         *lowest = Some(lowest.map_or(id, |lowest| lowest.min(id)));
     }
 
+    /// Returns whether a message was skipped because no id range was free.
+    pub(crate) fn needs_range(&self) -> bool {
+        self.skipped[Obstacle::NoRange as usize].is_some()
+    }
+
     /// Forgets the skipped ids whose obstacle is gone, and returns the lowest.
     pub(super) fn take_skipped(&mut self, is_gone: impl Fn(Obstacle) -> bool) -> Option<MessageId> {
         let gone = Obstacle::ALL.into_iter().filter(|obstacle| is_gone(*obstacle));
