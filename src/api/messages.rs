@@ -1,6 +1,6 @@
 //! JSON documents about messages.
 
-use gossip_protocol::{NodeId, Path};
+use gossip_protocol::{MessageId, NodeId, Path};
 use gossip_sim::analysis::trace::{Coverage, Trace};
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -182,7 +182,7 @@ pub(crate) struct Text {
     pub(crate) payload_bytes: u64,
 }
 
-/// A message that reached the required coverage.
+/// A message that reached the required coverage. A dead member of a cluster counts as lacking it.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct MessageAwaited {
     /// The network's name.
@@ -243,9 +243,8 @@ pub(crate) struct Traced {
 }
 
 impl Reach {
-    pub(crate) fn of(trace: &Trace) -> Self {
-        let Coverage { have, nodes: node_count, unknown, all_known, value: coverage } =
-            trace.figures.coverage;
-        Self { id: trace.id.to_string(), coverage, have, node_count, unknown, all_known }
+    pub(crate) fn of(id: MessageId, coverage: Coverage) -> Self {
+        let Coverage { have, nodes: node_count, unknown, all_known, value: coverage } = coverage;
+        Self { id: id.to_string(), coverage, have, node_count, unknown, all_known }
     }
 }

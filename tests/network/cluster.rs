@@ -309,13 +309,14 @@ fn dead_member_counts_as_not_reached() {
     assert_eq!(list["members"][2]["state"], "dead");
 
     let id = send(&hosts[0], "apple");
-    assert_eq!(lab.json(&format!("wait-message {id} --coverage 60% {LONG_TIMEOUT}"))["have"], 2);
     // The dead node counts as not reached even for its own message. Two of three nodes is between
     // 60 % and 70 %.
     for id in [id, from_victim] {
         let run = lab.run(&format!("wait-message {id} --coverage 60% {LONG_TIMEOUT}"));
         assert!(run.code == Some(0) && run.stderr.contains(NAMES[2]), "{run:?}");
         assert!(run.stdout.contains("2 of ") && !run.stdout.contains("100 %"), "{run:?}");
+        let json = lab.json(&format!("wait-message {id} --coverage 60% {LONG_TIMEOUT}"));
+        assert!(json["have"] == 2 && json["coverage"] != 1.0, "{json}");
         let run = lab.run(&format!("wait-message {id} --coverage 70% {SHORT_TIMEOUT}"));
         assert_fails_mentioning_node(&run, NUMBERS[2]);
     }

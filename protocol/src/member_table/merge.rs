@@ -173,7 +173,7 @@ impl MemberTable {
     fn store(&mut self, fx: &mut Effects, record: Record) {
         let (node, version) = (record.node, record.version);
         if self.records.len() >= MEMBERS_MAX && self.records.get(node).is_none() {
-            fx.counters.limit_members_dropped += 1;
+            fx.counters.members_dropped += 1;
             return;
         }
         let grace = self.grace_for(fx, &record);

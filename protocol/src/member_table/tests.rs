@@ -83,7 +83,7 @@ fn full_table_is_incomplete_and_read_in_pages() {
     let mut fixture = Fixture::new();
     (2..=MEMBERS_MAX as u32 + 5).for_each(|node| fixture.feed(record(node, 1, Status::Alive, "")));
     fixture.advance(Duration::ZERO);
-    assert_eq!(fixture.fx.counters.limit_members_dropped, 5);
+    assert_eq!(fixture.fx.counters.members_dropped, 5);
     assert!(!fixture.table.snapshot().is_complete);
     assert!(fixture.table.changes(Cursor::default()).unwrap().has_more);
     assert_eq!(fixture.events().len(), MEMBERS_MAX);

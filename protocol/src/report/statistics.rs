@@ -55,7 +55,7 @@ with_statistics! {
         /// How far new order stamps are ahead of the wall clock; 0 if by less than 0.1 s.
         pub stamp_lead_us: u64 as Gauge,
         /// Records of members that were dropped because the member table was full.
-        pub limit_members_dropped: u64 as Counter,
+        pub members_dropped: u64 as Counter,
     }
 }
 

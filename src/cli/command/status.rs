@@ -102,7 +102,9 @@ fn one(record: &Record, options: &SurveyOptions) -> (String, api::Health) {
         up: states.filter(|state| *state == NodeState::Up).count(),
         components,
         faults: faults::json(&record.faults),
-        last_message: last.as_ref().map(|last| api::Reach::of(&last.trace)),
+        last_message: last
+            .as_ref()
+            .map(|last| api::Reach::of(last.trace.id, last.trace.figures.coverage)),
         slow_peers: Box::new(slow),
         delivery: Box::new(delivery),
         clocks: Box::new(clocks),

@@ -57,7 +57,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     }
     let document = api::MessageAwaited {
         network: global.network.clone(),
-        reach: api::Reach::of(&trace),
+        reach: api::Reach::of(trace.id, coverage),
         cluster: cluster::json(&cluster),
     };
     output::answer(global, &document, &format!("{}  {}\n", trace.id, covered(coverage)))

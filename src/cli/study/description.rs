@@ -152,6 +152,7 @@ mod tests {
         ("batch", &["5ms", "6ms"]),
         ("gap-timeout", &["1s"]),
         ("retention-age", &["1h"]),
+        ("member-table", &["on", "off"]),
         ("loss", &["10%", "10.5%"]),
         ("delay", &["1010us", "1020us"]),
         ("jitter", &["1ms", "2ms"]),
