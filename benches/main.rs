@@ -7,8 +7,8 @@
 //! The benchmarks are in `parts`. They drive a `gossip_network` or a `bare_network` through the
 //! interface in `load`, and add results to a `report`, which `table` prints and `compare` compares.
 //! The part `paths` runs `gossip_hosts` and a `tcp_flow` on a `testbed` of network namespaces.
-//! `durable` and `retention` run `embedded` nodes, `serf` and `members` compare with a `serf_cluster`, and
-//! `stream` with a `nats_cluster`. `page` drives a `browser`.
+//! `durable` and `retention` run `embedded` nodes, `serf` and `members` compare with a
+//! `serf_cluster`, and `stream` with a `nats_cluster`. `page` drives a `browser`.
 
 mod browser;
 mod compare;

@@ -211,6 +211,13 @@ fn delivery_hazards_combine() {
     }
 }
 
+/// In this scenario, a node closed an id hole just before a neighbour offered its message. It is
+/// drawn with the first 21 hazards.
+#[test]
+fn recent_hole_stays_open() {
+    run(1_798_398_689_994, &gossip_sim::hostile::plan::draw::hazards::ALL[..21]);
+}
+
 /// The invariants hold for every broadcast strategy.
 #[test]
 fn random_faults_with_every_strategy() {

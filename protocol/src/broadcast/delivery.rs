@@ -344,7 +344,8 @@ impl Broadcast {
         let with_gap = delivery.gaps.tick(fx.now, timeout, store, first_awaited);
         with_gap.iter().for_each(|origin| store.origins.on_gap(*origin));
         if !with_gap.is_empty() {
-            delivery.gaps.close_old_holes(store, fx.config.limits.id_ranges_max, first_awaited);
+            let ranges_max = fx.config.limits.id_ranges_max;
+            delivery.gaps.close_old_holes(fx.now, store, ranges_max, first_awaited);
         }
         if let Some(handover) = &mut delivery.handover {
             handover.tick(fx, store, links);

@@ -24,6 +24,8 @@ const REPORTS_MAX: usize = 1_024;
 const AWAITED_ROOM_MIN: usize = 100_000;
 /// The pause after a search of a full table that found few senders to drop.
 const SEARCH_PAUSE: Duration = Duration::from_millis(500);
+/// A given-up hole stays open at least this long, so that anti-entropy can still fill it.
+const HOLE_AGE_MIN: Duration = Duration::from_secs(10);
 
 /// The missing messages of all senders.
 #[derive(Debug, Default)]
@@ -34,6 +36,8 @@ pub(crate) struct Gaps {
     timers: BTreeSet<(Monotonic, Origin)>,
     /// [`Gaps::drop_oldest`] does not scan the table before this time.
     search_from: Monotonic,
+    /// [`Gaps::close_old_holes`] does nothing before this time.
+    close_from: Monotonic,
     /// The last sender that did not fit in the table; see [`Gaps::give_up_at_once`].
     overflow: Option<Origin>,
     pub(crate) reports: VecDeque<Gap>,
@@ -51,6 +55,8 @@ struct Missing {
     highest: u64,
     /// Unknown messages up to this number are no longer awaited.
     given_up: u64,
+    /// The value of `given_up` at the last run of [`Gaps::close_old_holes`].
+    closable: u64,
     /// The running timer covers messages up to this number; 0 without a timer.
     timed: u64,
     /// The lowest missing number at the last timeout, and how many timeouts it has outlasted.
@@ -263,19 +269,26 @@ impl Gaps {
     /// given-up holes as known. Each version of a value that is fetched between evicted messages
     /// leaves a hole, and its sender may never be forgotten.
     ///
-    /// The checksum stays the same, so agreed differences remain valid.
+    /// Only holes that were already given up at the previous run count, so each is at least
+    /// [`HOLE_AGE_MIN`] old. The checksum stays the same, so agreed differences remain valid.
     pub(super) fn close_old_holes(
-        &self,
+        &mut self,
+        now: Monotonic,
         store: &mut Store,
         ranges_max: usize,
         first_awaited: impl Fn(IdRange) -> Option<u64>,
     ) {
-        let holes = store.known().ranges().saturating_sub(store.origins.len());
-        if holes <= ranges_max / 2 || !store.has_values() {
+        if now < self.close_from || !store.has_values() {
             return;
         }
-        for (&origin, sender) in &self.senders {
-            let all = IdRange { origin, first: 1, more: sender.given_up.min(u64::MAX - 1) };
+        self.close_from = now + HOLE_AGE_MIN;
+        let holes = store.known().ranges().saturating_sub(store.origins.len());
+        for (&origin, sender) in &mut self.senders {
+            let closable = std::mem::replace(&mut sender.closable, sender.given_up);
+            if holes <= ranges_max / 2 {
+                continue;
+            }
+            let all = IdRange { origin, first: 1, more: closable.min(u64::MAX - 1) };
             let end = first_awaited(all).unwrap_or(u64::MAX);
             let ranges = store.known().common_with(all).take_while(|range| range.first < end);
             let ranges: Vec<IdRange> = ranges.collect();

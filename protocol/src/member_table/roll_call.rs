@@ -4,7 +4,8 @@
 //! that is alive. It probes its *successor* after every failure in the cluster, when the successor
 //! changes, and once a minute. If that gets no answer, it declares the member failed and goes on
 //! with eight times as many. Even a node that is cut off alone thus covers the whole table in a few
-//! rounds. A member that not even a neighbour can probe, as behind NAT, overrides the verdict in time.
+//! rounds. A member that not even a neighbour can probe, as behind NAT, overrides the verdict in
+//! time.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
