@@ -300,7 +300,8 @@ impl Node {
                 fx.send_for(Purpose::of_echo(frames), from, &Frame::Echo(*stamp))
             }
             Frame::Echo(stamp) => {
-                fx.sessions.on_rtt_sample(from, round_trip::since_timestamp(fx.now, *stamp));
+                let sample = round_trip::since_timestamp(fx.now, *stamp);
+                fx.sessions.on_rtt_sample(fx.now, from, sample);
                 membership.on_echo(from);
                 broadcast.on_echo(fx, sender, *stamp);
             }
@@ -365,7 +366,7 @@ impl Node {
     }
 
     fn detect_own_pause(&mut self) {
-        if self.membership.detect_own_pause(&self.fx) {
+        if self.membership.detect_own_pause(&mut self.fx) {
             self.broadcast.on_suspended(&self.fx);
         }
     }

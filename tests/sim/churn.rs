@@ -45,17 +45,35 @@ fn run_scenario(rng_seed: u64) -> Result<(), Box<dyn Error>> {
     let nodes = rng.random_range(2..=30);
     let seed_nodes: Vec<u32> = (1..=rng.random_range(1..=nodes.min(5))).collect();
     let latency = Duration::from_micros([100, 2_000, 40_000][rng.random_range(0..3)]);
-    let mut simulation = unstarted_cluster(nodes, rng_seed, |options| options.latency = latency);
+    let trace_file = super::seed_from_env().and(std::env::var_os("GOSSIP_TRACE"));
+    let mut simulation = unstarted_cluster(nodes, rng_seed, |options| {
+        (options.latency, options.traced) = (latency, trace_file.is_some());
+    });
+    let result = churn(&mut simulation, rng, rng_seed, &seed_nodes);
+    if let Some(file) = trace_file {
+        std::fs::write(file, simulation.into_trace().join("\n"))?;
+    }
+    result
+}
+
+/// Applies random actions to a cluster that has not started yet, and checks the result.
+fn churn(
+    simulation: &mut Simulation,
+    mut rng: Xoshiro256PlusPlus,
+    rng_seed: u64,
+    seed_nodes: &[u32],
+) -> Result<(), Box<dyn Error>> {
+    let nodes = simulation.nodes();
     let mut options = ClusterOptions::default();
     let links = [2, 3, 4, 4, 4, 6][rng.random_range(0..6)];
     options.links = Some(links);
     let is_named = rng_seed % 2 == 1 && !REGRESSION_SEEDS.contains(&rng_seed);
     options.name = is_named.then(|| NAME.into());
     simulation.use_cluster_options(options);
-    simulation.set_seeds(&seed_nodes);
+    simulation.set_seeds(seed_nodes);
     simulation.start_eavesdropper();
-    let mut key_changes = randomize_encryption(&mut simulation, rng_seed).into_iter();
-    let mut table_rng = randomize_member_tables(&mut simulation, rng_seed);
+    let mut key_changes = randomize_encryption(simulation, rng_seed).into_iter();
+    let mut table_rng = randomize_member_tables(simulation, rng_seed);
     for node in 1..=nodes {
         if rng.random_bool(0.7) {
             simulation.schedule(millis(rng.random_range(0..2_000)), Action::Start(node));
@@ -63,9 +81,9 @@ fn run_scenario(rng_seed: u64) -> Result<(), Box<dyn Error>> {
     }
     for _ in 0..rng.random_range(5..60) {
         simulation.run_for(millis(rng.random_range(0..1_500)))?;
-        apply_random_action(&mut simulation, &mut rng, &seed_nodes)?;
+        apply_random_action(simulation, &mut rng, seed_nodes)?;
         if let Some(rng) = &mut table_rng {
-            members::apply_random_action(&mut simulation, rng)?;
+            members::apply_random_action(simulation, rng)?;
         }
         // The key rotation advances by three steps after each action.
         key_changes.by_ref().take(3).for_each(|(node, keys)| simulation.set_keys(node, &keys));
@@ -76,8 +94,8 @@ fn run_scenario(rng_seed: u64) -> Result<(), Box<dyn Error>> {
     // Let leaving nodes finish, then ensure that at least one seed node is running.
     simulation.run_for(secs(2))?;
     simulation.start(seed_nodes[rng.random_range(0..seed_nodes.len())]);
-    check_converges_and_idles(&mut simulation, links)?;
-    if is_named { check_names(&mut simulation) } else { Ok(()) }
+    check_converges_and_idles(simulation, links)?;
+    if is_named { check_names(simulation) } else { Ok(()) }
 }
 
 /// Checks that every member of a settled cluster has learned the names of its live neighbours.
@@ -213,6 +231,13 @@ fn check_idle(simulation: &mut Simulation, links: usize) -> Result<(), Box<dyn E
         return Err(format!("a survey lists {alive:?} instead of {living:?}").into());
     }
     Ok(())
+}
+
+/// In this scenario, a paused node measured RTTs of 8 s to peers that then left. Each of its link
+/// requests took 31 s to time out.
+#[test]
+fn departed_peers_do_not_delay_healing() {
+    run(1_798_400_967_053).unwrap();
 }
 
 #[test]

@@ -211,11 +211,16 @@ fn delivery_hazards_combine() {
     }
 }
 
-/// In this scenario, a node closed an id hole just before a neighbour offered its message. It is
-/// drawn with the first 21 hazards.
+/// Seeds that exposed bugs with the first 21 hazards:
+///
+/// - 1798398689994: a node closed an id hole just before a neighbour offered its message.
+/// - 1798400967890: a node took its own pause for an RTT, and waited that much longer for a crashed
+///   neighbour.
 #[test]
-fn recent_hole_stays_open() {
-    run(1_798_398_689_994, &gossip_sim::hostile::plan::draw::hazards::ALL[..21]);
+fn state_hazards_combine() {
+    for seed in [1_798_398_689_994, 1_798_400_967_890] {
+        run(seed, &gossip_sim::hostile::plan::draw::hazards::ALL[..21]);
+    }
 }
 
 /// The invariants hold for every broadcast strategy.

@@ -107,6 +107,8 @@ pub(crate) struct Sessions {
     /// queued, because they would be stale.
     pub(crate) summaries_owed: Vec<NodeId>,
     overall_rtt: RoundTrip,
+    /// When this node's last pause ended.
+    resumed_at: Monotonic,
 }
 
 /// The sessions with one peer.
@@ -328,6 +330,7 @@ impl Sessions {
             next_own_number_probe: Monotonic::default(),
             summaries_owed: Vec::new(),
             overall_rtt: RoundTrip::default(),
+            resumed_at: Monotonic::default(),
         };
         if let Some(launch) = config.launch {
             sessions.peers.reserve_exact(config.neighbours.len());

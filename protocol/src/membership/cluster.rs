@@ -112,7 +112,7 @@ impl Membership {
     }
 
     /// Whether the node has no established link. Pending link requests do not count.
-    fn is_isolated(&self) -> bool {
+    pub(super) fn is_isolated(&self) -> bool {
         self.peers.linked().all(|peer| matches!(peer.status, PeerStatus::Joining { .. }))
     }
 

@@ -168,11 +168,12 @@ impl Membership {
     /// Restarts all peer timeouts if this node's tick is late. A node that was suspended or starved
     /// of CPU must not mistake its own pause for the silence of its peers. Returns whether the pause
     /// was long enough for them to suspect this node.
-    pub(crate) fn detect_own_pause(&mut self, fx: &Effects) -> bool {
+    pub(crate) fn detect_own_pause(&mut self, fx: &mut Effects) -> bool {
         let late_by = self.due.earliest().map(|due| fx.now.since(due)).unwrap_or_default();
         if late_by <= fx.config.timing.late_tick {
             return false;
         }
+        fx.sessions.on_resumed(fx.now);
         // A neighbour that is still joining gets the same timeout as at startup.
         let join_deadline = fx.now + fx.config.timing.first_contact_timeout;
         let mut cleared = Vec::new();
@@ -499,6 +500,18 @@ mod tests {
         assert_eq!(network.count_events(suspects), 0, "node 1 was paused, not its peers");
         assert_eq!(network.neighbours(1), vec![2, 4]);
         assert_eq!(network.neighbours(2), vec![1, 3], "the old link replaces the stand-in");
+    }
+
+    #[test]
+    fn own_pause_is_no_rtt() {
+        let mut network = TestNetwork::with_links(2, &[(1, 2)]);
+        network.run(SECOND * 5);
+        let stamp = crate::time::round_trip::timestamp(network.now().monotonic);
+        let paused = network.nodes[0].take();
+        network.run(SECOND * 4);
+        network.nodes[0] = paused;
+        network.feed(1, 2, &[Frame::Echo(stamp)]);
+        assert_eq!(rtt_allowance(&network.node(1).fx, NodeId(2)), Duration::ZERO);
     }
 
     #[test]

@@ -160,7 +160,12 @@ impl Membership {
     /// When a link request times out. The peer's RTT is usually unknown, so the longest known RTT
     /// is added for each round trip: the handshake, the key exchange if any, and the request.
     pub(super) fn link_request_deadline(&self, fx: &Effects) -> Monotonic {
-        let rtt = self.peers.iter().map(|peer| rtt_allowance(fx, peer.addr.node)).max();
+        // A peer that is gone is never measured again, so its last RTT may be a pause that has long
+        // ended. It counts only if there is no neighbour to go by.
+        let is_isolated = self.is_isolated();
+        let counts =
+            |peer: &&Peer| is_isolated || !(peer.is_lost() || peer.status == PeerStatus::Removed);
+        let rtt = self.peers.iter().filter(counts).map(|it| rtt_allowance(fx, it.addr.node)).max();
         let round_trips = if fx.sessions.encryption() == Encryption::Off { 2 } else { 3 };
         fx.now + fx.config.timing.stand_in_timeout + rtt.unwrap_or_default() * round_trips
     }
@@ -388,6 +393,22 @@ mod tests {
     use crate::testing::network::{TestNetwork, addr};
 
     const SECOND: Duration = Duration::from_secs(1);
+
+    #[test]
+    fn departed_peer_does_not_extend_link_requests() {
+        let mut network = TestNetwork::with_links(3, &[(1, 2), (1, 3)]);
+        network.run(SECOND * 5);
+        let timeout = |network: &mut TestNetwork| {
+            let node = network.node(1);
+            node.membership.link_request_deadline(&node.fx).since(node.fx.now)
+        };
+        let usual = timeout(&mut network);
+        let fx = &mut network.node(1).fx;
+        fx.sessions.on_rtt_sample(fx.now, addr(3).node, SECOND * 4);
+        assert_eq!(timeout(&mut network), usual + SECOND * 8);
+        network.feed(1, 3, &[Frame::Leave]);
+        assert_eq!(timeout(&mut network), usual);
+    }
 
     #[test]
     fn ring_closes_after_leave() {

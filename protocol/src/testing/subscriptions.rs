@@ -121,7 +121,7 @@ fn gap_timeout_follows_farthest_neighbour() {
     network.run(SECOND);
     let node = network.node(1);
     for (peer, rtt) in [(3, SECOND * 2), (2, SECOND / 1_000)] {
-        (0..100).for_each(|_| node.fx.sessions.on_rtt_sample(NodeId(peer), rtt));
+        (0..100).for_each(|_| _ = node.fx.sessions.on_rtt_sample(node.fx.now, NodeId(peer), rtt));
     }
     assert!(node.gap_timeout() > SECOND * 15, "eight RTTs of node 3: {:?}", node.gap_timeout());
 }

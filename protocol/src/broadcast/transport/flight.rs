@@ -253,8 +253,9 @@ impl Flight {
 
         let covered = self.packets.partition_point(|packet| packet.number <= ack.largest);
         if let Some(newest) = covered.checked_sub(1).map(|index| &self.packets[index]) {
-            if newest.number == ack.largest {
-                fx.sessions.on_rtt_sample(from, now.since(newest.sent.at));
+            if newest.number == ack.largest
+                && fx.sessions.on_rtt_sample(now, from, now.since(newest.sent.at))
+            {
                 self.controller.on_rtt(now, newest.sent.at, fx.sessions.rtt(from));
             }
             for packet in self.packets.drain(..covered) {

@@ -301,7 +301,7 @@ impl<'a> Incoming<'a, '_> {
         if let Ok(index) = self.sessions.index_of(sender.node)
             && let Some(sent) = self.sessions.peers[index].handshake_state().timed_hello.take()
         {
-            self.sessions.on_rtt_sample(sender.node, now.since(sent));
+            self.sessions.on_rtt_sample(now, sender.node, now.since(sent));
         }
         self.on_nonce_returned(sender.node, age);
         let (sender, incarnation) = (remote, sender.incarnation);
@@ -311,7 +311,7 @@ impl<'a> Incoming<'a, '_> {
     /// With repair off, takes the age of a returned nonce as a peer's first RTT sample.
     fn on_nonce_returned(&mut self, peer: NodeId, age: Duration) {
         if !self.config.spreading.repair && self.sessions.rtt(peer).smoothed().is_none() {
-            self.sessions.on_rtt_sample(peer, age);
+            self.sessions.on_rtt_sample(self.now, peer, age);
         }
     }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use super::Sessions;
 use crate::ids::NodeId;
+use crate::time::Monotonic;
 use crate::time::round_trip::RoundTrip;
 
 impl Sessions {
@@ -25,12 +26,21 @@ impl Sessions {
         self.rtt(node).or(self.overall_rtt)
     }
 
-    /// Adds a sample of a peer's RTT.
-    pub(crate) fn on_rtt_sample(&mut self, node: NodeId, sample: Duration) {
-        if let Ok(index) = self.index_of(node) {
+    /// Adds a sample of a peer's RTT that ends at `now`, and returns whether it counted. It does not
+    /// if this node was paused meanwhile, because the reply then waited in the socket.
+    pub(crate) fn on_rtt_sample(&mut self, now: Monotonic, node: NodeId, sample: Duration) -> bool {
+        let Ok(index) = self.index_of(node) else { return false };
+        let counts = now - sample >= self.resumed_at;
+        if counts {
             self.peers[index].rtt.measure_path(sample);
             self.overall_rtt.measure_path(sample);
         }
+        counts
+    }
+
+    /// Records that this node runs again after a pause.
+    pub(crate) fn on_resumed(&mut self, now: Monotonic) {
+        self.resumed_at = now;
     }
 
     /// Discards all estimates.
