@@ -2,6 +2,9 @@
 //!
 //! An action that does not apply at its time, such as sending from a dead node, is ignored. Any
 //! subset of a valid plan is therefore valid.
+//!
+//! The public methods take node numbers, which start at 1. An `index` is a node number minus 1, and
+//! selects a *member*: the simulated machine that the node runs on.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -89,7 +92,7 @@ pub enum Action {
     Feed {
         /// The sender.
         node: u32,
-        /// The number of messages.
+        /// The number of messages to queue. 0 empties the node's queue.
         texts: u32,
     },
     /// Step a node's wall clock.
@@ -184,8 +187,9 @@ impl Simulation {
         self.start(node);
     }
 
-    /// Starts a node that is not running. `number` may belong to another node. Without an
-    /// incarnation, it takes a fresh one, as `run-node` does.
+    /// Starts a node on the member of `node`, unless a node already runs there. The new node calls
+    /// itself `number`, which may be another node's number. If `incarnation` is `None`, the node
+    /// derives one from its clock, as `run-node` does.
     fn start_as(&mut self, node: u32, number: NodeId, incarnation: Option<Incarnation>) {
         let (index, nodes) = (node as usize - 1, self.nodes());
         if self.members[index].is_alive() {
@@ -213,7 +217,8 @@ impl Simulation {
             others.map(|node| self.addresses.peer(*node)).collect()
         };
         let start = Start { incarnation, nonce };
-        // The initial nodes share a launch ID, from which their first sessions derive.
+        // Nodes that the launcher starts together share a launch ID. They derive their first
+        // sessions from that ID.
         let is_launched = self.at == 0 && incarnation == 1 && node <= self.initial_nodes;
         let security = self.security.get(&node);
         let limits = Arc::clone(self.limit_overrides.get(&node).unwrap_or(&self.config.limits));
@@ -338,6 +343,7 @@ impl Simulation {
         self.change_options(|current| *current = options);
     }
 
+    /// Applies `change` to the options of all nodes, including those that start later.
     fn change_options(&mut self, change: impl FnOnce(&mut NodeOptions)) {
         change(&mut self.node_options);
         for member in &mut self.members {
@@ -385,8 +391,9 @@ impl Simulation {
 
     /// Sets the fault rules of all nodes, including those that start later.
     fn set_node_faults(&mut self, rules: &[FaultRule]) {
-        let tampers = |rule: &FaultRule| rule.effect.duplicate > 0.0 || rule.effect.corrupt > 0.0;
-        self.checker.nodes_tamper |= rules.iter().any(tampers);
+        let duplicates_or_corrupts =
+            |rule: &FaultRule| rule.effect.duplicate > 0.0 || rule.effect.corrupt > 0.0;
+        self.checker.nodes_duplicate_or_corrupt |= rules.iter().any(duplicates_or_corrupts);
         self.node_faults = rules.to_vec();
         for member in self.members.iter_mut().filter(|member| member.node.is_some()) {
             member.set_faults(&self.config, rules);
@@ -402,6 +409,7 @@ impl Simulation {
     fn send_garbage(&mut self, node: u32, bytes: u16) {
         let mut garbage = vec![0; bytes.into()];
         self.rng.fill_bytes(&mut garbage);
+        // Node N has index N − 1, so its predecessor has index N − 2, wrapping around.
         let preceding_index = (node + self.nodes() - 2) % self.nodes();
         self.arrive(preceding_index, node - 1, &garbage);
     }
@@ -417,6 +425,7 @@ impl Simulation {
         self.eavesdropper.iter().flat_map(|it| it.recorded()).cloned().collect()
     }
 
+    /// Performs an [`Action::Replay`]. Does nothing if too few datagrams have been recorded.
     fn replay(&mut self, back: u32, from: Option<u32>, to: Option<u32>) {
         let eavesdropper = self.eavesdropper.as_ref();
         let chosen = eavesdropper.and_then(|it| it.recorded().nth(back as usize).cloned());

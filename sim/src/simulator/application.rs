@@ -1,8 +1,15 @@
 //! The simulated application on each node: what it sends, how it reads, and how it stops.
 //!
-//! A *replica* is a copy of a message that another node has confirmed. In a *hand-over*, a node
-//! that is about to leave first passes on the messages that its peers lack. A *member* is the
-//! simulated machine that a node runs on.
+//! Each application also checks the delivery guarantees from its own point of view, after every
+//! step of its node.
+//!
+//! - A *member* is the simulated machine that a node runs on.
+//! - A *replica* is a copy of a message that another node has confirmed storing.
+//! - In a *handover*, a node that is about to leave first passes on the messages that its peers
+//!   lack.
+//! - A *late* subscription starts during the run, and asks only for messages sent from then on.
+//! - An *audit* runs the checks that are too expensive for every step.
+//! - A node *offers* a message if anti-entropy advertises the message to the node's peers.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -19,7 +26,7 @@ use super::{Checks, Simulation, log_event, nanos};
 
 /// How long an application waits for the replicas of a message.
 const REPLICAS_TIMEOUT: Duration = Duration::from_secs(3);
-/// The interval between the checks that are too expensive for every step.
+/// The interval between two audits of one node.
 const AUDIT_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The behaviour of the application on one node; see [`Simulation::set_application`].
@@ -53,8 +60,8 @@ pub struct Application {
     /// The virtual time at which it subscribes, to new messages only. With `None`, it subscribes at
     /// once and reads all messages.
     pub(crate) subscribes_at: Option<Duration>,
-    /// Whether the network has long been idle at `subscribes_at`. The age of every earlier message
-    /// is then unambiguous, so reading one is a violation.
+    /// Whether the network has been idle for a long time at `subscribes_at`. Every earlier message
+    /// is then clearly older than the subscription, so reading such a message is a violation.
     pub(crate) is_after_rest: bool,
     /// Whether [`Action::Send`](super::Action::Send) sets or clears a retained value.
     pub(crate) retains: bool,
@@ -65,23 +72,26 @@ pub struct Application {
 pub(super) struct Running {
     behaviour: Application,
     subscriber: Subscriber,
+    /// A second subscriber, which reads and checks the retained values.
     values: Values,
     disk: Disk,
+    /// The copy of `disk` that [`Application::restores_backup`] restores, once it has been taken.
     backup: Option<Disk>,
     /// The messages that lack replicas, each with the deadline for getting them.
     unconfirmed: Vec<(MessageId, u64)>,
-    /// The final replica count of each message whose wait has ended, until it is checked.
+    /// The final replica count of each message that has left `unconfirmed`. The next step checks
+    /// these counts and removes them.
     replica_counts: Vec<(MessageId, usize)>,
     /// When the hand-over times out, if one is in progress.
     leaves_by: Option<u64>,
-    /// The record from which that hand-over is checked.
+    /// The data needed to check the hand-over when it ends.
     drain: Option<Drain>,
     /// The peers that have been alive since the node started.
     peers_seen: BTreeSet<NodeId>,
-    /// The messages that were on offer when a subscription began after rest, each with the index of
-    /// its holder.
+    /// The messages that other nodes offered when the late subscription began, each with the member
+    /// index of the offering node. Only used with [`Application::is_after_rest`].
     offered_at_start: Vec<(usize, MessageId)>,
-    /// When the next expensive checks are due; see [`AUDIT_INTERVAL`].
+    /// When the next audit is due.
     audit_at: u64,
 }
 
@@ -107,8 +117,10 @@ impl Applications {
         &mut self.running[index]
     }
 
-    /// Makes the application's calls that may produce output, before the node's tick and flush.
-    /// Returns whether the node has begun to leave.
+    /// Polls the node for replica counts, and makes it leave once its hand-over has finished or
+    /// timed out. Returns whether the node has begun to leave in this call.
+    ///
+    /// These calls may produce output, so they must precede the node's tick and flush.
     pub(super) fn drive(&mut self, index: usize, time: u64, node: &mut Node, now: Now) -> bool {
         let Running { behaviour, unconfirmed, replica_counts, leaves_by, drain, .. } =
             self.of(index);
@@ -179,22 +191,24 @@ impl Simulation {
             let (me, neighbours) = (member.id.0, self.neighbours(member.id.0));
             let subscriber = &all.running.get(me as usize - 1)?.subscriber;
             let node = self.node(me).filter(|_| !neighbours.is_empty())?;
-            let listed =
+            let advertised =
                 neighbours.iter().filter_map(|it| self.node(*it)).flat_map(Node::last_listed);
             let sent = &self.checker.sent;
             let forgotten =
                 sent.iter().filter(|(id, it)| it.is_received_by(member) && !node.knows(**id));
-            let mut known = listed.chain(node.last_known()).chain(forgotten.map(|(id, _)| *id));
+            let mut known = advertised.chain(node.last_known()).chain(forgotten.map(|(id, _)| *id));
             let id = known.find(|id| !subscriber.has_accounted_for(*id, node, sent))?;
             Some(format!("node {me} has neither delivered {id} nor reported a gap"))
         })
     }
 
+    /// The default topic of a node's messages: see [`Application::sends_on`].
     pub(super) fn topic_of(&self, node: u32) -> Topic {
         let running = self.applications.as_ref().and_then(|all| all.running.get(node as usize - 1));
         running.map(|it| it.behaviour.sends_on.clone()).unwrap_or_default()
     }
 
+    /// Whether a node's application sends retained values instead of ordinary messages.
     pub(super) fn retains(&self, node: u32) -> bool {
         let running = self.applications.as_ref().and_then(|all| all.running.get(node as usize - 1));
         running.is_some_and(|it| it.behaviour.retains)
@@ -205,8 +219,8 @@ impl Simulation {
     pub(super) fn open_disk(&mut self, index: usize) -> Incarnation {
         let Some(all) = &mut self.applications else { return 0 };
         let Running { behaviour, disk, backup, .. } = all.of(index);
-        // A real node saves its incarnation immediately, so it survives a crash that loses
-        // messages.
+        // A real node saves its incarnation as soon as it starts. The incarnation therefore
+        // survives even a crash that loses unsaved messages.
         if disk.is_used() || behaviour.save_interval.is_some() {
             disk.incarnation = self.members[index].incarnation;
         }
@@ -233,7 +247,8 @@ impl Simulation {
         }
     }
 
-    /// Checks the stamp of a message that a node has just accepted, and watches its replicas.
+    /// Records a message that a node has just accepted for broadcast, starts the wait for its
+    /// replicas, and checks its stamp (its hybrid logical clock timestamp).
     pub(super) fn on_accepted(&mut self, index: usize, id: MessageId, bytes: usize) {
         let Some(all) = &mut self.applications else { return };
         all.holders.on_accepted(index, id, bytes);
@@ -247,7 +262,9 @@ impl Simulation {
         }
     }
 
-    /// Starts a hand-over and returns true, unless the application's hand-over timeout is zero.
+    /// Starts or continues a hand-over, and returns true. Returns false if the member has no
+    /// application or its hand-over timeout is zero; the caller must then make the node leave at
+    /// once.
     pub(super) fn hand_over(&mut self, index: usize) -> bool {
         let Some(all) = &mut self.applications else { return false };
         let timeout = all.of(index).behaviour.hand_over_timeout;
@@ -285,6 +302,7 @@ impl Simulation {
         };
         let (member, time) = (&members[index], *time);
         let Some(node) = member.node.as_deref() else { return Ok(()) };
+        // Check the replica counts and the hand-over that have ended since the last step.
         for (id, count) in std::mem::take(&mut all.of(index).replica_counts) {
             all.holders.check_replicas(members, index, id, count)?;
         }
@@ -297,7 +315,7 @@ impl Simulation {
         {
             drain.check(&all.holders, (members, index), &all.running[index].peers_seen)?;
         }
-        // Only a late subscriber needs this, so skip the scan of all members otherwise.
+        // Only a late subscriber uses `has_disks`, so the others skip the scan of all members.
         let is_late = all.running.get(index).is_some_and(|it| it.subscriber.is_late());
         let has_disks = is_late && all.running.iter().any(|it| it.disk.is_used());
         let Running { behaviour, subscriber, values, disk, audit_at, offered_at_start, .. } =
@@ -318,17 +336,21 @@ impl Simulation {
         let elapsed = Duration::from_nanos(time);
         let has_subscribed = behaviour.subscribes_at.is_none_or(|at| at <= elapsed);
         if has_subscribed && !behaviour.stalled.contains(&elapsed) {
+            // A node that forgets a sender can no longer say how old that sender's messages are.
+            // Track which offered messages this happens to, because the subscriber may then read a
+            // gap for them although they predate its subscription.
             if behaviour.is_after_rest {
                 let node_at = |index: usize| members[index].node.as_deref();
+                // The subscription begins in this step: `update_late` has not been called yet.
                 if !subscriber.is_late() {
                     let ids = |index| checker.sent.keys().map(move |id| (index, *id));
                     *offered_at_start =
                         (0..members.len()).filter(|other| *other != index).flat_map(ids).collect();
                     offered_at_start
-                        .retain(|(at, id)| node_at(*at).is_some_and(|it| it.offers(*id)));
+                        .retain(|(holder, id)| node_at(*holder).is_some_and(|it| it.offers(*id)));
                 }
-                let is_forgotten = |(at, id): &mut (usize, MessageId)| {
-                    node_at(*at).is_some_and(|holder| !holder.knows_sender(id.origin))
+                let is_forgotten = |(holder, id): &mut (usize, MessageId)| {
+                    node_at(*holder).is_some_and(|it| !it.knows_sender(id.origin))
                 };
                 let forgotten = offered_at_start.extract_if(.., is_forgotten);
                 subscriber.undatable.extend(forgotten.map(|(_, id)| id));
@@ -342,8 +364,8 @@ impl Simulation {
             };
             let now = member.now(time);
             subscriber.read(node, now, filter.as_ref(), *keeps_items, &checker.sent, log)?;
-            let resumed = checker.resumed.get(&member.id).copied().unwrap_or(0);
-            subscriber.check_delay(node, time, resumed, is_audit)?;
+            let resumed_at = checker.resumed.get(&member.id).copied().unwrap_or(0);
+            subscriber.check_delay(node, time, resumed_at, is_audit)?;
         }
         if is_audit && self.config.spreading.repair {
             all.holders.check_unshared(members, index)?;

@@ -29,7 +29,8 @@ impl Simulation {
             }
             Life::Paused => {
                 member.buffer(from, bytes);
-                // Record a drop in case the node never resumes and reads its buffer.
+                // The node may never resume and read its buffer. Record a drop now, so that a
+                // missed message has a cause in that case.
                 self.on_drop(ends, bytes, Cause::Down);
             }
             Life::Waiting | Life::Crashed | Life::Left => self.on_drop(ends, bytes, Cause::Down),
@@ -65,8 +66,8 @@ impl Simulation {
         if accepted {
             self.report_accepted(index, bytes);
         }
-        // A restarted node rejects datagrams from sessions that predate the restart. Attribute
-        // those to the outage.
+        // A restarted node rejects datagrams from sessions that predate the restart. Record such a
+        // datagram as dropped because the node was down.
         let member = &self.members[index];
         let rejected = |node: &Node| !node.last_datagram_was_in_session();
         if member.starts > 1 && member.node.as_deref().is_some_and(rejected) {

@@ -1,4 +1,7 @@
 //! The send path: from a node's output through checks and capture into the network.
+//!
+//! The *tap* records datagrams for the playground, the *capture* records them as a pcapng file, and
+//! the *eavesdropper* records them to replay them later. Each is optional.
 
 use super::pcapng::Capture;
 use super::virtual_network::node_at;
@@ -10,7 +13,8 @@ impl Simulation {
     pub(super) fn send_datagrams(&mut self, index: usize) {
         let Self { members, out, checker, network, queue, eavesdropper, at: time, .. } = self;
         let (from, nodes) = (members[index].id, members.len() as u32);
-        let mut failed = Vec::new();
+        let mut failed_datagrams = Vec::new();
+        // If the playground is watching, the node has described each datagram, in order.
         let observed = out.observer.as_mut().map(|it| std::mem::take(&mut it.datagrams));
         let mut observed = observed.into_iter().flatten();
         if let Some(tap) = &mut self.tap {
@@ -37,16 +41,17 @@ impl Simulation {
                 datagram.delay = intact.map(|it| it.delay);
                 tap.departures.push(Departure { number, from, datagram });
             }
-            // The tap reports these as sent, because a later action drops them in flight.
+            // A script may drop a datagram by its number. This comes after the tap, because the
+            // playground shows the datagram as sent normally until the user's action drops it.
             let decision =
-                if network.doomed.contains(&number) { Err(Cause::Lost) } else { decision };
+                if network.scripted_drops.contains(&number) { Err(Cause::Lost) } else { decision };
             let failure = match &mut self.paths {
                 Some(paths) => paths.send(*time, (from, to), bytes, &decision, queue),
                 None => decision.as_ref().err().copied(),
             };
             let is_corrupt = decision.as_ref().is_ok_and(|it| it.changed.is_some());
             if let Some(cause) = failure.or(is_corrupt.then_some(Cause::Lost)) {
-                failed.push((to, bytes.to_vec(), cause));
+                failed_datagrams.push((to, bytes.to_vec(), cause));
             }
             if let Some(capture) = &mut self.capture {
                 let ends = (self.addresses.of(from), self.addresses.of(to));
@@ -64,7 +69,7 @@ impl Simulation {
             }
         }
         out.clear();
-        for (to, bytes, cause) in failed {
+        for (to, bytes, cause) in failed_datagrams {
             self.on_drop((from, to), &bytes, cause);
         }
     }

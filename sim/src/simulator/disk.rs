@@ -16,7 +16,8 @@ pub(super) struct Disk {
     /// The index in the node's store of the first entry of `messages`.
     first: u64,
     messages: VecDeque<Vec<u8>>,
-    /// The retained values that precede `first`, each with its index.
+    /// The retained values whose index in the store is below `first`, each with that index. They
+    /// are kept separately because they outlive the eviction of the messages around them.
     retained: Vec<(u64, Vec<u8>)>,
 }
 

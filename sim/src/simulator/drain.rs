@@ -45,15 +45,18 @@ impl Drain {
         (self.reported_lost, self.peers) = (Some(node.unshared().collect()), node.links());
     }
 
+    /// Whether the handover has ended, so that it can be checked.
     pub(super) fn is_over(&self) -> bool {
         self.reported_lost.is_some()
     }
 
-    /// Checks every held message that a running peer lacks. Either the node reported it as possibly
-    /// lost, or it is stored by a node that was not yet stopping, which becomes responsible for it.
+    /// Checks every message in `held` that a running peer lacks. The leaving node must have
+    /// reported the message as possibly lost, unless a node that was not stopping when the handover
+    /// began has stored it. That node is then responsible for passing it on.
     ///
-    /// Only peers in `peers_seen`, those that the node has ever seen alive, count. Messages that
-    /// anti-entropy no longer offers, such as evicted ones, are exempt.
+    /// A peer counts only if it is in `peers_seen`, which lists the peers that the leaving node has
+    /// ever seen alive. Messages that anti-entropy no longer offers, such as evicted ones, are
+    /// exempt.
     pub(super) fn check(
         &self,
         holders: &Holders,

@@ -20,8 +20,9 @@ impl Simulation {
             () => cause,
         };
         inspect::messages(bytes, |id, is_request| {
-            // If a request fails, it is the requester that misses the message. `Cause::Down`
-            // describes the receiver, so it is not recorded for the requester.
+            // If a request for a message is dropped, the node that misses the message is the
+            // datagram's sender, not its receiver. `Cause::Down` would wrongly say that this sender
+            // was down, so that case is not recorded.
             if is_request && cause == Cause::Down {
                 return;
             }

@@ -30,8 +30,11 @@ pub type Recorded = (u32, u32, Arc<[u8]>);
 
 #[derive(Debug, Default)]
 pub(super) struct Eavesdropper {
+    /// The latest datagrams, oldest first.
     recent: VecDeque<Recorded>,
+    /// Every [`SAMPLE_INTERVAL`]th datagram, oldest first. It reaches further back than `recent`.
     sample: VecDeque<Recorded>,
+    /// The number of datagrams seen so far.
     observed: u64,
     /// The traffic at each of the eavesdropper's addresses, by node index.
     balance: BTreeMap<u32, Balance>,
@@ -114,7 +117,8 @@ impl Eavesdropper {
     }
 }
 
-/// Calls `receive`, and returns whether the node accepted the datagram and it contained frames.
+/// Calls `receive`, and returns whether the datagram contained frames and the node accepted it. The
+/// datagram counts as accepted if none of the node's counters of dropped datagrams rose.
 pub(super) fn receive_checked(
     node: &mut Node,
     bytes: &[u8],

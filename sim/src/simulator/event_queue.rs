@@ -4,9 +4,9 @@
 //! locality, which dominates the run time of large networks. The node order is reversed at some
 //! instants so that no node is always first.
 //!
-//! Events are bucketed by time (R. Brown, "Calendar queues", 1988), and a bucket is sorted when it
-//! becomes current. Short datagrams are stored together in their bucket, because allocating each
-//! would scatter the heap.
+//! Events are grouped into *buckets*, each a fixed period of time (R. Brown, "Calendar queues",
+//! 1988). A bucket is sorted only when it becomes current. The bytes of short datagrams share one
+//! buffer in their bucket, because allocating each separately would scatter them over the heap.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -23,7 +23,8 @@ const BUCKET_BITS: u32 = 16;
 /// Buckets with fewer events than this do not reuse the spare buffer.
 const LARGE_BUCKET: usize = 1_000;
 
-/// The longest datagram that is stored in its bucket. Longer ones are freed as they arrive.
+/// The longest datagram that is stored in its bucket's buffer. A longer datagram has its own
+/// allocation, which is freed as soon as the datagram arrives.
 pub(super) const SHORT_BYTES_MAX: usize = 256;
 
 /// A scheduled event. Each has a unique `sequence`, so ordering never compares the `event` field.
@@ -64,7 +65,8 @@ struct Bucket {
 
 impl Bucket {
     fn push(&mut self, entry: Entry, spare: &mut Self) {
-        // A large bucket that is full moves into the spare buffer, to avoid repeated reallocation.
+        // If a large bucket is about to reallocate and the spare buffer has more room, move the
+        // entries into the spare buffer instead. This avoids growing step by step.
         let is_full = self.entries.len() == self.entries.capacity();
         if is_full && (LARGE_BUCKET..spare.entries.capacity()).contains(&self.entries.len()) {
             spare.entries.append(&mut self.entries);
@@ -143,12 +145,12 @@ impl EventQueue {
         }
         let (sorted, added) =
             (self.current.entries.last(), self.added.peek().map(|Reverse(added)| added));
-        let is_added = sorted.is_none_or(|sorted| added.is_some_and(|added| added < sorted));
-        let next = if is_added { added } else { sorted };
+        let added_is_first = sorted.is_none_or(|sorted| added.is_some_and(|added| added < sorted));
+        let next = if added_is_first { added } else { sorted };
         if next?.at > until {
             return None;
         }
-        let next = if is_added {
+        let next = if added_is_first {
             self.added.pop().map(|Reverse(next)| next)
         } else {
             self.current.entries.pop()
@@ -157,8 +159,8 @@ impl EventQueue {
     }
 }
 
-/// Keeps the larger of the `finished` and `spare` buffers as the new spare. Also shrinks `current`,
-/// which could otherwise retain the capacity of the largest bucket forever.
+/// Keeps the larger of the `finished` and `spare` buffers as the new spare. Also shrinks `current`:
+/// it may have taken over a far larger spare buffer, whose capacity would otherwise never be freed.
 fn recycle<T>(current: &mut Vec<T>, mut finished: Vec<T>, spare: &mut Vec<T>) {
     current.shrink_to(LARGE_BUCKET.max(2 * current.len()));
     if finished.capacity() > spare.capacity() {
@@ -167,8 +169,9 @@ fn recycle<T>(current: &mut Vec<T>, mut finished: Vec<T>, spare: &mut Vec<T>) {
     }
 }
 
-/// Maps a node index to its rank among the events at time `at`. The order is reversed at about half
-/// of all instants. The function is its own inverse.
+/// Maps a node index to its rank among the events at time `at`. The order is reversed if `at` has
+/// an odd number of set bits, as about half of all instants do. Applying the function to a rank
+/// gives the index back.
 fn node_order(at: u64, index: u32) -> u32 {
     if at.count_ones().is_multiple_of(2) { index } else { !index }
 }

@@ -49,7 +49,7 @@ pub struct Experiment {
     pub interval: Duration,
     /// The maximum number of copies of a message that a node may send on each link.
     pub relays: u8,
-    /// The broadcast settings of every node.
+    /// The broadcast settings of every node, such as the strategy and whether repair is on.
     pub spreading: Spreading,
     /// The one-way latency of a link, before faults.
     pub latency: Duration,
@@ -181,7 +181,8 @@ impl Experiment {
         options.hop_times = Arc::clone(&self.hop_times);
         options.spreading = self.spreading;
         options.checks = Checks::Deliveries;
-        // Raise the limit, as the launcher does, because a hub may exceed the default.
+        // A hub may have more neighbours than the default limit allows. Raise the limit to twice
+        // the largest degree, as the launcher does.
         let neighbours_max = workload.limits.neighbours_max.max(degree_max.unwrap_or(0) * 2);
         options.limits = Arc::new(Limits { neighbours_max, ..workload.limits.clone() });
         let mut simulation = match &workload.hosts {
@@ -193,7 +194,7 @@ impl Experiment {
         simulation.set_node_options(workload.effective_options());
         simulation.set_regions(workload.regions.clone());
         workload.non_relaying.iter().for_each(|node| simulation.set_relaying(*node, false));
-        simulation.network.doomed = script::dropped(&workload.script).collect();
+        simulation.network.scripted_drops = script::dropped(&workload.script).collect();
         simulation.set_faults(incidents::everywhere(self.effect));
         Running::new(self, workload, simulation)
     }

@@ -16,11 +16,11 @@ const TEXT: &str = "one of many";
 #[derive(Debug)]
 pub(super) struct Feed {
     /// The number of messages left.
-    texts: u32,
+    remaining: u32,
     /// The length of each random payload; `None` for [`TEXT`].
     bytes: Option<usize>,
     /// The time at which the node began to wait for its send window.
-    since: u64,
+    waiting_since: u64,
 }
 
 impl Simulation {
@@ -40,7 +40,7 @@ impl Simulation {
         let index = node as usize - 1;
         self.feeds.remove(&index);
         if texts > 0 && self.life(node) == Life::Up {
-            self.feeds.insert(index, Feed { texts, bytes, since: self.at });
+            self.feeds.insert(index, Feed { remaining: texts, bytes, waiting_since: self.at });
             self.offer(index);
         }
     }
@@ -62,8 +62,8 @@ impl Simulation {
         let now = member.now(self.at);
         let node = member.node.as_mut().filter(|_| member.life == Life::Up);
         let window = node.map_or(0, |node| window(node, now));
-        // Querying a closed window starts a timer in the node. Arm it, or the node would mistake
-        // the missed deadline for a pause.
+        // Querying a closed window gives the node a new deadline, so rearm its timer. Otherwise the
+        // node would be ticked late, and conclude that it had been paused.
         self.arm(index);
         window
     }
@@ -79,9 +79,9 @@ impl Simulation {
         // Take the feed out of the map first, because sending re-enters this function.
         let Some(mut feed) = self.feeds.remove(&index) else { return };
         let node = self.members[index].id.0;
-        self.held_up = self.held_up.max(Duration::from_nanos(self.at - feed.since));
+        self.held_up = self.held_up.max(Duration::from_nanos(self.at - feed.waiting_since));
         let length = feed.bytes.unwrap_or(TEXT.len());
-        while feed.texts > 0 && self.send_window_for(node, length) > 0 {
+        while feed.remaining > 0 && self.send_window_for(node, length) > 0 {
             let sent = match feed.bytes {
                 None => self.send(node, TEXT, 1),
                 Some(bytes) => {
@@ -93,10 +93,10 @@ impl Simulation {
             if sent.is_err() {
                 return;
             }
-            feed.texts -= 1;
-            feed.since = self.at;
+            feed.remaining -= 1;
+            feed.waiting_since = self.at;
         }
-        if feed.texts > 0 {
+        if feed.remaining > 0 {
             self.feeds.insert(index, feed);
         }
     }
@@ -105,7 +105,7 @@ impl Simulation {
     pub(super) fn on_resume(&mut self, index: usize) {
         self.checker.resumed.insert(self.members[index].id, self.at);
         if let Some(feed) = self.feeds.get_mut(&index) {
-            feed.since = self.at;
+            feed.waiting_since = self.at;
         }
     }
 }

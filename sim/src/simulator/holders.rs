@@ -1,8 +1,11 @@
 //! Checks what a node reports about replicas against what the other nodes really stored.
 //!
-//! A *holder* is a node that has stored a message, and a message is *unshared* if only its origin
-//! has. A *member* is the simulated machine that a node runs on. Its ID equals the node's number,
-//! unless the scenario runs it under another node's number.
+//! - A *holder* is a node that has stored a message.
+//! - A message is *unshared* if its origin is its only holder.
+//! - A node *knows* a message if it has recorded the id, whether it stored the message or refused
+//!   it as too long.
+//! - A *member* is the simulated machine that a node runs on. Its ID equals the node's number,
+//!   unless the scenario runs it under another node's number.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +17,7 @@ use super::member::Member;
 #[derive(Debug, Default)]
 pub(super) struct Holders {
     /// For each message, the nodes that knew it when they stopped, as `(member ID, node number)`.
-    ended: BTreeMap<MessageId, BTreeSet<(NodeId, NodeId)>>,
+    known_at_exit: BTreeMap<MessageId, BTreeSet<(NodeId, NodeId)>>,
     /// The length of each message. A node that knows a message has stored it unless it is too long.
     bytes: BTreeMap<MessageId, usize>,
     /// For each member index, the member's own messages that no other member had at the last check.
@@ -34,15 +37,15 @@ impl Holders {
     /// Records which of the `sent` messages a node knew when it stopped.
     pub(super) fn on_end(&mut self, member: &Member, sent: impl Iterator<Item = MessageId>) {
         for id in sent.filter(|id| knows(member, *id, &self.stamps)) {
-            self.ended.entry(id).or_default().insert((member.id, member.number));
+            self.known_at_exit.entry(id).or_default().insert((member.id, member.number));
         }
     }
 
     /// Returns `(member ID, node number)` for each node that has stored or refused a message.
     fn knowing(&self, members: &[Member], id: MessageId) -> impl Iterator<Item = (NodeId, NodeId)> {
         let running = members.iter().filter(move |member| knows(member, id, &self.stamps));
-        let ended = self.ended.get(&id).into_iter().flatten().copied();
-        running.map(|member| (member.id, member.number)).chain(ended)
+        let exited = self.known_at_exit.get(&id).into_iter().flatten().copied();
+        running.map(|member| (member.id, member.number)).chain(exited)
     }
 
     /// Like [`Holders::knowing`], without those that refused it.
@@ -61,7 +64,8 @@ impl Holders {
         self.knowing(members, id).any(|(_, holder_number)| holder_number == number)
     }
 
-    /// Checks that at least `count` other nodes stored a message.
+    /// Checks the replica `count` that the member at `index` reported for a message: at least that
+    /// many other nodes must really have stored the message.
     pub(super) fn check_replicas(
         &self,
         members: &[Member],
@@ -78,8 +82,8 @@ impl Holders {
         Ok(())
     }
 
-    /// Checks that a node reports as unshared each stored message that it accepted and no other
-    /// member stored.
+    /// Checks that a node reports all its unshared messages: those that it sent itself, that it
+    /// still stores, and that no other member has stored.
     pub(super) fn check_unshared(
         &mut self,
         members: &[Member],

@@ -138,6 +138,7 @@ pub(super) struct Packet {
     /// The datagram that the packet is part of; `None` if another of its packets was lost.
     datagram: Option<DatagramKey>,
     bytes: u32,
+    /// Whether this is the datagram's last fragment, with which the datagram arrives.
     is_last: bool,
 }
 
@@ -146,9 +147,11 @@ pub(super) struct Packet {
 pub(super) struct Paths {
     hosts: Hosts,
     /// Each host and its queues, indexed by node number. Grows when a node first sends or receives.
-    ends: Vec<HostState>,
+    host_states: Vec<HostState>,
+    /// The contents of the datagrams in transit. Packets carry only a key to them.
     intact: IntactDatagrams,
-    /// The longest uplink queueing plus both hosts' `delay` so far, in nanoseconds.
+    /// The longest time so far that a datagram spent in an uplink queue and in the `Host::delay` of
+    /// its sender and receiver, in nanoseconds.
     longest_transit: u64,
     /// The longest downlink queueing so far, in nanoseconds.
     longest_downlink_wait: u64,
@@ -187,10 +190,10 @@ impl Simulation {
     /// If the simulation is not [on hosts](Simulation::on_hosts), the MTU is below 68, or the loss
     /// is not between 0 and 1.
     pub fn set_hosts(&mut self, change: impl FnOnce(&mut Hosts)) {
-        let Paths { hosts, ends, .. } =
+        let Paths { hosts, host_states, .. } =
             &mut **self.paths.as_mut().expect("the simulation is on hosts");
         change(hosts);
-        (0..).zip(ends).for_each(|(node, end)| end.host = hosts.host_of(node));
+        (0..).zip(host_states).for_each(|(node, state)| state.host = hosts.host_of(node));
         assert!(hosts.mtu >= MTU_MIN, "the MTU must be at least {MTU_MIN}");
         assert!((0.0..=1.0).contains(&hosts.packet_loss), "the loss must be from 0 to 1");
     }
@@ -199,10 +202,10 @@ impl Simulation {
     /// [on hosts](Simulation::on_hosts).
     #[must_use]
     pub fn host_traffic(&self, node: u32) -> HostTraffic {
-        let end = self.paths.as_ref().and_then(|paths| paths.ends.get(node as usize));
-        end.map_or_else(HostTraffic::default, |end| HostTraffic {
-            uplink: end.uplink.traffic,
-            downlink: end.downlink.traffic,
+        let state = self.paths.as_ref().and_then(|paths| paths.host_states.get(node as usize));
+        state.map_or_else(HostTraffic::default, |state| HostTraffic {
+            uplink: state.uplink.traffic,
+            downlink: state.downlink.traffic,
         })
     }
 
@@ -225,7 +228,7 @@ impl Paths {
     fn new(seed: u64) -> Self {
         Self {
             hosts: Hosts::default(),
-            ends: Vec::new(),
+            host_states: Vec::new(),
             intact: IntactDatagrams::default(),
             longest_transit: 0,
             longest_downlink_wait: 0,
@@ -240,17 +243,19 @@ impl Paths {
     }
 
     /// The state of a node's host, which is created on first use.
-    fn end(&mut self, node: NodeId) -> &mut HostState {
-        let new = self.ends.len() as u32..=node.0;
-        self.ends.extend(
+    fn host_state(&mut self, node: NodeId) -> &mut HostState {
+        let new = self.host_states.len() as u32..=node.0;
+        self.host_states.extend(
             new.map(|node| HostState { host: self.hosts.host_of(node), ..HostState::default() }),
         );
-        &mut self.ends[node.0 as usize]
+        &mut self.host_states[node.0 as usize]
     }
 
-    /// Sends a datagram, and schedules its packets at the receiver's downlink. `decision` is an
-    /// error if the network loses the datagram, which then still occupies the uplink. Returns why
-    /// the datagram fails, unless all packets reach the downlink.
+    /// Sends a datagram, and schedules its packets at the receiver's downlink. Returns why the
+    /// datagram fails, or `None` if all its packets reach the downlink.
+    ///
+    /// `decision` is an error if the network loses the datagram. A lost datagram still occupies the
+    /// uplink.
     pub(super) fn send(
         &mut self,
         now: u64,
@@ -259,12 +264,13 @@ impl Paths {
         decision: &Result<Decision, Cause>,
         events: &mut EventQueue,
     ) -> Option<Cause> {
-        let (sender, receiver) = (self.end(from).host, self.end(to).host);
+        let (sender, receiver) = (self.host_state(from).host, self.host_state(to).host);
         let sizes = packet_sizes(bytes.len(), self.hosts.mtu);
         let count = sizes.len();
         let is_filtered = count > 1 && self.hosts.drop_fragments;
-        let uplink = &mut self.ends[from.0 as usize].uplink;
+        let uplink = &mut self.host_states[from.0 as usize].uplink;
         let dropped_before = uplink.traffic.dropped_packets;
+        // Returns the departure time and size of a packet that is neither dropped nor lost.
         let survives = |size| {
             let departure = uplink.add(now, size, sender.uplink)?;
             let is_lost = is_filtered || self.rng.random_bool(self.hosts.packet_loss);
@@ -299,7 +305,7 @@ impl Paths {
         to: NodeId,
         packet: &Packet,
     ) -> Option<(Option<u64>, NodeId, Vec<u8>)> {
-        let HostState { host, downlink, .. } = self.end(to);
+        let HostState { host, downlink, .. } = self.host_state(to);
         let arrival = downlink.add(now, packet.bytes as usize, host.downlink);
         self.longest_downlink_wait =
             self.longest_downlink_wait.max(arrival.map_or(0, |at| at - now));
@@ -385,9 +391,9 @@ mod tests {
         let (times, paths) = arrivals(Hosts { host, ..Hosts::default() }, &[2, 3, 4], bytes);
         // Uplink, path and downlink take 1 ms each. The downlink's queue holds only two packets.
         assert_eq!(times, [3_000, 4_000]);
-        let received = paths.ends[1].downlink.traffic;
+        let received = paths.host_states[1].downlink.traffic;
         assert_eq!((received.bytes, received.dropped_packets), (2_000, 1));
-        assert_eq!(paths.ends[4].uplink.traffic.bytes, 1_000);
+        assert_eq!(paths.host_states[4].uplink.traffic.bytes, 1_000);
     }
 
     #[test]

@@ -1,7 +1,10 @@
 //! The protocol invariants checked after every step, and the records needed to check them.
 //!
-//! A *member* is the simulated machine that a node runs on, and its *start count* tells its
-//! restarts apart. Times of type `u64` are virtual nanoseconds since the start of the simulation.
+//! - A *member* is the simulated machine that a node runs on. Its *start count* tells the
+//!   successive nodes on it apart.
+//! - A node *accepts* a message when it takes the message from its application for broadcast, and
+//!   *delivers* a message when the first copy arrives.
+//! - Times of type `u64` are virtual nanoseconds since the start of the simulation.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
@@ -54,11 +57,13 @@ pub(super) struct Sent {
     pub(super) payload: Payload,
     pub(super) bytes: usize,
     pub(super) topic: Topic,
+    /// `None` unless the message is a retained one.
     pub(super) effect: Option<ValueEffect>,
     /// The send time by the origin's wall clock.
     pub(super) sent_at: Wall,
     /// The time of the message's order stamp.
     pub(super) stamp_time: u64,
+    /// The maximum number of copies that a node may send on each link.
     relays: u8,
     /// The time of its latest delivery to any member.
     pub(super) last_at: u64,
@@ -104,7 +109,8 @@ impl Payload {
     }
 }
 
-/// The first delivery of a message to a member. A delivery after a restart updates only `start`.
+/// The first delivery of a message to a member. If the message is delivered again after a restart,
+/// only `start` changes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Receipt {
     pub(super) at: u64,
@@ -161,13 +167,16 @@ pub(super) struct Checker {
     pub(super) sent: BTreeMap<MessageId, Sent>,
     /// Whether faults make nodes duplicate or corrupt their datagrams, so that copies cannot be
     /// counted.
-    pub(super) nodes_tamper: bool,
+    pub(super) nodes_duplicate_or_corrupt: bool,
+    /// Whether the run began with the flood strategy, whose copies per link are limited.
     is_flood: bool,
     /// Whether any retained message has been sent.
     pub(super) has_values: bool,
     /// The longest suspicion timeout of any node.
     pub(super) suspect_after: Duration,
-    /// The number of messages delivered to live members, summed over those members.
+    /// The number of (message, live member) pairs in which the member has received the message
+    /// since its latest start. All messages are everywhere when this equals messages times live
+    /// members.
     pub(super) held: u64,
     /// The time of the last datagram received, keyed by sender and receiver.
     last_received_at: HashMap<(NodeId, NodeId), u64>,
@@ -185,7 +194,7 @@ impl Checker {
             checks,
             addresses,
             sent: BTreeMap::new(),
-            nodes_tamper: false,
+            nodes_duplicate_or_corrupt: false,
             is_flood: strategy == StrategyChoice::default(),
             has_values: false,
             suspect_after: Timing::default().suspect_after,
@@ -326,6 +335,7 @@ impl Checker {
         let Some(first) = info.paths.first() else {
             return self.violated(at, member.id, format!("{id} has no path"));
         };
+        // The path ends with this node, so the sender is the last entry but one.
         let from = first.path.iter().rev().nth(1).copied().flatten();
         if from != Some(sender) || first.hops != hops {
             self.violated(
@@ -361,8 +371,9 @@ impl Checker {
         (from, to): (usize, NodeId),
         bytes: &[u8],
     ) {
-        // A node that delays datagrams ticks for each of them, which is not a busy loop. Each
-        // datagram sent therefore discounts two ticks.
+        // A node whose fault injector delays datagrams ticks once more for each of them. That is
+        // not a busy loop, so each datagram sent takes two ticks off the count that `on_tick`
+        // checks.
         members[from].ticks = members[from].ticks.saturating_sub(2);
         if self.checks != Checks::All {
             return;
@@ -374,7 +385,7 @@ impl Checker {
             );
             self.violated(at, members[from].id, what);
         }
-        if self.nodes_tamper {
+        if self.nodes_duplicate_or_corrupt {
             return;
         }
         // A node that has not started yet counts as being in its first incarnation.
@@ -395,7 +406,8 @@ impl Checker {
             if rumor.repaired || !self.is_flood {
                 return;
             }
-            // The count starts again when the sender restarts.
+            // The count starts again when the sender restarts. Each incarnation of the receiver is
+            // allowed its own `relays` copies.
             let link = (from.id, from.starts, to.0);
             let copies = sent.copies.entry(link).or_default();
             *copies += 1;
@@ -410,7 +422,7 @@ impl Checker {
         }
     }
 
-    /// Checks a node between two inputs.
+    /// Runs the node's own consistency check, between two inputs.
     pub(super) fn after_step(&mut self, at: u64, member: &Member) {
         let Some(node) = member.node.as_ref().filter(|_| self.checks == Checks::All) else {
             return;
@@ -420,8 +432,10 @@ impl Checker {
         }
     }
 
-    /// Records that a member received a datagram. A reply counts for both directions, because the
-    /// member cannot distinguish the last replies on a broken link from replies on a slow one.
+    /// Records when a link last carried a datagram, for [`Checker::check_waits`].
+    ///
+    /// A reply is recorded for both directions. Its receiver must assume that the link works both
+    /// ways, because the last replies on a broken link look just like replies on a slow link.
     pub(super) fn on_receive(&mut self, at: u64, from: NodeId, to: NodeId, bytes: &[u8]) {
         if self.checks == Checks::All {
             self.last_received_at.insert((from, to), at);
@@ -432,9 +446,9 @@ impl Checker {
         }
     }
 
-    /// Checks, before a node's next input, that a broken link does not block senders for longer
-    /// than the suspicion timeout. A link counts as broken while at least one direction carries
-    /// nothing.
+    /// Checks that flow control does not wait for acknowledgements on a broken link for longer than
+    /// the suspicion timeout. A link counts as broken while at least one direction carries nothing.
+    /// Call this before each input to the node.
     pub(super) fn check_waits(&mut self, at: u64, member: &Member) {
         let Some(node) = member.node.as_ref().filter(|_| self.checks == Checks::All) else {
             return;
@@ -442,6 +456,7 @@ impl Checker {
         let (me, timeout) = (member.id, self.suspect_after);
         for peer in node.awaited() {
             let Some(other) = node_at(peer.addr) else { continue };
+            // The link last worked both ways at the earlier of its two latest receptions.
             let last_worked = self
                 .last_received_at
                 .get(&(me, other))
@@ -460,7 +475,9 @@ impl Checker {
         }
     }
 
-    /// Checks that a node accepted each message once, even if it has no subscriber.
+    /// Checks that a node counted no message as delivered twice: its counter must not exceed the
+    /// number of messages that it knows or may have forgotten. Unlike the check in
+    /// [`Checker::on_event`], this also works for a node that emits no delivery events.
     pub(super) fn check_accepted_once(&mut self, at: u64, member: &Member) {
         let Some(node) = &member.node else { return };
         let knew = |(id, sent): &(&MessageId, &Sent)| {

@@ -36,7 +36,7 @@ pub enum Life {
     Left,
 }
 
-/// A simulated host. It outlives the nodes that run on it.
+/// A simulated machine. It outlives the nodes that run on it.
 #[derive(Debug)]
 pub(super) struct Member {
     pub(super) id: NodeId,
@@ -78,6 +78,7 @@ pub(super) struct Member {
     /// The receive buffer: unread datagrams, each with its sender's index.
     pub(super) buffer: VecDeque<(u32, Vec<u8>)>,
     pub(super) buffered_bytes: usize,
+    /// Whether an event that reads the receive buffer is already in the queue.
     pub(super) drain_scheduled: bool,
     /// The second of virtual time in which its timer last fired.
     pub(super) tick_second: u64,
@@ -133,8 +134,8 @@ impl Member {
 
     /// When its node or its fault injector must next run, in the simulation's time.
     pub(super) fn due(&self) -> Option<u64> {
-        let held_back = self.faults.as_ref().and_then(|faults| faults.deadline());
-        let deadline = Monotonic::earliest([self.node.as_ref()?.deadline(), held_back])?;
+        let delayed_datagram_due = self.faults.as_ref().and_then(|faults| faults.deadline());
+        let deadline = Monotonic::earliest([self.node.as_ref()?.deadline(), delayed_datagram_due])?;
         Some(deadline.0.saturating_sub(self.clock_offset_ns))
     }
 

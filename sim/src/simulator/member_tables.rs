@@ -1,4 +1,7 @@
 //! Follows the member table of each node, and checks its events and its convergence.
+//!
+//! A *member table* is a node's list of all nodes in the cluster. In this file, an [`Entry`] is one
+//! row of such a table, and a [`Member`] is the simulated machine that a node runs on.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,6 +26,7 @@ pub(super) struct TableReader {
 }
 
 impl TableReader {
+    /// Records an event, and checks that it may follow the previous event about the same node.
     fn on_event(&mut self, event: Event) -> Result<(), String> {
         use EventKind::{Failed, Forgotten, Joined, Left, Updated};
         let (node, kind) = (event.member.node, event.kind);
@@ -83,9 +87,14 @@ impl Simulation {
         self.table_readers.get(&NodeId(node)).map_or(&[], |reader| &reader.history)
     }
 
-    /// Describes the first error in a member table. Each must show every node that is connected to
-    /// its own as that node shows itself, and no stopped node as alive. Its reader must agree with
-    /// it. Not a stable API.
+    /// Describes the first error in a member table, if any. Not a stable API.
+    ///
+    /// For each table in the connected part of the network:
+    ///
+    /// - Its entry for each connected node must equal that node's entry for itself.
+    /// - It must show no stopped node as alive.
+    /// - The events that it emitted must add up to its contents.
+    /// - It must call itself complete if every live node keeps a table and several are connected.
     #[doc(hidden)]
     #[must_use]
     pub fn inaccurate_table(&self) -> Option<String> {
@@ -94,6 +103,7 @@ impl Simulation {
             let alive = table.members.into_iter().filter(|it| it.state == State::Alive);
             Some((member.id, (Vec::from_iter(alive), table.is_complete)))
         };
+        // For each node with a table: the entries that are alive, and whether it is complete.
         let tables: BTreeMap<NodeId, _> = self.alive().filter_map(live_entries).collect();
         let first = *tables.keys().next()?;
         let adjacent =
@@ -103,11 +113,15 @@ impl Simulation {
         let connected = || tables.iter().filter(|(node, _)| hops[node.0 as usize - 1].is_some());
         let entry = |entries: &[Entry], node| {
             let found = entries.binary_search_by_key(&node, |it| it.node).ok();
-            found.map(|at| entries[at].clone())
+            found.map(|index| entries[index].clone())
         };
-        let own: Vec<_> = connected().map(|(node, (it, _))| (*node, entry(it, *node))).collect();
+        // What each connected node shows about itself.
+        let own_entries: Vec<_> =
+            connected().map(|(node, (it, _))| (*node, entry(it, *node))).collect();
         connected().find_map(|(node, (entries, is_complete))| {
-            if let Some((other, own)) = own.iter().find(|(it, own)| entry(entries, *it) != *own) {
+            if let Some((other, own)) =
+                own_entries.iter().find(|(it, own)| entry(entries, *it) != *own)
+            {
                 let shown = entry(entries, *other);
                 return Some(format!("node {node} shows node {other} as {shown:?}, not {own:?}"));
             }
@@ -117,14 +131,14 @@ impl Simulation {
             if self.table_readers.get(node).is_some_and(|reader| !reader.alive().eq(entries)) {
                 return Some(format!("the events of node {node} differ from its member table"));
             }
-            let must_be_complete = own.len() > 1 && tables.len() == self.alive().count();
+            let must_be_complete = own_entries.len() > 1 && tables.len() == self.alive().count();
             (must_be_complete && !is_complete)
                 .then(|| format!("the table of node {node} is incomplete"))
         })
     }
 }
 
-/// Tags a node with the count of its starts. Some nodes also get a large tag.
+/// Tags a node with the count of its starts. One start in seven also gets a large tag.
 pub(super) fn tag_start(node: &mut Node, member: &Member) {
     let padding = if (member.id.0 + member.starts).is_multiple_of(7) { LARGE_TAG_BYTES } else { 0 };
     let tags = [("start", member.starts.to_string()), ("padding", "x".repeat(padding))];

@@ -32,6 +32,7 @@ pub(super) struct Capture {
 impl Capture {
     pub(super) fn begin() -> Self {
         let mut capture = Self { bytes: Vec::new() };
+        // In little-endian order, the `u32` 1 is major version 1 followed by minor version 0.
         let (byte_order, version, unknown_length) = (0x1a2b_3c4d_u32, 1u32, u64::MAX);
         capture.block(
             SECTION_HEADER_BLOCK,

@@ -1,4 +1,8 @@
 //! Checks that a network has converged after faults have ended.
+//!
+//! A *member* is the simulated machine that a node runs on. A node *offers* a message if
+//! anti-entropy advertises the message to its peers. A node records the ids that it knows as a
+//! limited number of *id ranges*, and must refuse a message that would need one range too many.
 
 use std::time::Duration;
 
@@ -12,9 +16,12 @@ use crate::topology::measure;
 
 impl Simulation {
     /// Describes the first reason why the network has not converged, or returns `None` if it has.
-    /// In a converged network, every live node is reachable, has every message that its neighbours
-    /// hold and the same retained values, has no incomplete message, and has an accurate view of its
-    /// neighbours and, if it keeps a member table, of all members.
+    /// In a converged network, every live node:
+    ///
+    /// - is reachable;
+    /// - has every message that its neighbours hold, and the same retained values;
+    /// - has no incomplete message;
+    /// - has an accurate view of its neighbours and, if it keeps a member table, of all members.
     #[must_use]
     pub fn unrest(&self) -> Option<String> {
         self.inaccurate_view()
@@ -42,20 +49,23 @@ impl Simulation {
     /// without evictions, `None` means that every node has every message.
     #[must_use]
     pub fn lacking(&self) -> Option<String> {
-        let has_message = |sent: &Sent, id, member: &Member| {
+        // Whether a member has a message, or has a valid reason not to have it.
+        let is_satisfied = |sent: &Sent, id, member: &Member| {
             let knows = || member.node.as_ref().is_some_and(|node| node.knows(id));
             let is_too_long = sent.bytes > member.message_bytes_max;
-            // A node may refuse a message that is as old as those it has forgotten, or one for
-            // which it has no id range left. `undelivered` checks that it then reports a gap.
+            // A node may refuse a message that is as old as those it has forgotten, or a message
+            // for which it has no id range left. `undelivered` checks that it then reports a gap.
             let refuses = |node: &Node| {
                 node.is_behind_horizon(id, sent.stamp_time) || node.is_blocked_by_holes(id)
             };
+            // A silent member emits no delivery events, and no member delivers a message that is
+            // too long for it. In both cases, knowing the id is enough.
             sent.is_received_by(member)
                 || ((member.is_silent || is_too_long) && knows())
                 || member.node.as_deref().is_some_and(refuses)
         };
         self.checker.sent.iter().find_map(|(id, sent)| {
-            self.alive().filter(|member| !has_message(sent, *id, member)).find_map(|member| {
+            self.alive().filter(|member| !is_satisfied(sent, *id, member)).find_map(|member| {
                 let can_supply = |holder: &u32| {
                     self.node(*holder).is_some_and(|holder| {
                         let is_blocked = |node| is_blocked_at_start_of_run(node, holder, *id);
@@ -68,23 +78,26 @@ impl Simulation {
         })
     }
 
-    /// Describes the first inaccurate view of a neighbour.
+    /// Describes the first node whose recorded state for a neighbour, such as alive or dead, does
+    /// not match reality.
     fn inaccurate_view(&self) -> Option<String> {
         for member in self.alive() {
             for (peer, state) in links(member) {
                 let is_up = self.member(peer).is_some_and(|peer| peer.life == Life::Up);
-                let works = is_up && !self.is_broken(member.id, peer);
+                let link_works = is_up && !self.is_broken(member.id, peer);
                 let is_accurate = match state {
-                    PeerState::Alive => works,
+                    PeerState::Alive => link_works,
                     // A node with too few links keeps trying to join the peers that it knows of.
-                    PeerState::Joining => !works && self.neighbours(member.id.0).len() < 2,
+                    PeerState::Joining => !link_works && self.neighbours(member.id.0).len() < 2,
                     PeerState::Suspected => false,
                     PeerState::Dead => {
                         !is_up
                             || self.is_unreachable(member.id, peer)
                             || self.has_stale_address(member, peer)
                     }
-                    PeerState::Cut => (is_up && !works) || self.has_stale_address(member, peer),
+                    PeerState::Cut => {
+                        (is_up && !link_works) || self.has_stale_address(member, peer)
+                    }
                     // The link is gone; the peer may have come back elsewhere since.
                     PeerState::Removed => true,
                 };
@@ -184,8 +197,11 @@ impl Simulation {
     }
 }
 
-/// Whether `node` has no id range for the first of the consecutive messages up to `id` that it lacks
-/// and `holder` offers. Messages are fetched in order, so it then gets none of them.
+/// Whether `node` cannot fetch `id` from `holder` because it must refuse an earlier message.
+///
+/// Consider the consecutive messages just before `id` that `node` lacks and `holder` offers.
+/// Messages are fetched in order, so if `node` has no id range left for the first of them, it gets
+/// none of them.
 fn is_blocked_at_start_of_run(node: &Node, holder: &Node, id: MessageId) -> bool {
     let earlier = (1..id.sequence).rev().map(|sequence| MessageId { sequence, ..id });
     let first = earlier.take_while(|id| holder.offers(*id) && !node.knows(*id)).last();

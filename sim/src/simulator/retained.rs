@@ -1,7 +1,8 @@
 //! Retained values in a simulation, and the invariants on them.
 //!
-//! A subscriber reads each value as it was sent, and neither it nor its node ever goes back to an
-//! older one. At rest,
+//! A *retained value* is the newest message sent with the retain flag on a topic, where newest
+//! means the highest stamp. A subscriber must read each value exactly as it was sent, and neither
+//! the subscriber nor its node may ever go back to an older value. Once the network has converged,
 //! [`Simulation::diverging_value`] checks that all nodes have the same values.
 
 use std::collections::BTreeMap;
@@ -11,19 +12,21 @@ use gossip_protocol::{Item, MessageId, Node, Now, RetainError, StartAt, Subscrip
 use super::invariants::{Sent, Stamp, ValueEffect};
 use super::{Life, Simulation};
 
-/// The number of topics over which an application spreads its values. Even the lowest drawn limit
-/// on id ranges lets a node hold them all.
+/// The number of topics over which an application spreads its values. It is small enough that a
+/// node can hold all values even under the lowest `id_ranges_max` that a random scenario sets.
 const TOPICS: u8 = 5;
 
-/// A subscriber to the retained values of one start of a node.
+/// A subscriber to a node's retained values. It is replaced when the node restarts.
 #[derive(Debug, Default)]
 pub(super) struct Values {
     subscription: Option<Subscription>,
+    /// The stamp of the latest value read on each topic.
     read: BTreeMap<Topic, Stamp>,
 }
 
 impl Values {
-    /// Reads and checks the changes. With `is_audit`, also checks the node's current values.
+    /// Reads and checks the values that have changed. If `is_audit` is set, also checks that the
+    /// node still has every value that was read, or a newer one.
     pub(super) fn on_step(
         &mut self,
         node: &Node,
@@ -107,7 +110,8 @@ impl Simulation {
         Ok(id)
     }
 
-    /// Sends a payload as a value, or clears one. A hash chooses which, and the topic.
+    /// Sets a retained value to `payload`, or clears a value one time in four. The hash of the
+    /// payload chooses the action and the topic.
     pub(super) fn send_as_value(&mut self, node: u32, payload: &[u8]) {
         let &[topic, action, ..] = blake3::hash(payload).as_bytes();
         let topic = format!("value/{}", topic % TOPICS).parse().expect("a valid topic");

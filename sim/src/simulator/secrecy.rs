@@ -13,7 +13,7 @@ use super::virtual_network::node_at;
 #[derive(Debug)]
 pub(super) struct Contents {
     pub(super) rumors: Vec<RumorSeen>,
-    /// See [`inspect::answers`].
+    /// Whether it contains a reply of any kind: see [`inspect::answers`].
     pub(super) answers: bool,
 }
 
@@ -62,6 +62,7 @@ impl Secrecy {
         Ok(())
     }
 
+    /// Checks that the nonce of an encrypted datagram is new, and stores its decrypted contents.
     fn on_encrypted(&mut self, bytes: &[u8], revealed: &inspect::Revealed) -> Result<(), String> {
         if !self.nonces.entry(revealed.key).or_default().insert(revealed.nonce) {
             return Err(format!("used nonce {} twice with one key", revealed.nonce));

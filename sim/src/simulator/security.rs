@@ -62,6 +62,7 @@ impl Simulation {
         self.checker.other_keys.iter().filter(|other| other.0 == node).count()
     }
 
+    /// Gives a running node its new keys, if they have changed since it last loaded them.
     pub(super) fn reload_keys(&mut self, node: u32) {
         if self.life(node) == Life::Up
             && let Some(settings) = self.security.get_mut(&node)

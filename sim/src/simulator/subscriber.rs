@@ -20,8 +20,8 @@ use super::invariants::{Sent, Stamp, ValueEffect};
 
 /// The longest wait for a missing message that no peer offers, in gap timeouts.
 const TIMEOUTS_MAX: u32 = 2;
-/// The longest wait for any missing message, in gap timeouts: the usual wait, plus 60 while the
-/// message is being fetched.
+/// The longest wait for any missing message, in gap timeouts. A node extends the usual wait by up
+/// to 60 timeouts while it is fetching messages or has no live neighbour.
 const EXTENDED_TIMEOUTS_MAX: u32 = 60 + TIMEOUTS_MAX;
 /// The extra delay allowed while a node that has just started catches up.
 const CATCH_UP_MAX: Duration = Duration::from_secs(5);
@@ -41,10 +41,12 @@ pub(super) struct Subscriber {
     positions: BTreeMap<Origin, Position>,
     /// The last sequence number reached for each sender that the node has since forgotten.
     pruned: BTreeMap<Origin, u64>,
+    /// Whether the subscriber has ever read a gap, of any sender.
     has_read_gap: bool,
     late: Option<LateSubscription>,
-    /// The messages whose holder has forgotten them since a late subscription began. If it had just
-    /// offered one, it can no longer supply either the message or its age.
+    /// The messages that another node offered when the late subscription began, and has since
+    /// forgotten. That node can no longer supply such a message or say how old it is. The
+    /// subscriber's node may therefore report a gap for it, although it predates the subscription.
     pub(super) undatable: BTreeSet<MessageId>,
     /// The senders for which the node knows of a message that this subscriber has not reached yet.
     delayed: BTreeMap<Origin, Delay>,
@@ -52,23 +54,28 @@ pub(super) struct Subscriber {
     timeout: Duration,
     /// The highest stamp that the node has sent, received or restored since it started.
     pub(super) latest_seen: Option<Stamp>,
-    /// The largest lead of a stamp over [`stamp_clock_time`], among the messages that the node has
-    /// sent or received since it started. Each lead is taken when the node sees the message.
+    /// The largest value of `stamp − stamp_clock_time(t)` among the messages that the node has sent
+    /// or received since it started, where `t` is the time at which the node saw the message.
+    ///
+    /// The node's stamp clock jumps to each higher stamp and then keeps running, so the same
+    /// difference for the node's next message must not be lower.
     stamp_offset: Option<i128>,
+    /// What has been read and not yet taken, if the application keeps its items.
     pub(super) items: Vec<Item>,
 }
 
 /// The state of a subscription that asks only for messages sent after it began.
 #[derive(Clone, Copy, Debug)]
 struct LateSubscription {
-    /// When the subscription began.
+    /// The virtual time at which the subscription began.
     since: u64,
     /// The current virtual time.
     time: u64,
     /// The node's wall clock.
     wall: Wall,
+    /// False in the first step, which subscribes from now. Later subscriptions resume the cursor.
     has_subscribed: bool,
-    /// Whether reading an older message is a violation.
+    /// Whether reading a message that was sent before `since` is a violation.
     is_strict: bool,
     /// Whether any node saves messages to disk. The age of a restored message comes from the wall
     /// clock, which may be wrong.
@@ -100,7 +107,7 @@ impl LateSubscription {
 #[derive(Debug)]
 struct Delay {
     since: u64,
-    /// When the node was last seen extending its gap timeout.
+    /// When the node was last seen extending its gap timeout. The usual wait counts from then.
     extended_at: u64,
 }
 
@@ -110,6 +117,8 @@ impl Subscriber {
         self.delayed.clear();
     }
 
+    /// Resets the state that belongs to one start of the node. The cursor survives unless
+    /// `forgets_cursor` is set.
     pub(super) fn on_start(&mut self, forgets_cursor: bool) {
         self.unsubscribe();
         (self.latest_seen, self.stamp_offset, self.timeout) = (None, None, Duration::ZERO);
@@ -137,8 +146,10 @@ impl Subscriber {
         });
     }
 
-    /// Returns whether a message was read, skipped or inside a gap. A node cannot report the ids of
-    /// a forgotten sender, so any gap counts as covering them.
+    /// Returns whether a message was read, skipped or inside a gap.
+    ///
+    /// A node cannot name the missing ids of a sender that it has forgotten. A message that is old
+    /// enough to have been forgotten therefore counts as covered by any gap at all.
     pub(super) fn has_accounted_for(&self, id: MessageId, node: &Node, sent: &AllSent) -> bool {
         let is_forgotten = |sent: &Sent| {
             node.is_behind_horizon(id, sent.stamp_time)
@@ -149,11 +160,14 @@ impl Subscriber {
             || (!node.knows(id) && sent.get(&id).is_some_and(is_forgotten))
     }
 
-    /// Checks that a late subscription does not yield an item from before it began. A gap is exempt
-    /// if its sender has also sent a new message, because the age of the missing ones may be
-    /// unknown. So is one that ends in an [undatable](Subscriber::undatable) message.
+    /// Checks that a late subscription does not yield an item from before it began. Two kinds of
+    /// gap are exempt, because the node may not know how old the missing messages are:
+    ///
+    /// - a gap whose sender has also sent a new message;
+    /// - a gap that ends in an [undatable](Subscriber::undatable) message.
     fn check_new(&self, item: &Item, sent: &AllSent) -> Result<(), String> {
         let (Some(late), id) = (self.late, Position::after(item).id) else { return Ok(()) };
+        // For a gap, look at its last message and at all later messages of the same sender.
         let last = match item {
             Item::Gap(_) if self.undatable.contains(&id) => return Ok(()),
             Item::Gap(_) => MessageId { sequence: u64::MAX, ..id },
@@ -170,6 +184,7 @@ impl Subscriber {
         id.sequence <= self.position(id.origin)
     }
 
+    /// The last sequence number reached for a sender; 0 if there is none.
     fn position(&self, origin: Origin) -> u64 {
         self.positions.get(&origin).map_or(0, |position| position.id.sequence)
     }
@@ -197,9 +212,9 @@ impl Subscriber {
         }
     }
 
-    /// Checks that the stamp of the node's new message exceeds every stamp that the node has seen.
-    /// It must do so by roughly the time since the node saw that stamp, even if wall clocks were
-    /// stepped.
+    /// Checks the stamp of a message that the node has just sent. It must exceed every stamp that
+    /// the node has seen, by roughly the time since the node saw that stamp. This must hold even if
+    /// wall clocks were stepped.
     pub(super) fn on_accepted(&mut self, sent: &AllSent, id: MessageId) -> Result<(), String> {
         self.note_stamp(sent, id);
         let offset = sent.get(&id).map(|it| i128::from(it.stamp_time) - stamp_clock_time(it.at));
@@ -273,8 +288,11 @@ impl Subscriber {
         }
     }
 
-    /// Advances the sender's position to `position`. Any ids skipped before `first` must belong to
-    /// topics that `filter` excludes, clear a value, or precede a late subscription.
+    /// Advances a sender's position to `position`, after an item that began at the id `first`.
+    ///
+    /// Checks the ids between the old position and `first`, which were skipped without a gap. Each
+    /// must be on a topic that `filter` excludes, clear a retained value, or predate a late
+    /// subscription.
     fn advance(
         &mut self,
         first: MessageId,
@@ -308,6 +326,8 @@ impl Subscriber {
 
     /// Checks that no missing message delays its sender's later ones for too long. Call it after
     /// [`Subscriber::read`]. New delays are detected only if `is_audit` is set.
+    ///
+    /// The time before `resumed_at`, when the node last resumed from a pause, does not count.
     pub(super) fn check_delay(
         &mut self,
         node: &Node,

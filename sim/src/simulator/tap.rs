@@ -1,4 +1,6 @@
 //! Runs a simulation event by event, and records what the nodes send.
+//!
+//! The playground uses this to animate a run.
 
 use gossip_protocol::NodeId;
 use gossip_protocol::observation::{Datagram, Observer};
@@ -11,7 +13,7 @@ pub(crate) struct Tap {
     /// The nodes that ran.
     pub(crate) active: Vec<u32>,
     pub(crate) departures: Vec<Departure>,
-    /// Whether the event was a scheduled action.
+    /// Whether the event was a scheduled action, as opposed to an arrival or a timer.
     pub(crate) is_action: bool,
 }
 

@@ -24,7 +24,8 @@ const HOSTS_NETWORK: Ipv4Addr = Ipv4Addr::new(100, 64, 0, 0);
 /// The size of that network, a /10.
 const HOSTS_MAX: u32 = 1 << 22;
 
-/// The address scheme of a simulation. The protocol sends larger datagrams to loopback.
+/// The address scheme of a simulation. It matters because nodes send larger datagrams to loopback
+/// addresses than to other hosts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Addresses {
     Loopback,
@@ -75,8 +76,8 @@ pub(super) fn node_at(addr: SocketAddr) -> Option<NodeId> {
 pub(super) fn separates(nodes: &NodeRanges, a: NodeId, b: NodeId) -> bool {
     // Binary search, because there may be thousands of ranges.
     let is_in = |node: NodeId| {
-        let after = nodes.partition_point(|(first, _)| *first <= node.0);
-        after > 0 && node.0 <= nodes[after - 1].1
+        let ranges_begun = nodes.partition_point(|(first, _)| *first <= node.0);
+        ranges_begun > 0 && node.0 <= nodes[ranges_begun - 1].1
     };
     is_in(a) != is_in(b)
 }
@@ -89,7 +90,7 @@ pub(super) struct Network {
     /// Measured hop times, which replace `latency` unless empty. Each list comes from one real
     /// message and is sorted.
     pub(super) hop_times: Arc<[Vec<Duration>]>,
-    /// The index of the list in use.
+    /// The index in `hop_times` of the list that datagrams currently sample from.
     hop_list: usize,
     /// Latencies between regions, which take precedence over `latency` and `hop_times`.
     pub(super) regions: Option<Regions>,
@@ -106,12 +107,12 @@ pub(super) struct Network {
     pub(super) rules: Vec<FaultRule>,
     /// The permanently broken links, as sender and receiver.
     pub(super) broken: BTreeSet<(NodeId, NodeId)>,
-    /// The datagrams to drop, numbered from 1 in the order of sending.
-    pub(super) doomed: BTreeSet<u64>,
+    /// The datagrams that a script drops. Datagrams are numbered from 1 in the order of sending.
+    pub(super) scripted_drops: BTreeSet<u64>,
     rng: Xoshiro256PlusPlus,
     pub(super) traffic: Traffic,
     /// The longest delay of any datagram so far.
-    pub(super) slowest: Duration,
+    pub(super) longest_delay: Duration,
 }
 
 /// The total traffic that nodes have sent, including lost datagrams.
@@ -140,10 +141,10 @@ impl Network {
             partitions: Vec::new(),
             rules: Vec::new(),
             broken: BTreeSet::new(),
-            doomed: BTreeSet::new(),
+            scripted_drops: BTreeSet::new(),
             rng,
             traffic: Traffic::default(),
-            slowest: Duration::ZERO,
+            longest_delay: Duration::ZERO,
         }
     }
 
@@ -165,8 +166,10 @@ impl Network {
             || self.partitions.iter().any(|nodes| separates(nodes, from, to))
     }
 
-    /// Switches to the hop times of a random real message. Lists are kept separate because a
-    /// machine that stalls delays many hops of one message, not one hop of many messages.
+    /// Switches to the hop times of a random real message.
+    ///
+    /// The lists are not pooled, because slow hops are correlated: a machine that stalls delays
+    /// many hops of one message. Pooling would spread those slow hops over many messages.
     pub(super) fn draw_hop_times(&mut self) {
         if self.hop_times.len() > 1 {
             self.hop_list = self.rng.random_range(0..self.hop_times.len());
@@ -175,21 +178,24 @@ impl Network {
 
     /// The latency of a datagram to a node, if neither its link nor a region sets one.
     ///
-    /// The excess of a measured time over the shortest one is time that the receiver waited for a
-    /// CPU. Once the receiver runs, it reads everything that arrived meanwhile, so those datagrams
-    /// share one arrival time. With an independent time for each, the node would get the minimum of
-    /// several samples, and be faster than was measured.
+    /// The shortest measured time is the cost of the hop itself. Anything beyond that is time that
+    /// the receiver waited for a CPU. Once the receiver runs, it reads everything that arrived
+    /// meanwhile, so those datagrams share one arrival time. If each drew its own time, the first
+    /// copy would arrive after the minimum of several samples, and messages would spread faster
+    /// than was measured.
     fn hop_time(&mut self, now: u64, to: NodeId) -> Duration {
         let times = self.hop_times.get(self.hop_list).map_or(&[][..], Vec::as_slice);
         let Some(shortest) = times.first() else { return self.latency };
         let last = self.last_arrivals.entry(to).or_default();
+        // Draw a new time only if this datagram is too late to share the previous arrival.
         if *last <= now + nanos(*shortest) {
             *last = now + nanos(times[self.rng.random_range(0..times.len())]);
         }
         Duration::from_nanos(*last - now)
     }
 
-    /// Decides how often a datagram is duplicated, and its delay and corruption, or why it fails.
+    /// Counts a datagram as traffic, and decides how many copies of it arrive, after what delay,
+    /// and whether it is corrupted. Returns the cause instead if it is dropped.
     pub(super) fn carry(
         &mut self,
         now: u64,
@@ -221,7 +227,7 @@ impl Network {
             let queue = self.queues.entry((from, to)).or_default();
             delay += queue.add(Monotonic(now), bytes.len(), bandwidth).ok_or(Cause::Queue)?;
         }
-        self.slowest = self.slowest.max(delay);
+        self.longest_delay = self.longest_delay.max(delay);
         Ok(Decision { delay, ..decision })
     }
 }

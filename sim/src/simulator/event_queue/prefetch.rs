@@ -30,7 +30,8 @@ impl Simulation {
                 _ => {}
             }
         }
-        // The node of the event `by` positions ahead, unless the event before it has the same node.
+        // The node of the event `by` positions ahead. `None` if the preceding event has the same
+        // node, because that node is then already being loaded.
         let node = |by| {
             let (index, previous) = (peek(by)?.0, peek(by - 1).map(|(index, _)| index));
             self.members[index as usize].node.as_deref().filter(|_| Some(index) != previous)
@@ -40,6 +41,7 @@ impl Simulation {
     }
 }
 
+/// Asks the processor to load the cache lines of `memory`, up to [`BYTES_MAX`].
 fn fetch(memory: Range<*const u8>) {
     let Range { start, end } = memory;
     let first = start.addr() - start.addr() % CACHE_LINE_BYTES;

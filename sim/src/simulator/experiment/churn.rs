@@ -8,13 +8,15 @@ use rand::{RngExt, SeedableRng};
 
 use super::{Churn, Experiment};
 
-/// Separates this random stream from the others that derive from the noise seed.
+/// An arbitrary constant that is mixed into the noise seed, so that churn has its own random
+/// stream.
 const STREAM: u64 = u64::from_be_bytes(*b"churning");
 
 /// One step of churn.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Step {
-    /// The node crashes if it is eligible. Call [`ChurnSchedule::on_crash`] if so.
+    /// A crash of this node is proposed. If the caller accepts it, because the node is running and
+    /// is not the fixed origin, it must call [`ChurnSchedule::on_crash`].
     Crash(u32),
     Restart(u32),
 }
@@ -23,6 +25,7 @@ pub(super) enum Step {
 #[derive(Debug)]
 pub(super) struct ChurnSchedule {
     churn: Churn,
+    /// How long nodes keep crashing, from the end of the warm-up.
     period: Duration,
     /// The time of the next crash; `None` after the period.
     crash_at: Option<Duration>,
@@ -52,6 +55,7 @@ impl ChurnSchedule {
     /// caller skips crashes of nodes that are not running, so the crash rate per running node is
     /// constant.
     pub(super) fn next(&mut self, until: Duration, nodes: u32) -> Option<(Duration, Step)> {
+        // Restarts that precede the next crash come first.
         let limit = self.crash_at.map_or(until, |at| at.min(until));
         while let Some((at, node)) = self.restarts.front().copied().filter(|(at, _)| *at <= limit) {
             self.restarts.pop_front();
@@ -65,6 +69,7 @@ impl ChurnSchedule {
         Some((at, Step::Crash(self.rng.random_range(1..=nodes))))
     }
 
+    /// Records that a node crashed, and schedules its restart.
     pub(super) fn on_crash(&mut self, at: Duration, node: u32) {
         let restart_at = at + self.churn.downtime;
         self.restarts.push_back((restart_at, node));
@@ -72,7 +77,7 @@ impl ChurnSchedule {
     }
 
     /// Cancels a node's pending restart, because an incident has killed or removed the node.
-    pub(super) fn release(&mut self, node: u32) {
+    pub(super) fn cancel_restart(&mut self, node: u32) {
         self.down.remove(&node);
     }
 

@@ -28,17 +28,18 @@ pub(super) struct DeliveryReport<'a> {
 }
 
 impl<'a> DeliveryReport<'a> {
-    /// `began` is the end of the warm-up, from which the resolved `incidents` are timed.
+    /// The times of `incidents` are relative to `warm_up_end`, and their random choices of nodes
+    /// must have been resolved.
     pub(super) fn new(
         simulation: &'a Simulation,
-        began: u64,
+        warm_up_end: u64,
         incidents: &'a [(Duration, Incident)],
     ) -> Self {
         let mut outages: BTreeMap<u32, Vec<Range<u64>>> = BTreeMap::new();
         let mut partitions = Vec::new();
         let mut last_node = simulation.initial_nodes;
         for (after, incident) in incidents {
-            let at = began + nanos(*after);
+            let at = warm_up_end + nanos(*after);
             let end_now = |period: &mut Range<u64>| period.end = period.end.min(at);
             match incident {
                 Incident::Kill(nodes) | Incident::Pause(nodes) | Incident::Remove(nodes) => {
@@ -63,7 +64,7 @@ impl<'a> DeliveryReport<'a> {
                 | Incident::SetStrategy(_) => {}
             }
         }
-        let (sent, is_quiet) = (simulation.sent_since(began), simulation.is_quiet());
+        let (sent, is_quiet) = (simulation.sent_since(warm_up_end), simulation.is_quiet());
         Self { simulation, sent, outages, partitions, is_quiet }
     }
 
@@ -100,7 +101,9 @@ impl<'a> DeliveryReport<'a> {
     /// peers that they consider dead, so no drop is recorded.
     fn cause(&self, node: u32, id: MessageId, sent: &Sent) -> Cause {
         let Simulation { network, at, .. } = self.simulation;
-        let spread_until = (sent.last_at + nanos(network.slowest)).min(*at);
+        // The message spread from its sending until the copies of its last receiver had had time to
+        // arrive.
+        let spread_until = (sent.last_at + nanos(network.longest_delay)).min(*at);
         let overlaps = |period: &Range<u64>| period.start <= spread_until && sent.at < period.end;
         let cuts_off = |(nodes, period): &(&NodeRanges, Range<u64>)| {
             overlaps(period) && separates(nodes, id.origin.node, NodeId(node))
@@ -114,7 +117,7 @@ impl<'a> DeliveryReport<'a> {
     }
 }
 
-/// The node numbers in a resolved selection.
+/// The node numbers in a selection. Planning has already resolved every fraction into numbers.
 fn numbers(nodes: &Chosen) -> impl Iterator<Item = u32> {
     let ranges = if let Chosen::Nodes(ranges) = nodes { ranges.as_slice() } else { &[] };
     ranges.iter().flat_map(|(first, last)| *first..=*last)

@@ -28,11 +28,12 @@ impl IdleWindow {
     pub fn with_workload(experiment: &Experiment, workload: &Workload) -> Self {
         let timing = &workload.timing;
         let (min, max) = (timing.summary_interval_min, timing.summary_interval_max);
+        // The heartbeat interval doubles from `min` until it reaches `max`.
         let intervals = std::iter::successors(Some(min), |interval| Some(*interval * 2));
         let back_off: Duration = intervals.take_while(|interval| *interval < max).sum();
-        let (mut strategy, mut detection) = (experiment.spreading.strategy, Duration::ZERO);
+        let (mut strategy, mut detection_time) = (experiment.spreading.strategy, Duration::ZERO);
         if workload.churn.is_some() {
-            detection = 2 * timing.suspect_after;
+            detection_time = 2 * timing.suspect_after;
         }
         let scripted: Vec<_> = workload.script.iter().filter_map(|step| step.incident()).collect();
         for (_, incident) in experiment.incidents.iter().chain(&scripted) {
@@ -40,14 +41,15 @@ impl IdleWindow {
                 Incident::SetStrategy(later) => strategy = *later,
                 // A silent neighbour is suspected, and then probed for about as long again.
                 Incident::Kill(_) | Incident::Pause(_) | Incident::Partition(_) => {
-                    detection = 2 * timing.suspect_after;
+                    detection_time = 2 * timing.suspect_after;
                 }
                 _ => {}
             }
         }
-        // Only a strategy that polls when idle has rounds that matter here.
+        // A strategy that polls when idle sends traffic in every round, so the window must cover
+        // whole rounds. Other strategies need just one heartbeat interval.
         let round = strategy.round().filter(|_| strategy.calls_at_rest()).unwrap_or(max);
         let length = round * max.div_duration_f64(round).ceil() as u32;
-        Self { settle: detection + back_off, length }
+        Self { settle: detection_time + back_off, length }
     }
 }

@@ -112,7 +112,7 @@ pub struct Plan {
     /// The state of each node at the point that planning has reached.
     node_states: Vec<Life>,
     /// The fixed origin, which random choices exclude.
-    sender: Option<u32>,
+    fixed_origin: Option<u32>,
     /// Chooses nodes; derived from the noise seed.
     rng: Xoshiro256PlusPlus,
     churn: Option<ChurnSchedule>,
@@ -138,12 +138,12 @@ impl Plan {
             warm_up: Vec::new(),
             messages: 0,
             node_states,
-            sender: experiment.from,
+            fixed_origin: experiment.from,
             rng,
             churn: workload.churn.map(|churn| ChurnSchedule::new(churn, experiment, nodes)),
         };
         if !workload.script.is_empty() {
-            plan.follow(&workload.script, experiment);
+            plan.plan_script(&workload.script, experiment);
             return plan;
         }
         let mut incidents = experiment.incidents.clone();
@@ -171,7 +171,7 @@ impl Plan {
     }
 
     /// Plans the steps of a valid script.
-    fn follow(&mut self, script: &[Step], experiment: &Experiment) {
+    fn plan_script(&mut self, script: &[Step], experiment: &Experiment) {
         let mut rules = everywhere(experiment.effect);
         for step in script {
             match &step.operation {
@@ -185,7 +185,8 @@ impl Plan {
                     self.actions.push((step.at(), Action::Faults(rules.clone())));
                 }
                 Operation::Heal {} => rules.clear(),
-                // The network has the datagrams to drop from the start.
+                // The remaining operations are incidents, which are planned below. The exception is
+                // `Drop`: the network is given all datagrams to drop before the run starts.
                 _ => {}
             }
             step.incident().into_iter().for_each(|(at, incident)| self.plan_incident(at, incident));
@@ -199,7 +200,8 @@ impl Plan {
             let only = |node| Chosen::Nodes(vec![(node, node)]);
             let (node, life, action, incident) = match step {
                 churn::Step::Crash(node) => {
-                    if self.node_states[node as usize - 1] != Life::Up || self.sender == Some(node)
+                    if self.node_states[node as usize - 1] != Life::Up
+                        || self.fixed_origin == Some(node)
                     {
                         continue;
                     }
@@ -238,7 +240,7 @@ impl Plan {
         {
             let nodes = self.node_states.len() as u32;
             for &(first, last) in named {
-                (first..=last.min(nodes)).for_each(|node| churn.release(node));
+                (first..=last.min(nodes)).for_each(|node| churn.cancel_restart(node));
             }
         }
         let incident = match incident {
@@ -317,7 +319,7 @@ impl Plan {
         let nodes = self.choose(chosen, from);
         for node in &nodes {
             self.node_states[*node as usize - 1] = to;
-            self.churn.iter_mut().for_each(|churn| churn.release(*node));
+            self.churn.iter_mut().for_each(|churn| churn.cancel_restart(*node));
             self.actions.push((after, action(*node)));
         }
         Chosen::Nodes(ranges(&nodes))
@@ -334,7 +336,7 @@ impl Plan {
                 nodes.retain(is_named);
             }
             Chosen::Share(share) => {
-                nodes.retain(|node| Some(*node) != self.sender);
+                nodes.retain(|node| Some(*node) != self.fixed_origin);
                 let count = (nodes.len() as f64 * share).round() as usize;
                 let drawn = seq::index::sample(&mut self.rng, nodes.len(), count);
                 nodes = drawn.into_iter().map(|index| nodes[index]).collect();

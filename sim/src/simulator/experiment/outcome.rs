@@ -69,7 +69,8 @@ impl Baseline {
         Self { at, counters, queue_drops, traffic, costs: costs(simulation).collect() }
     }
 
-    /// The largest increase of `count` at any one node since this snapshot.
+    /// The load of the busiest node: the largest increase since this snapshot, at any one node, of
+    /// the part of its cost that `count` selects.
     fn load(&self, simulation: &Simulation, count: fn(Cost) -> u64) -> u64 {
         let before = |index: usize| self.costs.get(index).copied().map_or(0, count);
         let since = |(index, cost)| count(cost).saturating_sub(before(index));
@@ -178,22 +179,25 @@ impl Simulation {
         self.spread_of(self.checker.sent.values())
     }
 
-    /// The messages that were sent at `began` or later, in the order sent.
-    pub(super) fn sent_since(&self, began: u64) -> Vec<(&MessageId, &Sent)> {
-        let mut sent: Vec<_> = self.checker.sent.iter().filter(|(_, it)| it.at >= began).collect();
+    /// The messages that were sent at `start_time` or later, in the order sent.
+    pub(super) fn sent_since(&self, start_time: u64) -> Vec<(&MessageId, &Sent)> {
+        let mut sent: Vec<_> =
+            self.checker.sent.iter().filter(|(_, it)| it.at >= start_time).collect();
         sent.sort_by_key(|(_, sent)| sent.at);
         sent
     }
 
-    /// Whether all nodes are down, and some message sent at `began` or later did not reach them
-    /// all.
-    pub(super) fn is_extinct(&self, began: u64) -> bool {
+    /// Whether all nodes are down, and some message sent at `start_time` or later did not reach
+    /// them all.
+    pub(super) fn is_extinct(&self, start_time: u64) -> bool {
         let missed = |sent: &Sent| sent.receipts.iter().any(|receipt| !receipt.has_arrived());
-        self.live_nodes == 0 && self.checker.sent.values().any(|it| it.at >= began && missed(it))
+        self.live_nodes == 0
+            && self.checker.sent.values().any(|it| it.at >= start_time && missed(it))
     }
 
-    /// Whether a member that never received a message counts against its coverage. Dead members do
-    /// not, unless all are dead: otherwise every message would then have 100 % coverage.
+    /// Whether a member that never received a message counts against the message's coverage. Dead
+    /// members normally do not. They do count if all members are dead, because only the receivers
+    /// would be left to count, and every message would have 100 % coverage.
     pub(super) fn counts_if_missed(&self, member: &Member) -> bool {
         member.is_alive() || self.live_nodes == 0
     }
@@ -217,11 +221,11 @@ impl Simulation {
     }
 
     /// How each of these messages spread so far.
-    fn message_results(&self, sent: &[(&MessageId, &Sent)], began: u64) -> Vec<Course> {
+    fn message_results(&self, sent: &[(&MessageId, &Sent)], start_time: u64) -> Vec<Course> {
         let course = |(id, sent): &(&MessageId, &Sent)| {
             let spread = self.spread_of([*sent].into_iter());
             let Message { id, sent_after, reached, nodes, last_delivery_hop, reached_after } =
-                Message::of(**id, Duration::from_nanos(sent.at - began), &spread);
+                Message::of(**id, Duration::from_nanos(sent.at - start_time), &spread);
             Course {
                 id,
                 sent_after,

@@ -45,7 +45,9 @@ pub struct Running {
     baseline: Option<Baseline>,
     until: Until,
     repair: bool,
+    /// Whether the warm-up sends messages, instead of only waiting for the handshakes.
     sends_warm_up: bool,
+    /// Whether links start established, without handshakes.
     skips_greetings: bool,
     relays: u8,
     /// The virtual time at which the run times out. The warm-up and the measurement each get the
@@ -83,7 +85,8 @@ impl Running {
         running
     }
 
-    /// Does a bounded amount of work. Returns the reason if the experiment has ended.
+    /// Advances the experiment by a bounded amount of work. Call it repeatedly until it returns why
+    /// the experiment has ended.
     ///
     /// # Errors
     ///
@@ -119,14 +122,15 @@ impl Running {
             return;
         }
         let simulation = &mut self.simulation;
+        // Without repair, a message may never reach every node, so do not wait for that.
         let is_done = simulation.is_fully_delivered() || !self.repair;
         // If the warm-up times out, start measuring anyway.
-        let is_late = simulation.at >= self.timeout_at;
+        let has_timed_out = simulation.at >= self.timeout_at;
         let has_settled = || is_done && simulation.is_quiet();
-        if simulation.sent() > 0 && !has_settled() && !is_late {
+        if simulation.sent() > 0 && !has_settled() && !has_timed_out {
             return;
         }
-        if let Some(node) = self.plan.warm_up.pop().filter(|_| !is_late) {
+        if let Some(node) = self.plan.warm_up.pop().filter(|_| !has_timed_out) {
             simulation.act(&Action::Send { node, text: "warm-up".into(), relays: self.relays });
             return;
         }
@@ -159,8 +163,9 @@ impl Running {
     fn ending(&self) -> Option<Ending> {
         let simulation = &self.simulation;
         let is_fully_delivered = simulation.is_fully_delivered();
+        // Without repair, nodes may be missed for good, so only the scheduled actions must finish.
         let is_done = is_fully_delivered || (simulation.pending_actions == 0 && !self.repair);
-        let is_extinct = || simulation.is_extinct(self.began());
+        let is_extinct = || simulation.is_extinct(self.warm_up_end());
         match self.until {
             Until::Covered if is_fully_delivered && !is_extinct() => Some(Ending::Covered),
             _ if is_done && simulation.is_quiet() => Some(Ending::Quiet),
@@ -170,7 +175,7 @@ impl Running {
     }
 
     /// The end of the warm-up, or 0 until then.
-    fn began(&self) -> u64 {
+    fn warm_up_end(&self) -> u64 {
         self.baseline.as_ref().map_or(0, |baseline| baseline.at)
     }
 
@@ -203,7 +208,8 @@ impl Running {
     /// list has its first delivery to that node, or the cause of the miss. The delivery at the
     /// origin has 0 hops.
     pub fn deliveries(&self) -> impl Iterator<Item = Vec<Result<Delivery, Cause>>> {
-        let report = DeliveryReport::new(&self.simulation, self.began(), &self.plan.incidents);
+        let report =
+            DeliveryReport::new(&self.simulation, self.warm_up_end(), &self.plan.incidents);
         (1..=self.simulation.nodes()).map(move |node| report.for_node(node).collect())
     }
 
@@ -267,10 +273,10 @@ impl Simulation {
             node.owes_copies()
                 || (member.life == Life::Up && (node.in_flight() > 0 || may_change_coverage()))
         };
-        let on_hosts = self.paths.as_ref().map_or(0, |paths| paths.longest_delay());
-        let slowest = nanos(self.network.slowest + self.node_options.batch) + on_hosts;
+        let host_delay = self.paths.as_ref().map_or(0, |paths| paths.longest_delay());
+        let longest_hop = nanos(self.network.longest_delay + self.node_options.batch) + host_delay;
         let anti_entropy_wait = nanos(self.config.timing.summary_interval_max);
-        self.at > self.last_activity_at + 2 * slowest
+        self.at > self.last_activity_at + 2 * longest_hop
             && self.last_difference_at.is_none_or(|at| self.at > at + anti_entropy_wait)
             && !self.alive().any(is_busy)
     }

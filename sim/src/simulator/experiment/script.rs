@@ -1,7 +1,7 @@
 //! Scripts: messages and faults at given nodes and times. Not a stable API.
 //!
-//! The playground records a script, and its links and saved experiments store one, so the
-//! serialized form must stay readable.
+//! The playground records the user's actions as a script. Shared URLs and saved experiment files
+//! store scripts, so later versions must still be able to parse the serialized form.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::simulator::Life;
 
 /// The most steps in a script.
 pub const STEPS_MAX: usize = 500;
-/// The most faults that are active at once, as on processes.
+/// The most faults that may be active at once. A network of real processes has the same limit.
 const FAULTS_MAX: usize = 64;
 /// The longest text of a message, in bytes.
 pub const TEXT_BYTES_MAX: usize = 1_000;
@@ -53,7 +53,7 @@ pub enum Operation {
     Heal {},
     /// Change the strategy of all nodes.
     SetStrategy { strategy: StrategyText },
-    /// Drop one datagram. They are numbered from 1 in the order of sending.
+    /// Drop one datagram. Datagrams are numbered from 1 in the order of sending.
     Drop { datagram: u64 },
 }
 
@@ -93,7 +93,7 @@ pub enum ScriptError {
     /// A sender is down or paused.
     #[error("node {0} is not running when it should send")]
     SenderDown(u32),
-    /// Too many faults come without a heal.
+    /// Too many faults are active at once, because no heal comes between them.
     #[error("at most {FAULTS_MAX} faults can be active at once")]
     TooManyFaults,
     /// A list of nodes is empty or not ascending.
@@ -126,12 +126,14 @@ pub fn check(script: &[Step], nodes: u32, time_limit: Duration) -> Result<(), Sc
         return Err(ScriptError::TooLate(last.at_ms));
     }
     let all: Vec<u32> = (1..=nodes).collect();
-    let (mut lives, mut fault_count) = (vec![Life::Up; all.len()], 0);
+    let (mut node_states, mut fault_count) = (vec![Life::Up; all.len()], 0);
     for Step { operation, .. } in script {
         operation.check(&all)?;
+        // Moves each of `nodes` whose state is in `from` to the state `to`.
         let mut change = |nodes: &[u32], from: &[Life], to| {
             for index in nodes.iter().map(|node| *node as usize - 1) {
-                lives[index] = if from.contains(&lives[index]) { to } else { lives[index] };
+                node_states[index] =
+                    if from.contains(&node_states[index]) { to } else { node_states[index] };
             }
         };
         match operation {
@@ -139,7 +141,7 @@ pub fn check(script: &[Step], nodes: u32, time_limit: Duration) -> Result<(), Sc
             Operation::Start { nodes } => change(nodes, &[Life::Crashed], Life::Up),
             Operation::Pause { nodes } => change(nodes, &[Life::Up], Life::Paused),
             Operation::Resume { nodes } => change(nodes, &[Life::Paused], Life::Up),
-            Operation::Send { node, .. } if lives[*node as usize - 1] != Life::Up => {
+            Operation::Send { node, .. } if node_states[*node as usize - 1] != Life::Up => {
                 return Err(ScriptError::SenderDown(*node));
             }
             Operation::Degrade(_) | Operation::Partition { .. } if fault_count == FAULTS_MAX => {

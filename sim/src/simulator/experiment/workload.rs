@@ -87,6 +87,7 @@ impl Churn {
 }
 
 impl Workload {
+    /// Returns `node_options`, with the override from [`Workload::batch`] applied.
     pub(super) fn effective_options(&self) -> NodeOptions {
         let mut options = self.node_options.clone();
         if !self.batch.is_zero() {
@@ -105,9 +106,10 @@ impl Workload {
     /// if the strategy learns routes, or if messages are large enough to open congestion windows.
     #[must_use]
     pub fn sends_warm_up(&self, experiment: &Experiment) -> bool {
-        let short = self.limits.short_text_bytes_max.min(Limits::default().short_text_bytes_max);
+        let short_bytes_max =
+            self.limits.short_text_bytes_max.min(Limits::default().short_text_bytes_max);
         experiment.spreading.strategy.learns()
-            || self.payload_bytes.is_some_and(|bytes| bytes > short)
+            || self.payload_bytes.is_some_and(|bytes| bytes > short_bytes_max)
     }
 
     /// Whether links start established, without handshakes. This requires both
@@ -118,7 +120,7 @@ impl Workload {
     }
 }
 
-/// `text`, cut or padded with dots to `bytes`.
+/// Returns `text`, cut or padded with dots to a length of `bytes`. `None` keeps its length.
 pub(in crate::simulator) fn sized(text: &str, bytes: Option<usize>) -> Vec<u8> {
     let mut payload = text.as_bytes().to_vec();
     payload.resize(bytes.unwrap_or(text.len()), b'.');

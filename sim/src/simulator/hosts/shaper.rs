@@ -2,6 +2,7 @@
 
 use super::LinkTraffic;
 
+/// 8 bits times 10⁹. Dividing nanobits by bits per second gives nanoseconds.
 const NANOBITS_PER_BYTE: u128 = 8_000_000_000;
 /// The queue of an access link holds the traffic of this many nanoseconds.
 const ACCESS_QUEUE_NANOS: u64 = 100_000_000;
@@ -42,11 +43,13 @@ impl Shaper {
         Self { burst_bytes, ..self }
     }
 
+    /// The time that sending `bytes` takes at this rate.
     fn nanos_for(&self, bytes: u64) -> u64 {
         let nanos = u128::from(bytes) * NANOBITS_PER_BYTE / u128::from(self.bits_per_second);
         u64::try_from(nanos).unwrap_or(u64::MAX)
     }
 
+    /// The bytes that can be sent in `nanos` at this rate.
     fn bytes_in(&self, nanos: u64) -> u64 {
         let bytes = u128::from(nanos) * u128::from(self.bits_per_second) / NANOBITS_PER_BYTE;
         u64::try_from(bytes).unwrap_or(u64::MAX)
@@ -56,7 +59,8 @@ impl Shaper {
 /// The state of one uplink or downlink.
 #[derive(Debug, Default)]
 pub(super) struct Queue {
-    /// When the bucket is full again, in nanoseconds.
+    /// When the token bucket will be full again, in nanoseconds. This time stands in for a count of
+    /// tokens: each packet postpones it by the packet's transmission time.
     refilled_at: u64,
     /// When the last queued packet leaves. Later packets never overtake it, even if the shaper
     /// changes.
@@ -78,6 +82,7 @@ impl Queue {
             }
             self.traffic.queue_peak_bytes = self.traffic.queue_peak_bytes.max(queued);
             self.refilled_at = self.refilled_at.max(self.empty_at) + shaper.nanos_for(bytes);
+            // The packet may leave once the bucket lacks no more than its capacity, the burst.
             let tokens_ready_at =
                 self.refilled_at.saturating_sub(shaper.nanos_for(shaper.burst_bytes));
             self.empty_at = self.empty_at.max(tokens_ready_at);
