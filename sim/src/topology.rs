@@ -202,7 +202,7 @@ pub fn listed(sides: &[u32]) -> String {
     sides.iter().map(u32::to_string).collect::<Vec<_>>().join(" × ")
 }
 
-/// Generates a graph and lists any adjustments made.
+/// Generates a graph, and lists any adjustments that were needed, such as a lower degree.
 ///
 /// The graph is connected and has no self-loops or parallel links. Its links are in ascending
 /// order, each with the lower number first.
@@ -256,8 +256,8 @@ fn with_default_degree(nodes: u32, rng: &mut Generator, adapted: &mut Vec<Adapte
     if degree < DEGREE_DEFAULT {
         adapted.push(Adapted::Degree { degree });
     }
-    let odd = nodes % 2 == 1 && degree % 2 == 1;
-    let extra_link_at = odd.then(|| rng.random_range(0..nodes));
+    let has_odd_degree_sum = nodes % 2 == 1 && degree % 2 == 1;
+    let extra_link_at = has_odd_degree_sum.then(|| rng.random_range(0..nodes));
     adapted.extend(extra_link_at.map(|index| Adapted::OneMore { node: index + 1 }));
     regular::links(nodes, degree, extra_link_at, rng)
 }
@@ -305,14 +305,16 @@ pub fn neighbours(graph: &Graph, node: u32) -> Vec<u32> {
 /// failed.
 #[must_use]
 pub fn sample(nodes: u32, node: u32, count: usize, seed: u64) -> Vec<u32> {
-    // The generator scrambles its seed, so similar seeds give unrelated streams. The node number
-    // goes in the high half, which leaves the seeds near `seed` free for other uses.
+    // Give each node its own seed. The generator scrambles its seed, so similar seeds give
+    // unrelated streams. The node number goes in the high half, so that the result is not one of
+    // the seeds near `seed`, which other runs may use.
     let mut rng = Generator::seed_from_u64(seed ^ (u64::from(node) << 32));
     let others = nodes.saturating_sub(1) as usize;
     seq::index::sample(&mut rng, others, count.min(others))
         .iter()
         .map(|index| {
             let number = u32::try_from(index).expect("the index is below `nodes`") + 1;
+            // Skip over `node` itself.
             if number < node { number } else { number + 1 }
         })
         .collect()

@@ -21,16 +21,17 @@ pub(super) fn links(nodes: u32, min: u32, max: u32, rng: &mut Generator) -> Vec<
     let mut links = if min == 1 {
         tree(nodes, max, rng)
     } else {
-        let odd = nodes % 2 == 1 && min % 2 == 1;
-        let extra_link_at = odd.then(|| rng.random_range(0..nodes));
+        let has_odd_degree_sum = nodes % 2 == 1 && min % 2 == 1;
+        let extra_link_at = has_odd_degree_sum.then(|| rng.random_range(0..nodes));
         regular::links(nodes, min, extra_link_at, rng)
     };
     add_random_links(nodes, min, max, &mut links, rng);
     links
 }
 
-/// Generates a random tree with a maximum degree of `max`. Each node is linked to an earlier one
-/// that is below that degree. The most recently added node always qualifies.
+/// Generates a random tree with a maximum degree of `max`. Each node is linked to an earlier node
+/// whose degree is still below `max`. There always is such a node: the most recently added one has
+/// only a single link.
 fn tree(nodes: u32, max: u32, rng: &mut Generator) -> Vec<Link> {
     let mut order: Vec<u32> = (0..nodes).collect();
     order.shuffle(rng);
@@ -58,14 +59,14 @@ fn tree(nodes: u32, max: u32, rng: &mut Generator) -> Vec<Link> {
 
 /// Draws a target degree for each node, and adds random links to approach it.
 fn add_random_links(nodes: u32, min: u32, max: u32, links: &mut Vec<Link>, rng: &mut Generator) {
-    let mut free: Vec<u32> = (0..nodes).map(|_| rng.random_range(min..=max)).collect();
+    let mut missing_links: Vec<u32> = (0..nodes).map(|_| rng.random_range(min..=max)).collect();
     for &(a, b) in &*links {
-        free[a as usize] = free[a as usize].saturating_sub(1);
-        free[b as usize] = free[b as usize].saturating_sub(1);
+        missing_links[a as usize] = missing_links[a as usize].saturating_sub(1);
+        missing_links[b as usize] = missing_links[b as usize].saturating_sub(1);
     }
     let mut stubs: Vec<u32> = Vec::new();
-    for (node, &free) in (0u32..).zip(&free) {
-        stubs.extend((0..free).map(|_| node));
+    for (node, &missing) in (0u32..).zip(&missing_links) {
+        stubs.extend((0..missing).map(|_| node));
     }
     stubs.shuffle(rng);
     // Used only for lookups, so hash order cannot affect the result.

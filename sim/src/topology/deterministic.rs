@@ -40,6 +40,7 @@ fn grid(sides: &[u32], wraps: bool) -> Vec<Link> {
     let mut stride = 1;
     for &side in sides.iter().rev() {
         for node in 0..nodes {
+            // The node's coordinate along the current dimension.
             match node / stride % side {
                 position if position + 1 < side => links.push((node, node + stride)),
                 _ if wraps => links.push((node - (side - 1) * stride, node)),

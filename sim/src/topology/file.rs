@@ -4,6 +4,10 @@
 //! links and checks connectivity. It reports how it read the file and everything that it changed or
 //! ignored. If a file is ambiguous, the import fails and the error names the option to set.
 //!
+//! Some public names differ from the standard terms: [`Particulars`] is a file's metadata, [`Told`]
+//! is a notice, [`Unread`] is an error, [`Leave`] holds the options that permit a graph,
+//! [`LinkTraits`] are link properties, and a *piece* is a connected component.
+//!
 //! ```
 //! use gossip_sim::topology::file::{ImportOptions, import};
 //!
@@ -98,6 +102,7 @@ pub struct Particulars {
 pub fn import(bytes: &[u8], name: &str, options: &ImportOptions) -> Result<Imported, ImportError> {
     let decoded = decode::decode(bytes, options.encoding)?;
     let text = decoded.text();
+    // In JSON, two column names select the keys of a link's source and target.
     let keys = options.columns.as_ref().and_then(Columns::names);
     let format = match detect::format(text, name) {
         Ok(FileFormat::NodeLinkJson) if keys.is_some() => FileFormat::NodeLinkJson,

@@ -7,11 +7,12 @@ use rand::seq::index;
 
 use super::{Generator, Graph};
 
-/// The budget of node and link visits for exact distances: about half a second.
+/// The most node and link visits that computing exact distances may take: about half a second.
 const EXACT_VISITS_MAX: usize = 50_000_000;
-/// The budget when sampling, which is lower because large graphs miss the cache.
+/// The most visits when distances are sampled instead. It is lower because each visit in such a
+/// large graph is likely to miss the cache.
 const SAMPLED_VISITS_MAX: usize = 5_000_000;
-/// The minimum sample size.
+/// The minimum number of source nodes in a sample.
 const SAMPLE_MIN: usize = 10;
 
 /// Returns the minimum and maximum degree.
@@ -68,8 +69,8 @@ impl Figures {
             }
         }
         if source_count < nodes {
-            // The node farthest from a sampled one is probably peripheral, so a second search from
-            // it gives a better lower bound on the diameter.
+            // The node that is farthest from a sampled node is probably at the edge of the graph,
+            // so a second search from there gives a better lower bound on the diameter.
             let eccentricity = hops(&neighbours, [farthest]).into_iter().flatten().max();
             diameter = diameter.max(eccentricity.unwrap_or(0));
         }
@@ -132,7 +133,8 @@ impl Distances {
                 }
             }
             if next.is_empty() {
-                // The last frontier is the farthest. Its lowest set bit is the first source.
+                // The last frontier holds the farthest nodes. Choose the one that the earliest
+                // source reached, which is the one with the lowest set bit.
                 let first =
                     frontier.iter().map(|(node, bits)| (bits.trailing_zeros(), *node)).min();
                 return Self { farthest: first.map_or(0, |(_, node)| node), ..found };

@@ -30,6 +30,7 @@ pub(super) fn links(
     growing.links
 }
 
+/// A graph to which nodes are being added one by one.
 struct GrowingGraph {
     links: Vec<Link>,
     /// Both ends of every link. A uniform sample from this list gives preferential attachment.
@@ -54,19 +55,20 @@ impl GrowingGraph {
         growing
     }
 
+    /// Adds a node with `links` links to earlier nodes.
     fn add(&mut self, new_node: u32, links: u32, triangle_probability: f64, rng: &mut Generator) {
-        let mut attached = self.attach(new_node, rng);
+        let mut last_attached = self.attach(new_node, rng);
         for _ in 1..links {
             let third = if rng.random_bool(triangle_probability) {
-                self.triangle_candidate(new_node, attached, rng)
+                self.triangle_candidate(new_node, last_attached, rng)
             } else {
                 None
             };
             match third {
                 Some(third) => self.link(new_node, third),
-                // Also the fallback if the new node is already linked to all neighbours of
-                // `attached`.
-                None => attached = self.attach(new_node, rng),
+                // No triangle was wanted, or none is possible because the new node is already
+                // linked to all neighbours of `last_attached`.
+                None => last_attached = self.attach(new_node, rng),
             }
         }
     }
@@ -90,10 +92,16 @@ impl GrowingGraph {
         }
     }
 
-    /// Chooses a random neighbour of `attached` that the new node is not yet linked to, if any.
-    fn triangle_candidate(&self, new_node: u32, attached: u32, rng: &mut Generator) -> Option<u32> {
+    /// Chooses a random neighbour of `last_attached` that the new node is not yet linked to, if
+    /// there is any.
+    fn triangle_candidate(
+        &self,
+        new_node: u32,
+        last_attached: u32,
+        rng: &mut Generator,
+    ) -> Option<u32> {
         let known = &self.neighbours[new_node as usize];
-        let candidates: Vec<u32> = self.neighbours[attached as usize]
+        let candidates: Vec<u32> = self.neighbours[last_attached as usize]
             .iter()
             .copied()
             .filter(|node| *node != new_node && !known.contains(node))

@@ -1,13 +1,16 @@
 //! Random regular graphs.
 //!
-//! Each node gets one stub (half a link) per link, and stubs are paired at random (the pairing
-//! model: Bollobás, "A probabilistic proof of an asymptotic formula for the number of labelled
-//! regular graphs", 1980). From degree 5 the result is rarely simple (free of self-loops and
-//! parallel links), so rejection sampling is too slow. Instead, self-loops and parallel links are
-//! removed by degree-preserving edge swaps (McKay and Wormald, "Uniform generation of random
-//! regular graphs of moderate degree", 1990). The same swap between cycles of two components joins
-//! them (Viger and Latapy, "Efficient and simple generation of random simple connected graphs with
-//! prescribed degree sequence", 2005).
+//! The graph is built in three steps:
+//!
+//! - Each node gets one *stub* (half a link) per link, and stubs are paired at random. This is the
+//!   pairing model (Bollobás, "A probabilistic proof of an asymptotic formula for the number of
+//!   labelled regular graphs", 1980).
+//! - Self-loops and parallel links are removed by *swaps*: two links exchange one end each, which
+//!   preserves all degrees (McKay and Wormald, "Uniform generation of random regular graphs of
+//!   moderate degree", 1990). Retrying until a pairing is *simple*, that is, free of both, would be
+//!   too slow: from degree 5, few pairings are.
+//! - Components are joined by swaps between links on their cycles (Viger and Latapy, "Efficient and
+//!   simple generation of random simple connected graphs with prescribed degree sequence", 2005).
 //!
 //! The swaps make the distribution slightly non-uniform, but every connected regular graph can
 //! occur.
@@ -155,7 +158,8 @@ fn connect(nodes: u32, links: &mut [Link], rng: &mut Generator) {
         let other = main_closing[rng.random_range(0..main_closing.len())];
         let (a, b) = links[other];
         let (c, d) = if rng.random() { links[index] } else { (links[index].1, links[index].0) };
-        // Either new link could be the cycle-closing one. `other` is already listed as such.
+        // The merged component needs only one of the two new links to be connected, so the other
+        // closes a cycle. Let that be the link at `other`, which is already in `main_closing`.
         links[index] = (a, c);
         links[other] = (b, d);
         components.union(a, c);

@@ -14,7 +14,8 @@ use super::{DEGREE_DEFAULT, Generator, Link, ordered, regular};
 /// The maximum number of attempts to get a connected graph.
 const ATTEMPTS_MAX: u32 = 1_000;
 
-/// The budget of nodes and links for failed attempts: about one second.
+/// The total number of nodes and links that failed attempts may generate, which takes about one
+/// second.
 const WORK_MAX: usize = 20_000_000;
 
 /// Regenerates until the graph is connected. Returns its links and the number of discarded
@@ -50,6 +51,7 @@ pub(super) fn erdos_renyi(nodes: u32, probability: f64, rng: &mut Generator) -> 
     // next b.
     let (mut a, mut b) = (0u64, 1u64);
     loop {
+        // The gap before the next link has a geometric distribution.
         let skipped = (1.0 - rng.random::<f64>()).ln() / (1.0 - probability).ln();
         a = a.saturating_add(skipped as u64);
         while a >= b && b < u64::from(nodes) {

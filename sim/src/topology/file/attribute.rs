@@ -82,7 +82,8 @@ impl Meaning {
     }
 }
 
-/// What follows `prefix` in `name`, without brackets. Case and word separators are ignored.
+/// Strips the property name `prefix` from `name`, and returns the rest without brackets: `ms` for
+/// `Latency (ms)`. Case and word separators are ignored. Returns `None` if `name` starts otherwise.
 fn strip_name<'a>(name: &'a str, prefix: &str) -> Option<&'a str> {
     let is_punctuation = |c: char| " _-.()[]".contains(c);
     let mut rest = name;

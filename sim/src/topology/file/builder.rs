@@ -77,6 +77,7 @@ impl Builder {
     /// Like [`node`](Self::node), for formats that list their nodes. Must precede all links.
     pub(super) fn declare(&mut self, id: &str) -> Result<u32, Limit> {
         let index = self.node(id)?;
+        // Only declared nodes exist so far, so an unchanged count means that the id is not new.
         let was_known = self.ids.len() == self.declared;
         if was_known {
             self.duplicate_id.get_or_insert(index);
@@ -124,8 +125,9 @@ impl Builder {
         }
     }
 
-    /// Records for a warning that a node, graph or other `owner` has an attribute that looks like a
-    /// link property. Such attributes are applied only on links.
+    /// Records an attribute of something other than a link, if its name looks like a link property.
+    /// Properties are applied only on links, so the user gets a warning. `owner` is the word for
+    /// what has the attribute, such as `node` or `graph`.
     pub(super) fn foreign_attribute(&mut self, owner: &str, name: &str) {
         if Meaning::of(name).is_property_like() {
             self.unapplied(|| format!("`{}` of a {owner}", excerpt(name)));
@@ -191,6 +193,7 @@ impl Builder {
         let components = self.components();
         self.simplify();
         let kept = self.largest_component(&components, options.largest_piece)?;
+        // Without a list of nodes, a mistyped id silently becomes a new node.
         if self.declared == 0 {
             self.warnings.extend(spelling::likely_mistake(&self.ids));
         }
@@ -200,6 +203,7 @@ impl Builder {
         for (new_index, index) in (0..).zip(&order) {
             new_indices[*index as usize] = Some(new_index);
         }
+        // Renumber the links, and drop those of dropped nodes.
         self.links.retain_mut(|RawLink { ends, .. }| {
             let renumbered = new_indices[ends.0 as usize].zip(new_indices[ends.1 as usize]);
             *ends = renumbered.map_or(*ends, ordered);
@@ -238,7 +242,7 @@ impl Builder {
         }
     }
 
-    /// The representative of each node's component.
+    /// For each node, the index of the node that represents its connected component.
     fn components(&self) -> Vec<u32> {
         let mut components = UnionFind::new(self.ids.len());
         for (a, b) in self.links() {
@@ -254,7 +258,8 @@ impl Builder {
         self.links.retain(|link| link.ends.0 != link.ends.1);
         self.changes.extend(count(before - self.links.len()).map(Notice::Loops));
         let (before, mut conflicts) = (self.links.len(), 0);
-        // Property indices follow file order, and links without properties sort last.
+        // Sorting by the property index puts the duplicates of a link in file order, except that
+        // those without properties come last. So if `later` has properties, `first` has some too.
         self.links.sort_unstable_by_key(|link| (ordered(link.ends), link.properties));
         self.links.dedup_by(|later, first| {
             let is_duplicate = ordered(later.ends) == ordered(first.ends);
@@ -274,6 +279,7 @@ impl Builder {
         components: &[u32],
         may_drop: bool,
     ) -> Result<Vec<u32>, GraphError> {
+        // The size of each component, stored at the index of its representative.
         let mut sizes = vec![0usize; components.len()];
         components.iter().for_each(|component| sizes[*component as usize] += 1);
         // Drop the groups that have no links, each of which is a component of size 1.
@@ -288,16 +294,16 @@ impl Builder {
         let nodes = components.len() - groups;
         // Unlike `max_by_key`, this picks the first of several equally large components.
         let largest = (0u32..).zip(&sizes).min_by_key(|(_, size)| Reverse(**size));
-        let Some((largest, &taken)) = largest.filter(|_| nodes > 0) else {
+        let Some((largest, &largest_size)) = largest.filter(|_| nodes > 0) else {
             return Err(GraphError::Empty);
         };
-        if taken < nodes {
+        if largest_size < nodes {
             sizes.retain(|size| *size > 0);
             sizes.sort_unstable_by_key(|size| Reverse(*size));
             if !may_drop {
                 return Err(GraphError::Pieces(sizes));
             }
-            self.changes.push(Notice::Piece { pieces: sizes.len(), taken, nodes });
+            self.changes.push(Notice::Piece { pieces: sizes.len(), taken: largest_size, nodes });
         }
         Ok((0..).zip(components).filter(|(_, it)| **it == largest).map(|it| it.0).collect())
     }

@@ -97,16 +97,19 @@ impl Decoded<'_> {
         self.text.trim_start_matches('\u{feff}').trim_end_matches(['\0', '\u{1a}'])
     }
 
-    /// Checks a guessed encoding against the decoded node ids. Western names have isolated accented
-    /// letters, whereas text in another script has runs of them when misread as windows-1252.
+    /// Checks a guess of windows-1252 against the decoded node ids. Returns a warning if the guess
+    /// is plausible, an error if it is not, and `None` if nothing was guessed.
+    ///
+    /// Western names have isolated accented letters. Text in another script, when misread as
+    /// windows-1252, has long runs of them or no ASCII letters at all.
     pub(super) fn check_guess<'i>(
         &self,
         mut ids: impl Iterator<Item = &'i str>,
     ) -> Result<Option<Warning>, ImportError> {
         let Some(line) = self.guessed_at else { return Ok(None) };
         let is_garbled = |id: &str| {
-            let is_high = |c: char| ('\u{80}'..='\u{ff}').contains(&c);
-            let runs = id.split(|c| !is_high(c)).map(|run| run.chars().count());
+            let is_latin1_supplement = |c: char| ('\u{80}'..='\u{ff}').contains(&c);
+            let runs = id.split(|c| !is_latin1_supplement(c)).map(|run| run.chars().count());
             let longest_run = runs.max().unwrap_or(0);
             longest_run > 2 || (longest_run > 0 && !id.contains(|c: char| c.is_ascii_alphabetic()))
         };
@@ -142,6 +145,7 @@ fn decompress(mut bytes: &[u8]) -> Result<Vec<u8>, ImportError> {
     }
 }
 
+/// Names the unsupported binary format whose signature `bytes` have, if any.
 fn binary_format(bytes: &[u8]) -> Option<&'static str> {
     let matches = |(offset, magic, _): &(usize, &[u8], _)| {
         bytes.get(*offset..).is_some_and(|rest| rest.starts_with(magic))
@@ -196,6 +200,7 @@ fn utf8(bytes: Cow<'_, [u8]>) -> Result<Cow<'_, str>, (Cow<'_, [u8]>, usize)> {
     }
 }
 
+/// Converts `bytes` from `encoding` to UTF-8. Fails at the first invalid sequence.
 fn transcode(
     mut bytes: &[u8],
     encoding: &'static encoding_rs::Encoding,
@@ -246,6 +251,7 @@ fn append(text: &mut String, more: &str) -> Result<(), Limit> {
 
 /// Replaces each `\r` that is not part of `\r\n` with `\n`, except at the very end of the text.
 fn with_line_feeds(text: Cow<'_, str>) -> Result<Cow<'_, str>, Limit> {
+    // Whether the `\r` at `offset` is followed by something other than `\n`.
     let is_alone =
         |bytes: &[u8], offset: usize| bytes.get(offset + 1).is_some_and(|next| *next != b'\n');
     if !text.match_indices('\r').any(|(offset, _)| is_alone(text.as_bytes(), offset)) {

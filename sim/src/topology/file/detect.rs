@@ -67,7 +67,8 @@ fn without_leading_comments(text: &str) -> &str {
     rest
 }
 
-/// Names the format if it is a known, unsupported one. `head` is in lower case.
+/// Names the format if it is a known, unsupported one. `head` is the start of `text` after its
+/// leading comments, in lower case. The extension of the file `name` is used as a last resort.
 fn unsupported(text: &str, head: &str, name: &str) -> Option<&'static str> {
     if let Some((_, format)) = SIGNATURES.into_iter().find(|(start, _)| head.starts_with(start)) {
         return Some(format);
@@ -118,14 +119,15 @@ fn is_yaml(head: &str, has_extension: bool) -> bool {
         line.split_whitespace().next().is_some_and(|it| it.ends_with(':') && !it.ends_with("::"))
     };
     let is_item = |line: &str| line.trim_start().starts_with("- ");
+    // An indented key, a list item that holds a map or list, or a key with an inline list.
     let is_nested = |line: &str| {
         (line.starts_with(' ') && is_key(line))
             || (is_item(line) && line.contains([':', '[']))
             || (is_key(line) && line.contains(": ["))
     };
     let lines = head.lines().filter(|it| !it.trim().is_empty() && !it.starts_with('#'));
-    let fits = |line: &str| is_key(line) || is_item(line) || line.starts_with(' ');
-    let has_structure = lines.clone().any(is_nested) && lines.take(YAML_LINES).all(fits);
+    let could_be_yaml = |line: &str| is_key(line) || is_item(line) || line.starts_with(' ');
+    let has_structure = lines.clone().any(is_nested) && lines.take(YAML_LINES).all(could_be_yaml);
     let starts_like_yaml = is_key(head) || is_item(head);
     head.starts_with("--- !") || (starts_like_yaml && (has_extension || has_structure))
 }

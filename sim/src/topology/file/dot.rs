@@ -35,7 +35,8 @@ pub(super) fn is_dot(text: &str) -> bool {
     if skip_header(&mut lexer).is_err() || lexer.token != Token::Symbol('{') {
         return text.lines().next().is_some_and(|line| line.trim_end().ends_with('{'));
     }
-    // `graph theory {'weight': 1}` and `graph theory {}` are rows of a networkx edge list.
+    // A networkx edge list whose first node is called `graph` starts like DOT too, as in `graph
+    // theory {'weight': 1}` or `graph theory {}`.
     let rest = lexer.rest();
     !rest.starts_with('\'') && rest.strip_prefix('}').is_none_or(|rest| rest.trim().is_empty())
 }
@@ -159,7 +160,8 @@ impl<'a> Parser<'a, '_> {
         Ok(())
     }
 
-    /// Reads a node statement, an edge statement, a subgraph or an assignment.
+    /// Reads a node statement, an edge statement, a subgraph or an assignment. In an edge statement
+    /// such as `{a b} -- c -- d`, each node of one operand is linked to each node of the next.
     fn statement(
         &mut self,
         scope: &mut Scope<'a>,
@@ -200,6 +202,7 @@ impl<'a> Parser<'a, '_> {
         let EdgeAttributes { properties, is_one_way } = self.edge_attributes()?.or(defaults);
         self.pending_links -= links.len() as u64;
         for (ends, is_directed) in links {
+            // `is_directed` comes from the operator, and the `dir` attribute can override it.
             let direction = match (is_directed, is_one_way) {
                 (true, None | Some(true)) => Direction::Declared,
                 (false, Some(true)) => Direction::Marked,
@@ -242,6 +245,7 @@ impl<'a> Parser<'a, '_> {
             self.statements(&mut scope, inherited, depth + 1)?;
             self.lexer.expect('}')?;
         }
+        // The nodes that the subgraph has just gained belong to its parent too.
         for node in &scope.members[before..] {
             self.add_member(parent, *node, depth)?;
         }
@@ -289,6 +293,7 @@ impl<'a> Parser<'a, '_> {
         Ok(())
     }
 
+    /// Counts one more member of a subgraph or node list against the limit.
     fn count_entry(&mut self) -> Result<(), Limit> {
         self.entries += 1;
         if self.entries > SUBGRAPH_ENTRIES_MAX { Err(Limit::Subgraphs) } else { Ok(()) }

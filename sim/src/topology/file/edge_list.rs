@@ -1,11 +1,15 @@
 //! Edge lists: tables with one link per row, as data sets, libraries and spreadsheets write them.
 //!
-//! The dialect is decided once, from the first rows: [`separator`] finds what separates the
-//! columns, and [`layout`] finds the titles, the header and the node columns. Every row is then
-//! read in that dialect, and a row that does not fit is an error.
+//! The *dialect* of a file is its separator and its layout. It is decided once, from the first
+//! rows: [`separator`] finds what separates the columns, and [`layout`] finds the titles, the
+//! header and the node columns. Every row is then read in that dialect, and a row that does not fit
+//! is an error.
 //!
 //! A *title* is a row of free text above the table, and the *header* is the row that names the
 //! columns. The *ends* of a link are its source and target, and the *sample* is the first rows.
+//!
+//! A *link property* is a latency, jitter, loss or bandwidth. A *banner* is metadata that some data
+//! sets put in their comments.
 
 use std::borrow::Cow;
 
@@ -70,7 +74,8 @@ pub(super) fn read(
     Ok(Some(reader.table(separator)))
 }
 
-/// Refuses too many rows before any is parsed.
+/// Rejects a file with too many rows, before any row is parsed. The rows are counted only if the
+/// text is long enough to have that many.
 fn check_row_count(text: &str) -> Result<(), GraphError> {
     const SHORTEST_ROW: &str = "1 2\n";
     let rows_max = LINKS_MAX as usize + PREAMBLE_ROWS_MAX + 1;
@@ -114,12 +119,12 @@ impl<'r> Reader<'r> {
         let meanings: Vec<Meaning> = layout.names.iter().map(|name| Meaning::of(name)).collect();
         // Allow one unnamed last column, unless the table has a link property: the extra cell could
         // then be the fractional part of a value that was split at its decimal comma.
-        let has_unnamed = sample.iter().all(|row| row.width() > meanings.len())
+        let has_unnamed_column = sample.iter().all(|row| row.width() > meanings.len())
             && !meanings.iter().any(Meaning::is_property_like);
         let width = match meanings.len() {
             0 => usize::MAX,
             _ if options.columns.is_some() => usize::MAX,
-            named => named + usize::from(has_unnamed),
+            named => named + usize::from(has_unnamed_column),
         };
         let banner = Banner::default();
         Self {
@@ -137,10 +142,10 @@ impl<'r> Reader<'r> {
     fn on_row(&mut self, row: &Row<'_>) -> Result<(), ReadError> {
         let Layout { names, ends, arrow, .. } = self.layout;
         let [source, target] = ends.map(|column| row.cell(column));
-        // Concatenated files repeat their header.
-        if !is_number_like(source)
-            && ends.iter().all(|index| names.get(*index).is_some_and(|it| it == row.cell(*index)))
-        {
+        // Skip a repeated header, which appears where files were concatenated.
+        let repeats_name =
+            |index: &usize| names.get(*index).is_some_and(|it| it == row.cell(*index));
+        if !is_number_like(source) && ends.iter().all(repeats_name) {
             return Ok(());
         }
         // A marker such as `NA` may be a node's name, so it counts as missing only next to a
@@ -152,6 +157,7 @@ impl<'r> Reader<'r> {
             let what = format!("expected two nodes, found `{}`", excerpt(row.line));
             return Err(ReadError::syntax(row.offset, what));
         }
+        // A name with both a line break and a delimiter has probably swallowed the following rows.
         if [source, target].iter().any(|id| id.contains('\n') && id.contains(line::DELIMITERS)) {
             return Err(ReadError::syntax(row.offset, "a quote is not closed on its line"));
         }
@@ -179,8 +185,9 @@ impl<'r> Reader<'r> {
         cell: &str,
         link: &mut LinkAttributes,
     ) -> Result<(), ReadError> {
-        // A cell beyond the header suggests that a name or value contains the separator. It is
-        // harmless if the row is all numbers, starts with the nodes and has no link properties.
+        // A cell beyond the last named column suggests that a name or value contains the separator
+        // and was split. Such a cell is harmless if the row is all numbers, starts with the nodes
+        // and has no link properties.
         let is_extra = || {
             let is_harmless = self.layout.ends == [0, 1]
                 && row.cells().all(is_number)
@@ -198,6 +205,7 @@ impl<'r> Reader<'r> {
                 let cause = Ambiguity::ExtraColumns(excerpt(row.line));
                 return Err(ReadError::Ambiguous { offset: row.offset, cause });
             }
+            // A value such as `4 ms` in a column of unknown meaning gets a warning.
             _ if is_number_like(cell) && is_quantity(cell) => {
                 self.builder.unapplied(|| format!("column {}", self.layout.column(column)));
             }
@@ -207,6 +215,7 @@ impl<'r> Reader<'r> {
         Ok(())
     }
 
+    /// Applies a list of named attributes, such as `{'latency': '4 ms'}`, to `link`.
     fn on_attributes(&mut self, cell: &str, link: &mut LinkAttributes) {
         for (name, value) in line::attributes(cell) {
             self.builder.attribute(link, &Meaning::of(name), value);
@@ -230,6 +239,7 @@ impl<'r> Reader<'r> {
         if self.has_comments && self.builder.ids().any(|id| id.starts_with(['#', '%'])) {
             self.builder.warn(Warning::CommentLikeNames);
         }
+        // A Matrix Market file declares its size, which reveals nodes that have no links.
         if self.banner.has_size_row {
             let size = |column| sample[0].cell(column).parse::<usize>().unwrap_or(0);
             let nodes = size(0).saturating_add(if self.banner.is_bipartite { size(1) } else { 0 });
@@ -253,8 +263,8 @@ impl<'r> Reader<'r> {
         Ok(())
     }
 
-    /// Whether the supposed header is really a link, because one of its endpoint names occurs as a
-    /// node. This catches occurrences beyond the sample.
+    /// Whether the supposed header is really a link, because the name of one of its node columns
+    /// also occurs as a node. Layout detection makes the same test, but only within the sample.
     fn is_header_a_link(&self) -> bool {
         let Layout { skipped, titles, names, ends, .. } = self.layout;
         let is_node = |name: &String| !is_number(name) && self.builder.contains(name);
@@ -274,7 +284,8 @@ impl<'r> Reader<'r> {
             && self.nodes_only_in_first_link() == Some(2)
     }
 
-    /// Whether the first link equals the numbers of nodes and links in the rest of the file.
+    /// Whether the first row could be a size line instead of a link: its two cells equal the
+    /// numbers of nodes and links in the rest of the file.
     fn is_first_link_a_count(&self, first: &Row<'_>) -> bool {
         let other_nodes = || Some(self.builder.ids().len() - self.nodes_only_in_first_link()?);
         let other_links = self.builder.links().len().saturating_sub(1);

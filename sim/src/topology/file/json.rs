@@ -30,7 +30,7 @@ const NODE_LABEL: usize = 1;
 const LINK_SOURCE: usize = 0;
 const LINK_TARGET: usize = 1;
 
-/// The offset of a syntax error until [`scan`] replaces it.
+/// A placeholder for the offset of a syntax error. [`scan`] replaces it with the real offset.
 const UNKNOWN_OFFSET: usize = 0;
 
 /// Reads the graph in `text`. `keys` replace `source` and `target`, and are in lower case.
@@ -82,7 +82,8 @@ struct Document {
     direction: Direction,
     /// The name of another JSON graph format, if one of the keys suggests it.
     other_format: Option<&'static str>,
-    /// The builder's index of each element of `nodes`. Empty if the nodes have ids.
+    /// The builder's node index for each element of `nodes`, so that links can refer to nodes by
+    /// position. Empty if the nodes have ids.
     positions: Vec<u32>,
     has_ids: bool,
 }
@@ -154,6 +155,8 @@ impl<'a> Reader<'a, '_> {
         Ok(())
     }
 
+    /// Declares the node that has just been read. It is identified by its `id`, or else by its
+    /// `name`, or else by its position in the list.
     fn end_node(&mut self) -> Result<(), ReadError> {
         let [id, label, name] = std::mem::take(&mut self.item).fields;
         let Document { positions, has_ids, .. } = &mut self.document;
@@ -229,6 +232,7 @@ impl<'a> Reader<'a, '_> {
         let error = |what| ReadError::syntax(UNKNOWN_OFFSET, format!("the link has {what} {name}"));
         let id = self.item.fields[field].as_deref().ok_or_else(|| error("no"))?;
         let positions = &self.document.positions;
+        // If the nodes have no ids, a number is a position in `nodes`, and a string is a name.
         let node = match id {
             _ if positions.is_empty() => Some(self.builder.node(id)?),
             _ if self.item.is_number[field] => {

@@ -17,7 +17,7 @@ const LINK_TIME_MAX: Duration = Duration::from_secs(60);
 /// The minimum bandwidth in bits per second. Heartbeats and probes alone would fill a slower link.
 const BANDWIDTH_MIN: u64 = 10_000;
 
-/// The properties of a link, which apply in both directions.
+/// The properties of a link (latency, jitter, loss and bandwidth), which apply in both directions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct LinkTraits {
     /// The one-way latency; `None` uses the network's default.
@@ -91,6 +91,7 @@ impl Property {
             && quantity(text).is_some_and(|(_, unit)| unit.is_empty())
     }
 
+    /// Describes the valid values, for the notice about an invalid one.
     fn expected(self) -> &'static str {
         match self {
             Self::Latency | Self::Jitter => {

@@ -9,6 +9,9 @@
 //! | XGMML | none | `<att name value>` |
 //!
 //! An edge may precede its nodes, so the document is scanned twice.
+//!
+//! "Attribute" has two meanings here. An *XML attribute* is part of a start tag. The attributes in
+//! the table are named values of nodes and edges; a *key* is the id under which one is declared.
 
 use std::collections::BTreeMap;
 
@@ -88,6 +91,7 @@ type NodeLabels = [Option<String>; 3];
 const CAPTION: usize = 2;
 
 impl Reader<'_, '_> {
+    /// Makes one pass over the document. Only its first top-level graph is read.
     fn document(&mut self) -> Result<(), ReadError> {
         let missing = || ReadError::syntax(0, "missing `graph` element");
         let root = self.parser.child()?.ok_or_else(missing)?;
@@ -145,7 +149,9 @@ impl Reader<'_, '_> {
         self.contents(direction.unwrap_or(inherited))
     }
 
-    /// The direction in the first of these XML attributes that `element` has.
+    /// The direction in the first of these XML attributes that `element` has. Only GraphML counts
+    /// as declaring a direction; in the other formats it merely causes a warning. See
+    /// [`Direction`].
     fn direction<const N: usize>(
         &self,
         element: &Element<'_>,

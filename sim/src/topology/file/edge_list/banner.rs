@@ -26,7 +26,8 @@ impl Banner {
                 // KONECT starts with `% asym` for a directed graph and `% bip` for a bipartite one.
                 "asym" if is_banner_line => self.direction = Direction::Marked,
                 "bip" if is_banner_line => self.is_bipartite = true,
-                // A matrix that is not square is bipartite; a `general` one is not symmetric.
+                // The first row holds the numbers of rows and columns. If they differ, the graph is
+                // bipartite. A square matrix that is `general`, rather than symmetric, is directed.
                 "MatrixMarket" if is_banner_line => {
                     self.has_size_row = true;
                     self.is_bipartite = row.cell(0) != row.cell(1);

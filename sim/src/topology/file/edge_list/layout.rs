@@ -1,7 +1,9 @@
 //! Finds the titles, the header and the node columns of an edge list.
 //!
 //! Titles are rows of free text above the table, and the header names the columns. Together they
-//! form the *preamble*. The *body* is the rest: one link per row.
+//! form the *preamble*. The *body* is the rest: one link per row. The *ends* are the two columns
+//! that hold a link's source and target. A header may also be written as a comment above the first
+//! link.
 
 use std::collections::BTreeSet;
 
@@ -29,7 +31,7 @@ pub(super) struct Layout {
     pub(super) names: Vec<String>,
     /// The indices of the source and target columns.
     pub(super) ends: [usize; 2],
-    /// The column between the nodes that holds an arrow.
+    /// The index of the column that holds the arrow, if rows have the form `a -> b`.
     pub(super) arrow: Option<usize>,
 }
 
@@ -46,12 +48,12 @@ impl Layout {
         let (titles, header) = preamble(rows, separator, options);
         let skipped = titles + usize::from(header.is_some());
         let body = &rows[skipped..];
-        let commented = || commented_header(body, separator, options);
-        let is_commented = header.is_none();
+        let names_from_comment = || commented_header(body, separator, options);
+        let has_no_header_row = header.is_none();
         let mut names: Vec<String> = match header {
             Some(header) if separator == Separator::Arrow => arrow_header(header),
             Some(header) => header.cells().map(String::from).collect(),
-            None => commented().unwrap_or_default(),
+            None => names_from_comment().unwrap_or_default(),
         };
         if header.is_some_and(|header| has_row_names(header, body)) {
             names.insert(0, String::new());
@@ -61,13 +63,16 @@ impl Layout {
             && body.iter().all(|row| is_arrow(row) || row.width() < 2);
         let arrow = (has_arrows || separator == Separator::Arrow).then_some(1);
         let named_ends = names::ends(names.iter().map(String::as_str));
-        // `V1`, `V2` and the like also head the columns of a matrix.
+        // Names such as `V1` and `V2` look like the ends of a link, but also head the columns of a
+        // matrix. `source` is the name of the supposed source column.
         let is_matrix = |source: &str| {
             lookalike::is_labelled_matrix(&names, body)
                 || (names::could_be_nodes(source)
                     && !names::are_all_known(names.iter().map(String::as_str))
                     && lookalike::is_matrix(body, 0, sample.is_complete))
         };
+        // In order of precedence: the options, the cells around an arrow, the names in the header,
+        // and a guess from the values.
         let ends = match (&options.columns, named_ends) {
             (Some(columns), _) => {
                 let find = |column| column_index(column, &names, &rows[titles..]);
@@ -77,7 +82,7 @@ impl Layout {
             (_, Some(ends)) if !is_matrix(&names[ends[0]]) => {
                 // Keep the columns in file order if the header is a comment, so that a comment
                 // cannot change how nodes are numbered.
-                if is_commented { [ends[0].min(ends[1]), ends[0].max(ends[1])] } else { ends }
+                if has_no_header_row { [ends[0].min(ends[1]), ends[0].max(ends[1])] } else { ends }
             }
             _ => {
                 if let Some(format) = lookalike::format(sample, skipped) {
@@ -133,6 +138,7 @@ fn preamble<'r, 'a>(
     };
     match rows[..preamble_len].last().filter(|last| fits_as_header(last)) {
         Some(header) => (preamble_len - 1, Some(header)),
+        // The options demand a header, so take the first row that is not a one-cell title.
         None if options.header == Some(true) && preamble_len == 0 => (0, Some(&rows[0])),
         None if options.header == Some(true) && rows[preamble_len - 1].filled().count() < 2 => {
             (preamble_len, Some(&rows[preamble_len]))
@@ -168,6 +174,7 @@ fn is_named_header(
         && ends != [0, 1]
         && !names::are_all_known(row.cells())
         && below.iter().all(|link| link.width() < row.width());
+    // Names that could be node ids are a header only if there are links below them.
     (!could_be_nodes || links().next().is_some())
         && !is_sentence
         && !nodes.any(|node| node == source || node == target || is_numbered_alike(node))
@@ -199,10 +206,12 @@ fn resembles_link(row: &Row<'_>, links: &[Row<'_>]) -> bool {
     }
 }
 
-/// Whether `row` is a title or a header, because it has words where the rows below have numbers.
+/// Whether `row` is a title or a header rather than a link. The main sign is that it has words
+/// where the rows below have numbers.
 fn is_heading(row: &Row<'_>, below: &[Row<'_>]) -> bool {
     let starts_with_digit = |cell: &str| cell.starts_with(|c: char| c.is_ascii_digit());
     let is_word = |cell: &str| !starts_with_digit(cell) && !is_number(cell) && !is_missing(cell);
+    // Whether at least half of the rows below have a number in this column.
     let is_numeric = |column: usize| {
         let numbers = below.iter().filter(|row| starts_with_digit(row.cell(column)));
         2 * numbers.count() >= below.len()
@@ -213,17 +222,20 @@ fn is_heading(row: &Row<'_>, below: &[Row<'_>]) -> bool {
     }
     let words = row.filled().filter(|cell| is_word(cell) && !has_attributes(cell));
     let is_text = words.count() >= 2 && row.filled().next().is_some_and(is_word);
-    let is_name = |(column, cell): (usize, &str)| {
+    // Whether a cell reads as a column name: a word above numbers, or the name of a known attribute
+    // that does not also occur as a value in its column.
+    let is_column_name = |(column, cell): (usize, &str)| {
         (is_word(cell) && !has_attributes(cell) && is_numeric(column))
             || (column >= 2 && names::is_attribute(cell) && !values(below, column).contains(cell))
     };
     is_text
         && row.tail.is_none()
-        && row.cells().take(HEADING_COLUMNS_MAX).enumerate().any(is_name)
+        && row.cells().take(HEADING_COLUMNS_MAX).enumerate().any(is_column_name)
         && !resembles_link(row, below)
 }
 
-/// The names in the comment above the first link, as SNAP and NumPy write them.
+/// The column names in the last comment above the first link, as SNAP and NumPy write them. `None`
+/// if that comment does not look like a header of this table.
 fn commented_header(
     body: &[Row<'_>],
     separator: Separator,
@@ -303,13 +315,17 @@ fn unnamed_ends(
         };
     }
     let name = |column: usize| names.get(column).map_or("?", String::as_str);
+    // Rule out the columns that are named like attributes, and then those named like row numbers.
+    // Skip either step if it would leave fewer than two columns.
     let exclusions: [fn(&str) -> bool; 2] = [names::is_attribute, names::is_row_number];
     for is_excluded in exclusions {
         if columns.iter().filter(|column| !is_excluded(name(**column))).count() >= 2 {
             columns.retain(|column| !is_excluded(name(*column)));
         }
     }
-    // Take the first two remaining columns, unless a further column could also hold nodes.
+    // Take the first two remaining columns. If there are further columns, the choice must be clear:
+    // the two share values as the ends of links do, the first is not a row counter, and no further
+    // column contains any of their values.
     let [source, target, ref others @ ..] = columns[..] else { return Ok([0, 1]) };
     let ends: BTreeSet<&str> = &values(body, source) | &values(body, target);
     let could_be_nodes = |column: &usize| values(body, *column).iter().any(|it| ends.contains(it));

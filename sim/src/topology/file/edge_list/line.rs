@@ -5,7 +5,8 @@ use crate::topology::file::link_traits::is_unit;
 /// The characters that separate columns in CSV dialects.
 pub(super) const DELIMITERS: [char; 4] = ['\t', ';', ',', '|'];
 
-/// An arrow precedes any shorter one that it contains, so that the longest match wins.
+/// The arrows that may stand between two nodes. Each is listed before any shorter arrow that it
+/// contains, so that the longest match wins.
 const ARROWS: [&str; 13] =
     ["<-->", "<->", "-->", "<--", "---", "--", "->", "<-", "=>", "→", "←", "↔", "-"];
 
@@ -43,6 +44,7 @@ pub(super) fn split_tail(line: &str) -> (&str, Option<&str>) {
     let trimmed = line.trim_end().trim_end_matches(';');
     let last_equals = line.rfind('=');
     for (offset, c) in line.char_indices() {
+        // A new cell starts here. Attributes and comments can follow only after the two nodes.
         if !is_quoted && is_any_separator(previous) && !is_any_separator(c) {
             let rest = &line[offset + c.len_utf8()..];
             let is_attributes = match c {
@@ -84,6 +86,8 @@ pub(super) fn words(line: &str, is_separator: fn(char) -> bool) -> impl Iterator
         let word_end =
             |from: usize| rest[from..].find(is_separator).map_or(rest.len(), |it| from + it);
         let mut end = word_end(0);
+        // A quote or parenthesis extends the word to its closing character. In the two node columns
+        // it must start the word; later it may be inside, as in `latency="1 s"`.
         let opening = rest[..end].find('"').or(rest.starts_with('(').then_some(0));
         if let Some(opening) =
             opening.filter(|offset| may_group && (*offset == 0 || word_count > 2))
@@ -121,14 +125,18 @@ pub(super) fn arrow_direction(cell: &str) -> Option<bool> {
     ARROWS.contains(&cell).then(is_directed)
 }
 
-/// Splits `a -> b` at its first arrow. Without spaces, as in `a->b`, a hyphen is part of a name.
+/// Splits `a -> b` at its first arrow, into the source, the arrow and the rest. In a line without
+/// spaces, such as `a-1->b`, a lone hyphen is part of a name.
 pub(super) fn split_at_arrow(line: &str) -> Option<[&str; 3]> {
     let line = line.trim().trim_end_matches(';');
+    // Finds an arrow that is a word of its own, and its offset. `is_hyphen` selects whether to
+    // look for a lone hyphen or for any other arrow.
     let spaced = |is_hyphen: bool| {
         let mut words = words(line, char::is_whitespace).skip(1);
         let arrow = words.find(|word| ARROWS.contains(word) && (*word == "-") == is_hyphen)?;
         Some((arrow.as_ptr().addr() - line.as_ptr().addr(), arrow))
     };
+    // Finds the first arrow in a line without any spaces.
     let unspaced = || {
         let arrows = ARROWS.iter().filter(|arrow| **arrow != "-");
         let found = arrows.filter_map(|arrow| Some((line.find(arrow)?, *arrow)));

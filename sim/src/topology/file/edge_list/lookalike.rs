@@ -2,6 +2,10 @@
 //!
 //! Reading such a file as an edge list would silently give the wrong graph. Each check looks
 //! for structure that an edge list is unlikely to have by chance.
+//!
+//! The checks see only the *sample*, the first rows of the file. `is_complete` means that the
+//! sample is the whole file. LGL, TGF (Trivial Graph Format), METIS and SIF are graph formats; each
+//! is described at its check.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,8 +17,8 @@ use crate::topology::file::attribute::is_missing;
 use crate::topology::file::error::MATRIX;
 use crate::topology::file::link_traits::parse_latency;
 
-/// Rows with at least this many numbers are too wide to be links with attributes, so they can be
-/// recognised as a matrix even if the sample does not include all rows.
+/// A row with at least this many numbers is too wide to be a link with attributes. Such rows count
+/// as a square matrix even if the sample is incomplete, so that the number of rows is unknown.
 const MATRIX_WIDTH: usize = 16;
 
 /// Relations that Cytoscape's documentation and exports use in SIF.
@@ -46,21 +50,22 @@ fn plain_cells<'r>(row: &'r Row<'_>) -> impl Iterator<Item = &'r str> {
     row.filled().filter(|cell| !has_attributes(cell))
 }
 
-/// Whether the rows are a matrix of numbers, after `labels` columns of row labels.
-pub(super) fn is_matrix(rows: &[Row<'_>], labels: usize, is_complete: bool) -> bool {
-    let width = rows.iter().map(Row::width).max().unwrap_or(0).saturating_sub(labels);
-    let entries = || rows.iter().flat_map(|row| row.cells().skip(labels));
+/// Whether the rows are a matrix of numbers, after `label_columns` columns of row labels.
+pub(super) fn is_matrix(rows: &[Row<'_>], label_columns: usize, is_complete: bool) -> bool {
+    let width = rows.iter().map(Row::width).max().unwrap_or(0).saturating_sub(label_columns);
+    let entries = || rows.iter().flat_map(|row| row.cells().skip(label_columns));
     if width < 3 || rows.len() < 3 || !entries().all(|cell| entry_value(cell).is_some()) {
         return false;
     }
-    let entry = |row: usize, column: usize| entry_value(rows[row].cell(labels + column));
+    let entry = |row: usize, column: usize| entry_value(rows[row].cell(label_columns + column));
     let size = rows.len().min(width);
     let is_binary = entries().all(|cell| matches!(entry_value(cell), Some(0.0 | 1.0)));
     let has_zero_diagonal = (0..size).all(|index| entry(index, index) == Some(0.0));
     let is_symmetric = || (0..size).all(|a| (0..a).all(|b| entry(a, b) == entry(b, a)));
     let is_square = if is_complete { rows.len() == width } else { width >= MATRIX_WIDTH };
     let has_matrix_pattern = || has_zero_diagonal || (width > 3 && is_symmetric());
-    if (is_binary && labels == 0) || (is_square && has_matrix_pattern()) {
+    // The clear cases: only zeros and ones, or a square with a zero diagonal or symmetry.
+    if (is_binary && label_columns == 0) || (is_square && has_matrix_pattern()) {
         return true;
     }
     if !is_square || rows.len() > width {
@@ -72,21 +77,24 @@ pub(super) fn is_matrix(rows: &[Row<'_>], labels: usize, is_complete: bool) -> b
         |row: &Row<'_>| id(row.cell(0)).zip(id(row.cell(1))).map(|(a, b)| [a.min(b), a.max(b)]);
     let Some(links) = rows.iter().map(link).collect::<Option<BTreeSet<_>>>() else { return true };
     let nodes: BTreeSet<u64> = links.iter().flatten().copied().collect();
+    // A connected graph has at most one node more than it has links.
     let could_be_connected = nodes.len() <= rows.len() + 1;
     let is_simple = links.len() == rows.len() && links.iter().all(|[a, b]| a != b);
-    // A short list of weighted links can be square by chance, even one with duplicate links or
-    // several components. Accept it if its ids are plausible and it lacks the marks of a distance
-    // matrix: symmetry, or the minimum of each row on the diagonal.
+    // A short list of weighted links can be square by chance, even a list with duplicate links or
+    // several components. Treat the rows as such a list if their ids are plausible and they lack
+    // both marks of a distance matrix: symmetry, and the minimum of each row on the diagonal.
     let has_lowest_diagonal = (0..size).all(|a| (0..size).all(|b| entry(a, a) <= entry(a, b)));
     let has_small_ids = nodes.last().is_none_or(|highest| *highest <= 3 * rows.len() as u64);
     let is_small_list = width <= 4
         && (could_be_connected || has_small_ids)
         && !has_lowest_diagonal
         && !is_symmetric();
-    !((is_simple && could_be_connected) || is_small_list)
+    let is_edge_list = (is_simple && could_be_connected) || is_small_list;
+    !is_edge_list
 }
 
-/// The value of a matrix's entry, which may be missing or a latency.
+/// The numeric value of a matrix entry, or `None` if the cell cannot be one. A missing value counts
+/// as 0, a boolean as 0 or 1, and a latency as its milliseconds.
 fn entry_value(cell: &str) -> Option<f64> {
     match cell {
         "-" | "." | "False" | "FALSE" => Some(0.0),
@@ -99,7 +107,7 @@ fn entry_value(cell: &str) -> Option<f64> {
     }
 }
 
-/// Drops the last rows if they are only text.
+/// Drops any rows at the end that are only text, such as notes below a table.
 fn without_notes<'r, 'a>(rows: &'r [Row<'a>]) -> &'r [Row<'a>] {
     let last = rows.iter().rposition(|row| row.filled().any(|cell| entry_value(cell).is_some()));
     &rows[..last.map_or(rows.len(), |last| last + 1)]
@@ -127,6 +135,7 @@ fn is_lgl(rows: &[Row<'_>]) -> bool {
         |row: &Row<'_>| row.width() == 1 || (row.width() == 2 && is_number(row.cell(1)));
     let headings = || rows.iter().flat_map(Row::comments).map(str::trim);
     let neighbours = values(rows, 0);
+    // A heading is a node if it also occurs as a neighbour, or is a plausibly small number.
     let is_node = |heading: &str| {
         neighbours.contains(heading) || heading.parse().is_ok_and(|id: usize| id <= rows.len() + 1)
     };
@@ -148,6 +157,7 @@ fn is_tgf(rows: &[Row<'_>]) -> bool {
 }
 
 /// METIS starts with the numbers of nodes and links, then has a row of neighbours for each node.
+/// Row N belongs to node N, and each link is listed at both its ends.
 fn is_metis(rows: &[Row<'_>]) -> bool {
     let link_ends: usize = rows[1..].iter().map(Row::width).sum();
     let neighbours: Vec<BTreeSet<usize>> =
@@ -165,7 +175,8 @@ fn is_metis(rows: &[Row<'_>]) -> bool {
 /// An adjacency list has one row for each node, with all its neighbours.
 fn is_adjacency_list(rows: &[Row<'_>]) -> bool {
     let Some(first) = rows.first() else { return false };
-    // An IPv6 prefix ends in two colons.
+    // In the form `node: neighbours`, each row starts with a key. A word that ends in two colons is
+    // an IPv6 prefix instead.
     let is_key = |word: &str| word.ends_with(':') && !word.ends_with("::");
     // networkx writes a timestamp comment at the top of both its adjacency list formats.
     if first.comments().take(3).any(|comment| comment.starts_with(" GMT "))
@@ -186,7 +197,8 @@ fn is_adjacency_list(rows: &[Row<'_>]) -> bool {
     };
     let extras = || rows.iter().flat_map(|row| plain_cells(row).skip(2));
     let is_id = |cell: &str| nodes.contains(cell) || cell.parse::<u64>().is_ok();
-    // The more the row lengths vary, the less evidence is needed that the further cells are nodes.
+    // Whether the cells after the second are all nodes. Rows of varying length are typical of an
+    // adjacency list, so the more lengths there are, the weaker the test.
     let has_only_nodes = match widths.len() {
         1 => false,
         2 => extras().all(|cell| nodes.contains(cell) && is_number(cell)),
@@ -194,13 +206,16 @@ fn is_adjacency_list(rows: &[Row<'_>]) -> bool {
     };
     let has_repeats =
         |row: &Row<'_>| plain_cells(row).collect::<BTreeSet<_>>().len() < plain_cells(row).count();
+    // Each node must have only one row, and no row may name a node twice.
     rows.len() > 1
         && lists.len() == rows.len()
         && !rows.iter().any(has_repeats)
         && (has_only_nodes || lists.iter().all(is_mutual))
 }
 
-/// SIF has a relation between the nodes: `a pp b`.
+/// SIF has a relation between the nodes: `a pp b`. The second column holds relations if it shares
+/// no value with the first, and either has only known relations or is followed by a column of
+/// nodes.
 fn is_sif(rows: &[Row<'_>]) -> bool {
     let relations = values(rows, 1);
     let is_triple = |row: &Row<'_>| row.width() == 1 || plain_cells(row).count() >= 3;
@@ -225,8 +240,10 @@ pub(super) fn has_row_numbers(rows: &[Row<'_>], [index, source, target]: [usize;
             .iter()
             .all(|row| number(row, from).is_some_and(|from| Some(from + 1) == number(row, to)))
     };
-    // Recognise a tree written as `index child parent`. If the rows were `source target weight`
-    // instead, the weights would be unlikely to start at 0.
+    // Recognise a tree written as `index child parent`: the index starts at 0, the child is the
+    // index plus 1, and each parent is lower than its child. The same rows could be a path written
+    // as `source target weight`, but its weights would be unlikely to start at 0 and stay below the
+    // targets.
     let is_parent = |row: &Row<'_>| {
         number(row, target).is_some_and(|parent| Some(parent) < number(row, source))
     };
@@ -236,13 +253,18 @@ pub(super) fn has_row_numbers(rows: &[Row<'_>], [index, source, target]: [usize;
     {
         return true;
     }
-    // A weighted ring or path also counts up in its first column.
+    // A weighted ring or path (`1 2 w`, `2 3 w`, …) also counts up in its first column, which then
+    // holds nodes.
     let is_ring = rows[rows.len() - 1].cell(source) == rows[0].cell(index);
     if is_one_more(index, source) && (is_ring || !is_one_more(source, target)) {
         return false;
     }
-    // The target column holds nodes rather than weights if it has many distinct values, and these
-    // are names or often occur as sources too, or if the other reading would give self-loops.
+    // Otherwise, decide whether the `target` column holds nodes rather than weights. It must have
+    // many distinct values, and one of these must be true:
+    //
+    // - Both columns hold names instead of numbers.
+    // - At least a third of its values also occur as sources.
+    // - It holds integers, and reading `index` and `source` as the link would give self-loops.
     let (sources, targets) = (values(rows, source), values(rows, target));
     let is_link =
         |row: &Row<'_>| !row.cell(target).is_empty() && row.cell(source) != row.cell(target);
@@ -269,6 +291,8 @@ pub(super) fn name_with_spaces(rows: &[Row<'_>]) -> Option<usize> {
         && pairs.len() == values(rows, 0).len()
         && !share_values(rows, 0, 1)
         && rows.iter().all(|row| is_word(row.cell(1)));
+    // A row is suspect if a third cell is followed by a dictionary, continues after a two-word
+    // name, or is a word that occurs elsewhere as a node.
     rows.iter().position(|row| {
         let mut extras = plain_cells(row).skip(2).peekable();
         // networkx writes exactly two nodes before its dictionary.

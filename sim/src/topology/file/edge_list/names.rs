@@ -1,9 +1,14 @@
 //! Recognises common column names in the header of an edge list.
+//!
+//! The *ends* are the source and target columns. A *strong* pair of names, such as `source` and
+//! `target`, identifies them anywhere. A *weak* pair, such as `a` and `b`, needs further evidence.
+//! Names are compared by their *stem*: the name in lower case, without punctuation and without
+//! words such as `node` or `id`.
 
 use crate::topology::file::attribute::Meaning;
 
 /// Pairs of names for the source and the target, most specific first. They match in any column.
-const ENDS: [(&[&str], &[&str]); 4] = [
+const STRONG_ENDS: [(&[&str], &[&str]); 4] = [
     (&["source", "src"], &["target", "tgt", "dst", "dest", "destination", "sink"]),
     (&["from"], &["to"]),
     (&["origin", "orig"], &["destination", "dest", "target"]),
@@ -69,33 +74,39 @@ pub(super) fn ends<'n>(names: impl Iterator<Item = &'n str>) -> Option<[usize; 2
     let names: Vec<&str> = names.take(COLUMNS_MAX).collect();
     let normalised: Vec<String> = names.iter().copied().map(normalise).collect();
     let stems: Vec<&str> = normalised.iter().map(|name| strip_node_words(name)).collect();
-    // `source` is preferred to `source_label`.
+    // Finds a column whose stem is in `wanted`. The shortest name wins, so `source` is preferred to
+    // `source_label`.
     let find = |wanted: &[&str]| {
         let matching = (0..stems.len()).filter(|column| wanted.contains(&stems[*column]));
         matching.min_by_key(|column| normalised[*column].len())
     };
-    let strong = ENDS.iter().find_map(|(source, target)| Some([find(source)?, find(target)?]));
+    let strong =
+        STRONG_ENDS.iter().find_map(|(source, target)| Some([find(source)?, find(target)?]));
     // The first column that is not a row number.
     let first =
         normalised.iter().position(|name| !ROW_NUMBERS.contains(&name.as_str())).unwrap_or(0);
     // Finds a weak pair whose names have the same node word, as in `node_a` and `node_b`.
-    let qualified = |[source, target]: &[&str; 2]| {
+    let with_node_word = |[source, target]: &[&str; 2]| {
         let ends = [find(&[source])?, find(&[target])?];
         let affixes = [(ends[0], source), (ends[1], target)]
             .map(|(index, it)| normalised[index].replacen(it, "", 1));
         (!affixes[0].is_empty() && affixes[0] == affixes[1]).then_some(ends)
     };
+    // Finds a weak pair that has a node word, or that is in the first two columns.
     let weak = |pair @ [source, target]: &[&str; 2]| {
         let ends = [find(&[source])?, find(&[target])?];
-        // One-character names may just as well be node ids, unless another column has a known name.
+        // A row such as `a,b` may just as well be a link. Single letters therefore count only if
+        // another column has a known name, and single digits never do.
         let is_plausible = source.len() > 1
             || (!source.starts_with(char::is_numeric)
                 && (first > 0 || names.iter().skip(2).any(|name| is_attribute(name))));
-        (qualified(pair).is_some() || (ends == [first, first + 1] && is_plausible)).then_some(ends)
+        (with_node_word(pair).is_some() || (ends == [first, first + 1] && is_plausible))
+            .then_some(ends)
     };
-    // In `node1,node2,from,to`, the first pair holds the endpoints, and the second holds
-    // attributes.
-    let leading = WEAK_ENDS.iter().filter_map(qualified).find(|ends| *ends == [first, first + 1]);
+    // A weak pair with a node word in the first two columns beats even a strong pair. In
+    // `node1,node2,from,to`, the first pair holds the nodes, and the second holds attributes.
+    let leading =
+        WEAK_ENDS.iter().filter_map(with_node_word).find(|ends| *ends == [first, first + 1]);
     leading.or(strong).or_else(|| WEAK_ENDS.iter().find_map(weak))
 }
 
@@ -110,15 +121,18 @@ pub(super) fn are_all_known<'n>(names: impl Iterator<Item = &'n str> + Clone) ->
 /// Whether a header's source column has a name that could also be a node id, such as `node1`.
 pub(super) fn could_be_nodes(source: &str) -> bool {
     let normalised = normalise(source);
-    !ENDS.iter().any(|(names, _)| names.contains(&strip_node_words(&normalised)))
+    !STRONG_ENDS.iter().any(|(names, _)| names.contains(&strip_node_words(&normalised)))
 }
 
+/// Whether a column with this name numbers the rows.
 pub(super) fn is_row_number(name: &str) -> bool {
     let normalised = normalise(name);
     // A name that normalises to nothing counts if it is ASCII, such as `#`, but not otherwise.
     ROW_NUMBERS.contains(&normalised.as_str()) && (!normalised.is_empty() || name.is_ascii())
 }
 
+/// Whether a column with this name describes a link. A cell such as `latency=1ms` is a value, not a
+/// name.
 pub(super) fn is_attribute(name: &str) -> bool {
     let is_value = name.contains(['=', '{']);
     !is_value

@@ -104,6 +104,7 @@ impl<'a> Rows<'a> {
         if line.len() > ROW_BYTES_MAX {
             return Err(Limit::RowBytes.into());
         }
+        // `head` is the line without its trailing attribute list or comment.
         let head;
         (head, row.tail) = split_tail(line);
         (row.line, row.above) = (line, &self.text[start..row.offset]);
@@ -127,6 +128,7 @@ impl<'a> Rows<'a> {
         self.csv.reset();
         let mut filled = Filled::default();
         let mut line = head.trim_start_matches(' ');
+        // The record is incomplete after a line's end only if a quote is still open.
         while !(self.feed(line, &mut filled)? || self.feed("\n", &mut filled)?) {
             if self.position == self.text.len() {
                 return Err(ReadError::syntax(row.offset, "unterminated quote"));
@@ -141,7 +143,8 @@ impl<'a> Rows<'a> {
         let mut cells = self.ends[..filled.cells]
             .iter()
             .map(|end| &record[std::mem::replace(&mut start, *end)..*end]);
-        // Cleared once a closing character is missing, so that later cells do not search again.
+        // `may_join` is cleared once a closing character is missing, so that later cells do not
+        // repeat the search for it.
         let mut may_join = true;
         while let Some(cell) = cells.next() {
             // The CSV parser wrongly splits the quoted cell in `a, "b, c"` and the tuples in
@@ -204,8 +207,9 @@ fn split_arrow_row(head: &str, row: &mut Row<'_>) {
     row.push(arrow);
     let source_words = words(source, char::is_whitespace).count();
     let rest: Vec<&str> = words(rest, char::is_whitespace).collect();
-    // The target's name ends at the first attribute, further arrow or number. A number is still
-    // part of the name if the source's name has that many words too.
+    // The target's name may have several words. It ends at the first attribute, further arrow or
+    // number. A number is still part of the name if the source's name has a word at the same
+    // position, as in `Room 1 -> Room 2`.
     let is_extra = |(index, word): (usize, &&str)| {
         let is_value = index >= source_words && word.starts_with(|c: char| c.is_ascii_digit());
         is_value

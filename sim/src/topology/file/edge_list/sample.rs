@@ -1,4 +1,7 @@
 //! The first rows of an edge list, from which its dialect is decided.
+//!
+//! These rows are called the *sample*. The dialect is the separator, the header and the choice of
+//! columns.
 
 use std::collections::BTreeSet;
 

@@ -2,6 +2,10 @@
 //!
 //! Each candidate separator is tried on the first lines. These are *masked* first: separators
 //! inside quotes and parentheses are replaced with `_`, so that they do not count.
+//!
+//! A *title* is a line of free text above the table. A *delimiter* is the separator of a CSV
+//! dialect: a tab, semicolon, comma or pipe. The *ends* of a row are its first two cells, which
+//! should be the nodes of a link.
 
 use std::collections::BTreeSet;
 
@@ -28,6 +32,7 @@ pub(super) fn declared(text: &str) -> Option<(Separator, usize)> {
 /// Detects the separator from the first lines of `text`.
 pub(super) fn detect(text: &str) -> Result<Separator, Ambiguity> {
     let lines = masked_lines(text);
+    // An arrow inside a cell of a delimited table does not count.
     let is_arrow_row = |line: &String| {
         let parts = line::split_at_arrow(line);
         parts.is_some_and(|[source, _, rest]| {
@@ -46,16 +51,18 @@ pub(super) fn detect(text: &str) -> Result<Separator, Ambiguity> {
     let spaces = Split::new(&lines, Separator::Space);
     let mut candidates: Vec<Split<'_>> =
         CSV_SEPARATORS.iter().filter_map(|separator| Split::new(&lines, *separator)).collect();
+    // A separator that reveals a known header wins at once.
     if let Some(split) = candidates.iter().chain(&spaces).find(|split| split.has_header) {
         return Ok(split.separator);
     }
-    candidates.retain(|split| !spaces.as_ref().is_some_and(|spaces| split.is_inside_words(spaces)));
+    candidates
+        .retain(|split| !spaces.as_ref().is_some_and(|spaces| split.is_inside_values(spaces)));
     if candidates.is_empty() {
         return Ok(without_delimiter(&lines, spaces));
     }
     // Apply each tie-breaker in turn, skipping any that would eliminate all candidates.
     let tie_breakers: [fn(&Split<'_>) -> bool; 3] = [
-        |split| split.has_clean_ends(),
+        |split| split.ends_have_no_delimiter(),
         |split| split.has_shared_nodes(),
         |split| split.separator == Separator::Tab,
     ];
@@ -64,8 +71,9 @@ pub(super) fn detect(text: &str) -> Result<Separator, Ambiguity> {
             candidates.retain(prefers);
         }
     }
+    // The remaining delimiter is still ambiguous if spaces give a more plausible graph.
     let plausible_spaces =
-        spaces.filter(|spaces| spaces.has_clean_ends() && spaces.has_shared_nodes());
+        spaces.filter(|spaces| spaces.ends_have_no_delimiter() && spaces.has_shared_nodes());
     match (&candidates[0], candidates.get(1)) {
         (one, Some(other)) => Err(Ambiguity::Separator(one.separator, other.separator)),
         (one, None) if plausible_spaces.is_some() && !one.has_shared_nodes() => {
@@ -77,7 +85,7 @@ pub(super) fn detect(text: &str) -> Result<Separator, Ambiguity> {
 
 /// The separator of a file that no CSV dialect fits.
 fn without_delimiter(lines: &[String], spaces: Option<Split<'_>>) -> Separator {
-    if spaces.is_some_and(|spaces| spaces.has_clean_ends()) {
+    if spaces.is_some_and(|spaces| spaces.ends_have_no_delimiter()) {
         return Separator::Space;
     }
     if Split::new(lines, Separator::Mixed).is_some_and(|mixed| mixed.is_rectangular()) {
@@ -102,9 +110,11 @@ struct Split<'l> {
 }
 
 impl<'l> Split<'l> {
-    /// Splits `lines`, treating all up to the last line with fewer than two cells as titles.
-    /// Returns `None` if there are too many titles, if nothing else remains, or if a title looks
-    /// like a link.
+    /// Splits `lines`. The last line with fewer than two cells, and all lines above it, are taken
+    /// to be titles.
+    ///
+    /// Returns `None` if the separator does not fit: there are too many titles, nothing else
+    /// remains, or a supposed title looks like a link.
     fn new(lines: &'l [String], separator: Separator) -> Option<Self> {
         let mut rows: Vec<Vec<&str>> = lines.iter().map(|line| cells(line, separator)).collect();
         let titles = rows.iter().rposition(|row| row.len() < 2).map_or(0, |last| last + 1);
@@ -113,6 +123,8 @@ impl<'l> Split<'l> {
         }
         rows.drain(..titles);
         let names: BTreeSet<&str> = rows.iter().flatten().copied().collect();
+        // A title looks like a link if, split at any separator, it starts with two numbers or names
+        // a node of the table.
         let is_link = |line: &String| match cells(line, Separator::Mixed)[..] {
             [one, other, ..] if is_number(one) && is_number(other) => true,
             [one, other] if names.contains(other) && !is_number(other) => !one.is_empty(),
@@ -138,7 +150,7 @@ impl<'l> Split<'l> {
     }
 
     /// Whether no node name contains another delimiter.
-    fn has_clean_ends(&self) -> bool {
+    fn ends_have_no_delimiter(&self) -> bool {
         !self.ends().flatten().any(|name| name.contains(DELIMITERS))
     }
 
@@ -152,8 +164,9 @@ impl<'l> Split<'l> {
         self.rows.iter().all(|row| row.len() == self.rows[0].len())
     }
 
-    /// Whether the delimiter only occurs after two space-separated nodes, as in `a b 1,5`.
-    fn is_inside_words(&self, spaces: &Self) -> bool {
+    /// Whether the file is really separated by spaces, and this delimiter occurs only inside the
+    /// values after the two nodes, like the comma in `a b 1,5`. `spaces` is the split at spaces.
+    fn is_inside_values(&self, spaces: &Self) -> bool {
         let is_value = |word: &&str| {
             !word.contains(DELIMITERS)
                 || line::has_attributes(word)
@@ -162,7 +175,7 @@ impl<'l> Split<'l> {
         let has_only_values = |line: &String| {
             line.split(' ').filter(|word| !word.is_empty()).skip(2).all(|it| is_value(&it))
         };
-        spaces.has_clean_ends()
+        spaces.ends_have_no_delimiter()
             && self.ends().any(|ends| ends.iter().any(|name| name.contains(' ')))
             && (spaces.ends().flatten().all(is_number)
                 || (self.separator != Separator::Tab && self.lines.iter().all(has_only_values)))
@@ -211,6 +224,7 @@ fn masked_lines(mut text: &str) -> Vec<String> {
 /// Masks one line, and returns whether it ends inside quotes.
 fn mask(line: &str) -> (String, bool) {
     let last_parenthesis = line.rfind(')');
+    // `closing` is the character that ends the open quote or parenthesis, if there is one.
     let (mut closing, mut previous) = (None, ' ');
     let masked = line.char_indices().map(|(offset, c)| {
         let starts_cell = is_any_separator(previous) || previous == '"' || previous == '=';
