@@ -33,8 +33,8 @@ impl Arrangement {
         Self { diameters, positions }
     }
 
-    /// Returns the links that must curve to avoid a node: the indices of their ends in `nodes`, and
-    /// the sideways offset of their midpoint.
+    /// Returns the links that must curve to avoid a node. Each is given as the indices of its two
+    /// ends in `nodes`, and the sideways offset of its midpoint.
     #[must_use]
     pub fn bent(&self, nodes: &[u32], links: &[(u32, u32)]) -> Vec<(usize, usize, f64)> {
         let links = indexed(nodes, links);

@@ -1,9 +1,11 @@
 //! The playground's engine, which turns a run into the events that the page draws. Not a stable
 //! API.
 //!
-//! The program and the WebAssembly build both pass the page's JSON requests to [`Playground`]. Each
-//! request carries its whole [`Run`], so the answer depends on nothing else. Simulations are kept
-//! only to continue where the previous request ended. Any other request replays from the seed.
+//! The playground is a web page that animates a network. Both the `gossip` program and the
+//! WebAssembly build pass the page's JSON requests to [`Playground`]. Each request carries its
+//! whole [`Run`], so the answer depends on nothing else. Simulations are cached only so that a
+//! request can continue where the previous one ended. Any other request replays its run from the
+//! start.
 
 use std::collections::VecDeque;
 
@@ -35,16 +37,17 @@ const PLAYBACKS_MAX: usize = 4;
 /// Answers the page's requests.
 #[derive(Debug, Default)]
 pub struct Playground {
-    /// The run that a page starts with, unless its link has one.
+    /// The run that a page starts with, unless its URL contains a run.
     first: Run,
-    /// The most recently used one is first.
+    /// The cached simulations, most recently used first.
     playbacks: VecDeque<Playback>,
 }
 
 #[derive(Deserialize)]
 #[serde(tag = "ask", rename_all = "kebab-case", deny_unknown_fields)]
 enum Request {
-    /// Asks what this source can do.
+    /// Asks for the initial run and for what the engine supports: strategies, topologies and
+    /// rewinding.
     Hello {},
     /// Validates a run, and returns it with its defaults, its layout and its command.
     Open { run: Run },

@@ -2,6 +2,8 @@
 //!
 //! Coverage is a step function. Only the times of the levels in [`STEPS`] are known, so a curve
 //! stays at one level until the next is reached. It is never above the true coverage.
+//!
+//! A curve *rises* at the times at which one of its messages reaches the next level.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -51,6 +53,7 @@ impl Scale {
             if is_log { first_rises().min().unwrap_or_default() / 2 } else { Duration::ZERO };
         // The time at a fraction of the axis's length.
         let time_at = |fraction: f64| {
+            // A logarithmic axis cannot start at zero.
             let start = start.as_secs_f64().max(1e-9);
             Duration::from_secs_f64(if is_log {
                 start * (end / start).powf(fraction)
@@ -77,10 +80,11 @@ impl Scale {
 pub fn curve(runs: &[&Measured], moments: &[Duration]) -> Vec<Point> {
     let point_at = |after: &Duration| {
         let mean = |run: &&Measured| {
+            // Once the run's last delivery has happened, the exact final coverage is known.
             let is_over = last_delivery(run).is_some_and(|last| last <= *after);
             let coverage_of = |message: &Message| match is_over {
                 true => coverage(message.reached, message.nodes),
-                false => level_at(message, *after),
+                false => known_coverage(message, *after),
             };
             run.messages.iter().map(coverage_of).sum::<f64>() / run.messages.len().max(1) as f64
         };
@@ -102,7 +106,7 @@ fn last_delivery(run: &Measured) -> Option<Duration> {
 }
 
 /// The coverage that a message is known to have at a time. At first, only its origin has it.
-fn level_at(message: &Message, after: Duration) -> f64 {
+fn known_coverage(message: &Message, after: Duration) -> f64 {
     let level = message.reached_after.iter().rposition(|time| time.is_some_and(|it| it <= after));
     let reached = level.map_or(1, |level| rank(message.nodes, STEPS[level]));
     coverage(reached.min(message.reached), message.nodes)

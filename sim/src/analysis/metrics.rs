@@ -194,7 +194,8 @@ impl Cost {
     /// Combines the copies that the strategy sent (`rumors`, of which `rumor_payloads` carried the
     /// payload) with the repairs, which always carry the payload.
     pub(super) fn new(rumors: u64, rumor_payloads: u64, repairs: u64, bytes: u64) -> Self {
-        // A payload that was fetched after a mere announcement is a copy too.
+        // `rumors` omits a payload that a peer fetched after an announcement, but such a payload is
+        // a copy too. There are therefore at least as many copies as payloads.
         let rumors = rumors.max(rumor_payloads);
         Self { copies: rumors + repairs, repairs, payloads: rumor_payloads + repairs, bytes }
     }
@@ -220,6 +221,7 @@ mod tests {
 
     const HOP: Duration = Duration::from_millis(1);
 
+    /// One message in a network of `nodes` nodes, with one delivery for each hop count in `hops`.
     fn spread(nodes: u64, hops: impl IntoIterator<Item = u32>) -> Spread {
         let delivery = |hops| Delivery { after: HOP * hops, hops };
         Spread::new(1, nodes, hops.into_iter().map(delivery).collect())

@@ -3,6 +3,8 @@
 //! The basic metrics in [`FIGURES`] and [`Measured`] cannot be extended, because their number is
 //! part of the public API. [`metrics`] and [`RunMetrics`] cover the basic metrics and all later
 //! ones. To add a metric, append it to `ADDED`.
+//!
+//! The type that defines a metric is called [`Figure`].
 
 use gossip_protocol::{Spreading, TrafficCounters, Volume};
 
@@ -194,8 +196,9 @@ pub struct Summary {
     /// The 95 % confidence interval: Wilson's for a proportion, and otherwise Student's t, clamped
     /// to the metric's range. `None` for a mean of one run.
     pub interval: Option<Interval>,
-    /// The successes and trials, for `atomic_share` only. Coverage is treated as a mean over runs
-    /// instead, because the nodes of one run do not succeed or fail independently.
+    /// The successes and trials, only for `atomic_share`, the fraction of messages that reached
+    /// every node. Coverage is treated as a mean over runs instead, because the nodes of one run do
+    /// not succeed or fail independently.
     pub proportion: Option<Proportion>,
     /// The number of runs that lack the metric and are left out of the mean. For example, a run
     /// that misses a node has no time to 100 %.

@@ -64,6 +64,7 @@ impl Estimate {
         let mean = values.iter().sum::<f64>() / runs;
         let squares: f64 = values.iter().map(|value| (value - mean).powi(2)).sum();
         let error = (squares / degrees_of_freedom.max(1) as f64 / runs).sqrt();
+        // A two-sided 95 % interval leaves 2.5 % in each tail.
         let margin =
             (degrees_of_freedom > 0).then(|| critical_t(0.025, degrees_of_freedom) * error);
         Some(Self { runs: values.len(), mean, margin, error })
@@ -116,6 +117,7 @@ impl Proportion {
     /// Returns the Wilson score interval, which assumes independent trials.
     #[must_use]
     pub fn interval(&self) -> Interval {
+        // A two-sided 95 % interval leaves 2.5 % in each tail.
         let (z, trials) = (Normal::standard().inverse_cdf(0.975), self.trials as f64);
         let low = |successes: f64| {
             let spread = z * (successes * (trials - successes) / trials + z * z / 4.0).sqrt();

@@ -177,8 +177,9 @@ fn time_to(messages: &[Message], fraction: f64) -> Option<f64> {
 }
 
 /// The number of rounds until the `last` delivery, or `None` unless rounds are synchronous.
-/// Strategies that poll in every round count one more, because they start a round at the moment the
-/// message is sent.
+///
+/// A strategy that polls in every round begins a round at the very moment the message is sent. That
+/// round counts too, so such strategies get one more.
 fn rounds(last: Duration, spreading: &Spreading) -> Option<f64> {
     let round = spreading.strategy.round().filter(|_| spreading.rounds == RoundPhase::Aligned)?;
     let whole = last.as_nanos() / round.as_nanos();

@@ -96,7 +96,8 @@ pub fn die_out(experiment: &Experiment, shape: &Shape) -> Option<DieOut> {
 }
 
 impl DieOut {
-    /// By symmetry, a flood is as likely to die out as to miss a given node.
+    /// A flood dies out if all links of the origin fail, and misses a node if all links of that
+    /// node fail. By symmetry, the two are equally likely.
     fn of_flood(degree: f64, loss: f64) -> Self {
         let coverage = flood_coverage(degree, loss);
         Self { probability: 1.0 - coverage, coverage }
@@ -121,17 +122,20 @@ impl DieOut {
 pub fn coverage_bound(experiment: &Experiment, shape: &Shape) -> Option<Vec<(Duration, f64)>> {
     let (nodes, degree) = (u64::from(shape.nodes), shape.degree_min as u64);
     let is_regular = nodes * degree == 2 * shape.links as u64;
+    // Heavy loss makes neighbours look dead, and healing then changes the links.
+    let is_lossless = experiment.effect.loss + experiment.effect.corrupt == 0.0;
+    let keeps_links = !experiment.spreading.healing || is_lossless;
     let applies = degree >= 2
         && is_regular
         && experiment.spreading.partners == PartnerChoice::Neighbours
         && experiment.incidents.is_empty()
         && experiment.links.is_empty()
         && experiment.hop_times.is_empty()
-        // Heavy loss makes neighbours look dead, and healing then changes the links.
-        && (!experiment.spreading.healing || experiment.effect.loss + experiment.effect.corrupt == 0.0);
+        && keeps_links;
     if !applies {
         return None;
     }
+    // `frontier` is the most nodes that the next hop can add.
     let (mut reached, mut frontier) = (1, degree);
     let mut bound = vec![(Duration::ZERO, 1.0 / nodes as f64)];
     while reached < nodes {
@@ -231,7 +235,7 @@ fn push_pull_predictions(experiment: &Experiment, shape: &Shape) -> Vec<Law> {
 }
 
 fn tree_predictions(experiment: &Experiment, shape: &Shape) -> Vec<Law> {
-    // The warm-up must have built the tree.
+    // The prediction needs a finished tree for the origin: a warm-up, a fixed origin and no loss.
     if experiment.warm_up == 0 || experiment.from.is_none() || experiment.effect.loss > 0.0 {
         return Vec::new();
     }
@@ -259,8 +263,12 @@ fn extinction_probability(fanout: f64, loss: f64) -> f64 {
     (0..ITERATIONS).fold(0.0, |q, _| (loss + (1.0 - loss) * q).powf(fanout))
 }
 
-/// The coverage of a flood on a random d-regular graph with loss rate p. A link fails to deliver
-/// the message with probability h = (p + (1 − p)h)^(d − 1).
+/// The coverage of a flood on a random d-regular graph with loss rate p.
+///
+/// Let h be the probability that a neighbour gets the message over none of its other d − 1 links. A
+/// link fails to deliver if its copy is lost or the neighbour has none to send, which has
+/// probability p + (1 − p)h. So h = (p + (1 − p)h)^(d − 1), and a node is missed if all its d links
+/// fail.
 fn flood_coverage(degree: f64, loss: f64) -> f64 {
     let mut h = 0.0;
     let link_fails = |h: f64| loss + (1.0 - loss) * h;
@@ -279,6 +287,8 @@ mod tests {
     const RANDOM_3: Shape =
         Shape { nodes: 1_000, links: 1_500, degree_min: 3, is_random_regular: true };
 
+    /// The predictions for a strategy with uniform partners and no repair, after `change` has
+    /// adjusted that experiment.
     fn predict(strategy: &str, change: impl FnOnce(&mut Experiment)) -> Vec<(&'static str, f64)> {
         let strategy = strategy.parse().unwrap();
         let partners = PartnerChoice::Everybody;

@@ -159,9 +159,12 @@ impl Trace {
             TraceNode { node, state, away, distance, has, receipt, passed_on, lacks }
         };
         let mut nodes: Vec<TraceNode> = replies.iter().enumerate().map(node).collect();
+        // The paths of all copies that any holder has stored.
         let paths = || replies.iter().filter_map(held_message).flat_map(|info| &info.paths);
+        // A node that appears on another node's path had the message, whatever it reports now.
         let mut passed_on = tree::intermediate_nodes(paths());
-        // Deliveries inferred from first copies have an arrival time, so they take precedence.
+        // Deliveries inferred from the tree of first copies have an arrival time, so they replace
+        // those inferred from other paths.
         passed_on.extend(Tree::of(origin, &nodes).passed_on());
         for (node, reply) in nodes.iter_mut().zip(&replies) {
             let never_seen = reply.holding == Some(Holding::Unknown);
@@ -200,7 +203,8 @@ impl Trace {
         })
     }
 
-    /// Records that the strategy changed while the message spread, so that no theory applies.
+    /// Records that the strategy changed while the message spread, and removes the theoretical
+    /// values, which assume a single strategy.
     #[must_use]
     pub fn spread_in_several_ways(mut self) -> Self {
         self.figures.forget_theory();
@@ -274,11 +278,11 @@ impl Trace {
         self.nodes.iter().filter(|node| node.has == Has::Unknown).count()
     }
 
-    /// Whether a link is known to have been in use while the message spread: it still is, or a
-    /// recorded fault ended it.
+    /// Whether a link is known to have been in use while the message spread. Either it is still in
+    /// use, or a fault has been recorded since the message was sent that explains why it is not.
     pub fn is_link_then(&self, link: &TraceLink) -> bool {
-        let ended = |node| self.node(node).is_some_and(|node| !node.away.is_empty());
-        link.state.is_in_use() || !link.cut.is_empty() || ended(link.u) || ended(link.v)
+        let had_outage = |node| self.node(node).is_some_and(|node| !node.away.is_empty());
+        link.state.is_in_use() || !link.cut.is_empty() || had_outage(link.u) || had_outage(link.v)
     }
 
     /// The latest known arrival time, in microseconds after sending.
@@ -434,10 +438,10 @@ mod tests {
 
     #[test]
     fn nodes_behind_partition_are_cut_off() {
-        let without =
+        let lacking_node =
             |node: u32| reply(node, Some(Holding::Unknown), &[(node + 6) % 8 + 1, node % 8 + 1]);
         let nodes: Vec<Said> =
-            std::iter::once(held(1, &[1], 0, &[2, 8])).chain((2..=8).map(without)).collect();
+            std::iter::once(held(1, &[1], 0, &[2, 8])).chain((2..=8).map(lacking_node)).collect();
         let lacking = trace(nodes, &[vec![vec![(1, 1)], vec![(2, 2), (8, 8)]]]).lacking();
         let others: Vec<NodeId> = (2..=8).map(NodeId).collect();
         assert_eq!(lacking, BTreeMap::from([((Has::No, Lacks::CutOff), others)]));
@@ -446,6 +450,7 @@ mod tests {
     #[test]
     fn reports_fault_periods() {
         let sent_at = two_nodes_down(Past::default()).sent_at.0;
+        // `period` takes nanoseconds from 1 ms before the message was sent.
         let period = |from: u64, until: Option<u64>| Period {
             from: Wall(sent_at - 1_000_000 + from),
             until: until.map(|until| Wall(sent_at - 1_000_000 + until)),

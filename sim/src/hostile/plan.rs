@@ -4,6 +4,9 @@
 //! partitions, crashes, restarts, pauses, late joiners, clock steps and garbage. Within 90 s after
 //! they end, the network must be *at rest* (converged, as [`Simulation::unrest`] defines it) and
 //! then stay idle.
+//!
+//! To *draw* a value is to choose it at random from the seed. A *hazard* is an optional kind of
+//! fault: see [`draw::hazards`].
 
 use std::error::Error;
 use std::sync::Arc;
@@ -21,17 +24,24 @@ pub mod draw;
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(35);
 /// The network must be at rest this long after the last fault.
 ///
-/// A second or two is typical, but timeouts can add up. A node waits 30 s for a neighbour that has
-/// never answered. If part of the overlay then forms an island, detecting that takes about 40 s
-/// more. A dead peer is probed after an eighth of the time since it died, and it died at most 45 s
-/// before the faults ended.
+/// A second or two is typical, but these waits can add up:
+///
+/// - A node waits 30 s for a neighbour that has never answered.
+/// - If part of the overlay is then disconnected, detecting that takes about 40 s more.
+/// - A dead peer is probed after an eighth of the time since it died, and it died at most 45 s
+///   before the faults ended.
 const QUIESCENCE_TIMEOUT: Duration = Duration::from_secs(90);
 /// How long the network must then stay at rest.
 const QUIET_FOR: Duration = Duration::from_secs(10);
-/// The longest that a send window may stay closed. A dead neighbour is suspected after 2 s. A
-/// neighbour that stops hearing this node notices after 2 s, and reports it in its next heartbeat.
-/// Heartbeats are up to 1.25 s apart, and one may be lost. Back-pressure then lasts another 0.1 s,
-/// and the window reopens within 1 s.
+/// The longest that a send window may stay closed.
+///
+/// A dead neighbour is suspected after 2 s. The slower case is a neighbour that stops hearing this
+/// node, which gives the terms of the sum:
+///
+/// - The neighbour notices after 2 s.
+/// - It reports that in a heartbeat. Heartbeats are up to 1.25 s apart, and one may be lost.
+/// - Back-pressure lasts another 0.1 s.
+/// - The window reopens within 1 s.
 const WINDOW_CLOSED_MAX: Duration = Duration::from_millis(2_000 + 2 * 1_250 + 100 + 1_000);
 /// How often the conditions are checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -90,8 +100,8 @@ impl Plan {
         PlanBuilder::plan(seed, hazards)
     }
 
-    /// Runs the plan and checks all guarantees. Returns the event log, if the options enable it, and
-    /// the outcome or the guarantee that was broken.
+    /// Runs the plan and checks all guarantees. Returns the event log, if the options enable it,
+    /// and the outcome or the guarantee that was broken.
     pub fn run_traced(&self) -> (Vec<String>, Result<Outcome, String>) {
         let mut simulation = match self.hosts.clone() {
             Some(hosts) => Simulation::on_hosts(self.options.clone(), hosts),
@@ -133,6 +143,7 @@ impl Plan {
         if self.hosts.is_some() {
             simulation.set_hosts(|hosts| hosts.packet_loss = 0.0);
         }
+        // Slow links between hosts extend every timeout by this much.
         let allowance = hosts::allowance(self);
         // Each hop may hold a message for the batch time, and no path has more hops than nodes.
         let batching = self.node_options.batch * simulation.nodes();
@@ -229,13 +240,16 @@ impl Plan {
         }
     }
 
-    /// Waits for a period without deliveries or detected failures, and counts its datagrams. Both
-    /// can occur at rest: with low retention limits, a shuffle partner may supply messages that all
-    /// neighbours have evicted, and a neighbour that was being waited for may turn out to be dead.
+    /// Returns the number of datagrams sent in the first period of `QUIET_FOR` that is really idle.
     ///
-    /// A node may also raise its incarnation at any time after the faults, when it first meets a
-    /// peer that knows a later one. It then renews all its sessions, which takes several round
-    /// trips, so a raise in the preceding period also rules a period out.
+    /// A network at rest can still be busy for legitimate reasons. A period is skipped if:
+    ///
+    /// - A message is delivered. With low retention limits, a node that exchanges peer addresses
+    ///   with a distant node may get messages from it that all its neighbours have evicted.
+    /// - A peer is declared dead. A neighbour that was being waited for may never answer.
+    /// - A node raises its incarnation, in this period or the preceding one. That happens whenever
+    ///   it first meets a peer that knows a later incarnation. It then renews all its sessions,
+    ///   which takes several round trips.
     fn datagrams_at_rest(simulation: &mut Simulation) -> Result<u64, Box<dyn Error>> {
         let activity = |it: &Simulation| (it.counters().delivered, it.counters().peers_dead);
         for _ in 0..QUIESCENCE_TIMEOUT.as_secs() / QUIET_FOR.as_secs() {
@@ -262,8 +276,8 @@ impl Plan {
         // node without neighbours asks for a link every second.
         let shuffle_and_link_rate = 1.5;
         let node_rate = living.len() as f64 * (shuffle_and_link_rate + poll_rate);
-        // The heartbeat, the component name and the summary take three datagrams if they do not fit
-        // into one.
+        // A heartbeat is sent together with the name of the node's connected component and a
+        // summary of its messages. The three take a datagram each if they do not fit into one.
         let is_packed = self.options.limits.packed_datagram_bytes_max >= 128;
         let datagrams_per_heartbeat = if is_packed { 1.0 } else { 3.0 };
         let limit = (links as f64 * IDLE_DATAGRAMS_PER_END + node_rate) * datagrams_per_heartbeat;

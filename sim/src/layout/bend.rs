@@ -56,19 +56,18 @@ fn bend(positions: &[Position], diameters: &[f64], (a, b): (usize, usize)) -> f6
         (is_near && node != a && node != b).then_some((along, aside, radius))
     };
     let near: Vec<Obstacle> = positions.iter().enumerate().filter_map(near).collect();
-    // The best offset so far, and its clearance.
-    let mut best = (0.0, clearance(&near, length, 0.0));
+    let (mut best_bend, mut best_clearance) = (0.0, clearance(&near, length, 0.0));
     let offsets = (1..).map(|step| f64::from(step) * STEP).take_while(|bend| *bend <= bend_max);
     for bend in offsets.flat_map(|bend| [bend, -bend]) {
-        if best.1 >= 0.0 {
+        if best_clearance >= 0.0 {
             break;
         }
         let clearance = clearance(&near, length, bend);
-        if clearance > best.1 {
-            best = (bend, clearance);
+        if clearance > best_clearance {
+            (best_bend, best_clearance) = (bend, clearance);
         }
     }
-    best.0
+    best_bend
 }
 
 /// Returns the link's spare distance from the nearest node, which is negative if it is too close.
@@ -79,6 +78,7 @@ fn clearance(near: &[Obstacle], length: f64, bend: f64) -> f64 {
         // A parabola that is 0 at both ends and `bend` at t = 0.5.
         (length * t, 4.0 * bend * t * (1.0 - t))
     };
+    // The distance from a point to the nearest point of one segment.
     let to_segment = |(x, y): (f64, f64), segment: u32| {
         let (start, end) = (point(segment), point(segment + 1));
         let (dx, dy) = (end.0 - start.0, end.1 - start.1);

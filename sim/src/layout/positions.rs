@@ -1,5 +1,5 @@
-//! Node positions: a ring is drawn as a circle, and any other graph so that distances in the picture
-//! approximate distances in hops.
+//! Node positions: a ring is drawn as a circle, and any other graph so that distances in the
+//! picture approximate distances in hops.
 //!
 //! The unit is the diameter of an ordinary node, the origin is the centre, and y points down. The
 //! layout is deterministic, so all pictures of one network look alike.
@@ -26,8 +26,8 @@ const PAIRS_MAX: usize = 1_000_000;
 /// How often each pair is moved.
 const ROUNDS: i32 = 40;
 
-/// The step size of the last round. That of the first is large enough to move even the most distant
-/// pair all the way to its target distance.
+/// The step size of the last round. The step size of the first round is large enough to move even
+/// the most distant pair all the way to its target distance.
 const LAST_STEP: f64 = 0.1;
 
 /// The gap that is left between two nodes.
@@ -38,6 +38,9 @@ const SPACING: f64 = 2.3;
 
 /// The extra hop distance assumed between nodes in different components.
 const COMPONENT_GAP_HOPS: u32 = 2;
+
+/// The maximum number of passes that push overlapping nodes apart.
+const PUSH_PASSES_MAX: u32 = 500;
 
 /// Returns positions on a circle, clockwise from the top.
 pub(super) fn ring(count: usize) -> Vec<Position> {
@@ -98,12 +101,12 @@ fn cycle_order(neighbours: &[Vec<usize>]) -> Option<Vec<usize>> {
     if neighbours.len() < 3 || neighbours.iter().any(|list| list.len() != 2) {
         return None;
     }
-    let (mut before, mut at) = (0, neighbours[0][0]);
+    let (mut previous, mut current) = (0, neighbours[0][0]);
     let mut order = vec![0];
-    while at != 0 {
-        order.push(at);
-        let next = neighbours[at].iter().copied().find(|next| *next != before)?;
-        (before, at) = (at, next);
+    while current != 0 {
+        order.push(current);
+        let next = neighbours[current].iter().copied().find(|next| *next != previous)?;
+        (previous, current) = (current, next);
     }
     (order.len() == neighbours.len()).then_some(order)
 }
@@ -133,7 +136,7 @@ fn pairs(neighbours: &[Vec<usize>], rng: &mut Xoshiro256PlusPlus) -> Vec<Pair> {
 
 /// Runs the gradient descent, with a step size that decays exponentially to [`LAST_STEP`].
 fn descend(positions: &mut [Position], pairs: &mut [Pair], rng: &mut Xoshiro256PlusPlus) {
-    let farthest = pairs.iter().map(|pair| pair.2).fold(1.0, f64::max);
+    let farthest = pairs.iter().map(|&(_, _, hops)| hops).fold(1.0, f64::max);
     let first_step = farthest * farthest;
     let shrink = (LAST_STEP / first_step).ln() / f64::from(ROUNDS - 1);
     for round in 0..ROUNDS {
@@ -178,13 +181,13 @@ fn rotate_to_horizontal(positions: &mut [Position]) {
 fn push_apart(positions: &mut [Position], diameters: &[f64]) {
     let mut order: Vec<usize> = (0..positions.len()).collect();
     let widest = diameters.iter().copied().fold(1.0, f64::max) + GAP;
-    for _ in 0..500 {
+    for _ in 0..PUSH_PASSES_MAX {
         let mut moved = false;
         order.sort_by(|a, b| positions[*a].0.total_cmp(&positions[*b].0));
-        for (at, &a) in order.iter().enumerate() {
+        for (rank, &a) in order.iter().enumerate() {
             // The nodes are sorted by x, so stop at the first that is too far to the right.
             let near =
-                order[at + 1..].iter().take_while(|b| positions[**b].0 - positions[a].0 < widest);
+                order[rank + 1..].iter().take_while(|b| positions[**b].0 - positions[a].0 < widest);
             for &b in near.collect::<Vec<_>>() {
                 moved |= push(positions, a, b, (diameters[a] + diameters[b]) / 2.0 + GAP);
             }

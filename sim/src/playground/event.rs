@@ -1,6 +1,6 @@
 //! What the page receives, from a simulation or from real processes. `model.js` has the same types.
 //!
-//! Times are microseconds since the source started.
+//! Times are microseconds since the simulation, or the observation of the processes, started.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -31,8 +31,8 @@ pub enum Change {
     Node { node: NodeId, state: NodeState },
     /// The current and former neighbours of a node changed.
     Links { node: NodeId, peers: Vec<(NodeId, PeerState)> },
-    /// A node sent a datagram. A lost one has the arrival time that it would have had. Only
-    /// simulated ones have a number.
+    /// A node sent a datagram. If it was lost, `arrives` is when it would have arrived. `number` is
+    /// set only in a simulation.
     Datagram {
         number: Option<u64>,
         from: NodeId,
@@ -59,7 +59,7 @@ pub enum Change {
     Faults { faults: Vec<Fault> },
     /// All nodes now use this strategy.
     Strategy { strategy: String },
-    /// The user did what this command does.
+    /// The user performed an action. `command` is the equivalent `gossip` command line.
     Command { command: String },
     /// Some datagrams or receipts of messages were not reported.
     Missed { datagrams: u64, receipts: u64 },
@@ -112,7 +112,7 @@ pub struct Layout {
     bends: Vec<(u32, u32, f64)>,
 }
 
-/// A node's number, centre, diameter and name.
+/// A node's number `n`, centre `x` and `y`, diameter `d` and name.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 struct PlacedNode {
     n: u32,
@@ -188,6 +188,8 @@ impl Layout {
             return false;
         }
         let (sin, cos) = (GOLDEN_ANGLE * self.nodes.len() as f64).sin_cos();
+        // How far the existing nodes extend in that direction. The new node goes two diameters
+        // further out.
         let reach = self.nodes.iter().map(|node| node.x * cos + node.y * sin).fold(0.0, f64::max);
         let radius = reach + 2.0;
         self.nodes.push(PlacedNode { n, x: radius * cos, y: radius * sin, d: 1.0, label: None });
@@ -195,7 +197,7 @@ impl Layout {
     }
 }
 
-/// Rounds up, so that an event never appears before its time.
+/// Converts a time to microseconds. Rounds up, so that an event never appears before its time.
 #[must_use]
 pub fn micros(time: Duration) -> u64 {
     time.as_nanos().div_ceil(1_000) as u64

@@ -35,7 +35,8 @@ pub(super) fn text(run: &Run) -> Result<String, Error> {
     Ok(text)
 }
 
-/// JSON's numbers, strings and lists are valid TOML, except that TOML also escapes DEL.
+/// Formats one TOML line. JSON's numbers, strings and lists are valid TOML, except that TOML
+/// requires the DEL character to be escaped.
 fn line(key: &str, value: &Value) -> String {
     format!("{key} = {}\n", value.to_string().replace('\u{7f}', r"\u007f"))
 }

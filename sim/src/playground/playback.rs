@@ -25,6 +25,7 @@ pub(super) struct Playback {
     reported_until: Option<u64>,
     /// What was last reported of each node.
     nodes: Vec<Reported>,
+    /// The faults that are active now.
     faults: Vec<Fault>,
     /// The number of actions that were reported.
     action_count: usize,
@@ -33,6 +34,7 @@ pub(super) struct Playback {
     events: Vec<Event>,
 }
 
+/// What the page has been told about one node.
 #[derive(Clone, Debug, Default)]
 struct Reported {
     state: Option<NodeState>,
@@ -74,7 +76,8 @@ impl Playback {
         Ok(playback)
     }
 
-    /// Whether its next events are those of `run` after this time.
+    /// Whether this playback simulates `run` and has stopped exactly at `after`, so that it can
+    /// continue without a replay.
     pub(super) fn continues(&self, run: &Run, after: Option<u64>) -> bool {
         self.reported_until == after && self.run == *run
     }
@@ -86,19 +89,21 @@ impl Playback {
         Ok(Batch { events: std::mem::take(&mut self.events), until, ended })
     }
 
+    /// Whether the run has reached [`STEPS_MAX`] or [`REPORTED_MAX`].
     fn is_exhausted(&self) -> bool {
         self.step_count >= STEPS_MAX
             || self.simulation.traffic().datagrams + self.delivery_count >= REPORTED_MAX
     }
 
-    /// Simulates up to `until` or a limit, and returns the time reached.
-    fn advance(&mut self, until: u64, describes: bool) -> Result<u64, Error> {
+    /// Simulates up to `until` or a limit, and returns the time reached, both in microseconds.
+    /// `keeps_events` is false in a replay, whose events the page already has.
+    fn advance(&mut self, until: u64, keeps_events: bool) -> Result<u64, Error> {
         let until_ns = until.min(micros(DURATION_MAX)) * 1_000;
         while !self.is_exhausted() {
-            let Some(tap) = self.simulation.step(until_ns, describes)? else { break };
+            let Some(tap) = self.simulation.step(until_ns, keeps_events)? else { break };
             self.step_count += 1;
             self.report(tap);
-            if !describes {
+            if !keeps_events {
                 self.events.clear();
             }
         }
@@ -108,6 +113,7 @@ impl Playback {
         Ok(reached)
     }
 
+    /// Reports what happened in one step of the simulation.
     fn report(&mut self, Tap { active, departures, is_action }: Tap) {
         self.report_actions();
         if is_action {

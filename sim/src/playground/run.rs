@@ -1,4 +1,5 @@
-//! A run: a scenario, a seed and timed actions. Links store it, so its JSON must stay readable.
+//! A run: a scenario, a seed and timed actions. Shared URLs store a run as JSON, so later versions
+//! must still be able to parse that JSON.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,7 +17,7 @@ use crate::topology::{self, Graph, Kind};
 
 /// The most nodes that the page draws.
 pub const NODES_MAX: u32 = 256;
-/// The most links of a run, which a full graph of 64 nodes has.
+/// The most links of a run: the number in a complete graph of 64 nodes.
 pub const LINKS_MAX: usize = 2_016;
 /// The most simulated time of a run.
 pub(super) const DURATION_MAX: Duration = Duration::from_secs(600);
@@ -104,7 +105,7 @@ impl Run {
         Ok(graph)
     }
 
-    /// Starts the run as an experiment with the same script does.
+    /// Starts the simulation exactly as an experiment with the same script would.
     pub(super) fn start(&self) -> Result<Simulation, Error> {
         let Self { strategy, repair, healing, partners, round_phase: rounds, .. } = *self;
         let experiment = Experiment {
@@ -165,6 +166,7 @@ impl Run {
         arguments.extend(["-n".into(), self.nodes.to_string(), "--seed".into(), self.seed.clone()]);
         for (name, value) in self.options() {
             arguments.push(format!("--{name}"));
+            // A switch that is on has no value on the command line.
             arguments.extend((value != "true").then_some(value));
         }
         script::command_line(&arguments)
@@ -183,7 +185,7 @@ impl Run {
 }
 
 impl TopologyFile {
-    /// Builds the graph. The values may come from a link, so nothing is taken on trust.
+    /// Validates the values, which may come from an untrusted URL, and builds the graph.
     fn graph(&self, nodes: u32) -> Result<Graph, Error> {
         let delay_max = Duration::from_millis(DELAY_MS_MAX.into());
         let are_properties_valid = self.particulars.links.iter().all(|(_, link)| {

@@ -1,4 +1,4 @@
-//! The engine, through the requests that the page makes.
+//! Tests the playground's engine through the requests that the page makes.
 
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::IndexedRandom;
@@ -11,7 +11,7 @@ fn ask(playground: &mut Playground, request: &Value) -> Value {
     serde_json::from_str(&playground.answer(request.to_string().as_bytes())).unwrap()
 }
 
-/// The events after and until these milliseconds.
+/// The events of `run` that come after `after` and up to `until`, both in milliseconds.
 fn events(playground: &mut Playground, run: &Value, after: Option<u64>, until: u64) -> Vec<Value> {
     let after = after.map(|after| after * 1_000);
     let request = json!({ "ask": "events", "run": run, "after": after, "until": until * 1_000 });
@@ -47,6 +47,8 @@ fn eventful_run() -> Value {
     run
 }
 
+/// One request for the whole run, consecutive requests to one engine, and the same requests to
+/// fresh engines must all give the same events.
 #[test]
 fn events_do_not_depend_on_earlier_requests() {
     let run = eventful_run();
@@ -63,6 +65,7 @@ fn events_do_not_depend_on_earlier_requests() {
     assert!(continued == whole && replayed == whole);
 }
 
+/// Removes the actions one by one, last first. The events before each must stay the same.
 #[test]
 fn an_action_leaves_the_past_unchanged() {
     let whole = events(&mut Playground::default(), &eventful_run(), None, 3_000);
@@ -146,6 +149,7 @@ fn invalid_runs_are_refused() {
     }
 }
 
+/// Asks for the last second of ten minutes. The run must hit a limit within its first minute.
 #[test]
 fn a_busy_run_ends_early() {
     let run = json!({ "nodes": 64, "delay-ms": 1, "strategy": "push-pull:round=1ms" });
@@ -156,6 +160,8 @@ fn a_busy_run_ends_early() {
     assert!(answer["until"].as_u64().unwrap() < 60_000_000);
 }
 
+/// Replaces random values in a valid request. Some results must be answered and some refused, and
+/// none may panic or break an invariant.
 #[test]
 fn mutated_requests_never_panic() {
     fn mutate(value: &mut Value, rng: &mut Xoshiro256PlusPlus) {

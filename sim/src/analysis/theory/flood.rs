@@ -11,6 +11,7 @@ use std::collections::VecDeque;
 pub(in crate::analysis) fn flood_copies(adjacent: &[Vec<usize>], origin: usize, relays: u8) -> u64 {
     // `sent[node][link]` counts the copies that `node` has sent to `adjacent[node][link]`.
     let mut sent: Vec<Vec<u8>> = adjacent.iter().map(|links| vec![0; links.len()]).collect();
+    // The copies in transit, each as its sender and the position of the link in the sender's list.
     let mut in_flight: VecDeque<(usize, usize)> = VecDeque::new();
     for (link, count) in sent[origin].iter_mut().enumerate() {
         *count = 1;

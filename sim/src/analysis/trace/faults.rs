@@ -102,8 +102,10 @@ impl Past {
         cut.filter_map(|(period, _)| period.since(sent_at)).collect()
     }
 
-    /// A node's outages since `sent_at`. An outage recorded as ongoing is ignored if the node is
-    /// up: the node was then restored without a command, so the end was not recorded.
+    /// A node's outages since `sent_at`.
+    ///
+    /// Only commands record the end of an outage. If the node is up although its outage is recorded
+    /// as ongoing, something else restored it at an unknown time, so that outage is ignored.
     pub(super) fn away(&self, node: NodeId, state_now: NodeState, sent_at: Wall) -> Vec<Away> {
         let is_valid = |period: &Period| period.until.is_some() || state_now != NodeState::Up;
         let outages =

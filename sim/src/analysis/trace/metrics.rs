@@ -4,6 +4,9 @@
 //! These reference values describe the current overlay. They are omitted if the message took other
 //! paths, or if copies were lost or cannot be counted.
 //!
+//! A [`Figure`] is one measured value with its reference values. `all_told` means that every node
+//! that may have sent copies has reported how many.
+//!
 //! A *holder* is a node that reports having the message. A *path* lists the nodes that one copy
 //! passed through; a long path is *truncated* by omitting nodes from its middle.
 
@@ -178,15 +181,17 @@ pub(super) fn compute(
     let origin = id.origin.node;
     let receipts: BTreeMap<NodeId, &Receipt> =
         nodes.iter().filter_map(|node| Some((node.node, node.receipt.as_ref()?))).collect();
-    let all = || receipts.values();
-    // A restarted origin receives its own message like any other node.
+    let all_receipts = || receipts.values();
+    // A restarted origin receives its own message like any other node, after at least one hop. Its
+    // record of what it sent at first is then lost.
     let origin_has_original = receipts.get(&origin).is_some_and(|receipt| receipt.hops == 0);
     let coverage = coverage(nodes, origin, overlay);
-    let (spread, timed) = spreads(nodes, coverage);
+    let (spread, timed_spread) = spreads(nodes, coverage);
+    // The origin has the message without a delivery.
     let delivery_count = coverage.have - 1;
     let all_told =
         origin_has_original && coverage.all_known && have_all_reported(nodes, &receipts, paths);
-    let sum = |field: fn(&Receipt) -> u64| all().map(|receipt| field(receipt)).sum();
+    let sum = |field: fn(&Receipt) -> u64| all_receipts().map(|receipt| field(receipt)).sum();
     let Cost { copies, repairs, payloads: with_text, bytes } = Cost::new(
         sum(|receipt| receipt.copies_sent.into()),
         sum(|receipt| receipt.texts_sent.into()),
@@ -197,26 +202,30 @@ pub(super) fn compute(
     // Whether the message travelled only over links that are still in use.
     let still_linked =
         origin_has_original && paths.iter().all(|path| overlay.is_last_step_in_use(path));
+    // Whether the reference values of a lossless flood on the current overlay can apply.
     let is_plain_flood =
-        still_linked && all_told && repairs == 0 && !all().any(|receipt| receipt.repaired);
-    let flood = |index| flood_copies(&overlay.adjacent, index, relays) as f64;
+        still_linked && all_told && repairs == 0 && !all_receipts().any(|receipt| receipt.repaired);
+    let flood_cost_from = |index| flood_copies(&overlay.adjacent, index, relays) as f64;
     let matches_theory = is_plain_flood && !has_wasted_link(overlay, &receipts);
-    let flood_cost = overlay.place(origin).filter(|_| matches_theory).map(flood);
+    let flood_cost = overlay.place(origin).filter(|_| matches_theory).map(flood_cost_from);
     let copies_min = all_told.then_some(delivery_count as f64);
+    // The holders' distances from the origin, or none at all if any holder is now unreachable.
     let distances = nodes.iter().filter(|node| node.receipt.is_some()).map(|node| node.distance);
     let mut distances: Vec<u32> = distances.collect::<Option<_>>().unwrap_or_default();
     distances.sort_unstable();
     let farthest = distances.last().filter(|_| still_linked).map(|hops| f64::from(*hops));
-    let deepest = all().map(|receipt| receipt.hops_max).max().unwrap_or(0);
+    let deepest = all_receipts().map(|receipt| receipt.hops_max).max().unwrap_or(0);
     Figures {
         coverage,
         all_told,
         time_to_us: match coverage.all_known {
-            true => times(&timed, if is_plain_flood { &distances } else { &[] }, &hop_latencies),
+            true => {
+                times(&timed_spread, if is_plain_flood { &distances } else { &[] }, &hop_latencies)
+            }
             false => Times { p50: None, p90: None, p99: None, p100: None },
         },
         hop_latency_us: nearest_rank(&hop_latencies, 0.5).copied().map(Figure::of),
-        last_delivery_hop: Figure::of(timed.last_delivery_hop().into()).floor(farthest),
+        last_delivery_hop: Figure::of(timed_spread.last_delivery_hop().into()).floor(farthest),
         deepest_path: Figure::of(deepest.into()),
         copies: Figure::of(copies as f64).floor(copies_min).theory(flood_cost),
         repairs,
@@ -232,10 +241,12 @@ pub(super) fn compute(
     }
 }
 
-/// Collects the deliveries in two ways. The first result has all deliveries, with untimed ones
-/// last. The second has only timed deliveries, and counts nodes whose delivery is unknown as not
-/// reached. Its times to each coverage level are therefore upper bounds, whether or not those nodes
-/// received the message.
+/// Collects the deliveries in two ways, because an inferred delivery may have no time.
+///
+/// - The first result has all deliveries. Those without a time get the latest known time.
+/// - The second has only the deliveries with a time, and counts nodes whose delivery is unknown as
+///   not reached. Its times to each coverage level are therefore upper bounds, whether or not those
+///   nodes received the message.
 fn spreads(nodes: &[TraceNode], coverage: Coverage) -> (Spread, Spread) {
     let arrivals = nodes.iter().filter_map(TraceNode::arrival).filter(|(_, hops)| *hops > 0);
     let duration = |us: f64| Duration::from_nanos((us * 1e3).round() as u64);
@@ -249,8 +260,8 @@ fn spreads(nodes: &[TraceNode], coverage: Coverage) -> (Spread, Spread) {
     let after = timed.iter().map(|delivery| delivery.after).max().unwrap_or_default();
     let last = untimed.into_iter().map(|hops| Delivery { after, hops });
     let all = timed.iter().copied().chain(last).collect();
-    let nodes_max = coverage.nodes + coverage.unknown;
-    (Spread::new(1, coverage.nodes, all), Spread::new(1, nodes_max, timed))
+    let nodes_with_unknown = coverage.nodes + coverage.unknown;
+    (Spread::new(1, coverage.nodes, all), Spread::new(1, nodes_with_unknown, timed))
 }
 
 /// Counts the nodes that received a message from `origin`.
@@ -285,8 +296,9 @@ fn have_all_reported(
     if nodes.iter().any(|node| node.state.lives() && node.away.iter().any(ended_process)) {
         return false;
     }
-    // An exited node matters only if it relayed the message. It is then on some receiver's path,
-    // possibly in the truncated part.
+    // A node that has exited matters only if it relayed the message, and it is then on some
+    // receiver's path. A `None` in a path is a node omitted by truncation, which could be any of
+    // the exited nodes.
     let any_exited = nodes.iter().any(|node| !node.state.lives());
     let has_reported = |node: &Option<NodeId>| match node {
         Some(node) => receipts.contains_key(node),
@@ -339,7 +351,8 @@ fn times(spread: &Spread, distances: &[u32], hop_latencies: &[f64]) -> Times {
         let distance = distances.get(index).copied().map(f64::from);
         let times_distance =
             |hop: Option<f64>| distance.zip(hop).map(|(distance, hop)| distance * hop);
-        // The shortest latency gives a lower bound only if the latency of every hop is known.
+        // The shortest latency gives a lower bound only if the latency of every hop is known: there
+        // must be one for each node reached, except the origin.
         let shortest =
             hop_latencies.first().filter(|_| hop_latencies.len() + 1 == distances.len()).copied();
         // Rounding must not push the bound above the measured value.
@@ -405,6 +418,8 @@ mod tests {
         Faults { past, ..Faults::default() }
     }
 
+    /// Node 5 restarted after the message was sent, so its two earlier copies of the ring's 16 are
+    /// no longer counted.
     #[test]
     fn restart_makes_counts_partial() {
         let restarted = outage(5, NodeState::Down, 3_000_000, Some(4_000_000));

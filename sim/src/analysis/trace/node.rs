@@ -121,7 +121,7 @@ pub enum Lacks {
 }
 
 impl Lacks {
-    /// Whether the node may have received the message anyway.
+    /// Whether this reason leaves open that the node received the message at some time.
     fn is_inconclusive(self) -> bool {
         !matches!(self, Self::CutOff | Self::Unlinked | Self::NotYet | Self::Missed)
     }
@@ -150,11 +150,13 @@ impl TraceNode {
         self.has = match self.lacks {
             None => Has::Yes,
             Some(lacks) if passed_on.is_some() => {
-                // A responding node only forgets having seen a message by restarting.
+                // Another node's path shows that this node had the message. If this node now says
+                // that it never had it, it must have restarted.
                 self.lacks = Some(if lacks.is_inconclusive() { lacks } else { Lacks::Restarted });
                 Has::Yes
             }
             Some(lacks) if never_seen || !lacks.is_inconclusive() => Has::No,
+            // A node that has been unavailable since before the sending cannot have received it.
             Some(_) if self.away.iter().any(|away| away.span.covers_whole_trace()) => Has::No,
             Some(_) => Has::Unknown,
         };

@@ -121,6 +121,7 @@ impl Overlay {
             |wanted: &[PeerState]| wanted.iter().any(|wanted| reported.contains(wanted));
         let (u, v) = ends;
         let indices = (self.place(u), self.place(v));
+        // A node that is not in `nodes` runs on another host, and is assumed to be alive.
         let is_member =
             |index: Option<usize>| index.is_none_or(|index| self.nodes[index].1.lives());
         let both_members = is_member(indices.0) && is_member(indices.1);
@@ -128,9 +129,11 @@ impl Overlay {
         let state = match () {
             () if !both_members => LinkState::Lost,
             () if faults.cut(u.0, v.0) => LinkState::Cut,
-            // One end may notice a recovery before the other.
+            // One end that reports the link as alive is enough, because it may have noticed a
+            // recovery before the other end.
             () if any_reports(&[Alive]) && !any_reports(&[Suspected]) => LinkState::Alive,
-            // Planned links carry messages before they are confirmed.
+            // This includes a link that is still joining: a planned link carries messages before
+            // its handshake confirms it.
             () if used => LinkState::Suspected,
             () if any_reports(&[Cut]) => LinkState::Cut,
             () => LinkState::Lost,
@@ -189,7 +192,7 @@ impl Overlay {
 
     /// The number of connected components among responding nodes, over links in use.
     pub fn components(&self) -> usize {
-        let is_up = |at: &usize| self.nodes[*at].1 == NodeState::Up;
+        let is_up = |index: &usize| self.nodes[*index].1 == NodeState::Up;
         let mut joined = UnionFind::<usize>::new(self.nodes.len());
         let mut components = (0..self.nodes.len()).filter(is_up).count();
         for link in self.links.iter().filter(|link| link.state.is_in_use()) {

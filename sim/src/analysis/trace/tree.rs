@@ -39,9 +39,10 @@ impl Branch {
 impl Tree {
     /// Builds the tree from the paths of first copies.
     ///
-    /// Nodes report the copy they currently hold. A node that exited, or restarted and received the
-    /// message again, is therefore missing where its children's paths place it, and is inserted
-    /// there as an inferred node. A parent never has a later arrival than its child.
+    /// A node reports only the copy that it holds now. A node that has exited reports none, and a
+    /// node that has restarted may report a later copy. Its children's paths still name it, so it
+    /// is inserted where those paths place it, as an *inferred* node. A parent never has a later
+    /// arrival than its child.
     pub(super) fn of(origin: NodeId, nodes: &[TraceNode]) -> Self {
         let mut receipts: Vec<(NodeId, &Receipt)> =
             nodes.iter().filter_map(|node| Some((node.node, node.receipt.as_ref()?))).collect();
@@ -55,9 +56,10 @@ impl Tree {
     }
 
     /// The inferred deliveries: nodes that relayed a first copy but do not report having received
-    /// it. The earliest arrival among its descendants bounds the arrival time of each node.
+    /// it. Such a node had the message no later than the earliest arrival among its descendants.
     pub(super) fn passed_on(&self) -> BTreeMap<NodeId, PassedOn> {
         let mut parents = vec![None; self.branches.len()];
+        // For each branch, the time by which it had the message. The origin had it at once.
         let mut by_us: Vec<f64> =
             self.branches.iter().map(|branch| branch.after_us.unwrap_or(f64::INFINITY)).collect();
         by_us[0] = 0.0;
@@ -95,10 +97,11 @@ pub(super) fn intermediate_nodes<'a>(
         let prefix_len = path.iter().take_while(|node| node.is_some()).count();
         for (index, node) in path.iter().enumerate().take(path.len().saturating_sub(1)) {
             let Some(node) = node else { continue };
-            // After the truncation, only the distance from the end is known.
+            // Before the truncated part, the index is the hop count. After that part, the hop count
+            // must be counted back from the end of the path.
             let to_end = u32::try_from(path.len() - 1 - index).unwrap_or(u32::MAX);
             let hops = match u32::try_from(index) {
-                Ok(at_hops) if index < prefix_len => at_hops,
+                Ok(hops_from_start) if index < prefix_len => hops_from_start,
                 _ => hops.saturating_sub(to_end),
             };
             let from = index.checked_sub(1).and_then(|before| path[before]);
@@ -157,6 +160,8 @@ impl TreeBuilder {
     fn parent(&mut self, ancestors: &[Option<NodeId>], hops: u32) -> usize {
         let Some((Some(node), rest)) = ancestors.split_last() else { return 0 };
         let parent_hops = hops.saturating_sub(1);
+        // A parent's own report counts only if it is nearer to the origin than the child. Otherwise
+        // the parent is reporting a later copy.
         let reported = self.reported.get(node).filter(|index| self.branches[**index].hops < hops);
         if let Some(index) = reported.or_else(|| self.inferred.get(&(*node, parent_hops))) {
             return *index;

@@ -1,4 +1,8 @@
 //! Generates a random [`Plan`] from a seed.
+//!
+//! To *draw* a value is to choose it at random. An expression such as `[a, a, b][self.below(3)]`
+//! draws one of the listed values, and a repeated value is more likely. The order of the draws
+//! determines the plan of each seed, so reordering them changes every scenario.
 
 use std::time::Duration;
 
@@ -117,6 +121,7 @@ impl PlanBuilder {
         options
     }
 
+    /// Draws a topology. Falls back to a ring if the drawn kind is impossible with this many nodes.
     fn graph(&mut self) -> Graph {
         let degree = self.rng.random_range(3..=5);
         let kind = match self.below(4) {
@@ -132,7 +137,8 @@ impl PlanBuilder {
             .0
     }
 
-    /// Limits low enough to be reached. The guarantees then cover only the retained messages.
+    /// Draws limits that are low enough to be reached. The guarantees then cover only the messages
+    /// that nodes have not evicted.
     fn tiny_limits(&mut self) -> Limits {
         let messages_min = minimum_of(|limits| &mut limits.messages_max, self.nodes);
         Limits {
@@ -152,6 +158,7 @@ impl PlanBuilder {
         self.rng.random_range(0..end)
     }
 
+    /// A random node number.
     fn node(&mut self) -> u32 {
         self.rng.random_range(1..=self.nodes)
     }
@@ -163,7 +170,7 @@ impl PlanBuilder {
     }
 
     /// Schedules an action.
-    fn at(&mut self, at: Duration, action: Action) {
+    fn schedule(&mut self, at: Duration, action: Action) {
         // An action that would come after the faults end is moved to that time.
         self.actions.push((at.min(self.faulty_for), action));
     }
@@ -181,7 +188,7 @@ impl PlanBuilder {
             };
             let text = format!("message {number} {}", "x".repeat(padding));
             let relays = if self.rng.random_bool(0.5) { 1 } else { self.rng.random_range(1..=4) };
-            self.at(at, Action::Send { node, text, relays });
+            self.schedule(at, Action::Send { node, text, relays });
         }
     }
 
@@ -193,7 +200,7 @@ impl PlanBuilder {
                 if !self.late.contains(&node) {
                     self.late.push(node);
                     let at = self.time();
-                    self.at(at, Action::Start(node));
+                    self.schedule(at, Action::Start(node));
                 }
             }
         }
@@ -207,7 +214,7 @@ impl PlanBuilder {
         }
         let rule = FaultRule { from: vec![], to: vec![], effect: self.effect() };
         if self.rng.random_bool(0.25) {
-            self.at(Duration::ZERO, Action::NodeFaults(vec![rule]));
+            self.schedule(Duration::ZERO, Action::NodeFaults(vec![rule]));
         } else {
             self.everywhere = vec![rule];
             self.update_faults(Duration::ZERO);
@@ -217,10 +224,11 @@ impl PlanBuilder {
     /// Schedules an action that sets the network's rules to `everywhere` and `cuts`.
     fn update_faults(&mut self, at: Duration) {
         let rules = self.everywhere.iter().chain(&self.cuts).cloned().collect();
-        self.at(at, Action::Faults(rules));
+        self.schedule(at, Action::Faults(rules));
     }
 
-    /// Draws link faults. Each kind is enabled with probability 0.5.
+    /// Draws link faults. Each kind is enabled with probability 0.5. The argument of `fraction` is
+    /// its maximum: a probability, or a time in seconds.
     fn effect(&mut self) -> Effect {
         let mut fraction = |max: f64| {
             let on = self.rng.random_bool(0.5);
@@ -266,11 +274,11 @@ impl PlanBuilder {
             }
             10 => {
                 let (node, by_ms) = (self.node(), self.rng.random_range(-100_000_000..100_000_000));
-                self.at(at, Action::StepWall { node, by_ms });
+                self.schedule(at, Action::StepWall { node, by_ms });
             }
             _ => {
                 let (node, bytes) = (self.node(), self.rng.random_range(0..2_000));
-                self.at(at, Action::Rubbish { node, bytes });
+                self.schedule(at, Action::Rubbish { node, bytes });
             }
         }
     }
@@ -289,7 +297,7 @@ impl PlanBuilder {
     fn stop(&mut self, at: Duration, node: u32, stop: fn(u32) -> Action) {
         if self.stoppable_nodes() > 0 && self.is_up(node) {
             self.up[node as usize - 1] = false;
-            self.at(at, stop(node));
+            self.schedule(at, stop(node));
         }
     }
 
@@ -306,24 +314,26 @@ impl PlanBuilder {
         }
     }
 
+    /// Starts a random node, crashing it first if it is running. Late joiners are left alone.
     fn restart_one(&mut self, at: Duration) {
         let node = self.node();
         if self.late.contains(&node) {
             return;
         }
         if self.is_up(node) {
-            self.at(at, Action::Crash(node));
+            self.schedule(at, Action::Crash(node));
         }
         self.up[node as usize - 1] = true;
-        self.at(at, Action::Start(node));
+        self.schedule(at, Action::Start(node));
     }
 
+    /// Pauses a random node for 30 ms to 30 s.
     fn pause_one(&mut self, at: Duration) {
         let node = self.node();
         let time = Duration::from_millis([300, 1_000, 5_000, 30_000][self.below(4)]);
         let time = time.mul_f64(self.rng.random_range(0.1..1.0));
-        self.at(at, Action::Pause(node));
-        self.at(at + time, Action::Resume(node));
+        self.schedule(at, Action::Pause(node));
+        self.schedule(at + time, Action::Resume(node));
     }
 
     /// Either splits the network in two, or cuts one direction between two nodes.
@@ -339,13 +349,14 @@ impl PlanBuilder {
         self.update_faults(at);
     }
 
-    /// Draws an eavesdropper that replays datagrams until the faults end.
+    /// In about a third of all plans, schedules replays of recorded datagrams until the faults end.
     fn draw_replays(&mut self) {
         if self.rng.random_bool(0.66) {
             return;
         }
         for _ in 0..self.rng.random_range(5..=200) {
             let at = self.time();
+            // Choose among the very latest datagrams, all recent ones, or also the older sample.
             let back_limit = [8, 256, 512][self.below(3)];
             let back = self.rng.random_range(0..back_limit);
             // The source is the original one, a node, or one of the eavesdropper's addresses.
@@ -355,21 +366,21 @@ impl PlanBuilder {
                 _ => Some(self.nodes + self.rng.random_range(1..=EARS)),
             };
             let to = (self.below(3) == 0).then(|| self.node());
-            self.at(at, Action::Replay { back, from, to });
+            self.schedule(at, Action::Replay { back, from, to });
         }
     }
 
     /// Ends all faults, resumes paused nodes, and sends two messages that must arrive.
     fn end_faults(&mut self) {
         let end = self.faulty_for;
-        self.at(end, Action::Faults(vec![]));
-        self.at(end, Action::NodeFaults(vec![]));
+        self.schedule(end, Action::Faults(vec![]));
+        self.schedule(end, Action::NodeFaults(vec![]));
         for node in 1..=self.nodes {
-            self.at(end, Action::Resume(node));
+            self.schedule(end, Action::Resume(node));
         }
         for _ in 0..2 {
             let node = self.node();
-            self.at(end, Action::Send { node, text: "all is well".into(), relays: 1 });
+            self.schedule(end, Action::Send { node, text: "all is well".into(), relays: 1 });
         }
     }
 }

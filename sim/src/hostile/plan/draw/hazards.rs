@@ -1,6 +1,10 @@
 //! Hazards: optional faults and settings that a plan may have in addition to the standard faults.
 //!
-//! Each has its own RNG, derived from the seed, so enabling one leaves the rest of a plan unchanged.
+//! Each hazard has its own RNG, derived from the seed, so enabling one leaves the rest of a plan
+//! unchanged.
+//!
+//! To *draw* a value is to choose it at random. An expression such as `[a, a, b][builder.below(3)]`
+//! draws one of the listed values, and a repeated value is more likely.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,6 +30,7 @@ pub struct Hazard {
     pub name: &'static str,
     /// Its probability is `1 / one_in`.
     one_in: usize,
+    /// Adds the hazard's actions and settings to a plan.
     draw: fn(&mut PlanBuilder),
 }
 
@@ -37,7 +42,7 @@ pub const ALL: [Hazard; 21] = [
     Hazard { name: "number-taken", one_in: 6, draw: duplicate_node_number },
     Hazard { name: "quick-restarts", one_in: 4, draw: restart_quickly },
     Hazard { name: "wrong-clocks", one_in: 4, draw: restart_with_another_clock },
-    Hazard { name: "silent-nodes", one_in: 3, draw: silence },
+    Hazard { name: "silent-nodes", one_in: 3, draw: remove_subscribers },
     Hazard { name: "fed-senders", one_in: 4, draw: feed },
     Hazard { name: "hosts", one_in: 4, draw: hosts::draw },
     Hazard { name: "subscribers", one_in: 1, draw: applications::draw_subscribers },
@@ -59,6 +64,7 @@ impl Hazard {
     pub(super) fn draw(&self, seed: u64, builder: &mut PlanBuilder) {
         let index = ALL.iter().position(|hazard| hazard.name == self.name);
         let index = 1 + index.expect("a hazard of the list") as u64;
+        // The index goes into the top byte, so that the result is not another small seed.
         builder.rng = Xoshiro256PlusPlus::seed_from_u64(seed ^ (index << 56));
         if builder.below(self.one_in) == 0 {
             (self.draw)(builder);
@@ -66,7 +72,7 @@ impl Hazard {
     }
 }
 
-/// All nodes batch, for up to the maximum time.
+/// Makes all nodes delay their messages to send them in batches, for up to `BATCH_MAX`.
 fn batch(builder: &mut PlanBuilder) {
     builder.node_options.batch = BATCH_MAX / [1, 10, 10, 100, 1_000][builder.below(5)];
 }
@@ -75,7 +81,8 @@ fn keep_member_tables(builder: &mut PlanBuilder) {
     builder.node_options.member_table = Some(true);
 }
 
-/// Picks two nodes that stay up, if at least four do.
+/// Picks two different nodes that the standard faults leave running. Returns `None` if fewer than
+/// four such nodes exist.
 fn pick_two_running(builder: &mut PlanBuilder) -> Option<(u32, u32)> {
     let mut up: Vec<u32> = (1..=builder.nodes).filter(|node| builder.is_up(*node)).collect();
     if up.len() < 4 {
@@ -95,9 +102,9 @@ fn break_links(builder: &mut PlanBuilder) {
             from = neighbour;
         }
         let at = builder.time();
-        builder.at(at, Action::Break { from, to });
+        builder.schedule(at, Action::Break { from, to });
         if builder.rng.random_bool(0.5) {
-            builder.at(at, Action::Break { from: to, to: from });
+            builder.schedule(at, Action::Break { from: to, to: from });
         }
     }
 }
@@ -113,13 +120,14 @@ fn make_links(builder: &mut PlanBuilder) {
             let bounds = Bounds { min, max: min + builder.rng.random_range(1..=2) };
             Action::Rewire { bounds, seed: builder.rng.random() }
         };
-        builder.at(at, action);
+        builder.schedule(at, action);
     }
 }
 
 /// Sets some limits to their smallest allowed values.
 fn use_minimum_limits(builder: &mut PlanBuilder) {
-    // The message size, and the limits that connectivity and deduplication need, keep their defaults.
+    // The message size, and the limits that connectivity and deduplication need, keep their
+    // defaults.
     let limits: [fn(&mut Limits) -> &mut usize; 11] = [
         |limits| &mut limits.packed_datagram_bytes_max,
         |limits| &mut limits.in_flight_max,
@@ -165,25 +173,25 @@ pub(super) fn minimum_of(limit: fn(&mut Limits) -> &mut usize, nodes: u32) -> us
 fn duplicate_node_number(builder: &mut PlanBuilder) {
     let Some((node, number)) = pick_two_running(builder) else { return };
     let at = builder.time();
-    let noticed = at + Duration::from_millis(builder.rng.random_range(1..20_000));
+    let corrected_at = at + Duration::from_millis(builder.rng.random_range(1..20_000));
     for (at, action) in [
         (at, Action::Crash(node)),
         (at, Action::Run { node, number }),
-        (noticed, Action::Crash(node)),
-        (noticed, Action::Run { node, number: node }),
+        (corrected_at, Action::Crash(node)),
+        (corrected_at, Action::Run { node, number: node }),
     ] {
-        builder.at(at, action);
+        builder.schedule(at, action);
     }
 }
 
-/// A node is in a crash loop.
+/// Crashes and restarts one node up to six times in quick succession.
 fn restart_quickly(builder: &mut PlanBuilder) {
     let Some((node, _)) = pick_two_running(builder) else { return };
     let mut at = builder.time();
     for _ in 0..=builder.below(6) {
-        builder.at(at, Action::Crash(node));
+        builder.schedule(at, Action::Crash(node));
         at += Duration::from_micros(builder.rng.random_range(1_000..200_000));
-        builder.at(at, Action::Run { node, number: node });
+        builder.schedule(at, Action::Run { node, number: node });
         at += Duration::from_micros(builder.rng.random_range(1_000..1_000_000));
     }
 }
@@ -195,14 +203,14 @@ fn restart_with_another_clock(builder: &mut PlanBuilder) {
     let mut times = [builder.time(), builder.time()];
     times.sort_unstable();
     for (at, by_ms) in times.into_iter().zip([by_ms, -by_ms]) {
-        builder.at(at, Action::Crash(node));
-        builder.at(at, Action::StepWall { node, by_ms });
-        builder.at(at, Action::Run { node, number: node });
+        builder.schedule(at, Action::Crash(node));
+        builder.schedule(at, Action::StepWall { node, by_ms });
+        builder.schedule(at, Action::Run { node, number: node });
     }
 }
 
 /// Most or all nodes have no subscriber.
-fn silence(builder: &mut PlanBuilder) {
+fn remove_subscribers(builder: &mut PlanBuilder) {
     let fraction = [0.8, 1.0][builder.below(2)];
     let silent = (1..=builder.nodes).filter(|_| builder.rng.random_bool(fraction));
     builder.options.silent = silent.collect();
@@ -213,9 +221,9 @@ fn feed(builder: &mut PlanBuilder) {
     for _ in 0..=builder.below(3) {
         let (at, node) = (builder.time(), builder.node());
         let texts = builder.rng.random_range(20..400);
-        builder.at(at, Action::Feed { node, texts });
-        // Empty the queue when the faults end: `at` moves later times there.
-        builder.at(Duration::MAX, Action::Feed { node, texts: 0 });
+        builder.schedule(at, Action::Feed { node, texts });
+        // Empty the queue when the faults end. `schedule` moves any later time to that moment.
+        builder.schedule(Duration::MAX, Action::Feed { node, texts: 0 });
     }
     // Usually lower the in-flight limit, so that a few messages fill a link.
     if builder.rng.random_bool(0.7) {

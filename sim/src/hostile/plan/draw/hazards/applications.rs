@@ -14,7 +14,8 @@ fn topic(builder: &mut PlanBuilder) -> Topic {
     ["", "", "a", &"long".repeat(63)][builder.below(4)].parse().expect("a valid topic")
 }
 
-/// Draws filters, stalls and lost cursors. None of these changes what the nodes do.
+/// Draws each subscriber's topic filter, a period in which it reads nothing, and whether it loses
+/// its cursor at a restart. None of these changes what the nodes do.
 pub(super) fn draw_subscribers(builder: &mut PlanBuilder) {
     for index in 0..builder.applications.len() {
         let filter = builder.rng.random_bool(0.3).then(|| topic(builder));
@@ -63,9 +64,9 @@ pub(super) fn draw_short_lived(builder: &mut PlanBuilder) {
     let lifetime = builder.faulty_for / starts;
     for start in 0..starts {
         let text = format!("start {start}");
-        builder.at(lifetime * start, Action::Crash(node));
-        builder.at(lifetime * start, Action::Start(node));
-        builder.at(lifetime * start + lifetime / 2, Action::Send { node, text, relays: 1 });
+        builder.schedule(lifetime * start, Action::Crash(node));
+        builder.schedule(lifetime * start, Action::Start(node));
+        builder.schedule(lifetime * start + lifetime / 2, Action::Send { node, text, relays: 1 });
     }
 }
 
@@ -78,7 +79,8 @@ pub(super) fn draw_late_subscribers(builder: &mut PlanBuilder) {
 }
 
 /// Some applications set and clear retained values instead of sending ordinary messages. Usually
-/// the nodes retain so few messages that the values outlast all others.
+/// `messages_max` is also lowered, so that the values must survive the eviction of the messages
+/// around them.
 pub(super) fn draw_retained(builder: &mut PlanBuilder) {
     for index in 0..builder.applications.len() {
         builder.applications[index].retains = builder.rng.random_bool(0.5);

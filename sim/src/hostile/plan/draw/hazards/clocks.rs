@@ -8,8 +8,8 @@ use super::pick_two_running;
 use crate::hostile::plan::draw::PlanBuilder;
 use crate::simulator::Action;
 
-/// The sizes of clock errors, up to a year. The smallest is just above 100 ms, below which the
-/// clock that stamps messages simply follows the wall clock.
+/// The sizes of clock errors, up to a year. The smallest is just above 100 ms, because the clock
+/// that stamps messages simply follows the wall clock through smaller errors.
 const ERRORS_MS: [i64; 5] = [150, 3_000, 60_000, 86_400_000, 365 * 86_400_000];
 
 fn error_ms(builder: &mut PlanBuilder) -> i64 {
@@ -17,11 +17,11 @@ fn error_ms(builder: &mut PlanBuilder) -> i64 {
 }
 
 fn send(builder: &mut PlanBuilder, at: Duration, node: u32) {
-    builder.at(at, Action::Send { node, text: format!("{node} at {at:?}"), relays: 1 });
+    builder.schedule(at, Action::Send { node, text: format!("{node} at {at:?}"), relays: 1 });
 }
 
-/// Some clocks are wrong from the start or step later, and most are corrected. Their nodes send
-/// after each step.
+/// Steps the wall clocks of up to four nodes, at the start or later. Most clocks are later stepped
+/// back to the right time. The node sends a message after each step.
 pub(super) fn step(builder: &mut PlanBuilder) {
     for _ in 0..=builder.below(4) {
         let node = builder.node();
@@ -32,7 +32,7 @@ pub(super) fn step(builder: &mut PlanBuilder) {
             steps.push((first + builder.time(), -by_ms));
         }
         for (at, by_ms) in steps {
-            builder.at(at, Action::StepWall { node, by_ms });
+            builder.schedule(at, Action::StepWall { node, by_ms });
             send(builder, at, node);
         }
     }
@@ -51,12 +51,12 @@ pub(super) fn restore_backup(builder: &mut PlanBuilder) {
     // The first restart is normal. The backup is taken at the second, where the clock steps back.
     application.restores_backup = times[1]..Duration::MAX;
     for (restart, at) in times.into_iter().enumerate() {
-        builder.at(at, Action::Crash(node));
+        builder.schedule(at, Action::Crash(node));
         if restart == 1 {
             let by_ms = -error_ms(builder);
-            builder.at(at, Action::StepWall { node, by_ms });
+            builder.schedule(at, Action::StepWall { node, by_ms });
         }
-        builder.at(at, Action::Run { node, number: node });
+        builder.schedule(at, Action::Run { node, number: node });
         send(builder, at, node);
     }
 }

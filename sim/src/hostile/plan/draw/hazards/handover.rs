@@ -41,7 +41,7 @@ pub(super) fn drain(builder: &mut PlanBuilder) {
     if up.len() < 3 {
         return;
     }
-    // Consecutive numbers are neighbours in a ring.
+    // The nodes that leave have consecutive numbers, so in a ring they are neighbours.
     let first = builder.below(up.len());
     // Two to five nodes leave, and at least one stays.
     let count = 2 + builder.below((up.len() - 2).min(4));
@@ -50,9 +50,12 @@ pub(super) fn drain(builder: &mut PlanBuilder) {
     let at = builder.time();
     if builder.rng.random_bool(0.6) {
         let cut_at = at.saturating_sub(Duration::from_millis([0, 500, 6_000][builder.below(3)]));
-        builder.at(cut_at, Action::Partition(leaving.iter().map(|node| (*node, *node)).collect()));
+        builder.schedule(
+            cut_at,
+            Action::Partition(leaving.iter().map(|node| (*node, *node)).collect()),
+        );
         let healed_at = at + Duration::from_millis(builder.rng.random_range(0..8_000));
-        builder.at(healed_at, Action::Heal);
+        builder.schedule(healed_at, Action::Heal);
     }
     let bytes = [20, 20, 70_000][builder.below(3)];
     send_confirmed(builder, at, leaving[0], bytes);
@@ -61,16 +64,16 @@ pub(super) fn drain(builder: &mut PlanBuilder) {
         let timeout = Duration::from_millis([300, 2_000][builder.below(2)]);
         builder.applications[node as usize - 1].hand_over_timeout = timeout;
         let leaves_at = at + Duration::from_millis(100 + builder.rng.random_range(0..spread_ms));
-        builder.at(leaves_at, Action::Leave(node));
+        builder.schedule(leaves_at, Action::Leave(node));
         let back_at =
             leaves_at + timeout + Duration::from_millis(builder.rng.random_range(0..5_000));
-        builder.at(back_at, Action::Crash(node));
-        builder.at(back_at, Action::Start(node));
+        builder.schedule(back_at, Action::Crash(node));
+        builder.schedule(back_at, Action::Start(node));
     }
 }
 
 /// Schedules a message of `bytes`, and makes its sender wait for one to three replicas.
 fn send_confirmed(builder: &mut PlanBuilder, at: Duration, node: u32, bytes: usize) {
     builder.applications[node as usize - 1].replicas = 1 + builder.below(3);
-    builder.at(at, Action::Send { node, text: "x".repeat(bytes), relays: 1 });
+    builder.schedule(at, Action::Send { node, text: "x".repeat(bytes), relays: 1 });
 }

@@ -19,6 +19,7 @@ const SETTLING_RTTS: u32 = 20;
 pub(super) fn draw(builder: &mut PlanBuilder) {
     let mut hosts = Hosts::default();
     hosts.mtu = [576, 1_280, 1_280, 1_500, 1_500, 9_000][builder.below(6)];
+    // Datagrams have up to 1,200 bytes, so a smaller MTU works only if fragments get through.
     hosts.drop_fragments = hosts.mtu >= 1_280 && builder.rng.random_bool(0.5);
     if builder.rng.random_bool(0.5) {
         hosts.packet_loss = builder.rng.random_range(0.0..0.1);
@@ -42,7 +43,7 @@ pub(super) fn draw(builder: &mut PlanBuilder) {
         let salt: u32 = builder.rng.random();
         let text = (0..bytes / 8).map(|word| format!("{:08x}", salt ^ word)).collect();
         let (at, node, relays) = (builder.time(), builder.node(), builder.rng.random_range(1..=2));
-        builder.at(at, Action::Send { node, text, relays });
+        builder.schedule(at, Action::Send { node, text, relays });
     }
 }
 
