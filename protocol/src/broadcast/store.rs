@@ -4,6 +4,10 @@
 //! Beyond these, the oldest are evicted. Their ids stay known, so that they are neither delivered
 //! again nor counted as missing, until their sender is forgotten. Only retained values (`values`)
 //! outlast eviction. The store knows nothing about neighbours or timeouts.
+//!
+//! A *known* id is one that the node has seen, and a *held* id is one whose message is stored. The
+//! messages are in the *log*, where each has an index in arrival order, its [`Slot`]. A message is
+//! *in flight* while a neighbour has yet to acknowledge it.
 
 mod age;
 mod date;
@@ -105,8 +109,9 @@ impl Store {
         self.is_at_range_limit(me, limits.id_ranges_max) && self.known().needs_range_for(id)
     }
 
-    /// Returns whether no range is left for other senders. If the limit is above 1, one range is
-    /// reserved for this node's first message, which cannot be refused.
+    /// Returns whether no range is left for other senders. If the limit is above 1, the last range
+    /// is reserved until this node has sent its first message, because the node cannot refuse its
+    /// own message.
     pub(crate) fn is_at_range_limit(&self, me: Origin, limit: usize) -> bool {
         match limit.saturating_sub(self.known().ranges()) {
             0 => true,
@@ -127,7 +132,8 @@ impl Store {
 
     /// Iterates over the stored messages, from the last to arrive.
     pub(crate) fn newest_first(&self) -> impl Iterator<Item = &Record> {
-        let log = (self.messages.first..self.messages.end).rev().filter_map(|at| self.at(Slot(at)));
+        let log =
+            (self.messages.first..self.messages.end).rev().filter_map(|index| self.at(Slot(index)));
         log.chain(self.values.iter().flat_map(|values| values.kept.values().rev()))
     }
 
@@ -180,7 +186,7 @@ impl Store {
 
     /// Returns the part of `mark` from index `first` on. All of `mark` must be stored.
     pub(crate) fn suffix_from(&self, mark: Mark, first: u64) -> Mark {
-        let before = (mark.first..first).filter_map(|at| self.at(Slot(at)));
+        let before = (mark.first..first).filter_map(|index| self.at(Slot(index)));
         let bytes: u64 = before.map(Record::in_flight_bytes).sum();
         Mark { first, bytes_before: mark.bytes_before + bytes, ..mark }
     }
@@ -202,10 +208,11 @@ impl Store {
     /// Returns the number of messages from the start of `mark` on, and an estimate of their bytes.
     pub(crate) fn since(&self, mark: Mark) -> (u64, u64) {
         // The running totals exclude paths. Assume that paths are about equally long throughout the
-        // store, and scale by the ratio of retained bytes to bytes without paths.
-        let held = (self.inserted_bytes - self.evicted_bytes).max(1);
-        let bytes = u128::from(self.inserted_bytes - mark.bytes_before) * self.bytes as u128;
-        let bytes = u64::try_from(bytes / u128::from(held)).unwrap_or(u64::MAX);
+        // store, and scale by the ratio of the stored bytes with paths to those without.
+        let stored_without_paths = (self.inserted_bytes - self.evicted_bytes).max(1);
+        let since_without_paths = self.inserted_bytes - mark.bytes_before;
+        let scaled = u128::from(since_without_paths) * self.bytes as u128;
+        let bytes = u64::try_from(scaled / u128::from(stored_without_paths)).unwrap_or(u64::MAX);
         (self.messages.end - mark.first, bytes)
     }
 
@@ -229,14 +236,15 @@ impl Store {
         Mark { bytes_before: mark.bytes_before + self.large_bytes_from(mark.first), ..mark }
     }
 
-    /// Looks up a message for relaying, so a value that has left the log counts as gone. Slots are
-    /// never reused, so a stale slot cannot refer to another message.
+    /// Looks up a message in the log. A retained value that has left the log is no longer relayed,
+    /// so it counts as gone here; [`Store::slot`] finds it too. Slots are never reused, so a stale
+    /// slot cannot refer to another message.
     pub(crate) fn find(&self, id: MessageId) -> Lookup {
         // Fast path: most copies are duplicates of the newest message, or of one from the same run
         // of consecutive messages.
         if let Some(newest) = self.messages.newest()
-            && let Some(back) = newest.id.sequence.checked_sub(id.sequence)
-            && let Some(slot) = (self.messages.end - 1).checked_sub(back).map(Slot)
+            && let Some(distance) = newest.id.sequence.checked_sub(id.sequence)
+            && let Some(slot) = (self.messages.end - 1).checked_sub(distance).map(Slot)
             && newest.id.origin == id.origin
             && self.messages.get(slot).is_some_and(|record| record.id == id)
         {
@@ -346,7 +354,8 @@ impl Store {
         mut on_evicted: impl FnMut(&Record),
     ) {
         self.limit_values(limits, counters);
-        // The index is updated once for consecutive messages of one origin.
+        // The index is updated once for each run of consecutive messages of one origin. `run` holds
+        // the ids evicted so far, and the date of the last.
         let mut run: Option<(IdRange, Date)> = None;
         loop {
             if self.len() > limits.messages_max.max(1) {
@@ -412,20 +421,20 @@ impl Store {
     /// path.
     pub(crate) fn page(&self, query: &MessageQuery, node: NodeId) -> MessagePage {
         let (first, end) = (self.messages.first, self.messages.end);
-        let mut at = query.after.unwrap_or_else(|| self.start_of(query)).max(first);
+        let mut index = query.after.unwrap_or_else(|| self.start_of(query)).max(first);
         let (mut messages, mut bytes, mut steps) = (Vec::new(), 0, 0);
-        while at < end {
+        while index < end {
             // The first two limits bound the size of the page. The third bounds the time if few
             // messages match.
             if messages.len() == PAGE_MESSAGES_MAX
                 || bytes > PAGE_BYTES_MAX
                 || steps == PAGE_STEPS_MAX
             {
-                return MessagePage { messages, next: Some(at) };
+                return MessagePage { messages, next: Some(index) };
             }
             steps += 1;
-            let record = self.messages.get(Slot(at)).filter(|r| query.which.matches(r.read));
-            at += 1;
+            let record = self.messages.get(Slot(index)).filter(|r| query.which.matches(r.read));
+            index += 1;
             let Some(record) = record else { continue };
             messages.push(record.info(node));
             bytes += record.bytes();
@@ -438,8 +447,9 @@ impl Store {
         let (first, end) = (self.messages.first, self.messages.end);
         let Some(last) = query.last else { return first };
         let last = usize::try_from(last).unwrap_or(usize::MAX);
-        let record = |at: &u64| self.messages.get(Slot(*at));
-        let shown = |at: &u64| record(at).is_some_and(|record| query.which.matches(record.read));
+        let record = |index: &u64| self.messages.get(Slot(*index));
+        let shown =
+            |index: &u64| record(index).is_some_and(|record| query.which.matches(record.read));
         // Scan backwards until enough messages have matched.
         (first..end).rev().filter(shown).take(last).last().unwrap_or(end)
     }
@@ -514,6 +524,8 @@ mod tests {
         assert_eq!((store.known().ranges(), store.held().ranges()), (1, 1));
     }
 
+    /// A retained value whose turn to be evicted has come is no longer in the log, but stays
+    /// stored.
     #[test]
     fn kept_value_leaves_the_slot_list() {
         use crate::datagram::annotation::{Annotation, Retain};
@@ -547,6 +559,7 @@ mod tests {
             insert(&mut store, sequence, &"x".repeat(50_000));
         }
         let all = store.bytes as u64;
+        // Returns the count and the bytes of the messages from sequence number `first` on.
         let since = |store: &mut Store, first| {
             let mark = store.in_flight(|record| record.id == id(first));
             store.since(mark)

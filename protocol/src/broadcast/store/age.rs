@@ -1,8 +1,9 @@
 //! How long ago a stored message was sent.
 //!
-//! No two clocks are compared. Each holder adds the time for which it has held a message to the age
-//! that it arrived with. Time in transit is not counted, so the result is a lower bound, unless a
-//! holder's wall clock jumped forward before it restored the message from disk.
+//! No two clocks are compared. Each node that stores a message, a *holder*, adds the time for which
+//! it has held the message to the age that it arrived with. Time in transit is not counted, so the
+//! result is a lower bound, unless a holder's wall clock jumped forward before it restored the
+//! message from disk.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -30,7 +31,7 @@ impl Store {
 
     /// Marks the messages at the front that are older than `age_max` for eviction.
     pub(crate) fn expire(&mut self, now: Monotonic, age_max: Duration) {
-        let is_kept = |at: &u64| self.age(Slot(*at), now).is_none_or(|age| age <= age_max);
+        let is_kept = |index: &u64| self.age(Slot(*index), now).is_none_or(|age| age <= age_max);
         let (first, end) = (self.messages.first, self.messages.end);
         self.expired_before = (first..end).find(is_kept).unwrap_or(end).max(self.expired_before);
     }

@@ -43,7 +43,8 @@ impl Date {
         self.moment.age_ns(now) / 1_000_000
     }
 
-    /// Keeps the date of the later message, or the earlier of two dates of one message.
+    /// Replaces this date with `other` if that belongs to a later message, or gives an earlier time
+    /// for the same message.
     pub(crate) fn update(&mut self, other: Self) {
         let is_later_message = other.sequence > self.sequence;
         let is_earlier_date = other.sequence == self.sequence && other.moment < self.moment;
@@ -54,8 +55,9 @@ impl Date {
 
     /// Returns whether the message was sent before `start`.
     ///
-    /// The age decides, because clocks may be wrong. But an age is too high if a holder's clock
-    /// jumped while it was down, so a send time between `start` and `now` overrules it.
+    /// The age decides, because the sender's wall clock may be wrong. But the age is too high if
+    /// the clock of a node that stored the message jumped while that node was down. So a message
+    /// whose wall-clock send time lies between `start` and `now` counts as not sent before `start`.
     pub(crate) fn is_before(&self, start: Moment, now: Now) -> bool {
         let start_wall = Wall(now.wall.0.saturating_sub(start.age_ns(now.monotonic)));
         self.moment < start && !(start_wall..=now.wall).contains(&self.sent_at)

@@ -3,6 +3,9 @@
 //!
 //! Forgotten ids stay in the store's checksum, so summaries still match those of peers that
 //! remember them.
+//!
+//! A *sender* is one incarnation of a node, and incarnations come from the wall clock at its start.
+//! A *stamp* is the time that orders a message. `forgetting` decides which senders are forgotten.
 
 use serde::{Deserialize, Serialize};
 
@@ -33,6 +36,7 @@ impl Horizon {
         Self { unstamped: stamp_floor, ..Self::default() }
     }
 
+    /// Returns whether the incarnation of `origin` is within the range of the forgotten ones.
     fn spans(&self, origin: Origin) -> bool {
         self.incarnations.is_some_and(|(low, high)| (low..=high).contains(&origin.incarnation))
     }
@@ -83,11 +87,14 @@ impl Store {
         self.expired_before = slots.map(|slot| slot.0 + 1).fold(self.expired_before, u64::max);
     }
 
-    /// Folds a sender, none of whose messages may be stored, into the horizon.
+    /// Forgets a sender, and extends the horizon to cover it. None of its messages may still be
+    /// stored.
     pub(crate) fn forget(&mut self, sender: &SenderInfo) {
-        let (horizon, new) = (self.horizon.get_or_insert_default(), sender.origin.incarnation);
-        let (low, high) = horizon.incarnations.unwrap_or((new, new));
-        horizon.incarnations = Some((low.min(new), high.max(new)));
+        let (horizon, incarnation) =
+            (self.horizon.get_or_insert_default(), sender.origin.incarnation);
+        let (low, high) = horizon.incarnations.unwrap_or((incarnation, incarnation));
+        horizon.incarnations = Some((low.min(incarnation), high.max(incarnation)));
+        // A stamp of 0 means that the sender was restored without one.
         let stamp = if sender.stamp == 0 { horizon.unstamped } else { sender.stamp };
         horizon.stamp = horizon.stamp.max(stamp);
         self.origins.remove(sender.origin);

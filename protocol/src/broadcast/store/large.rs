@@ -9,19 +9,20 @@ use crate::datagram::transfer::{CHUNK_BYTES, Manifest};
 use crate::ids::MessageId;
 use crate::ids::set::IdSet;
 
-/// Allocated with the first such message.
+/// The extra state for large messages and those with a topic. Allocated with the first of them.
 #[derive(Debug, Default)]
 pub(super) struct Large {
     /// The manifests of stored messages, so that each is hashed once.
     manifests: BTreeMap<MessageId, Manifest>,
     /// Unknown messages that are being fetched from a peer that has them. They need no repair.
     arriving: IdSet,
-    /// Stored messages that a peer of release 577b404 cannot receive.
+    /// Stored messages that a peer of release 577b404 (0.1.0) cannot receive.
     legacy_incompatible: IdSet,
     /// For each stored message above [`WHOLE_BYTES_MAX`]: its index, and the value of `bytes` just
     /// before it arrived.
     offsets: VecDeque<(u64, u64)>,
-    /// The total [`in_flight_bytes`] of all such messages that were ever stored.
+    /// The total [`in_flight_bytes`] of all messages above [`WHOLE_BYTES_MAX`] that were ever
+    /// stored.
     bytes: u64,
 }
 
@@ -47,6 +48,8 @@ impl Store {
         self.large.as_ref().map(|large| &large.legacy_incompatible).filter(|ids| !ids.is_empty())
     }
 
+    /// Returns the manifest of a stored message: the length and hash of its payload. It is cached
+    /// if the payload exceeds one chunk.
     pub(crate) fn manifest(&mut self, slot: Slot) -> Option<Manifest> {
         let kept = || self.values.as_ref()?.kept.get(&slot.0);
         let record = self.messages.get(slot).or_else(kept)?;
@@ -67,8 +70,8 @@ impl Store {
     /// Returns the [`in_flight_bytes`] of the large messages from index `first` on.
     pub(super) fn large_bytes_from(&self, first: u64) -> u64 {
         let Some(large) = &self.large else { return 0 };
-        let at = large.offsets.partition_point(|(index, _)| *index < first);
-        large.offsets.get(at).map_or(0, |(_, before)| large.bytes - before)
+        let position = large.offsets.partition_point(|(index, _)| *index < first);
+        large.offsets.get(position).map_or(0, |(_, before)| large.bytes - before)
     }
 
     /// Adds a newly stored message to `offsets` if it is large, and to `legacy_incompatible` if
@@ -91,7 +94,8 @@ impl Store {
         }
     }
 
-    /// Call this for each message that leaves the log.
+    /// Drops the oldest entry of `offsets` if its message has left the log. Call this for each
+    /// message that leaves the log.
     pub(super) fn trim_large_offsets(&mut self) {
         if let Some(large) = &mut self.large
             && large.offsets.front().is_some_and(|(index, _)| *index < self.messages.first)

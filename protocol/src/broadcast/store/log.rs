@@ -40,8 +40,8 @@ impl Log {
 
     /// Returns the message in `slot`.
     pub(crate) fn get(&self, slot: Slot) -> Option<&Record> {
-        let (chunk, at) = self.locate(slot)?;
-        self.chunks.get(chunk)?.get(at)
+        let (chunk, offset) = self.locate(slot)?;
+        self.chunks.get(chunk)?.get(offset)
     }
 
     /// Iterates over the messages from `slot` on. There are none if it has been evicted.
@@ -56,8 +56,8 @@ impl Log {
 
     /// Returns the message in `slot` mutably.
     pub(crate) fn get_mut(&mut self, slot: Slot) -> Option<&mut Record> {
-        let (chunk, at) = self.locate(slot)?;
-        self.chunks.get_mut(chunk)?.get_mut(at)
+        let (chunk, offset) = self.locate(slot)?;
+        self.chunks.get_mut(chunk)?.get_mut(offset)
     }
 
     /// Appends a message.

@@ -4,6 +4,10 @@
 //! therefore kept sorted by sequence number: the position can usually be computed, and the newest
 //! entries, which duplicates look up, are adjacent in memory. A hash table would scatter them and
 //! cause cache misses.
+//!
+//! An *origin*, or *sender*, is one incarnation of a node. A *slot* is a message's position in the
+//! store's log. A retained value is *kept* if it has left the log but is still stored. The
+//! *horizon* summarises the senders that the store has forgotten; see `horizon`.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -15,7 +19,7 @@ use crate::ids::numbers::Numbers;
 use crate::ids::set::{IdRange, Ids};
 use crate::ids::{MessageId, NodeId, Origin};
 
-/// A non-empty list with at most this capacity is never shrunk.
+/// A non-empty list of slots with at most this capacity is never shrunk.
 const CAPACITY_KEPT: usize = 64;
 
 static NO_NUMBERS: LazyLock<Numbers> = LazyLock::new(Numbers::default);
@@ -41,9 +45,10 @@ pub(crate) struct OriginIndex {
     /// The sequence numbers of stored messages.
     held: Numbers,
     /// The sequence number and slot of each message in the log, sorted by sequence number. Kept
-    /// values are left out, or each eviction would have to move them.
+    /// values are left out, because they would stay at the front, and each eviction would have to
+    /// move them.
     slots: VecDeque<(u64, u64)>,
-    /// See [`SenderInfo`].
+    /// This field and the next two are described in [`SenderInfo`].
     stamp: u64,
     recency: u64,
     listing: Listing,
@@ -78,6 +83,7 @@ pub(crate) struct SenderInfo {
 #[derive(Debug, Default)]
 pub(crate) struct Origins {
     origins: ByOrigin<OriginIndex>,
+    /// The number of id ranges, over all origins, that are known, stored and listed.
     known_ranges: usize,
     held_ranges: usize,
     listed_ranges: usize,
@@ -144,8 +150,9 @@ impl Origins {
         self.origins.get(origin).map(|entry| entry.listing)
     }
 
-    /// Returns the lowest unlisted sender whose stored messages have become available again since
-    /// the last call, because of a new message.
+    /// Returns the lowest sender that has been *relisted* since the last call: anti-entropy had
+    /// stopped offering its stored messages, and offers them again because a new message has
+    /// arrived.
     pub(crate) fn take_relisted(&mut self) -> Option<Origin> {
         self.relisted.take()
     }
@@ -184,8 +191,9 @@ impl Origins {
         self.origins.get(origin).is_some_and(|entry| entry.was_too_old)
     }
 
-    /// Notes a new gap, which counts as an arrival: subscriptions can only now read the messages
-    /// behind it, so the sender must not be forgotten as if they had been read long ago.
+    /// Notes a new gap of a sender, which counts as an arrival. Subscriptions can only now read the
+    /// messages after the gap, so the sender must not be forgotten as if they had been read long
+    /// ago.
     pub(crate) fn on_gap(&mut self, origin: Origin) {
         if let Some(listing) = self.listing(origin) {
             self.on_arrival(origin, 0, listing);
@@ -209,7 +217,9 @@ impl Origins {
             return Lookup::Unknown;
         }
         // A known id without a slot was evicted or refused.
-        entry.search(id.sequence).map_or(Lookup::Gone, |at| Lookup::Held(Slot(entry.slots[at].1)))
+        entry
+            .search(id.sequence)
+            .map_or(Lookup::Gone, |index| Lookup::Held(Slot(entry.slots[index].1)))
     }
 
     /// Records new messages that are stored from `slot` on. Insertion, like eviction, moves at most
@@ -221,12 +231,12 @@ impl Origins {
             entry.on_arrival(stamp, recency, Listing::Full);
             // Allocate only one entry at first, since many origins send only one message.
             entry.slots.reserve_exact(usize::from(entry.slots.capacity() == 0));
-            let new = (0..more + 1).map(|n| (first + n, slot.0 + n));
+            let new = (0..more + 1).map(|offset| (first + offset, slot.0 + offset));
             // Fast path: the highest sequence numbers are appended without a search.
             if entry.held.ranges().last().is_none_or(|(_, last)| *last < first) {
                 entry.slots.extend(new);
-            } else if let Err(at) = entry.search(first) {
-                (at..).zip(new).for_each(|(at, new)| entry.slots.insert(at, new));
+            } else if let Err(index) = entry.search(first) {
+                (index..).zip(new).for_each(|(index, new)| entry.slots.insert(index, new));
             }
             entry.known.insert_range(first, first + more);
             entry.held.insert_range(first, first + more);
@@ -263,15 +273,16 @@ impl Origins {
         let ranges = |entry: &OriginIndex| {
             [&entry.known, &entry.held, entry.listed()].map(|numbers| numbers.ranges().len())
         };
-        let (before, was_offered) = (ranges(entry), entry.listing == Listing::Full);
+        let [known_before, held_before, listed_before] = ranges(entry);
+        let was_offered = entry.listing == Listing::Full;
         change(entry);
         if !was_offered && entry.listing == Listing::Full && !entry.held.is_empty() {
             self.relisted = Some(self.relisted.map_or(origin, |lowest| lowest.min(origin)));
         }
-        let after = ranges(entry);
-        self.known_ranges = self.known_ranges + after[0] - before[0];
-        self.held_ranges = self.held_ranges + after[1] - before[1];
-        self.listed_ranges = self.listed_ranges + after[2] - before[2];
+        let [known, held, listed] = ranges(entry);
+        self.known_ranges = self.known_ranges + known - known_before;
+        self.held_ranges = self.held_ranges + held - held_before;
+        self.listed_ranges = self.listed_ranges + listed - listed_before;
     }
 }
 
@@ -284,11 +295,11 @@ impl OriginIndex {
         if self.listing == Listing::None { &NO_NUMBERS } else { &self.known }
     }
 
-    /// Also frees unused capacity, so that an origin that was once busy does not keep its peak
-    /// memory.
+    /// Removes the slots of `ids`. Also frees unused capacity, so that an origin that was once busy
+    /// does not keep its peak memory.
     fn remove_slots(&mut self, ids: IdRange) {
-        if let Ok(at) = self.search(ids.first) {
-            self.slots.drain(at..=at + ids.more as usize);
+        if let Ok(index) = self.search(ids.first) {
+            self.slots.drain(index..=index + ids.more as usize);
         }
         if self.held.is_empty() {
             self.held = Numbers::default();
@@ -309,10 +320,12 @@ impl OriginIndex {
         let Some((last, _)) = slots.back() else { return Err(0) };
         // With no hole up to the last sequence number, the index follows from the difference.
         // Otherwise, fall back to a binary search.
-        let Some(back) = last.checked_sub(sequence) else { return Err(slots.len()) };
-        let at = usize::try_from(back).ok().and_then(|back| (slots.len() - 1).checked_sub(back));
-        match at.filter(|at| slots[*at].0 == sequence) {
-            Some(at) => Ok(at),
+        let Some(distance) = last.checked_sub(sequence) else { return Err(slots.len()) };
+        let index = usize::try_from(distance)
+            .ok()
+            .and_then(|distance| (slots.len() - 1).checked_sub(distance));
+        match index.filter(|index| slots[*index].0 == sequence) {
+            Some(index) => Ok(index),
             None => slots.binary_search_by_key(&sequence, |(sequence, _)| *sequence),
         }
     }
@@ -353,6 +366,8 @@ mod tests {
     }
 
     proptest! {
+        /// Compares the index with a map after random operations: 0 and 1 store a message, 2
+        /// refuses it, and 3 evicts it. Sequence numbers wrap around, to cover both ends of `u64`.
         #[test]
         fn index_matches_model(steps in prop::collection::vec((0u8..4, 1u32..40, 0u64..12), 0..300)) {
             let (mut origins, mut model) = (Origins::default(), BTreeMap::new());

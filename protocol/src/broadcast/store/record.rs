@@ -1,8 +1,8 @@
 //! A stored message: its payload, the paths of its copies, and its per-link state.
 //!
-//! The payload and the paths share one buffer with some spare capacity. It is inline if they are
-//! short, as most are. A new message therefore needs at most one allocation, and its duplicates
-//! usually none.
+//! The payload and the paths share one buffer with some spare capacity. The buffer is inline if
+//! they are short, as most are. A new message therefore needs at most one allocation, and its
+//! duplicates usually none.
 
 use smallvec::SmallVec;
 
@@ -25,10 +25,10 @@ pub(crate) struct Record {
     pub(crate) sent_at: Wall,
     pub(crate) received_at: Wall,
     pub(crate) arrived: Monotonic,
-    /// When a first copy or an offer last put it in flight on any link.
+    /// When the message last went in flight on any link, by a first copy or an offer.
     pub(crate) copied: Monotonic,
     pub(crate) copies: Copies,
-    /// The newest link that may get a copy, or `NONE` once every link has had its maximum.
+    /// The newest link that may get a copy, or `NONE` once every link has reached the relay limit.
     /// Initially it is the newest link at arrival. Later links learn of the message from summaries;
     /// otherwise a late duplicate would be relayed again over a link that was dropped and
     /// re-established.
@@ -40,6 +40,7 @@ pub(crate) struct Record {
     pub(crate) repairs_sent: u32,
     /// The frame bytes of the copies and repairs sent.
     pub(crate) bytes_sent: u64,
+    /// The relay limit: the most copies that a node sends on each link.
     pub(crate) relays: u8,
     pub(crate) repaired: bool,
     pub(crate) read: bool,
@@ -166,7 +167,7 @@ impl Record {
         self.annotation_start() + usize::from(self.annotation_bytes)
     }
 
-    /// Returns whether it originated here and no peer is known to have stored it.
+    /// Returns whether the message originated here and no peer is known to have stored it.
     pub(crate) fn is_unshared(&self) -> bool {
         self.copies_received == 0 && self.ack_level != AckLevel::Stored
     }
@@ -216,8 +217,8 @@ impl Record {
     }
 
     /// Returns whether a copy received over this link is a valid sample of the time that the flood
-    /// takes to return one. It must be the first from that link, and no repair may be involved. A
-    /// probe sent in the meantime does not invalidate it.
+    /// takes to return one. The copy must be the first from that link, and no repair may be
+    /// involved. A probe sent in the meantime does not invalidate the sample.
     pub(crate) fn is_timing_sample(&self, from: LinkId, repaired: bool) -> bool {
         let is_first = |copies: &LinkCopies| {
             copies.sent > 0 && copies.received == 0 && copies.ack != Ack::Queued
@@ -239,8 +240,8 @@ impl Record {
         self.copies.iter().len() > self.settled as usize
     }
 
-    /// Records a duplicate, and its path if `keeps_path`. Returns false if the path limit is
-    /// reached.
+    /// Records a duplicate, and its path if `keeps_path`. Returns `false` if a path had to be
+    /// discarded because of `paths_max`.
     pub(crate) fn on_duplicate(
         &mut self,
         keeps_path: bool,
@@ -262,11 +263,11 @@ impl Record {
             self.paths += 1;
             return true;
         }
-        if let Some(at) = self.path_to_replace(stored.hops) {
+        if let Some(index) = self.path_to_replace(stored.hops) {
             // Replace the old path in place.
-            let before: usize = self.stored_paths().take(at).map(|stored| stored.bytes()).sum();
+            let before: usize = self.stored_paths().take(index).map(|stored| stored.bytes()).sum();
             let start = self.paths_start() + before;
-            let end = start + self.stored_paths().nth(at).map_or(0, |stored| stored.bytes());
+            let end = start + self.stored_paths().nth(index).map_or(0, |stored| stored.bytes());
             let mut new = Body::with_capacity(stored.bytes());
             stored.append_to(&mut new);
             self.body.drain(start..end);
@@ -279,18 +280,18 @@ impl Record {
     /// longest path replaces one, and never the first path or the opposite extreme.
     fn path_to_replace(&self, hops: u32) -> Option<usize> {
         let kept = || self.stored_paths().map(|stored| stored.hops).enumerate();
-        let (shortest, least) = kept().min_by_key(|(_, hops)| *hops)?;
-        let (longest, most) = kept().max_by_key(|(_, hops)| *hops)?;
+        let (shortest, hops_min) = kept().min_by_key(|(_, hops)| *hops)?;
+        let (longest, hops_max) = kept().max_by_key(|(_, hops)| *hops)?;
         // Of the candidates, replace the one closest in length to the new path. That is the
         // previous extreme, unless it is the first path.
-        let victim = if hops > most {
-            kept().skip(1).filter(|(at, _)| *at != shortest).max_by_key(|(_, hops)| *hops)
-        } else if hops < least {
-            kept().skip(1).filter(|(at, _)| *at != longest).min_by_key(|(_, hops)| *hops)
+        let victim = if hops > hops_max {
+            kept().skip(1).filter(|(index, _)| *index != shortest).max_by_key(|(_, hops)| *hops)
+        } else if hops < hops_min {
+            kept().skip(1).filter(|(index, _)| *index != longest).min_by_key(|(_, hops)| *hops)
         } else {
             None
         };
-        victim.map(|(at, _)| at)
+        victim.map(|(index, _)| index)
     }
 
     /// The hop count of the first copy, and its path without this node.
@@ -323,7 +324,8 @@ impl Record {
     pub(crate) fn bytes(&self) -> usize {
         // An inline body is included in the size of the record.
         let body = if self.body.spilled() { self.body.capacity() } else { 0 };
-        // A real node would have its own copy.
+        // A payload that simulated nodes share counts in full, because a real node would have its
+        // own.
         let shared = self.shared.as_ref().map_or(0, |payload| payload.len());
         size_of::<Self>() + Origins::ENTRY_BYTES + body + shared + self.copies.heap_bytes()
     }

@@ -34,12 +34,14 @@ pub enum RestoreError {
 type MessageHead<'a> = (Rumor<'a>, &'a [u8], Wall, u32);
 /// The lowest stamp for the next message, and the checksum and ranges of the evicted ids.
 type Evicted = (u64, Checksum, Vec<IdRange>);
-/// What follows [`Evicted`] since release 0.1.2: the horizon, and the sender of each range.
+/// What follows [`Evicted`] since release 0.1.2: the horizon, which summarises the forgotten
+/// senders, and one [`SavedSender`] for each range.
 type Senders = (Horizon, Vec<SavedSender>);
 /// The highest stamp, and the sequence number, send time and age in milliseconds of a [`Date`].
 type SavedSender = (u64, u64, Wall, u64);
 
 impl Store {
+    /// Encodes a stored message as a [`MessageHead`] followed by the payload.
     pub(crate) fn save_message(&self, slot: Slot) -> Option<Vec<u8>> {
         let record = self.at(slot)?;
         let rumor = record.first_copy();
@@ -52,6 +54,9 @@ impl Store {
         Some(bytes)
     }
 
+    /// Encodes what is known about the messages that are not stored: [`Evicted`], then [`Senders`],
+    /// and then the floor of the retained values (see `values`) if there is one. `stamp_floor` is
+    /// the lowest stamp for the next message.
     pub(crate) fn save_evicted(&self, now: Monotonic, stamp_floor: u64) -> Vec<u8> {
         let gone = self.known().iter().flat_map(|range| self.held().missing_in(range));
         let ranges: Vec<IdRange> = gone.collect();
@@ -120,7 +125,8 @@ impl Store {
         Ok(arrival.rumor.stamp())
     }
 
-    /// Adds a saved value that was at `index`, unless its id is known, and returns its stamp.
+    /// Adds a saved retained value that was at `index` of the log, unless its id is known, and
+    /// returns its stamp.
     pub(crate) fn restore_value(
         &mut self,
         me: NodeId,
@@ -138,9 +144,10 @@ impl Store {
         if !self.is_new_value(rumor) {
             self.refuse_copy(now, rumor);
         } else if index >= self.messages.first || self.at(slot).is_some() {
-            // It was saved ahead of the log.
+            // The value was saved ahead of the log, so its old slot cannot be used. Append it.
             self.insert(&arrival, SentCopies::default());
         } else {
+            // The value had already left the log. Keep it under its old slot.
             self.checksum = self.checksum.plus(Checksum::of(rumor.id));
             self.origins.insert_stored(IdRange::one(rumor.id), slot, stamp.time);
             self.track_large_or_incompatible(slot, rumor);
@@ -152,7 +159,8 @@ impl Store {
     }
 }
 
-/// The last field is the floor of the retained values, which is saved only if there is one.
+/// Decodes the result of [`Store::save_evicted`]. The last field is the floor of the retained
+/// values, which is saved only if there is one.
 fn decode_evicted(bytes: &[u8]) -> Option<(Evicted, Senders, Option<Stamp>)> {
     let (evicted, used): (Evicted, _) = codec::decode_prefix(bytes).ok()?;
     let (stamp_floor, _, ranges) = &evicted;
@@ -167,12 +175,14 @@ fn decode_evicted(bytes: &[u8]) -> Option<(Evicted, Senders, Option<Stamp>)> {
     (senders.len() == range_count).then_some((evicted, (horizon, senders), floor))
 }
 
+/// Decodes and validates the result of [`Store::save_message`].
 fn decode_message(me: NodeId, now: Monotonic, bytes: &[u8]) -> Option<Arrival<'_>> {
     let ((fields, annotation, received_at, length), used): (MessageHead<'_>, _) =
         codec::decode_prefix(bytes).ok()?;
     let start = bytes.len().checked_sub(length as usize).filter(|start| *start >= used)?;
     let rumor = Rumor { payload: &bytes[start..], ..fields }.annotated(annotation)?;
-    // Peers drop any datagram with a copy whose path does not begin at its origin.
+    // Peers drop any datagram with a copy whose path does not begin at its origin. So the message
+    // must either be this node's own, with an empty path, or have a valid path.
     let is_own = rumor.path.is_empty()
         && rumor.hops == 0
         && rumor.id.origin.node == me

@@ -1,13 +1,15 @@
 //! Retained values: for each topic, the retained message with the highest stamp.
 //!
 //! Such a message enters the log like any other. When its turn to be evicted comes, it is *kept*
-//! instead: it leaves the log, its limits and the flood, but stays stored under its slot, so repair
-//! and subscriptions still find it. It is dropped once a higher stamp replaces it. A cleared value
-//! is a *marker*, which is retained in the same way.
+//! instead. It then leaves the log, no longer counts against the log's limits, and is no longer
+//! relayed. But it stays stored under its slot (its index in the log), so repair and subscriptions
+//! still find it. It is dropped once a higher stamp replaces it. A topic is cleared by a *marker*,
+//! a message without a value that is retained in the same way.
 //!
-//! A sender refuses to exceed the limits, but concurrent senders can do so together. A receiver that
-//! refused their values would disagree with its peers for ever, so it allows [`OVERDRAFT`] times as
-//! much. Beyond that it drops the lowest stamps, an order on which all nodes agree.
+//! The number of topics and the bytes of all values are limited. A sender refuses to exceed these
+//! limits, but concurrent senders can exceed them together. A receiver that refused their values
+//! would disagree with its peers for ever, so it allows [`OVERDRAFT`] times as much. Beyond that it
+//! drops the lowest stamps, an order on which all nodes agree.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -36,7 +38,8 @@ pub(super) struct Values {
     by_topic: BTreeMap<Arc<str>, Value>,
     /// The topics of `by_topic`, in the order in which they are dropped.
     by_stamp: BTreeMap<Stamp, Arc<str>>,
-    /// The slots of `by_topic`, which are in the order of the changes.
+    /// The slots of the values in `by_topic`. Slots follow arrival order, and so the order of the
+    /// changes.
     slots: BTreeSet<u64>,
     /// The sum of [`Value::bytes`].
     bytes: usize,
@@ -44,8 +47,9 @@ pub(super) struct Values {
     pub(super) kept: BTreeMap<u64, Record>,
     /// The slots of `kept`.
     kept_slots: BTreeMap<MessageId, Slot>,
-    /// The highest stamp that was dropped for lack of room. No lower one is retained afterwards, or
-    /// a dropped marker would let its value return.
+    /// The highest stamp that was dropped for lack of room. A topic without a value accepts only
+    /// higher stamps afterwards. Otherwise dropping a marker would let the value that it had
+    /// cleared return.
     pub(super) floor: Option<Stamp>,
 }
 
@@ -88,17 +92,19 @@ impl Store {
         }
     }
 
-    /// Returns whether an unknown message would become the value of its topic. A marker that comes
-    /// without its payload may, because its topic is not known yet.
+    /// Returns whether an unknown message would become the value of its topic. Also returns `true`
+    /// for a marker that comes without its payload, because its topic is not known yet.
     pub(crate) fn is_new_value(&self, rumor: &Rumor<'_>) -> bool {
         let Some((topic, _)) = rumor.retained() else {
             return rumor.payload.is_empty() && rumor.retain() == Retain::Marker;
         };
-        let current = |it: &Values| it.by_topic.get(topic).map(|value| value.stamp).or(it.floor);
-        self.values.as_deref().and_then(current) < Some(stamp_of(rumor))
+        let stamp_to_beat =
+            |it: &Values| it.by_topic.get(topic).map(|value| value.stamp).or(it.floor);
+        self.values.as_deref().and_then(stamp_to_beat) < Some(stamp_of(rumor))
     }
 
-    /// Makes a newly stored message the value of its topic, unless that has a higher stamp.
+    /// Makes a newly stored message the value of its topic, unless the current value has a higher
+    /// stamp.
     pub(super) fn track_value(&mut self, slot: Slot, rumor: &Rumor<'_>) {
         let Some((topic, value)) = rumor.retained().filter(|_| self.is_new_value(rumor)) else {
             return;
@@ -112,7 +118,8 @@ impl Store {
         values.bytes += bytes;
     }
 
-    /// Makes the value of a topic an ordinary message, and evicts that if it has left the log.
+    /// Makes the value of a topic an ordinary message, and evicts that message if it has left the
+    /// log.
     fn remove_value(&mut self, topic: &str) {
         let Some(old) = self.values.as_mut().and_then(|it| it.by_topic.remove(topic)) else {
             return;
