@@ -5,6 +5,9 @@
 //! retention does [`BackPressureState`] pause all senders, or only those of large messages if these
 //! make up the lag. Each such request is flooded as a numbered *wave*. Both mechanisms limit new
 //! messages only; relaying never waits for them.
+//!
+//! The *backlog* is the stored messages from the oldest one that a neighbour has not acknowledged.
+//! That neighbour *lags* if the backlog exceeds a quarter of a retention limit.
 
 use back_pressure::BackPressureState;
 use send_window::{LAG_DIVISOR, SendWindow, window_max};
@@ -34,7 +37,7 @@ pub(crate) struct FlowControl {
 
 impl FlowControl {
     /// Returns how many more messages this node may originate now. `last_sent` is its latest
-    /// message, and `is_short` describes the next one.
+    /// message, and `is_short` is whether the next message is short.
     pub(super) fn available(
         &mut self,
         fx: &Effects,
@@ -144,6 +147,7 @@ impl FlowControl {
         if wave > large.wave() {
             self.start_large_wave(fx, links, wave, Some(from));
         } else if wave < large.wave() && !large.is_active(fx.now) {
+            // The peer's wave number is behind; see `on_back_pressure`.
             large.send(fx, from);
         }
     }
@@ -186,8 +190,8 @@ impl FlowControl {
         }
     }
 
-    /// Notes that `from` has forwarded a wave. If senders are waiting for that neighbour, it is
-    /// spared the next wave of the same kind.
+    /// Notes that `from` has forwarded a wave. If senders are waiting for that neighbour, the next
+    /// wave of the same kind is not sent to it; see [`BackPressureState::skip_once`].
     pub(super) fn on_wave_forwarded(
         &mut self,
         limits: &Limits,
@@ -346,6 +350,8 @@ mod tests {
         network
     }
 
+    /// The link to node 9 loses most copies. Node 4, which is not its neighbour, slows down enough
+    /// that no message is evicted before node 9 has it.
     #[test]
     fn distant_slow_link_throttles_sender() {
         let mut network = ring_with_leaf(|config| config.limits_mut().messages_max = 400);
@@ -374,6 +380,7 @@ mod tests {
         assert_eq!((network.count(|c| c.delivered), early), (9 * accepted, 0));
     }
 
+    /// Node 9 crashes. Node 4 has to pause until node 9 is suspected, and then sends at full rate.
     #[test]
     fn silent_neighbour_blocks_until_suspected() {
         let mut network = ring_with_leaf(|config| config.limits_mut().messages_max = 64);
@@ -392,6 +399,7 @@ mod tests {
         assert!(sent.iter().filter(|millis| **millis > 5_000).count() > 500, "full rate resumes");
     }
 
+    /// One message never reaches node 2. Later messages are still accepted at a high rate.
     #[test]
     fn undeliverable_message_does_not_block() {
         let mut network = TestNetwork::ring(3);
@@ -412,6 +420,8 @@ mod tests {
         assert!(sent > 10_000, "{sent} in a second");
     }
 
+    /// Several messages never reach node 2. The sender goes on until the backlog is a quarter of
+    /// the retention limit, and then reports that it waits for node 2.
     #[test]
     fn backlog_blocks_only_near_retention() {
         let mut network = TestNetwork::ring(3);
@@ -457,6 +467,8 @@ mod tests {
         }
     }
 
+    /// The messages that a suspected neighbour lacks stay in the backlog, unless another node has
+    /// heard from that neighbour.
     #[test]
     fn suspect_is_awaited_unless_vouched_for() {
         let mut network =
@@ -485,6 +497,7 @@ mod tests {
         assert_eq!(backlog_in_state(LinkState::Alive, vouched_for), mark);
     }
 
+    /// Node 2 has many relayed messages in flight, but only its own messages use up its window.
     #[test]
     fn relayed_traffic_leaves_window_open() {
         let mut network = TestNetwork::ring(4);

@@ -1,4 +1,8 @@
 //! The links that messages are relayed over, and what is in flight on each.
+//!
+//! A message is *in flight* on a link from when its copy is sent or queued until the neighbour
+//! acknowledges it. If that takes too long, the neighbour is *probed*: asked whether it has the
+//! message. A *virtual link* leads to a node that is not a neighbour, and has no record here.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -42,7 +46,8 @@ pub(crate) struct Links {
     /// Whether a sender has used most of its window. Acknowledgements that come back through the
     /// network may then be held up by a slow node, so the neighbours are asked directly.
     pub(crate) is_window_nearly_full: bool,
-    /// Whether senders are held for a neighbour, which may only have left messages unacknowledged.
+    /// Whether senders are paused because a neighbour seems to lag. That neighbour may have the
+    /// messages and only not have acknowledged them, so probes are sent sooner.
     pub(crate) has_lag: bool,
     /// The batch time in microseconds, which peers are presumed to have too.
     pub(crate) batch_us: u32,
@@ -100,26 +105,27 @@ impl Links {
         if self.list.len() == self.list.capacity() {
             self.list.reserve_exact(1 + self.list.len() / 8);
         }
-        let at = self.search(link.id).unwrap_or_else(|at| at);
+        let index = self.search(link.id).unwrap_or_else(|index| index);
         let (in_flight, known_before) = (InFlight::default(), Monotonic(0));
-        self.list.insert(at, LinkRecord { link, in_flight, known_before, is_retained_for });
+        self.list.insert(index, LinkRecord { link, in_flight, known_before, is_retained_for });
         self.by_node.on_added(&self.list, link);
         None
     }
 
-    /// Records that another node has just heard from `node`.
+    /// Records that another node has just heard from `node`. If the link to `node` is suspected,
+    /// other nodes can supply it, so messages are no longer retained for it.
     pub(crate) fn on_vouch(&mut self, node: NodeId) {
-        if let Some(at) = self.by_node.find(&self.list, node) {
-            let record = &mut self.list[at];
+        if let Some(index) = self.by_node.find(&self.list, node) {
+            let record = &mut self.list[index];
             record.is_retained_for &= record.link.state != LinkState::Suspected;
         }
     }
 
     /// Removes the link to `node`, if any.
     pub(crate) fn down(&mut self, node: NodeId) {
-        let Some(at) = self.by_node.find(&self.list, node) else { return };
+        let Some(index) = self.by_node.find(&self.list, node) else { return };
         self.by_node.on_removed(node);
-        let gone = self.list.remove(at);
+        let gone = self.list.remove(index);
         self.in_flight = self.in_flight.saturating_sub(gone.in_flight.messages.into());
     }
 
@@ -135,8 +141,8 @@ impl Links {
 
     /// Returns the link with this id mutably.
     pub(crate) fn get_mut(&mut self, id: LinkId) -> Option<&mut LinkRecord> {
-        let at = self.search(id).ok()?;
-        self.list.get_mut(at)
+        let index = self.search(id).ok()?;
+        self.list.get_mut(index)
     }
 
     fn search(&self, id: LinkId) -> Result<usize, usize> {
@@ -150,8 +156,8 @@ impl Links {
 
     /// Counts messages of `bytes` in total as in flight, whether their copies were sent or queued.
     pub(crate) fn add_in_flight(&mut self, id: LinkId, messages: u32, bytes: u64) -> Option<Link> {
-        let at = self.search(id).ok()?;
-        let record = &mut self.list[at];
+        let index = self.search(id).ok()?;
+        let record = &mut self.list[index];
         record.in_flight.messages += messages;
         record.in_flight.bytes += bytes;
         self.in_flight += u64::from(messages);
@@ -175,12 +181,13 @@ impl Links {
         Some(fx.now + wait)
     }
 
-    /// Puts messages of `bytes` in total in flight that were offered: probed for without a copy.
+    /// Puts offered messages, of `bytes` in total, in flight. An offer is a probe for a message of
+    /// which no copy was sent on the link.
     pub(crate) fn on_offered(&mut self, fx: &Effects, id: LinkId, ids: &[MessageId], bytes: u64) {
-        let Ok(at) = self.search(id) else { return };
-        let node = self.list[at].link.node;
+        let Ok(index) = self.search(id) else { return };
+        let node = self.list[index].link.node;
         let timeout = self.answer_timeout(fx, node);
-        let in_flight = &mut self.list[at].in_flight;
+        let in_flight = &mut self.list[index].in_flight;
         let is_retry = false;
         in_flight.on_probe_sent(fx, node, ids, is_retry, timeout);
         in_flight.messages += ids.len() as u32;
@@ -258,8 +265,8 @@ impl Links {
         if let Some(timeout) = fx.sessions.rtt(node).timeout(timing.ack_timeout_min) {
             return timeout;
         }
-        // A neighbour is presumed to be as far away as the others. On a lossy network, its silence
-        // more likely means loss than distance.
+        // The peer's RTT is unknown. A neighbour is presumed to be as far away as the others. On a
+        // lossy network, its silence more likely means loss than distance.
         let overall = fx.sessions.overall_rtt().timeout(timing.ack_timeout_min);
         match self.to(node) {
             Some(record) if self.has_recent_loss() => self.retry_timeout(fx, record),
@@ -277,12 +284,15 @@ impl Links {
         timing: &Timing,
     ) -> bool {
         let age = round_trip::since_timestamp(now, stamp).min(echo_age_max(timing));
-        let Some(sent) = self.get_mut(id).map(|record| &mut record.in_flight) else { return false };
-        // An idle link needs no health record, unless it is so long that it must be pinged early.
-        if sent.messages == 0 && sent.health.is_none() && age < echo_age_max(timing) {
+        let Some(in_flight) = self.get_mut(id).map(|record| &mut record.in_flight) else {
+            return false;
+        };
+        // An idle link needs no health record, unless its RTT is so long that it must be pinged
+        // early.
+        if in_flight.messages == 0 && in_flight.health.is_none() && age < echo_age_max(timing) {
             return false;
         }
-        let health = sent.health.get_or_insert_default();
+        let health = in_flight.health.get_or_insert_default();
         health.has_echo = true;
         health.on_round_trip(now - age)
     }
@@ -318,9 +328,9 @@ impl Links {
         messages: u32,
         bytes: u64,
     ) -> Option<&mut LinkRecord> {
-        let at = self.search(id).ok()?;
+        let index = self.search(id).ok()?;
         self.in_flight = self.in_flight.saturating_sub(messages.into());
-        let record = self.list.get_mut(at)?;
+        let record = self.list.get_mut(index)?;
         record.in_flight.on_acked(messages, bytes);
         Some(record)
     }
@@ -358,7 +368,7 @@ impl Links {
         let has_partners = self.directory.is_empty() || newest != LinkId::NONE;
         let newest = if self.directory.is_empty() { newest } else { LinkId(u32::MAX) };
         let count = if has_partners { self.count() } else { 0 };
-        (0..count).map(|at| self.at(at)).take_while(move |id| *id <= newest)
+        (0..count).map(|index| self.at(index)).take_while(move |id| *id <= newest)
     }
 
     /// Returns the links in the `Alive` state.
@@ -398,8 +408,9 @@ impl Links {
         Self { directory: Arc::clone(directory), own_index, ..Self::default() }
     }
 
-    /// Returns how long to put off a scan of all links, so that one scan serves the many links of
-    /// a hub that come up together. It is 1 µs per link, and zero for fewer than 64.
+    /// Returns how long to put off a scan of all links, so that one scan serves the many links of a
+    /// hub that come up together. The delay is 1 µs per link, rounded down to a multiple of 64
+    /// links.
     pub(crate) fn scan_delay(&self) -> Duration {
         const LINKS_PER_STEP: u64 = 64;
         Duration::from_micros(self.list.len() as u64 / LINKS_PER_STEP * LINKS_PER_STEP)
@@ -410,10 +421,11 @@ impl Links {
         self.list.reserve_exact(links);
     }
 
-    /// Drops the oldest evicted messages from the queues of links that are not probed.
+    /// Drops the oldest evicted messages from the queues of links that are not alive. Probing trims
+    /// the queues of the others.
     pub(crate) fn forget_evicted(&mut self, is_evicted: impl Fn(Slot) -> bool) {
-        let idle = self.list.iter_mut().filter(|record| record.link.state != LinkState::Alive);
-        for record in idle {
+        let not_alive = self.list.iter_mut().filter(|record| record.link.state != LinkState::Alive);
+        for record in not_alive {
             let pending = &mut record.in_flight.pending;
             while pending.front().is_some_and(|(_, slot)| is_evicted(*slot)) {
                 pending.pop_front();

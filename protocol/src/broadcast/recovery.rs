@@ -9,6 +9,9 @@
 //! with a receipt, which ends the wait too.
 //!
 //! Flow control does not wait for a message that a peer cannot receive for lack of chunk support.
+//!
+//! A *receipt* is a separate frame that names refused messages. Release 577b404 (0.1.0) supports
+//! neither receipts nor the chunks in which large messages are sent.
 
 use std::ops::Range;
 
@@ -70,9 +73,12 @@ impl Recovery {
         if !fx.config.spreading.repair {
             return;
         }
+        // No copy has gone to a live neighbour, so there is nothing to wait for before
+        // acknowledging.
         if !awaits_ack {
             slots.clone().for_each(|slot| acks.queue_upstream(store, links, Slot(slot)));
         }
+        // A flood among neighbours skips no link. Any other strategy may.
         if acks.are_implicit && fx.config.directory.is_empty() {
             passed_over.offer_all(fx, store, links, probes, flow, Slot(slots.start));
         } else {
@@ -106,12 +112,13 @@ impl Recovery {
         );
         flow.evict(fx, store, links);
         let (known, limits) = (store.known(), &fx.config.limits);
-        // Evicted and refused messages are answered too: they would not be accepted again.
-        let refused =
+        // The answer names the known messages, even evicted and refused ones, which would not be
+        // accepted again. It also names those for which no id range is left.
+        let would_be_refused =
             |part: &IdRange| store.would_exceed_range_limit(part.first_id(), fx.me(), limits);
         let got = ranges.iter().flat_map(|range| {
             let missing = known.missing_in(*range).take(IDS_PER_FRAME_MAX);
-            known.common_with(*range).chain(missing.filter(refused))
+            known.common_with(*range).chain(missing.filter(would_be_refused))
         });
         let got: Vec<IdRange> = got.take(IDS_PER_FRAME_MAX).collect();
         let lacks_any = self.repair.add_offers(fx, store, from.node, ranges);
@@ -141,14 +148,15 @@ impl Recovery {
         if links.health_mut(from.link).is_some_and(|health| health.on_round_trip(fx.now)) {
             store.rescan_in_flight();
         }
-        let before = links.in_flight;
+        let in_flight_before = links.in_flight;
         let any_in_flight =
             self.acks.on_ack(fx.now, store, links, &mut self.probes, from.link, answer);
         // Recording acknowledgements can grow the store.
         flow.evict(fx, store, links);
-        if links.in_flight < before {
+        if links.in_flight < in_flight_before {
             links.on_progress(from.link, fx.now);
         }
+        // The probe was spurious if the peer had a message without needing a repair.
         if let Some(health) = links.health_mut(from.link).filter(|_| was_probed && any_in_flight) {
             health.spurious_probes += 1;
             fx.counters.haves_in_vain += 1;

@@ -6,6 +6,9 @@
 //! its own pace.
 //!
 //! A node that sends little keeps no state here and sends no extra frames.
+//!
+//! A *short message* is sent whole in one frame, and a large one in *chunks*. A *capability probe*
+//! asks a peer which protocol extensions it supports, such as chunks.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -149,14 +152,16 @@ impl Transport {
     /// Returns the size up to which a run (a batch of consecutive messages) can be handled as a
     /// unit, because [`Transport::try_send`] would give the same answer for each of its copies.
     pub(super) fn run_bytes_max(&self, fx: &Effects, to: NodeId) -> usize {
-        match self.search(to).map(|at| &self.channels[at]) {
+        match self.search(to).map(|index| &self.channels[index]) {
+            // All copies are queued behind the waiting ones, however many there are.
             Ok(channel) if !channel.queue.is_empty() => usize::MAX,
             Ok(channel) => channel.run_bytes_max(fx),
             Err(_) => 0,
         }
     }
 
-    /// Queues a copy. One that is not `is_first` on its link is dropped if the queue is very long.
+    /// Queues a copy. If the queue is very long, the copy is dropped unless it `is_first` on its
+    /// link.
     pub(super) fn queue(&mut self, fx: &Effects, to: NodeId, copy: Queued, is_first: bool) {
         let queue = &mut self.channel(fx, to).queue;
         if is_first || queue.len() < QUEUED_REPEATS_MAX {
@@ -297,8 +302,8 @@ impl Channel {
         may_send
     }
 
-    /// Returns the bytes below which a run may be sent now. Without a session only a few frames
-    /// can wait, so they go one by one.
+    /// Returns the bytes below which a run may be sent now. Until the handshake has established a
+    /// session, only a few frames can wait for it, so the result is 0 and messages go one by one.
     pub(super) fn run_bytes_max(&self, fx: &Effects) -> usize {
         if self.has_session(fx) { self.flight.room(fx.now) } else { 0 }
     }
@@ -357,6 +362,7 @@ impl Channel {
         self.probe_features(fx, links, timer);
     }
 
+    /// Sends a capability probe if one is due. The interval grows to a quarter of the time waited.
     fn probe_features(&mut self, fx: &mut Effects, links: &Links, timer: &mut Due) {
         self.probing.take_if(|_| fx.sessions.supports(self.node, CHUNKS).is_some());
         let Some((since, next)) = &mut self.probing else { return };

@@ -29,7 +29,7 @@ const LARGE_MESSAGES_WAIT: Duration = Duration::from_millis(900);
 /// The back-pressure that this node is under.
 #[derive(Debug, Default)]
 pub(in crate::broadcast) struct BackPressureState {
-    /// Whether it holds only large messages.
+    /// Whether this back-pressure pauses only large messages.
     is_for_large: bool,
     /// The send window is closed until this time.
     until: Monotonic,
@@ -82,13 +82,13 @@ impl BackPressureState {
         self.set_timer(now);
     }
 
-    /// Leaves out of the next wave a slow neighbour that has forwarded one, and so gets them from
-    /// another node.
+    /// Leaves out of the next wave a slow neighbour that has forwarded one, and so gets its waves
+    /// from another node.
     ///
     /// Waves bypass congestion control. Twenty a second from each neighbour can fill a narrow link,
-    /// so that the slow peer never catches up and the waves never end. It forwards each wave to all
-    /// but the node that supplied it, so that node keeps sending. If that one stops, the others
-    /// resume.
+    /// so that the slow peer never catches up and the waves never end. The slow peer forwards each
+    /// wave to all neighbours but the one that supplied it. That supplier is therefore never told
+    /// to skip it, and keeps sending. If the supplier stops, the other neighbours resume.
     pub(super) fn skip_once(&mut self, node: NodeId) {
         if !self.skipped.contains(&node) {
             self.skipped.push(node);

@@ -13,10 +13,12 @@ pub(super) struct Load {
     pub(super) is_slow: bool,
 }
 
-/// Times how long each link takes to acknowledge as many messages as it had in flight.
+/// Finds out which links keep up. A link is *slow* if it takes [`SLOW_AFTER`] or longer to
+/// acknowledge as many messages as it had in flight. The samples are sorted by link.
 #[derive(Debug, Default)]
 pub(super) struct LoadMeter(Vec<Sample>);
 
+/// The running measurement of one link.
 #[derive(Debug)]
 struct Sample {
     link: LinkId,
@@ -51,6 +53,7 @@ impl LoadMeter {
         highest.or(lowest).unwrap_or_default()
     }
 
+    /// Advances the measurement of a link, and returns whether the link is slow.
     fn is_slow(&mut self, now: Monotonic, record: &LinkRecord) -> bool {
         let (link, settled, messages) =
             (record.link.id, record.in_flight.settled, record.in_flight.messages);

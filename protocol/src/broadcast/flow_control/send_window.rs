@@ -13,6 +13,9 @@
 //! Relayed messages do not use up the window, or a node that starts while others fill the links
 //! would starve. For the same reason, a link that others keep full still takes one message a
 //! second.
+//!
+//! The *backlog* is the stored messages from the oldest one that a neighbour has not acknowledged.
+//! To *renew* the window is to start counting its messages from zero again.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -32,7 +35,7 @@ const IN_FLIGHT_DIVISOR: usize = 16;
 /// for the messages that nodes accept before the signal reaches them.
 pub(super) const LAG_DIVISOR: u64 = 4;
 /// The most times that the window is halved: down to 1/64 of the maximum.
-const HALVED_MAX: u32 = 6;
+const HALVINGS_MAX: u32 = 6;
 /// The window in messages at the start and after idling, unless the maximum is smaller.
 pub(super) const INITIAL_WINDOW: usize = 8;
 /// The window restarts if it is not polled for this long. A used window also waits this long,
@@ -43,12 +46,12 @@ pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Debug, Default)]
 pub(crate) struct SendWindow {
     /// The window is its maximum size, halved this many times.
-    halved: u32,
+    halvings: u32,
     /// What was accepted since the window was last reset.
     accepted: Accepted,
     /// The backlog and the time at which half of the window was used. The window doubles when
     /// nearly all of that backlog is acknowledged.
-    used: Option<(Mark, Monotonic)>,
+    half_used: Option<(Mark, Monotonic)>,
     /// When a caller last polled the window.
     polled: Option<Monotonic>,
     /// When a full link began to block all new messages.
@@ -76,23 +79,23 @@ impl SendWindow {
 
     /// Halves the window after a node could not keep up.
     pub(super) fn halve(&mut self) {
-        self.reset((self.halved + 1).min(HALVED_MAX));
+        self.reset((self.halvings + 1).min(HALVINGS_MAX));
     }
 
-    /// Starts a new, unused window of the maximum size halved `halved` times.
-    fn reset(&mut self, halved: u32) {
-        self.halved = halved;
+    /// Starts a new, unused window of the maximum size halved `halvings` times.
+    fn reset(&mut self, halvings: u32) {
+        self.halvings = halvings;
         self.accepted = Accepted::default();
-        self.used = None;
+        self.half_used = None;
     }
 
-    /// Restarts the window if it was idle. `most` is its maximum size in messages.
-    pub(super) fn on_poll(&mut self, now: Monotonic, most: usize) {
+    /// Restarts the window if it was idle. `messages_max` is its maximum size in messages.
+    pub(super) fn on_poll(&mut self, now: Monotonic, messages_max: usize) {
         if self.polled.is_none_or(|polled| now.since(polled) > IDLE_TIMEOUT) {
             // Shrink to the initial window, but never grow: idling reveals nothing about the
             // network.
-            let halved = (most / INITIAL_WINDOW).checked_ilog2().unwrap_or(0);
-            self.reset(halved.min(HALVED_MAX).max(self.halved));
+            let halvings = (messages_max / INITIAL_WINDOW).checked_ilog2().unwrap_or(0);
+            self.reset(halvings.min(HALVINGS_MAX).max(self.halvings));
             self.full_since = None;
         }
         self.polled = Some(now);
@@ -100,20 +103,20 @@ impl SendWindow {
 
     /// Returns the current size of the window.
     fn capacity(&self, limits: &Limits) -> Accepted {
-        let messages = (window_max(limits) >> self.halved).max(1);
-        Accepted { messages, bytes: bytes_max(limits) >> self.halved }
+        let messages = (window_max(limits) >> self.halvings).max(1);
+        Accepted { messages, bytes: bytes_max(limits) >> self.halvings }
     }
 
     /// Returns how many more messages fit the window.
     fn remaining(&self, limits: &Limits, is_short: bool) -> usize {
-        let (most, Accepted { messages, bytes }) = (self.capacity(limits), self.accepted);
+        let (capacity, Accepted { messages, bytes }) = (self.capacity(limits), self.accepted);
         let bytes = counted_bytes(limits, is_short, messages, bytes);
         // At its maximum size, the window sets no limit beyond that on messages in flight. An
         // unused window accepts any message, however large.
         match () {
-            () if self.halved == 0 => usize::MAX,
-            () if bytes > 0 && bytes >= most.bytes => 0,
-            () => most.messages.saturating_sub(messages),
+            () if self.halvings == 0 => usize::MAX,
+            () if bytes > 0 && bytes >= capacity.bytes => 0,
+            () => capacity.messages.saturating_sub(messages),
         }
     }
 
@@ -170,7 +173,7 @@ impl SendWindow {
         !copies.any(|copies| copies.is_in_flight() && is_awaited(copies.link))
     }
 
-    /// Records a refused message. Returns whether it is the first in a row.
+    /// Records a refused message. Returns `false` if the previous message was refused too.
     pub(crate) fn on_refused(&mut self) -> bool {
         !std::mem::replace(&mut self.refused, true)
     }
@@ -190,45 +193,56 @@ impl SendWindow {
         (load, timeout): (Load, Duration),
         (backlog, is_short): (Mark, bool),
     ) {
-        let (most, Accepted { messages, bytes }) = (self.capacity(limits), self.accepted);
+        let (capacity, Accepted { messages, bytes }) = (self.capacity(limits), self.accepted);
         // Start the wait once half the window is used, so that the second half is in flight while
         // the first is acknowledged.
-        if messages * 2 >= most.messages || bytes * 2 >= most.bytes {
-            self.used.get_or_insert((backlog, now));
+        if messages * 2 >= capacity.messages || bytes * 2 >= capacity.bytes {
+            self.half_used.get_or_insert((backlog, now));
         }
-        let Some((used, since)) = self.used else { return };
+        let Some((awaited, since)) = self.half_used else { return };
         // A few stragglers on a lossy link must not keep the window small.
-        let few_are_left = load.messages * 4 <= most.messages && load.bytes * 4 <= most.bytes;
-        let is_exhausted = is_short && messages >= most.messages;
-        let all_are_acked = used.end <= backlog.first;
+        let few_are_left =
+            load.messages * 4 <= capacity.messages && load.bytes * 4 <= capacity.bytes;
+        let is_exhausted = is_short && messages >= capacity.messages;
+        let all_are_acked = awaited.end <= backlog.first;
         if all_are_acked
             || few_are_left
             || (is_exhausted
-                && only_large_are_left(limits, store, backlog.first..used.end, messages))
+                && only_large_are_left(limits, store, backlog.first..awaited.end, messages))
         {
             // Use half the lag threshold, since the other nodes may double their windows as well.
-            let used =
-                if is_short { store.without_large(store.extend_to_newest(used)) } else { used };
-            let has_headroom = !store.exceeds_fraction(limits, used, LAG_DIVISOR * 2);
-            self.reset(if has_headroom { self.halved.saturating_sub(1) } else { self.halved });
+            let counted = if is_short {
+                store.without_large(store.extend_to_newest(awaited))
+            } else {
+                awaited
+            };
+            let has_headroom = !store.exceeds_fraction(limits, counted, LAG_DIVISOR * 2);
+            self.reset(if has_headroom { self.halvings.saturating_sub(1) } else { self.halvings });
         } else if now.since(since) > timeout {
-            self.reset(self.halved);
+            self.reset(self.halvings);
         }
     }
 }
 
 /// Returns whether the oldest message in `backlog` is large, and all short ones among the newest
-/// `last` are acknowledged. A large transfer must not keep the window closed for short messages.
-fn only_large_are_left(limits: &Limits, store: &Store, backlog: Range<u64>, last: usize) -> bool {
+/// `newest_count` are acknowledged. A large transfer must not keep the window closed for short
+/// messages.
+fn only_large_are_left(
+    limits: &Limits,
+    store: &Store,
+    backlog: Range<u64>,
+    newest_count: usize,
+) -> bool {
     let is_large = |record: &Record| record.payload().len() > limits.short_text_bytes_max;
     let is_acked = |record: &Record| !record.copies.iter().any(|copies| copies.is_in_flight());
     let oldest = store.at(Slot(backlog.start));
-    let mut latest = backlog.rev().take(last).filter_map(|index| store.at(Slot(index)));
+    let mut latest = backlog.rev().take(newest_count).filter_map(|index| store.at(Slot(index)));
     oldest.is_some_and(is_large) && latest.all(|record| is_large(record) || is_acked(record))
 }
 
-/// Returns how many of the `bytes` in `messages` count against the next message. If that one is
-/// short, each counts as at most a short message, so that it does not wait for large ones.
+/// Returns how many of the `bytes` in `messages` count against the next message. If the next
+/// message is short, each earlier one counts as at most a short message, so that short messages do
+/// not wait for large ones.
 fn counted_bytes(limits: &Limits, is_short: bool, messages: usize, bytes: u64) -> u64 {
     let if_all_were_short = messages as u64 * in_flight_bytes(limits.short_text_bytes_max);
     if is_short { bytes.min(if_all_were_short) } else { bytes }

@@ -23,7 +23,8 @@ pub(crate) enum Ack {
     Open,
     /// Awaited, and the copy is still queued for the congestion window.
     Queued,
-    /// Awaited because the message was offered.
+    /// Awaited because the message was *offered*: the peer was probed for it without getting a
+    /// copy.
     Offered,
     /// Not awaited, because the copy was dropped while the peer was unreachable, or the message
     /// has left the log.
@@ -53,7 +54,8 @@ impl LinkCopies {
     }
 
     /// Returns whether a received copy shows that the peer has the payload. A non-neighbour may
-    /// have restarted unnoticed, so its copies count only if repair can restore the payload.
+    /// have restarted unnoticed, so its copies count only if `repair` is on and can restore the
+    /// payload.
     pub(crate) fn peer_has_payload(&self, repair: bool) -> bool {
         self.received > 0 && (repair || self.link.virtual_peer().is_none())
     }
@@ -71,7 +73,7 @@ pub(crate) struct Copies {
     links: SmallVec<[LinkCopies; 4]>,
 }
 
-/// `SmallVec` would clone the entries one by one.
+/// Written by hand to copy the entries in bulk, because `SmallVec` would clone them one by one.
 impl Clone for Copies {
     fn clone(&self) -> Self {
         Self { links: SmallVec::from_slice(&self.links) }
@@ -89,27 +91,28 @@ impl Clone for Copies {
 impl Copies {
     /// Returns the counts for a link, if it has an entry.
     pub(crate) fn get(&self, link: LinkId) -> Option<&LinkCopies> {
-        self.search(link).ok().map(|at| &self.links[at])
+        self.search(link).ok().map(|index| &self.links[index])
     }
 
     /// Returns the counts for a link, creating its entry if necessary.
     pub(crate) fn on(&mut self, link: LinkId) -> &mut LinkCopies {
-        let at = self.search(link).unwrap_or_else(|at| {
+        let index = self.search(link).unwrap_or_else(|index| {
             let none = LinkCopies { link, sent: 0, sent_bare: 0, received: 0, ack: Ack::Open };
-            self.links.insert(at, none);
-            at
+            self.links.insert(index, none);
+            index
         });
-        &mut self.links[at]
+        &mut self.links[index]
     }
 
     fn search(&self, link: LinkId) -> Result<usize, usize> {
         search_by_link(&self.links, link, |copies| copies.link)
     }
 
-    /// Counts one copy on a link as having carried the payload, which the peer fetched afterwards.
+    /// Records that the peer has fetched the payload after a bare copy. If all copies on the link
+    /// were bare, one of them now counts as having carried the payload.
     pub(crate) fn count_payload(&mut self, link: LinkId) {
-        let Ok(at) = self.search(link) else { return };
-        let copies = &mut self.links[at];
+        let Ok(index) = self.search(link) else { return };
+        let copies = &mut self.links[index];
         if copies.sent_bare == copies.sent {
             copies.sent_bare = copies.sent_bare.saturating_sub(1);
         }

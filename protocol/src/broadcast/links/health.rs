@@ -5,8 +5,8 @@
 //! recovers, in two cases:
 //!
 //! - It is lossy: most probes go unanswered.
-//! - It is silent: nothing has proved it for `suspect_after`. Every probe carries a timestamp, and
-//!   from half that time on, timestamps are also sent alone as pings.
+//! - It is silent: there has been no such proof for `suspect_after`. Every probe carries a
+//!   timestamp, and from half that time on, timestamps are also sent alone as pings.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,8 +20,8 @@ use crate::time::timers::{Due, back_off};
 
 /// A link is lossy after this much unanswered probing: about the time to suspect a silent node.
 const UNANSWERED_MAX: Duration = Duration::from_secs(2);
-/// Each answer cancels this much unanswered time, or this many RTTs if that is more. For scale, one
-/// probe in four is answered at 50% loss, and one in 25 at 80%.
+/// Each answer takes this much off the unanswered time, or this many RTTs if that is more. For
+/// scale, one probe in four is answered at 50% loss, and one in 25 at 80%.
 const ANSWER_CREDIT: Duration = Duration::from_millis(100);
 const ANSWER_CREDIT_RTTS: u32 = 8;
 /// Retries are at least 1/16 of the unanswered or stalled time apart.
@@ -31,7 +31,8 @@ const RETRY_DIVISOR: u32 = 16;
 const PING_DIVISOR: u32 = 16;
 
 /// Returns the cap on an echo's age. An echo proves only that the link worked when its timestamp
-/// was sent, so without the cap a slow neighbour would time out although it answers.
+/// was sent, so the silence is counted from then. Without the cap, a slow neighbour would time out
+/// although it answers.
 pub(in crate::broadcast) fn echo_age_max(timing: &Timing) -> Duration {
     timing.suspect_after / 4
 }
@@ -100,13 +101,14 @@ impl LinkHealth {
         let wait = wait.max(rtt.unwrap_or_default() * 9 / 8);
         self.retries.extend(ids.iter().map(|id| (now + wait, *id)));
         if is_retry {
-            // Capped, because this node may have been the one that paused.
+            // Count the time since the last probe as unanswered, but at most two waits, because
+            // this node itself may have been paused.
             let silent = now.since(self.probed_at).min(wait * 2);
-            // Capped, so that three answers in a row restore the link.
+            // Cap the total, so that three answers in a row make the link responsive again.
             self.unanswered = (self.unanswered + silent).min(UNANSWERED_MAX + 2 * ANSWER_CREDIT);
             self.retry_count = self.retry_count.saturating_add(1);
         }
-        // A probe for other messages does not restart the clock.
+        // A first probe for other messages does not change the time of the outstanding probe.
         if is_retry || !self.is_probe_outstanding {
             (self.probed_at, self.is_probe_outstanding) = (now, true);
         }
@@ -154,7 +156,7 @@ impl LinkHealth {
         if is_due {
             // A link that has timed out is pinged less often.
             let divisor = if self.timed_out { 2 } else { PING_DIVISOR };
-            // More than one per RTT would add to the queue that delays the echoes.
+            // More than one ping per RTT would add to the queue that delays the echoes.
             self.next_ping =
                 now + (timing.suspect_after / divisor).max(rtt.latest().unwrap_or_default());
         }
@@ -165,7 +167,8 @@ impl LinkHealth {
         is_due
     }
 
-    /// Returns the delay before the first ping. It is shorter if the echo would come too late.
+    /// Returns the delay before the first ping. The delay is shorter on a link whose RTT is so long
+    /// that the echo would come after the timeout.
     pub(super) fn ping_after(&self, rtt: RoundTrip, timing: &Timing) -> Duration {
         if self.timed_out {
             return Duration::ZERO;

@@ -1,4 +1,8 @@
 //! The unacknowledged messages on one link, its acknowledgement time and its probe timeout.
+//!
+//! A message that stays unacknowledged for the *probe timeout* causes a *probe*, which asks the
+//! neighbour whether it has the message. The *acknowledgement time* can be much longer than the
+//! link's RTT, because a flood acknowledges with a copy that returns by another path, the *detour*.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -17,21 +21,21 @@ use crate::time::round_trip::RoundTrip;
 const INITIAL_PROBE_DIVISOR: u32 = 32;
 
 /// In a flood, the copy that acknowledges a message comes back by a longer path, so the timeout is
-/// at least `DETOUR_RTTS` RTTs. Until the link has a sample, it is `UNKNOWN_DETOUR_RTTS`, which
-/// allows for 32 hops.
+/// at least `DETOUR_RTTS` RTTs. Until the link has a sample, the timeout is at least
+/// `UNKNOWN_DETOUR_RTTS` RTTs, which allows for 32 hops.
 const DETOUR_RTTS: u32 = 4;
 const UNKNOWN_DETOUR_RTTS: u32 = 16;
 
 /// A sample is capped at this multiple of the current timeout, which counts as at least
-/// `OUTLIER_FROM`. Otherwise one pause of a node would delay detection of the next few dozen
+/// `OUTLIER_TIMEOUT_MIN`. Otherwise one pause of a node would delay detection of the next few dozen
 /// losses.
 const OUTLIER_TIMEOUTS: u32 = 4;
-const OUTLIER_FROM: Duration = Duration::from_millis(10);
+const OUTLIER_TIMEOUT_MIN: Duration = Duration::from_millis(10);
 
 /// The cap on an acknowledgement time that was measured after a probe; it gives a timeout of 1.5 s.
 /// Without it the estimate would grow without bound on a ring with a broken link, where every
 /// acknowledgement needs a probe and so arrives after the current timeout.
-const GUESS_MAX: Duration = Duration::from_millis(250);
+const PROBED_ACK_TIME_MAX: Duration = Duration::from_millis(250);
 
 /// How long a message is timed before another one takes its place.
 const TIMED_FOR: Duration = Duration::from_secs(2);
@@ -39,8 +43,8 @@ const TIMED_FOR: Duration = Duration::from_secs(2);
 /// Returns the probe timeout after a loss: as soon as the neighbour could have answered.
 pub(super) fn quick_timeout(rtt: RoundTrip, timing: &Timing) -> Duration {
     let unmeasured = timing.ack_timeout_initial / INITIAL_PROBE_DIVISOR;
-    let least = timing.ack_timeout_min;
-    rtt.timeout(least).unwrap_or(unmeasured.max(least)).min(timing.ack_timeout_max)
+    let timeout_min = timing.ack_timeout_min;
+    rtt.timeout(timeout_min).unwrap_or(unmeasured.max(timeout_min)).min(timing.ack_timeout_max)
 }
 
 /// The message being timed. As in TCP, there is one at a time (RFC 6298, section 4).
@@ -99,7 +103,8 @@ impl InFlight {
     }
 
     /// Returns the probe timeout while nothing is being lost. `overall` is the acknowledgement time
-    /// over all links. If `is_urgent`, a long RTT allows only for the shortest detour.
+    /// over all links. The result is capped at `ack_timeout_max`, or at the time of a detour if
+    /// that is longer. If `is_urgent`, this cap assumes the shortest detour.
     pub(super) fn ack_timeout(
         &self,
         rtt: RoundTrip,
@@ -107,16 +112,16 @@ impl InFlight {
         is_urgent: bool,
         timing: &Timing,
     ) -> Duration {
-        let least = timing.ack_timeout_min;
+        let timeout_min = timing.ack_timeout_min;
         // Doubled, because copies from different origins return by paths of different lengths.
-        let measured = self.ack_time.or(overall).timeout(least).map(|timeout| timeout * 2);
+        let measured = self.ack_time.or(overall).timeout(timeout_min).map(|timeout| timeout * 2);
         let Some(rtt) = rtt.smoothed().min(rtt.latest()) else {
             // The first heartbeats are still measuring the RTT.
             return measured.map_or(timing.ack_timeout_max, |it| it.min(timing.ack_timeout_max));
         };
         let is_timed = self.ack_time.smoothed().is_some();
         let detour = rtt * if is_timed { DETOUR_RTTS } else { UNKNOWN_DETOUR_RTTS };
-        let timeout = measured.unwrap_or(timing.ack_timeout_initial.max(least)).max(detour);
+        let timeout = measured.unwrap_or(timing.ack_timeout_initial.max(timeout_min)).max(detour);
         let detour_max = rtt * if is_urgent { DETOUR_RTTS } else { UNKNOWN_DETOUR_RTTS };
         timeout.min(timing.ack_timeout_max.max(detour_max))
     }
@@ -128,11 +133,11 @@ impl InFlight {
         if now < self.period_end {
             return None;
         }
-        let most = self
+        let sample_max = self
             .ack_time
-            .timeout(OUTLIER_FROM)
+            .timeout(OUTLIER_TIMEOUT_MIN)
             .map_or(Duration::MAX, |timeout| timeout * OUTLIER_TIMEOUTS);
-        let slowest = std::mem::take(&mut self.slowest).min(most);
+        let slowest = std::mem::take(&mut self.slowest).min(sample_max);
         self.ack_time.measure(slowest);
         self.period_end = now + self.ack_time.smoothed().unwrap_or_default();
         Some(slowest)
@@ -144,7 +149,7 @@ impl InFlight {
         let timed = self.timed.take_if(|timed| timed.slot == slot)?;
         let took = now.since(timed.since);
         if timed.was_probed {
-            self.ack_time.raise_to(took.min(GUESS_MAX));
+            self.ack_time.raise_to(took.min(PROBED_ACK_TIME_MAX));
             return None;
         }
         Some(took)
@@ -190,7 +195,8 @@ impl InFlight {
     /// sent within one RTT of the copy may have overtaken it (the reordering window of RFC 8985),
     /// and the answer took another RTT.
     pub(crate) fn may_be_in_transit(&self, rtt: RoundTrip, age: Duration) -> bool {
-        // A request can overtake the first probe's answer, which would show that the RTT has grown.
+        // Until a probe has been echoed, the RTT may have grown unnoticed, and the neighbour's
+        // request can overtake that first echo. So allow a fixed, long time instead.
         if self.health.as_ref().is_some_and(|health| !health.has_echo) {
             return age < TIMED_FOR;
         }

@@ -3,6 +3,9 @@
 //! In a flood, the copy that comes back over a link acknowledges the message implicitly. A node
 //! that sends no copy back acknowledges explicitly with [`Frame::Got`] in its next flush: a leaf
 //! immediately, an inner node of a tree once all nodes downstream of it have.
+//!
+//! For a given message, *upstream* are the neighbours that sent it to this node, and *downstream*
+//! are those to which this node sent it.
 
 use super::IDS_PER_FRAME_MAX;
 use super::probes::Probes;
@@ -36,14 +39,15 @@ pub(super) enum Settled {
     GivenUp,
 }
 
-/// Tells a peer that these messages are not needed here, and which of them are stored.
+/// Tells a peer that these messages are not needed here: with `Got` for the stored ones, and with a
+/// receipt for those that were refused or evicted.
 pub(super) fn send(fx: &mut Effects, store: &Store, to: NodeId, mut ids: Vec<IdRange>) {
     let held = store.held();
     let refused = ids.iter().flat_map(|range| held.missing_in(*range));
     let refused: Vec<IdRange> = refused.take(IDS_PER_FRAME_MAX).collect();
     if !refused.is_empty() {
         match fx.sessions.supports(to, RECEIPTS) {
-            // An earlier release knows no other answer, and would probe for ever.
+            // A peer without receipts understands only `Got`, and would otherwise probe for ever.
             Some(false) => return fx.send_ids(to, Frame::Got, ids),
             Some(true) => fx.send_receipt(to, Verdict::Refused, refused),
             // Ask for the peer's features, so that its next probe can be answered.
@@ -64,7 +68,7 @@ impl Acks {
     ///
     /// While a live neighbour has yet to acknowledge, its copy may still arrive and be relayed
     /// upstream, so nothing is queued. On a tree, acknowledgements therefore travel from the leaves
-    /// to the origin. If every pair of nodes has two paths, none is needed.
+    /// to the origin. If every pair of nodes has two paths, no explicit acknowledgement is needed.
     pub(super) fn queue_upstream(&mut self, store: &mut Store, links: &Links, slot: Slot) {
         if !self.are_implicit {
             return;
@@ -149,7 +153,8 @@ impl Acks {
         });
         // A large message's transfer time does not predict the RTT of short messages.
         let is_large = store.at(slot).is_some_and(|record| record.payload().len() > CHUNK_BYTES);
-        // After a loss, early probes get an acknowledgement before the flood returns a copy.
+        // After a loss, probes are sent early, so their answer comes before the flood returns a
+        // copy and would understate the acknowledgement time.
         let is_early = self.are_implicit && links.has_recent_loss();
         if is_timed && !is_early && !is_large {
             links.stop_timing(link, now, slot);
@@ -224,6 +229,7 @@ mod tests {
 
     #[test]
     fn tree_acknowledges_without_probes() {
+        // Each case: the number of nodes, their links, and the origin of the messages.
         let cases =
             [(2, &LINE[..1], 1), (5, &STAR, 1), (5, &STAR, 3), (5, &LINE, 1), (5, &LINE, 3)];
         for (nodes, links, origin) in cases {
@@ -239,6 +245,7 @@ mod tests {
         }
     }
 
+    /// A copy that is sent before the RTT is known gets a long timeout. The first echo shortens it.
     #[test]
     fn first_rtt_sample_rearms_probe_timer() {
         let mut network = TestNetwork::with_links(2, &LINE[..1]);
@@ -300,6 +307,7 @@ mod tests {
         assert_eq!((network.node(1).in_flight(), network.count(|c| c.haves_sent)), (0, 1));
     }
 
+    /// Acknowledgements from 4,000 unknown senders do not make the record of a message grow.
     #[test]
     fn forged_acks_use_no_memory() {
         let mut network = TestNetwork::ring(3);

@@ -2,8 +2,8 @@
 //!
 //! Nothing is in flight to those neighbours, so nothing would slow a sender down, and messages
 //! would be evicted before a summary shows that they are missing. Once enough newer messages have
-//! arrived, each neighbour that is not known to have a message is therefore probed for it. From
-//! then on the message is in flight and counts for flow control.
+//! arrived, each neighbour that is not known to have a message is therefore probed for it. Such a
+//! probe is an *offer*. From then on the message is in flight and counts for flow control.
 
 use super::probes::Probes;
 use crate::broadcast::flow_control::FlowControl;
@@ -14,7 +14,7 @@ use crate::effects::Effects;
 use crate::ids::link::Link;
 
 /// The newest 1/128 of the retention limit is left to the strategy. Each sender can send that much
-/// before anything slows it down; with twice as much, twelve senders lost messages in simulations.
+/// before anything slows it down. With 1/64, twelve senders lost messages in simulations.
 const NOT_OFFERED_DIVISOR: u64 = 128;
 /// The most messages in one offer: few enough not to put a neighbour into catch-up mode, in which
 /// it would not relay them.
@@ -28,7 +28,7 @@ pub(super) struct PassedOver {
 }
 
 impl PassedOver {
-    /// Offers none of the messages that are stored now.
+    /// Excludes the messages that are stored now from all later offers.
     pub(super) fn skip_stored(&mut self, store: &Store) {
         self.not_offered = store.next();
     }
@@ -45,6 +45,8 @@ impl PassedOver {
     ) {
         let mut backlog = store.extend_to_newest(self.not_offered);
         while backlog.first < new.0 {
+            // `offer_oldest` offers at most half, so include `new` to reach the last message before
+            // it.
             backlog.end = new.0 + 1;
             self.offer_oldest(fx, store, links, probes, flow, backlog);
             backlog = self.not_offered;
@@ -78,8 +80,8 @@ impl PassedOver {
         backlog: Mark,
     ) {
         // An offer must not fill a link by itself.
-        let most = (window_max(&fx.config.limits) / 4).clamp(1, OFFERED_MAX) as u64;
-        let end = backlog.first.midpoint(backlog.end).min(backlog.first + most);
+        let offered_max = (window_max(&fx.config.limits) / 4).clamp(1, OFFERED_MAX) as u64;
+        let end = backlog.first.midpoint(backlog.end).min(backlog.first + offered_max);
         self.not_offered = store.suffix_from(backlog, end);
         for link in links.awaited().map(|record| record.link).collect::<Vec<Link>>() {
             let (mut ids, mut bytes) = (Vec::new(), 0);

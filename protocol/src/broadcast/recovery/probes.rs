@@ -26,8 +26,8 @@ use crate::time::timers::Due;
 /// Messages that time out within this interval share a probe.
 const GRANULARITY: Duration = Duration::from_micros(250);
 
-/// While copies wait for a link's congestion window, probes would only take bandwidth from them, and
-/// are this far apart.
+/// The minimum time between probes while copies wait for a link's congestion window. More probes
+/// would only take bandwidth from those copies.
 const CONGESTED_INTERVAL: Duration = Duration::from_millis(20);
 /// After each loss, this many more copies use the short probe timeout; see [`Links::watched`].
 const WATCHED_AFTER_LOSS: u8 = 64;
@@ -53,7 +53,7 @@ impl Probes {
         let Some(record) = store.at(Slot(slots.start)) else { return false };
         let records = slots.clone().filter_map(|slot| store.at(Slot(slot)));
         let (count, bytes) =
-            records.fold((0, 0), |(n, sum), it| (n + 1, sum + it.in_flight_bytes()));
+            records.fold((0, 0), |(count, sum), it| (count + 1, sum + it.in_flight_bytes()));
         let mut any_alive = false;
         for copies in record.copies.iter().filter(|copies| was_sent(copies)) {
             let link = links.add_in_flight(copies.link, count, bytes);
@@ -73,8 +73,8 @@ impl Probes {
         link: LinkId,
         slots: Range<u64>,
     ) {
-        if let Some(at) = links.on_sent(fx, link, slots) {
-            self.timer.at(at + GRANULARITY);
+        if let Some(due) = links.on_sent(fx, link, slots) {
+            self.timer.at(due + GRANULARITY);
         }
     }
 
@@ -162,14 +162,15 @@ impl Probes {
             LinkState::Joining => links.has_recent_loss(),
             LinkState::Suspected => false,
         };
-        let used =
+        let in_use =
             links.iter().filter(|it| it.in_flight.messages > 0 || it.in_flight.health.is_some());
-        let probed: Vec<Link> = used.map(|record| record.link).filter(is_probed).collect();
+        let probed: Vec<Link> = in_use.map(|record| record.link).filter(is_probed).collect();
         for link in probed {
             self.settle_known(fx, store, links, link.id);
             let first_sent = oldest_unprobed(store, links, link.id);
-            let last = links.health_mut(link.id).map(|health| health.last_probe);
-            let pause = last.map(|last| last + CONGESTED_INTERVAL).filter(|until| *until > fx.now);
+            let last_probe = links.health_mut(link.id).map(|health| health.last_probe);
+            let pause =
+                last_probe.map(|at| at + CONGESTED_INTERVAL).filter(|until| *until > fx.now);
             if let Some(until) = pause.filter(|_| is_congested(link.node)) {
                 self.timer.at(until);
             } else {
@@ -183,8 +184,9 @@ impl Probes {
         }
     }
 
-    /// Takes the overdue messages that the neighbour is known to have out of flight. Nothing is
-    /// acknowledged upstream, where the summaries have the same effect.
+    /// Stops waiting for the overdue messages that the neighbour's summary has shown it to have. No
+    /// acknowledgement is passed on to the nodes that sent them here, because this node's summaries
+    /// have the same effect there.
     fn settle_known(&mut self, fx: &Effects, store: &mut Store, links: &mut Links, link: LinkId) {
         let Some(record) = links.get(link) else { return };
         let (timeout, known_before) = (links.ack_timeout(fx, record), record.known_before);
@@ -225,8 +227,8 @@ impl Probes {
         fx.send_timed(link.node, Frame::Have, ids);
     }
 
-    /// Pings a silent link, or times it out, if that is due. `first_sent` is the result of
-    /// [`oldest_unprobed`].
+    /// Pings a silent link, or times it out, if that is due. `first_sent` is when the oldest
+    /// message in flight was sent, or `None` if any has been probed for; see [`oldest_unprobed`].
     fn check_health(
         &mut self,
         fx: &mut Effects,
@@ -235,15 +237,15 @@ impl Probes {
         first_sent: Option<Monotonic>,
     ) {
         let record = links.get_mut(link.id).filter(|record| record.in_flight.messages > 0);
-        let Some(sent) = record.map(|record| &mut record.in_flight) else { return };
+        let Some(in_flight) = record.map(|record| &mut record.in_flight) else { return };
         let (timing, first_sent) = (&fx.config.timing, first_sent.unwrap_or_default());
         let rtt = fx.sessions.likely_rtt(link.node);
-        let ping_at = first_sent + sent.ping_after(rtt, timing);
+        let ping_at = first_sent + in_flight.ping_after(rtt, timing);
         // Most links never need their health allocated.
-        if sent.health.is_none() && fx.now < ping_at {
+        if in_flight.health.is_none() && fx.now < ping_at {
             return self.timer.at(ping_at);
         }
-        let health = sent.health.get_or_insert_default();
+        let health = in_flight.health.get_or_insert_default();
         health.on_progress(first_sent);
         if health.poll_ping(fx.now, rtt, timing, &mut self.timer) {
             fx.send_timestamp(link.node);
@@ -263,7 +265,7 @@ impl Probes {
         let timeout = links.ack_timeout(fx, record);
         let retry_timeout = links.retry_timeout(fx, record);
         let Some(record) = links.get_mut(link.id) else { return Vec::new() };
-        let (link, sent) = (link.id, &mut record.in_flight);
+        let (link, in_flight) = (link.id, &mut record.in_flight);
         // Entries of acknowledged or evicted messages are removed lazily, here.
         let id_if_in_flight = |record: Option<&Record>| {
             let record = record?;
@@ -275,10 +277,10 @@ impl Probes {
         let mut has_retry = false;
         while ids.len() < IDS_PER_FRAME_MAX {
             // Retries first, as they have waited longest; then first probes, in send order.
-            let (overdue, is_retry) = if let Some(id) = sent.take_retry(retries_until) {
+            let (overdue, is_retry) = if let Some(id) = in_flight.take_retry(retries_until) {
                 (id_if_in_flight(store.get(id)), true)
-            } else if sent.pending.front().is_some_and(|(at, _)| *at + timeout <= now) {
-                let Some((_, slot)) = sent.pending.pop_front() else { break };
+            } else if in_flight.pending.front().is_some_and(|(time, _)| *time + timeout <= now) {
+                let Some((_, slot)) = in_flight.pending.pop_front() else { break };
                 (id_if_in_flight(store.at(slot)), false)
             } else {
                 break;
@@ -290,19 +292,19 @@ impl Probes {
             }
         }
         if !ids.is_empty() {
-            sent.on_probe_sent(fx, node, &ids, has_retry, retry_timeout);
+            in_flight.on_probe_sent(fx, node, &ids, has_retry, retry_timeout);
         }
         // Drop acknowledged messages from the front, so that they do not set the timer.
-        while sent
+        while in_flight
             .pending
             .front()
             .is_some_and(|(_, slot)| id_if_in_flight(store.at(*slot)).is_none())
         {
-            sent.pending.pop_front();
+            in_flight.pending.pop_front();
         }
-        let first = sent.pending.front().map(|(at, _)| *at + timeout);
-        for at in first.into_iter().chain(sent.next_retry()) {
-            self.timer.at(at.max(now) + GRANULARITY);
+        let first_probe_at = in_flight.pending.front().map(|(time, _)| *time + timeout);
+        for time in first_probe_at.into_iter().chain(in_flight.next_retry()) {
+            self.timer.at(time.max(now) + GRANULARITY);
         }
         ids
     }
@@ -318,13 +320,18 @@ pub(super) fn on_answer(fx: &Effects, store: &mut Store, links: &mut Links, from
     was_probed
 }
 
-/// Returns when the oldest message in flight on `link` was sent, or `None` if it has been probed.
+/// Returns when the oldest message in flight on `link` was sent, or `None` if there is none or if
+/// any message in flight has been probed for.
 fn oldest_unprobed(store: &Store, links: &Links, link: LinkId) -> Option<Monotonic> {
-    let sent = Some(&links.get(link)?.in_flight).filter(|sent| sent.messages > 0)?;
+    let in_flight = Some(&links.get(link)?.in_flight).filter(|in_flight| in_flight.messages > 0)?;
     let is_in_flight = |record: Option<&Record>| record.is_some_and(|it| it.awaits_ack_from(link));
-    let mut probed = sent.health.iter().flat_map(|health| health.probed());
+    let mut probed = in_flight.health.iter().flat_map(|health| health.probed());
     if probed.any(|id| is_in_flight(store.get(id))) {
         return None;
     }
-    sent.pending.iter().find(|(_, slot)| is_in_flight(store.at(*slot))).map(|(at, _)| *at)
+    in_flight
+        .pending
+        .iter()
+        .find(|(_, slot)| is_in_flight(store.at(*slot)))
+        .map(|(sent_at, _)| *sent_at)
 }

@@ -2,6 +2,11 @@
 //!
 //! Probes and anti-entropy reveal which peers hold a missing message. It is requested from one of
 //! them at a time ([`Frame::Want`]), and arrives as a rumor that is marked as repaired.
+//!
+//! A *source* is a peer that holds missing messages. Its *offers* are the ids that it holds and
+//! that have not been requested yet. An id that cannot be fetched now is *skipped*, and
+//! anti-entropy finds it again later. In *catch-up mode*, a node that is far behind does not relay
+//! what it fetches. A *forgotten* sender is one whose ids the store has dropped; see `forgetting`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -67,16 +72,16 @@ pub(crate) struct Wanted {
     /// The peer that got the latest request, or [`NO_SOURCE`].
     asked: NodeId,
     /// When it was first requested.
-    since: Monotonic,
+    first_requested: Monotonic,
     /// When it was last requested.
-    at: Monotonic,
+    last_requested: Monotonic,
     /// When the request times out and is retried.
-    until: Monotonic,
+    retry_at: Monotonic,
     attempts: u8,
     /// Whether the peer has answered a later request, which shows that this one was lost.
     is_overtaken: bool,
     /// Other peers that have the message.
-    others: SmallVec<[NodeId; 2]>,
+    other_sources: SmallVec<[NodeId; 2]>,
 }
 
 impl Repair {
@@ -145,11 +150,12 @@ impl Repair {
     ) -> bool {
         let ranges_max = fx.config.limits.id_ranges_max;
         let known = store.known();
-        let mut any = false;
+        let mut lacks_any = false;
         let missing = ranges.iter().flat_map(|range| known.missing_in(*range));
-        let none = IdSet::default();
-        let missing =
-            missing.flat_map(|part| store.arriving().unwrap_or(&none).ids().missing_in(part));
+        // Large messages that are being downloaded do not count as missing.
+        let nothing_arriving = IdSet::default();
+        let missing = missing
+            .flat_map(|part| store.arriving().unwrap_or(&nothing_arriving).ids().missing_in(part));
         // Counted in ranges, not ids: a single forged range may name 2⁶⁴ − 1 ids.
         for (index, part) in missing.enumerate() {
             let peer = self.sources.entry(from).or_default();
@@ -164,7 +170,7 @@ impl Repair {
                 peer.skip(part.first_id(), Obstacle::NoRange);
                 continue;
             }
-            any = true;
+            lacks_any = true;
             if peer.offers.ranges() >= ranges_max {
                 fx.counters.limit_ranges_refused += 1;
                 peer.skip(part.first_id(), Obstacle::Transient);
@@ -172,7 +178,7 @@ impl Repair {
             }
             peer.offers.insert_range(part.origin, part.first, part.first.saturating_add(part.more));
         }
-        any
+        lacks_any
     }
 
     /// Requests as many offered messages from a peer as the limit allows. The peer paces its
@@ -187,31 +193,37 @@ impl Repair {
         let limits = &fx.config.limits;
         let Some(peer) = self.sources.get_mut(&from) else { return false };
         let wanted_max = limits.request_max();
-        // Request in batches, instead of once for each reply.
+        // Request in batches, instead of once for each reply: wait until a quarter of the limit is
+        // free.
         if peer.offers.is_empty() || peer.asked > wanted_max * 3 / 4 {
             return false;
         }
-        let wait = want_wait(fx, links, from);
+        let wait = request_timeout(fx, links, from);
         // On a lossy network, a repeated offer more likely indicates loss than a long RTT.
         let presumed_rtt = if links.has_recent_loss() { Duration::ZERO } else { wait / 2 };
         let rtt = fx.sessions.rtt(from).latest().unwrap_or(presumed_rtt);
-        let (at, until) = (fx.now, fx.now + wait);
+        let (now, retry_at) = (fx.now, fx.now + wait);
         let mut requests = Vec::new();
         // Also bound the total, because requests can outlive the sources that they were sent to.
-        let all_max = limits.wanted_per_peer_max.saturating_mul(limits.neighbours_max);
-        // Possibly forgotten senders come last. Every listing offers their messages again, so they
-        // could starve the others, whose absence causes the next listing.
-        let is_new = |id: &MessageId| !store.may_have_forgotten(id.origin);
+        let total_max = limits.wanted_per_peer_max.saturating_mul(limits.neighbours_max);
+        // Request the messages of possibly forgotten senders last. Every listing of anti-entropy
+        // offers them again, so they could starve the other messages, whose absence would then
+        // cause yet another listing.
+        let is_remembered = |id: &MessageId| !store.may_have_forgotten(id.origin);
         let mut search_from = peer.offers.ids().iter().next().map(|range| range.first_id());
-        while peer.asked < wanted_max && self.wanted.len() < all_max {
-            let new = search_from.and_then(|first| {
-                peer.offers.ids().between(first, None).map(|range| range.first_id()).find(is_new)
+        while peer.asked < wanted_max && self.wanted.len() < total_max {
+            let preferred = search_from.and_then(|first| {
+                peer.offers
+                    .ids()
+                    .between(first, None)
+                    .map(|range| range.first_id())
+                    .find(is_remembered)
             });
-            search_from = new;
-            if let Some(id) = new {
+            search_from = preferred;
+            if let Some(id) = preferred {
                 peer.offers.remove(id);
             }
-            let Some(id) = new.or_else(|| peer.offers.pop_first()) else { break };
+            let Some(id) = preferred.or_else(|| peer.offers.pop_first()) else { break };
             // The message may have arrived by the flood since it was offered.
             if store.knows(id) || store.is_arriving(id) {
                 continue;
@@ -219,25 +231,27 @@ impl Repair {
             if let Some(wanted) = self.wanted.get_mut(&id) {
                 // A message is requested from one peer at a time. A repeated offer from that peer
                 // means that the request or its reply was lost, unless the request and the offer
-                // crossed, or the peer is still working through its queue.
-                if wanted.asked == from && at.since(wanted.at.max(peer.replied_at)) > rtt * 9 / 8 {
-                    (wanted.at, wanted.until) = (at, until);
+                // crossed, or the peer is still working through its queue. Both are ruled out after
+                // a silence of one RTT, plus an eighth as a margin.
+                let silence = now.since(wanted.last_requested.max(peer.replied_at));
+                if wanted.asked == from && silence > rtt * 9 / 8 {
+                    (wanted.last_requested, wanted.retry_at) = (now, retry_at);
                     requests.push(id);
-                } else if wanted.asked != from && !wanted.others.contains(&from) {
-                    wanted.others.push(from);
+                } else if wanted.asked != from && !wanted.other_sources.contains(&from) {
+                    wanted.other_sources.push(from);
                 }
                 continue;
             }
             // This is the first request for the message.
-            let others = SmallVec::new();
+            let other_sources = SmallVec::new();
             let wanted = Wanted {
                 asked: from,
-                since: at,
-                at,
-                until,
+                first_requested: now,
+                last_requested: now,
+                retry_at,
                 attempts: 0,
                 is_overtaken: false,
-                others,
+                other_sources,
             };
             self.wanted.insert(id, wanted);
             peer.asked += 1;
@@ -249,9 +263,9 @@ impl Repair {
         self.catching_up |= peer.offers_at_least(CATCHING_UP_FROM.saturating_sub(missing));
         // Everything on offer may already have arrived by other paths.
         self.catching_up &= missing > 0;
-        self.timer.at(until);
+        self.timer.at(retry_at);
         let has_requests = !requests.is_empty();
-        want(fx, from, requests);
+        send_request(fx, from, requests);
         has_requests
     }
 
@@ -271,7 +285,8 @@ impl Repair {
         fx.counters.repairs_received += u64::from(rumor.repaired);
         // A copy from another path says nothing about the requested peer.
         let is_answer = rumor.repaired && from == wanted.asked;
-        // A forgotten message is fetched again from each peer that holds it, and was never missing.
+        // A message from behind the horizon was probably received before and then forgotten. It is
+        // fetched again from each peer that holds it, so it does not count as missing.
         let was_missing = !store.is_behind_horizon(rumor.id.origin, rumor.stamp());
         self.repaired_by_non_neighbour |= is_answer && was_missing && links.get(link).is_none();
         if let Some(peer) = self.sources.get_mut(&wanted.asked) {
@@ -282,20 +297,22 @@ impl Repair {
         let is_timed = is_answer && rumor.payload.len() <= CHUNK_BYTES;
         if let Some(peer) = self.sources.get_mut(&wanted.asked).filter(|_| is_timed) {
             peer.replied_at = fx.now;
-            let was_requested_once = wanted.since == wanted.at;
+            let was_requested_once = wanted.first_requested == wanted.last_requested;
             // Replies arrive in request order, so earlier requests are presumed lost. Retry them
             // after a short reordering window.
-            if was_requested_once && peer.answered < wanted.at {
-                peer.answered = wanted.at;
+            if was_requested_once && peer.answered < wanted.last_requested {
+                peer.answered = wanted.last_requested;
                 // An eighth of a round trip (RFC 9002, section 6.1.2).
                 let rtt = fx.sessions.likely_rtt(from).smoothed().unwrap_or_default();
-                let until = fx.now + (rtt / 8).max(GRANULARITY);
+                let retry_at = fx.now + (rtt / 8).max(GRANULARITY);
                 let is_lost = |other: &&mut Wanted| {
-                    other.asked == wanted.asked && other.at < wanted.at && !other.is_overtaken
+                    other.asked == wanted.asked
+                        && other.last_requested < wanted.last_requested
+                        && !other.is_overtaken
                 };
                 for lost in self.wanted.values_mut().filter(is_lost) {
-                    (lost.until, lost.is_overtaken) = (lost.until.min(until), true);
-                    self.timer.at(lost.until);
+                    (lost.retry_at, lost.is_overtaken) = (lost.retry_at.min(retry_at), true);
+                    self.timer.at(lost.retry_at);
                 }
             }
         }
@@ -325,19 +342,22 @@ impl Repair {
         let mut requests: BTreeMap<NodeId, Vec<MessageId>> = BTreeMap::new();
         let mut given_up = Vec::new();
         for (id, wanted) in &mut self.wanted {
-            if wanted.until <= fx.now && store.is_arriving(*id) {
-                wanted.until = fx.now + WANT_WAIT_MAX;
-            } else if wanted.until <= fx.now
+            if wanted.retry_at <= fx.now && store.is_arriving(*id) {
+                // The message is being downloaded in chunks, so only check on it later.
+                wanted.retry_at = fx.now + WANT_WAIT_MAX;
+            } else if wanted.retry_at <= fx.now
                 && !wanted.is_overtaken
                 && let Some(peer) = self.sources.get(&wanted.asked)
             {
                 // A peer that keeps replying is working through its queue.
-                let wait = want_wait(fx, links, wanted.asked);
-                wanted.until = wanted.until.max(peer.replied_at + wait);
+                let wait = request_timeout(fx, links, wanted.asked);
+                wanted.retry_at = wanted.retry_at.max(peer.replied_at + wait);
             }
-            if wanted.until <= fx.now {
+            if wanted.retry_at <= fx.now {
+                // Drop a source that is not a neighbour and has stopped answering.
                 let is_silent = |peer: &Source| {
-                    fx.now.since(wanted.since.max(peer.replied_at)) > NON_NEIGHBOUR_SILENCE_MAX
+                    fx.now.since(wanted.first_requested.max(peer.replied_at))
+                        > NON_NEIGHBOUR_SILENCE_MAX
                 };
                 if links.to(wanted.asked).is_none()
                     && wanted.attempts >= NON_NEIGHBOUR_RETRIES_MIN
@@ -347,34 +367,35 @@ impl Repair {
                     self.has_given_up = true;
                 }
                 (wanted.attempts, wanted.is_overtaken) = (wanted.attempts + 1, false);
-                // Round robin: the last source moves to the end of the queue.
+                // Round robin: the source that was just asked moves to the end of the queue.
                 let next = next_source(wanted, &mut self.sources, fx.config.limits.request_max());
                 // Give up after the last attempt, or if no source can take another request now.
                 let Some(next) = next.filter(|_| wanted.attempts <= WANT_ATTEMPTS_MAX) else {
                     given_up.push(*id);
                     continue;
                 };
-                wanted.asked = wanted.others.remove(next);
+                wanted.asked = wanted.other_sources.remove(next);
                 let peer = self.sources.entry(wanted.asked).or_default();
                 peer.asked += 1;
                 // The timeout depends on the source, and backs off with each attempt.
-                let wait = want_wait(fx, links, wanted.asked);
-                wanted.at = fx.now;
-                wanted.until =
+                let wait = request_timeout(fx, links, wanted.asked);
+                wanted.last_requested = fx.now;
+                wanted.retry_at =
                     fx.now + back_off(wait, wanted.attempts).min(WANT_WAIT_MAX.max(wait));
                 requests.entry(wanted.asked).or_default().push(*id);
             }
             // Requests that expire close together share a tick. The granularity grows while they go
             // unanswered, because retries take bandwidth from the replies.
-            let granularity = (fx.now.since(wanted.since) / 16).clamp(GRANULARITY, WANT_WAIT_MAX);
-            self.timer.at(wanted.until.max(fx.now + granularity));
+            let granularity =
+                (fx.now.since(wanted.first_requested) / 16).clamp(GRANULARITY, WANT_WAIT_MAX);
+            self.timer.at(wanted.retry_at.max(fx.now + granularity));
         }
         // Abandoned requests must not keep the node in catch-up mode.
         self.catching_up &= self.wanted.len() > given_up.len();
         self.has_given_up |= !given_up.is_empty();
         for id in given_up {
             let Some(wanted) = self.wanted.remove(&id) else { continue };
-            for node in wanted.others {
+            for node in wanted.other_sources {
                 let peer = self.sources.entry(node).or_default();
                 if wanted.attempts > WANT_ATTEMPTS_MAX {
                     peer.skip(id, Obstacle::Transient);
@@ -388,7 +409,7 @@ impl Repair {
             }
         }
         for (node, ids) in requests {
-            want(fx, node, ids);
+            send_request(fx, node, ids);
         }
     }
 
@@ -396,7 +417,7 @@ impl Repair {
     pub(super) fn expire_requests(&mut self, now: Monotonic, node: NodeId) {
         // The next tick skips this node, because it no longer has a source entry.
         for wanted in self.wanted.values_mut().filter(|wanted| wanted.asked == node) {
-            wanted.until = now;
+            wanted.retry_at = now;
         }
         self.timer.at(now);
     }
@@ -412,31 +433,34 @@ impl Repair {
         ranges: &[IdRange],
     ) {
         let Some(peer) = self.sources.get_mut(&from) else { return };
-        let before = peer.asked;
+        let asked_before = peer.asked;
         let mut scan_budget = SCANNED_PER_LACKS_MAX;
         for range in ranges {
             let Some(last) = range.last_id() else { continue };
             for (id, wanted) in self.wanted.range_mut(range.first_id()..=last).take(scan_budget) {
                 scan_budget -= 1;
                 if wanted.asked == from {
-                    (wanted.asked, wanted.until) = (NO_SOURCE, fx.now);
+                    (wanted.asked, wanted.retry_at) = (NO_SOURCE, fx.now);
                     peer.asked = peer.asked.saturating_sub(1);
-                    // A difference is agreed without waiting only for such senders. For others, a
-                    // stream of declined requests for messages in transit would keep listings going.
+                    // Record the id as skipped only for a possibly forgotten sender, because only
+                    // for those does anti-entropy agree on a difference without waiting for the
+                    // fetch. For other senders, a stream of declined requests for messages in
+                    // transit would keep listings going.
                     if store.may_have_forgotten(id.origin) {
                         peer.skip(*id, Obstacle::Transient);
                     }
                 }
             }
         }
-        if peer.asked < before {
+        if peer.asked < asked_before {
             self.retry(fx, store, links);
             self.request(fx, store, links, from);
         }
     }
 }
 
-/// Returns the index in `wanted.others` of the next source to try, which may be the last one again.
+/// Moves the source that was just asked to the end of `wanted.other_sources`, and returns the index
+/// of the first source there that has room for a request. That may be the same source again.
 fn next_source(
     wanted: &mut Wanted,
     sources: &mut BTreeMap<NodeId, Source>,
@@ -446,15 +470,15 @@ fn next_source(
     if let Some(peer) = sources.get_mut(&wanted.asked) {
         peer.asked = peer.asked.saturating_sub(1);
     }
-    wanted.others.push(wanted.asked);
+    wanted.other_sources.push(wanted.asked);
     // Drop the sources that have been removed.
-    wanted.others.retain(|node| sources.contains_key(node));
+    wanted.other_sources.retain(|node| sources.contains_key(node));
     let has_room = |node: &NodeId| sources.get(node).is_some_and(|peer| peer.asked < asked_max);
-    wanted.others.iter().position(has_room)
+    wanted.other_sources.iter().position(has_room)
 }
 
 /// Sends a request, unless `ids` is empty.
-fn want(fx: &mut Effects, to: NodeId, ids: Vec<MessageId>) {
+fn send_request(fx: &mut Effects, to: NodeId, ids: Vec<MessageId>) {
     if !ids.is_empty() {
         fx.counters.wants_sent += 1;
         fx.send_timed(to, Frame::Want, ids);
@@ -462,7 +486,7 @@ fn want(fx: &mut Effects, to: NodeId, ids: Vec<MessageId>) {
 }
 
 /// Returns the request timeout. It is at least two RTTs, because the peer paces its replies.
-fn want_wait(fx: &Effects, links: &Links, node: NodeId) -> Duration {
+fn request_timeout(fx: &Effects, links: &Links, node: NodeId) -> Duration {
     let rtt = fx.sessions.rtt(node).latest().unwrap_or_default();
     links.answer_timeout(fx, node).max(rtt * 2)
 }
@@ -531,6 +555,8 @@ mod tests {
         }
     }
 
+    /// The hub has room for the ids of only three of the five senders. It refuses the other
+    /// messages, and all probes, requests and listings eventually stop.
     #[test]
     fn range_limit_causes_no_endless_requests() {
         let star = [(2, 1), (2, 3), (2, 4), (2, 5)];
@@ -608,6 +634,8 @@ mod tests {
         assert_eq!(network.node(1).status().missing, 0);
     }
 
+    /// Nodes 2 and 3 offer the same messages. Node 2 is asked first and cannot be reached. Once it
+    /// leaves, node 3 is asked without waiting for a timeout.
     #[test]
     fn switches_source_when_peer_leaves() {
         let mut network = TestNetwork::with_links(3, &[(1, 2), (1, 3)]);

@@ -1,4 +1,7 @@
 //! Retransmits the messages that peers request, as their congestion windows allow.
+//!
+//! A request is *declined* if the message is so recent that it is probably still on its way to the
+//! peer by another path, or if this node does not relay it.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -23,7 +26,8 @@ mod stuck;
 
 /// The longest that a message is presumed to be in transit. After that it counts as missing.
 pub(in crate::broadcast) const TRANSIT_TIME_MAX: Duration = Duration::from_secs(5);
-/// The time allowed for a message to reach a non-neighbour (64 hops) and a neighbour, in link RTTs.
+/// The time that a message is given to reach a peer by another path, in link RTTs. For a
+/// non-neighbour, this allows for 64 hops.
 const ROUND_TRIPS_TO_NON_NEIGHBOUR: u32 = 32;
 const ROUND_TRIPS_TO_NEIGHBOUR: u32 = 8;
 
@@ -89,7 +93,7 @@ impl Replies {
         let declined = set::to_ranges(declined);
         fx.send_ids(from.node, Frame::Lacks, declined.clone());
         let Self { queues, queued, stuck, .. } = self;
-        let at = queues.iter().position(|(to, _)| *to == from.node).unwrap_or_else(|| {
+        let queue_index = queues.iter().position(|(to, _)| *to == from.node).unwrap_or_else(|| {
             queues.push_back((from.node, VecDeque::new()));
             queues.len() - 1
         });
@@ -100,7 +104,7 @@ impl Replies {
             }
             // Ignore a repeated request whose reply is still queued.
             if stuck.may_send(fx.now, from.node, id) && queued.insert((from.node, id)) {
-                queues[at].1.push_back(id);
+                queues[queue_index].1.push_back(id);
             }
         }
         (lost, [declined, set::to_ranges(in_transit)].concat())
@@ -127,8 +131,8 @@ impl Replies {
         was_pending
     }
 
-    /// Sends the replies that the congestion windows allow, and returns those that failed. Replying
-    /// at the flush answers repeated requests once.
+    /// Sends the replies that the congestion windows allow, and returns those that failed. Replies
+    /// wait for the flush, so that repeated requests get only one.
     pub(super) fn flush(
         &mut self,
         fx: &mut Effects,
@@ -151,21 +155,23 @@ impl Replies {
                     let may_send = channel.may_send(fx.now);
                     let form = may_send.then(|| Form::for_channel(fx, channel, &rumor, is_repair));
                     let Some(form) = form.flatten() else { return true };
-                    let was_sent = record.repairs_sent > 0;
+                    let was_repaired_before = record.repairs_sent > 0;
                     if form == Form::Unsupported {
                         fx.send(*to, &Frame::Lacks(vec![IdRange::one(id)]));
                         failures.push((*to, id, Failure::Unsupported));
                     } else if let Some(frame) = transmit::encode(fx, store, slot, form, is_repair) {
-                        let count = |it: &mut Record| {
+                        let count_repair = |it: &mut Record| {
                             it.repairs_sent = it.repairs_sent.saturating_add(1);
                         };
-                        store.update_at(slot, count).or_else(|| store.kept_mut(id).map(count));
+                        store
+                            .update_at(slot, count_repair)
+                            .or_else(|| store.kept_mut(id).map(count_repair));
                         fx.outbox.put(*to, frame.with_purpose(Purpose::Repair));
                         channel.on_sent(fx.now, frame.len());
                         fx.counters.repairs_sent += 1;
                         fx.counters.repair_bytes_sent += frame.len() as u64;
                         // The first retransmission usually arrives, so it is not tracked.
-                        let may_be_stuck = was_sent && frame.len() > FRAME_BYTES_MAX;
+                        let may_be_stuck = was_repaired_before && frame.len() > FRAME_BYTES_MAX;
                         if may_be_stuck && stuck.on_sent(fx.now, *to, id) {
                             failures.push((*to, id, Failure::Stuck));
                         }
@@ -189,7 +195,7 @@ enum Fate {
 }
 
 /// Returns what became of the copy sent to `peer`, or `None` if no payload was sent, or if the peer
-/// had the message but has forgotten it.
+/// had the message but has forgotten its sender (see `forgetting`).
 fn fate_of_copy(
     fx: &Effects,
     store: &Store,
@@ -201,8 +207,9 @@ fn fate_of_copy(
     let copies =
         record.copies.get(peer.link).filter(|copies| copies.sent > 0 || copies.received > 0)?;
     let (age, rtt) = (fx.now.since(record.copied), fx.sessions.likely_rtt(peer.node));
-    // The peer has sent a copy. Either that overtook its request, or the peer has since forgotten
-    // the sender and needs the message's stamp to refuse it.
+    // The peer has sent a copy, so it had the message. Either that copy overtook the peer's
+    // request, or the peer has since forgotten the sender and needs the message's stamp to refuse
+    // it.
     if copies.received > 0 {
         let crossing_time =
             (rtt.latest().unwrap_or_default() * 2).max(fx.config.timing.recent_window);
@@ -217,7 +224,7 @@ fn fate_of_copy(
 }
 
 /// Returns whether a message is recent enough to reach `peer` by another path. This applies to a
-/// non-neighbour met in a shuffle, many hops away, and to a neighbour that the strategy skipped.
+/// non-neighbour, which may be many hops away, and to a neighbour that the strategy skipped.
 fn may_arrive_otherwise(
     fx: &Effects,
     propagation: &Propagation<'_>,
@@ -230,8 +237,9 @@ fn may_arrive_otherwise(
         return false;
     }
     let is_non_neighbour = links.get(peer.link).is_none();
-    // A large message is in transit for as long as it is fetched. Otherwise every node that met its
-    // origin would fetch from there too, and slow down the transfers that all others depend on.
+    // A large message is in transit for as long as it is fetched. Otherwise every node that
+    // compared ids with the origin would fetch from there too, and slow down the transfers that all
+    // others depend on.
     if is_non_neighbour && transport.is_uploading_to_others(id, peer.node) {
         return true;
     }
@@ -295,6 +303,8 @@ mod tests {
         assert!(network.stored_count(2) < 3_000, "{}", network.stored_count(2));
     }
 
+    /// Node 2 requests the same 200 messages 50 times. One window is sent at once, and each message
+    /// is sent only once in all.
     #[test]
     fn replies_respect_congestion_window() {
         let mut network = TestNetwork::with_links(2, &[(1, 2)]);

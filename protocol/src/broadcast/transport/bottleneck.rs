@@ -23,6 +23,7 @@ struct Packet {
 
 struct Link {
     rtt: Duration,
+    /// When the queue will have drained.
     idle_at: Monotonic,
 }
 
@@ -89,7 +90,7 @@ struct Flow {
     flight: VecDeque<Packet>,
     /// The packets sent since an acknowledgement was last requested.
     packets_since_ack_request: usize,
-    /// The fraction of the link that it got in each second.
+    /// The fraction of the link that the flow got in each second.
     shares: Vec<f64>,
 }
 
@@ -117,7 +118,8 @@ impl Flow {
         }
     }
 
-    /// Handles the acknowledgements that are due. Each resolves all packets up to its request.
+    /// Handles the acknowledgements that are due. Each reports the outcome of all packets up to the
+    /// one that asked for it.
     fn receive(&mut self, now: Monotonic) {
         let is_due = |packet: &&Packet| packet.due <= now;
         let is_ack = |packet: &Packet| packet.asks_for_ack && !packet.is_lost;
@@ -199,6 +201,7 @@ fn mean(values: &[f64]) -> f64 {
     values.iter().sum::<f64>() / values.len() as f64
 }
 
+/// Whichever flow starts first, each gets at least a quarter of the link.
 #[test]
 fn shares_link_with_cubic() {
     for rtt_ms in [0, 20] {
@@ -218,6 +221,7 @@ fn shares_link_with_cubic() {
     }
 }
 
+/// Alone, the flow uses over 95% of the link and keeps the queue below 15 ms.
 #[test]
 fn queue_is_short_alone() {
     for rtt_ms in [0, 20, 100] {
@@ -228,6 +232,7 @@ fn queue_is_short_alone() {
     }
 }
 
+/// CUBIC ends after 23 s. From second 35 on, the flow behaves as if it had been alone.
 #[test]
 fn queue_is_short_after_cubic_ends() {
     for rtt_ms in [0, 20, 100] {

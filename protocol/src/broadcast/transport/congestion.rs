@@ -7,6 +7,10 @@
 //! - **Queueing delay** is kept near a target, as in LEDBAT (RFC 6817); see `delay`.
 //! - **Loss** shrinks the window if it exceeds the path's usual loss, which is the loss that
 //!   remains after the window has shrunk.
+//!
+//! A *round* is the period over which loss is measured. The *load* is the queueing delay as a
+//! multiple of its target. During a *check*, the window stays at its smallest to measure the path's
+//! RTT, and the sender is *competing* while another flow keeps the queue full; see `delay`.
 
 use std::time::Duration;
 
@@ -78,12 +82,13 @@ pub(super) struct Controller {
 struct Loss {
     acked: u32,
     lost: u32,
-    /// The sum of the windows under which they were sent.
-    windows: f64,
+    /// The sum of the windows under which these packets were sent.
+    window_sum: f64,
     round_began: Option<Monotonic>,
-    /// In the round after a reduction for loss: if more than this fraction is lost, the reduction
-    /// has not helped.
+    /// Set in the round after a reduction for loss. If more than this fraction is lost in that
+    /// round, the reduction has not helped, so congestion does not explain the loss.
     unexplained_above: Option<f64>,
+    /// The fraction of packets that the path loses at any load.
     usual: f64,
 }
 
@@ -153,10 +158,12 @@ impl Controller {
         if !self.record_outcome(now, sent, is_lost) {
             return;
         }
-        // `load` is the queueing delay as a multiple of its target.
+        // `load` is the queueing delay as a multiple of its target. `linear` is this packet's share
+        // of a growth by one packet per RTT.
         let load = self.delay.load(self.delay.latest());
         let linear = sent.bytes * PACKET_BYTES / self.window;
-        // Growth is per round, so that it cannot outrun the response to loss.
+        // If the RTT is shorter than a round, scale the growth down to one step per round, so that
+        // it cannot outrun the response to loss.
         let per_round = |bytes: usize| {
             (bytes as f64 * self.delay.latest().div_duration_f64(ROUND_MIN).min(1.0)).ceil()
                 as usize
@@ -164,8 +171,10 @@ impl Controller {
         let growth = match () {
             () if !sent.was_limited || load > 1.0 || self.loss.unexplained_above.is_some() => 0,
             () if self.delay.is_checking(now) => 0,
+            // Slow start doubles the window in each RTT.
             () if self.is_slow_start && load <= 0.5 => sent.bytes,
             () if load > 0.5 || self.delay.is_competing() => per_round(linear),
+            // Far below the target, grow by a quarter of the window.
             () => per_round(linear.max(sent.bytes / 4)),
         };
         self.window = (self.window + growth).min(WINDOW_MAX);
@@ -182,7 +191,8 @@ impl Controller {
     }
 
     /// Reports a packet's outcome to the policer detection, and returns whether it says anything
-    /// about the current window. A probe is so small that it may pass where data does not.
+    /// about the current window. A probe, which counts as 0 bytes, says nothing, because it is so
+    /// small that it may pass where data does not.
     fn record_outcome(&mut self, now: Monotonic, sent: Sent, is_lost: bool) -> bool {
         if sent.bytes > 0 {
             self.policer.on_packet(now, sent.bytes, is_lost);
@@ -195,31 +205,33 @@ impl Controller {
         (self.window, self.is_slow_start) = (self.window.min(self.floor), true);
     }
 
+    /// Ends the round once it is long enough: updates the usual loss, and shrinks the window if the
+    /// round lost clearly more than that.
     fn end_round_if_due(&mut self, now: Monotonic, sent: Sent) {
-        self.loss.windows += sent.window as f64;
+        self.loss.window_sum += sent.window as f64;
         let began = *self.loss.round_began.get_or_insert(now);
         if self.loss.acked + self.loss.lost < ROUND_PACKETS_MIN
             || now.since(began) < self.rtt.smoothed().unwrap_or_default().max(ROUND_MIN)
         {
             return;
         }
-        let Loss { acked, lost, windows, unexplained_above, usual, .. } =
+        let Loss { acked, lost, window_sum, unexplained_above, usual, .. } =
             std::mem::take(&mut self.loss);
         let (packets, lost) = (f64::from(acked + lost), f64::from(lost));
-        let fraction = lost / packets;
+        let lost_fraction = lost / packets;
         let is_queueing =
             self.delay.current().is_some_and(|rtt| self.delay.load(rtt) > QUEUEING_FROM);
         // Raise the usual loss only if a reduction emptied the queue and the loss persisted.
-        // Otherwise the estimate would include the loss that this sender causes. It is a moving
-        // average that rises quickly and falls slowly, and a round weighs more the more packets it
-        // has.
-        let is_unexplained = unexplained_above.is_some_and(|least| fraction > least);
+        // Otherwise the estimate would include the loss that this sender causes. The estimate is a
+        // moving average that rises quickly and falls slowly, and a round weighs more the more
+        // packets it has.
+        let is_unexplained = unexplained_above.is_some_and(|threshold| lost_fraction > threshold);
         let weight = match () {
             () if is_unexplained && !is_queueing => (packets / 16.0).min(0.5),
-            () if fraction < usual => (packets / 512.0).min(0.125),
+            () if lost_fraction < usual => (packets / 512.0).min(0.125),
             () => 0.0,
         };
-        self.loss.usual = (usual + (fraction - usual) * weight).min(USUAL_LOSS_MAX);
+        self.loss.usual = (usual + (lost_fraction - usual) * weight).min(USUAL_LOSS_MAX);
 
         let expected = packets * usual;
         // Without other signs of congestion, tolerate one more lost packet, plus 2%.
@@ -227,14 +239,17 @@ impl Controller {
             if is_queueing || self.delay.is_competing() { 0.0 } else { 1.0 + packets / 50.0 };
         // Two standard deviations above the usual loss.
         if lost > expected + 2.0 * expected.sqrt() + slack {
-            // The window has grown since those packets were sent.
-            self.window = self.window.min((windows / packets) as usize);
-            let before = self.window as f64;
+            // The window has grown since those packets were sent, so start from their mean window.
+            self.window = self.window.min((window_sum / packets) as usize);
+            let window_before = self.window as f64;
             // Shrink to 90% of what got through, allowing for the usual loss, and by at least 20%.
-            self.reduce(now, (0.9 * (1.0 - fraction) / (1.0 - usual)).min(0.8), WINDOW_MIN);
-            // After the reduction, congestion would deliver the same bytes per round, and random
-            // loss the same fraction. Put the threshold between the two.
-            let threshold = 1.0 - (1.0 - fraction) * (before / self.window as f64).sqrt();
+            self.reduce(now, (0.9 * (1.0 - lost_fraction) / (1.0 - usual)).min(0.8), WINDOW_MIN);
+            // If congestion caused the loss, the smaller window delivers the same bytes per round,
+            // and so a larger fraction. If the loss is random, it delivers the same fraction. Put
+            // the threshold for the next round at the geometric mean of these two delivered
+            // fractions.
+            let threshold =
+                1.0 - (1.0 - lost_fraction) * (window_before / self.window as f64).sqrt();
             let is_smallest = self.window == WINDOW_MIN;
             self.loss.unexplained_above = Some(if is_smallest { 0.0 } else { threshold });
         }
@@ -254,6 +269,8 @@ impl Controller {
         Some(self.policer.rate().map_or(rate, |limit| limit.min(rate)))
     }
 
+    /// Returns the bytes that the pacer allows at `now`: a token bucket that holds at most one
+    /// burst.
     fn budget(&self, now: Monotonic) -> f64 {
         let is_narrow = self.has_queued || self.policer.rate().is_some();
         let burst = if is_narrow { PACKET_BYTES } else { self.floor.max(BURST_BYTES) } as f64;
@@ -322,7 +339,8 @@ mod tests {
         (0..rounds).map(round).collect()
     }
 
-    /// A link of one packet per millisecond with a deep queue.
+    /// Returns the RTT with `packets` in flight on a link that carries one packet per millisecond
+    /// and has a deep queue. The link is full at `rtt_ms` packets.
     fn queueing(rtt_ms: usize, packets: usize) -> Duration {
         MS * rtt_ms.max(packets) as u32
     }
@@ -339,6 +357,7 @@ mod tests {
         assert!(windows[200..].iter().sum::<usize>() / 100 > 40, "{windows:?}");
     }
 
+    /// The path drops everything beyond 50 packets per round trip. The window stays near that.
     #[test]
     fn congestion_loss_is_not_tolerated() {
         let path = |_, packets: usize| (MS * 50, (1.0 - 50.0 / packets as f64).max(0.0));
@@ -347,6 +366,7 @@ mod tests {
         assert!((40..=65).contains(&mean), "{mean}: {windows:?}");
     }
 
+    /// The route's RTT rises from 20 to 100 ms. The window grows to fill the longer path.
     #[test]
     fn recovers_after_rtt_increase() {
         let path = |round, packets| (queueing(if round < 50 { 20 } else { 100 }, packets), 0.0);

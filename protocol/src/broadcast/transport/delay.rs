@@ -2,21 +2,23 @@
 //!
 //! The queueing delay is the RTT above a baseline, normally the lowest RTT seen. Delay that remains
 //! at the smallest window is not ours: it comes from a longer route or from other traffic, and
-//! raises the baseline.
+//! raises the baseline. That step is a *rebase*.
 //!
 //! A sender that only ever yielded to delay would starve beside a TCP flow that fills the queue, so
-//! it competes, as in Copa (Arun and Balakrishnan 2018), when the baseline proves to include a
-//! queue. The RTT without that queue is unknown if the TCP flow came first. So, as in BBR's ProbeRTT
-//! (Cardwell et al. 2016), the sender periodically checks the RTT at the smallest window. A TCP
-//! flow's queue differs from one check to the next, whereas a route's delay does not.
+//! it *competes* when the baseline proves to include a queue: as in Copa (Arun and Balakrishnan
+//! 2018), it then allows much more delay. The RTT without that queue is unknown if the TCP flow
+//! came first. So, as in BBR's ProbeRTT (Cardwell et al. 2016), the sender periodically *checks*
+//! the RTT at the smallest window. A TCP flow's queue differs from one check to the next, whereas a
+//! route's delay does not.
 
 use std::ops::Range;
 use std::time::Duration;
 
 use crate::time::Monotonic;
 
-/// The target delay is half the baseline RTT, within these bounds. It is small because TCP queues
-/// only a few packets on its own host, and its share of the link equals its share of that queue.
+/// The target delay is half the baseline RTT, within these bounds. The target is small to be fair
+/// to TCP flows from the same host. TCP queues only a few packets on its own host, and a flow's
+/// share of the link equals its share of that queue.
 const TARGET_MIN: Duration = Duration::from_millis(1);
 const TARGET_MAX: Duration = Duration::from_millis(12);
 /// On a very long path, the target is 1/32 of the baseline instead, up to a limit. The window grows
@@ -60,7 +62,7 @@ pub(super) struct Delay {
     /// The initial baseline, until the first rebase.
     initial_base: Option<Duration>,
     /// The range of RTTs at the last check, or before that at the first rebase.
-    checked: Range<Duration>,
+    checked_rtts: Range<Duration>,
     /// In competition, the time of the next check.
     check_at: Option<Monotonic>,
 }
@@ -70,7 +72,8 @@ impl Delay {
         Self { is_loopback, ..Self::default() }
     }
 
-    /// Takes an RTT sample. It `is_current` if its packet was sent after the last reduction.
+    /// Takes an RTT sample. `is_current` is whether its packet was sent after the last reduction of
+    /// the window.
     pub(super) fn on_sample(&mut self, sample: Duration, is_current: bool) {
         if self.base.is_some() {
             // A moving average that gives the new difference a weight of 1/8.
@@ -104,9 +107,9 @@ impl Delay {
         self.base = Some(rtt);
         let highest = self.recent.into_iter().fold(rtt, Duration::max) + TARGET_MIN;
         // The RTT is unchanged if `rtt..highest` overlaps the range of the last check.
-        let is_unchanged = rtt < self.checked.end && self.checked.start < highest;
-        if self.is_checking(now) || self.checked.is_empty() {
-            self.checked = rtt..highest;
+        let is_unchanged = rtt < self.checked_rtts.end && self.checked_rtts.start < highest;
+        if self.is_checking(now) || self.checked_rtts.is_empty() {
+            self.checked_rtts = rtt..highest;
         }
         let (earliest, period) = (now + rtt * CHECK_RTTS_MIN, CHECK_PERIOD.as_nanos() as u64);
         let check_at = earliest.0.checked_next_multiple_of(period).map(Monotonic);
@@ -153,14 +156,16 @@ impl Delay {
         self.base.unwrap_or_default() + self.target().mul_f64(load)
     }
 
+    /// Returns the queueing delay to aim for.
     fn target(&self) -> Duration {
         let base = self.base.unwrap_or_default();
-        let own =
+        let base_target =
             if self.is_loopback { TARGET_MAX } else { (base / 2).clamp(TARGET_MIN, TARGET_MAX) };
-        let own = own.max((base / LONG_PATH_DIVISOR).min(LONG_PATH_TARGET_MAX));
-        let others = if self.is_competing() { COMPETITION_ALLOWANCE } else { Duration::ZERO };
+        let base_target = base_target.max((base / LONG_PATH_DIVISOR).min(LONG_PATH_TARGET_MAX));
+        let competition_allowance =
+            if self.is_competing() { COMPETITION_ALLOWANCE } else { Duration::ZERO };
         let jitter =
             if self.is_loopback { self.jitter } else { self.jitter.saturating_sub(TARGET_MIN) };
-        own + (jitter * 2).min(JITTER_ALLOWANCE_MAX) + others
+        base_target + (jitter * 2).min(JITTER_ALLOWANCE_MAX) + competition_allowance
     }
 }

@@ -4,6 +4,9 @@
 //! have none, so that they stay small and every release understands them. They are counted in
 //! batches, each followed by a timestamp whose echo shows that the batch has left the network.
 //! Recovery, not this module, retransmits those.
+//!
+//! A *ping* is a packet without chunks. A *probe* asks a silent peer for an answer, with a ping or
+//! with a timestamp. A packet is *skipped* if a later one was acknowledged first.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -175,7 +178,8 @@ impl Flight {
         fx.send_timestamp(to);
     }
 
-    /// Handles the echo of any timestamp. Earlier batches whose own echo is missing count as lost.
+    /// Handles the echo of any timestamp. The batch that ended with that timestamp has arrived.
+    /// Earlier batches, whose own echo is missing, count as lost.
     pub(super) fn on_echo(&mut self, now: Monotonic, stamp: u32, rtt: RoundTrip) {
         let age = round_trip::since_timestamp(now, stamp);
         let age_of = |sent: &Sent| round_trip::since_timestamp(now, round_trip::timestamp(sent.at));
@@ -197,9 +201,9 @@ impl Flight {
         (self.active_at, self.probes, self.silent_since) = (now, 0, awaits_more.then_some(now));
     }
 
-    /// Records a chunk frame of `bytes`. Returns its packet number, and whether it should ask for an
-    /// acknowledgement. `more_is_ready` says whether another could follow at once, and is `None`
-    /// for the last of a message.
+    /// Records a chunk frame of `bytes`. Returns its packet number, and whether it should ask for
+    /// an acknowledgement. `more_is_ready` says whether another frame could follow at once, and is
+    /// `None` for the last frame of a message.
     pub(super) fn on_chunks_sent(
         &mut self,
         now: Monotonic,
@@ -211,10 +215,14 @@ impl Flight {
         // acknowledged.
         let exceeds_window = self.packet_bytes == 0 && self.bytes() >= self.controller.window();
         self.bytes_since_ack_request += bytes;
+        let ack_interval = (self.controller.window() / 4).min(ACK_INTERVAL_MAX);
+        let is_last_of_message = more_is_ready.is_none();
+        let is_sporadic =
+            || more_is_ready == Some(false) && now.since(self.ack_requested_at) >= ACK_DELAY;
         let ack_now = exceeds_window
-            || self.bytes_since_ack_request >= (self.controller.window() / 4).min(ACK_INTERVAL_MAX)
-            || more_is_ready
-                .is_none_or(|ready| !ready && now.since(self.ack_requested_at) >= ACK_DELAY);
+            || self.bytes_since_ack_request >= ack_interval
+            || is_last_of_message
+            || is_sporadic();
         if ack_now {
             (self.bytes_since_ack_request, self.ack_requested_at) = (0, now);
         }
@@ -258,6 +266,8 @@ impl Flight {
             {
                 self.controller.on_rtt(now, newest.sent.at, fx.sessions.rtt(from));
             }
+            // Every packet up to the largest acknowledged one leaves the flight. Those that have
+            // arrived are removed from `skipped` again below.
             for packet in self.packets.drain(..covered) {
                 self.packet_bytes -= packet.sent.bytes;
                 self.skipped.push_back((now, packet));

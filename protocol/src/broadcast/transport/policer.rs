@@ -22,14 +22,14 @@ const STREAK_TO_END: u32 = 8;
 
 #[derive(Debug, Default)]
 pub(super) struct Policer {
-    /// The start of the current sample, which the next three fields count.
+    /// The start of the current sample. The next three fields count what happened since.
     began: Option<Monotonic>,
     packets: u32,
     lost: u32,
     delivered_bytes: usize,
     /// How many packets in a row have arrived.
     streak: u32,
-    /// Bytes per second, and until when.
+    /// The rate limit in bytes per second, and when it ends.
     limit: Option<(f64, Monotonic)>,
 }
 

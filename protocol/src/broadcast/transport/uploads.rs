@@ -14,8 +14,8 @@ use crate::time::Monotonic;
 
 /// The most messages that one peer may be fetching. An honest peer fetches no more at a time.
 pub(in crate::broadcast) const UPLOADS_MAX: usize = 256;
-/// Uploads are served in the order of their request time plus this for each chunk. Small messages
-/// overtake a large one, but not forever.
+/// Uploads are served in the order of their request time plus this delay for each requested chunk.
+/// A small message thus overtakes a large one, but cannot delay it for ever.
 const DELAY_PER_CHUNK: Duration = Duration::from_millis(1);
 
 /// A payload, whole or in part.
@@ -57,7 +57,8 @@ impl Uploads {
     /// Records a request. Returns whether it is new, or `None` if there are too many.
     pub(super) fn request(&mut self, now: Monotonic, id: MessageId, set: ChunkSet) -> Option<bool> {
         if let Some(upload) = self.0.iter_mut().find(|upload| upload.id == id) {
-            // The other chunks in a repeated request are in flight.
+            // A repeated request can only remove chunks. Those that it names and that are not in
+            // `unsent` are in flight.
             upload.unsent.intersect(&set);
             return Some(false);
         }
@@ -134,11 +135,11 @@ impl Upload {
         Available { payload, missing }: Available<'_>,
         first: u32,
     ) -> u64 {
-        let most = chunks_per_frame(fx, to, flight.controller.window());
+        let chunks_max = chunks_per_frame(fx, to, flight.controller.window());
         let has_arrived = |index| missing.is_none_or(|missing| !missing.contains(index));
         // Take consecutive chunks out of `unsent`, up to the first that cannot be sent.
-        let run =
-            (first..first + most).take_while(|it| has_arrived(*it) && self.unsent.remove(*it));
+        let run = (first..first + chunks_max)
+            .take_while(|it| has_arrived(*it) && self.unsent.remove(*it));
         let count = run.count() as u32;
         // A message that was announced again with another length may be shorter than the request.
         let offset = |index: u32| (index as usize * CHUNK_BYTES).min(payload.len());
@@ -162,7 +163,8 @@ impl Upload {
     }
 }
 
-/// One chunk fits any path. Loopback takes several, which saves system calls.
+/// Returns how many chunks go in one frame. One chunk fits any path. Loopback takes several, which
+/// saves system calls.
 fn chunks_per_frame(fx: &Effects, to: NodeId, window: usize) -> u32 {
     if !fx.is_loopback(to) {
         return 1;

@@ -9,7 +9,7 @@ use crate::time::Monotonic;
 pub(crate) enum Obstacle {
     /// Nothing prevents another attempt, once the current requests to the peer have ended.
     Transient,
-    /// No id range is free.
+    /// The store has reached its limit on id ranges, and the message would need another.
     NoRange,
     /// The message is fetched only from neighbours, and the peer is not one.
     NoLink,
