@@ -92,7 +92,8 @@ pub(crate) struct Broadcast {
     /// The sequence number of the last message that this incarnation accepted.
     pub(crate) sequence: u64,
     pub(crate) stamps: StampClock,
-    /// Before this index, some peer has stored or refused each of this node's own messages.
+    /// An index into the store. Each of this node's own messages before it has been stored or
+    /// refused by some peer.
     own_settled_before: u64,
     pub(crate) history: History,
     catch_up: CatchUp,
@@ -154,8 +155,9 @@ impl Broadcast {
     pub(crate) fn tick(&mut self, fx: &mut Effects, membership_ticked: bool) {
         let Self { store, links, recovery, flow, transport, .. } = self;
         let Recovery { probes, repair, replies, .. } = recovery;
-        // Count down the recent-loss state on heartbeats too, so that it ends after about 30 s on a
-        // node that sends no copies.
+        // `watched` counts the copies that still use the short probe timeout after a loss. Count it
+        // down on heartbeats too, so that it reaches zero after about 30 s on a node that sends no
+        // copies.
         links.watched = links.watched.saturating_sub(u8::from(membership_ticked));
         probes.discount_local_pause(fx, links);
         // The repair and flow control timers fire together, and each is then set again.
@@ -219,7 +221,8 @@ impl Broadcast {
     }
 
     /// Returns whether a new large message has to wait: after back-pressure, or while downloads
-    /// take a quarter of the store, so that another could evict one of them too early.
+    /// take a quarter of the store, because another large message could then evict one of them too
+    /// early.
     pub(crate) fn holds_large_messages(&self, fx: &Effects) -> bool {
         let arriving = self.downloads.as_ref().map_or(0, |downloads| downloads.used.bytes);
         self.flow.holds_large_messages(fx.now)
@@ -256,33 +259,38 @@ impl Broadcast {
     }
 
     /// Handles the late arrival of a datagram that was presumed lost. The path reorders datagrams,
-    /// so apparent losses are unreliable.
+    /// so apparent losses are unreliable, and the short probe timeout that follows a loss ends.
     pub(crate) fn on_reordering(&mut self) {
         self.links.watched = 0;
     }
 
+    /// Handles a probe: the peer has these messages, and asks whether this node does.
     pub(crate) fn on_have(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
         self.recovery.on_have(fx, &mut self.store, &mut self.links, &mut self.flow, from, ids);
         self.expect_offered(fx, from.node, ids);
     }
 
+    /// Handles an acknowledgement: the peer has stored these messages.
     pub(crate) fn on_got(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
         self.on_stored_at(fx, from.node, ids);
         let Self { store, links, flow, recovery, .. } = self;
         recovery.on_got(fx, store, links, flow, from, (AckLevel::Stored, ids));
     }
 
+    /// Handles a request for these messages.
     pub(crate) fn on_want(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
         let unsent =
             self.recovery.on_want(fx, &mut self.store, &mut self.links, &self.transport, from, ids);
         self.date_lacking(fx, from.node, ids, &unsent);
     }
 
+    /// Handles a peer's notice that it cannot supply these messages.
     pub(crate) fn on_lacks(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
         self.recovery.repair.on_lacks(fx, &self.store, &self.links, from.node, ids);
         self.expect_evicted(fx, from.node, ids);
     }
 
+    /// Handles the echo of a timestamp that this node sent.
     pub(crate) fn on_echo(&mut self, fx: &Effects, from: Sender, stamp: u32) {
         self.transport.on_echo(fx, from.node, stamp);
         if fx.sessions.rtt(from.node).has_jumped() {
@@ -293,8 +301,11 @@ impl Broadcast {
         }
     }
 
+    /// Handles the checksum of a peer's ids.
     pub(crate) fn on_summary(&mut self, fx: &mut Effects, from: Sender, summary: &Summary) {
-        // A difference that was agreed while a sender was unlisted may hide its stored messages.
+        // While a sender is unlisted (see `forgetting`), anti-entropy may agree to ignore a
+        // difference that includes its stored messages. If the sender is listed again, compare its
+        // ids anew.
         if let Some(origin) = self.store.origins.take_relisted() {
             let first = MessageId { origin, sequence: 1 };
             self.anti_entropy.compare_again(&mut self.recovery.repair, first);
@@ -307,6 +318,7 @@ impl Broadcast {
         self.catch_up_by_summary(fx, from.node, summary);
     }
 
+    /// Handles one page of a peer's listing of its ids.
     pub(crate) fn on_ranges(&mut self, fx: &mut Effects, from: Sender, ranges: &Ranges) {
         let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
         anti_entropy.on_ranges(&mut cx, from.node, ranges);
@@ -315,6 +327,7 @@ impl Broadcast {
         self.check_history(fx);
     }
 
+    /// Handles the answer to one page of this node's listing.
     pub(crate) fn on_offer(&mut self, fx: &mut Effects, from: Sender, offer: &Offer) {
         let listing_began = self.anti_entropy.listing_ended_by(from.node, offer);
         let (anti_entropy, mut cx) = self.anti_entropy_with(fx);

@@ -10,13 +10,19 @@
 //! messages.
 //!
 //! A comparison may find nothing to fetch, because one side knows ids whose messages are evicted
-//! everywhere. That difference is remembered as agreed. Checksums are additive, so it stays the
-//! same however many messages both sides receive afterwards.
+//! everywhere. That difference is remembered as agreed. Checksums are additive, so the difference
+//! stays the same however many messages both sides receive afterwards, and it causes no further
+//! listing.
 //!
 //! An agreement must not hide a message for good. [`Repair`] therefore records, for each peer, the
 //! lowest id that it has *skipped*: offered or expected, but neither fetched nor still requested.
-//! Once the [`Obstacle`] is gone, a listing resumes at that id. It does not start over, because a
-//! node that cannot remember all of a peer's ids would then fetch the same ones for ever.
+//! Once the [`Obstacle`] is gone, a listing resumes at that id. The listing does not start over,
+//! because a node that cannot remember all of a peer's ids would then fetch the same ones for ever.
+//!
+//! The peer is a neighbour, or a *shuffle partner*: a non-neighbour that membership contacts to
+//! exchange addresses. A listing names each id as *held* if its message can be fetched from the
+//! listing node, and otherwise as *gone*. A *forgotten* sender is one whose ids the store has
+//! dropped to save memory; see `forgetting`.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
@@ -39,9 +45,10 @@ use crate::time::Monotonic;
 /// The most ranges in one listing, offer, or list of recent ids: about 5 KB. A listing holds two
 /// such lists, and fits a datagram even if every number in it takes its full length (28 bytes).
 const RANGES_PER_FRAME_MAX: usize = 1_000;
-/// The most bytes of a list of ranges sent to another host. Two lists, two checksums and a page fit
-/// one packet on any path, so anti-entropy works even if fragments are dropped.
-const FAR_LIST_BYTES_MAX: usize = (FRAME_BYTES_MAX - 80) / 2;
+/// The most bytes of a list of ranges sent to another host. With 80 bytes reserved for two
+/// checksums and the page bounds, a frame with two lists fits one packet on any path, so
+/// anti-entropy works even if fragments are dropped.
+const REMOTE_LIST_BYTES_MAX: usize = (FRAME_BYTES_MAX - 80) / 2;
 /// The maximum number of known ids examined for the recent list of a summary.
 const RECENT_IDS_MAX: usize = 65_536;
 /// Batching extends a message's presumed transit time by this many batch intervals.
@@ -70,15 +77,17 @@ struct Comparison {
     listing: Option<Listing>,
 }
 
-/// The page of a listing that awaits its answer.
+/// A listing that this node is sending, whose current page awaits its answer.
 #[derive(Clone, Copy, Debug)]
 struct Listing {
+    /// The id at which the current page begins.
     first: MessageId,
     /// After this time, the next summary causes the page to be sent again.
-    until: Monotonic,
-    /// The difference to agree on after the last page. It is the one when the first page was
-    /// answered, because a later one can include ids that arrived after their page was compared.
-    /// `None` if a page found a missing message, or if the listing did not begin at [`START`].
+    resend_after: Monotonic,
+    /// The difference to agree on after the last page. It is computed when the first page is
+    /// answered, because a difference computed later can include ids that arrived after their page
+    /// was compared. `None` if a page found a missing message, or if the listing did not begin at
+    /// [`START`].
     difference: Option<Checksum>,
     /// When the listing began; `None` if it did not begin at [`START`].
     began: Option<Monotonic>,
@@ -98,27 +107,32 @@ impl Context<'_> {
         recent_window(self.fx, self.links, self.strategy)
     }
 
-    /// The stored messages that a peer cannot get from here. They are treated as evicted, so that it
-    /// does not request them again and again.
+    /// Returns the stored messages that a peer cannot get from this node. They are treated as
+    /// evicted, so that the peer does not request them again and again.
     fn withheld_from(&self, node: NodeId) -> Option<Cow<'_, IdSet>> {
         form::withheld_from(self.fx, self.store, node)
     }
 
-    /// Records a peer's offers. Returns whether they include something new, and the ranges with
-    /// unknown ids of senders that may have been forgotten (see `forgetting`). Those are not
-    /// recorded and do not count as new, or every listing would cause another.
+    /// Records a peer's offers, except those of senders that this node may have forgotten.
+    ///
+    /// Returns whether the recorded offers include a missing message, and the ranges that were left
+    /// out and contain unknown ids. The latter do not count as missing, because every listing would
+    /// then cause another listing.
     fn add_offers(&mut self, from: NodeId, ranges: &[IdRange]) -> (bool, Vec<IdRange>) {
         let store = self.store;
-        let (mut old, new): (Vec<IdRange>, Vec<IdRange>) =
+        let (mut maybe_forgotten, recordable): (Vec<IdRange>, Vec<IdRange>) =
             ranges.iter().partition(|range| store.may_have_forgotten(range.origin));
-        old.retain(|range| store.known().missing_in(*range).next().is_some());
-        (self.repair.add_offers(self.fx, store, from, &new), old)
+        maybe_forgotten.retain(|range| store.known().missing_in(*range).next().is_some());
+        (self.repair.add_offers(self.fx, store, from, &recordable), maybe_forgotten)
     }
 
-    /// Records offers that may have been forgotten, because only a fetch tells a forgotten message
-    /// from a missed one. Doing so with every shuffle partner that remembers more would never end,
-    /// and the neighbours name what this node has missed.
-    fn add_old_offers(&mut self, from: NodeId, ranges: &[IdRange]) {
+    /// Records offers of senders that this node may have forgotten. Only fetching such a message
+    /// shows whether it was forgotten or missed.
+    ///
+    /// These messages are fetched from neighbours only. Fetching them from every shuffle partner
+    /// that remembers more senders would never end, and the neighbours also offer whatever this
+    /// node has really missed.
+    fn add_maybe_forgotten_offers(&mut self, from: NodeId, ranges: &[IdRange]) {
         if self.links.to(from).is_some() {
             self.repair.add_offers(self.fx, self.store, from, ranges);
         } else if let Some(range) = ranges.first() {
@@ -126,7 +140,7 @@ impl Context<'_> {
         }
     }
 
-    /// Returns the lowest skipped id that could be fetched from a peer now, and forgets it.
+    /// Returns the lowest skipped id that could be fetched from a peer now, and clears its record.
     fn take_resume_point(&mut self, from: NodeId) -> Option<MessageId> {
         let Self { fx, store, links, repair, .. } = self;
         repair.take_skipped(from, |obstacle| match obstacle {
@@ -169,7 +183,7 @@ impl AntiEntropy {
         self.comparisons.get(&node).is_some_and(|it| it.listing.is_some())
     }
 
-    /// If `offer` answers the last page of a listing of all ids, returns when that began.
+    /// If `offer` answers the last page of a listing of all ids, returns when that listing began.
     pub(super) fn listing_ended_by(&self, from: NodeId, offer: &Offer) -> Option<Monotonic> {
         let listing = self.comparisons.get(&from)?.listing?;
         listing.began.filter(|_| listing.first == offer.page.first && offer.page.end.is_none())
@@ -199,9 +213,9 @@ impl AntiEntropy {
             return;
         }
         cx.fx.counters.summaries_sent += to.len() as u64;
-        let (near, far): (Vec<NodeId>, Vec<NodeId>) =
+        let (local, remote): (Vec<NodeId>, Vec<NodeId>) =
             to.iter().copied().partition(|node| cx.fx.is_loopback(*node));
-        for (to, list_bytes_max) in [(near, usize::MAX), (far, 2 * FAR_LIST_BYTES_MAX)] {
+        for (to, list_bytes_max) in [(local, usize::MAX), (remote, 2 * REMOTE_LIST_BYTES_MAX)] {
             if to.is_empty() {
                 continue;
             }
@@ -219,7 +233,7 @@ impl AntiEntropy {
     fn summary(&mut self, cx: &Context<'_>, list_bytes_max: usize) -> Summary {
         self.expire_recent(cx.fx.now - cx.recent_window());
         let mut recent = set::to_ranges(self.recent.iter().map(|(_, id)| *id).collect());
-        // Ids that do not fit stay in the checksum. At worst they look like a difference there,
+        // Ids that do not fit stay in the checksum. At worst the peer sees them as a difference,
         // which costs a listing.
         recent.truncate(set::count_fitting(&recent, list_bytes_max).min(RANGES_PER_FRAME_MAX));
         // Each id is reported once, so subtract the listed ones from the checksum.
@@ -229,8 +243,10 @@ impl AntiEntropy {
     }
 
     /// Returns the checksum of the ids that only the peer knows, minus that of the ids that only
-    /// this node knows. It is zero if both agree, except on the messages that arrived here at the
-    /// returned time or later.
+    /// this node knows. The result is zero if both know the same ids.
+    ///
+    /// Also returns a time: messages that arrived here at that time or later may have been left out
+    /// of the comparison.
     fn difference(&self, cx: &Context<'_>, theirs: &Summary) -> (Checksum, Monotonic) {
         // First, exclude the ids that the peer listed as recent instead of counting them.
         let listed = theirs.recent.iter().flat_map(|range| counted_in(cx.store, *range));
@@ -238,15 +254,17 @@ impl AntiEntropy {
             .take(RECENT_IDS_MAX)
             .fold(cx.store.checksum, |rest, id| rest.minus(Checksum::of(id)));
         // Second, exclude our latest arrivals, which may still be in transit to the peer, newest
-        // first. Stop once both agree: the peer's window may be shorter, so that it already counts
-        // the rest in its checksum.
-        let (start, mut excluded_from) = (cx.fx.now - cx.recent_window() / 2, cx.fx.now);
-        for (at, id) in self.recent.iter().rev().take_while(|(at, _)| *at >= start) {
+        // first. Stop once both agree: the peer may treat ids as recent for a shorter time, and
+        // then already counts the remaining ones in its checksum.
+        let (window_start, mut excluded_from) = (cx.fx.now - cx.recent_window() / 2, cx.fx.now);
+        for (arrived, id) in
+            self.recent.iter().rev().take_while(|(arrived, _)| *arrived >= window_start)
+        {
             if mine == theirs.checksum {
                 break;
             }
             if !contains_id(&theirs.recent, *id) {
-                (mine, excluded_from) = (mine.minus(Checksum::of(*id)), *at);
+                (mine, excluded_from) = (mine.minus(Checksum::of(*id)), *arrived);
             }
         }
         (theirs.checksum.minus(mine), excluded_from)
@@ -275,7 +293,7 @@ impl AntiEntropy {
             // Fetch offered messages before listing, because they may be the whole difference.
             cx.request(from);
         } else if let Some(listing) = listing {
-            if listing.until <= cx.fx.now {
+            if listing.resend_after <= cx.fx.now {
                 self.list_ranges(cx, from, listing.first, listing.difference, listing.began);
             }
         } else if difference != agreed {
@@ -285,13 +303,13 @@ impl AntiEntropy {
         } else if let Some(first) = cx.take_resume_point(from) {
             self.list_ranges(cx, from, first, None, None);
         }
-        // Even an agreed difference proves nothing, because the peer may still be fetching a large
-        // message.
+        // Even if the difference is agreed, the peer may still be fetching a large message, so no
+        // time is returned before which it knows all messages.
         None
     }
 
-    /// Sends a peer one page of the known ids, starting at `first`. For the last two arguments, see
-    /// [`Listing`].
+    /// Sends a peer one page of the known ids, starting at `first`. `difference` and `began` are
+    /// stored in the fields of [`Listing`] with the same names.
     fn list_ranges(
         &mut self,
         cx: &mut Context<'_>,
@@ -313,14 +331,18 @@ impl AntiEntropy {
         if let Some(arriving) = cx.store.arriving().filter(|_| is_only_page(&page)) {
             let used: usize = held.iter().chain(&gone).map(IdRange::encoded_bytes).sum();
             let ranges: Vec<IdRange> = arriving.ids().between(page.first, page.end).collect();
-            let mut left = list_bytes_max.saturating_sub(used);
+            let mut bytes_left = list_bytes_max.saturating_sub(used);
             gone.extend(ranges.into_iter().take_while(|range| {
-                left.checked_sub(range.encoded_bytes()).map(|rest| left = rest).is_some()
+                let Some(rest) = bytes_left.checked_sub(range.encoded_bytes()) else {
+                    return false;
+                };
+                bytes_left = rest;
+                true
             }));
         }
         let summary = self.summary(cx, list_bytes_max);
-        let until = cx.fx.now + cx.fx.config.timing.listing_timeout;
-        self.comparison(cx, to).listing = Some(Listing { first, until, difference, began });
+        let resend_after = cx.fx.now + cx.fx.config.timing.listing_timeout;
+        self.comparison(cx, to).listing = Some(Listing { first, resend_after, difference, began });
         cx.fx.counters.ranges_sent += 1;
         cx.fx.send(to, &Frame::Ranges(Box::new(Ranges { summary, page, held, gone })));
         self.dates.send(cx.fx, cx.store, cx.links, to, evicted);
@@ -328,12 +350,16 @@ impl AntiEntropy {
 
     /// Answers a peer's listing with an offer.
     pub(super) fn on_ranges(&mut self, cx: &mut Context<'_>, from: NodeId, theirs: &Ranges) {
-        // First, note what the peer holds and this node lacks. What it may have forgotten is left to
-        // its own listing, so that it is fetched only once for each difference.
-        let (wanting, old) = cx.add_offers(from, &theirs.held);
-        // The gap timer of a known sender starts now, so its messages cannot wait for that.
+        // First, record what the peer holds and this node lacks. Messages of senders that this node
+        // may have forgotten are left until it sends a listing of its own, so that they are fetched
+        // only once for each difference.
+        let (wanting, maybe_forgotten) = cx.add_offers(from, &theirs.held);
+        // The exception is a sender that the store currently knows. Its gap timer starts now, so
+        // its messages cannot wait for that listing.
         let is_known = |range: &&IdRange| cx.store.origins.listing(range.origin).is_some();
-        cx.add_old_offers(from, &old.iter().filter(is_known).copied().collect::<Vec<_>>());
+        let of_known_senders: Vec<IdRange> =
+            maybe_forgotten.iter().filter(is_known).copied().collect();
+        cx.add_maybe_forgotten_offers(from, &of_known_senders);
         let mut listed = IdSet::default();
         // Evicted ids count as listed, because the peer would not accept their messages again.
         for range in theirs.held.iter().chain(&theirs.gone) {
@@ -344,8 +370,9 @@ impl AntiEntropy {
         for range in cx.withheld_from(from).iter().flat_map(|withheld| withheld.ids().iter()) {
             listed.insert_range(range.origin, range.first, range.first + range.more);
         }
-        // Second, find what this node holds within the page and the peer did not list. If that does
-        // not fit the answer, its page ends early, and the peer's listing continues from there.
+        // Second, find what this node holds within the page and the peer did not list. If those
+        // ranges do not all fit the answer, the answer's page ends early, and the peer's listing
+        // continues from there.
         let held = cx.store.origins.offered().between(theirs.page.first, theirs.page.end);
         let mut held: Vec<IdRange> = held
             .flat_map(|range| listed.ids().missing_in(range))
@@ -357,17 +384,19 @@ impl AntiEntropy {
         held.truncate(fitting);
         // Third, find the evicted messages that the peer never saw, so that it can report the gap.
         let known = cx.store.origins.listed().between(theirs.page.first, theirs.page.end);
-        let unlisted = known.flat_map(|range| listed.ids().missing_in(range));
-        let gone = unlisted.flat_map(|range| cx.store.origins.offered().missing_in(range));
+        let not_listed_by_peer = known.flat_map(|range| listed.ids().missing_in(range));
+        let gone =
+            not_listed_by_peer.flat_map(|range| cx.store.origins.offered().missing_in(range));
         let mut gone: Vec<IdRange> = gone.take(RANGES_PER_FRAME_MAX).collect();
         gone.truncate(set::count_fitting(&gone, list_bytes_max));
-        // `Lacks` is not retransmitted, so do not agree on the difference if one is sent. This node
-        // then sends its own listing, which names the same ids and is repeated until it is
-        // answered.
-        let is_settled = gone.is_empty() && old.is_empty() && evicted_in(theirs).is_some();
+        // The `gone` ranges are sent in a `Lacks` frame, which is not retransmitted, so do not
+        // agree on the difference if there are any. This node then sends its own listing, which
+        // names the same ids and is repeated until it is answered.
+        let may_agree =
+            gone.is_empty() && maybe_forgotten.is_empty() && evicted_in(theirs).is_some();
         if wanting || !held.is_empty() {
             self.on_difference(cx, from, wanting);
-        } else if is_only_page(&theirs.page) && is_settled {
+        } else if is_only_page(&theirs.page) && may_agree {
             self.accept_difference(cx, from, &theirs.summary);
         }
         let summary = self.summary(cx, list_bytes_max);
@@ -380,10 +409,10 @@ impl AntiEntropy {
 
     /// Handles the answer to a listing.
     pub(super) fn on_offer(&mut self, cx: &mut Context<'_>, from: NodeId, offer: &Offer) {
-        let (wanting, old) = cx.add_offers(from, &offer.held);
-        cx.add_old_offers(from, &old);
-        let found = wanting || offer.wanting;
-        if found {
+        let (wanting, maybe_forgotten) = cx.add_offers(from, &offer.held);
+        cx.add_maybe_forgotten_offers(from, &maybe_forgotten);
+        let is_either_missing = wanting || offer.wanting;
+        if is_either_missing {
             self.on_difference(cx, from, wanting);
         }
         // An unsolicited answer, or a late one to another page, only adds offers.
@@ -391,13 +420,13 @@ impl AntiEntropy {
         let peer = self.comparisons.get_mut(&from);
         if let Some(listing) = peer.and_then(|peer| peer.listing.take_if(is_answered)) {
             let difference = match listing.first {
-                _ if found => None,
+                _ if is_either_missing => None,
                 START => Some(self.difference(cx, &offer.summary).0),
                 _ => listing.difference,
             };
             // List the next page if there is one. After the last, agree on the difference if no
             // page found anything; otherwise the next summary compares again. A page must advance,
-            // or the same one would be listed for ever.
+            // or the same page would be listed for ever.
             if let Some(next) = offer.page.end.filter(|next| *next > listing.first) {
                 self.list_ranges(cx, from, next, difference, listing.began);
             } else if let Some(difference) = difference {
@@ -408,7 +437,8 @@ impl AntiEntropy {
     }
 
     /// Makes the next heartbeats come sooner, so that their summaries check the result of a repair.
-    /// Only neighbours get heartbeats, so what a shuffle partner lacks is no reason for that.
+    /// Only neighbours get heartbeats, so a message that only a shuffle partner lacks does not
+    /// speed them up.
     fn on_difference(&mut self, cx: &Context<'_>, peer: NodeId, is_missing_here: bool) {
         self.found_difference |= is_missing_here || cx.links.to(peer).is_some();
     }
@@ -429,7 +459,7 @@ impl AntiEntropy {
     /// Drops the recent ids that arrived before `start`.
     fn expire_recent(&mut self, start: Monotonic) {
         // Also limit the count, since age alone does not bound memory at high message rates.
-        while self.recent.front().is_some_and(|(at, _)| *at < start)
+        while self.recent.front().is_some_and(|(arrived, _)| *arrived < start)
             || self.recent.len() > RECENT_IDS_MAX / 2
         {
             self.recent.pop_front();
@@ -437,13 +467,14 @@ impl AntiEntropy {
     }
 }
 
-/// Returns the ids in `range` that the store's checksum is taken to include. For a sender that may
-/// have been forgotten that is all of them, or a difference would change whenever one is forgotten
-/// or refused again.
+/// Returns the ids in `range` that the store's checksum is taken to include. Normally these are the
+/// known ids. For a sender that may have been forgotten, all ids in `range` count. Otherwise an
+/// agreed difference would change whenever an id is forgotten or refused again.
 fn counted_in(store: &Store, range: IdRange) -> impl Iterator<Item = MessageId> {
-    let all = range.last().is_some() && store.may_have_forgotten(range.origin);
-    let known = (!all).then(|| store.known().common_with(range));
-    all.then_some(range).into_iter().chain(known.into_iter().flatten()).flat_map(IdRange::ids)
+    let counts_all = range.last().is_some() && store.may_have_forgotten(range.origin);
+    let whole_range = counts_all.then_some(range);
+    let known_parts = (!counts_all).then(|| store.known().common_with(range));
+    whole_range.into_iter().chain(known_parts.into_iter().flatten()).flat_map(IdRange::ids)
 }
 
 /// Returns whether a page covers the whole id space. If a listing has several pages, only its
@@ -452,13 +483,14 @@ fn is_only_page(page: &Page) -> bool {
     page.first == START && page.end.is_none()
 }
 
-/// Returns the ids that the sender of a listing has evicted, or `None` if they are mixed with
-/// messages that it is still fetching. In that case the listing has more ids than its summary.
+/// Returns the ids that the sender of a listing has evicted, which are its `gone` ranges. Returns
+/// `None` if those ranges also include messages that the sender is still fetching. That shows in
+/// the counts: such ids are listed, but are not yet part of the summary.
 pub(super) fn evicted_in(listing: &Ranges) -> Option<&[IdRange]> {
-    let add = |sum: u64, range: &IdRange| sum.wrapping_add(range.more).wrapping_add(1);
-    let listed = listing.held.iter().chain(&listing.gone).fold(0, add);
-    let known = listing.summary.recent.iter().fold(listing.summary.checksum.count, add);
-    (!is_only_page(&listing.page) || listed <= known).then_some(&listing.gone)
+    let add_ids = |sum: u64, range: &IdRange| sum.wrapping_add(range.more).wrapping_add(1);
+    let listed_count = listing.held.iter().chain(&listing.gone).fold(0, add_ids);
+    let known_count = listing.summary.recent.iter().fold(listing.summary.checksum.count, add_ids);
+    (!is_only_page(&listing.page) || listed_count <= known_count).then_some(&listing.gone)
 }
 
 /// Returns how long a message may be in transit before its absence counts as a difference.
@@ -469,10 +501,12 @@ fn recent_window(fx: &Effects, links: &Links, strategy: &Instance) -> Duration {
     let ack_time = if links.has_recent_loss() { Duration::ZERO } else { ack_time };
     // A summary that crosses a copy arrives one RTT after the copy left.
     let timing = &fx.config.timing;
-    let unmeasured = if links.has_recent_loss() { Duration::ZERO } else { timing.ack_timeout_max };
-    let crossing_time = fx.sessions.overall_rtt().smoothed().map_or(unmeasured, |rtt| rtt * 2);
-    let least = timing.recent_window + strategy.max_delay() + fx.batch_time() * BATCHED_HOPS;
-    least.max(ack_time.max(crossing_time).min(TRANSIT_TIME_MAX))
+    let default_crossing_time =
+        if links.has_recent_loss() { Duration::ZERO } else { timing.ack_timeout_max };
+    let crossing_time =
+        fx.sessions.overall_rtt().smoothed().map_or(default_crossing_time, |rtt| rtt * 2);
+    let window_min = timing.recent_window + strategy.max_delay() + fx.batch_time() * BATCHED_HOPS;
+    window_min.max(ack_time.max(crossing_time).min(TRANSIT_TIME_MAX))
 }
 
 /// Returns the page from `first` that fits one frame, with its stored and its evicted ranges.
@@ -486,11 +520,11 @@ fn page_of_ranges(
         // A known range splits into stored and evicted parts. Sort them by sequence number, so that
         // a page can end between any two.
         let mut parts: Vec<(u64, bool, IdRange)> = Vec::new();
-        let all = store.origins.offered();
+        let offered = store.origins.offered();
         // Take one extra part to find where the next page begins.
         let one_more = RANGES_PER_FRAME_MAX + 1;
-        parts.extend(all.common_with(range).take(one_more).map(|r| (r.first, true, r)));
-        parts.extend(all.missing_in(range).take(one_more).map(|r| (r.first, false, r)));
+        parts.extend(offered.common_with(range).take(one_more).map(|r| (r.first, true, r)));
+        parts.extend(offered.missing_in(range).take(one_more).map(|r| (r.first, false, r)));
         parts.sort_unstable_by_key(|(first, ..)| *first);
         for (sequence, is_held, part) in parts {
             bytes += part.encoded_bytes();
@@ -505,19 +539,19 @@ fn page_of_ranges(
     (Page { first, end: None }, held, gone)
 }
 
-/// The most bytes of each list in a frame to this node.
+/// Returns the most bytes of each list in a frame to the peer `to`.
 fn list_bytes_max(fx: &Effects, to: NodeId) -> usize {
-    if fx.is_loopback(to) { usize::MAX } else { FAR_LIST_BYTES_MAX }
+    if fx.is_loopback(to) { usize::MAX } else { REMOTE_LIST_BYTES_MAX }
 }
 
 /// Returns whether sorted `ranges` contain `id`. Unsorted ranges from a faulty peer cause only an
 /// unnecessary listing.
 fn contains_id(ranges: &[IdRange], id: MessageId) -> bool {
-    // The last range that begins at the id or before it.
-    let at =
+    // Only the last range that begins at or before `id` can contain it.
+    let index =
         ranges.partition_point(|range| (range.origin, range.first) <= (id.origin, id.sequence));
-    at.checked_sub(1).is_some_and(|at| {
-        let range = ranges[at];
+    index.checked_sub(1).is_some_and(|index| {
+        let range = ranges[index];
         range.origin == id.origin && range.last().is_some_and(|last| id.sequence <= last)
     })
 }
@@ -533,6 +567,7 @@ mod tests {
         frames.iter().any(|frame| matches!(frame, Frame::Summary(_)))
     }
 
+    /// Node 3 joins after 3,000 messages were sent. It fetches each once, and relays none.
     #[test]
     fn catch_up_fetches_once_without_relaying() {
         let mut network = TestNetwork::with_links(3, &[(1, 2)]);
@@ -564,6 +599,8 @@ mod tests {
         assert!(network.count(|c| c.summaries_sent) > 30);
     }
 
+    /// Node 3 joins after 90 of 100 messages were evicted everywhere. It can never learn all ids
+    /// from copies, but the listings stop once the difference is agreed.
     #[test]
     fn evicted_difference_is_not_relisted() {
         let mut network =
@@ -586,6 +623,8 @@ mod tests {
         assert_eq!(network.count(|c| c.ranges_sent), before);
     }
 
+    /// After a difference is agreed, node 2 offers a message that it cannot supply. Node 1 requests
+    /// it once, and starts no new listing.
     #[test]
     fn declined_request_causes_no_listing() {
         let mut network = TestNetwork::with_links(2, &[(1, 2)]);
@@ -599,6 +638,7 @@ mod tests {
         assert_eq!(network.count(|c| c.ranges_sent), listings);
     }
 
+    /// Node 2 misses 10 of 10,010 messages. Finding and fetching them takes under 5 KB.
     #[test]
     fn small_difference_costs_few_bytes() {
         let mut network = TestNetwork::with_links(2, &[(1, 2)]);
@@ -624,6 +664,7 @@ mod tests {
         assert!(bytes < 5_000, "{bytes}");
     }
 
+    /// The nodes differ in one refused id among 4,000 ranges, which take several pages to list.
     #[test]
     fn paginates_many_ranges() {
         let mut network = TestNetwork::with_links(2, &[(1, 2)]);

@@ -1,7 +1,8 @@
 //! Tracks whether the node has caught up since it last had no live neighbour, or was suspended.
 //!
-//! It has once it has compared ids with a neighbour, and fetched all that it then knew to be
-//! missing.
+//! The node has caught up once it has compared ids with a neighbour, and has fetched every message
+//! that it then knew to be missing. Anti-entropy does the comparing: with a *summary*, which is a
+//! checksum of ids, and if summaries differ, with a *listing* of the ids themselves.
 
 use super::Broadcast;
 use crate::datagram::frame::{Offer, Summary};
@@ -15,8 +16,9 @@ pub(super) struct CatchUp {
     state: State,
     /// A listing that began before this time does not end the comparison.
     since: Monotonic,
-    /// After this time, what a neighbour sends reflects all that this node has missed. Earlier,
-    /// a summary leaves recent ids out of its checksum, and may have waited in the socket.
+    /// After this time, a neighbour's summary reflects everything that this node has missed. An
+    /// earlier summary leaves recent ids out of its checksum, and may be outdated because it waited
+    /// in the socket while this node was suspended.
     settled_at: Monotonic,
     /// Whether `settled_at` follows a suspension.
     was_suspended: bool,
@@ -24,15 +26,18 @@ pub(super) struct CatchUp {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum State {
+    /// No neighbour is alive.
     #[default]
     Isolated,
     /// A neighbour is alive, but no comparison has ended.
     Comparing,
+    /// A comparison has ended, and the messages that it found are being fetched.
     Fetching,
     Done,
 }
 
 impl CatchUp {
+    /// Begins a new catch-up in `state`. `is_suspended` is whether a suspension is the cause.
     fn restart(&mut self, fx: &Effects, state: State, is_suspended: bool) {
         let was_suspended = is_suspended || (self.was_suspended && fx.now < self.settled_at);
         let settled_at = fx.now + fx.config.timing.recent_window * 2;
@@ -49,14 +54,18 @@ impl Broadcast {
         }
     }
 
-    /// Call this before a change is applied. Links are scanned only if a live one is affected, or a
-    /// hub would take quadratic time to start.
+    /// Notices when the node gains its first live neighbour or loses its last. Call this before
+    /// `change` is applied.
+    ///
+    /// The links are scanned only if the change affects a live one. Otherwise a hub would take
+    /// quadratic time to start.
     pub(super) fn check_isolation(&mut self, fx: &Effects, change: LinkChange) {
         let (LinkChange::Up(Link { node, .. }) | LinkChange::Down(node) | LinkChange::Gone(node)) =
             change;
         if matches!(change, LinkChange::Up(Link { state: LinkState::Alive, .. })) {
             if self.catch_up.state == State::Isolated {
-                self.catch_up.restart(fx, State::Comparing, false);
+                let is_suspended = false;
+                self.catch_up.restart(fx, State::Comparing, is_suspended);
             }
         } else if self.is_live_neighbour(node) && self.links.alive().all(|it| it.node == node) {
             self.catch_up.state = State::Isolated;
@@ -67,11 +76,13 @@ impl Broadcast {
         self.links.to(node).is_some_and(|it| it.link.state == LinkState::Alive)
     }
 
-    /// Handles a pause for which the neighbours may have given this node up.
+    /// Handles a pause of this process that was so long that the neighbours may have declared it
+    /// dead.
     pub(crate) fn on_suspended(&mut self, fx: &Effects) {
         let is_isolated = self.catch_up.state == State::Isolated;
         let state = if is_isolated { State::Isolated } else { State::Comparing };
-        self.catch_up.restart(fx, state, true);
+        let is_suspended = true;
+        self.catch_up.restart(fx, state, is_suspended);
     }
 
     /// Ends the catch-up once nothing is missing. Compares again if a message was given up or
@@ -92,14 +103,17 @@ impl Broadcast {
         }
     }
 
-    /// Call this once anti-entropy has handled the summary.
+    /// Ends the comparison if a summary left nothing to list or to fetch from its sender. Call this
+    /// once anti-entropy has handled the summary.
     pub(super) fn catch_up_by_summary(&mut self, fx: &Effects, from: NodeId, summary: &Summary) {
         self.end_comparison(fx, from, summary, |it| {
             !it.anti_entropy.is_listing(from) && !it.recovery.repair.is_fetching_from(from)
         });
     }
 
-    /// Under a lossy stream, no summary may ever match. A complete listing then has to do.
+    /// Ends the comparison if `offer` completes a listing of all ids that began during this
+    /// catch-up. Summaries alone are not enough, because under a stream of messages with loss, no
+    /// summary may ever match. `listing_began` is `None` unless `offer` completes such a listing.
     pub(super) fn catch_up_by_offer(
         &mut self,
         fx: &Effects,
@@ -112,6 +126,8 @@ impl Broadcast {
         });
     }
 
+    /// Moves from `Comparing` to `Fetching` if `from` is a live neighbour, its `summary` is up to
+    /// date, and `is_complete` holds.
     fn end_comparison(
         &mut self,
         fx: &Effects,
@@ -123,9 +139,13 @@ impl Broadcast {
         else {
             return;
         };
-        let mut unknown = summary.recent.iter().flat_map(|it| self.store.known().missing_in(*it));
-        let is_current = fx.now >= settled_at || (!was_suspended && unknown.next().is_none());
-        drop(unknown);
+        // Before `settled_at`, the summary counts only if no suspension has delayed it and this
+        // node knows all the recent ids in it.
+        let mut unknown_recent =
+            summary.recent.iter().flat_map(|it| self.store.known().missing_in(*it));
+        let is_current =
+            fx.now >= settled_at || (!was_suspended && unknown_recent.next().is_none());
+        drop(unknown_recent);
         if is_current && self.is_live_neighbour(from) && is_complete(self) {
             self.catch_up.state = State::Fetching;
         }

@@ -5,9 +5,10 @@
 //! leave that gap out of a subscription that began after they were sent. Dates are not
 //! retransmitted, because a lost one costs only an unnecessary gap.
 //!
-//! Dates wait until the peer's features are known. A neighbour is sent a capability probe at once.
-//! A non-neighbour is not, to keep membership's idle shuffles cheap: if it has found a new gap, it
-//! sends a probe first, and this node then probes it in return.
+//! Not every release understands dates, so they wait until a *capability probe* has revealed the
+//! peer's features. A neighbour is sent a capability probe at once. A non-neighbour is not probed,
+//! so that membership's periodic exchanges with non-neighbours stay cheap. If the non-neighbour has
+//! found a new gap, it sends a probe first, and this node then probes it in return.
 //!
 //! Every id that gap detection awaits needs a source for its date:
 //!
@@ -33,8 +34,8 @@ use crate::ids::{MessageId, NodeId, Origin};
 /// The most lists that wait for capability replies. Beyond that, the oldest is dropped.
 const WAITING_MAX: usize = 32;
 
-/// The dates that wait until a peer's features are known. The dates are looked up when they are
-/// queued, because their senders may be forgotten meanwhile.
+/// The dates that wait until a peer's features are known: each entry is a peer and its list. The
+/// dates are looked up when they are queued, because their senders may be forgotten meanwhile.
 #[derive(Debug, Default)]
 pub(super) struct Dates(Vec<(NodeId, Vec<(Origin, Date)>)>);
 
@@ -87,10 +88,10 @@ fn send_dates(fx: &mut Effects, to: NodeId, dates: &[(Origin, Date)]) {
 impl Broadcast {
     /// Returns whether this node has the date of `id` or of a later message of its sender.
     fn has_date(&self, MessageId { origin, sequence }: MessageId) -> bool {
-        let rest = IdRange { origin, first: sequence, more: u64::MAX - sequence };
+        let from_id_on = IdRange { origin, first: sequence, more: u64::MAX - sequence };
         let date = self.delivery.as_ref().and_then(|delivery| delivery.gaps.date(origin));
         date.is_some_and(|date| date.sequence >= sequence)
-            || self.store.known().common_with(rest).next().is_some()
+            || self.store.known().common_with(from_id_on).next().is_some()
     }
 
     /// Returns whether `id` is awaited, and would become a gap without a date.
@@ -123,7 +124,8 @@ impl Broadcast {
     }
 
     /// Requests the last message of each offered range that is awaited, but that repair had no room
-    /// for. The copy has the date, even if it is then dropped.
+    /// for. The copy that comes back carries the date, which is recorded even if the copy is then
+    /// dropped.
     pub(super) fn request_dates(&self, fx: &mut Effects, from: NodeId, offered: &[IdRange]) {
         let undated = offered.iter().filter_map(IdRange::last_id).filter(|id| self.needs_date(*id));
         let unfetched = undated.filter(|id| !self.is_fetching_any(IdRange::one(*id)));
@@ -134,8 +136,8 @@ impl Broadcast {
         }
     }
 
-    /// Records the ids that a peer reports as evicted. If one needs a date and the peer is not a
-    /// neighbour, sends it a capability probe, which prompts it to send their dates.
+    /// Records the ids that a peer reports as evicted. If any of them needs a date and the peer is
+    /// not a neighbour, sends a capability probe, which prompts the peer to send the dates.
     pub(super) fn expect_evicted(&mut self, fx: &mut Effects, from: NodeId, ranges: &[IdRange]) {
         self.expect_all(fx, ranges);
         if self.links.to(from).is_none()

@@ -40,7 +40,8 @@ pub(crate) struct Delivery {
     pub(crate) gaps: Gaps,
     receipts: Option<Receipts>,
     handover: Option<Box<Handover>>,
-    /// The neighbours that were lost, oldest first.
+    /// The former neighbours that were declared dead, oldest first, with what they are known to
+    /// have.
     lost: Vec<Evidence>,
     expiry: Due,
     /// No sender is forgotten before this time.
@@ -69,9 +70,11 @@ impl Broadcast {
         delivery.expiry.at(fx.now);
     }
 
+    /// Returns how long a missing message is awaited before it is reported as a gap.
     pub(crate) fn gap_timeout(&self, fx: &Effects) -> Duration {
         let options = self.delivery.as_ref().map(|it| it.options).unwrap_or_default();
-        // Samples of a near neighbour pull the overall RTT below that of a far one.
+        // Use the highest RTT of any neighbour. The overall RTT alone is too low for a far
+        // neighbour, because samples of a near one pull it down.
         let rtts = self.links.alive().take(GAP_NEIGHBOURS_MAX).map(|it| fx.sessions.rtt(it.node));
         let rtts = rtts.chain([fx.sessions.overall_rtt()]).filter_map(|rtt| rtt.smoothed());
         let rtt = rtts.max().unwrap_or_default();
@@ -99,17 +102,16 @@ impl Broadcast {
     /// of messages that will not arrive: those that a peer reports as evicted, and those for which
     /// no id range is left.
     ///
-    /// An offer of an unknown sender that repair had no room for is not awaited. A later listing
-    /// repeats it, possibly after the gap timeout.
+    /// An offer of an unknown sender that repair had no room for is not awaited. A later listing of
+    /// anti-entropy repeats the offer, possibly after the gap timeout.
     pub(super) fn expect_offered(&mut self, fx: &mut Effects, from: NodeId, ranges: &[IdRange]) {
         let limit = fx.config.limits.id_ranges_max;
         let is_at_limit = self.store.is_at_range_limit(fx.me(), limit);
         for range in ranges {
             let awaited = self.delivery.as_ref().map_or(0, |it| it.gaps.awaited_senders());
-            if is_at_limit
-                || self.store.origins.listing(range.origin).is_some()
-                || (awaited <= limit / 2 && self.is_fetching_last(range))
-            {
+            let is_known_sender = || self.store.origins.listing(range.origin).is_some();
+            let has_room = awaited <= limit / 2;
+            if is_at_limit || is_known_sender() || (has_room && self.is_fetching_last(range)) {
                 self.expect_all(fx, &[*range]);
             }
         }
@@ -153,8 +155,8 @@ impl Broadcast {
     }
 
     /// Refuses a new message that is older than the retention age, and returns whether it did.
-    /// Eviction is in arrival order, so it would otherwise live on behind younger messages. Retained
-    /// values do not expire.
+    /// Eviction is in arrival order, so the message would otherwise stay stored until the younger
+    /// messages that arrived before it have expired. Retained values do not expire.
     pub(super) fn refuse_if_expired(&mut self, fx: &mut Effects, rumor: &Rumor<'_>) -> bool {
         let is_expired = self.retention_age().is_some_and(|age_max| rumor.age() > age_max)
             && !self.store.is_new_value(rumor);
@@ -177,7 +179,7 @@ impl Broadcast {
         receipts.watch(fx, &self.store, id, wanted)
     }
 
-    /// Notes that a peer has said that it stores these messages.
+    /// Passes a peer's acknowledgement of stored messages to the receipts and the handover.
     pub(super) fn on_stored_at(&mut self, fx: &Effects, from: NodeId, ids: &[IdRange]) {
         let Some(delivery) = &mut self.delivery else { return };
         if let Some(receipts) = &mut delivery.receipts {
@@ -222,8 +224,9 @@ impl Broadcast {
         let first = store.records_from(*own_settled_before).find(|(_, it)| is_unsettled(it));
         *own_settled_before = first.map_or(store.messages.end, |(slot, _)| slot.0);
         let rest = store.records_from(*own_settled_before).map(|(_, record)| record);
-        let unsettled = rest.take_while(|record| record.arrived < before).filter(is_unsettled);
-        let unsettled = unsettled.filter(|record| !record.awaits_ack_from(from.link));
+        let known_to_peer = rest.take_while(|record| record.arrived < before);
+        let unsettled =
+            known_to_peer.filter(is_unsettled).filter(|record| !record.awaits_ack_from(from.link));
         let ids: Vec<MessageId> =
             unsettled.take(receipts::IDS_MAX).map(|record| record.id).collect();
         if !ids.is_empty() {
@@ -268,12 +271,12 @@ impl Broadcast {
                 let Some(record) = self.links.to(node) else { return };
                 // A peer that never joined is lost only if there was a session with it. Otherwise
                 // it may not exist.
-                let is_known = || {
+                let exists_and_is_not_yet_lost = || {
                     let mut lost = self.delivery.iter().flat_map(|it| &it.lost);
                     fx.sessions.incarnation_of(node).is_some() && lost.all(|it| it.node != node)
                 };
-                let is_lost =
-                    change == LinkChange::Gone(node) && (record.is_retained_for() || is_known());
+                let is_lost = change == LinkChange::Gone(node)
+                    && (record.is_retained_for() || exists_and_is_not_yet_lost());
                 if is_lost {
                     let lost = &mut self.delivery.get_or_insert_default().lost;
                     if lost.len() == LOST_MAX {
@@ -331,12 +334,16 @@ impl Broadcast {
             if links.alive().next().is_none() {
                 return Some(range.first);
             }
-            let ids = downloads.iter().flat_map(|downloads| downloads.ids());
-            let within = |id: &MessageId| {
+            let downloading = downloads.iter().flat_map(|downloads| downloads.ids());
+            let is_in_range = |id: &MessageId| {
                 id.origin == range.origin
-                    && id.sequence.checked_sub(range.first).is_some_and(|at| at <= range.more)
+                    && id
+                        .sequence
+                        .checked_sub(range.first)
+                        .is_some_and(|offset| offset <= range.more)
             };
-            ids.filter(within)
+            downloading
+                .filter(is_in_range)
                 .map(|id| id.sequence)
                 .chain(recovery.repair.first_fetching(range))
                 .min()

@@ -2,11 +2,16 @@
 //!
 //! The first source is the first peer that announces a message, which may still be receiving it.
 //! These choices form a tree in which chunks are relayed as they arrive. A node changes its source
-//! only to a peer that has the whole message, so no cycle can form. It does so if the source is
-//! gone, or is much slower than another one may be.
+//! only to a peer that has the whole message, so no cycle can form. It changes if the source is
+//! gone, or if another source may be much faster.
 //!
 //! The sender retransmits lost chunks (see `transport`), so a request is repeated only if it may
 //! have been lost or forgotten.
+//!
+//! A peer reveals a large message with a *manifest*, the length and hash of its payload. The
+//! manifest comes alone in an *announcement*, or with a *copy* if the peer has the whole message,
+//! which makes that peer a *complete* source. A download first *waits* for memory, and is then
+//! *active*. It counts against the quota of one peer, its *owner*.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -55,7 +60,7 @@ pub(crate) fn reassembly_bytes_max(limits: &Limits) -> usize {
 
 #[derive(Debug, Default)]
 pub(crate) struct Downloads {
-    all: BTreeMap<MessageId, Download>,
+    by_id: BTreeMap<MessageId, Download>,
     /// The downloads that wait for memory, oldest first.
     waiting: VecDeque<MessageId>,
     peers: BTreeMap<NodeId, Supplier>,
@@ -63,7 +68,8 @@ pub(crate) struct Downloads {
     /// Whether a waiting download may be able to start.
     may_start: bool,
     timer: Due,
-    /// Messages that have lost their last complete source, so that repair has to find another.
+    /// Messages that have lost their last complete source, so that repair has to find another. The
+    /// coordinator takes them in `release_orphans`.
     pub(super) orphaned: Vec<MessageId>,
 }
 
@@ -89,16 +95,16 @@ struct Supplier {
 
 impl Downloads {
     pub(super) fn ids(&self) -> impl Iterator<Item = MessageId> {
-        self.all.keys().copied()
+        self.by_id.keys().copied()
     }
 
     pub(super) fn get_mut(&mut self, id: MessageId) -> Option<&mut Download> {
-        self.all.get_mut(&id)
+        self.by_id.get_mut(&id)
     }
 
     /// The chunks of a message that have arrived so far.
     pub(super) fn available(&self, id: MessageId) -> Option<Available<'_>> {
-        let body = self.all.get(&id)?.body.as_ref()?;
+        let body = self.by_id.get(&id)?.body.as_ref()?;
         Some(Available { payload: &body.payload, missing: Some(&body.missing) })
     }
 
@@ -112,7 +118,7 @@ impl Downloads {
         (id, manifest): (MessageId, Manifest),
         copy: Option<&Rumor<'_>>,
     ) -> bool {
-        if let Some(known) = self.all.get(&id).filter(|known| known.manifest != manifest) {
+        if let Some(known) = self.by_id.get(&id).filter(|known| known.manifest != manifest) {
             // The manifests conflict. A copy overrides mere announcements, because only the sender
             // of a copy has verified the payload.
             if copy.is_none() || known.has_complete_source() {
@@ -120,7 +126,7 @@ impl Downloads {
             }
             self.remove(id);
         }
-        if !self.all.contains_key(&id) {
+        if !self.by_id.contains_key(&id) {
             let owner = self.peers.entry(from.node).or_default();
             if self.used.messages >= DOWNLOADS_MAX || owner.used.messages >= DOWNLOADS_MAX / 2 {
                 fx.transport_counters().transfers_refused += 1;
@@ -132,14 +138,15 @@ impl Downloads {
             self.may_start = true;
         }
         let download =
-            self.all.entry(id).or_insert_with(|| Download::new(fx.now, from.node, manifest));
+            self.by_id.entry(id).or_insert_with(|| Download::new(fx.now, from.node, manifest));
         download.add_source(from.node, copy.is_some());
-        // Charge a waiting download to this sender if it uses less memory than the current owner,
-        // so that the download does not wait behind a stalled peer's messages.
+        // Make the peer that sent this copy the owner of a waiting download if it uses less memory
+        // than the current owner, so that the download does not wait behind a stalled peer's
+        // messages.
         if copy.is_some() && download.body.is_none() {
-            let [owner, sender] =
+            let [owner_usage, sender_usage] =
                 [download.owner, from.node].map(|node| self.peers.entry(node).or_default().used);
-            if sender.bytes < owner.bytes && sender.messages < DOWNLOADS_MAX / 2 {
+            if sender_usage.bytes < owner_usage.bytes && sender_usage.messages < DOWNLOADS_MAX / 2 {
                 self.peers.entry(download.owner).or_default().used.messages -= 1;
                 self.peers.entry(from.node).or_default().used.messages += 1;
                 (download.owner, self.may_start) = (from.node, true);
@@ -166,13 +173,13 @@ impl Downloads {
         // Each peer's downloads start in order, or small ones would starve a large one.
         let mut blocked_owners: Vec<NodeId> = Vec::new();
         let index = self.waiting.iter().position(|id| {
-            let Download { owner, manifest, .. } = &self.all[id];
+            let Download { owner, manifest, .. } = &self.by_id[id];
             if blocked_owners.contains(owner) {
                 return false;
             }
-            let (theirs, length) = (self.peers[owner].used, manifest.length as usize);
-            let fits = theirs.active < ACTIVE_MAX / 2
-                && theirs.bytes + length <= bytes_max / 2
+            let (owner_usage, length) = (self.peers[owner].used, manifest.length as usize);
+            let fits = owner_usage.active < ACTIVE_MAX / 2
+                && owner_usage.bytes + length <= bytes_max / 2
                 && self.used.bytes + length <= bytes_max;
             if !fits {
                 blocked_owners.push(*owner);
@@ -181,7 +188,7 @@ impl Downloads {
         })?;
         let id = self.waiting.remove(index)?;
         self.may_start = !self.waiting.is_empty();
-        let download = self.all.get_mut(&id)?;
+        let download = self.by_id.get_mut(&id)?;
         (download.body, download.progress_at) = (Some(Body::new(download.manifest)), fx.now);
         download.reminded_at = fx.now;
         let manifest = download.manifest;
@@ -207,7 +214,7 @@ impl Downloads {
         is_overtaken: impl Fn(MessageId) -> bool,
     ) -> Vec<(MessageId, Manifest, Vec<NodeId>)> {
         let (mut due, mut previous_origin) = (Vec::new(), None);
-        for (id, download) in self.all.iter_mut().filter(|(_, it)| it.body.is_some()) {
+        for (id, download) in self.by_id.iter_mut().filter(|(_, it)| it.body.is_some()) {
             let is_first_of_sender = previous_origin != Some(id.origin);
             previous_origin = Some(id.origin);
             if is_first_of_sender
@@ -224,11 +231,11 @@ impl Downloads {
         due
     }
 
-    /// The complete source with the highest rate, other than `except`. One that was never measured
-    /// counts as the fastest.
+    /// Returns the complete source with the highest rate, other than `except`. A source that was
+    /// never measured counts as the fastest.
     fn fastest_source(&self, id: MessageId, except: Option<NodeId>) -> Option<NodeId> {
         // `max_by_key` returns the last of equals, so reversing prefers the earliest source.
-        let sources = self.all.get(&id)?.sources.iter().rev();
+        let sources = self.by_id.get(&id)?.sources.iter().rev();
         let complete = sources.filter(|it| it.is_complete && Some(it.node) != except);
         complete.map(|source| source.node).max_by_key(|node| self.rate(*node))
     }
@@ -241,7 +248,7 @@ impl Downloads {
     fn request_if_idle(&mut self, fx: &mut Effects, links: &Links, id: MessageId) {
         let is_idle =
             |it: &Download| it.body.is_some() && it.request.is_none() && !it.has_all_chunks();
-        if self.all.get(&id).is_some_and(is_idle)
+        if self.by_id.get(&id).is_some_and(is_idle)
             && let Some(source) = self.fastest_source(id, None)
         {
             self.request(fx, links, id, source);
@@ -250,22 +257,23 @@ impl Downloads {
 
     /// Asks `node` for the missing chunks, and cancels the request to any other source.
     fn request(&mut self, fx: &mut Effects, links: &Links, id: MessageId, node: NodeId) {
-        let Some(download) = self.all.get_mut(&id) else { return };
+        let Some(download) = self.by_id.get_mut(&id) else { return };
         let Some(body) = &download.body else { return };
-        let before = download.request.take();
-        if let Some(other) = before.as_ref().filter(|before| before.node != node) {
+        let previous = download.request.take();
+        if let Some(other) = previous.as_ref().filter(|previous| previous.node != node) {
             // A request for no chunks cancels the previous one.
             fx.send_transfer(other.node, &TransferFrame::Fetch { id, chunks: Vec::new() });
         }
-        let mut request = before.filter(|before| before.node == node).unwrap_or_else(|| Request {
-            node,
-            attempts: 0,
-            sent_at: fx.now,
-            period_began: fx.now,
-            last_rate: None,
-            missing_before: body.missing.len(),
-            supplied_before: self.peers.entry(node).or_default().supplied,
-        });
+        let mut request =
+            previous.filter(|previous| previous.node == node).unwrap_or_else(|| Request {
+                node,
+                attempts: 0,
+                sent_at: fx.now,
+                period_began: fx.now,
+                last_rate: None,
+                missing_before: body.missing.len(),
+                supplied_before: self.peers.entry(node).or_default().supplied,
+            });
         (request.attempts, request.sent_at) = (request.attempts.saturating_add(1), fx.now);
         fx.send_timestamp(node);
         fx.send_transfer(node, &TransferFrame::Fetch { id, chunks: body.missing.ranges() });
@@ -274,6 +282,7 @@ impl Downloads {
         download.sources.iter_mut().for_each(|source| source.was_asked |= source.node == node);
     }
 
+    /// Handles a source's reply to a request, which confirms or refuses it.
     pub(super) fn on_reply(
         &mut self,
         fx: &mut Effects,
@@ -282,7 +291,7 @@ impl Downloads {
         id: MessageId,
         accepted: bool,
     ) {
-        let request = self.all.get_mut(&id).and_then(|download| download.request.as_mut());
+        let request = self.by_id.get_mut(&id).and_then(|download| download.request.as_mut());
         let Some(request) = request.filter(|request| request.node == from) else { return };
         request.attempts = 0;
         if !accepted {
@@ -299,7 +308,7 @@ impl Downloads {
         from: NodeId,
         chunk: &Chunk<'_>,
     ) -> (usize, bool) {
-        let Some(download) = self.all.get_mut(&chunk.id) else { return (0, false) };
+        let Some(download) = self.by_id.get_mut(&chunk.id) else { return (0, false) };
         let was_asked = download.sources.iter().any(|it| it.node == from && it.was_asked);
         let Some(body) = download.body.as_mut().filter(|_| was_asked) else { return (0, false) };
         let stored = body.insert(chunk);
@@ -324,7 +333,7 @@ impl Downloads {
         id: MessageId,
     ) -> Option<Download> {
         let download =
-            self.all.get_mut(&id).filter(|it| it.has_all_chunks() && !it.copies.is_empty())?;
+            self.by_id.get_mut(&id).filter(|it| it.has_all_chunks() && !it.copies.is_empty())?;
         let supplier = download.request.as_ref().map(|request| request.node);
         if Manifest::of(&download.body.as_ref()?.payload) == download.manifest {
             download.copies.sort_by_key(|copy| Some(copy.from.node) != supplier);
@@ -342,7 +351,7 @@ impl Downloads {
     }
 
     fn remove_source(&mut self, id: MessageId, node: NodeId) {
-        let Some(download) = self.all.get_mut(&id) else { return };
+        let Some(download) = self.by_id.get_mut(&id) else { return };
         let had_complete_source = download.has_complete_source();
         download.remove_source(node);
         if had_complete_source && !download.has_complete_source() {
@@ -355,7 +364,7 @@ impl Downloads {
 
     /// Forgets a message, and frees its memory.
     pub(super) fn remove(&mut self, id: MessageId) -> Option<Download> {
-        let download = self.all.remove(&id)?;
+        let download = self.by_id.remove(&id)?;
         for used in [&mut self.used, &mut self.peers.entry(download.owner).or_default().used] {
             used.messages -= 1;
             if download.body.is_some() {
@@ -373,7 +382,8 @@ impl Downloads {
     /// Forgets a peer. Its requests go to other sources at the next tick.
     pub(super) fn on_peer_gone(&mut self, now: Monotonic, node: NodeId) {
         let is_source_of = |download: &Download| download.sources.iter().any(|it| it.node == node);
-        let ids = self.all.iter().filter(|(_, download)| is_source_of(download)).map(|(id, _)| *id);
+        let ids =
+            self.by_id.iter().filter(|(_, download)| is_source_of(download)).map(|(id, _)| *id);
         for id in ids.collect::<Vec<MessageId>>() {
             self.remove_source(id, node);
             self.timer.at(now);
@@ -384,7 +394,7 @@ impl Downloads {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.all.is_empty() && self.orphaned.is_empty()
+        self.by_id.is_empty() && self.orphaned.is_empty()
     }
 
     pub(super) fn deadline(&self) -> Option<Monotonic> {
@@ -396,7 +406,7 @@ impl Downloads {
         if !self.timer.take_if_due(fx.now) {
             return;
         }
-        let active = self.all.iter().filter(|(_, download)| download.body.is_some());
+        let active = self.by_id.iter().filter(|(_, download)| download.body.is_some());
         for id in active.map(|(id, _)| *id).collect::<Vec<MessageId>>() {
             self.request_if_idle(fx, links, id);
             self.check_progress(fx, links, id);
@@ -408,15 +418,17 @@ impl Downloads {
 
     /// Drops a stalled download, and the waiting ones that only the same peer has announced.
     fn abandon(&mut self, fx: &mut Effects, id: MessageId) {
-        let Some(owner) = self.all.get(&id).map(|download| download.owner) else { return };
-        // Waiting downloads for which the owner is a complete source are kept, unless this download
-        // had a complete source too and the owner has stopped supplying chunks.
+        let Some(owner) = self.by_id.get(&id).map(|download| download.owner) else { return };
+        // A waiting download for which the owner is a complete source is normally kept. It is
+        // dropped too if the owner is unreliable even as a complete source: the stalled download
+        // had a complete source, and the owner has stopped supplying chunks.
         let is_silent = |peer: &Supplier| fx.now.since(peer.supplied_at) > ABANDON_AFTER;
-        let had_complete_source = self.all[&id].has_complete_source();
-        let drops_copies = had_complete_source && self.peers.get(&owner).is_none_or(is_silent);
+        let had_complete_source = self.by_id[&id].has_complete_source();
+        let is_owner_unreliable =
+            had_complete_source && self.peers.get(&owner).is_none_or(is_silent);
         let has_no_other_source = |id: &MessageId| {
-            let sources = &self.all[id].sources;
-            sources.iter().all(|it| it.node == owner && (drops_copies || !it.is_complete))
+            let sources = &self.by_id[id].sources;
+            sources.iter().all(|it| it.node == owner && (is_owner_unreliable || !it.is_complete))
         };
         let ids: Vec<MessageId> =
             self.waiting.iter().copied().filter(has_no_other_source).collect();
@@ -430,7 +442,7 @@ impl Downloads {
     /// Checks one active download: abandons it if it has stalled, switches to a faster source, or
     /// repeats the request.
     fn check_progress(&mut self, fx: &mut Effects, links: &Links, id: MessageId) {
-        let Some(download) = self.all.get_mut(&id) else { return };
+        let Some(download) = self.by_id.get_mut(&id) else { return };
         let source = download.request.as_ref().and_then(|request| self.peers.get(&request.node));
         // A source that is busy with other messages will get to this one.
         let alive_at = download.progress_at.max(source.map_or(Monotonic(0), |it| it.supplied_at));
@@ -445,6 +457,7 @@ impl Downloads {
 
         let quiet_for = fx.now.since(download.progress_at.max(request.sent_at));
         let mut should_repeat = match request.attempts {
+            // The source has confirmed the request.
             0 => quiet_for > REFRESH_AFTER.max(timeout * 2),
             _ => retry_at(request, timeout) <= fx.now,
         };
@@ -468,10 +481,11 @@ impl Downloads {
             supplier.rate = Some(rate);
             (request.period_began, request.missing_before) = (fx.now, missing);
             request.supplied_before = supplier.supplied;
-            // Repeat the request with backoff, because the source may itself be waiting for an
-            // origin that is gone.
-            let is_due = quiet_for >= fx.now.since(download.progress_at) / 2;
-            should_repeat |= rate == 0 && request.attempts == 0 && is_due;
+            // If a confirmed request brought nothing in this period, repeat it. Back off, because
+            // the source may itself be waiting for an origin that is gone: the wait is at least
+            // half the time since the last chunk.
+            let is_repeat_due = quiet_for >= fx.now.since(download.progress_at) / 2;
+            should_repeat |= rate == 0 && request.attempts == 0 && is_repeat_due;
 
             let may_change =
                 !ends_soon && !is_rising && (sources_tried < SOURCES_TRIED_MAX || rate == 0);

@@ -8,6 +8,9 @@
 //!
 //! Both stages leave one sender of the batch visible, but without its messages. A peer or
 //! subscriber that missed the batch then gets a gap for that sender, and so learns of the loss.
+//!
+//! The *horizon* (`store::horizon`) summarises the forgotten senders. A message from behind it is
+//! refused, which makes its sender known again, but unlisted.
 
 use std::time::Duration;
 
@@ -16,7 +19,7 @@ use super::store::{Listing, SenderInfo};
 use crate::effects::Effects;
 use crate::ids::Origin;
 
-/// Each step affects this fraction of the senders.
+/// Each step unlists or forgets one sender in this many.
 const STEP_DIVISOR: usize = 10;
 /// If a search fails to make enough room, the next one waits this long per sender searched.
 const PAUSE_PER_SENDER: Duration = Duration::from_micros(10);
@@ -34,7 +37,7 @@ impl Broadcast {
         senders.sort_unstable_by_key(|sender| (sender.stamp, sender.origin));
         // Never forget the sender of the latest arrival, whatever its stamp.
         let latest = senders.iter().map(|sender| sender.recency).max();
-        // Nor the sender of a retained value, which must stay on offer.
+        // Never forget the sender of a retained value either, because the value must stay on offer.
         let retained = self.store.value_senders();
         senders.retain(|it| Some(it.recency) != latest && !retained.contains(&it.origin));
         self.unlist_oldest(&senders, limit);
@@ -53,61 +56,75 @@ impl Broadcast {
         self.store.origins.len() > limit / STEP_DIVISOR
     }
 
+    /// Returns whether the known ids have reached `limit` ranges, so that senders must be
+    /// forgotten.
     fn is_full(&self, fx: &Effects, limit: usize) -> bool {
         self.store.is_at_range_limit(fx.me(), limit) && self.has_many_senders(limit)
     }
 
+    /// Returns whether the listed ids exceed three quarters of `limit` ranges.
     fn lists_too_many(&self, limit: usize) -> bool {
         self.store.origins.listed().ranges() > limit - limit / 4 && self.has_many_senders(limit)
     }
 
     /// Returns how many senders are unlisted or forgotten at a time.
-    fn step(&self) -> usize {
+    fn step_size(&self) -> usize {
         self.store.origins.len().div_ceil(STEP_DIVISOR)
     }
 
-    /// Stops listing the oldest of `senders`. The last of them is still listed, as evicted.
+    /// Stops listing the oldest of `senders`. The last sender of this batch stays listed, but with
+    /// all its ids shown as evicted.
     fn unlist_oldest(&mut self, senders: &[SenderInfo], limit: usize) {
         if !self.lists_too_many(limit) {
             return;
         }
-        let target = (limit - limit / 4).saturating_sub(self.step());
+        let target_ranges = (limit - limit / 4).saturating_sub(self.step_size());
         // The latest arrivals stay listed even if their stamps are low, as from a clock that is
         // behind. A peer that was briefly cut off would otherwise never learn of them.
         let arrivals: Vec<u64> = senders.iter().map(|sender| sender.recency).collect();
-        let Some(cutoff) = highest_after_skipping(arrivals, self.step()) else { return };
-        let (origins, mut last) = (&mut self.store.origins, None);
-        // The ranges of `last` still count, because it is listed again below.
-        let mut last_ranges = 0;
+        let Some(cutoff) = highest_after_skipping(arrivals, self.step_size()) else { return };
+        let (origins, mut last_unlisted) = (&mut self.store.origins, None);
+        // The ranges of `last_unlisted` still count, because it is listed again below.
+        let mut last_unlisted_ranges = 0;
         let listed = senders.iter().filter(|sender| sender.listing != Listing::None);
         for sender in listed.filter(|sender| sender.recency <= cutoff) {
-            let before = origins.listed().ranges();
-            if before + last_ranges > target || sender.listing == Listing::Evicted {
+            let listed_ranges = origins.listed().ranges();
+            let is_above_target = listed_ranges + last_unlisted_ranges > target_ranges;
+            // A sender that an earlier batch left visible is unlisted in any case.
+            if is_above_target || sender.listing == Listing::Evicted {
                 origins.set_listing(sender.origin, Listing::None);
-                (last, last_ranges) = (Some(sender.origin), before - origins.listed().ranges());
+                (last_unlisted, last_unlisted_ranges) =
+                    (Some(sender.origin), listed_ranges - origins.listed().ranges());
             }
         }
-        if let Some(origin) = last {
+        if let Some(origin) = last_unlisted {
             origins.set_listing(origin, Listing::Evicted);
         }
     }
 
-    /// Forgets some of the oldest of `senders`. Returns whether there were any.
+    /// Forgets some of the oldest of `senders`, which are sorted by stamp. Returns whether any was
+    /// forgotten.
     fn forget_oldest(&mut self, fx: &mut Effects, senders: &[SenderInfo]) -> bool {
         // Two more than the step, because two of the chosen senders stay known; see below.
-        let count = self.step() + 2;
+        let count = self.step_size() + 2;
         // The highest incarnations are forgotten last. Incarnations come from the wall clock, and
-        // the horizon (`store::horizon`) covers the whole range of forgotten ones. One from a clock
-        // that was ahead would extend it over all senders that start before that time.
+        // the horizon (`store::horizon`) covers the whole range of forgotten ones. Forgetting an
+        // incarnation from a clock that was ahead would extend the horizon over all senders that
+        // start before that future time.
         let incarnations: Vec<_> = senders.iter().map(|it| it.origin.incarnation).collect();
-        let Some(cutoff) = highest_after_skipping(incarnations, self.step()) else { return false };
+        let Some(cutoff) = highest_after_skipping(incarnations, self.step_size()) else {
+            return false;
+        };
         let low = senders.iter().filter(|sender| sender.origin.incarnation <= cutoff);
         let high = senders.iter().filter(|sender| sender.origin.incarnation > cutoff);
         let finished = low.chain(high).filter(|sender| self.is_finished(fx, sender.origin));
-        // Eviction is in arrival order, so one old message that arrived late would take all others
-        // with it. So take twice as many candidates as needed, and choose those that arrived first.
-        // Senders that were only refused again go before all, or a peer that offers many forgotten
-        // ones would displace those that this node still lists.
+        // A sender's messages are evicted before it is forgotten, and eviction is in arrival order.
+        // Choosing a sender whose old message arrived late would therefore evict all other messages
+        // too. So take twice as many candidates as needed, and choose those that arrived first.
+        //
+        // Senders that the horizon already covers, and that are known only because their messages
+        // were refused again, are chosen before all others. Otherwise a peer that offers many
+        // forgotten senders would displace the senders that this node still lists.
         let mut oldest: Vec<SenderInfo> = finished.take(2 * count - 2).copied().collect();
         oldest.sort_by_cached_key(|it| (!self.store.is_covered_by_horizon(it), it.recency));
         oldest.truncate(count);
@@ -117,15 +134,16 @@ impl Broadcast {
         }
         self.store.expire_senders(&oldest);
         self.flow.evict(fx, &mut self.store, &mut self.links);
-        // Two senders stay known, so that readers that missed the batch get a gap. A slow
-        // subscription to this node has not read the sender that arrived last. A cursor from
-        // another node has not read the sender with the highest stamp.
+        // Two senders stay known, so that readers that missed the batch get a gap. The first is the
+        // sender that arrived last, which a slow subscription to this node has not read. The second
+        // is the sender with the highest stamp, which a cursor from another node has not read.
         oldest.pop();
         oldest.sort_unstable_by_key(|sender| (sender.stamp, sender.origin));
         oldest.pop();
         let gaps = &mut self.delivery.get_or_insert_default().gaps;
-        // One datagram can bring more refused senders than a step forgets, so no subscription may
-        // have read their gaps yet. Check this first, because forgetting moves the horizon.
+        // One datagram can bring more refused senders than a step forgets, so a refused sender may
+        // be forgotten before any subscription has read its gap. Gap detection keeps that gap. This
+        // loop comes before the store forgets the senders, because forgetting moves the horizon.
         for sender in &oldest {
             gaps.forget(sender.origin);
             if sender.listing == Listing::None

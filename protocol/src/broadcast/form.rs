@@ -2,6 +2,9 @@
 //!
 //! The *annotation* holds a copy's topic, clock lead and age; see `datagram::annotation`. Peers of
 //! release 577b404 (0.1.0) support neither annotations nor chunks.
+//!
+//! A *manifest* is the length and hash of a payload, which the receiver then fetches in *chunks*
+//! that each fit one packet. A peer's *features* are the protocol extensions that it supports.
 
 use std::borrow::Cow;
 
@@ -35,10 +38,15 @@ impl Form {
         Self::unchunked_if(fx, to, rumor, fx.pushes_payloads)
     }
 
-    /// Like [`Form::unchunked`]. With `pushes`, a payload of up to [`WHOLE_BYTES_MAX`] is sent
-    /// whole even if it exceeds one packet.
-    fn unchunked_if(fx: &Effects, to: NodeId, rumor: &Rumor<'_>, pushes: bool) -> Option<Self> {
-        let is_pushed = pushes && rumor.payload.len() <= WHOLE_BYTES_MAX;
+    /// Like [`Form::unchunked`]. With `pushes_payloads`, a payload of up to [`WHOLE_BYTES_MAX`] is
+    /// sent whole even if it exceeds one packet.
+    fn unchunked_if(
+        fx: &Effects,
+        to: NodeId,
+        rumor: &Rumor<'_>,
+        pushes_payloads: bool,
+    ) -> Option<Self> {
+        let is_pushed = pushes_payloads && rumor.payload.len() <= WHOLE_BYTES_MAX;
         if !is_pushed && fx.needs_chunks(to, rumor) {
             return None;
         }
@@ -50,7 +58,8 @@ impl Form {
     }
 
     /// Returns the form for a peer that lacks the payload, or `None` until its features are known.
-    /// A repair is never pushed, because the path may drop IP fragments.
+    /// A repair that exceeds one packet is not sent whole to a peer that supports chunks, because
+    /// the path may drop IP fragments.
     pub(super) fn for_channel(
         fx: &Effects,
         channel: &mut Channel,
@@ -86,12 +95,12 @@ pub(super) fn withheld_from<'a>(
     store: &'a Store,
     node: NodeId,
 ) -> Option<Cow<'a, IdSet>> {
-    let too_new =
+    let incompatible =
         store.legacy_incompatible().filter(|_| fx.sessions.supports(node, CHUNKS) == Some(false));
     if fx.is_relaying {
-        return too_new.map(Cow::Borrowed);
+        return incompatible.map(Cow::Borrowed);
     }
-    let mut withheld = too_new.cloned().unwrap_or_default();
+    let mut withheld = incompatible.cloned().unwrap_or_default();
     for range in store.held().iter().filter(|range| !fx.may_forward(range.first_id())) {
         withheld.insert_range(range.origin, range.first, range.first + range.more);
     }

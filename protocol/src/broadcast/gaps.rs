@@ -1,9 +1,13 @@
 //! Gap detection: decides when a missing message is no longer waited for.
 //!
-//! Senders number their messages from 1, so any id shows that all lower ones exist. A missing one
-//! that no peer offers within the timeout is given up and reported. It stays unknown to the store,
-//! so the node still accepts and relays it if it turns up, unless [`Gaps::close_old_holes`] needs
-//! its id range.
+//! Senders number their messages from 1, so any id shows that all lower ones exist. A missing
+//! message that no peer offers within the timeout is given up and reported. It stays unknown to the
+//! store, so the node still accepts and relays it if it turns up, unless [`Gaps::close_old_holes`]
+//! needs its id range.
+//!
+//! Each sender with missing messages has one timer. A *hole* is a range of unknown ids below a
+//! known id of the same sender. Each hole splits the sender's known ids, and so costs one of the
+//! store's limited id ranges.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -19,8 +23,8 @@ const TIMEOUTS_MAX: u8 = 60;
 /// The maximum number of gap reports queued for the driver. Older ones are dropped but counted.
 const REPORTS_MAX: usize = 1_024;
 /// The minimum capacity for awaited senders, however low the node's own limit is. A peer with the
-/// default limit can list this many at once. None may be dropped, because the peer does not list
-/// them again once anti-entropy has agreed on the difference.
+/// default limit can list this many at once. None of them may be dropped, because the peer does not
+/// list them again once anti-entropy has agreed on the difference.
 const AWAITED_ROOM_MIN: usize = 100_000;
 /// The pause after a search of a full table that found few senders to drop.
 const SEARCH_PAUSE: Duration = Duration::from_millis(500);
@@ -31,13 +35,14 @@ const HOLE_AGE_MIN: Duration = Duration::from_secs(10);
 #[derive(Debug, Default)]
 pub(crate) struct Gaps {
     senders: BTreeMap<Origin, Missing>,
-    /// The start of the running timer of each sender whose missing messages are still awaited. The
-    /// timeout varies with the RTT, so the current one applies to them all.
+    /// The start of the running timer of each sender whose missing messages are still awaited.
+    /// Start times are stored instead of deadlines, because the timeout varies with the RTT and its
+    /// current value applies to all timers.
     timers: BTreeSet<(Monotonic, Origin)>,
     /// [`Gaps::drop_oldest`] does not scan the table before this time.
-    search_from: Monotonic,
+    next_search: Monotonic,
     /// [`Gaps::close_old_holes`] does nothing before this time.
-    close_from: Monotonic,
+    next_close: Monotonic,
     /// The last sender that did not fit in the table; see [`Gaps::give_up_at_once`].
     overflow: Option<Origin>,
     pub(crate) reports: VecDeque<Gap>,
@@ -58,9 +63,9 @@ struct Missing {
     /// The value of `given_up` at the last run of [`Gaps::close_old_holes`].
     closable: u64,
     /// The running timer covers messages up to this number; 0 without a timer.
-    timed: u64,
+    timed_up_to: u64,
     /// The lowest missing number at the last timeout, and how many timeouts it has outlasted.
-    first: u64,
+    first_missing: u64,
     timeouts: u8,
     /// The start of the running timer, or else of the last one.
     started: Monotonic,
@@ -84,7 +89,7 @@ impl Gaps {
     /// Records that `id` exists, and starts a wait for missing ids up to `id`.
     ///
     /// Once the table has `senders_max` entries, a new sender displaces those whose gaps have all
-    /// been reported. The senders in `store` always have room, because it has its own limit.
+    /// been reported. The senders in `store` always have room, because the store has its own limit.
     pub(super) fn expect(
         &mut self,
         store: &Store,
@@ -103,8 +108,8 @@ impl Gaps {
         }
         let sender = self.senders.entry(id.origin).or_default();
         sender.highest = sender.highest.max(id.sequence);
-        if sender.timed == 0 && sender.highest > sender.given_up {
-            (sender.timed, sender.started) = (sender.highest, now);
+        if sender.timed_up_to == 0 && sender.highest > sender.given_up {
+            (sender.timed_up_to, sender.started) = (sender.highest, now);
             self.timers.insert((now, id.origin));
         }
     }
@@ -112,6 +117,7 @@ impl Gaps {
     /// Immediately reports the ids up to `id` as a gap, for a sender that does not fit in the
     /// table. The last such sender stays in the table, so that subscriptions get a gap too.
     fn give_up_at_once(&mut self, store: &Store, id: MessageId) {
+        // Remove the previous overflow sender, after reporting what was still awaited of it.
         let previous = self.overflow.replace(id.origin);
         if let Some(origin) = previous.filter(|it| store.origins.listing(*it).is_none()) {
             let (given_up, highest) = (self.given_up(origin), self.highest(origin));
@@ -128,11 +134,11 @@ impl Gaps {
     /// Drops up to a tenth of the senders, oldest first. Only those qualify that are unknown to the
     /// store and whose gaps have all been reported. Returns whether any was dropped.
     fn drop_oldest(&mut self, store: &Store, now: Monotonic) -> bool {
-        if now < self.search_from {
+        if now < self.next_search {
             return false;
         }
         let finished = self.senders.iter().filter(|(origin, sender)| {
-            sender.timed == 0
+            sender.timed_up_to == 0
                 && store.origins.listing(**origin).is_none()
                 && self.overflow != Some(**origin)
         });
@@ -141,14 +147,15 @@ impl Gaps {
         oldest.sort_unstable();
         let count = self.senders.len().div_ceil(10);
         if oldest.len() < count {
-            self.search_from = now + SEARCH_PAUSE;
+            self.next_search = now + SEARCH_PAUSE;
         }
         oldest.iter().take(count).for_each(|(_, origin)| self.forget(*origin));
         !oldest.is_empty()
     }
 
     /// Keeps the refused messages of a sender as a gap for subscriptions, although the store is
-    /// about to forget it. Does nothing if the table is full of senders that cannot be dropped.
+    /// about to forget the sender. Does nothing if the table is full of senders that cannot be
+    /// dropped.
     pub(super) fn keep_refused(
         &mut self,
         store: &Store,
@@ -180,7 +187,7 @@ impl Gaps {
         self.timers.iter().any(|(_, origin)| self.awaits(store, *origin))
     }
 
-    /// Counts a message as late if it had been given up.
+    /// Counts those of the newly stored `ids` that had been given up, and so arrived late.
     pub(super) fn on_stored(&mut self, ids: IdRange) {
         // `ids` holds `more + 1` messages. Those up to `given_up` are late.
         let more_late = self.given_up(ids.origin).checked_sub(ids.first);
@@ -235,29 +242,30 @@ impl Gaps {
         {
             let Some(mut sender) = self.senders.remove(&origin) else { continue };
             // Count the timeouts for which the same message has been the first one missing.
-            let missing = || unknown(store, origin, sender.given_up, sender.timed);
+            let missing = || unknown(store, origin, sender.given_up, sender.timed_up_to);
             let first = missing().next().map_or(0, |range| range.first);
-            sender.timeouts = if first == sender.first { sender.timeouts + 1 } else { 1 };
-            sender.first = first;
+            sender.timeouts = if first == sender.first_missing { sender.timeouts + 1 } else { 1 };
+            sender.first_missing = first;
             // Give up on the messages below the first one that may still arrive.
-            let awaited =
+            let still_awaited =
                 missing().find_map(&first_awaited).filter(|_| sender.timeouts < TIMEOUTS_MAX);
-            let last = awaited.map_or(sender.timed, |awaited| awaited - 1);
-            for range in unknown(store, origin, sender.given_up, last) {
+            let give_up_to = still_awaited.map_or(sender.timed_up_to, |sequence| sequence - 1);
+            for range in unknown(store, origin, sender.given_up, give_up_to) {
                 sender.given_up = range.first + range.more;
                 self.report(Gap::new(origin, range.first, sender.given_up));
                 with_gap.push(origin);
             }
             // Restart the timer if any are left. Otherwise remember only what was given up.
             if unknown(store, origin, sender.given_up, sender.highest).next().is_some() {
-                (sender.timed, sender.started) = (sender.highest, now);
+                (sender.timed_up_to, sender.started) = (sender.highest, now);
                 self.timers.insert((now, origin));
             } else {
-                (sender.highest, sender.timed) = (sender.given_up, 0);
+                (sender.highest, sender.timed_up_to) = (sender.given_up, 0);
             }
-            if awaited.is_none() {
+            if still_awaited.is_none() {
                 sender.timeouts = 0;
             }
+            // A sender with nothing missing and nothing given up needs no entry.
             if sender.highest > 0 {
                 self.senders.insert(origin, sender);
             }
@@ -266,8 +274,9 @@ impl Gaps {
     }
 
     /// Frees id ranges once holes take half of them, by marking the older half of each sender's
-    /// given-up holes as known. Each version of a value that is fetched between evicted messages
-    /// leaves a hole, and its sender may never be forgotten.
+    /// given-up holes as known. Retained values make this necessary: each version that is fetched
+    /// between evicted messages leaves a hole, and the sender of a value may never be forgotten,
+    /// which would free its ranges.
     ///
     /// Only holes that were already given up at the previous run count, so each is at least
     /// [`HOLE_AGE_MIN`] old. The checksum stays the same, so agreed differences remain valid.
@@ -278,21 +287,26 @@ impl Gaps {
         ranges_max: usize,
         first_awaited: impl Fn(IdRange) -> Option<u64>,
     ) {
-        if now < self.close_from || !store.has_values() {
+        if now < self.next_close || !store.has_values() {
             return;
         }
-        self.close_from = now + HOLE_AGE_MIN;
+        self.next_close = now + HOLE_AGE_MIN;
+        // A sender without holes has one range, so each further range follows a hole.
         let holes = store.known().ranges().saturating_sub(store.origins.len());
         for (&origin, sender) in &mut self.senders {
             let closable = std::mem::replace(&mut sender.closable, sender.given_up);
             if holes <= ranges_max / 2 {
                 continue;
             }
-            let all = IdRange { origin, first: 1, more: closable.min(u64::MAX - 1) };
-            let end = first_awaited(all).unwrap_or(u64::MAX);
-            let ranges = store.known().common_with(all).take_while(|range| range.first < end);
+            let closable_ids = IdRange { origin, first: 1, more: closable.min(u64::MAX - 1) };
+            let awaited_from = first_awaited(closable_ids).unwrap_or(u64::MAX);
+            let ranges = store
+                .known()
+                .common_with(closable_ids)
+                .take_while(|range| range.first < awaited_from);
             let ranges: Vec<IdRange> = ranges.collect();
             if ranges.len() > 1 {
+                // Join the first half of the known ranges into one.
                 let last = ranges[ranges.len() / 2].first;
                 store.origins.insert_known_range(ranges[0].first_id(), last);
             }

@@ -2,13 +2,17 @@
 //!
 //! The node probes its neighbours for the messages that they are not known to have, and serves
 //! their requests as usual. It also tells them that it is stopping. A neighbour that keeps running
-//! answers with the messages that it [keeps](Verdict::Kept), and is responsible for them from then
-//! on. A message may be lost if
+//! answers with the messages that it [keeps](Verdict::Kept), and is their *keeper*: it is
+//! responsible for them from then on. A message may be lost if
 //!
 //! - a neighbour, or a peer that has been declared dead, may lack it, and no neighbour keeps it; or
 //! - it originated here, and no peer has stored it.
 //!
 //! A message that every peer already has needs no keeper, so a whole network can stop at once.
+//!
+//! The messages to hand over are called *covered*. A *lost* peer is a former neighbour that was
+//! declared dead. A *receipt* is the frame with which a peer says that it is stopping, or that it
+//! keeps or refuses messages.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -28,10 +32,10 @@ use crate::time::Monotonic;
 
 /// The most ranges in one probe, and the most that one answer adds to a set.
 const RANGES_MAX: usize = 1_024;
-/// How long a node whose messages no neighbour keeps waits for a joining link: the longer of this
-/// time and this many round trips. The link may replace a neighbour that has left, and lead to a
-/// node that lacks messages. It may also lead to a node that has just stopped, so its silence is no
-/// failure.
+/// If no neighbour keeps its messages, a stopping node waits for a link that is still joining. It
+/// waits for the longer of this time and this many round trips. The link may replace a neighbour
+/// that has left, and lead to a node that lacks messages. But it may also lead to a node that has
+/// just stopped, so the handover does not fail if the link stays silent.
 const JOINING_WAIT_MIN: Duration = Duration::from_millis(500);
 const JOINING_ROUND_TRIPS: u32 = 8;
 
@@ -64,14 +68,15 @@ impl Evidence {
 #[derive(Debug, Default)]
 struct Peer {
     link: LinkId,
-    /// The messages that it does not need: it has stored or refused them, or cannot receive them.
+    /// The messages that the peer does not need: it has stored or refused them, or cannot receive
+    /// them.
     known: IdSet,
-    /// The messages that it has refused or evicted, or cannot receive.
+    /// The messages that the peer has refused or evicted, or cannot receive.
     refused: IdSet,
-    /// The messages that it has taken responsibility for.
+    /// The messages that the peer has taken responsibility for.
     kept: IdSet,
     is_stopping: bool,
-    /// Whether it was a neighbour, went silent, and has not been alive since.
+    /// Whether the peer was a neighbour, went silent, and has not been alive since.
     is_lost: bool,
 }
 
@@ -92,9 +97,10 @@ pub(super) struct Handover {
     joining_since: Monotonic,
     /// When to probe next; `None` once the node has left.
     probe_at: Option<Monotonic>,
+    /// The time between probes, which doubles.
     interval: Duration,
     /// The total number of ranges in the peers' answers as of the last probe.
-    answered: usize,
+    answered_ranges: usize,
 }
 
 impl Handover {
@@ -111,7 +117,7 @@ impl Handover {
             joining_since: fx.now,
             probe_at: Some(fx.now),
             interval: PROBE_INTERVAL_MIN,
-            answered: 0,
+            answered_ranges: 0,
         }
     }
 
@@ -123,6 +129,8 @@ impl Handover {
 
     /// Handles a link that is new or has changed its state.
     pub(super) fn on_link(&mut self, now: Monotonic, link: Link) {
+        // What is known about a peer is discarded if it was lost and is alive again, or if it has a
+        // new link.
         let is_replaced = |peer: &Peer| match peer.is_lost {
             true => link.state == LinkState::Alive,
             false => peer.link != link.id,
@@ -137,7 +145,8 @@ impl Handover {
         self.interval = PROBE_INTERVAL_MIN;
     }
 
-    /// Handles the end of a link. Only a peer that is lost remains this node's concern.
+    /// Handles the end of a link. A lost peer stays in `peers`, because it may lack messages. Any
+    /// other peer is removed.
     pub(super) fn on_link_down(&mut self, node: NodeId, is_lost: bool) {
         if let Some(peer) = self.peers.get_mut(&node) {
             peer.is_lost |= is_lost;
@@ -200,12 +209,12 @@ impl Handover {
         }
         // A probe holds at most `RANGES_MAX` ranges, so a store with many senders needs many
         // probes. Do not back off while the answers keep adding many ranges.
-        let answered: usize =
+        let answered_ranges: usize =
             self.peers.values().map(|peer| peer.known.ranges() + peer.kept.ranges()).sum();
-        if answered >= self.answered + RANGES_MAX / 2 {
+        if answered_ranges >= self.answered_ranges + RANGES_MAX / 2 {
             self.interval = PROBE_INTERVAL_MIN;
         }
-        self.answered = answered;
+        self.answered_ranges = answered_ranges;
         let mut interval = self.interval;
         for node in links.alive().map(|link| link.node) {
             interval = interval.max(fx.sessions.likely_rtt(node).smoothed().unwrap_or_default());
@@ -217,6 +226,7 @@ impl Handover {
 
     /// Asks one neighbour to keep the messages, and probes it for those that it may lack.
     fn probe(&mut self, fx: &mut Effects, store: &Store, node: NodeId) {
+        // Messages that cannot be sent to this peer count as refused.
         let withheld = withheld_from(fx, store, node).unwrap_or_default();
         let Some(peer) = self.peers.get_mut(&node) else { return };
         peer.known.extend(withheld.ids().iter());
@@ -225,17 +235,18 @@ impl Handover {
         let unkept = without(without(self.covered(store), &peer.kept), &peer.refused);
         let unkept: Vec<IdRange> = unkept.take(RANGES_MAX).collect();
         let own = without(self.unshared(store), &peer.refused);
-        let mut asked: IdSet = own.chain(self.lacking(store, node)).take(RANGES_MAX).collect();
+        let mut probed_ids: IdSet = own.chain(self.lacking(store, node)).take(RANGES_MAX).collect();
         match fx.sessions.supports(node, RECEIPTS) {
             _ if unkept.is_empty() => {}
             Some(true) => fx.send_receipt(node, Verdict::Stopping, unkept),
-            Some(false) => asked.extend(unkept),
+            // A peer without receipts is probed instead; see `on_got`.
+            Some(false) => probed_ids.extend(unkept),
             None => fx.send(node, &fx.capability_probe()),
         }
-        if !asked.is_empty() {
+        if !probed_ids.is_empty() {
             fx.counters.haves_sent += 1;
             fx.send_timestamp(node);
-            fx.send_ids(node, Frame::Have, asked.ids().iter().collect());
+            fx.send_ids(node, Frame::Have, probed_ids.ids().iter().collect());
         }
     }
 
@@ -269,21 +280,22 @@ impl Handover {
         let kept = self.kept(links);
         let is_relevant = move |(node, peer): &(&NodeId, &Peer)| match peer.is_lost {
             true => is_still_lost(state_of(**node)),
-            // Nothing is retained for a neighbour that does not hear this node, but it counts for as
-            // long as it is listed as alive.
+            // Flow control retains nothing for a neighbour that does not hear this node. Such a
+            // neighbour still counts here for as long as membership lists it as alive.
             false => {
                 links.to(**node).is_some_and(LinkRecord::is_retained_for)
                     || state_of(**node) == Some(PeerState::Alive)
             }
         };
-        let lacking = self.peers.iter().filter(is_relevant);
-        let lacking = lacking.flat_map(move |(node, _)| self.lacking(store, *node));
+        let relevant_peers = self.peers.iter().filter(is_relevant);
+        let lacking = relevant_peers.flat_map(move |(node, _)| self.lacking(store, *node));
         let unkept = lacking.flat_map(move |it| kept.ids().missing_in(it).collect::<Vec<_>>());
         self.unshared(store).chain(unkept)
     }
 
-    /// Returns the messages to hand over that are still on offer. Those of unlisted senders count
-    /// as evicted: a peer may have forgotten them, and would report them as a gap.
+    /// Returns the messages to hand over that are still on offer. Those of unlisted senders (see
+    /// `forgetting`) count as evicted: a peer may have forgotten them, and would report them as a
+    /// gap.
     fn covered<'a>(&'a self, store: &'a Store) -> impl Iterator<Item = IdRange> {
         self.covered.ids().iter().flat_map(|range| store.origins.offered().common_with(range))
     }
@@ -308,9 +320,9 @@ impl Handover {
 
 /// Returns whether a neighbour that was once lost is still treated as dead in this state.
 ///
-/// Only a peer that left, or is alive behind a cut link, is cleared. A joining or suspected one may
-/// be a dead peer that an isolated node tries to rejoin, and a live one stays lost until its new
-/// link is confirmed.
+/// The peer stops counting as lost only if it has left, is alive behind a cut link, or is unknown
+/// to membership. A joining or suspected peer may be a dead one that this node tries to rejoin
+/// because it is isolated. A live peer stays lost until its new link is confirmed.
 fn is_still_lost(state: Option<PeerState>) -> bool {
     state.is_some_and(|state| !matches!(state, PeerState::Cut | PeerState::Removed))
 }

@@ -6,7 +6,7 @@ use super::store::Slot;
 use crate::time::Monotonic;
 
 /// For this long after the first comparison with a peer, the messages that anti-entropy finds count
-/// as history, and subscriptions wait for it.
+/// as history, and subscriptions wait until they have arrived.
 const STARTUP: Duration = Duration::from_secs(5);
 
 /// The messages that were sent before this node started, or while it was down.

@@ -2,6 +2,9 @@
 //!
 //! Ordinary acknowledgements may be implicit or late, and a repair gets none. So the neighbours
 //! are probed until they answer.
+//!
+//! A message is *watched* while the driver, the code that runs the node, waits for its
+//! confirmation. A *holder* is another node that is known to store the message.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -47,7 +50,7 @@ pub(super) fn unshared(store: &Store) -> impl Iterator<Item = MessageId> {
 }
 
 impl Receipts {
-    /// Watches a message until `wanted` other nodes hold it, and returns how many are known to.
+    /// Watches a message until `wanted` other nodes hold it. Returns the number of holders so far.
     pub(super) fn watch(
         &mut self,
         fx: &Effects,
@@ -84,7 +87,8 @@ impl Receipts {
             let Some(sequence) = range.last() else { continue };
             let last = MessageId { origin: range.origin, sequence };
             for (id, watch) in self.watched.range_mut(range.first_id()..=last) {
-                // An earlier release also acknowledges a message that it refuses as too large.
+                // A peer without receipts also acknowledges a message that it refuses as too large,
+                // so its acknowledgement proves only that it stores a short message.
                 let is_short =
                     store.get(*id).is_some_and(|it| it.payload().len() <= WHOLE_BYTES_MAX);
                 if (acks_only_stored || is_short) && watch.holders.len() < watch.wanted {

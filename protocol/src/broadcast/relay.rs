@@ -2,6 +2,11 @@
 //!
 //! In a flood, no timer or round delays this path. Recovery's bookkeeping happens after the copies
 //! are in the outbox. Each step handles a [`run`] of messages, which is often only one.
+//!
+//! A message's *relay limit* (`relays`) is the most copies that a flood sends on one link. A *bare*
+//! copy has no payload. A node that is *catching up* is fetching many old messages, and does not
+//! relay them. The *horizon* summarises the senders that the store has forgotten; see
+//! `store::horizon`.
 
 use std::mem::take;
 use std::ops::Range;
@@ -37,8 +42,9 @@ const WATCHED_AFTER_REPAIR: u8 = 16;
 /// Duplicates form a run only if their messages have used at most this many links. Comparing more
 /// would make a hub quadratic.
 const COMPARED_LINKS_MAX: usize = 32;
-/// The send window is checked once per run, so a run of this node's own messages takes at most this
-/// fraction of the retained bytes. That is the size of the smallest window.
+/// A run of this node's own messages takes at most 1/1,024 of the retained bytes, which is the size
+/// of the smallest send window. The limit is needed because the window is checked only once per
+/// run.
 const OWN_RUN_DIVISOR: u64 = 1_024;
 
 /// Sends the copies in the outbox immediately.
@@ -64,8 +70,8 @@ impl Broadcast {
             / (OWN_RUN_DIVISOR * store::in_flight_bytes(FRAME_BYTES_MAX));
         let mut run = Run::new();
         run.push(first);
-        for (n, payload) in (1..own_run_max.min(RUN_MAX as u64)).zip(more) {
-            let id = MessageId { sequence: id.sequence + n, ..id };
+        for (offset, payload) in (1..own_run_max.min(RUN_MAX as u64)).zip(more) {
+            let id = MessageId { sequence: id.sequence + offset, ..id };
             let next = Rumor { id, payload, ..first };
             if !self.extends_run(fx, &run[run.len() - 1], &next) {
                 break;
@@ -98,7 +104,7 @@ impl Broadcast {
         self.strategy.takes_runs && run::continues(last, next, &fx.config.limits)
     }
 
-    /// Cuts a run off before its first known id. The run must begin with an unknown one.
+    /// Returns the part of a run before its first known id. The run must begin with an unknown id.
     fn new_prefix<'r, 'a>(&self, run: &'r [Rumor<'a>]) -> &'r [Rumor<'a>] {
         let [first, _, ..] = run else { return run };
         let known = self.store.known().common_with(run::ids(run)).next();
@@ -120,8 +126,9 @@ impl Broadcast {
     /// Handles the copies that a peer has sent one after the other.
     pub(crate) fn on_rumors(&mut self, fx: &mut Effects, from: Sender, mut rumors: &[Rumor<'_>]) {
         while !rumors.is_empty() {
-            let alike = rumors.windows(2).take_while(|two| self.extends_run(fx, &two[0], &two[1]));
-            let (mut run, later) = rumors.split_at(1 + alike.count());
+            let continuing =
+                rumors.windows(2).take_while(|pair| self.extends_run(fx, &pair[0], &pair[1]));
+            let (mut run, later) = rumors.split_at(1 + continuing.count());
             while !run.is_empty() {
                 let handled = self.on_run(fx, from, run, None);
                 run = &run[handled..];
@@ -160,12 +167,15 @@ impl Broadcast {
         let rumor = &run[0];
         self.links.note_link_id(from.link);
         let link = self.links.counting_link(from);
-        // Copies between non-neighbours are not acknowledged.
+        // The sender awaits an acknowledgement only over a real link. `link` differs from
+        // `from.link` if copies are counted under virtual links, between non-neighbours.
         let is_awaited = fx.config.spreading.repair && link == from.link;
-        // A copy that goes back acknowledges this one, unless it has to wait in a queue.
+        // Normally the copy that this node relays back to the sender serves as the acknowledgement.
+        // An explicit one is needed if no copy goes back, or if it has to wait in a queue.
         let is_explicit = !self.recovery.acks.are_implicit
             || !fx.is_relaying
             || self.transport.has_backlog(from.node);
+        // A bare copy of an unknown message is not acknowledged, because the payload is missing.
         let has_payload = || !rumor.payload.is_empty() || self.store.knows(rumor.id);
         let needs_ack = is_awaited && is_explicit && has_payload();
         let count = match self.store.find(rumor.id) {
@@ -209,16 +219,17 @@ impl Broadcast {
         if rumor.repaired {
             self.links.watched = self.links.watched.max(WATCHED_AFTER_REPAIR);
         }
-        // Complete the request for it, if there was one.
-        let (catching_up, asked) =
+        // If repair had requested the message, complete that request.
+        let (catching_up, requested_from) =
             self.recovery.repair.on_message(fx, &self.store, &self.links, from, rumor);
         self.cancel_download(rumor.id);
         if self.may_keep(fx, from, rumor, rumor.payload.len()) && !self.refuse_if_expired(fx, rumor)
         {
-            // The next messages pass the other checks too: they extend the same range of ids, are
-            // small, and state the same age.
+            // Only the first message went through `may_keep` and `refuse_if_expired`. The next ones
+            // need just the checks below, because they extend the same range of ids, are small, and
+            // state the same age.
             let continues_run = |next: &&Rumor<'_>| {
-                asked.is_none()
+                requested_from.is_none()
                     && !next.repaired
                     && !self.recovery.repair.wanted.contains_key(&next.id)
                     && !self.store.is_behind_horizon(next.id.origin, next.stamp())
@@ -236,8 +247,8 @@ impl Broadcast {
             self.deliver(fx, from.node, &run[..count], catching_up);
         }
         // Request more only once the message is stored, or it might be requested again.
-        if let Some(asked) = asked {
-            self.recovery.repair.request(fx, &self.store, &self.links, asked);
+        if let Some(requested_from) = requested_from {
+            self.recovery.repair.request(fx, &self.store, &self.links, requested_from);
         }
         count
     }
@@ -253,7 +264,8 @@ impl Broadcast {
         self.expect_offered(fx, from, &[IdRange::one(id)]);
     }
 
-    /// Returns whether a new message is within the limits, and counts it if not.
+    /// Returns whether a new message with a payload of `bytes` may be stored. If not, counts the
+    /// reason, and records the message as refused or dropped.
     pub(super) fn may_keep(
         &mut self,
         fx: &mut Effects,
@@ -262,17 +274,20 @@ impl Broadcast {
         bytes: usize,
     ) -> bool {
         let limits = &fx.config.limits;
-        // A message that would become a value was never stored here, or its stamp would not win.
-        let is_old = self.store.is_behind_horizon(rumor.id.origin, rumor.stamp())
+        // A message from behind the horizon may have been delivered before. The exception is one
+        // that would become the retained value of its topic: had it been stored here before, its
+        // stamp would not exceed that of the current value.
+        let is_behind_horizon = self.store.is_behind_horizon(rumor.id.origin, rumor.stamp())
             && !self.store.is_new_value(rumor);
-        if is_old && fx.config.spreading.repair && self.links.get(from.link).is_some() {
-            // Answer now: by the peer's next probe, the id may be forgotten and requested again.
+        if is_behind_horizon && fx.config.spreading.repair && self.links.get(from.link).is_some() {
+            // Acknowledge the message now. By the time of the peer's next probe, this node may have
+            // forgotten the id again, and would request the message once more.
             self.recovery.acks.queue(from.node, rumor.id);
         }
         if self.store.would_exceed_range_limit(rumor.id, fx.me(), limits) {
             fx.counters.limit_ranges_refused += 1;
             self.expect_dropped(fx, rumor);
-            if !is_old {
+            if !is_behind_horizon {
                 self.recovery.repair.skip_everywhere(rumor.id, Obstacle::NoRange);
             }
             return false;
@@ -283,7 +298,7 @@ impl Broadcast {
             self.refuse(fx, rumor);
             return false;
         }
-        if is_old {
+        if is_behind_horizon {
             // Its sender may have been forgotten, so the message may have been delivered already.
             fx.counters.messages_behind_horizon += 1;
             self.refuse(fx, rumor);
@@ -321,9 +336,9 @@ impl Broadcast {
         stats: &SendStats,
     ) {
         let (received_at, arrived, newest_link) = (fx.wall, fx.now, self.links.newest);
-        let slots = self.store.insert_run(run.iter().enumerate().map(|(at, rumor)| {
-            let copies = if at + 1 < run.len() { copies.clone() } else { take(&mut copies) };
-            let sent = SentCopies { copies, sent: stats.sent, bytes: stats.bytes[at] };
+        let slots = self.store.insert_run(run.iter().enumerate().map(|(index, rumor)| {
+            let copies = if index + 1 < run.len() { copies.clone() } else { take(&mut copies) };
+            let sent = SentCopies { copies, sent: stats.sent, bytes: stats.bytes[index] };
             (Arrival { rumor: *rumor, received_at, arrived, newest_link }, sent)
         }));
         if let Some(pool) = &mut fx.payloads {
@@ -338,7 +353,9 @@ impl Broadcast {
         self.recovery.on_stored(fx, &mut self.store, &mut self.links, &mut self.flow, slots);
     }
 
-    /// Relays the start of a run of new messages, before they are stored.
+    /// Relays the start of a run of new messages, before they are stored. `from` is `None` for this
+    /// node's own messages. Returns the per-link state for their records, and the statistics, which
+    /// also say how many messages were handled.
     fn relay_first(
         &mut self,
         fx: &mut Effects,
@@ -367,8 +384,8 @@ impl Broadcast {
         }
         output.remove_repeats();
         let components = Components { links, transport, signals, acks: &mut recovery.acks };
-        let acts = output.subject.iter().copied();
-        let stats = Copier::execute(fx, run, components, acts, &mut copies, |_| ());
+        let actions = output.subject.iter().copied();
+        let stats = Copier::execute(fx, run, components, actions, &mut copies, |_| ());
         if !output.is_only_about_subject() {
             self.execute(fx, Cause::Initiative, &mut output);
         }
@@ -376,7 +393,7 @@ impl Broadcast {
     }
 
     /// Records the duplicates at the start of a run, and relays them if the strategy decides to.
-    /// The first is of the message in `slot`. Returns how many it has handled.
+    /// The first duplicate belongs to the message in `slot`. Returns how many it has handled.
     fn on_duplicates(
         &mut self,
         fx: &mut Effects,
@@ -389,11 +406,14 @@ impl Broadcast {
         // Use the relay limit of the first copy, because a duplicate may claim another.
         let (sent_on_link, received) =
             record.copies.get(from).map_or((0, 0), |copies| (copies.sent, copies.received));
-        let (within_limit, is_full) = (received < record.relays, sent_on_link >= record.relays);
-        // Links created after the message arrived get it only by repair. `NONE` means that all
-        // links are exhausted, which is certain only in a flood; see below.
-        let is_unknown = record.newest_link == LinkId::NONE && !recovery.acks.are_implicit;
-        let newest = if is_unknown { links.newest } else { record.newest_link };
+        let (within_limit, is_link_full) =
+            (received < record.relays, sent_on_link >= record.relays);
+        // Links created after the message arrived get it only by repair. A `newest_link` of `NONE`
+        // means that every link has reached the relay limit (see `is_exhausted` below). That is
+        // certain only in a flood, so any other strategy may use all current links.
+        let is_newest_link_unknown =
+            record.newest_link == LinkId::NONE && !recovery.acks.are_implicit;
+        let newest = if is_newest_link_unknown { links.newest } else { record.newest_link };
         let content = (record.id, record.payload().len(), record.relays);
         let arrival = (rumor.hops, fx.now.since(record.arrived));
         let message = Message::new(content, arrival, &record.copies, (links, newest));
@@ -403,92 +423,100 @@ impl Broadcast {
         strategy.handlers.on_copy(cx, &message, from, kind);
         output.remove_repeats();
 
-        let is_acknowledged = record.awaits_ack_from(from);
+        let acknowledges_our_copy = record.awaits_ack_from(from);
         // A transfer's time, even for one chunk, does not predict the RTT of short messages.
         let is_short = record.payload().len() <= CHUNK_BYTES && !store.is_arriving(rumor.id);
         let is_timed = is_short && record.is_timing_sample(from, rumor.repaired);
-        let since = is_timed.then_some(record.arrived);
+        let timed_since = is_timed.then_some(record.arrived);
         let run = &run[..=followers_in_same_state(store, slot, run)];
 
-        // The state that all their records have afterwards.
+        // All records of the run have the same per-link state. Take it out of the first record,
+        // update it once, and write it back to every record below.
         let copies = store.update_at(slot, |record| {
             record.copies.on(from).on_received(record.relays);
             take(&mut record.copies)
         });
         let mut copies = copies.unwrap_or_default();
         // The links that get their first copy of these messages.
-        let mut first = SmallVec::<[LinkId; 4]>::new();
+        let mut first_links = SmallVec::<[LinkId; 4]>::new();
         let stats = if output.subject.is_empty() {
             SendStats::none(run.len())
         } else {
-            let mut whole = Run::new();
+            let mut with_payloads = Run::new();
             for (rumor, record) in run.iter().zip(store.messages.iter_from(slot)) {
                 // Take the payload from the first copy too, because this one may have none.
                 let Rumor { payload, sent_at, annotation, .. } = record.first_copy();
                 let next = Rumor { payload, sent_at, annotation, ..*rumor };
-                if whole.last().is_some_and(|last| !run::continues(last, &next, &fx.config.limits))
+                if with_payloads
+                    .last()
+                    .is_some_and(|last| !run::continues(last, &next, &fx.config.limits))
                 {
                     break;
                 }
-                whole.push(next);
+                with_payloads.push(next);
             }
             let components = Components { links, transport, signals, acks: &mut recovery.acks };
-            let acts = output.subject.iter().copied();
+            let actions = output.subject.iter().copied();
             // A first copy on a link is rare here, but happens if a catch-up suppressed the relay.
-            Copier::execute(fx, &whole, components, acts, &mut copies, |link| first.push(link))
+            Copier::execute(fx, &with_payloads, components, actions, &mut copies, |link| {
+                first_links.push(link)
+            })
         };
-        // In a flood, every link has now reached the relay limit, so later duplicates can skip the
-        // scan of links. That matters for a hub, which gets one from each neighbour.
-        let is_exhausted = within_limit && stats.sent == 0 && is_full;
+        // A flood relays a duplicate on every other link that is below the relay limit. If it sent
+        // nothing and the incoming link is full too, every link has reached the limit, so later
+        // duplicates can skip the scan of links. That matters for a hub, which gets a duplicate
+        // from each neighbour.
+        let is_exhausted = within_limit && stats.sent == 0 && is_link_full;
         let (count, paths_max, mut bytes) = (stats.messages(), fx.config.limits.paths_max, 0);
         // Go backwards, so that the first record can take `copies` once the others have cloned it.
-        for at in (0..count).rev() {
-            store.update_at(Slot(slot.0 + at as u64), |record| {
-                match at {
+        for index in (0..count).rev() {
+            store.update_at(Slot(slot.0 + index as u64), |record| {
+                match index {
                     0 => record.copies = take(&mut copies),
                     _ => record.copies.clone_from(&copies),
                 }
                 if is_exhausted {
                     record.newest_link = LinkId::NONE;
                 }
-                if !first.is_empty() {
+                if !first_links.is_empty() {
                     record.copied = fx.now;
                 }
                 record.copies_sent = record.copies_sent.saturating_add(stats.sent);
-                record.bytes_sent += stats.bytes[at];
-                let is_kept = record.on_duplicate(within_limit, rumor.hops, rumor.path, paths_max);
-                fx.counters.limit_paths_dropped += u64::from(!is_kept);
+                record.bytes_sent += stats.bytes[index];
+                let is_path_kept =
+                    record.on_duplicate(within_limit, rumor.hops, rumor.path, paths_max);
+                fx.counters.limit_paths_dropped += u64::from(!is_path_kept);
                 bytes += record.in_flight_bytes();
             });
         }
         // Only a flood returns copies without a delay of its own, so only it gives RTT samples.
-        if let Some(since) = since.filter(|_| self.recovery.acks.are_implicit) {
-            self.links.on_ack_rtt(from, fx.now, fx.now.since(since));
+        if let Some(timed_since) = timed_since.filter(|_| self.recovery.acks.are_implicit) {
+            self.links.on_ack_rtt(from, fx.now, fx.now.since(timed_since));
         }
-        if is_acknowledged {
+        if acknowledges_our_copy {
             self.recovery.probes.on_acked(&mut self.links, from, count as u32, bytes);
             // The copy of a large message may have arrived long before its payload was complete.
             if is_short {
                 self.links.on_progress(from, fx.now);
             }
         }
-        self.on_first_copies(fx, slot.0..slot.0 + count as u64, &mut first);
+        self.on_first_copies(fx, slot.0..slot.0 + count as u64, &mut first_links);
         if !output.is_only_about_subject() {
             self.execute(fx, Cause::Initiative, &mut output);
         }
         count
     }
 
-    /// Puts a stored run in flight on the links that have just taken their `first` copy of it.
+    /// Puts a stored run in flight on `first_links`, which have just taken their first copy of it.
     pub(super) fn on_first_copies(
         &mut self,
         fx: &Effects,
         slots: Range<u64>,
-        first: &mut [LinkId],
+        first_links: &mut [LinkId],
     ) {
-        if !first.is_empty() {
-            first.sort_unstable();
-            let is_first = |copies: &LinkCopies| first.binary_search(&copies.link).is_ok();
+        if !first_links.is_empty() {
+            first_links.sort_unstable();
+            let is_first = |copies: &LinkCopies| first_links.binary_search(&copies.link).is_ok();
             self.recovery.probes.on_copies_sent(fx, &self.store, &mut self.links, slots, is_first);
         }
     }
@@ -500,7 +528,8 @@ impl Broadcast {
     }
 }
 
-/// Returns how many messages of a run follow its first one in the store, in the same state.
+/// Returns how many of the messages after the first one of a run are stored directly after `slot`,
+/// with the same relay limit and per-link state as the message in `slot`.
 fn followers_in_same_state(store: &Store, slot: Slot, run: &[Rumor<'_>]) -> usize {
     let ([_, later @ ..], Some(first)) = (run, store.at(slot)) else { return 0 };
     if later.is_empty() || first.copies.iter().len() > COMPARED_LINKS_MAX {
@@ -607,6 +636,7 @@ mod tests {
         assert_eq!(network.count(|c| c.repairs_sent), 0);
     }
 
+    /// A copy without a payload cannot be stored, so node 2 requests the message.
     #[test]
     fn unknown_bare_copy_triggers_request() {
         let mut network = TestNetwork::ring(3);
@@ -627,6 +657,8 @@ mod tests {
         assert_eq!((network.stored_count(2), network.node(2).status().counters.wants_sent), (0, 1));
     }
 
+    /// With a relay limit of 2 on a ring of four, node 3 records both direct paths from node 1, and
+    /// a path that went round the ring once more.
     #[test]
     fn records_paths_from_origin() {
         let mut network = TestNetwork::ring(4);
@@ -645,6 +677,7 @@ mod tests {
         assert_eq!(network.count(|c| c.rumors_sent), 2 * 4 * 2);
     }
 
+    /// `receive_alone` sends the copies of a new message before the flush reports its delivery.
     #[test]
     fn fast_path_relays_before_delivery() {
         let mut network = TestNetwork::ring(3);
@@ -753,7 +786,9 @@ mod tests {
     }
 
     proptest! {
-        /// The only difference allowed is how frames are packed into datagrams.
+        /// Feeds the same datagrams to node 2 of two equal networks, through `receive` in one and
+        /// through `receive_alone` in the other. The outputs may differ only in how frames are
+        /// packed into datagrams.
         #[test]
         fn fast_path_matches_general_path(
             emits_messages in any::<bool>(),
@@ -778,32 +813,32 @@ mod tests {
                     payload: b"banana", annotation: &[] });
                 let more = Frame::Have(vec![]);
                 let frames = if is_alone { vec![rumor] } else { vec![rumor, more] };
-                let [one, other] = &mut networks;
-                let bytes = one.sealed(2, from, &frames);
-                assert_eq!(other.sealed(2, from, &frames), bytes);
-                one.now = one.now + Duration::from_millis(wait);
-                let now = one.now();
+                let [general, fast] = &mut networks;
+                let bytes = general.sealed(2, from, &frames);
+                assert_eq!(fast.sealed(2, from, &frames), bytes);
+                general.now = general.now + Duration::from_millis(wait);
+                let now = general.now();
                 let (mut out, from) = (Outputs::default(), addr(from).addr);
-                one.node(2).receive(now, from, &bytes);
+                general.node(2).receive(now, from, &bytes);
                 if ticks {
-                    one.node(2).tick(now);
+                    general.node(2).tick(now);
                 }
-                one.node(2).flush(&mut out);
+                general.node(2).flush(&mut out);
                 let expected = take_output(&mut out);
-                other.node(2).receive_alone(now, from, &bytes, &mut out, &mut |_| ());
+                fast.node(2).receive_alone(now, from, &bytes, &mut out, &mut |_| ());
                 if ticks {
-                    other.node(2).tick(now);
+                    fast.node(2).tick(now);
                 }
-                other.node(2).flush(&mut out);
+                fast.node(2).flush(&mut out);
                 prop_assert_eq!(take_output(&mut out), expected);
             }
-            let [one, other] = networks.map(|mut network| network.node(2).status());
-            prop_assert_eq!(one.messages, other.messages);
-            prop_assert_eq!(one.unread, other.unread);
-            prop_assert_eq!(one.retained_bytes, other.retained_bytes);
-            prop_assert_eq!(one.peers, other.peers);
-            prop_assert_eq!(one.counters.rumors_sent, other.counters.rumors_sent);
-            prop_assert_eq!(one.counters.rumors_duplicate, other.counters.rumors_duplicate);
+            let [general, fast] = networks.map(|mut network| network.node(2).status());
+            prop_assert_eq!(general.messages, fast.messages);
+            prop_assert_eq!(general.unread, fast.unread);
+            prop_assert_eq!(general.retained_bytes, fast.retained_bytes);
+            prop_assert_eq!(general.peers, fast.peers);
+            prop_assert_eq!(general.counters.rumors_sent, fast.counters.rumors_sent);
+            prop_assert_eq!(general.counters.rumors_duplicate, fast.counters.rumors_duplicate);
         }
     }
 }

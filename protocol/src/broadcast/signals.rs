@@ -1,4 +1,7 @@
 //! Outgoing signals: the control messages that a strategy sends to its peers.
+//!
+//! A *standard* signal is understood by every strategy, and a *custom* signal only by the strategy
+//! that defines it. A *trace* is the report of how one message spread.
 
 use std::collections::VecDeque;
 
@@ -15,7 +18,8 @@ use crate::time::Monotonic;
 
 mod custom;
 
-/// The most signals kept for traces, at 40 bytes each: a few hundred messages on a tree.
+/// The most signals kept for traces, at 40 bytes each. With the `tree` strategy, that covers a few
+/// hundred messages.
 pub(super) const HISTORY_MAX: usize = 1_024;
 /// The most signals that wait for a flush, which is more than its control frames have room for.
 const QUEUED_MAX: usize = 65_536;
@@ -67,9 +71,9 @@ impl Signals {
         let sender = self.sender.get_or_insert_default();
         self.queued.sort_unstable();
         // Group the signals by receiver and kind.
-        for same in self.queued.chunk_by(|a, b| (a.0, a.1) == (b.0, b.1)) {
-            let (to, kind, _) = same[0];
-            for batch in same.chunks(ABOUT_MAX) {
+        for group in self.queued.chunk_by(|a, b| (a.0, a.1) == (b.0, b.1)) {
+            let (to, kind, _) = group[0];
+            for batch in group.chunks(ABOUT_MAX) {
                 let about = batch.iter().map(|(.., about)| *about).collect();
                 sender.send(fx, strategy, (to, kind), about, Vec::new());
             }
@@ -95,7 +99,7 @@ impl Signals {
 
     /// Returns whether every signal sent since `start` is remembered.
     pub(super) fn is_complete_since(&self, start: Monotonic) -> bool {
-        self.sender.as_ref().and_then(|sender| sender.forgotten).is_none_or(|at| at < start)
+        self.sender.as_ref().and_then(|sender| sender.last_dropped_at).is_none_or(|at| at < start)
     }
 }
 
@@ -106,7 +110,7 @@ struct SignalSender {
     /// The time, message, receiver and kind of the latest signals.
     history: VecDeque<(Monotonic, MessageId, NodeId, What)>,
     /// The time of the newest entry that was dropped from the history.
-    forgotten: Option<Monotonic>,
+    last_dropped_at: Option<Monotonic>,
 }
 
 impl SignalSender {
@@ -128,7 +132,8 @@ impl SignalSender {
                 let Some(tag) = fx.config.spreading.strategy.tag() else { return };
                 let is_idle = about.is_empty() && strategy.polls_when_idle();
                 let purpose = if is_idle { Purpose::Idle } else { Purpose::Signal };
-                // Any other kind would distort the trace's copy counts and its tree.
+                // A trace may show a custom signal only as one of these four kinds. Any other kind
+                // would distort the trace's copy counts and its tree.
                 let what = strategy.trace_as(number).filter(|what| {
                     matches!(what, What::Announcement | What::Request | What::Graft | What::Prune)
                 });
@@ -145,7 +150,7 @@ impl SignalSender {
         self.history.extend(about.iter().map(|about| (now, about.id, to, what)));
         let excess = self.history.len().saturating_sub(HISTORY_MAX);
         if let Some((at, ..)) = self.history.drain(..excess).next_back() {
-            self.forgotten = Some(at);
+            self.last_dropped_at = Some(at);
         }
     }
 }

@@ -1,8 +1,11 @@
 //! The hybrid logical clock that stamps messages.
 //!
 //! A plain hybrid logical clock stands still while the highest stamp is ahead of the wall clock, so
-//! one message from a clock that is a year ahead would stop time for a year. This one runs on from
-//! the highest stamp with the monotonic clock. It runs slightly slow, so that the lead decays.
+//! one message from a clock that is a year ahead would stop time for a year. This clock instead
+//! advances from the highest stamp at the rate of the monotonic clock. It runs slightly slow, so
+//! that its lead over the wall clock decays.
+//!
+//! A *stamp* is a time in nanoseconds that orders messages in the same way on all nodes.
 
 use std::time::Duration;
 
@@ -89,22 +92,25 @@ mod tests {
         assert_eq!(clock.next(at(2_000)), 2_000 * SECOND);
     }
 
+    /// However the wall clock jumps, a new stamp is above every observed stamp, and below neither
+    /// the previous stamp nor the wall clock.
     #[test]
     fn stamps_are_causal_under_any_clock() {
         for seed in 0..200 {
             let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
-            let (mut clock, mut monotonic, mut least) = (StampClock::default(), Monotonic(0), 0);
+            let (mut clock, mut monotonic, mut lowest_allowed) =
+                (StampClock::default(), Monotonic(0), 0);
             for _ in 0..100 {
                 // The shift spreads the steps over all scales, from nanoseconds to a second.
                 monotonic.0 += rng.random_range(0..SECOND) >> rng.random_range(0..32);
                 let time = monotonic.0 + rng.random_range(0..SECOND);
                 if rng.random() {
                     clock.observe(monotonic, time);
-                    least = least.max(time + 1);
+                    lowest_allowed = lowest_allowed.max(time + 1);
                 } else {
                     let stamp = clock.next(Now { monotonic, wall: Wall(time) });
-                    assert!(stamp >= least.max(time), "seed {seed}");
-                    least = stamp;
+                    assert!(stamp >= lowest_allowed.max(time), "seed {seed}");
+                    lowest_allowed = stamp;
                 }
             }
         }

@@ -70,9 +70,15 @@ impl Broadcast {
 
     /// Passes a peer's custom signal to the strategy, unless the signal belongs to another
     /// strategy.
-    pub(crate) fn on_custom_signal(&mut self, fx: &mut Effects, from: Sender, it: &CustomSignal) {
-        if fx.config.spreading.strategy.tag() == Some(it.strategy) {
-            let signal = Signal::new(SignalKind::custom(it.number), &it.about, &it.data);
+    pub(crate) fn on_custom_signal(
+        &mut self,
+        fx: &mut Effects,
+        from: Sender,
+        custom: &CustomSignal,
+    ) {
+        if fx.config.spreading.strategy.tag() == Some(custom.strategy) {
+            let signal =
+                Signal::new(SignalKind::custom(custom.number), &custom.about, &custom.data);
             self.pass_signal(fx, from, &signal);
         }
     }
@@ -112,7 +118,8 @@ impl Broadcast {
         self.execute(fx, cause, &mut output);
     }
 
-    /// Executes all actions except those about the message on the relay path.
+    /// Executes the actions in `output`, except those in `output.subject`, which the relay path
+    /// executes itself.
     pub(super) fn execute(&mut self, fx: &mut Effects, cause: Cause, output: &mut Output) {
         fx.counters.limit_control_dropped += output.dropped;
         for of_message in output.stored.chunk_by(|(a, _), (b, _)| a == b) {
@@ -160,29 +167,32 @@ impl Broadcast {
         let Some((id, _)) = actions.first() else { return };
         let copies = actions.iter().map(|(_, it)| *it).filter(|it| matches!(it, Action::Copy(_)));
         let Lookup::Held(slot) = self.store.find(*id) else { return };
-        // A strategy sends recent messages, whose age is worth its bytes only if they can expire.
-        let aged = self.retention_age().map(|_| self.store.annotation_at(slot, fx.now).to_vec());
+        // Add the message's age only if messages can expire. A strategy sends recent messages, so
+        // the age is otherwise not worth its bytes.
+        let aged_annotation =
+            self.retention_age().map(|_| self.store.annotation_at(slot, fx.now).to_vec());
         let Self { store, links, signals, transport, recovery, .. } = self;
         // The links that get their first copy of this message.
-        let mut first = Vec::new();
+        let mut first_links = Vec::new();
         store.update_at(slot, |record| {
             let (mut rumor, on_links) = record.first_copy_mut();
-            rumor.annotation = aged.as_deref().unwrap_or(rumor.annotation);
+            rumor.annotation = aged_annotation.as_deref().unwrap_or(rumor.annotation);
             let components = Components { links, transport, signals, acks: &mut recovery.acks };
-            let on_first = |link| first.push(link);
+            let on_first = |link| first_links.push(link);
             let stats = Copier::execute(fx, &[rumor], components, copies, on_links, on_first);
             record.copies_sent = record.copies_sent.saturating_add(stats.sent);
             record.bytes_sent += stats.bytes[0];
-            if !first.is_empty() {
+            if !first_links.is_empty() {
                 record.copied = fx.now;
             }
         });
-        self.on_first_copies(fx, slot.as_range(), &mut first);
+        self.on_first_copies(fx, slot.as_range(), &mut first_links);
         // The per-link state may have grown the store.
         self.evict(fx);
     }
 
-    /// Returns what the strategy sent about a stored message, and to whom.
+    /// Returns what the strategy sent about a stored message, and to whom, for a trace. The result
+    /// also lists the message's eager links, and `is_all` says whether it is complete.
     pub(crate) fn sent(&self, id: MessageId) -> Sent {
         let Some(record) = self.store.get(id) else { return Sent::default() };
         let mut sent: BTreeMap<(NodeId, What), u32> = BTreeMap::new();

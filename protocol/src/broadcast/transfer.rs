@@ -3,6 +3,10 @@
 //! Until its payload is complete, a message is not in the store and the strategy has not seen it.
 //! Once it is complete, the copies received so far are passed to the relay path, so that
 //! strategies, acknowledgements and repair treat it like any other message.
+//!
+//! A peer reveals a large message with a *manifest*, the length and hash of the payload. The
+//! manifest comes with a copy if the peer has the whole message, and alone in an *announcement* if
+//! the peer is still fetching it. `downloads` then fetches the payload in *chunks*.
 
 use super::Broadcast;
 use super::chunk_set::ChunkSet;
@@ -82,6 +86,7 @@ impl Broadcast {
     ) {
         let is_oversize = manifest.length as usize > fx.config.limits.message_bytes_max();
         match copy {
+            // A copy of a known message is an ordinary duplicate.
             Some(copy) if self.store.knows(id) => return self.on_rumor(fx, from, copy, None),
             Some(copy) if !self.may_keep(fx, from, copy, manifest.length as usize) => {
                 self.recovery.repair.cancel(id);
@@ -115,17 +120,19 @@ impl Broadcast {
             outcome
         });
         fx.send_transfer(from.node, &TransferFrame::FetchReply { id, accepted: outcome.is_some() });
-        if outcome != Some(true) {
+        let is_new_request = outcome == Some(true);
+        if !is_new_request {
             return;
         }
         // Count the fetch as a payload sent, unless it follows a repair, which is counted
-        // separately. That is presumed if the message was repaired and this link carried no copy
-        // without the payload.
+        // separately. A fetch is presumed to follow a repair if this node has sent a repair of the
+        // message, and has sent no copy without the payload on this link.
         let link = self.links.counting_link(from);
         let follows_repair = self.store.get(id).is_some_and(|record| {
             record.repairs_sent > 0 && record.copies.get(link).is_none_or(|it| it.sent_bare == 0)
         });
         fx.counters.rumor_payloads_sent += u64::from(!follows_repair);
+        // A message that is still arriving has no record yet, so it is counted on completion.
         match self.downloads.as_mut().and_then(|downloads| downloads.get_mut(id)) {
             Some(download) if download.served.len() < fx.config.limits.neighbours_max => {
                 download.served.push(from);
@@ -163,11 +170,13 @@ impl Broadcast {
         let Some(mut download) = complete else { return };
         let payload = download.take_payload();
         for copy in &download.copies {
+            // Once the first copy has stored the message, the others need no payload.
             let payload = if self.store.knows(id) { &[] } else { payload.as_slice() };
             let annotation = copy.annotation_at(fx.now);
             self.on_rumor(fx, copy.from, &copy.rumor(payload, &annotation), None);
         }
-        // Clear this flag after the loop: the relay path uses it to recognise the deferred copies.
+        // Clear this flag only after the loop. It tells the relay path that these copies have
+        // waited for the payload, and so are no RTT samples.
         self.store.set_arriving(id, false);
         self.store.cache_manifest(id, download.manifest);
         self.store.update(id, |record| record.bytes_sent += download.bytes_served);

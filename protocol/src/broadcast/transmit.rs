@@ -18,8 +18,9 @@ use crate::datagram::frame::Rumor;
 use crate::datagram::outbox::Encoded;
 use crate::effects::Effects;
 
-/// A peer whose copies have waited this long is catching up. All its neighbours hold the same
-/// messages for it, so they only announce them, and it requests each from one.
+/// A copy that has been queued for this long is *late*, which means that the peer is catching up.
+/// All its neighbours have queued the same messages for it. They therefore send late copies without
+/// the payload, and the peer requests each message from only one of them.
 const LATE_AFTER: Duration = Duration::from_secs(1);
 /// A payload of up to this size costs less than announcing and requesting it.
 const ANNOUNCED_ABOVE_BYTES: usize = 64;
@@ -64,7 +65,8 @@ impl Broadcast {
     }
 
     /// Sends the first queued copy with those that form a run with it, or drops it if it is
-    /// obsolete. Returns how many copies are done, or `None` if it has to wait.
+    /// obsolete. Returns how many copies to remove from the queue, or `None` if the first has to
+    /// wait.
     fn send_queued(
         &mut self,
         fx: &mut Effects,
@@ -113,7 +115,8 @@ impl Broadcast {
             }
             Some(form) => form,
         };
-        // An owned annotation has had the age added, which differs for each message of a run.
+        // `annotation_at` returns an owned annotation if it has added the message's age. Ages
+        // differ between messages, so such a copy cannot be part of a run.
         let may_start_run =
             !is_late && form != Form::Manifest && matches!(annotation, Cow::Borrowed(_));
         let mut run = Run::new();
@@ -134,10 +137,10 @@ impl Broadcast {
         fx.counters.rumor_payloads_sent += if form.has_payload() { count as u64 } else { 0 };
 
         let (is_first, slots) = (on_link.ack == Ack::Queued, slot.0..slot.0 + count as u64);
-        for (at, slot) in slots.clone().enumerate() {
+        for (index, slot) in slots.clone().enumerate() {
             self.store.update_at(Slot(slot), |record| {
                 // `lengths` is empty for a single frame, whose bytes `encode` has counted.
-                record.bytes_sent += lengths.get(at).map_or(0, |length| *length as u64);
+                record.bytes_sent += lengths.get(index).map_or(0, |length| *length as u64);
                 let on_link = record.copies.on(copy.link);
                 on_link.sent_bare = on_link.sent_bare.saturating_sub(form.has_payload().into());
                 if is_first {
@@ -152,7 +155,7 @@ impl Broadcast {
     }
 
     /// Fills `run` with the messages at the front of the queue that the window admits together. The
-    /// first is in `slot`, and all have this state on their link.
+    /// first message is in `slot`, and each must have the per-link state `on_link`.
     fn gather_queued<'a>(
         &'a self,
         fx: &Effects,
@@ -164,8 +167,9 @@ impl Broadcast {
         let queued = channel.queue.iter().zip(self.store.messages.iter_from(slot));
         for (copy, record) in queued.take(RUN_MAX) {
             let next = record.first_copy();
-            let continues_run = (copy.id, copy.link, copy.is_bare)
-                == (next.id, first.link, first.is_bare)
+            let is_next_in_store = copy.id == next.id;
+            let continues_run = is_next_in_store
+                && (copy.link, copy.is_bare) == (first.link, first.is_bare)
                 && record.copies.get(copy.link) == Some(on_link)
                 && run.last().is_none_or(|last| run::continues(last, &next, &fx.config.limits));
             if room == 0 || !continues_run {

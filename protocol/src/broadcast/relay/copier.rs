@@ -17,7 +17,7 @@ use crate::effects::Effects;
 use crate::ids::NodeId;
 use crate::ids::link::LinkId;
 
-/// The components that a strategy's actions go to.
+/// The components that executing a strategy's actions needs.
 pub(in crate::broadcast) struct Components<'a> {
     pub(in crate::broadcast) links: &'a Links,
     pub(in crate::broadcast) transport: &'a mut Transport,
@@ -33,7 +33,7 @@ pub(in crate::broadcast) struct Components<'a> {
 pub(in crate::broadcast) struct Copier<'a> {
     run: &'a [Rumor<'a>],
     components: Components<'a>,
-    /// The frames in each form, encoded lazily: a duplicate is rarely relayed.
+    /// The frames in each [`Form`], encoded lazily: a duplicate is rarely relayed.
     whole: Option<Frames>,
     plain: Option<Frames>,
     bare: Option<Frames>,
@@ -45,11 +45,11 @@ type Frames = (Encoded, SmallVec<[u32; 4]>);
 
 /// How a run is copied on one link.
 struct CopyFlags {
-    /// It is the first copy on the link, and the peer is not known to have the message.
+    /// The copy is the first on the link, and the peer is not known to have the message.
     is_first: bool,
-    /// It goes without the payload.
+    /// The copy goes without the payload.
     is_bare: bool,
-    /// It is subject to acknowledgements and congestion control.
+    /// The copy is subject to acknowledgements and congestion control.
     is_awaited: bool,
 }
 
@@ -62,10 +62,12 @@ pub(in crate::broadcast) struct SendStats {
 }
 
 impl SendStats {
+    /// Returns the statistics of a run of `messages` for which nothing was sent.
     pub(super) fn none(messages: usize) -> Self {
         Self { sent: 0, bytes: smallvec![0; messages] }
     }
 
+    /// Returns how many messages of the run were handled.
     pub(super) fn messages(&self) -> usize {
         self.bytes.len()
     }
@@ -76,39 +78,41 @@ impl<'a> Copier<'a> {
     /// message, and is short enough that each congestion window admits either all of it or none.
     /// Calls `on_first` for each link on which the messages are now in flight.
     ///
-    /// It takes the messages as they were received, and appends this node to their paths.
+    /// `run` holds the messages as they were received. Encoding appends this node to their paths.
     pub(in crate::broadcast) fn execute(
         fx: &mut Effects,
         mut run: &'a [Rumor<'a>],
         components: Components<'a>,
-        acts: impl Iterator<Item = Action> + Clone,
+        actions: impl Iterator<Item = Action> + Clone,
         copies: &mut Copies,
         on_first: impl FnMut(LinkId),
     ) -> SendStats {
         if run.len() > 1 && fx.config.spreading.repair {
-            let nodes = acts.clone().filter_map(|act| components.links.node(act.copied_on()?));
+            let nodes =
+                actions.clone().filter_map(|action| components.links.node(action.copied_on()?));
             let room = nodes.map(|to| components.transport.run_bytes_max(fx, to)).min();
             run = &run[..run::admitted_count(run, room.unwrap_or(usize::MAX))];
         }
         let stats = SendStats::none(run.len());
         let mut copier = Self { run, components, whole: None, plain: None, bare: None, stats };
-        copier.act(fx, acts, copies, on_first);
+        copier.execute_actions(fx, actions, copies, on_first);
         copier.stats
     }
 
-    fn act(
+    /// Executes each action for all messages of the run, and updates their per-link `copies`.
+    fn execute_actions(
         &mut self,
         fx: &mut Effects,
-        acts: impl Iterator<Item = Action>,
+        actions: impl Iterator<Item = Action>,
         copies: &mut Copies,
         mut on_first: impl FnMut(LinkId),
     ) {
         let (run, repair) = (self.run, fx.config.spreading.repair);
         let ids = || run.iter().map(|rumor| rumor.id);
-        for act in acts {
-            let (Action::Copy(link) | Action::Signal(link, ..)) = act;
+        for action in actions {
+            let (Action::Copy(link) | Action::Signal(link, ..)) = action;
             let Some(to) = self.components.links.node(link) else { continue };
-            if let Action::Signal(_, kind, value) = act {
+            if let Action::Signal(_, kind, value) = action {
                 ids().for_each(|id| {
                     self.components.signals.queue(fx, to, kind, About { id, value })
                 });
@@ -118,7 +122,8 @@ impl<'a> Copier<'a> {
                 continue;
             }
             let on_link = copies.on(link);
-            // A strategy that relays every duplicate would otherwise never stop.
+            // Allow at most 255 copies per link, or a strategy that relays every duplicate would
+            // never stop.
             let Some(sent) = on_link.sent.checked_add(1) else {
                 fx.counters.limit_repair_replies_cut += run.len() as u64;
                 continue;
@@ -129,8 +134,8 @@ impl<'a> Copier<'a> {
             // Without acknowledgements there is no congestion control either.
             let is_awaited = repair && link.virtual_peer().is_none();
             let is_sent = self.try_send(fx, to, CopyFlags { is_first, is_bare, is_awaited });
-            // Nothing is queued for an unreachable peer, or every neighbour would later send it the
-            // whole history. It fetches each message once instead.
+            // Nothing is queued for an unreachable peer, or every neighbour would later send that
+            // peer the whole history. The peer fetches each message once instead.
             let is_unreachable =
                 || self.components.links.get(link).is_some_and(LinkRecord::is_unreachable);
             if !is_sent && is_awaited && is_unreachable() {
@@ -158,12 +163,14 @@ impl<'a> Copier<'a> {
                 on_link.ack = if is_sent { Ack::Open } else { Ack::Queued };
                 on_first(link);
             } else if is_bare && !is_sent {
+                // The queued bare copy would acknowledge the message late, so do so explicitly.
                 ids().for_each(|id| self.components.acks.queue(to, id));
             }
         }
     }
 
-    /// Sends one copy of each message, unless they have to be queued.
+    /// Sends one copy of each message. Returns `false`, and sends nothing, if they have to be
+    /// queued.
     fn try_send(
         &mut self,
         fx: &mut Effects,

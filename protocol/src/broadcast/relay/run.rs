@@ -86,6 +86,7 @@ mod tests {
         runs
     }
 
+    /// Once a first burst has opened the congestion windows, 150 messages take at most five runs.
     #[test]
     fn burst_forms_runs() {
         let mut network = TestNetwork::with_links(5, &LINKS);
@@ -111,6 +112,8 @@ mod tests {
             ..ProptestConfig::default()
         })]
 
+        /// Sends the same bursts with and without runs. Without loss, both networks behave
+        /// identically. `lost` holds the numbers of the datagrams to drop.
         #[test]
         fn runs_match_single_messages(
             bursts in prop::collection::vec(burst(), 1..6),
@@ -119,7 +122,7 @@ mod tests {
             lost in prop::option::of(prop::collection::btree_set(0..100, 1..4))
                 .prop_map(Option::unwrap_or_default),
         ) {
-            let [mut one, mut other] = [true, false].map(|takes_runs| {
+            let [mut with_runs, mut without_runs] = [true, false].map(|takes_runs| {
                 let mut network = TestNetwork::with(5, &LINKS, |config| {
                     config.limits_mut().messages_max = messages_max;
                     config.limits_mut().packed_datagram_bytes_max = datagram_bytes;
@@ -138,24 +141,28 @@ mod tests {
                 network
             });
             if !lost.is_empty() {
-                // A run sets timers once, so probes may leave at other times.
+                // A run sets timers once, so after a loss probes may leave at other times. Check
+                // only that all messages arrive and are acknowledged.
                 let sent: usize = bursts.iter().map(|burst| burst.2.len()).sum();
                 for node in (1..=5).filter(|_| sent <= messages_max) {
-                    for node in [one.node(node), other.node(node)] {
+                    for node in [with_runs.node(node), without_runs.node(node)] {
                         let counts = (node.status().messages, node.in_flight());
                         prop_assert_eq!(counts, (sent as u64, 0));
                     }
                 }
                 return Ok(());
             }
-            prop_assert!(one.recorded == other.recorded, "the datagrams differ");
-            prop_assert!(one.events == other.events, "the events differ");
+            prop_assert!(with_runs.recorded == without_runs.recorded, "the datagrams differ");
+            prop_assert!(with_runs.events == without_runs.events, "the events differ");
             let query = MessageQuery { which: Which::All, last: None, after: None };
             for node in 1..=5 {
-                let (one, other) = (one.node(node), other.node(node));
-                prop_assert!(one.messages(&query) == other.messages(&query), "the records differ");
-                prop_assert_eq!(one.status().counters, other.status().counters);
-                prop_assert_eq!(one.in_flight(), other.in_flight());
+                let (with_runs, without_runs) = (with_runs.node(node), without_runs.node(node));
+                prop_assert!(
+                    with_runs.messages(&query) == without_runs.messages(&query),
+                    "the records differ"
+                );
+                prop_assert_eq!(with_runs.status().counters, without_runs.status().counters);
+                prop_assert_eq!(with_runs.in_flight(), without_runs.in_flight());
             }
         }
     }

@@ -25,7 +25,7 @@ pub(super) struct CustomSignals {
     waiting: VecDeque<Waiting>,
     /// When the receivers of those signals were last probed.
     probed: BTreeMap<NodeId, Monotonic>,
-    /// A peer that lacks the feature, until the node has reported it.
+    /// A peer that does not support custom signals. It is kept here until the node has reported it.
     pub(super) too_old: Option<NodeId>,
 }
 

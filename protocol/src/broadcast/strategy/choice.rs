@@ -12,7 +12,7 @@ use crate::datagram::extension::StrategyTag;
 use crate::ids::link::LinkId;
 
 /// The index that marks a strategy that this program lacks. The first parameter value then holds
-/// the index of its specification text.
+/// the index under which the registry keeps its specification text.
 const UNAVAILABLE: u8 = u8::MAX;
 /// The maximum length of an unavailable strategy's specification. Every valid specification is
 /// shorter.

@@ -169,10 +169,10 @@ impl IdealNetwork {
         let before: u32 = self.carried.values().sum();
         self.receive_copy(None, origin, id, 0);
         while self.is_spreading() {
-            let round = self.now + ROUND;
-            assert!(round < began + ROUNDS_MAX * ROUND, "spreading did not stop");
-            while self.step(round) {}
-            self.now = round;
+            let round_end = self.now + ROUND;
+            assert!(round_end < began + ROUNDS_MAX * ROUND, "spreading did not stop");
+            while self.step(round_end) {}
+            self.now = round_end;
         }
         let arrivals =
             self.nodes.iter().filter_map(|node| node.held.0.get(&id)).map(|(at, ..)| *at);
@@ -223,8 +223,8 @@ impl IdealNetwork {
         let new = || (now.monotonic.0, hops, Copies::default());
         let (_, _, copies) = held.0.entry(id).or_insert_with(new);
         let within_limit = from.is_none_or(|from| copies.on(from).on_received(relays));
-        let (first, _, copies) = &held.0[&id];
-        let age = now.monotonic.since(Monotonic(*first));
+        let (arrived, _, copies) = &held.0[&id];
+        let age = now.monotonic.since(Monotonic(*arrived));
         let (payload_bytes, newest_link) = (1, LinkId(u32::MAX));
         let message =
             Message::new((id, payload_bytes, relays), (hops, age), copies, (links, newest_link));

@@ -32,8 +32,9 @@ impl Instance {
         self.handlers.deadline().map(|deadline| deadline.max(self.timer_allowed))
     }
 
-    /// Charges one timer run to the rate limit. If the strategy's deadline is still due, all burst
-    /// credit is forfeited, so that the node's own deadline advances.
+    /// Charges one timer run to the rate limit. If the strategy's deadline is still due after the
+    /// run, all burst credit is forfeited. The next run is then in the future, so the node does not
+    /// spin.
     pub(crate) fn on_timer_ran(&mut self, now: Monotonic) {
         let is_stuck = self.handlers.deadline().is_some_and(|deadline| deadline <= now);
         let earliest = if is_stuck { now } else { now - TIMER_CREDIT };

@@ -107,7 +107,8 @@ impl Mongering {
         if useful && self.rounds.are_aligned() {
             state.counted = 0;
         }
-        // Rounds without feedback eventually count too, or an unanswered node would never stop.
+        // A useful round never counts towards stopping. A round without any feedback counts only
+        // once the message is old, so that a node that gets no answers still stops.
         if useful || (!redundant && state.rounds < 2 * ROUNDS_MAX) {
             return true;
         }
@@ -244,7 +245,7 @@ mod tests {
     #[test]
     fn aligned_rounds_match_demers() {
         // Each row: the parameters, the residue, the copies per node, and the last round.
-        for (parameters, s, m, last) in [
+        for (parameters, expected_residue, expected_copies, expected_last_round) in [
             ("k=1", 0.174, 1.75, 16.8),
             ("k=2", 0.0369, 3.30, 16.9),
             ("k=3", 0.0107, 4.53, 17.3),
@@ -255,11 +256,15 @@ mod tests {
         ] {
             let strategy = format!("mongering:{parameters}");
             let outcomes = outcomes(&strategy, 1_000, RoundPhase::Aligned, 40);
-            assert_near(&format!("{parameters}, residue"), mean(&outcomes, residue), s);
+            assert_near(
+                &format!("{parameters}, residue"),
+                mean(&outcomes, residue),
+                expected_residue,
+            );
             let traffic = mean(&outcomes, |outcome| outcome.copies as f64 / NODES);
-            assert_near(&format!("{parameters}, traffic"), traffic, m);
+            assert_near(&format!("{parameters}, traffic"), traffic, expected_copies);
             let last_round = mean(&outcomes, |outcome| outcome.last_round as f64);
-            assert_near(&format!("{parameters}, last round"), last_round, last);
+            assert_near(&format!("{parameters}, last round"), last_round, expected_last_round);
         }
     }
 

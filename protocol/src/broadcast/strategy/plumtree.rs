@@ -100,7 +100,7 @@ struct Tree {
 #[derive(Debug)]
 struct Announcements {
     /// The link and hop count of each announcement, in the order in which to graft.
-    by: SmallVec<[(LinkId, u32); 2]>,
+    announcers: SmallVec<[(LinkId, u32); 2]>,
     /// When to graft the next link.
     due: Monotonic,
 }
@@ -141,7 +141,7 @@ impl PlumTree {
     /// Replaces `from` in the tree with a link that announced the message in fewer hops, if any.
     fn optimise(&mut self, cx: &mut Context<'_>, message: &Message<'_>, from: LinkId) {
         let Some(announced) = self.announced.remove(&message.id()) else { return };
-        let shortest = announced.by.iter().min_by_key(|(_, hops)| *hops);
+        let shortest = announced.announcers.iter().min_by_key(|(_, hops)| *hops);
         // Do not optimise the shared tree for a sender's first message, because the next message on
         // that tree has another origin.
         let may_optimise = self.optimisation > 0 && !self.is_first_of_sender(message.id());
@@ -158,14 +158,15 @@ impl PlumTree {
     }
 
     fn on_announcement(&mut self, now: Now, from: LinkId, about: &About) {
+        // The value of an announcement is its hop count.
         let due = now.monotonic + self.timeouts.first();
         if let Some(announced) = self.announced.get_mut(&about.id) {
-            if announced.by.iter().all(|(link, _)| *link != from) {
-                announced.by.push((from, about.value));
+            if announced.announcers.iter().all(|(link, _)| *link != from) {
+                announced.announcers.push((from, about.value));
             }
         } else if self.announced.len() < ANNOUNCED_MAX {
-            let by = SmallVec::from_iter([(from, about.value)]);
-            self.announced.insert(about.id, Announcements { by, due });
+            let announcers = SmallVec::from_iter([(from, about.value)]);
+            self.announced.insert(about.id, Announcements { announcers, due });
             self.due.at(due);
         }
     }
@@ -242,11 +243,11 @@ impl Strategy for PlumTree {
                 return true;
             }
             // Skip links that are down.
-            announced.by.retain(|(link, _)| cx.has_link(*link));
-            if cx.is_known(*id) || announced.by.is_empty() {
+            announced.announcers.retain(|(link, _)| cx.has_link(*link));
+            if cx.is_known(*id) || announced.announcers.is_empty() {
                 return false;
             }
-            let (link, _) = announced.by.remove(0);
+            let (link, _) = announced.announcers.remove(0);
             self.tree(*id).lazy.remove(&link);
             cx.signal(link, SignalKind::GRAFT, About { id: *id, value: GRAFT_AND_REQUEST });
             self.timeouts.on_graft_sent(*id, link, now);

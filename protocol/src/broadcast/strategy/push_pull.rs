@@ -55,7 +55,7 @@ struct MedianCounter {
     /// Starts at 1. Above the maximum, it counts the final rounds.
     count: u32,
     /// This round's partners with an equal or higher count, minus those with a lower one.
-    ahead: i32,
+    partners_ahead: i32,
     /// Whether a partner was in its final rounds.
     met_final: bool,
     /// Whether the message arrived in the current aligned round. If so, spreading starts in the
@@ -69,19 +69,20 @@ impl PushPull {
     fn begin(&mut self, id: MessageId) {
         // Without aligned rounds, a new message is spread immediately.
         let is_fresh = self.rounds.are_aligned();
-        let counter = MedianCounter { count: 1, ahead: 0, met_final: false, is_fresh, rounds: 0 };
+        let counter =
+            MedianCounter { count: 1, partners_ahead: 0, met_final: false, is_fresh, rounds: 0 };
         self.spread.insert(id, counter);
     }
 
     /// Updates a counter at the end of a round. Returns whether to keep spreading.
     fn end_round(&self, counter: &mut MedianCounter) -> bool {
-        let (is_fresh, ahead) =
-            (std::mem::take(&mut counter.is_fresh), std::mem::take(&mut counter.ahead));
+        let (is_fresh, partners_ahead) =
+            (std::mem::take(&mut counter.is_fresh), std::mem::take(&mut counter.partners_ahead));
         if counter.count > self.count_max {
             counter.count += 1;
         } else if std::mem::take(&mut counter.met_final) {
             counter.count = self.count_max + 1;
-        } else if !is_fresh && ahead > 0 {
+        } else if !is_fresh && partners_ahead > 0 {
             counter.count += 1;
         }
         counter.rounds += 1;
@@ -103,13 +104,14 @@ impl PushPull {
         finished.map(|id| About { id, value: self.count_max + 1 }).collect()
     }
 
-    /// Compares the counters with a partner's. A message that the partner does not list has count
-    /// 0.
+    /// Compares the counters with a partner's. A message that the partner does not list counts as 0
+    /// there.
     fn compare(&mut self, theirs: &[About]) {
         for (id, counter) in &mut self.spread {
-            let their = theirs.iter().find(|their| their.id == *id).map_or(0, |their| their.value);
-            counter.met_final |= their > self.count_max;
-            counter.ahead += if their >= counter.count { 1 } else { -1 };
+            let their_count =
+                theirs.iter().find(|about| about.id == *id).map_or(0, |about| about.value);
+            counter.met_final |= their_count > self.count_max;
+            counter.partners_ahead += if their_count >= counter.count { 1 } else { -1 };
         }
     }
 }

@@ -100,7 +100,7 @@ pub fn register(factory: Factory) -> Result<StrategyChoice, RegisterError> {
         let other = entry(index).unwrap_or_else(|| {
             slot.get_or_init(|| new.take().expect("the loop ends when it is taken"))
         });
-        // `new` is taken only if this slot was free, and now holds it.
+        // `new` has been taken only if this slot was free, in which case the slot now holds it.
         if new.is_none() {
             return Ok(StrategyChoice::with_defaults(index));
         }

@@ -30,8 +30,9 @@ const SAMPLE_MAX: Duration = Duration::from_secs(4);
 /// The minimum time between two timed messages, which bounds how many are tracked during a stream
 /// of messages.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
-/// A broken branch needs several grafts in sequence. Repair waits for `FIXED_GRAFTS` fixed
-/// timeouts, or for `SCALED_GRAFTS` RTT-based ones up to [`RECOVERY_MAX`].
+/// A broken branch needs several grafts in sequence, so repair waits for several timeouts:
+/// `FIXED_GRAFTS` if `graft-timeout` is fixed, and otherwise `SCALED_GRAFTS`, up to
+/// [`RECOVERY_MAX`].
 const FIXED_GRAFTS: u32 = 5;
 const SCALED_GRAFTS: u32 = 8;
 const RECOVERY_MAX: Duration = Duration::from_secs(30);
