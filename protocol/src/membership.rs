@@ -9,6 +9,10 @@
 //! that is not a neighbour. A *lost* peer is a former neighbour that stopped answering: it is
 //! either *dead*, or alive behind a *cut* link. A *component* is a connected part of the overlay.
 //!
+//! A *heartbeat* is the periodic frame that keeps a link alive. In a *shuffle*, two nodes exchange
+//! entries of their random samples of the network. Both travel with a *summary*, broadcast's digest
+//! of the message ids that the sender knows.
+//!
 //! | File | Responsibility |
 //! |---|---|
 //! | `peers` | the peer table |
@@ -54,6 +58,8 @@ pub(crate) struct Membership {
     overlay: Overlay,
     pub(crate) sample: Sample,
     partition: PartitionDetection,
+    /// The state for seeds and random neighbours; `None` unless the node was given seeds or cluster
+    /// options.
     pub(crate) cluster: Option<Box<Cluster>>,
     /// Schedules heartbeats with the Trickle algorithm (RFC 6206): the interval grows while nothing
     /// changes.
@@ -109,7 +115,7 @@ impl Membership {
         self.peers.nodes().into_iter().for_each(|node| self.report_link(node));
     }
 
-    /// Runs expired timers. Returns false if the deadline has not been reached.
+    /// Runs the expired timers. Returns false, and does nothing, if no timer has expired.
     pub(crate) fn tick(&mut self, fx: &mut Effects) -> bool {
         if !self.due.take_if_due(fx.now) {
             return false;
@@ -190,15 +196,18 @@ impl Membership {
             self.changes.push(LinkChange::Up(link));
             return;
         }
-        let is_over = peer.is_lost() || peer.status == PeerStatus::Removed;
+        // `Gone` means that the peer is lost or has left. `Down` means only that it has no usable
+        // link at present.
+        let is_gone = peer.is_lost() || peer.status == PeerStatus::Removed;
         if peer.reported_up {
             self.peers.renew_link(node);
         }
-        self.changes.push(if is_over { LinkChange::Gone(node) } else { LinkChange::Down(node) });
+        self.changes.push(if is_gone { LinkChange::Gone(node) } else { LinkChange::Down(node) });
     }
 
-    /// Removes a node if it is a dead peer, and from the last neighbour lists of dead peers, so that
-    /// surveys no longer look for it. A fixed peer is still probed.
+    /// Makes surveys stop looking for `node`. Removes it from the table if it is a dead peer, and
+    /// removes it from the neighbour lists that dead peers last sent. If it is a fixed peer (see
+    /// `cluster`), it is still probed.
     pub(crate) fn forget_dead(&mut self, node: NodeId) {
         let is_dead =
             |peer: &peers::Peer| matches!(peer.status, PeerStatus::Lost { dead: true, .. });
@@ -206,9 +215,8 @@ impl Membership {
             self.forget(node);
         }
         for peer in self.peers.iter_mut().filter(|peer| is_dead(peer)) {
-            for list in
-                peer.reported_neighbours.as_deref_mut().into_iter().chain([&mut peer.neighbours])
-            {
+            let reported = peer.reported_neighbours.as_deref_mut();
+            for list in reported.into_iter().chain([&mut peer.neighbours]) {
                 *list = list.iter().filter(|entry| entry.node != node).collect();
             }
         }

@@ -1,11 +1,12 @@
 //! Joining a cluster through seeds, and keeping a random overlay in it.
 //!
-//! A seed only provides first contacts. The joining node then runs a quick series of shuffles, the
-//! *walk*: a random walk through the peer samples like HyParView's forward join, and links to
-//! random nodes from its sample. As in Araneola (Melamed and Keidar 2004), a node below its target
-//! degree adds links, and a link is dropped if both ends have a surplus. The overlay stays close to
-//! a random regular graph, and the seeds do not become hubs. All of this uses frames that release
-//! 577b404 understands.
+//! A seed only provides first contacts. The joining node then runs the *walk*, a quick series of
+//! shuffles (exchanges of peer samples; see `sample`). Like HyParView's forward join, this is a
+//! random walk through the cluster, and the node links to random nodes from the resulting sample.
+//!
+//! As in Araneola (Melamed and Keidar 2004), a node below its target degree adds links, and a link
+//! is dropped if both ends have a surplus. The overlay stays close to a random regular graph, and
+//! the seeds do not become hubs. All of this uses frames that release 0.1.0 (577b404) understands.
 //!
 //! A *fixed* peer is a configured neighbour whose link is never pruned, and is restored when the
 //! peer restarts.
@@ -52,6 +53,7 @@ pub(crate) struct Cluster {
     seeds: Seeds,
     /// The fixed peers, whether they are currently linked or not.
     fixed: Vec<PeerAddr>,
+    /// When the fixed peers that are not linked are next probed.
     next_fixed_probe: Monotonic,
     /// The number of shuffles left in the walk; 0 if no walk is in progress.
     walk_steps_left: u8,
@@ -95,7 +97,8 @@ impl Membership {
         let seeds = self.cluster.as_ref().map(|cluster| &cluster.seeds);
         let states = || self.peers.iter().filter_map(Peer::state);
         if self.is_ready(fx) {
-            // A seed that has never had a neighbour may not have been found by its cluster yet.
+            // A node that is itself a seed is ready without neighbours. If it has just started and
+            // has never had one, a running cluster may exist that has not polled it yet.
             let age = Duration::from_millis(fx.sessions.age_in_millis(fx.now));
             states().next().is_none() && seeds.is_some_and(|seeds| seeds.may_be_unpolled(age))
         } else {
@@ -104,7 +107,7 @@ impl Membership {
         }
     }
 
-    /// The seeds that do not answer, if that keeps the node from joining.
+    /// The seeds that do not answer. Empty unless the node is isolated or has never reached a seed.
     pub(crate) fn silent_seeds(&self, now: Monotonic) -> Vec<SocketAddr> {
         let cluster =
             self.cluster.as_ref().filter(|it| self.is_isolated() || it.seeds.are_unreached());
@@ -132,6 +135,7 @@ impl Membership {
             .is_some_and(|links| self.peers.linked().count() >= self.target_degree() + links)
     }
 
+    /// Whether a node that picks random neighbours has fewer links than it aims for.
     fn wants_links(&self) -> bool {
         self.random_links().is_some_and(|links| self.peers.linked().count() < links)
     }
@@ -159,6 +163,7 @@ impl Membership {
         }
     }
 
+    /// Polls the seeds, probes the fixed peers and continues the walk, where these are due.
     pub(super) fn tick_cluster(&mut self, fx: &mut Effects) {
         if self.cluster.is_none() || self.leaving.is_some() {
             return;
@@ -196,7 +201,7 @@ impl Membership {
         })
     }
 
-    /// Handles a seed's answer. Returns false if it was not expected.
+    /// Handles a seed's answer. Returns false if it matches no pending poll.
     pub(crate) fn on_identity(&mut self, fx: &mut Effects, identity: &Identity) -> bool {
         let is_self = identity.instance == seeds::instance(fx);
         let cluster = self.cluster.as_mut();
@@ -216,8 +221,8 @@ impl Membership {
         let contacts = identity.contacts.iter().map(|contact| contact.reported_by(Some(addr)));
         let contacts: Vec<PeerAddr> = contacts.chain([seed]).collect();
         let is_linked = self.peers.get(seed.node).is_some_and(Peer::is_linked);
-        let known = self.peers.get(seed.node).map(|peer| peer.incarnation);
-        if known.is_some_and(|known| known < identity.sender.incarnation) {
+        let known_incarnation = self.peers.get(seed.node).map(|peer| peer.incarnation);
+        if known_incarnation.is_some_and(|known| known < identity.sender.incarnation) {
             // The seed has restarted, so even its known address may be stale. The probe triggers a
             // handshake, which updates it.
             fx.send_to(seed, &Frame::Probe { on_behalf_of: None });
@@ -236,8 +241,8 @@ impl Membership {
         true
     }
 
-    /// Links to another component. Such a link is never dropped as surplus, since it may be the
-    /// only one.
+    /// Links to some of `contacts`, which are in another component of the overlay. Such a link is
+    /// never dropped as surplus, since it may be the only one between the components.
     fn bridge(&mut self, fx: &mut Effects, contacts: &[PeerAddr]) {
         let candidates: Vec<&PeerAddr> =
             contacts.iter().filter(|contact| self.is_candidate(fx, contact.node)).collect();
@@ -248,6 +253,7 @@ impl Membership {
         }
     }
 
+    /// Starts a walk, unless one is in progress.
     fn start_walk(&mut self, fx: &Effects) {
         if let Some(cluster) = self.cluster.as_mut().filter(|cluster| cluster.walk_steps_left == 0)
         {
@@ -256,6 +262,7 @@ impl Membership {
         }
     }
 
+    /// Takes the walk's next step, if one is due.
     fn continue_walk(&mut self, fx: &mut Effects) {
         let Some(cluster) = self.cluster.as_mut().filter(|cluster| cluster.walk_steps_left > 0)
         else {
@@ -286,7 +293,8 @@ impl Membership {
         }
     }
 
-    /// Sheds a surplus link and forgets long-gone neighbours. Called with each round of heartbeats.
+    /// Drops a surplus link, and forgets neighbours that died or left long ago. Called with each
+    /// round of heartbeats.
     pub(super) fn prune_overlay(&mut self, fx: &mut Effects) {
         if self.random_links().is_none() {
             return;
@@ -338,6 +346,7 @@ impl Membership {
     pub(super) fn is_known_gone(&self, node: NodeId) -> bool {
         let is_gone = |peer: &Peer| match peer.status {
             PeerStatus::Lost { .. } | PeerStatus::Removed => true,
+            // The last link request timed out, and the peer has not been heard from since.
             PeerStatus::Contact => {
                 peer.history.unanswered && peer.last_heard < peer.history.unlinked_at
             }
@@ -359,18 +368,17 @@ impl Membership {
     }
 
     /// Drops a link that this node picked at random, if this node is two links above its target
-    /// degree and the other end has one to spare. The margin shortens paths, because links made in
-    /// a burst of joins are less random than later ones.
+    /// degree and the other end has one to spare. Tolerating one extra link shortens paths, because
+    /// links made in a burst of joins are less random than later ones.
     fn shed_link(&mut self, fx: &mut Effects) {
-        let works = |peer: &Peer| peer.link_state() == Some(LinkState::Alive);
-        if self.peers.linked().filter(|peer| works(peer)).count() <= self.target_degree() + 1 {
+        let is_working = |peer: &Peer| peer.link_state() == Some(LinkState::Alive);
+        if self.peers.linked().filter(|peer| is_working(peer)).count() <= self.target_degree() + 1 {
             return;
         }
-        let spare = self
-            .peers
-            .linked()
-            .filter(|peer| works(peer) && peer.spare && peer.history.is_random && !peer.configured);
-        let busiest = spare.max_by_key(|peer| peer.neighbours.len()).map(|peer| peer.addr.node);
+        let droppable = self.peers.linked().filter(|peer| {
+            is_working(peer) && peer.spare && peer.history.is_random && !peer.configured
+        });
+        let busiest = droppable.max_by_key(|peer| peer.neighbours.len()).map(|peer| peer.addr.node);
         // Shed the link only half the time, or all neighbours of a node could shed their links to
         // it at once.
         if let Some(node) = busiest.filter(|_| fx.rng.random_bool(0.5)) {

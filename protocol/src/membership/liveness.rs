@@ -1,13 +1,14 @@
 //! Failure detection for peers and links: suspicion, probes, and the return of lost peers.
 //!
-//! A neighbour that has been silent for a while is suspected. It is probed, directly and through
+//! A neighbour that has been silent for a while is *suspected*. It is probed, directly and through
 //! other neighbours, and declared dead only after a dozen unanswered probes: with 20 % loss, 36 %
 //! of direct round trips fail, so three probes would give a false positive once in twenty times.
-//! Any authenticated datagram from it ends that suspicion. A node whose own tick is late was
-//! suspended or starved of CPU. All its peers then appear silent, so it restarts their timeouts
-//! instead of suspecting them. (SWIM, Das et al. 2002; Lifeguard, Dadgar et al. 2018.) On a path
-//! whose RTT exceeds the probe interval, suspicion waits one RTT longer, and the probes are spread
-//! over two more RTTs.
+//! Any authenticated datagram from the suspect ends the suspicion. On a path whose RTT exceeds the
+//! probe interval, suspicion waits one RTT longer, and the probes are spread over two more RTTs.
+//!
+//! A node whose own tick is late was suspended or starved of CPU. All its peers then appear silent,
+//! so it restarts their timeouts instead of suspecting them. (SWIM, Das et al. 2002; Lifeguard,
+//! Dadgar et al. 2018.)
 //!
 //! Links and nodes fail separately. If another node *vouches* for a suspect, by reporting that it
 //! has just heard from it, the suspect is not declared dead, but a link that still carries nothing
@@ -16,6 +17,10 @@
 //! also suspected, until there is evidence that it hears this node again. Such evidence *confirms*
 //! the link (`confirm_link`). Dead peers and cut links are still probed, at growing intervals, or a
 //! partition would never heal.
+//!
+//! A peer is *lost* if it is dead or its link is cut. A *stand-in* is a neighbour that replaces a
+//! lost one; see `overlay`. Flow control *awaits* a link if it waits for the peer's
+//! acknowledgements before it accepts more messages.
 
 use super::Membership;
 use super::peers::{Peer, PeerStatus, rtt_allowance};
@@ -166,8 +171,8 @@ impl Membership {
     }
 
     /// Restarts all peer timeouts if this node's tick is late. A node that was suspended or starved
-    /// of CPU must not mistake its own pause for the silence of its peers. Returns whether the pause
-    /// was long enough for them to suspect this node.
+    /// of CPU must not mistake its own pause for the silence of its peers. Returns whether the
+    /// pause was long enough for them to suspect this node.
     pub(crate) fn detect_own_pause(&mut self, fx: &mut Effects) -> bool {
         let late_by = self.due.earliest().map(|due| fx.now.since(due)).unwrap_or_default();
         if late_by <= fx.config.timing.late_tick {
@@ -206,11 +211,14 @@ impl Membership {
             let Some(peer) = self.peers.get(node) else { continue };
             match peer.status {
                 PeerStatus::Alive => {
-                    let quiet_since = peer
+                    // The timeout runs from the peer's last datagram or, if that is earlier, from
+                    // when the link became unconfirmed.
+                    let doubtful_since = peer
                         .unconfirmed_since
                         .map_or(peer.silent_since, |since| since.min(peer.silent_since));
                     let timing = &fx.config.timing;
-                    let suspect_at = quiet_since + timing.suspect_after + rtt_allowance(fx, node);
+                    let suspect_at =
+                        doubtful_since + timing.suspect_after + rtt_allowance(fx, node);
                     if suspect_at <= fx.now {
                         let next = fx.now;
                         self.set_status(fx, node, PeerStatus::Suspected { probes: 0, next });
@@ -270,10 +278,12 @@ impl Membership {
         }
     }
 
-    /// Probes a suspect, directly and through one other neighbour. It has had `probes` so far.
+    /// Probes a suspect, directly and through one other neighbour. `probes` is the number of probes
+    /// sent to it so far.
     fn probe(&mut self, fx: &mut Effects, node: NodeId, probes: u32) {
         let Some(peer) = self.peers.get_mut(node) else { return };
         let timing = &fx.config.timing;
+        // On a slow path, stretch the whole series of probes by two RTTs.
         let spread = rtt_allowance(fx, node) * 2 / timing.probes.max(1);
         let next = fx.now + timing.probe_interval + spread;
         peer.status = PeerStatus::Suspected { probes: probes + 1, next };
@@ -294,7 +304,7 @@ impl Membership {
     /// broken while the peer is alive.
     pub(super) fn probe_indirectly(&mut self, fx: &mut Effects, target: PeerAddr) {
         let works = |peer: &&Peer| peer.link_state() == Some(LinkState::Alive);
-        // The index below is one byte, so it never reaches the other neighbours of a hub.
+        // The round-robin counter is a `u8`, so it can select only the first 256 neighbours.
         let alive = self.peers.iter().filter(works).take(usize::from(u8::MAX) + 1);
         let helpers: Vec<NodeId> = alive.map(|peer| peer.addr.node).collect();
         if let Some(peer) = self.peers.get_mut(target.node).filter(|_| !helpers.is_empty()) {
@@ -334,9 +344,9 @@ impl Membership {
     /// Handles a link request that timed out.
     fn on_join_timeout(&mut self, fx: &mut Effects, node: NodeId) {
         let Some(peer) = self.peers.get_mut(node) else { return };
-        // A configured neighbour may just be late, so it is declared dead, because dead peers
-        // continue to be probed. Others become contacts: a stand-in may not exist, and a peer whose
-        // link was dropped as surplus may have left since.
+        // A configured neighbour may just be starting late. It is declared dead, because dead peers
+        // continue to be probed. Any other peer becomes a contact, which is not probed: a stand-in
+        // may not exist, and a peer whose link was dropped as surplus may have left since.
         if peer.configured && peer.history.unlinked_at.is_none() {
             self.declare_dead(fx, node);
             return;
@@ -360,7 +370,8 @@ impl Membership {
             }
             self.link_around_lost(fx, dead);
         }
-        // `find_links` speeds up the heartbeats only if it finds another node to ask.
+        // Look for a replacement. The heartbeats are not sped up here, because `find_links` does
+        // that if it finds another node to ask.
         if self.leaving.is_none() {
             self.find_links(fx);
         }
@@ -414,13 +425,13 @@ impl Membership {
     pub(crate) fn on_probe_for(&mut self, fx: &mut Effects, from: NodeId, target: PeerAddr) {
         let Some(requester) = self.peers.get(from).map(|peer| peer.addr) else { return };
         let target = target.reported_by(Some(requester.addr));
-        // Only datagrams from the peer itself count. If nodes passed on each other's vouches, a
-        // dead node would appear alive for ever.
+        // Only a datagram from the target itself counts as evidence. If nodes passed on each
+        // other's vouches, a dead node would appear alive for ever.
         let recent_since = fx.now - fx.config.timing.late_tick;
-        let alive = |peer: &Peer| peer.last_heard.is_some_and(|at| at >= recent_since);
+        let was_just_heard = |peer: &Peer| peer.last_heard.is_some_and(|at| at >= recent_since);
         // Vouch if the target was heard recently, and otherwise probe it. Its answer names the
         // requesting node, so that `on_answer` can send the vouch.
-        if self.peers.get(target.node).is_some_and(alive) {
+        if self.peers.get(target.node).is_some_and(was_just_heard) {
             fx.send(from, &Frame::Vouch { node: target.node });
         } else if target.node != fx.config.node {
             fx.counters.probes_sent += 1;
@@ -470,6 +481,7 @@ mod tests {
                 reporter == node && *event == Event::PeerDead { node: NodeId(3) }
             })
         };
+        // Each of node 3's two neighbours reports the death once, and no other node does.
         assert_eq!((reports_by(2), reports_by(4), deaths(&network)), (1, 1, 2));
     }
 
@@ -477,6 +489,7 @@ mod tests {
     fn cut_link_is_not_a_death() {
         let mut network = TestNetwork::ring(3);
         network.run(SECOND * 5);
+        // Cut the link between nodes 1 and 2. Node 3 vouches for each of them.
         network.filter = Box::new(|from, to, _| !matches!((from, to), (1, 2) | (2, 1)));
         network.run(SECOND * 60);
         assert_eq!(deaths(&network), 0);
@@ -506,6 +519,8 @@ mod tests {
     fn own_pause_is_no_rtt() {
         let mut network = TestNetwork::with_links(2, &[(1, 2)]);
         network.run(SECOND * 5);
+        // Node 1 is paused for 4 s between taking a timestamp and reading its echo. That delay must
+        // not count as the RTT.
         let stamp = crate::time::round_trip::timestamp(network.now().monotonic);
         let paused = network.nodes[0].take();
         network.run(SECOND * 4);
@@ -521,7 +536,8 @@ mod tests {
         network.kill(3);
         let paused = network.nodes[1].take();
         network.run(SECOND * 3);
-        // Node 2 resumes, detects its pause and restarts all timeouts just as the request arrives.
+        // Node 3 is dead. Node 2 resumes and restarts all timeouts just as node 1 asks it to probe
+        // node 3. Neither the restarted timeout nor node 1's own vouch may make node 2 vouch.
         network.nodes[1] = paused;
         let vouched = std::rc::Rc::new(std::cell::Cell::new(false));
         let flag = vouched.clone();
@@ -560,6 +576,7 @@ mod tests {
         let side = |node: u32| node <= 4;
         network.filter = Box::new(move |from, to, _| side(from) == side(to));
         network.run(SECOND * 20);
+        // Each half sends one message. After healing, all nodes have both and their old neighbours.
         network.send(1, "this side");
         network.send(5, "that side");
         network.filter = Box::new(|_, _, _| true);

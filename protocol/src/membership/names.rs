@@ -15,6 +15,7 @@ use crate::report::survey::Query;
 pub(crate) const NAME_SURVEY: u64 = 0;
 
 impl Peer {
+    /// The answer to the name request, if it came from the peer's current incarnation.
     fn answered_name(&self) -> Option<&PeerName> {
         self.name.as_deref().filter(|it| it.incarnation == self.incarnation)
     }
@@ -47,7 +48,8 @@ impl Membership {
         let Some(peer) = self.peers.get_mut(from) else { return };
         let name = match outcome {
             Outcome::Page(page) if page.offset > 0 => return,
-            // These are the first fields of `MemberInfo`.
+            // The first page starts with the first fields of `MemberInfo`: number, incarnation and
+            // name.
             Outcome::Page(page) => {
                 let start =
                     codec::decode_prefix::<(NodeId, Incarnation, Option<&str>)>(&page.bytes);

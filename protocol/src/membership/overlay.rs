@@ -1,11 +1,13 @@
 //! The overlay: adding and dropping links, and healing around nodes that die or leave.
 //!
-//! A link exists while both ends send each other [`Frame::Beat`]s. Each node sends its neighbours
-//! an ordered list of its links. When the node dies or leaves, those neighbours connect in a chain
-//! in that order, which needs no negotiation and closes a ring again. Every neighbour loses one
-//! link. The two ends of the list gain one and the others gain two, so the nodes with the most
-//! links go at the ends. If the list has no live node, new links come from the random sample. A
-//! *stand-in* is a neighbour that was linked to replace a lost one.
+//! A link exists while both ends send each other heartbeats ([`Frame::Beat`]). Each node sends its
+//! neighbours an ordered list of its links. When the node dies or leaves, those neighbours connect
+//! in a chain in that order, which needs no negotiation and closes a ring again. Every neighbour
+//! loses one link. The two ends of the list gain one and the others gain two, so the nodes with the
+//! most links go at the ends. If the list has no live node, new links come from the random sample.
+//!
+//! A *stand-in* is a neighbour that was linked to replace a lost one. A *configured* link is one
+//! that the node started with, or was given by `link` or `rewire`.
 //!
 //! A node has a link *to spare* if it is above its target degree. It announces this with the spare
 //! flag of its neighbour list.
@@ -160,12 +162,13 @@ impl Membership {
     /// When a link request times out. The peer's RTT is usually unknown, so the longest known RTT
     /// is added for each round trip: the handshake, the key exchange if any, and the request.
     pub(super) fn link_request_deadline(&self, fx: &Effects) -> Monotonic {
-        // A peer that is gone is never measured again, so its last RTT may be a pause that has long
-        // ended. It counts only if there is no neighbour to go by.
+        // A peer that is gone is never measured again, so its last RTT may reflect a pause that
+        // ended long ago. Such a peer is considered only if this node has no neighbour.
         let is_isolated = self.is_isolated();
-        let counts =
+        let is_considered =
             |peer: &&Peer| is_isolated || !(peer.is_lost() || peer.status == PeerStatus::Removed);
-        let rtt = self.peers.iter().filter(counts).map(|it| rtt_allowance(fx, it.addr.node)).max();
+        let rtt =
+            self.peers.iter().filter(is_considered).map(|it| rtt_allowance(fx, it.addr.node)).max();
         let round_trips = if fx.sessions.encryption() == Encryption::Off { 2 } else { 3 };
         fx.now + fx.config.timing.stand_in_timeout + rtt.unwrap_or_default() * round_trips
     }
@@ -221,8 +224,9 @@ impl Membership {
         if self.random_links().is_some() {
             return self.request_links(fx);
         }
-        // A link request is overdue once flow control stops waiting for it. It still counts as a
-        // link, since the peer may yet answer. If all are overdue, none counts: all may be dead.
+        // A link request is overdue once flow control stops waiting for it. An overdue request
+        // still counts as a link, since the peer may yet answer. But if this node has only overdue
+        // requests, all those peers may be dead, so it counts as having no links.
         let is_overdue =
             |peer: &Peer| matches!(peer.status, PeerStatus::Joining { .. }) && !peer.awaited;
         let is_alone = self.peers.linked().all(is_overdue);
@@ -254,9 +258,10 @@ impl Membership {
     }
 
     /// Drops one link that neither end needs and whose ends share another neighbour. Of the three
-    /// links of such a triangle, only the last in an order that all nodes agree on may be dropped.
-    /// The network then stays connected even if all nodes do this at once, because the relative
-    /// neighbourhood graph (Toussaint 1980) contains a spanning tree.
+    /// links of such a triangle, only the one with the highest [`rank`] may be dropped. All nodes
+    /// agree on the ranks, so the network stays connected even if they all do this at once: the
+    /// remaining links include the relative neighbourhood graph (Toussaint 1980), which contains a
+    /// spanning tree.
     fn drop_redundant_link(&mut self, fx: &mut Effects) {
         let me = fx.config.node;
         // Drop a link only above the target degree, and only while all neighbours are alive.
@@ -268,25 +273,25 @@ impl Membership {
         {
             return;
         }
-        let ranks_last = |peer: &&Peer| {
-            let link = rank(me, peer.addr.node);
+        let is_last_of_triangle = |peer: &&Peer| {
+            let link_rank = rank(me, peer.addr.node);
             alive().any(|third| {
                 // Both other nodes must report the triangle. This link must rank last of the three,
                 // because another node may be dropping a link at the same time.
-                let shared = peer.neighbours.contains(third.addr.node)
+                let is_triangle = peer.neighbours.contains(third.addr.node)
                     && third.neighbours.contains(peer.addr.node);
-                shared
-                    && rank(me, third.addr.node) < link
-                    && rank(third.addr.node, peer.addr.node) < link
+                is_triangle
+                    && rank(me, third.addr.node) < link_rank
+                    && rank(third.addr.node, peer.addr.node) < link_rank
             })
         };
-        let spare = alive()
+        let redundant = alive()
             // The other end must have a link to spare. Configured links are dropped last.
             .filter(|peer| peer.spare && !self.is_fixed(peer.addr.node))
-            .filter(ranks_last)
+            .filter(is_last_of_triangle)
             .max_by_key(|peer| (!peer.configured, rank(me, peer.addr.node)))
             .map(|peer| peer.addr.node);
-        if let Some(node) = spare {
+        if let Some(node) = redundant {
             self.unlink(fx, node);
         }
     }
@@ -404,6 +409,7 @@ mod tests {
         };
         let usual = timeout(&mut network);
         let fx = &mut network.node(1).fx;
+        // A 4 s RTT to node 3 adds two round trips to the timeout, but only until node 3 leaves.
         fx.sessions.on_rtt_sample(fx.now, addr(3).node, SECOND * 4);
         assert_eq!(timeout(&mut network), usual + SECOND * 8);
         network.feed(1, 3, &[Frame::Leave]);
@@ -440,6 +446,8 @@ mod tests {
     fn restart_restores_links_and_messages() {
         let mut network = TestNetwork::ring(6);
         network.run(SECOND * 5);
+        // Node 3 crashes and the ring closes around it. After its restart, node 3 has both
+        // messages, and the link between nodes 2 and 4 is gone again.
         network.send(1, "before");
         network.kill(3);
         network.run(SECOND * 8);
@@ -488,6 +496,7 @@ mod tests {
         let links: Vec<(u32, u32)> = (1..=8).map(|n| (n, n % 8 + 1)).collect();
         let mut network = TestNetwork::with(8, &links, sample);
         network.run(SECOND * 5);
+        // The survivors form two separate pairs, 8-1 and 4-5, which must find each other.
         for node in [2, 3, 6, 7] {
             network.kill(node);
         }
@@ -540,6 +549,7 @@ mod tests {
         let two_rings = [(1, 2), (2, 3), (3, 1), (4, 5), (5, 6), (6, 4)];
         let mut network = TestNetwork::with(6, &two_rings, sample);
         network.run(SECOND * 5);
+        // Shuffles reveal the other ring, and some node links to it.
         network.run(SECOND * 50);
         let across = (1..=3).flat_map(|node| network.neighbours(node)).filter(|n| *n > 3).count();
         assert!(across > 0);

@@ -10,7 +10,8 @@
 //! heartbeats. Root and beat together are the *component id*. A node that has not seen the beat
 //! advance for a while considers the root lost. When two nodes that are not neighbours shuffle,
 //! they compare roots. If both roots are stable and keep differing, the overlay has split, and the
-//! node whose root comes later in the order requests a link.
+//! node whose root comes later in the order requests a link. "Earlier" and "later" roots below
+//! refer to this order; see [`precedes`].
 //!
 //! The root is elected as in the spanning tree protocol (Perlman 1985), without building the tree.
 //! Detection is deliberately slow: roots differ for a while in a network that is starting or
@@ -54,12 +55,12 @@ pub(super) struct PartitionDetection {
     /// When the beat last advanced.
     advanced_at: Monotonic,
     /// When this root was adopted.
-    since: Monotonic,
+    adopted_at: Monotonic,
     /// This node's own beat, used while it is the root.
     own_beat: u32,
     /// Lost roots and their last beats, oldest first. They identify stale announcements.
     lost: Vec<(Origin, u32)>,
-    /// A node whose component has an earlier root, and when that was first seen.
+    /// A node that reported an earlier root than this node's, and when it first did.
     suspected_split: Option<(NodeId, Monotonic)>,
     /// A node that reported a different root while either root was unstable. It is asked again.
     compare_again_with: Option<NodeId>,
@@ -77,7 +78,7 @@ impl PartitionDetection {
             root: me,
             beat: 0,
             advanced_at: now,
-            since: now,
+            adopted_at: now,
             own_beat: 0,
             lost: Vec::new(),
             suspected_split: None,
@@ -88,9 +89,10 @@ impl PartitionDetection {
         }
     }
 
+    /// Follows `root`, and records that its beat has just advanced to `beat`.
     fn adopt(&mut self, root: Origin, beat: u32, now: Monotonic) {
         if root != self.root {
-            self.since = now;
+            self.adopted_at = now;
             self.suspected_split = None;
         }
         self.root = root;
@@ -114,8 +116,9 @@ impl PartitionDetection {
         self.lost.iter().any(|(lost, beat)| theirs.root == *lost && theirs.beat <= *beat)
     }
 
+    /// Whether the root has been unchanged for a while, and its beat is still advancing.
     fn is_stable(&self, now: Monotonic) -> bool {
-        now.since(self.since) >= STABLE_AFTER && now.since(self.advanced_at) < ROOT_TIMEOUT
+        now.since(self.adopted_at) >= STABLE_AFTER && now.since(self.advanced_at) < ROOT_TIMEOUT
     }
 }
 
@@ -154,6 +157,7 @@ impl Membership {
             && partition.suspected_split.is_none()
         {
             partition.early_shuffles -= 1;
+            // The last root was lost, so shuffle now to look for it in another component.
             self.sample.shuffle_at = fx.now;
         }
         if partition.root == me {
@@ -292,6 +296,8 @@ mod tests {
         let at = |seconds: u64| Monotonic(seconds * 1_000_000_000);
         let mut partition = PartitionDetection::new(ME, at(0));
         assert!(!partition.is_stable(at(1)));
+        // The root is adopted at 2 s, so it is stable from 12 s. Its last beat is at 9 s, so it
+        // times out at 19 s.
         partition.adopt(Origin { node: NodeId(1), ..ME }, 1, at(2));
         partition.adopt(partition.root, 2, at(9));
         assert!(!partition.is_stable(at(11)));

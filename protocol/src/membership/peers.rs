@@ -2,6 +2,9 @@
 //!
 //! It holds all of membership's per-peer state. `liveness` decides which peers are alive, and
 //! `overlay` which are linked.
+//!
+//! A link is *confirmed* while there is evidence that the peer hears this node. A *stand-in* is a
+//! link that replaces a lost neighbour. The parent module defines *configured* and *contact*.
 
 use std::net::SocketAddr;
 
@@ -58,6 +61,7 @@ pub(crate) struct Peer {
     pub(crate) last_heard: Option<Monotonic>,
     /// When another node last reported having just heard from the peer.
     pub(crate) last_vouched: Option<Monotonic>,
+    /// Which heartbeats to the peer measure the RTT.
     pub(crate) rtt_schedule: RttSchedule,
     /// The number of indirect probes so far, which selects the next helper in round-robin order.
     pub(crate) indirect_probes: u8,
@@ -76,7 +80,7 @@ pub(crate) struct Peer {
     pub(crate) neighbours: PeerList,
     /// The version of `neighbours`; 0 if no list was received.
     pub(crate) neighbours_version: u32,
-    /// That list as it was received, if healing has since removed nodes from `neighbours`.
+    /// The neighbour list as it was received, if healing has since removed nodes from `neighbours`.
     pub(crate) reported_neighbours: Option<Box<PeerList>>,
     /// Whether the peer reported having a link to spare.
     pub(crate) spare: bool,
@@ -167,6 +171,7 @@ impl Peer {
             PeerStatus::Joining { .. } if !self.configured => None,
             PeerStatus::Joining { .. } if self.awaited => Some(LinkState::Joining),
             PeerStatus::Alive if self.awaited => Some(LinkState::Alive),
+            // A link that flow control does not wait for is reported as suspected.
             PeerStatus::Joining { .. } | PeerStatus::Alive | PeerStatus::Suspected { .. } => {
                 Some(LinkState::Suspected)
             }

@@ -3,7 +3,8 @@
 //! Cyclon's shuffle (Voulgaris, Gavidia, van Steen 2005) keeps the sample fresh. Periodically a
 //! node removes one entry, sends that node some of its other entries, and receives as many in
 //! return. Dead nodes thus drop out, and the graph of samples stays random. The same datagram
-//! carries a summary, so messages also spread between components of a partitioned overlay.
+//! carries a summary of the sender's message ids, so messages also spread between components of a
+//! partitioned overlay.
 //!
 //! Nodes on the other side of a long partition drop out too. Nodes that did not answer are
 //! therefore remembered as *lost*, and retried every few minutes, or with every shuffle if this
@@ -24,7 +25,8 @@ const SHUFFLE_LENGTH: usize = 4;
 /// Each lost node is retried once in this many shuffles on average, which is every four minutes.
 const LOST_RETRY_SHUFFLES: usize = 20;
 
-/// After a shuffle leads to a repair, this many rounds of heartbeats include an extra shuffle.
+/// After a shuffle leads to the repair of missing messages, this many rounds of heartbeats include
+/// an extra shuffle.
 const SHUFFLES_AFTER_REPAIR: u8 = 8;
 
 /// The peer sample and the state of its shuffles.
@@ -36,12 +38,13 @@ pub(crate) struct Sample {
     pub(crate) lost: PeerList,
     /// The entries sent in the last shuffle, which are replaced first.
     shuffled: Vec<NodeId>,
+    /// When the next regular shuffle is due.
     pub(super) shuffle_at: Monotonic,
     /// The number of extra shuffles left, one per round of heartbeats.
     extra_shuffles: u8,
-    /// A neighbour chosen as shuffle partner. The shuffle waits for the next heartbeat to share its
-    /// datagram: with few live nodes every partner is a neighbour, and shuffles would add to the
-    /// links' idle traffic.
+    /// A neighbour that was chosen as shuffle partner. The shuffle waits for the next heartbeat, so
+    /// that both share a datagram. With few live nodes every partner is a neighbour, and separate
+    /// datagrams would add to the links' idle traffic.
     next_partner: Option<NodeId>,
 }
 
@@ -99,6 +102,8 @@ impl Membership {
         let to_compare = self.next_to_compare(fx.now);
         self.forget_contacts(fx);
         self.shuffle_with_one(fx);
+        // Also contact one more node: the one whose component `partition` wants to compare again,
+        // or else occasionally a lost one.
         let lost = self.sample.lost.to_vec();
         // An index past the end means that no lost node is retried this time.
         let index = timers::below(&mut fx.rng, lost.len().max(LOST_RETRY_SHUFFLES));
@@ -143,7 +148,8 @@ impl Membership {
         self.send_shuffle(fx, partner, nodes);
     }
 
-    /// Adds entries that `from` sent to the sample, replacing others if it is full.
+    /// Adds entries that `from` sent to the sample, replacing others if it is full. Skips nodes
+    /// that are known to be gone, except `from` itself, which has just been heard.
     pub(super) fn add_to_sample(&mut self, fx: &mut Effects, entries: &[PeerAddr], from: NodeId) {
         let mut sample = self.sample.list.to_vec();
         for entry in entries {
@@ -201,7 +207,8 @@ impl Membership {
         entries
     }
 
-    /// Handles a shuffle request or answer. The sender itself counts as one of the offered entries.
+    /// Handles a shuffle request or, if `answer` is set, the answer to one. The sender itself
+    /// counts as one of the offered entries.
     pub(crate) fn on_shuffle(
         &mut self,
         fx: &mut Effects,
@@ -310,6 +317,8 @@ mod tests {
         let links: Vec<(u32, u32)> = (1..=30).map(|n| (n, n % 30 + 1)).collect();
         let mut network = TestNetwork::with(30, &links, sample);
         network.run(Duration::from_secs(10));
+        // After 50 shuffle intervals, no sample has the dead node, and each live node is in some
+        // sample.
         network.kill(7);
         let shuffles = network.node(1).fx.config.timing.shuffle_interval * 50;
         network.run(shuffles);

@@ -23,6 +23,7 @@ const INTERVAL: Duration = Duration::from_secs(5);
 /// An isolated node polls several addresses, at an interval that doubles up to the maximum.
 const ISOLATED_INTERVAL_MIN: Duration = Duration::from_millis(200);
 const ISOLATED_INTERVAL_MAX: Duration = Duration::from_secs(1);
+/// The number of addresses that an isolated node polls at once.
 const ISOLATED_PER_POLL: usize = 4;
 /// A node that has not joined reports a seed that has not answered for this long.
 const REPORT_AFTER: Duration = Duration::from_secs(5);
@@ -126,8 +127,9 @@ impl Seeds {
             if seed.node.is_some_and(&is_neighbour) {
                 continue;
             }
-            // The first unpromising address (this node's own, or one that has not answered) does
-            // not count towards `count`.
+            // An address is unpromising if it is this node's own or has not answered. The first
+            // such address is polled for free, without counting towards `count`, so that it does
+            // not use up a poll that could reach a live seed.
             let is_unpromising = seed.is_self || seed.pending.is_some();
             if is_unpromising && has_free_poll {
                 has_free_poll = false;
@@ -147,7 +149,8 @@ impl Seeds {
         Some(self.next_poll)
     }
 
-    /// Accepts the answer to a poll once, and returns the address that was polled.
+    /// Matches an answer to its poll by the nonce, and returns the address that was polled. Each
+    /// nonce is accepted only once.
     pub(super) fn on_answer(
         &mut self,
         nonce: [u8; 16],

@@ -1,4 +1,7 @@
-//! Probing of dead peers and cut links, directly and indirectly, at growing intervals.
+//! Probing of *lost* peers, directly and indirectly, at growing intervals.
+//!
+//! A lost peer is either *dead*, or *cut*: alive, but behind a link that does not work. Another
+//! node *vouches* for a peer by reporting that it has just heard from it.
 
 use super::LINK_PROBES_FACTOR;
 use crate::config::Timing;
@@ -28,14 +31,15 @@ impl Membership {
         // A cut peer that was not heard or vouched for recently may have died. Probe it indirectly,
         // at the shortest interval.
         let may_have_died = !dead && fx.now.since(last_seen) >= timing.dead_probe_interval_max;
-        // Restarting the backoff from the last probe yields that interval.
+        // The backoff grows with the time since `backoff_since`, so counting from the last probe
+        // yields the shortest interval.
         let backoff_since = if may_have_died { probed } else { since };
         let next = probe_lost_at(timing, backoff_since, probed);
         if next > fx.now {
             self.due.at(next);
             return;
         }
-        // A cut peer counts as dead once a full series of those probes has gone unanswered.
+        // A cut peer counts as dead once a full series of indirect probes has gone unanswered.
         let probes = timing.probes.saturating_mul(LINK_PROBES_FACTOR);
         let probing_time = timing.dead_probe_interval_min.saturating_mul(probes);
         let dead_after = timing.dead_probe_interval_max.saturating_add(probing_time);
@@ -102,8 +106,9 @@ impl Membership {
     }
 }
 
-/// When to probe a lost peer next: after an eighth of the time that it has been lost, within the
-/// configured bounds. The longer it has been lost, the less likely it is to return.
+/// When to probe a peer next that has been lost since `since` and was last probed at `probed`. The
+/// wait is an eighth of the time that it has been lost, within the configured bounds, because the
+/// longer it has been lost, the less likely it is to return.
 fn probe_lost_at(timing: &Timing, since: Monotonic, probed: Monotonic) -> Monotonic {
     // Not `clamp`, which panics if the minimum exceeds the maximum.
     let wait = probed.since(since) / 8;

@@ -4,6 +4,10 @@
 //! the sender's neighbour list, and how long ago the sender heard from the receiver, which reveals
 //! one-way links. The neighbour list accompanies heartbeats until the neighbour acknowledges its
 //! version. A very long list goes to only a few neighbours per round.
+//!
+//! Each round also sends the *component id*, by which `partition` detects a split overlay, and asks
+//! broadcast to add a *summary* of its message ids. A link is *confirmed* while there is evidence
+//! that the peer hears this node; see `liveness`.
 
 use std::time::Duration;
 
@@ -108,7 +112,8 @@ impl Membership {
     fn measure_paths(&mut self, fx: &mut Effects) {
         for peer in self.peers.iter_mut().filter(|peer| peer.is_linked()) {
             let (node, is_loopback) = (peer.addr.node, is_loopback(peer.addr.addr));
-            // Without a session, the timestamp would wait for the handshake.
+            // Without a session, the timestamp would be queued until the handshake completes, which
+            // would inflate the RTT.
             if peer.rtt_schedule.is_awaited(fx.now) || fx.sessions.addr_of(node).is_none() {
                 continue;
             }
@@ -121,7 +126,8 @@ impl Membership {
             if needs_features {
                 fx.send(node, &fx.capability_probe());
             }
-            // On loopback, a first timestamp is repeated with every heartbeat: it was probably lost.
+            // On loopback, an unanswered first timestamp was probably lost, not delayed. It is
+            // therefore repeated with every heartbeat.
             let repeats_at_once = is_loopback && rtt.latest().is_none();
             if (needs_rtt && !repeats_at_once) || needs_features {
                 peer.rtt_schedule.on_measurement_sent(fx.now, rtt, &fx.config.timing);
@@ -162,7 +168,8 @@ impl Membership {
         }
     }
 
-    /// The neighbour list for one neighbour. The spare flag is always false for a fixed peer.
+    /// The neighbour list for one neighbour. The spare flag, which invites the neighbour to drop
+    /// the link, is always false for a fixed peer.
     fn neighbours_for(&self, node: NodeId) -> Neighbours {
         let neighbours = self.overlay.neighbours();
         Neighbours { spare: neighbours.spare && !self.is_fixed(node), ..neighbours }
@@ -189,8 +196,8 @@ impl Membership {
 
     /// Sends one neighbour an unscheduled heartbeat and the component id, and queues a summary.
     pub(in crate::membership) fn greet(&mut self, fx: &mut Effects, node: NodeId) {
-        // The list matters only while it can be sent. A hub would otherwise sort all its neighbours
-        // to greet each one.
+        // Update the list only if this round's budget still allows sending it. A hub would
+        // otherwise sort all its neighbours once for each neighbour that it greets.
         if self.overlay.list_bytes_sent < LIST_BYTES_PER_ROUND {
             self.update_list();
         }
@@ -237,9 +244,10 @@ impl Membership {
         let heard = heartbeat.heard.map(|millis| Duration::from_millis(millis.into()));
         let timing = &fx.config.timing;
         // How long ago the peer heard this node, if that is within the suspicion timeout.
-        let recent = heard.filter(|ago| *ago < timing.suspect_after + rtt_allowance(fx, from));
+        let recently_heard =
+            heard.filter(|ago| *ago < timing.suspect_after + rtt_allowance(fx, from));
         // The link is confirmed only if the peer heard this node after it became unconfirmed.
-        let confirms_link = recent
+        let confirms_link = recently_heard
             .is_some_and(|ago| peer.unconfirmed_since.is_none_or(|since| fx.now - ago >= since));
         let is_new_link = match peer.status {
             PeerStatus::Joining { .. } => {
@@ -267,7 +275,9 @@ impl Membership {
         // Record the version only after the link is accepted, so that a refused peer's
         // acknowledgement is ignored.
         peer.seen_version = heartbeat.seen;
-        if recent.is_none() && peer.unconfirmed_since.is_none() {
+        if recently_heard.is_none() && peer.unconfirmed_since.is_none() {
+            // The peer has not heard this node recently, so the link may work in one direction
+            // only.
             peer.unconfirm_link(fx.now);
             let target = peer.addr;
             // The answer confirms the link again within one round trip.
@@ -275,7 +285,8 @@ impl Membership {
             fx.counters.probes_sent += 1;
             self.due.at(fx.now + fx.config.timing.suspect_after);
             self.report_link(from);
-            // If other nodes can reach the peer, senders need not wait for this link.
+            // If other nodes vouch for the peer, only this link is faulty, and senders need not
+            // wait for it.
             self.probe_indirectly(fx, target);
         }
         if is_new_link || heartbeat.asking {
@@ -283,13 +294,15 @@ impl Membership {
         }
     }
 
-    /// Accepts or refuses a link from a contact, and returns whether it was accepted.
+    /// Accepts or refuses a link from a contact, and returns whether it was accepted. `asking` says
+    /// that the heartbeat is an explicit link request.
     fn accept(&mut self, fx: &mut Effects, node: NodeId, asking: bool) -> bool {
         let Some(peer) = self.peers.get(node) else { return false };
         let memory = fx.config.timing.unlinked_memory;
         // A heartbeat that was in flight when the link was dropped must not restore it.
         let was_just_dropped = peer.history.unlinked_at.is_some_and(|at| fx.now.since(at) < memory);
-        // On a long path, the answer to a request for a link may come after its timeout.
+        // On a slow path, the answer to this node's own link request may arrive after the request
+        // has timed out. Such an answer is accepted.
         let is_late_answer = peer.history.unanswered && self.random_links().is_some();
         let is_stale = was_just_dropped && !is_late_answer && !asking;
         let full = self.peers.linked().count() >= fx.config.limits.neighbours_max;
@@ -387,6 +400,7 @@ mod tests {
 
     #[test]
     fn list_budget_allows_at_least_one() {
+        // Which of four lists, with these sizes in KiB, may be sent in one round of 64 KiB.
         let allowed = |lists: [usize; 4]| {
             let mut overlay = super::Overlay::default();
             lists.map(|kib| overlay.reserve_list_bytes(kib << 10))

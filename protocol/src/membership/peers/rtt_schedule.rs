@@ -1,4 +1,6 @@
 //! When heartbeats measure a neighbour's RTT, and how the RTT extends membership's timeouts.
+//!
+//! A measurement is a timestamp that accompanies a heartbeat, and that the peer echoes.
 
 use std::time::Duration;
 
@@ -8,12 +10,15 @@ use crate::ids::NodeId;
 use crate::time::Monotonic;
 use crate::time::round_trip::RoundTrip;
 
-/// Heartbeats between samples of a long RTT, which may be due to temporary queueing.
+/// A long RTT is measured again after this many heartbeats, because it may be due to temporary
+/// queueing.
 const HEARTBEATS_PER_SAMPLE: u8 = 8;
-/// A sudden rise to more than this is measured again, because the peer may only have been busy.
+/// If the RTT jumps to more than this, it is measured again, because the peer may only have been
+/// busy.
 const CONFIRM_ABOVE: Duration = Duration::from_millis(10);
 
-/// Returns a peer's RTT if the configured timeouts are too short for it, and otherwise zero.
+/// Returns the time to add to the timeouts for a peer: its RTT if that exceeds the probe interval,
+/// and otherwise zero.
 pub(in crate::membership) fn rtt_allowance(fx: &Effects, node: NodeId) -> Duration {
     allowance(fx.sessions.rtt(node), &fx.config.timing)
 }
@@ -44,6 +49,7 @@ impl RttSchedule {
         self.heartbeats_since_sample = 0;
     }
 
+    /// Allows the next measurement at once, because the last one has been answered.
     pub(crate) fn on_echo(&mut self) {
         self.awaited_until = Monotonic::default();
     }
@@ -53,11 +59,13 @@ impl RttSchedule {
         self.heartbeats_since_sample = self.heartbeats_since_sample.saturating_add(1);
         let rtt = fx.sessions.rtt(peer);
         let Some(latest) = rtt.latest() else { return true };
-        // Between hosts, a long RTT is plausible if the other peers have one too.
+        // A jump is doubtful if the RTT is now more than twice the usual one. Between hosts, the
+        // usual RTT is the average over all peers. On loopback it is close to zero.
         let overall = fx.sessions.overall_rtt().smoothed().unwrap_or_default();
         let usual = if is_loopback { Duration::ZERO } else { overall };
         let is_doubtful = latest > CONFIRM_ABOVE.max(usual * 2);
-        // A long overall RTT may come from a peer that was paused and supplies no more samples.
+        // A long overall RTT also calls for new samples. It may have come from a peer that was
+        // paused and is no longer measured, so only other peers' samples can correct it.
         let is_long = latest.max(overall) > fx.config.timing.probe_interval;
         let is_old = self.heartbeats_since_sample > HEARTBEATS_PER_SAMPLE;
         (rtt.has_jumped() && is_doubtful) || (is_old && is_long)
