@@ -1,15 +1,23 @@
 //! The state machine of the member table, which every node replicates.
 //!
-//! A member owns its record, and raises its version with each change. Other nodes may only add a
-//! verdict to that version, which the owner overrides with a higher one, as in SWIM (Das et al.
-//! 2002). Records are not messages: they have no ids, and only the latest of each member matters.
+//! Each member owns one *record*, and raises the record's version with each change. Other nodes may
+//! only attach a *verdict* to a version: that the member has failed, has left or is forgotten. A
+//! member that is still running overrides a verdict by publishing a higher version, as in SWIM (Das
+//! et al. 2002). Records are not messages: they have no ids, and only the latest record of each
+//! member matters. A *reader* is an application that reads the table or follows its events.
 //!
-//! Departed members expire by the *table clock*: the time since the cluster began, which every node
-//! advances with its monotonic clock and raises to the highest that it hears of. A node that was
-//! away for a minute discards its table, because it could bring back members whose departure the
-//! others no longer remember (the reset rule of chitchat). It notices that by a jump of its own
-//! clock or, if its host stopped that too, by its table clock being behind. So does a node that
-//! returns after it was cut off alone and declared the others failed.
+//! The records of departed members expire by the *table clock*, which is the time since the cluster
+//! began. Every node advances it with its own monotonic clock, and adopts any higher value that a
+//! peer reports.
+//!
+//! A node that was *away* (suspended) for over a minute discards its table, because it could bring
+//! back members whose departure the others no longer remember (the reset rule of chitchat). The
+//! node detects its absence by a jump of its own clock. If the host stopped that clock too, the
+//! node finds that its table clock is behind a peer's. A node also discards its table when it
+//! reconnects after it was cut off alone and declared the other members failed.
+//!
+//! A table is *current* if the node believes it to be up to date. A *border* member is one that has
+//! a neighbour that keeps no table. A *run* is one start of a member's process.
 //!
 //! | File | Responsibility |
 //! |---|---|
@@ -55,8 +63,9 @@ mod transfer;
 
 /// A node that was away for longer than this discards its table.
 const AWAY_MAX: Duration = Duration::from_secs(60);
-/// Readers keep the members that a new table lacks for at least this long, and until the table is
-/// current or [`AWAY_MAX`] old. Live members would otherwise fail and join with every restart.
+/// A new table is still *settling* for this long if it is current, and otherwise for [`AWAY_MAX`].
+/// Until it has settled, readers keep the members that it lacks. They would otherwise see live
+/// members fail and join again whenever this node restarts.
 const SETTLING_TIME: Duration = Duration::from_secs(10);
 /// A leaving node stops waiting for a peer's acknowledgement after this many timeouts.
 const LEAVE_TIMEOUTS_MAX: u32 = 3;
@@ -69,37 +78,51 @@ pub(crate) struct MemberTable {
     /// A subset of membership's peers.
     peers: BTreeMap<NodeId, Peer>,
     table_time: TableTime,
+    /// The grace periods in progress, ordered by their end; see `merge`.
     graces: BTreeSet<Grace>,
     /// When a member last overrode a verdict within its grace period.
     refuted_at: Option<Monotonic>,
-    /// Whether this node has declared members failed while it had no live neighbour.
-    has_lone_verdicts: bool,
+    /// Whether a roll call has declared members failed while this node had no live neighbour. Such
+    /// verdicts are suspect, because this node may be the one that was cut off.
+    has_isolated_verdicts: bool,
     roll_call: RollCall,
+    /// The earliest deadline of all the table's timers.
     due: Due,
     needs_flush: bool,
-    /// Whether the table has matched that of a current peer, or those of all neighbours, since the
-    /// node was last cut off or saw a much larger one.
+    /// Whether the table is believed to be up to date. Set when it equals the table of a peer that
+    /// is current, or the tables of all neighbours. Cleared when the node is cut off, or a peer
+    /// reports a much larger table.
     is_current: bool,
     /// When the table was created or discarded; `None` once it has settled.
     settling_since: Option<Monotonic>,
-    /// When the node returned from an absence that outlasted departed members, and the size of its
-    /// table before that.
-    long_absence: Option<(Monotonic, usize)>,
-    /// The earliest time for the next pull.
+    /// The latest absence during which the records of departed members may have expired unseen.
+    long_absence: Option<LongAbsence>,
+    /// The earliest time at which this node may next request records from a peer; see `exchange`.
     next_pull: Monotonic,
-    /// The number of batches sent.
-    batches: u32,
+    /// The number of batches sent to all peers, from which each batch gets its number.
+    batches_sent: u32,
     /// When this node last overrode a live record of another run with its number.
     overrode_at: Option<Monotonic>,
+    /// The address that the node was configured to advertise, if any.
     advertised: Option<SocketAddr>,
-    /// The members that membership has yet to forget.
+    /// The forgotten members that the node has yet to remove from membership's peer table.
     pub(crate) forgotten: Vec<NodeId>,
 }
 
+/// An absence of this node that lasted longer than the record of a departed member is kept.
+#[derive(Clone, Copy, Debug)]
+struct LongAbsence {
+    returned_at: Monotonic,
+    /// The number of records in the table before the absence.
+    records_before: usize,
+}
+
+/// The table clock.
 #[derive(Debug)]
 struct TableTime {
     value: Duration,
-    read_at: Monotonic,
+    /// When `value` was last advanced.
+    advanced_at: Monotonic,
 }
 
 impl TableTime {
@@ -108,12 +131,14 @@ impl TableTime {
     }
 }
 
-/// What membership knows about the node's place in the cluster.
+/// How the node is connected to the cluster, according to membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Linkage {
+    /// The node has a neighbour, and is not cut off.
     Linked,
-    /// It has no neighbour and expects none.
+    /// The node has no neighbour and expects none.
     Alone,
+    /// There may be members to which the node has no path.
     CutOff,
 }
 
@@ -123,7 +148,8 @@ impl MemberTable {
         let name = cluster.and_then(|it| it.name.clone());
         let details =
             Details { name, version: env!("CARGO_PKG_VERSION").into(), tags: Tags::new() };
-        let mut records = Records::new(mix(mix(me.incarnation) ^ fx.now.0));
+        let epoch = mix(mix(me.incarnation) ^ fx.now.0);
+        let mut records = Records::new(epoch);
         let own = Record::new(me.node, me.incarnation, &details);
         records.insert(Record { addr: advertised, ..own }, false);
         let mut due = Due::default();
@@ -132,10 +158,10 @@ impl MemberTable {
             me: me.node,
             records,
             peers: BTreeMap::new(),
-            table_time: TableTime { value: Duration::ZERO, read_at: fx.now },
+            table_time: TableTime { value: Duration::ZERO, advanced_at: fx.now },
             graces: BTreeSet::new(),
             refuted_at: None,
-            has_lone_verdicts: false,
+            has_isolated_verdicts: false,
             roll_call: RollCall::default(),
             due,
             needs_flush: true,
@@ -143,7 +169,7 @@ impl MemberTable {
             settling_since: Some(fx.now),
             long_absence: None,
             next_pull: fx.now,
-            batches: 0,
+            batches_sent: 0,
             overrode_at: None,
             advertised,
             forgotten: Vec::new(),
@@ -167,14 +193,15 @@ impl MemberTable {
         self.change_own(|own| own.details = codec::encode(&details).into());
     }
 
-    /// Sets the node's address until a peer reports it.
+    /// Sets the node's address if it has none yet. An address that a peer reports replaces it.
     pub(crate) fn set_initial_addr(&mut self, addr: SocketAddr) {
         self.change_own(|own| own.addr = own.addr.or(Some(addr)));
     }
 
-    /// Announces that the node is leaving, ahead of everything else that it has to send.
+    /// Announces that the node is leaving. All other queued records are dropped, so that the
+    /// announcement is sent at once.
     pub(crate) fn leave(&mut self, fx: &mut Effects) {
-        self.advance(fx);
+        self.advance_clock(fx);
         if self.own().is_alive() {
             self.peers.values_mut().for_each(|peer| peer.outgoing = Outgoing::default());
             let status = Status::Left(self.table_time.millis());
@@ -183,7 +210,7 @@ impl MemberTable {
         }
     }
 
-    /// Whether the peers that answer have acknowledged everything.
+    /// Whether every peer has acknowledged all records sent to it, or has stopped answering.
     pub(crate) fn is_acknowledged(&self) -> bool {
         let mut all = self.peers.values().map(|peer| &peer.outgoing);
         all.all(|outgoing| outgoing.is_idle() || outgoing.timeouts() >= LEAVE_TIMEOUTS_MAX)
@@ -195,12 +222,14 @@ impl MemberTable {
         self.peers.iter().filter(move |(_, peer)| lacks_table(peer)).map(|(node, _)| *node)
     }
 
-    /// Whether a peer that was last heard at this time departed, and expired from all tables, while
-    /// this node was away. A table that is now much smaller may be that of a partition.
+    /// Whether `node`, last heard at `last_heard`, departed while this node was away, and its
+    /// record has since expired from all tables.
     pub(crate) fn has_expired_meanwhile(&self, node: NodeId, last_heard: Monotonic) -> bool {
-        let Some((returned_at, size)) = self.long_absence else { return false };
-        let is_back = self.is_current && self.records.len() > size / 2;
-        is_back && last_heard <= returned_at && self.records.get(node).is_none()
+        let Some(absence) = self.long_absence else { return false };
+        // A table that has lost half its records may cover only one side of a partition, in which
+        // case a missing record proves nothing.
+        let has_recovered = self.is_current && self.records.len() > absence.records_before / 2;
+        has_recovered && last_heard <= absence.returned_at && self.records.get(node).is_none()
     }
 
     pub(crate) fn on_link_change(&mut self, change: LinkChange) {
@@ -216,7 +245,7 @@ impl MemberTable {
 
     /// Runs the expired timers. `has_membership_ticked` says that connectivity may have changed.
     pub(crate) fn tick(&mut self, fx: &mut Effects, has_membership_ticked: bool) {
-        self.advance(fx);
+        self.advance_clock(fx);
         self.needs_flush |= has_membership_ticked;
         if self.due.take_if_due(fx.now) {
             self.end_graces(fx);
@@ -224,7 +253,8 @@ impl MemberTable {
             if self.own().is_alive() {
                 self.tick_roll_call(fx);
             }
-            // However slow the heartbeats are, idleness must not look like being away.
+            // Wake up regularly even if heartbeats are rare. A longer gap between two ticks would
+            // be mistaken for an absence.
             self.due.at(fx.now + AWAY_MAX / 2);
         }
     }
@@ -237,9 +267,9 @@ impl MemberTable {
         self.needs_flush
     }
 
-    /// Updates what is derived from the records and the peers, and sends what is queued.
+    /// Updates the node's own record and the table's status, and sends the queued frames.
     pub(crate) fn flush(&mut self, fx: &mut Effects, linkage: Linkage) {
-        self.advance(fx);
+        self.advance_clock(fx);
         let (addr, is_border) = (self.own_addr(), self.neighbours_without_table().next().is_some());
         let (own, incarnation) = (self.own(), fx.me().incarnation);
         if (own.addr, own.is_border, own.incarnation) != (addr, is_border, incarnation) {
@@ -250,12 +280,13 @@ impl MemberTable {
         match linkage {
             Linkage::Linked => self.is_current |= self.has_matched_all_neighbours(),
             Linkage::Alone => self.is_current = true,
-            Linkage::CutOff => self.doubt_table(),
+            Linkage::CutOff => self.mark_not_current(),
         }
         self.records.cursor.is_complete =
             self.is_current && !self.records.has_border() && self.records.len() < MEMBERS_MAX;
         let settling_time = if self.is_current { SETTLING_TIME } else { AWAY_MAX };
         if self.settling_since.take_if(|since| fx.now.since(*since) >= settling_time).is_some() {
+            // The table has settled, so readers may now drop the members that it lacks.
             self.records.cursor.removals += 1;
         }
         self.update_successor(fx);
@@ -267,7 +298,8 @@ impl MemberTable {
         self.records.get(self.me).expect("the node's own record is never removed")
     }
 
-    /// Changes the node's own record, and announces it if it differs.
+    /// Applies `change` to the node's own record. If the record differs as a result, raises its
+    /// version and queues it for the peers.
     fn change_own(&mut self, change: impl FnOnce(&mut Record)) {
         let mut own = self.own().clone();
         change(&mut own);
@@ -278,38 +310,44 @@ impl MemberTable {
         }
     }
 
-    /// The advertised address, or else one at which a peer sees this node. The current one is kept
-    /// while any peer confirms it, and is never replaced by a loopback address.
+    /// The address for this node's record: the advertised one, or else one at which a peer sees
+    /// this node. The current address is kept while any peer confirms it. A loopback address never
+    /// replaces a non-loopback one.
     fn own_addr(&self) -> Option<SocketAddr> {
         let current = self.own().addr;
-        let seen = self.peers.values().filter_map(|peer| peer.sees_me_at);
-        let seen = seen.max_by_key(|addr| (!is_loopback(*addr), Some(*addr) == current));
-        let seen = seen.filter(|addr| !is_loopback(*addr) || current.is_none_or(is_loopback));
-        self.advertised.or(seen).or(current)
+        let reported = self.peers.values().filter_map(|peer| peer.sees_me_at);
+        let best = reported.max_by_key(|addr| (!is_loopback(*addr), Some(*addr) == current));
+        let usable = best.filter(|addr| !is_loopback(*addr) || current.is_none_or(is_loopback));
+        self.advertised.or(usable).or(current)
     }
 
     /// Advances the table clock to the current time.
-    fn advance(&mut self, fx: &Effects) {
-        let elapsed = fx.now.since(std::mem::replace(&mut self.table_time.read_at, fx.now));
+    fn advance_clock(&mut self, fx: &Effects) {
+        let elapsed = fx.now.since(std::mem::replace(&mut self.table_time.advanced_at, fx.now));
         self.advance_by(fx, elapsed);
     }
 
-    /// Adopts a peer's table clock if it is ahead. Returns false if the peer has been away.
+    /// Adopts a peer's table clock if it is ahead. Returns false if it is more than [`AWAY_MAX`]
+    /// behind, which means that the peer has been away and its records are stale.
     fn on_peer_clock(&mut self, fx: &Effects, millis: u64) -> bool {
         let theirs = Duration::from_millis(millis);
         self.advance_by(fx, theirs.saturating_sub(self.table_time.value));
         self.table_time.value - theirs <= AWAY_MAX
     }
 
+    /// Advances the table clock by `elapsed`, and removes the records that have expired. A step of
+    /// more than [`AWAY_MAX`] means that this node was away, so the table is discarded.
     pub(crate) fn advance_by(&mut self, fx: &Effects, elapsed: Duration) {
         self.table_time.value = self.table_time.value.saturating_add(elapsed);
         if elapsed.as_millis() > DEPARTED_LIFETIME_MS.into() {
-            self.long_absence = Some((fx.now, self.records.len()));
+            let records_before = self.records.len();
+            self.long_absence = Some(LongAbsence { returned_at: fx.now, records_before });
         }
         if elapsed > AWAY_MAX {
             self.discard(fx);
         }
-        if self.records.expire(self.table_time.millis(), self.me) && self.settling_since.is_none() {
+        let has_removed = self.records.expire(self.table_time.millis(), self.me);
+        if has_removed && self.settling_since.is_none() {
             self.records.cursor.removals += 1;
         }
     }
@@ -321,9 +359,10 @@ impl MemberTable {
         self.records.insert(own, false);
         self.graces.clear();
         self.peers.values_mut().for_each(Peer::on_table_discarded);
-        self.doubt_table();
-        (self.settling_since, self.next_pull, self.has_lone_verdicts) =
-            (Some(fx.now), fx.now, false);
+        self.mark_not_current();
+        self.settling_since = Some(fx.now);
+        self.next_pull = fx.now;
+        self.has_isolated_verdicts = false;
         self.push(self.me);
     }
 }

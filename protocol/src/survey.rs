@@ -1,4 +1,4 @@
-//! Surveys: collecting an answer from every member, although no node has a member list.
+//! Surveys: collecting an answer from every member, without relying on a member list.
 //!
 //! The surveying node crawls the overlay breadth-first (`crawl`). Each answer names the member's
 //! neighbours, which are asked next. A request carries its route and travels over existing links,
@@ -57,8 +57,9 @@ impl Surveys {
         if self.crawls.len() >= SURVEYS_MAX {
             return Err(SurveyBusyError);
         }
-        // Derived from the clock, so that a restarted node does not reuse the id of a cached
-        // answer. The cap leaves room for further increments, so ids never wrap around and repeat.
+        // The id is derived from the clock, so that a restarted node does not reuse the id of an
+        // answer that members have cached. Capping it at `u64::MAX / 2` leaves room for further
+        // increments, so ids never wrap around and repeat.
         self.last_id = (self.last_id + 1).max(fx.wall.0.min(u64::MAX / 2));
         let mut crawl = Crawl::new(fx.now, self.last_id, query, timeout, own);
         crawl.advance(fx, &mut self.capabilities);
@@ -95,6 +96,7 @@ impl Surveys {
         request: &Request,
     ) -> Option<Query> {
         let route = &request.envelope.route;
+        // Find this node on the route. The request must have come from the node before it.
         let own_index = route.windows(2).position(|hop| hop == [from.node, fx.config.node])? + 1;
         let failure = match route.get(own_index + 1) {
             Some(&next) => match self.forward(fx, next, request) {

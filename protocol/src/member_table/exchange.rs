@@ -1,9 +1,15 @@
 //! Compares the table with those of peers, and passes records in both directions.
 //!
-//! Changes are pushed to all neighbours. A fingerprint with each heartbeat finds what a new link
-//! has missed. The node with fewer records then *pulls*: it sends a digest, and gets the records of
-//! the buckets that differ. While its table is incomplete, a node also compares it with its shuffle
-//! partners. That announces a joining node before it has a link, and bridges nodes without a table.
+//! Changes are pushed to all neighbours. Each heartbeat also carries a *fingerprint*, the count and
+//! hash of all records, which reveals changes that a node has missed, for example before a link
+//! existed. If two fingerprints differ, the node with fewer records *pulls*: it sends a *digest*,
+//! with one hash for each bucket of records, and gets the records of the buckets that differ.
+//!
+//! While its table is incomplete, a node also compares it with those of its shuffle partners, which
+//! are *contacts*: peers that are not neighbours. This announces a joining node before it has a
+//! link, and carries records past nodes that keep no table.
+//!
+//! The parent module defines *current*, *away* and *border*.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -17,42 +23,45 @@ use crate::ids::link::LinkState;
 use crate::ids::{NodeId, PeerAddr};
 use crate::time::Monotonic;
 
-/// The time between two pulls from one peer. It doubles while they leave the same difference, as
-/// when a table is full.
+/// The bounds of the time between two pulls from one peer. The time doubles while the tables keep
+/// differing in the same way, as they do when one of them is full.
 const PULL_INTERVAL_MIN: Duration = Duration::from_secs(1);
 const PULL_INTERVAL_MAX: Duration = Duration::from_secs(32);
 /// No other pull starts for this long, plus two RTTs, after a pull or a large batch. A joining node
 /// would otherwise get the whole table from several peers.
 const PULL_PAUSE: Duration = Duration::from_millis(50);
-/// A transfer to a peer that is no neighbour is abandoned after this many timeouts in a row.
+/// A transfer to a contact is abandoned after this many timeouts in a row.
 const CONTACT_TIMEOUTS_MAX: u32 = 6;
 
 /// The state of the exchange with one neighbour or contact.
 #[derive(Debug, Default)]
 pub(super) struct Peer {
-    /// `None` if the peer is no neighbour.
+    /// The state of the link; `None` if the peer is not a neighbour.
     pub(super) link: Option<LinkState>,
-    /// `None` until the peer has said.
+    /// Whether the peer keeps a member table; `None` until that is known.
     pub(super) has_table: Option<bool>,
-    /// When its last fingerprint arrived.
+    /// When the peer's last fingerprint arrived.
     pub(super) heard_at: Option<Monotonic>,
-    /// The address at which it sees this node.
+    /// The address at which the peer sees this node.
     pub(super) sees_me_at: Option<SocketAddr>,
     pub(super) outgoing: Outgoing,
     incoming: Incoming,
-    owes_fingerprint: bool,
-    /// Whether its table has been equal to this one since that was last in doubt.
+    /// Whether the next flush sends the peer a fingerprint.
+    needs_fingerprint: bool,
+    /// Whether the peer's table has equalled this node's since the last `mark_not_current`.
     has_matched: bool,
-    /// Its pull, until the next flush.
-    digest: Option<Digest>,
-    /// Whether `outgoing` holds the answer to its pull. The tables are compared again afterwards.
-    is_answering: bool,
+    /// The digest of a pull by the peer, which the next flush answers.
+    pending_digest: Option<Digest>,
+    /// Whether to compare the tables again once `outgoing` is idle. Set when `outgoing` holds the
+    /// answer to a pull, and after this node has discarded its table.
+    compare_when_idle: bool,
     last_pull: Option<Pull>,
 }
 
+/// A pull that this node sent to a peer.
 #[derive(Clone, Copy, Debug)]
 struct Pull {
-    at: Monotonic,
+    sent_at: Monotonic,
     /// The XOR of the two fingerprints.
     difference: u64,
     /// The wait before the same difference is pulled again.
@@ -60,10 +69,11 @@ struct Pull {
 }
 
 impl Peer {
-    /// Drops what was queued, and has the next flush compare the tables.
+    /// Drops the queued records. If the peer is a neighbour with a table, the next flush compares
+    /// the two tables.
     pub(super) fn on_table_discarded(&mut self) {
         (self.outgoing, self.last_pull) = (Outgoing::default(), None);
-        self.is_answering = self.link.is_some() && self.has_table == Some(true);
+        self.compare_when_idle = self.link.is_some() && self.has_table == Some(true);
     }
 }
 
@@ -77,10 +87,13 @@ impl MemberTable {
         }
     }
 
-    /// Sends a fingerprint to a peer in `peers`, or finds out whether it understands one.
+    /// Sends a fingerprint to a node in `peers`. If it is unknown whether the node supports member
+    /// tables, sends a capability probe instead.
     pub(crate) fn compare_with(&mut self, fx: &mut Effects, node: NodeId) {
-        self.advance(fx);
+        self.advance_clock(fx);
         let Some(peer) = self.peers.get(&node) else { return };
+        // Request a reply unless the peer is a neighbour with a table, whose own heartbeats carry
+        // its fingerprint.
         let is_request = peer.has_table.is_none() || peer.link.is_none();
         match (peer.has_table, fx.sessions.supports(node, MEMBERS)) {
             (Some(false), _) => {}
@@ -90,6 +103,7 @@ impl MemberTable {
         }
     }
 
+    /// Builds the fingerprint frame for `to`. With `is_request`, the peer replies with its own.
     pub(super) fn fingerprint(&self, fx: &Effects, to: NodeId, is_request: bool) -> TableFrame {
         TableFrame::Fingerprint(Fingerprint {
             is_request,
@@ -102,12 +116,12 @@ impl MemberTable {
     }
 
     pub(crate) fn on_frame(&mut self, fx: &mut Effects, from: PeerAddr, frame: TableFrame) {
-        self.advance(fx);
+        self.advance_clock(fx);
         self.needs_flush |= !matches!(frame, TableFrame::Fingerprint(_));
         let peer = self.peers.entry(from.node).or_default();
         match frame {
             TableFrame::Fingerprint(theirs) => self.on_fingerprint(fx, from.node, theirs),
-            TableFrame::Digest(digest) => peer.digest = Some(digest),
+            TableFrame::Digest(digest) => peer.pending_digest = Some(digest),
             TableFrame::Part(part) => {
                 if let Some(bytes) = peer.incoming.on_part(part) {
                     self.on_batch(fx, from, &bytes);
@@ -124,67 +138,82 @@ impl MemberTable {
         self.needs_flush = true;
     }
 
+    /// Compares a peer's fingerprint with this node's, and pulls if the peer may know more.
     fn on_fingerprint(&mut self, fx: &mut Effects, from: NodeId, theirs: Fingerprint) {
-        let is_stale = !self.on_peer_clock(fx, theirs.table_time);
-        if self.has_lone_verdicts && theirs.is_current && !is_stale {
-            // It was this node that was away. Its verdicts would reach every node, and so would an
-            // answer from every member.
+        let is_peer_stale = !self.on_peer_clock(fx, theirs.table_time);
+        if self.has_isolated_verdicts && theirs.is_current && !is_peer_stale {
+            // The rest of the cluster kept running, so this node's verdicts are wrong. If it kept
+            // them, they would spread to every node, and so would an override from every member.
             self.discard(fx);
         }
-        let (count, own_count) = (theirs.count as usize, self.records.len());
-        if !is_stale && count > own_count + own_count / 8 + 1 {
-            self.doubt_table();
+        let (their_count, own_count) = (theirs.count as usize, self.records.len());
+        let is_much_larger = their_count > own_count + own_count / 8 + 1;
+        if !is_peer_stale && is_much_larger {
+            self.mark_not_current();
             self.needs_flush = true;
         }
         let peer = self.peers.entry(from).or_default();
-        let is_first = peer.has_table.replace(true) != Some(true);
-        if is_first && !self.is_current {
+        let is_first_fingerprint = peer.has_table.replace(true) != Some(true);
+        if is_first_fingerprint && !self.is_current {
+            // This node may have just joined, so it introduces itself.
             peer.outgoing.queued.insert(self.me);
         }
         // A stale peer needs this node's clock, to notice that it was away.
-        peer.owes_fingerprint |= theirs.is_request || is_stale;
+        peer.needs_fingerprint |= theirs.is_request || is_peer_stale;
         let addr = theirs.receiver_addr.or(peer.sees_me_at);
-        self.needs_flush |= is_first || peer.owes_fingerprint || addr != peer.sees_me_at;
+        self.needs_flush |=
+            is_first_fingerprint || peer.needs_fingerprint || addr != peer.sees_me_at;
         (peer.heard_at, peer.sees_me_at) = (Some(fx.now), addr);
 
         let difference = theirs.hash ^ self.records.hash();
         if difference == 0 {
             peer.last_pull = None;
             peer.has_matched = true;
-            self.has_lone_verdicts &= peer.link.is_none();
+            // Verdicts made in isolation are no longer suspect once a neighbour has the same table.
+            self.has_isolated_verdicts &= peer.link.is_none();
             self.needs_flush |= !self.is_current;
             self.is_current |= theirs.is_current;
-        } else if !is_stale && (count, theirs.is_current) >= (own_count, self.is_reliable()) {
+        } else if !is_peer_stale
+            && (their_count, theirs.is_current) >= (own_count, self.is_reliable())
+        {
+            // The peer has more records, or as many in a table that is at least as reliable.
             self.pull(fx, from, difference);
         }
     }
 
     /// Whether peers should take this table as current.
     fn is_reliable(&self) -> bool {
-        self.is_current && !self.has_lone_verdicts
+        self.is_current && !self.has_isolated_verdicts
     }
 
-    pub(super) fn doubt_table(&mut self) {
+    /// Treats the table as out of date until it matches those of the peers again.
+    pub(super) fn mark_not_current(&mut self) {
         self.is_current = false;
         self.peers.values_mut().for_each(|peer| peer.has_matched = false);
     }
 
-    /// Whether no neighbour knows more. One peer's word is not enough if both have just started.
+    /// Whether the table has equalled that of at least one peer, and of every neighbour that may
+    /// keep one. A match with a single peer is not enough, because both may have just started.
     pub(super) fn has_matched_all_neighbours(&self) -> bool {
-        let is_awaited =
+        let is_unmatched_neighbour =
             |it: &Peer| it.link.is_some() && it.has_table != Some(false) && !it.has_matched;
-        self.peers.values().any(|peer| peer.has_matched) && !self.peers.values().any(is_awaited)
+        self.peers.values().any(|peer| peer.has_matched)
+            && !self.peers.values().any(is_unmatched_neighbour)
     }
 
+    /// Sends `from` a digest, unless the last pull was too recent. `difference` is the XOR of the
+    /// two tables' hashes.
     fn pull(&mut self, fx: &mut Effects, from: NodeId, difference: u64) {
         let peer = self.peers.entry(from).or_default();
         let repeated = peer.last_pull.filter(|last| last.difference == difference);
         let wait = repeated.map_or(PULL_INTERVAL_MIN, |last| last.backoff);
-        if fx.now < self.next_pull || peer.last_pull.is_some_and(|it| fx.now.since(it.at) < wait) {
+        if fx.now < self.next_pull
+            || peer.last_pull.is_some_and(|last| fx.now.since(last.sent_at) < wait)
+        {
             return;
         }
         let backoff = repeated.map_or(wait, |_| (wait * 2).min(PULL_INTERVAL_MAX));
-        peer.last_pull = Some(Pull { at: fx.now, difference, backoff });
+        peer.last_pull = Some(Pull { sent_at: fx.now, difference, backoff });
         self.pause_pulls(fx, from);
         send(fx, from, &TableFrame::Digest(self.records.digest()));
     }
@@ -194,12 +223,15 @@ impl MemberTable {
         self.next_pull = fx.now + PULL_PAUSE + rtt * 2;
     }
 
+    /// Applies a complete batch of records, unless its sender has been away.
     fn on_batch(&mut self, fx: &mut Effects, from: PeerAddr, bytes: &[u8]) {
         let Some((table_time, records)) = decode_batch(bytes) else { return };
         if !self.on_peer_clock(fx, table_time) {
             return;
         }
         if bytes.len() > BATCH_BYTES_MAX / 2 && !self.is_current {
+            // A large batch means that the table is still being fetched, so postpone both the next
+            // pull and the end of settling.
             self.pause_pulls(fx, from.node);
             self.settling_since = self.settling_since.map(|_| fx.now);
         }
@@ -211,8 +243,9 @@ impl MemberTable {
         }
     }
 
-    /// Queues a member's record for the neighbours. This node's own also goes to its contacts while
-    /// it is joining, or may have only neighbours without a table.
+    /// Queues a member's record for the neighbours. This node's own record also goes to its
+    /// contacts if the table is not current or the cluster has nodes without a table, because there
+    /// may then be no neighbour that passes it on.
     pub(super) fn push(&mut self, node: NodeId) {
         let includes_contacts = node == self.me && (!self.is_current || self.records.has_border());
         for peer in self.peers.values_mut().filter(|peer| peer.has_table == Some(true)) {
@@ -223,25 +256,26 @@ impl MemberTable {
         self.needs_flush = true;
     }
 
-    /// Sends each peer the frames that it is owed.
+    /// Sends each peer its pending acknowledgement, records and fingerprint.
     pub(super) fn flush_peers(&mut self, fx: &mut Effects) {
         let mut fingerprints = Vec::new();
         for (&node, peer) in &mut self.peers {
-            if let Some(digest) = peer.digest.take() {
+            if let Some(digest) = peer.pending_digest.take() {
                 peer.outgoing.queued.extend(self.records.differing(digest));
-                peer.is_answering = true;
+                peer.compare_when_idle = true;
             }
             peer.incoming.flush(fx, node);
             peer.outgoing.flush(
                 fx,
                 node,
                 (&self.records, self.table_time.millis()),
-                &mut self.batches,
+                &mut self.batches_sent,
             );
             peer.outgoing.deadline().inspect(|at| self.due.at(*at));
-            let has_answered = peer.outgoing.is_idle() && std::mem::take(&mut peer.is_answering);
-            if std::mem::take(&mut peer.owes_fingerprint) || has_answered {
-                fingerprints.push((node, has_answered));
+            let needs_comparison =
+                peer.outgoing.is_idle() && std::mem::take(&mut peer.compare_when_idle);
+            if std::mem::take(&mut peer.needs_fingerprint) || needs_comparison {
+                fingerprints.push((node, needs_comparison));
             }
         }
         for (node, is_request) in fingerprints {
@@ -249,11 +283,11 @@ impl MemberTable {
         }
     }
 
-    /// Retransmits what is overdue.
+    /// Retransmits overdue batches, and abandons transfers to contacts that do not answer.
     pub(super) fn tick_peers(&mut self, fx: &mut Effects) {
         for (&node, peer) in &mut self.peers {
             if peer.link.is_none() && peer.outgoing.timeouts() >= CONTACT_TIMEOUTS_MAX {
-                (peer.outgoing, peer.is_answering) = (Outgoing::default(), false);
+                (peer.outgoing, peer.compare_when_idle) = (Outgoing::default(), false);
             }
             peer.outgoing.tick(fx, node);
             peer.outgoing.deadline().inspect(|at| self.due.at(*at));

@@ -1,8 +1,11 @@
 //! Applies records and verdicts to the table.
 //!
-//! A verdict spreads at once, but readers see it only after a *grace period*, in which a member that
-//! is alive overrides it with a higher version. This is SWIM's suspicion. It matters most when a
-//! partition heals, because each side then learns that the other has declared it failed.
+//! A *verdict* is another node's claim that a member has departed. It spreads at once, but readers
+//! see it only after a *grace period*, in which a member that is alive overrides it with a higher
+//! version of its record. This is SWIM's suspicion. It matters most when a partition heals, because
+//! each side then learns that the other has declared it failed.
+//!
+//! A record is *shown* once readers see it. A *run* is one start of a member's process.
 
 use std::cmp::Ordering;
 use std::time::Duration;
@@ -16,9 +19,10 @@ use crate::time::Monotonic;
 
 /// Grace periods end at multiples of this, so that a mass failure needs few timers.
 const GRACE_STEP_NS: u64 = 20_000_000;
-/// Grace periods allow for an RTT of up to this. A longer one comes from a peer that was paused.
+/// Grace periods allow for an RTT of at most this. A longer RTT comes from a peer that was paused.
 const RTT_MAX: Duration = Duration::from_secs(1);
-/// The minimum time between overriding two live records of other runs with this node's number.
+/// This node overrides live records that have its number but another incarnation at most once per
+/// interval of this length.
 const OVERRIDE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The grace period of one version of a member's record.
@@ -26,6 +30,7 @@ const OVERRIDE_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) struct Grace {
     end: Monotonic,
     node: NodeId,
+    /// The version of the record to which the verdict is attached.
     version: u64,
     /// Whether the verdict arrived after it should have taken effect, as from a healed partition.
     is_late: bool,
@@ -41,7 +46,8 @@ pub(super) enum Evidence {
 }
 
 impl Evidence {
-    /// The time for a verdict to reach the member and its answer to reach everyone.
+    /// The grace period: enough time for the verdict to reach the member, and for the member's
+    /// override to reach every node.
     fn grace(self, fx: &Effects) -> Duration {
         let rtt = fx.sessions.overall_rtt().smoothed().unwrap_or_default().min(RTT_MAX);
         match self {
@@ -52,14 +58,15 @@ impl Evidence {
 }
 
 impl MemberTable {
-    /// Handles a record from a peer.
+    /// Merges a record from the peer `from` into the table.
     pub(super) fn on_record(&mut self, fx: &mut Effects, from: NodeId, record: Record) {
         let (node, known) = (record.node, self.records.get(record.node));
         let order = known.map_or(Ordering::Greater, |known| record.rank().cmp(&known.rank()));
         let is_new_run = known.is_none_or(|known| known.incarnation != record.incarnation);
         let is_expired = record.expires_at().is_some_and(|at| at <= self.table_time.millis());
         match order {
-            // The node has had another table in this run.
+            // Two different records of this node have the same rank, because the node has had
+            // another table earlier in this run. Override the peer's record.
             Ordering::Equal if node == self.me && record.details != self.own().details => {
                 return self.on_own_record(fx, &record);
             }
@@ -77,6 +84,8 @@ impl MemberTable {
                 self.store(fx, record);
             }
         }
+        // A peer that sent an outdated record gets the newer one. Otherwise it already has this
+        // record, so there is no need to send it.
         let queued = &mut self.peers.entry(from).or_default().outgoing.queued;
         if order == Ordering::Less {
             queued.insert(node);
@@ -88,8 +97,9 @@ impl MemberTable {
     /// Overrides a record about this node that outranks its own.
     fn on_own_record(&mut self, fx: &mut Effects, record: &Record) {
         if record.is_alive() && record.incarnation != self.own().incarnation {
-            // The first is from an earlier run. More of them mean that another node has the same
-            // number, and the younger of the two has to give it up.
+            // The first such record is assumed to come from an earlier run of this node. Further
+            // ones mean that another running node has the same number, and the younger of the two
+            // nodes has to give the number up.
             if let Some(at) = self.overrode_at {
                 record.addr.into_iter().for_each(|addr| fx.contest_own_number(addr));
                 if fx.now.since(at) < OVERRIDE_INTERVAL {
@@ -101,8 +111,9 @@ impl MemberTable {
         self.change_own(|own| own.version = record.version.saturating_add(1));
     }
 
-    /// Forgets the members that had the address and name of one that has just introduced itself.
-    /// They are earlier runs of a process that draws a new number at each start.
+    /// Forgets the other members that have the same address and name as `new`, a member that has
+    /// just introduced itself. They are earlier runs of a process that picks a new number at each
+    /// start.
     fn forget_earlier_runs(&mut self, fx: &mut Effects, new: &Record) {
         let earlier =
             self.records.iter().filter(|it| it.node != self.me && is_earlier_run(it, new));
@@ -120,17 +131,19 @@ impl MemberTable {
         self.set_status(fx, node, Status::Failed(at));
     }
 
-    /// Handles a neighbour that was declared dead, or that said it is leaving.
+    /// Handles a neighbour that was declared dead or, if `has_left`, that announced it is leaving.
     pub(crate) fn on_neighbour_departed(
         &mut self,
         fx: &mut Effects,
         (node, incarnation): (NodeId, Incarnation),
         has_left: bool,
     ) {
-        self.advance(fx);
+        self.advance_clock(fx);
         let Some(record) = self.records.get(node) else { return };
         match record.status {
+            // The member is already forgotten, so membership should forget it too.
             Status::Forgotten(_) if record.incarnation >= incarnation => self.forgotten.push(node),
+            // The member has restarted since.
             _ if record.incarnation > incarnation => {}
             // The member announces this itself, but that may have been lost.
             Status::Alive if has_left => {
@@ -141,10 +154,11 @@ impl MemberTable {
         }
     }
 
-    /// Removes a departed member from all tables. It needs no record: that may have expired, while
-    /// a fixed peer still lists the member as dead.
+    /// Removes a departed member from all tables. This works even if the table has no record of the
+    /// member, because the record may have expired while membership still lists a fixed peer as
+    /// dead.
     pub(crate) fn forget(&mut self, fx: &mut Effects, node: NodeId) -> Result<(), Error> {
-        self.advance(fx);
+        self.advance_clock(fx);
         if node == self.me || self.records.is_shown_alive(node) {
             return Err(Error::Alive(node));
         }
@@ -155,12 +169,14 @@ impl MemberTable {
         let known = self.records.get(node).cloned();
         let mut record = known.unwrap_or_else(|| Record::new(node, 0, &Details::default()));
         if matches!(record.status, Status::Forgotten(_)) {
+            // Raise the version, so that the new verdict outranks the old one and spreads again.
             record.version = record.version.saturating_add(1);
         }
         self.store(fx, Record { status: Status::Forgotten(self.table_time.millis()), ..record });
         Ok(())
     }
 
+    /// Attaches a verdict to a member's record, unless the stored record already ranks as high.
     fn set_status(&mut self, fx: &mut Effects, node: NodeId, status: Status) {
         let Some(known) = self.records.get(node) else { return };
         let record = Record { status, ..known.clone() };
@@ -190,6 +206,7 @@ impl MemberTable {
         }
     }
 
+    /// Starts a grace period, with its end rounded up to a multiple of [`GRACE_STEP_NS`].
     fn add_grace(&mut self, grace: Grace) {
         let end =
             Monotonic(grace.end.0.checked_next_multiple_of(GRACE_STEP_NS).unwrap_or(u64::MAX));
@@ -197,8 +214,9 @@ impl MemberTable {
         self.due.at(end);
     }
 
-    /// Returns how long readers should still see the member of a new record as alive, and whether
-    /// the verdict is late.
+    /// Returns the grace period for a record that is about to be stored: how long readers should
+    /// still see the member as alive, and [`Grace::is_late`]. `None` means that the record is shown
+    /// at once.
     fn grace_for(&self, fx: &Effects, record: &Record) -> Option<(Duration, bool)> {
         let (table_time, timing) = (self.table_time.millis(), &fx.config.timing);
         let is_shown_alive = self.records.is_shown_alive(record.node);
@@ -206,8 +224,9 @@ impl MemberTable {
         match record.status {
             Status::Alive | Status::Left(_) => None,
             Status::Failed(at) => match Duration::from_millis(at.saturating_sub(table_time)) {
+                // Readers already see the member as departed.
                 _ if is_known && !is_shown_alive => None,
-                left if left >= timing.suspect_after / 4 => Some((left, false)),
+                remaining if remaining >= timing.suspect_after / 4 => Some((remaining, false)),
                 // The verdict came late, so the member may not have seen it yet.
                 _ => is_shown_alive.then(|| (Evidence::Weak.grace(fx), true)),
             },
@@ -221,14 +240,16 @@ impl MemberTable {
 
     /// Shows the departures whose grace period is over.
     pub(super) fn end_graces(&mut self, fx: &Effects) {
-        // In a large cluster, the answers to a partition's verdicts take a while to pass the links.
-        let busy_until = self.refuted_at.map(|at| at + Evidence::Weak.grace(fx));
+        // After a partition heals in a large cluster, the members' overrides take a while to cross
+        // the links. The grace periods of late verdicts are therefore extended for as long as
+        // overrides keep arriving.
+        let extend_until = self.refuted_at.map(|at| at + Evidence::Weak.grace(fx));
         while let Some(&grace @ Grace { end, node, version, is_late }) = self.graces.first() {
             if end > fx.now {
                 return self.due.at(end);
             }
             self.graces.pop_first();
-            match busy_until.filter(|until| is_late && *until > fx.now) {
+            match extend_until.filter(|until| is_late && *until > fx.now) {
                 Some(end) => self.add_grace(Grace { end, ..grace }),
                 None if self.records.end_grace(node, version) => self.on_shown(fx, node),
                 None => {}
@@ -247,7 +268,8 @@ impl MemberTable {
     }
 }
 
-/// Whether a record has another number, but the address and name of `new`.
+/// Whether `record` is from an earlier run of the process behind `new`: it has another number, but
+/// the same address and name. A record that is already forgotten does not count.
 fn is_earlier_run(record: &Record, new: &Record) -> bool {
     record.addr.is_some()
         && record.addr == new.addr

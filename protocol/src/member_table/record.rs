@@ -1,4 +1,6 @@
-//! What nodes exchange about one member, and which of two such records wins.
+//! The record that nodes exchange about one member, and which of two such records wins.
+//!
+//! The parent module defines *verdict*, *run* and *table clock*.
 
 use std::cmp::Reverse;
 use std::net::SocketAddr;
@@ -10,11 +12,12 @@ use crate::ids::set::mix;
 use crate::ids::{Incarnation, NodeId};
 use crate::members::{Member, State, Tags, validate_tags};
 
-/// The most bytes of encoded details. The largest valid ones have about 5,000.
+/// The maximum size of encoded [`Details`]. The largest valid details take about 5,000 bytes.
 const DETAILS_BYTES_MAX: usize = 6 << 10;
 /// How long a member that failed or left stays in the table.
 pub(super) const DEPARTED_LIFETIME_MS: u64 = 300_000;
-/// A marker outlives every record that it replaces, also on the other side of a partition.
+/// How long the record of a forgotten member stays in the table. It must outlive every record that
+/// it replaces, including those on the other side of a partition.
 const FORGOTTEN_LIFETIME_MS: u64 = 2 * DEPARTED_LIFETIME_MS;
 /// Records expire at multiples of this, so that a mass failure costs few scans.
 const EXPIRY_STEP_MS: u64 = 10_000;
@@ -24,8 +27,8 @@ const EXPIRY_STEP_MS: u64 = 10_000;
 pub(super) struct Record {
     pub(super) node: NodeId,
     pub(super) incarnation: Incarnation,
-    /// Starts at the incarnation, so that it usually exceeds those of earlier runs. If not, the
-    /// member raises it when it sees their record.
+    /// Starts at the incarnation, so that it usually exceeds the versions of earlier runs. If it
+    /// does not, the member raises it on seeing the record of such a run.
     pub(super) version: u64,
     pub(super) status: Status,
     pub(super) addr: Option<SocketAddr>,
@@ -35,19 +38,24 @@ pub(super) struct Record {
     pub(super) details: Box<[u8]>,
 }
 
-/// In ascending order of precedence. The times are those of the table clock.
+/// A member's status. The variants are in ascending order of precedence, and their times are
+/// milliseconds of the table clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Status {
     Alive,
     /// A verdict by another node. It takes effect at this time, unless the member overrides it.
     Failed(u64),
+    /// The member stopped cleanly at this time.
     Left(u64),
+    /// The member was removed at this time. The record remains as a tombstone, hidden from readers.
     Forgotten(u64),
 }
 
+/// The part of a record that describes the member to readers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Details {
     pub(super) name: Option<String>,
+    /// The version of the member's protocol crate.
     pub(super) version: String,
     pub(super) tags: Tags,
 }
@@ -67,7 +75,9 @@ impl Record {
         }
     }
 
-    /// Of two records of a member, the one with the higher rank wins.
+    /// Of two records of a member, the one with the higher rank wins. Ranks compare by version,
+    /// then incarnation, then the precedence of the status. Of two verdicts of the same kind, the
+    /// earlier wins.
     pub(super) fn rank(&self) -> (u64, Incarnation, u8, Reverse<u64>) {
         let (precedence, at) = match self.status {
             Status::Alive => (0, 0),
@@ -78,7 +88,7 @@ impl Record {
         (self.version, self.incarnation, precedence, Reverse(at))
     }
 
-    /// A hash of the member's number and the rank, which together determine the rest.
+    /// A hash of the member's number and the record's rank. These determine all other fields.
     pub(super) fn hash(&self) -> u64 {
         let (version, incarnation, precedence, Reverse(at)) = self.rank();
         let fields = [self.node.0.into(), version, incarnation, precedence.into(), at];
@@ -101,13 +111,13 @@ impl Record {
 
     /// Whether a record from a peer may enter the table.
     pub(super) fn is_valid(&self) -> bool {
-        let is_valid = |(details, _): (Details, usize)| {
+        let are_details_valid = |(details, _): (Details, usize)| {
             let mut texts = details.name.iter().chain([&details.version]);
             validate_tags(&details.tags).is_ok() && !texts.any(|it| it.contains(char::is_control))
         };
         self.node != NodeId(0)
             && self.details.len() <= DETAILS_BYTES_MAX
-            && codec::decode_prefix(&self.details).is_ok_and(is_valid)
+            && codec::decode_prefix(&self.details).is_ok_and(are_details_valid)
     }
 
     pub(super) fn details(&self) -> Details {

@@ -1,4 +1,8 @@
-//! The records that a node holds, their fingerprint, and what readers are shown of them.
+//! The records that a node holds, their fingerprint, and the view of them that readers get.
+//!
+//! Readers are *shown* a departed member as alive until its grace period ends; see `merge`. Each
+//! change to an entry gets the next *revision* number, so a reader can ask for the entries that
+//! changed after the revision in its cursor.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -23,7 +27,7 @@ pub(super) struct Records {
     borders: usize,
     /// No record expires before this time of the table clock.
     next_expiry: Option<u64>,
-    /// The end of the history.
+    /// The cursor of a reader that has seen every change.
     pub(super) cursor: Cursor,
 }
 
@@ -33,7 +37,7 @@ struct Entry {
     /// Whether the member is still shown as alive, because it may yet override the record.
     is_in_grace: bool,
     /// The revision of the latest change.
-    changed: u64,
+    changed_in_revision: u64,
 }
 
 impl Entry {
@@ -93,27 +97,29 @@ impl Records {
         self.entries.get(&node).is_some_and(|entry| entry.is_in_grace)
     }
 
-    /// Adds or replaces a record.
+    /// Adds or replaces a record. With `is_in_grace`, readers see the member as alive until
+    /// [`Records::end_grace`].
     pub(super) fn insert(&mut self, record: Record, is_in_grace: bool) {
         let is_border = |record: &Record| usize::from(record.is_border && record.is_alive());
         self.hash ^= record.hash();
         self.borders += is_border(&record);
         self.next_expiry = self.next_expiry.into_iter().chain(record.expires_at()).min();
         self.cursor.revision += 1;
-        let entry = Entry { record, is_in_grace, changed: self.cursor.revision };
+        let entry = Entry { record, is_in_grace, changed_in_revision: self.cursor.revision };
         if let Some(replaced) = self.entries.insert(entry.record.node, entry) {
             self.hash ^= replaced.record.hash();
             self.borders -= is_border(&replaced.record);
         }
     }
 
-    /// Shows a departure that was held back, unless this version has been overridden. Returns
-    /// whether anything changed.
+    /// Ends the grace period of `version` of a member's record, so that readers see the departure.
+    /// Returns false if that version is no longer in a grace period, for example because it was
+    /// overridden.
     pub(super) fn end_grace(&mut self, node: NodeId, version: u64) -> bool {
-        let is_held = |entry: &&mut Entry| entry.is_in_grace && entry.record.version == version;
-        let Some(entry) = self.entries.get_mut(&node).filter(is_held) else { return false };
+        let is_pending = |entry: &&mut Entry| entry.is_in_grace && entry.record.version == version;
+        let Some(entry) = self.entries.get_mut(&node).filter(is_pending) else { return false };
         self.cursor.revision += 1;
-        (entry.is_in_grace, entry.changed) = (false, self.cursor.revision);
+        (entry.is_in_grace, entry.changed_in_revision) = (false, self.cursor.revision);
         true
     }
 
@@ -125,6 +131,7 @@ impl Records {
         let before = self.len();
         self.entries.retain(|node, entry| {
             let is_kept = *node == me || entry.record.expires_at().is_none_or(|at| at > table_time);
+            // XOR takes a removed record's hash out of the total.
             self.hash ^= if is_kept { 0 } else { entry.record.hash() };
             is_kept
         });
@@ -143,7 +150,7 @@ impl Records {
         hashes.into_iter().map(u32::to_le_bytes).collect()
     }
 
-    /// The members in the buckets in which a peer's digest differs.
+    /// The members in those buckets whose hashes differ between this table and a peer's digest.
     pub(super) fn differing(&self, theirs: Digest) -> impl Iterator<Item = NodeId> {
         let mine = self.digest_of(theirs.len());
         self.entries.keys().copied().filter(move |node| {
@@ -161,14 +168,20 @@ impl Records {
         if since == self.cursor {
             return None;
         }
+        // A cursor from another table says nothing about this one, so start from the beginning.
         let since = if since.epoch == self.cursor.epoch { since } else { Cursor::default() };
-        let mut changed: Vec<&Entry> =
-            self.entries.values().filter(|entry| entry.changed > since.revision).collect();
-        changed.sort_unstable_by_key(|entry| entry.changed);
+        let mut changed: Vec<&Entry> = self
+            .entries
+            .values()
+            .filter(|entry| entry.changed_in_revision > since.revision)
+            .collect();
+        changed.sort_unstable_by_key(|entry| entry.changed_in_revision);
         let (mut page, mut bytes) = (Changes::none(self.cursor), 0);
         for entry in changed {
             if bytes >= PAGE_BYTES {
-                (page.cursor.revision, page.cursor.removals) = (entry.changed - 1, since.removals);
+                // The next page starts at this entry. Only the last page reports removals.
+                page.cursor.revision = entry.changed_in_revision - 1;
+                page.cursor.removals = since.removals;
                 page.has_more = true;
                 break;
             }
@@ -179,6 +192,7 @@ impl Records {
             }
         }
         page.members.sort_unstable_by_key(|member| member.node);
+        // Removed entries leave no trace, so list all remaining ones. The reader drops the rest.
         if page.cursor.removals != since.removals {
             page.listed = Some(self.entries.keys().copied().collect());
         }
@@ -186,6 +200,7 @@ impl Records {
     }
 }
 
+/// The index of a member's bucket in a digest with `buckets` buckets.
 fn bucket(node: NodeId, buckets: usize) -> usize {
     (mix(node.0.into()) % buckets as u64) as usize
 }

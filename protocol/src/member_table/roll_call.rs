@@ -1,11 +1,14 @@
 //! Finds failed members that had no surviving neighbour to report them.
 //!
-//! Each node is responsible for the members that follow it in order of number, up to the next one
-//! that is alive. It probes its *successor* after every failure in the cluster, when the successor
-//! changes, and once a minute. If that gets no answer, it declares the member failed and goes on
-//! with eight times as many. Even a node that is cut off alone thus covers the whole table in a few
-//! rounds. A member that not even a neighbour can probe, as behind NAT, overrides the verdict in
-//! time.
+//! The members form a ring in order of number, and a node's *successor* is the next live member on
+//! that ring. In a *roll call*, a node probes its successor. It does so after every failure in the
+//! cluster, when the successor changes, and once a minute.
+//!
+//! If the successor does not answer, the node declares it failed and starts another *round* for the
+//! next 8 members, then for the next 64, and so on. Each round probes at most 8 members, and the
+//! roll call ends at the first member that answers. Even a node that is cut off alone thus covers
+//! the whole table in a few rounds. A live member that not even a neighbour can probe, for example
+//! behind NAT, overrides the verdict within its grace period.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -21,19 +24,22 @@ use crate::time::{Monotonic, timers};
 
 /// The mean time between roll calls while nothing changes.
 const INTERVAL: Duration = Duration::from_secs(60);
-/// The same if the successor did not answer, because a verdict and its override reach every node.
+/// The mean time until the next roll call if the successor did not answer. It is longer because a
+/// wrong verdict is expensive: both the verdict and its override reach every node.
 const INTERVAL_AFTER_SILENCE: Duration = Duration::from_secs(600);
 /// The most members that one round probes, and the factor by which rounds grow.
 const PROBED_MAX: usize = 8;
 /// After this many probes, each further one is also made through a neighbour.
 const DIRECT_PROBES: u32 = 2;
 
+/// The schedule of roll calls, and the state of the one in progress.
 #[derive(Debug, Default)]
 pub(super) struct RollCall {
     /// When the next roll call or probe is due.
     next: Monotonic,
     /// The first member after this node that is shown as alive.
     successor: Option<NodeId>,
+    /// The round in progress, if any.
     round: Option<Round>,
     /// Whether another roll call was requested during this one.
     is_requested: bool,
@@ -41,19 +47,23 @@ pub(super) struct RollCall {
     last_silent: Option<((NodeId, Incarnation), Monotonic)>,
 }
 
+/// One round of a roll call.
 #[derive(Debug)]
 struct Round {
     /// How many members are declared failed if none of `probed` answers.
     width: usize,
+    /// The members that this round probes, in ring order.
     probed: Vec<NodeId>,
     /// Those of `probed` that a neighbour has heard from.
     vouched: BTreeSet<NodeId>,
     began: Monotonic,
-    probes: u32,
+    /// How many times the members have been probed in this round.
+    attempts: u32,
 }
 
 impl MemberTable {
-    /// Schedules a roll call. The delay lets a joining successor find neighbours that watch it.
+    /// Schedules a roll call within `suspect_after`. The delay gives a successor that is joining
+    /// time to find neighbours, which then monitor it.
     pub(super) fn request_roll_call(&mut self, fx: &Effects) {
         let roll_call = &mut self.roll_call;
         roll_call.is_requested = true;
@@ -71,8 +81,11 @@ impl MemberTable {
         }
     }
 
+    /// Starts or continues a roll call, if one is due.
     pub(super) fn tick_roll_call(&mut self, fx: &mut Effects) {
-        // A successor that overrode its verdict cannot be probed, and would fail every roll call.
+        // If the member that last failed to answer is the successor again, it has overridden its
+        // verdict. It is alive but cannot be probed, and would fail every roll call, so probe it at
+        // most once per `INTERVAL`.
         if let Some((silent, at)) = self.roll_call.last_silent
             && self.roll_call.round.is_none()
             && self.first_successor() == Some(silent)
@@ -89,7 +102,7 @@ impl MemberTable {
         self.due.at(self.roll_call.next);
     }
 
-    /// The members after this node that have no verdict yet.
+    /// The members that have no verdict, in ring order starting after this node.
     fn successors(&self) -> impl Iterator<Item = NodeId> {
         self.records.after(self.me).filter(|record| record.is_alive()).map(|record| record.node)
     }
@@ -101,36 +114,42 @@ impl MemberTable {
 
     fn new_round(&self, fx: &Effects, width: usize) -> Round {
         let probed = self.successors().take(width.min(PROBED_MAX)).collect();
-        Round { width, probed, vouched: BTreeSet::new(), began: fx.now, probes: 0 }
+        Round { width, probed, vouched: BTreeSet::new(), began: fx.now, attempts: 0 }
     }
 
+    /// Takes the next step of a round: ends the roll call if the successor has answered, probes
+    /// again if attempts remain, and otherwise declares the silent members failed.
     fn continue_round(&mut self, fx: &mut Effects, mut round: Round) {
         let has_answered = |node: &NodeId| {
             round.vouched.contains(node)
                 || self.peers.get(node).is_some_and(|peer| {
-                    let is_watched =
+                    let is_live_neighbour =
                         peer.link == Some(LinkState::Alive) && peer.has_table == Some(true);
-                    is_watched || peer.heard_at >= Some(round.began)
+                    is_live_neighbour || peer.heard_at >= Some(round.began)
                 })
         };
-        // Those after the first that answers are its responsibility.
+        // Stop at the first member that answers, because it is responsible for those after it.
         let silent: Vec<NodeId> =
             round.probed.iter().copied().take_while(|node| !has_answered(node)).collect();
-        // If the first successor is another one now, it has joined or overridden its verdict.
+        // The round is obsolete if the successor is not among the probed members, because a member
+        // has since joined or overridden its verdict.
         let is_obsolete = self.successors().next().is_none_or(|it| !round.probed.contains(&it));
         if silent.is_empty() || is_obsolete {
-            return self.end_roll_call(fx, round.width > 1);
+            let was_silent = round.width > 1;
+            return self.end_roll_call(fx, was_silent);
         }
-        if round.probes < fx.config.timing.probes {
-            silent.iter().for_each(|node| self.probe(fx, *node, round.probes));
-            round.probes += 1;
-            // A handshake, a key exchange and the probe take up to three RTTs.
+        if round.attempts < fx.config.timing.probes {
+            silent.iter().for_each(|node| self.probe(fx, *node, round.attempts));
+            round.attempts += 1;
+            // A handshake, a key exchange and the probe take up to three RTTs, so the attempts are
+            // spread further apart on slow paths.
             let rtt = fx.sessions.overall_rtt().smoothed().unwrap_or_default();
             self.roll_call.next = fx.now + fx.config.timing.probe_interval + rtt / 2;
             self.roll_call.round = Some(round);
             return;
         }
-        self.has_lone_verdicts |= self.peers.values().all(|it| it.link != Some(LinkState::Alive));
+        self.has_isolated_verdicts |=
+            self.peers.values().all(|it| it.link != Some(LinkState::Alive));
         if round.width == 1 {
             self.roll_call.last_silent = self.first_successor().map(|silent| (silent, fx.now));
         }
@@ -138,7 +157,9 @@ impl MemberTable {
         if silent.len() < round.probed.len() {
             return self.end_roll_call(fx, true);
         }
-        // A verdict may not reach a member behind nodes without a table, so it must be probed.
+        // No probed member answered, so the rest of the round's width is declared failed without a
+        // probe. That is unsafe if some nodes keep no table: the verdict might not reach a live
+        // member behind them, which then could not override it.
         let unprobed = if self.records.has_border() { 0 } else { round.width - silent.len() };
         for node in self.successors().take(unprobed).collect::<Vec<_>>() {
             self.declare_failed(fx, node, Evidence::Weak);
@@ -147,14 +168,16 @@ impl MemberTable {
         self.continue_round(fx, next);
     }
 
-    /// Asks a member for its fingerprint. Its record shows that it understands the frame.
+    /// Probes a member by requesting its fingerprint. No capability probe is needed, because only a
+    /// node that supports member tables has a record.
     fn probe(&self, fx: &mut Effects, node: NodeId, attempt: u32) {
         let Some(&Record { addr: Some(addr), .. }) = self.records.get(node) else { return };
-        let (target, (kind, body)) =
-            (PeerAddr { node, addr }, self.fingerprint(fx, node, true).encode());
+        let target = PeerAddr { node, addr };
+        let (kind, body) = self.fingerprint(fx, node, true).encode();
         fx.send_to(target, &Frame::Extension { kind, body: &body });
-        // A vouch does not show that the member still keeps a table, so beside nodes without one,
-        // its record could outlive its run.
+        // Also probe through a neighbour, but only if all nodes keep a table. The neighbour's vouch
+        // shows that the node is running, not that it still keeps a table. If it has restarted
+        // without one, vouches would keep the record of its earlier run alive.
         if attempt >= DIRECT_PROBES && !self.records.has_border() {
             let alive = self.peers.iter().filter(|(_, peer)| peer.link == Some(LinkState::Alive));
             if let Some((helper, _)) = alive.cycle().nth(attempt as usize) {
@@ -170,6 +193,7 @@ impl MemberTable {
         }
     }
 
+    /// Schedules the next roll call. `was_silent` says that the successor did not answer this one.
     fn end_roll_call(&mut self, fx: &mut Effects, was_silent: bool) {
         let interval = if was_silent { INTERVAL_AFTER_SILENCE } else { INTERVAL };
         let wait = timers::between(&mut fx.rng, interval * 3 / 4, interval * 5 / 4);

@@ -1,4 +1,5 @@
-//! Limits, hostile input and readers. `tests/sim/members.rs` tests whole clusters.
+//! Tests of one member table: its limits, invalid input, and what readers see.
+//! `tests/sim/members.rs` tests whole clusters.
 
 use proptest::prelude::*;
 
@@ -11,6 +12,7 @@ use crate::time::{Now, Wall};
 
 const ME: NodeId = NodeId(1);
 
+/// The table of node [`ME`], and one reader of it.
 struct Fixture {
     fx: Effects,
     table: MemberTable,
@@ -24,6 +26,7 @@ impl Fixture {
         Self { table: MemberTable::new(&fx, None), fx, follower: Follower::default() }
     }
 
+    /// Delivers a record as if node 2 had sent it.
     fn feed(&mut self, record: Record) {
         self.table.on_record(&mut self.fx, NodeId(2), record);
     }
@@ -34,6 +37,7 @@ impl Fixture {
         self.table.flush(&mut self.fx, Linkage::Alone);
     }
 
+    /// Reads all pending events, each as the member's number and the kind.
     fn events(&mut self) -> Vec<(u32, EventKind)> {
         let mut events = Vec::new();
         while let Some(page) = self.table.changes(self.follower.cursor()) {
@@ -43,6 +47,7 @@ impl Fixture {
     }
 }
 
+/// A record of incarnation 1 with a single tag, whose value is `tag`.
 fn record(node: u32, version: u64, status: Status, tag: &str) -> Record {
     let details = Details { tags: [("key".into(), tag.into())].into(), ..Details::default() };
     Record { version, status, ..Record::new(NodeId(node), 1, &details) }
@@ -50,17 +55,18 @@ fn record(node: u32, version: u64, status: Status, tag: &str) -> Record {
 
 #[test]
 fn tag_limits() {
-    let one = |key: &str, value: &str| validate_tags(&[(key.into(), value.into())].into());
-    assert_eq!(one("k", &"v".repeat(TAG_BYTES_MAX - 1)), Ok(()));
-    assert_eq!(one("k", &"v".repeat(TAG_BYTES_MAX)), Err(Error::TagsTooLarge));
+    let validate_one = |key: &str, value: &str| validate_tags(&[(key.into(), value.into())].into());
+    assert_eq!(validate_one("k", &"v".repeat(TAG_BYTES_MAX - 1)), Ok(()));
+    assert_eq!(validate_one("k", &"v".repeat(TAG_BYTES_MAX)), Err(Error::TagsTooLarge));
     for (key, value) in [("", "v"), ("a=b", "v"), ("k", "\n"), ("\x1b", "")] {
-        assert_eq!(one(key, value), Err(Error::InvalidTag));
+        assert_eq!(validate_one(key, value), Err(Error::InvalidTag));
     }
-    let many = |count| (0..count).map(|it| (format!("{it:016}"), String::new())).collect::<Tags>();
-    assert_eq!(validate_tags(&many(TAGS_MAX + 1)), Err(Error::TagsTooLarge));
+    let make_tags =
+        |count| (0..count).map(|it| (format!("{it:016}"), String::new())).collect::<Tags>();
+    assert_eq!(validate_tags(&make_tags(TAGS_MAX + 1)), Err(Error::TagsTooLarge));
 
     let name = Some("n".repeat(ClusterOptions::NAME_BYTES_MAX));
-    let largest = Details { name, version: "0.1.2".into(), tags: many(TAGS_MAX) };
+    let largest = Details { name, version: "0.1.2".into(), tags: make_tags(TAGS_MAX) };
     assert!(Record::new(ME, u64::MAX, &largest).is_valid());
 }
 
@@ -70,6 +76,8 @@ fn stalled_reader_gets_the_net_change() {
     let mut fixture = Fixture::new();
     (2..=3).for_each(|node| fixture.feed(record(node, 1, Status::Alive, "")));
     assert_eq!(fixture.events(), [(1, Joined), (2, Joined), (3, Joined)]);
+    // While the reader is stalled, node 2 changes many times, node 3 leaves, and node 4 joins and
+    // leaves. The reader sees one update of node 2, and nothing of node 4.
     for version in 2..1_000 {
         fixture.feed(record(2, version, Status::Alive, &version.to_string()));
     }
@@ -92,11 +100,14 @@ fn full_table_is_incomplete_and_read_in_pages() {
 #[test]
 fn earlier_run_under_another_number_is_forgotten() {
     let addr = |port| Some(SocketAddr::from(([192, 0, 2, 1], port)));
-    let at = |node, port| Record { addr: addr(port), ..record(node, 1, Status::Alive, "") };
+    let record_at = |node, port| Record { addr: addr(port), ..record(node, 1, Status::Alive, "") };
     let mut fixture = Fixture::new();
     fixture.table.set_initial_addr(addr(1).unwrap());
-    // Node 7 was this node, and node 8 was the peer that sends the records.
-    [at(7, 1), at(8, 2), at(9, 3), at(2, 2)].into_iter().for_each(|it| fixture.feed(it));
+    // Node 7 has this node's address, and node 8 has that of node 2, which sends the records. Both
+    // are earlier runs, so both are forgotten.
+    [record_at(7, 1), record_at(8, 2), record_at(9, 3), record_at(2, 2)]
+        .into_iter()
+        .for_each(|it| fixture.feed(it));
     let members = fixture.table.snapshot().members;
     assert_eq!(Vec::from_iter(members.iter().map(|it| it.node.0)), [1, 2, 9]);
 }
@@ -111,10 +122,12 @@ fn owner_overrides_a_verdict() {
     }
 }
 
+/// Generates numbers, with a bias towards small values and the maximum.
 fn number() -> impl Strategy<Value = u64> {
     prop_oneof![0..4_u64, Just(u64::MAX), any::<u64>()]
 }
 
+/// Generates frames of every kind. Some batches have one corrupted byte.
 fn frame() -> impl Strategy<Value = TableFrame> {
     let records = (0..5_u32, number(), 0..4_usize, number(), "[a\n]{0,2}").prop_map(
         |(node, version, status, at, tag)| {

@@ -1,8 +1,9 @@
 //! Reliable transfer of records to one peer.
 //!
-//! Records travel in batches of up to eight packets, and the next batch waits until all of them are
-//! acknowledged. That limits the rate to what the path carries, and merges the changes to a member
-//! that occur meanwhile. A batch is the sender's table clock followed by whole records.
+//! Records travel in *batches*. A batch is the sender's table clock followed by whole records, and
+//! is split into at most eight *parts* of one packet each. The next batch waits until all parts are
+//! acknowledged. This limits the rate to what the path carries, and several changes to one member
+//! in the meantime cost only one record.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,10 +18,11 @@ use crate::ids::NodeId;
 use crate::time::Monotonic;
 
 pub(super) const BATCH_BYTES_MAX: usize = PARTS_MAX * PART_BYTES;
-/// The retransmission timeout is the RTT plus at least this, or the initial one without an RTT.
+/// The retransmission timeout exceeds the RTT by at least this.
 const TIMEOUT_MARGIN: Duration = Duration::from_millis(50);
+/// The retransmission timeout while no RTT is known.
 const TIMEOUT_INITIAL: Duration = Duration::from_millis(200);
-/// The timeout doubles at most this often.
+/// The maximum number of times that the timeout is doubled.
 const DOUBLINGS_MAX: u32 = 4;
 
 /// The sending side.
@@ -31,6 +33,7 @@ pub(super) struct Outgoing {
     in_flight: Option<InFlight>,
 }
 
+/// A batch that has been sent, and is not yet fully acknowledged.
 #[derive(Debug)]
 struct InFlight {
     batch: u32,
@@ -39,7 +42,8 @@ struct InFlight {
     acked: u8,
     /// The timeouts since the last progress.
     timeouts: u32,
-    /// After a timeout, each acknowledgement releases one retransmission.
+    /// Whether the batch has timed out. From then on, each acknowledgement triggers the
+    /// retransmission of one missing part.
     is_recovering: bool,
     resend_at: Monotonic,
 }
@@ -58,13 +62,14 @@ impl Outgoing {
         self.in_flight.as_ref().map(|it| it.resend_at)
     }
 
-    /// Sends the next batch, if one is queued and none is in flight. `batches` numbers them.
+    /// Sends the next batch, if records are queued and no batch is in flight. `batches_sent` is the
+    /// node's counter from which the batch gets its number.
     pub(super) fn flush(
         &mut self,
         fx: &mut Effects,
         to: NodeId,
         (records, table_time): (&Records, u64),
-        batches: &mut u32,
+        batches_sent: &mut u32,
     ) {
         if self.in_flight.is_some() || self.queued.is_empty() {
             return;
@@ -79,17 +84,17 @@ impl Outgoing {
             }
             self.queued.remove(&node);
         }
-        *batches = batches.wrapping_add(1);
+        *batches_sent = batches_sent.wrapping_add(1);
         let resend_at = fx.now + timeout(fx, to);
-        let (batch, is_recovering) = (*batches, false);
+        let (batch, is_recovering) = (*batches_sent, false);
         let in_flight = InFlight { batch, bytes, acked: 0, timeouts: 0, is_recovering, resend_at };
         in_flight.missing().for_each(|index| in_flight.send_part(fx, to, index));
         self.in_flight = Some(in_flight);
     }
 
     pub(super) fn on_ack(&mut self, fx: &mut Effects, from: NodeId, ack: Ack) {
-        let is_news = |it: &&mut InFlight| it.batch == ack.batch && it.acked != ack.parts;
-        let Some(in_flight) = self.in_flight.as_mut().filter(is_news) else { return };
+        let is_progress = |it: &&mut InFlight| it.batch == ack.batch && it.acked != ack.parts;
+        let Some(in_flight) = self.in_flight.as_mut().filter(is_progress) else { return };
         (in_flight.acked, in_flight.timeouts) = (ack.parts, 0);
         in_flight.resend_at = fx.now + timeout(fx, from);
         let Some(index) = in_flight.missing().next() else {
@@ -101,7 +106,8 @@ impl Outgoing {
         }
     }
 
-    /// Retransmits one part if the timeout has expired. The others may only be queued on the path.
+    /// Retransmits the first missing part if the timeout has expired. The other missing parts are
+    /// not resent, because they may only be delayed in a queue on the path.
     pub(super) fn tick(&mut self, fx: &mut Effects, to: NodeId) {
         let Some(in_flight) = self.in_flight.as_mut().filter(|it| it.resend_at <= fx.now) else {
             return;
@@ -114,22 +120,24 @@ impl Outgoing {
 }
 
 impl InFlight {
-    fn count(&self) -> u8 {
+    fn part_count(&self) -> u8 {
         self.bytes.len().div_ceil(PART_BYTES) as u8
     }
 
+    /// The indexes of the parts that are not acknowledged.
     fn missing(&self) -> impl Iterator<Item = u8> + use<> {
         let acked = self.acked;
-        (0..self.count()).filter(move |index| acked & (1 << index) == 0)
+        (0..self.part_count()).filter(move |index| acked & (1 << index) == 0)
     }
 
     fn send_part(&self, fx: &mut Effects, to: NodeId, index: u8) {
         let bytes = self.bytes.chunks(PART_BYTES).nth(index.into()).unwrap_or_default().to_vec();
-        let part = Part { batch: self.batch, index, count: self.count(), bytes };
+        let part = Part { batch: self.batch, index, count: self.part_count(), bytes };
         send(fx, to, &TableFrame::Part(part));
     }
 }
 
+/// The retransmission timeout for a peer, before any backoff.
 fn timeout(fx: &Effects, peer: NodeId) -> Duration {
     fx.sessions.likely_rtt(peer).timeout(TIMEOUT_MARGIN).unwrap_or(TIMEOUT_INITIAL)
 }
@@ -137,6 +145,7 @@ fn timeout(fx: &Effects, peer: NodeId) -> Duration {
 /// The receiving side.
 #[derive(Debug, Default)]
 pub(super) struct Incoming {
+    /// The current batch, and which of its parts have arrived.
     received: Ack,
     /// The parts of the current batch, until it is complete.
     parts: Vec<Vec<u8>>,
@@ -144,13 +153,14 @@ pub(super) struct Incoming {
 }
 
 impl Incoming {
-    /// Stores a part, and returns the bytes of the batch if that completes it.
+    /// Stores a part. Returns the bytes of the whole batch if this was its last missing part.
     pub(super) fn on_part(&mut self, part: Part) -> Option<Vec<u8>> {
         self.owes_ack = true;
         if part.batch != self.received.batch || self.received.parts == 0 {
             self.received = Ack { batch: part.batch, parts: 0 };
             self.parts = vec![Vec::new(); part.count.into()];
         }
+        // `parts` is empty once the batch is complete, so a duplicate part ends here.
         *self.parts.get_mut(usize::from(part.index))? = part.bytes;
         self.received.parts |= 1 << part.index;
         let is_complete = self.received.parts.count_ones() as usize == self.parts.len();

@@ -10,10 +10,11 @@ use serde::{Deserialize, Serialize};
 use super::{Event, EventKind, Member, State};
 use crate::ids::NodeId;
 
-/// What a reader has seen of a member table; see [`Node::member_events`](crate::Node::member_events).
+/// What a reader has seen of a member table; see
+/// [`Node::member_events`](crate::Node::member_events).
 ///
-/// A new follower first gets the live members as [`EventKind::Joined`]. It can go on with a
-/// restarted node, and then gets the net change.
+/// A new follower first gets the live members as [`EventKind::Joined`]. A follower can also be
+/// reused after the node restarts, and then gets only the net change.
 #[derive(Clone, Debug, Default)]
 pub struct Follower {
     /// The members that were reported as joined, and not yet as forgotten.
@@ -39,8 +40,10 @@ pub struct Cursor {
 pub struct Changes {
     /// The members that changed.
     pub members: Vec<Member>,
+    /// The members that were forgotten.
     pub(crate) forgotten: Vec<NodeId>,
-    /// The numbers of all entries in ascending order, if any entry has been removed.
+    /// The numbers of all entries in ascending order, if any entry has been removed. The reader
+    /// forgets the members that are not listed.
     pub(crate) listed: Option<Vec<NodeId>>,
     /// The position after this page.
     pub cursor: Cursor,
@@ -63,8 +66,8 @@ impl Follower {
         self.cursor
     }
 
-    /// Applies a page of changes. Departures come first, so that a process that restarts under a
-    /// new number is gone before it joins.
+    /// Applies a page of changes, and returns the resulting events. Departures come first, so that
+    /// a process that restarts under a new number is reported as gone before it joins again.
     #[doc(hidden)]
     pub fn apply(&mut self, changes: Changes) -> Vec<Event> {
         let Changes { members, mut forgotten, listed, cursor, .. } = changes;
@@ -85,9 +88,10 @@ impl Follower {
         events
     }
 
+    /// Stores a changed member, and returns the event that the change causes, if any.
     fn update(&mut self, member: Member) -> Option<Event> {
-        let alive = self.members.get(&member.node).filter(|it| it.state == State::Alive);
-        let kind = match (alive, member.state) {
+        let previously_alive = self.members.get(&member.node).filter(|it| it.state == State::Alive);
+        let kind = match (previously_alive, member.state) {
             (None, State::Alive) => EventKind::Joined,
             (Some(before), State::Alive) if *before != member => EventKind::Updated,
             (Some(_), State::Left) => EventKind::Left,

@@ -1,4 +1,8 @@
 //! One survey in progress: a breadth-first crawl of the overlay.
+//!
+//! Each member's answer is fetched by a [`Transfer`], one burst of pages per request. Requests
+//! follow a *route*, the chain of neighbours through which the member was discovered. If the route
+//! fails, the member is contacted *directly*, which needs a new session.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -28,6 +32,7 @@ const DIRECT_MAX: usize = 128;
 const ATTEMPTS: u32 = 16;
 /// The timeout of the whole survey, as a multiple of the timeout for one member.
 const SURVEY_TIMEOUT_FACTOR: u32 = 10;
+/// The lower bound on the timeout for one member.
 const TIMEOUT_MIN: Duration = Duration::from_millis(100);
 
 /// The state of one survey at the node that started it.
@@ -37,6 +42,7 @@ pub(super) struct Crawl {
     me: NodeId,
     /// The encoded query.
     query: Vec<u8>,
+    /// How long a transfer may go without progress.
     timeout: Duration,
     /// The deadline of the whole survey.
     ends_at: Monotonic,
@@ -61,7 +67,8 @@ struct Transfer {
     /// The target's neighbours according to a third node, in case the target does not answer.
     neighbours: Vec<PeerAddr>,
     /// When the transfer began or last made progress.
-    progressed: Monotonic,
+    progressed_at: Monotonic,
+    /// When the next request is due.
     send_at: Monotonic,
     /// The number of the snapshot that `received` belongs to. A newer snapshot restarts the
     /// transfer.
@@ -69,7 +76,8 @@ struct Transfer {
     received: Vec<u8>,
     /// The byte offset at which the requested burst of pages ends.
     burst_end: usize,
-    /// The lowest RTT so far, and the clock offset measured with it.
+    /// The lowest RTT so far, and the member's clock offset in nanoseconds as measured in that
+    /// round trip.
     timing: Option<(Duration, i64)>,
 }
 
@@ -118,7 +126,11 @@ impl Crawl {
             while self.in_flight.len() < IN_FLIGHT_MAX
                 && let Some(transfer) = self.queued.pop_front()
             {
-                self.in_flight.push(Transfer { progressed: fx.now, send_at: fx.now, ..transfer });
+                self.in_flight.push(Transfer {
+                    progressed_at: fx.now,
+                    send_at: fx.now,
+                    ..transfer
+                });
             }
             let Some(index) = self.in_flight.iter().position(|it| it.send_at <= fx.now) else {
                 return;
@@ -137,10 +149,11 @@ impl Crawl {
         capabilities: &mut Capabilities,
         index: usize,
     ) -> Result<(), MemberState> {
-        let waited = fx.now.since(self.in_flight[index].progressed);
+        let waited = fx.now.since(self.in_flight[index].progressed_at);
         if waited >= self.timeout {
             return Err(MemberState::NoAnswer);
         }
+        // The route seems to be broken, so use the remaining time for direct requests.
         if waited >= self.timeout / 2 {
             self.go_direct(index);
         }
@@ -151,6 +164,7 @@ impl Crawl {
             node if node == transfer.target.node => transfer.target,
             node => match fx.sessions.addr_of(node) {
                 Some(addr) => PeerAddr { node, addr },
+                // Without a session to the first hop, skip this attempt.
                 None => return Ok(()),
             },
         };
@@ -174,7 +188,8 @@ impl Crawl {
         }
     }
 
-    /// Ends a transfer without an answer. The members behind the target are contacted directly.
+    /// Ends a transfer without an answer. The target's neighbours cannot be reached through it, so
+    /// they are contacted directly.
     fn give_up(&mut self, index: usize, state: MemberState) {
         let transfer = self.in_flight.swap_remove(index);
         self.bytes -= transfer.received.len();
@@ -202,6 +217,8 @@ impl Crawl {
         }
     }
 
+    /// Appends a page to a transfer, and records the answer if it is complete. Pages that are out
+    /// of order are dropped, and requested again later.
     fn on_page(&mut self, fx: &Effects, index: usize, envelope: &Envelope, page: &Page) {
         let transfer = &mut self.in_flight[index];
         if page.offset == 0 && page.snapshot > transfer.snapshot {
@@ -217,7 +234,7 @@ impl Crawl {
             return;
         }
         transfer.received.extend_from_slice(&page.bytes);
-        transfer.progressed = fx.now;
+        transfer.progressed_at = fx.now;
         self.bytes += page.bytes.len();
         let rtt = fx.now.since(envelope.sent_at);
         // As in NTP, assume that the member read its clock halfway through the round trip.
@@ -226,6 +243,7 @@ impl Crawl {
         let timing = transfer.timing.map_or((rtt, offset), |best| best.min((rtt, offset)));
         transfer.timing = Some(timing);
         if transfer.received.len() < length {
+            // Request the next burst as soon as this one is complete.
             if transfer.received.len() >= transfer.burst_end {
                 transfer.send_at = fx.now;
             }
@@ -247,14 +265,14 @@ impl Crawl {
         (info, result): Body,
         (rtt, clock_offset_ns): (Duration, i64),
     ) {
-        let via = self.members.get(&info.node).and_then(|member| member.addr);
+        let reporter_addr = self.members.get(&info.node).and_then(|member| member.addr);
         for (peer, incarnation) in info.peers.iter().zip(&info.peer_incarnations) {
             if self.latest.len() < 2 * MEMBERS_MAX || self.latest.contains_key(&peer.node) {
                 let latest = self.latest.entry(peer.node).or_default();
                 // A later incarnation wins. For the same one, a report that it has left wins.
                 *latest = (*incarnation, peer.state == PeerState::Removed).max(*latest);
             }
-            let target = PeerAddr { node: peer.node, addr: peer.addr }.reported_by(via);
+            let target = PeerAddr { node: peer.node, addr: peer.addr }.reported_by(reporter_addr);
             if peer.node == self.me && peer.state == PeerState::Alive {
                 let own = self.members.get_mut(&self.me).expect("the surveying node is a member");
                 // Prefer an address that other hosts can use.
@@ -262,6 +280,8 @@ impl Crawl {
             }
             let known = self.members.get(&peer.node).map(|member| member.state);
             let neighbours = || peer.neighbours.iter().map(|it| it.reported_by(Some(target.addr)));
+            // A node that one member reports as dead is still asked if another reports it as alive.
+            // A peer behind a cut link cannot be reached over this route.
             match (peer.state, known) {
                 (PeerState::Alive | PeerState::Suspected, None | Some(MemberState::Dead)) => {
                     self.enqueue(target, Some(route), neighbours().collect());
@@ -302,7 +322,7 @@ impl Crawl {
             target,
             route,
             neighbours,
-            progressed: Monotonic::default(),
+            progressed_at: Monotonic::default(),
             send_at: Monotonic::default(),
             snapshot: 0,
             received: Vec::new(),

@@ -1,5 +1,5 @@
-//! Sends answers page by page. A long answer is cached, so that all its pages come from the same
-//! *snapshot*.
+//! Sends survey answers page by page. An answer longer than one page is cached as a *snapshot*, so
+//! that all its pages come from the same encoding even if the node's state changes meanwhile.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -64,6 +64,8 @@ impl Responder {
         self.send_pages(fx, to, request, snapshot, 0);
     }
 
+    /// Sends a burst of pages starting at byte `offset`, and caches the snapshot if it has several
+    /// pages.
     fn send_pages(
         &mut self,
         fx: &mut Effects,
