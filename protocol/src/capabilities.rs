@@ -1,10 +1,12 @@
 //! Which peers understand extension frames.
 //!
-//! A node of release 577b404 drops any datagram with an unknown frame, so a peer is asked first,
-//! with a frame that every release knows: a probe on behalf of the sender itself, which has no
-//! other use. An old node sends the usual answer. A newer one sends
-//! [`Extension::Capabilities`]. Either reply settles the question until the peer restarts, and is
-//! kept with its session. Nodes that were launched together need not ask.
+//! A node of release 0.1.0 (577b404) drops any datagram that has an unknown frame. Before a node
+//! sends an extension, it therefore asks the peer with a *capability probe*. This is a frame that
+//! every release knows but that has no other use: a probe on behalf of the sender itself. An old
+//! node sends the usual answer, and a newer one sends [`Extension::Capabilities`].
+//!
+//! Either reply holds until the peer restarts, and is stored with its session. Nodes that were
+//! launched together (see `datagram::sessions`) run the same program, and need not ask.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,7 +18,8 @@ use crate::time::Monotonic;
 
 /// The minimum time between two capability probes to a peer.
 const PROBE_INTERVAL: Duration = Duration::from_millis(100);
-/// The maximum number of frames that wait for one peer's reply. Their senders retransmit.
+/// The maximum number of frames that wait for one peer's reply. Further ones are dropped, and are
+/// retransmitted by the code that sent them.
 const QUEUED_MAX: usize = 16;
 /// The maximum number of peers in the table. Beyond that, the least recently probed is dropped.
 const PEERS_MAX: usize = 512;
@@ -61,6 +64,8 @@ impl Capabilities {
         Ok(())
     }
 
+    /// Queues a frame until the peer's features are known, and probes the peer if a probe is due. A
+    /// new probe discards the frames that waited for the previous one.
     fn queue(&mut self, fx: &mut Effects, to: PeerAddr, feature: u8, extension: Extension) {
         if self.peers.len() >= PEERS_MAX && !self.peers.contains_key(&to.node) {
             let oldest = self.peers.iter().min_by_key(|(_, peer)| peer.probed_at);

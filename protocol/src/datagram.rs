@@ -1,5 +1,6 @@
 //! The datagram layer: frame encoding, packing into datagrams, and sessions. Nothing here decides
-//! what to send. `faults` is not part of a node; drivers may apply it to a node's output.
+//! what to send. `faults` is not part of a node: a *driver*, the code that connects a node to a
+//! real or simulated network, may apply it to the node's output.
 
 pub(crate) mod annotation;
 pub(crate) mod batches;

@@ -2,11 +2,12 @@
 //! topic, its clock lead, its age and whether it is retained.
 //!
 //! On the wire, a copy's time field holds its *order stamp*, the timestamp by which messages are
-//! ordered, so even nodes of release 577b404 pass the stamp on. The stamp normally equals the send
-//! time. If the origin had seen a later stamp, the *lead* says by how much the stamp is ahead of
-//! the send time.
+//! ordered, so even nodes of release 0.1.0 (577b404) pass the stamp on. The stamp normally equals
+//! the send time. If the origin had seen a later stamp, the *lead* says by how much the stamp is
+//! ahead of the send time.
 //!
-//! The age and [`Retain`] are optional last fields, which nodes of release dc9e2ea relay unchanged.
+//! An annotation encodes, in order, the lead, the topic, the age in milliseconds and [`Retain`].
+//! The last two fields are optional, and nodes of release 0.1.1 (dc9e2ea) relay them unchanged.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -17,11 +18,12 @@ use crate::ids::topic::Topic;
 /// The maximum size of an encoded annotation. It leaves room for fields that later releases add,
 /// which nodes relay unchanged.
 pub(crate) const ANNOTATION_BYTES_MAX: usize = 320;
-/// A younger message travels without its age, so that a fresh copy needs no annotation.
+/// A message younger than this travels without its age, so that a fresh copy needs no annotation.
 const ANNOTATED_AGE_MIN: Duration = Duration::from_secs(1);
 
-/// The topic of a [`Retain::Marker`] on the wire. A node of release dc9e2ea delivers a marker as an
-/// ordinary message, so its followers would take one on the cleared topic for a new value.
+/// The topic of a [`Retain::Marker`] on the wire. A marker does not use the topic that it clears,
+/// because a node of release dc9e2ea delivers it as an ordinary message, and subscribers there
+/// would mistake it for a new value.
 pub(crate) const MARKER_TOPIC: &str = "$cleared";
 
 /// What a message does to the retained value of a topic. The numbers are its encoding.
@@ -59,7 +61,7 @@ impl<'a> Annotation<'a> {
         }
     }
 
-    /// Returns the field after the age. A missing or unknown one means an ordinary message.
+    /// Decodes the [`Retain`] field. If it is missing or unknown, the message is an ordinary one.
     #[inline]
     pub(crate) fn retain(bytes: &[u8]) -> Retain {
         let rest = Annotation::split(bytes).map(|(_, rest)| rest).filter(|rest| !rest.is_empty());
@@ -83,7 +85,8 @@ impl<'a> Annotation<'a> {
         if bytes.is_empty() { Self::default() } else { Self::decode(bytes).unwrap_or_default() }
     }
 
-    /// Like [`Annotation::of`], for only the lead, which every node reads several times.
+    /// Like [`Annotation::of`], but returns only the lead. It has a fast path, because every node
+    /// reads the lead several times.
     #[inline]
     pub(crate) fn lead_ns(bytes: &[u8]) -> u64 {
         match bytes {
@@ -128,7 +131,7 @@ impl<'a> Annotation<'a> {
         Self::split(bytes).map(|(annotation, _)| annotation)
     }
 
-    /// Also returns the bytes after the topic.
+    /// Decodes the lead and the topic, and returns them with the remaining bytes.
     fn split(bytes: &'a [u8]) -> Option<(Self, &'a [u8])> {
         if bytes.is_empty() {
             return Some((Self::default(), bytes));

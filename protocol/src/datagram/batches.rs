@@ -1,8 +1,9 @@
 //! Batching: holds the frames about short messages for each peer, so that they share datagrams.
 //!
-//! Copies, acknowledgements and signals wait. A heartbeat joins a batch that is nearly due. Any
-//! other frame leaves at once and flushes the peer's batch. Timestamps and chunks are therefore
-//! never delayed, so RTTs and congestion control measure the path and not the batch time.
+//! Copies, acknowledgements and strategy signals wait in the peer's *batch*. A heartbeat joins a
+//! batch only if that is nearly due. Any other frame is sent at once and flushes the batch; see
+//! [`Batching`]. Timestamps and chunks are therefore never delayed, so RTTs and congestion control
+//! measure the path and not the batch time.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -58,7 +59,8 @@ impl Batches {
         self.oldest = self.held.values().map(|batch| batch.since).min();
     }
 
-    /// Decides for the new frames to one receiver which join its batch and which leave now.
+    /// Takes the new frames to one receiver, and either adds each to that receiver's batch or sends
+    /// it now.
     fn hold_or_send(
         &mut self,
         now: Monotonic,
@@ -68,7 +70,7 @@ impl Batches {
         room: impl Fn(NodeId) -> usize,
     ) {
         let (to, explicit_addr) = items[0].receiver();
-        // A batch goes to the session's address, so frames for another one bypass it.
+        // A batch goes to the session's address, so frames for an explicit address bypass it.
         if explicit_addr.is_some() {
             outbox.send_now(items);
             return;
@@ -87,7 +89,8 @@ impl Batches {
             self.send_batch(to, outbox);
         }
 
-        // Only a `Wait` frame starts a batch. A `Join` frame enters one only if it leaves soon.
+        // Only a `Wait` frame starts a batch. A `Join` frame is added to an existing batch only if
+        // that batch is due within `slack`.
         let waits = |item: &Item| item.frame.batching() == Batching::Wait;
         if items.iter().any(waits) {
             self.held.entry(to).or_insert_with(|| Batch { since: now, ..Batch::default() });

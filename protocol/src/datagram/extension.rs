@@ -14,6 +14,8 @@ use crate::ids::set::IdRange;
 use crate::ids::{MessageId, NodeId};
 use crate::time::{Monotonic, Wall};
 
+// Feature bits. A node announces the features that it supports in `Extension::Capabilities`.
+
 /// The feature bit for forwarding and answering queries.
 pub(crate) const QUERIES: u8 = 1;
 /// The feature bit for large messages in chunks, and for annotated copies; see [`super::transfer`].
@@ -22,9 +24,10 @@ pub(crate) const CHUNKS: u8 = 2;
 pub(crate) const SIGNALS: u8 = 4;
 /// The feature bit for comparing clocks.
 pub(crate) const CLOCKS: u8 = 8;
-/// The feature bit for receipts, and for back-pressure that holds only large messages.
+/// The feature bit for receipts ([`Extension::Receipt`]), and for back-pressure that pauses only
+/// large messages.
 pub(crate) const RECEIPTS: u8 = 16;
-/// The feature bit for the dates of evicted messages.
+/// The feature bit for [`Extension::Dates`], the send times of evicted messages.
 pub(crate) const DATES: u8 = 32;
 /// The feature bit for the member table; see [`super::members`].
 pub(crate) const MEMBERS: u8 = 64;
@@ -69,17 +72,19 @@ pub(crate) enum Extension {
     Response(Response),
     /// 13: a signal that a strategy defines itself.
     Signal(CustomSignal),
-    /// 14: the sender's clocks, as a request for the receiver's or as the reply.
+    /// 14: the sender's clock readings. A request asks the receiver to reply with its own.
     Clock(ClockReading),
-    /// 15: what the sender does with these messages.
+    /// 15: a receipt, which says whether the sender keeps these messages.
     Receipt(Verdict, Vec<IdRange>),
-    /// 16: a wave of back-pressure that holds only large messages.
+    /// 16: like [`Frame::BackPressure`], but pauses only large messages. The number identifies the
+    /// request, which is called a *wave*.
     LargeBackPressure(u64),
     /// 17: when evicted messages were sent.
     Dates(Vec<Dated>),
 }
 
-/// The date of one message. The earlier messages of its sender are at least as old.
+/// The *date* of one message: its age and send time. The earlier messages of the same origin are at
+/// least as old.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Dated {
     pub(crate) id: MessageId,
@@ -98,13 +103,15 @@ pub(crate) enum Verdict {
     Kept,
 }
 
+/// The body of [`Extension::Clock`], by which two nodes compare their clocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ClockReading {
     pub(crate) is_reply: bool,
     /// When the request was sent, by the asking node's monotonic clock.
     pub(crate) asked_at: Monotonic,
     pub(crate) wall: Wall,
-    /// The current time of the sender's stamp clock, or 0 if it has seen no stamp.
+    /// The current value of the clock from which the sender takes order stamps (see
+    /// [`super::annotation`]), or 0 if it has seen no stamp.
     pub(crate) stamp: u64,
 }
 

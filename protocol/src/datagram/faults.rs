@@ -125,8 +125,8 @@ pub fn decide(
         }
         decided.bandwidth = decided.bandwidth.into_iter().chain(bandwidth).min();
         // The delays of several rules add up.
-        let more = delay.saturating_add(timers::between(rng, Duration::ZERO, jitter));
-        decided.delay = decided.delay.saturating_add(more);
+        let added_delay = delay.saturating_add(timers::between(rng, Duration::ZERO, jitter));
+        decided.delay = decided.delay.saturating_add(added_delay);
         if happens(reorder, rng) {
             decided.delay = decided.delay.saturating_add(REORDER_HOLD);
         }
@@ -158,13 +158,13 @@ pub struct FaultCounts {
 pub struct Faults {
     node: NodeId,
     rules: Vec<FaultRule>,
-    /// The delayed datagrams, by due time and sequence number.
+    /// The delayed datagrams, keyed by their due time and sequence number.
     held: BTreeMap<(Monotonic, u64), (PeerAddr, Vec<u8>)>,
     held_max: usize,
     /// The queue of each rate-limited receiver.
     queues: BTreeMap<NodeId, LinkQueue>,
     /// A sequence number that preserves the order of datagrams that are due at the same time.
-    count: u64,
+    sequence: u64,
     rng: Xoshiro256PlusPlus,
 }
 
@@ -181,7 +181,7 @@ impl Faults {
             held: BTreeMap::new(),
             held_max: config.limits.delayed_datagrams_max,
             queues: BTreeMap::new(),
-            count: 0,
+            sequence: 0,
             rng,
         }
     }
@@ -235,7 +235,8 @@ impl Faults {
         counts
     }
 
-    /// Returns the datagram's delay, or `None` if it will not arrive intact.
+    /// Applies the rules to the datagram at `range` of `out.bytes`: drops it, delays it or adds it
+    /// back to `out`. Returns its delay, or `None` if it will not arrive intact.
     fn apply_rules(
         &mut self,
         now: Monotonic,
@@ -270,10 +271,10 @@ impl Faults {
             } else if self.held.len() >= self.held_max {
                 counts.overflowed += 1;
             } else {
-                self.count += 1;
+                self.sequence += 1;
                 // A delayed datagram outlives the buffer of this flush, so it is copied.
                 let bytes = changed.clone().unwrap_or_else(|| out.bytes[range.clone()].into());
-                self.held.insert((now + delay, self.count), (to, bytes));
+                self.held.insert((now + delay, self.sequence), (to, bytes));
             }
         }
         let is_sent = counts.overflowed - overflowed_before < u64::from(copies);
@@ -304,7 +305,7 @@ mod tests {
         injector
     }
 
-    /// As the receiver in [`treat`]: adds no datagram, so only delayed ones come out.
+    /// A receiver for which [`treat`] adds no datagram, so that only delayed ones come out.
     const NO_DATAGRAM: u32 = 0;
 
     /// Passes one datagram for node `to` through the injector, and returns the output.

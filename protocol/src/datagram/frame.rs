@@ -1,7 +1,8 @@
 //! Encoding and validation of frames.
 //!
 //! A datagram consists of a header (see [`super::header`]), one or more frames and a tag. A frame
-//! is a varint kind followed by the fields that [`Frame`] declares.
+//! is a varint kind followed by the fields that [`Frame`] declares. A *rumor* is one copy of a
+//! message.
 //!
 //! Varints are those of bincode 2: one byte up to 250, or `fb`, `fc` or `fd` followed by 2, 4 or 8
 //! little-endian bytes. Lists and strings have a varint length prefix. `docs/wire-format.md` shows
@@ -46,8 +47,8 @@ pub(crate) struct Rumor<'a> {
     pub(crate) sent_at: Wall,
     /// The maximum number of copies that a node may send on each link.
     pub(crate) relays: u8,
-    /// Whether this copy or an upstream one was a repair. If so, its timing is not a valid link
-    /// sample.
+    /// Whether this copy, or an earlier one on its path, was sent by repair instead of by the
+    /// strategy. If so, its latency is not a valid measurement of the link.
     pub(crate) repaired: bool,
     /// The hop count on arrival.
     pub(crate) hops: u32,
@@ -55,7 +56,8 @@ pub(crate) struct Rumor<'a> {
     /// [`crate::datagram::path`].
     #[serde(serialize_with = "crate::report::bytes::as_bytes")]
     pub(crate) path: &'a [u8],
-    /// The payload. It is omitted if the receiver has already sent this message to the sender.
+    /// The payload. It is omitted if the receiver has already sent this message to the sender, in
+    /// which case the copy is only an acknowledgement.
     #[serde(serialize_with = "crate::report::bytes::as_bytes")]
     pub(crate) payload: &'a [u8],
     /// An encoded [`Annotation`], or nothing. Only extension frames carry one.
@@ -111,7 +113,7 @@ pub(crate) struct Component {
 /// `broadcast::flow_control::back_pressure`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct BackPressure {
-    /// The sequence number of the request, based on the highest that its originator had seen.
+    /// Identifies the request. Its originator derives the number from the highest that it had seen.
     pub(crate) wave: u64,
 }
 
@@ -164,7 +166,8 @@ pub(crate) enum Step {
     Answer,
 }
 
-/// Mass transferred between two nodes in an aggregation; see `aggregation`.
+/// A transfer of *mass*, a value and a weight, between two nodes in an aggregation; see
+/// `aggregation`.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Share {
     pub(crate) id: AggregationId,
@@ -172,8 +175,8 @@ pub(crate) struct Share {
     /// The round that the sender is in.
     pub(crate) round: u32,
     pub(crate) step: Step,
-    /// The round in which the [`Step::Half`] was sent, which distinguishes it from other halves
-    /// that the same node sent.
+    /// The round in which the [`Step::Half`] was sent. It distinguishes that half from others that
+    /// the same node sent.
     pub(crate) given_in: u32,
     pub(crate) mass: Mass,
 }
@@ -232,7 +235,7 @@ pub(crate) enum Frame<'a> {
     Timestamp(u32),
     /// 22: the immediate echo of a timestamp.
     Echo(u32),
-    /// 23: a frame added after release 577b404; see [`super::extension`].
+    /// 23: a frame added after release 0.1.0 (577b404); see [`super::extension`].
     Extension { kind: u32, body: &'a [u8] },
 }
 
@@ -393,13 +396,14 @@ impl<'a> Rumor<'a> {
         let (node, incarnation) = (codec::take_u32(rest)?, codec::take_u64(rest)?);
         let id = MessageId::new(node, incarnation, codec::take_u64(rest)?);
         let sent_at = Wall(codec::take_u64(rest)?);
+        // `relays` and `repaired` take one byte each, and a boolean must be 0 or 1.
         let &[relays, repaired @ (0 | 1)] = rest.split_off(..2)? else { return None };
         let (repaired, hops) = (repaired == 1, codec::take_u32(rest)?);
         let (path, payload) = (codec::take_bytes(rest)?, codec::take_bytes(rest)?);
         Some(Self { id, sent_at, relays, repaired, hops, path, payload, annotation: &[] })
     }
 
-    /// Appends its frame: the kind, and what [`Rumor::take`] reads.
+    /// Appends the rumor as a frame: the kind, followed by the fields that [`Rumor::take`] reads.
     #[inline]
     pub(super) fn put_frame(&self, to: &mut Vec<u8>) {
         to.push(RUMOR);
@@ -430,8 +434,9 @@ impl<'a> Rumor<'a> {
         Annotation::retain(self.annotation)
     }
 
-    /// The topic whose retained value this message sets, and that value, which is empty if it is
-    /// cleared. `None` for an ordinary message, and for one that names no valid topic.
+    /// If this message sets or clears a retained value, returns the topic and the new value, which
+    /// is empty for a clear. Returns `None` for an ordinary message, and for one that names no
+    /// valid topic.
     pub(crate) fn retained(&self) -> Option<(&'a str, &'a [u8])> {
         let (topic, value) = match self.retain() {
             Retain::No => return None,
@@ -446,7 +451,8 @@ impl<'a> Rumor<'a> {
         self.payload.len() <= WHOLE_BYTES_MAX && self.topic().is_empty()
     }
 
-    /// Returns the wire form, which is also what a peer without support for annotations sees.
+    /// Returns the rumor as it is encoded: without the annotation, and with the order stamp in
+    /// `sent_at`. This is also what a peer without support for annotations sees.
     pub(crate) fn plain(&self) -> Self {
         Self { sent_at: Wall(self.stamp()), annotation: &[], ..*self }
     }
@@ -457,7 +463,7 @@ impl<'a> Rumor<'a> {
         Some(Self { sent_at, annotation, ..self })
     }
 
-    /// The maximum size of the frame in which this node relays it.
+    /// The maximum size of the frame in which this node relays the rumor.
     pub(crate) fn frame_bytes_max(&self) -> usize {
         self.payload.len() + self.path.len() + self.annotation_cost() + RUMOR_FIELDS_BYTES_MAX
     }
@@ -563,6 +569,7 @@ mod tests {
         ] {
             assert_eq!(parsed(9, bad), None, "{bad:?}");
         }
+        // A 0 in a path marks a truncation, so it is valid in the middle but not as the origin.
         let from_node_zero = Rumor { id: MessageId::new(0, 1, 1), path: &[0, 9], hops: 40, ..good };
         assert_eq!(parsed(9, from_node_zero), None, "node 0 looks like a cut");
         let cut = Rumor { path: &[8, 0, 9], hops: 40, ..good };

@@ -1,5 +1,7 @@
 //! Encoding of a datagram's header (sender, session, counter) and its authentication tag.
 //!
+//! The forms hello, welcome and opening make up the handshake; see [`super::sessions`].
+//!
 //! | Form | Fields after magic and version | Tagged with |
 //! |---|---|---|
 //! | hello | `00`, sender, incarnation, receiver, known, elsewhere, initiator's nonce | the network's key |
@@ -82,7 +84,8 @@ pub(crate) struct SessionId(pub(crate) [u8; 4]);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct KeyId(pub(crate) [u8; 2]);
 
-/// The header that precedes the frames of a datagram.
+/// The header that precedes the frames of a datagram. The module documentation describes the
+/// fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Header {
     /// 0: requests a session, because the sender has none or only a stale one. Carries no frames.
@@ -153,7 +156,8 @@ pub(crate) enum Dropped {
     /// There is no room for another session.
     Refused,
     /// It is in clear text, but this node requires encryption. A peer in transitional mode sends a
-    /// few such datagrams before the key exchange completes.
+    /// few such datagrams before the key exchange completes. `is_persistent` means that the peer
+    /// has sent only clear text for so long that a key exchange is unlikely.
     Clear { is_persistent: bool },
     /// Its sender requires encryption, which this node has off.
     EncryptionRequired,

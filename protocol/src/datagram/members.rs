@@ -1,4 +1,9 @@
 //! The extension frames of the member table.
+//!
+//! Two nodes compare their tables by [`Fingerprint`]. If those differ, one node sends a [`Digest`],
+//! which hashes its records in *buckets*, and the other replies with the records of the buckets
+//! that differ. Records travel in *batches*, each split into [`Part`]s that are acknowledged by
+//! [`Ack`].
 
 use std::net::SocketAddr;
 
@@ -32,7 +37,7 @@ pub(crate) enum TableFrame {
     Digest(Digest),
     Part(Part),
     Ack(Ack),
-    /// The answer to a fingerprint from a node whose table is off.
+    /// The reply to a fingerprint if the replying node keeps no table.
     NoTable,
 }
 
@@ -43,6 +48,7 @@ pub(crate) struct Fingerprint {
     pub(crate) is_request: bool,
     /// Whether the sender believes that its table is up to date.
     pub(crate) is_current: bool,
+    /// The number of records.
     pub(crate) count: u32,
     /// The XOR of the hashes of all records.
     pub(crate) hash: u64,
@@ -81,7 +87,8 @@ impl TableFrame {
         }
     }
 
-    /// Returns `None` if the kind is another one or the body is invalid.
+    /// Decodes an extension. Returns `None` if its kind is not one of the member table's, or the
+    /// body is invalid.
     pub(crate) fn decode(kind: u32, body: &[u8]) -> Option<Self> {
         fn prefix<T: DeserializeOwned>(body: &[u8]) -> Option<T> {
             codec::decode_prefix(body).ok().map(|(value, _)| value)

@@ -20,7 +20,8 @@ pub struct Observer {
     pub frame_budget: usize,
     /// The descriptions, oldest first. The driver takes them.
     pub datagrams: Vec<Datagram>,
-    /// For each of the last descriptions whose datagram is still in the buffer, its offset there.
+    /// The buffer offsets of the described datagrams that are still in the buffer. They correspond
+    /// to the last entries of `datagrams`.
     offsets: Vec<usize>,
 }
 
@@ -71,7 +72,7 @@ impl Observer {
         }
     }
 
-    /// Call when the buffer is emptied.
+    /// Forgets the offsets. Must be called when the buffer is emptied.
     pub(super) fn on_clear(&mut self) {
         self.offsets.clear();
     }

@@ -3,6 +3,9 @@
 //! A frame for several receivers is encoded and stored once. Frames to one receiver keep their
 //! order. Receivers that get the first copy of a message are served before those whose copy is only
 //! an acknowledgement. `sessions::packing` turns the frames into datagrams.
+//!
+//! A *run* is a series of copies that share one hop path and are encoded together. A *control
+//! frame* is any frame that is queued with [`Outbox::send`], as opposed to the copies of messages.
 
 use std::cmp::Ordering;
 use std::net::SocketAddr;
@@ -112,13 +115,13 @@ pub(crate) struct Encoded {
     pub(super) summary: bool,
     pub(super) purpose: Purpose,
     batching: Batching,
-    /// Whether it is several copies, which may go in different datagrams.
+    /// Whether the bytes are a run of several frames, which may be split across datagrams.
     is_run: bool,
 }
 
 impl Encoded {
-    /// Returns how the frame is batched. Repairs do not wait because they are already late, and
-    /// idle signals do not because they have their own timers.
+    /// Returns how the frame is batched. Repairs do not wait, because they are already late.
+    /// Periodic signals ([`Purpose::Idle`]) do not wait either, because they have their own timers.
     pub(super) fn batching(&self) -> Batching {
         match (self.batching, self.purpose) {
             (Batching::Wait, Purpose::Repair | Purpose::Idle) => Batching::Flush,
@@ -141,8 +144,9 @@ impl Encoded {
         &buffer[self.start..self.end]
     }
 
-    /// Removes and returns the leading frames that fit in `room`. If none fits but the datagram
-    /// `is_empty`, returns the first frame anyway.
+    /// Removes and returns the leading frames that fit in `room` bytes. `is_empty` says that the
+    /// datagram being filled has no frame yet. In that case the first frame is returned even if it
+    /// does not fit.
     pub(super) fn take_front<'a>(
         &mut self,
         buffer: &'a [u8],
@@ -244,9 +248,9 @@ impl Outbox {
         Encoded { start, end, rumor, summary, purpose, batching, is_run: false }
     }
 
-    /// Encodes a run (consecutive rumors that share one path) for relaying: increments their hop
-    /// count and appends this node to the path. Passes the length of each frame to `on_frame`. Also
-    /// returns how many have a truncated path.
+    /// Encodes a run of rumors for relaying: increments their hop count and appends this node to
+    /// their path. Calls `on_frame` with the length of each frame. Returns the frames, and the
+    /// number of them whose path was truncated.
     pub(crate) fn encode_onward<'a>(
         &mut self,
         run: impl IntoIterator<Item = Rumor<'a>>,
@@ -261,9 +265,10 @@ impl Outbox {
         path.extend_from_slice(first.path);
         path::push(&mut path, config.node);
         // The path may use the space that the payload leaves in the largest datagram.
-        let taken = frame::RUMOR_OVERHEAD_BYTES_MAX + first.payload.len() + first.annotation_cost();
-        let left = UDP_PAYLOAD_BYTES_MAX.saturating_sub(taken);
-        let was_cut = path::cut(&mut path, config.limits.path_nodes_max, left);
+        let other_bytes =
+            frame::RUMOR_OVERHEAD_BYTES_MAX + first.payload.len() + first.annotation_cost();
+        let path_bytes_max = UDP_PAYLOAD_BYTES_MAX.saturating_sub(other_bytes);
+        let was_cut = path::cut(&mut path, config.limits.path_nodes_max, path_bytes_max);
         let hops = first.hops.saturating_add(1);
         let first = Rumor { hops, path: &path, ..first };
         let mut frames = match first.annotation {
@@ -284,7 +289,8 @@ impl Outbox {
         (frames, if was_cut { count } else { 0 })
     }
 
-    /// Like [`Outbox::encode_onward`], with a manifest in place of the payload.
+    /// Like [`Outbox::encode_onward`], for one large message with a manifest in place of its
+    /// payload. Also returns whether the path was truncated.
     pub(crate) fn encode_manifest(
         &mut self,
         rumor: &Rumor<'_>,
@@ -293,8 +299,8 @@ impl Outbox {
     ) -> (Encoded, bool) {
         let mut path = rumor.path.to_vec();
         path::push(&mut path, config.node);
-        let left = COPY_PATH_BYTES_MAX - rumor.annotation_cost();
-        let was_cut = path::cut(&mut path, config.limits.path_nodes_max, left);
+        let path_bytes_max = COPY_PATH_BYTES_MAX - rumor.annotation_cost();
+        let was_cut = path::cut(&mut path, config.limits.path_nodes_max, path_bytes_max);
         let hops = rumor.hops.saturating_add(1);
         let rumor = Rumor { hops, path: &path, payload: &[], ..*rumor };
         (self.encode_transfer(&TransferFrame::Copy { rumor, manifest }), was_cut)
@@ -305,7 +311,8 @@ impl Outbox {
         let start = self.bytes.len();
         self.body.clear();
         let kind = frame.encode_into(&mut self.body);
-        // The same bytes as `Frame::Extension`, whose body serde would write one by one.
+        // This writes the same bytes as `Frame::Extension`, but faster: serde would write the body
+        // byte by byte.
         codec::encode_into(&(frame::EXTENSION, kind, self.body.len()), &mut self.bytes);
         self.bytes.extend_from_slice(&self.body);
         let has_payload = matches!(frame, TransferFrame::Chunk(_) | TransferFrame::Annotated(_));
@@ -326,7 +333,8 @@ impl Outbox {
         self.items.push(Item { to, explicit_addr: None, frame, is_first: true });
     }
 
-    /// Queues already encoded frames for one receiver, ahead of all other frames.
+    /// Queues already encoded frames for one receiver, ahead of all other frames. `rumor` says
+    /// whether they include a copy of a message.
     pub(crate) fn put_ahead(&mut self, to: NodeId, frames: &[u8], rumor: bool, purpose: Purpose) {
         let start = self.bytes.len();
         self.bytes.extend_from_slice(frames);
@@ -400,8 +408,8 @@ impl Outbox {
     ) {
         // The sort is stable: frames to one receiver keep their order.
         self.items.sort_by(Item::by_receiver);
-        // Receivers that wait for a message come first. For the others a copy is only an
-        // acknowledgement.
+        // Serve first the receivers that are waiting for a message. For the others, a copy is only
+        // an acknowledgement.
         for first_copies in [true, false] {
             let receivers = self.items.chunk_by(|a, b| a.by_receiver(b).is_eq());
             let has_first_copy = |items: &[Item]| items.iter().any(|item| item.is_first);

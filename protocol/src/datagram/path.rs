@@ -23,13 +23,13 @@ pub(crate) struct PathInfo {
 }
 
 /// Validates a received path in one pass, since it may be as long as the network's diameter.
-/// Returns `None` if it has no node, a malformed number or more than one cut marker.
+/// Returns `None` if it has no node, a malformed number or more than one truncation mark.
 pub(crate) fn check(path: &[u8]) -> Option<PathInfo> {
     let (mut nodes, mut cuts) = (0, 0);
     let (mut first, mut last) = (None, TRUNCATION_MARK);
     for number in numbers(path) {
         let number = number?;
-        // A marker at either end yields node 0, which the caller rejects as an origin or a sender.
+        // A mark at either end yields node 0, which the caller rejects as an origin or a sender.
         first.get_or_insert(number);
         last = number;
         match number {
@@ -61,9 +61,9 @@ pub(crate) fn cut(path: &mut Vec<u8>, nodes_max: usize, bytes_max: usize) -> boo
     if nodes <= nodes_max && path.len() <= bytes_max {
         return false;
     }
-    // Each number takes at most five bytes, and the marker takes one.
+    // Each number takes at most five bytes, and the mark takes one.
     let keep = nodes_max.min(bytes_max.saturating_sub(1) / 5).max(2);
-    // A path has at most one marker, so the head stops at an existing one and the tail omits it.
+    // A path has at most one mark, so the head stops at an existing mark and the tail omits it.
     let before_mark = all.iter().take_while(|number| **number != TRUNCATION_MARK).count();
     let head_len = before_mark.min(keep / 2).max(1);
     let tail_len = (keep - head_len).min(all.len() - head_len);
@@ -75,7 +75,7 @@ pub(crate) fn cut(path: &mut Vec<u8>, nodes_max: usize, bytes_max: usize) -> boo
     true
 }
 
-/// Decodes a path, with `None` for the cut marker.
+/// Decodes a path, with `None` for the truncation mark.
 pub(crate) fn decode(path: &[u8]) -> Path {
     let all = numbers(path).map_while(|number| number);
     all.map(|number| (number != TRUNCATION_MARK).then_some(NodeId(number))).collect()

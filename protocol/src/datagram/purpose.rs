@@ -1,4 +1,7 @@
 //! Classifies outgoing frames by purpose, for [`TrafficCounters`].
+//!
+//! The purposes are the *payload* of messages, *repair*, *signals* about messages (such as
+//! acknowledgements), and *idle* traffic, which a node sends even if there are no messages.
 
 use crate::datagram::frame::{Frame, Signal};
 use crate::datagram::transfer::ANNOTATED;
@@ -42,10 +45,11 @@ impl Purpose {
         }
     }
 
-    /// Returns the purpose of the echo of a timestamp that arrived among `frames`. The echo counts
-    /// as an acknowledgement, and so as a signal, unless all these frames are idle traffic or the
-    /// timestamp came with a heartbeat.
+    /// Returns the purpose of the echo that answers a timestamp among `frames`. The echo is idle
+    /// traffic if the timestamp came with a heartbeat or with only idle frames. Otherwise it counts
+    /// as an acknowledgement, which is a signal.
     pub(crate) fn of_echo(frames: &[Frame<'_>]) -> Self {
+        // `Purpose::of` calls every extension idle, but this one carries a copy of a message.
         let is_copy = |frame: &Frame<'_>| matches!(frame, Frame::Extension { kind: ANNOTATED, .. });
         let is_idle = frames.iter().all(|frame| Self::of(frame) == Self::Idle && !is_copy(frame));
         let has_heartbeat = frames.iter().any(|frame| matches!(frame, Frame::Beat(_)));

@@ -13,13 +13,13 @@
 //! | Peer last heard in the session | What is sent |
 //! |---|---|
 //! | Within `suspect_after` | Frames |
-//! | Within four times that, or 8 s | Frames and a hello: the peer may have forgotten or moved |
-//! | Earlier, or never | A hello; the frames are queued (`waiting`) |
+//! | Within four times that, or 8 s | Frames and a hello: it may have moved or lost the session |
+//! | Longer ago, or never | A hello; the frames are queued (`waiting`) |
 //!
-//! If both ends send a hello at once, they create two sessions. Each sends in the one that it
-//! created last, and receives in both. An initiator falls back to the previous session if the peer
-//! still uses it, since the opening may have been lost and its nonces may have expired. Sessions
-//! are invisible to membership and broadcast.
+//! If both ends send a hello at once, the handshakes *cross* and create two sessions. Each end
+//! sends in the session that it created last, and receives in both. An initiator falls back to the
+//! previous session if the peer still uses it, since the opening may have been lost and its nonces
+//! may have expired. Sessions are invisible to membership and broadcast.
 //!
 //! Encryption adds a key exchange inside each session (`exchange`), and frames wait for that too.
 
@@ -55,18 +55,21 @@ mod security;
 mod session;
 mod waiting;
 
-/// The minimum interval between hellos to a peer, with and without frames waiting for the session.
+/// The minimum interval between hellos to a peer while frames wait for the session.
 const HELLO_INTERVAL_WAITING: Duration = Duration::from_millis(50);
+/// The minimum interval between hellos to a peer otherwise.
 const HELLO_INTERVAL: Duration = Duration::from_millis(100);
-/// How long a session is kept after the peer was last heard. `KEPT_MIN` applies if the table is
-/// full, and exceeds the lifetime of a nonce. `KEPT_IF_ROOM` also outlasts most pauses of a node.
+/// How long a session is kept after the peer was last heard, if the table is full. It exceeds the
+/// lifetime of a nonce, so a replayed handshake cannot recreate a forgotten session.
 const KEPT_MIN: Duration = Duration::from_secs(20);
+/// How long a session is kept if the table has room. This also outlasts most pauses of a node.
 const KEPT_IF_ROOM: Duration = Duration::from_secs(60);
-/// For this long after a launch, sessions with nodes in the directory need no handshake. It must be
-/// less than `KEPT_MIN`: recreating a forgotten session would reset its replay window.
+/// For this long after a launch, sessions with the nodes in `Config::directory` need no handshake.
+/// It must be less than `KEPT_MIN`: recreating a forgotten session would reset its replay window.
 const LAUNCH_PERIOD: Duration = Duration::from_secs(10);
-/// A session is superseded once the peer has been heard in its other session this much later than
-/// in this one. A datagram that still arrives in it must have been withheld.
+/// One of a peer's two sessions is *superseded* if the peer was last heard in it at least this much
+/// earlier than in the other. A datagram that still arrives in it must have been withheld by an
+/// attacker.
 const SUPERSEDED_AFTER: Duration = Duration::from_secs(4);
 /// The maximum number of a peer's sessions that may be [`Ended`] within a nonce's lifetime.
 const ENDED_MAX: usize = 8;
@@ -101,11 +104,13 @@ pub(crate) struct Sessions {
     released: Vec<NodeId>,
     /// When this node started.
     started: Monotonic,
-    /// The earliest time for the next probe for another node with this node's number.
+    /// The earliest time for the next hello that checks whether another node uses this node's
+    /// number.
     next_own_number_probe: Monotonic,
     /// Peers with a new session that are owed a summary. Summaries are regenerated instead of
     /// queued, because they would be stale.
     pub(crate) summaries_owed: Vec<NodeId>,
+    /// The RTT estimate over all peers.
     overall_rtt: RoundTrip,
     /// When this node's last pause ended.
     resumed_at: Monotonic,
@@ -136,7 +141,8 @@ struct HandshakeState {
     /// The earliest time for the next hello to an unverified source address.
     next_address_probe: Monotonic,
     waiting: Waiting,
-    /// In transitional mode, the frames that opened the session in clear text.
+    /// In transitional mode, the frames that opened the session in clear text. They are sent again
+    /// if the peer turns out to require encryption.
     sent_clear: Option<Box<Waiting>>,
     /// Since when the peer's frames have been refused for being in clear text.
     clear_since: Option<Monotonic>,
@@ -201,8 +207,8 @@ impl Entry {
         self.newest.as_ref().map_or(0, |session| session.incarnation)
     }
 
-    /// Returns the session in which the peer was last heard. It may use either.
-    fn heard(&self) -> Option<&Session> {
+    /// Returns whichever of the two sessions the peer was most recently heard in.
+    fn last_heard_session(&self) -> Option<&Session> {
         let all = self.newest.iter().chain(self.previous.as_deref());
         all.max_by_key(|session| session.heard)
     }
@@ -217,7 +223,7 @@ impl Entry {
         config: &Config,
     ) -> bool {
         let is_recent = |at: Monotonic| now.since(at) < config.timing.suspect_after;
-        self.heard().is_some_and(|session| {
+        self.last_heard_session().is_some_and(|session| {
             session.incarnation == peer.incarnation
                 && same_addr(session.addr, from)
                 && !session.is_unused()
@@ -225,9 +231,9 @@ impl Entry {
         })
     }
 
-    /// Whether a session with this incarnation of the peer was just opened. Answers to earlier
-    /// hellos keep arriving for one RTT. If they made further sessions, those would displace the
-    /// one that the peer is about to use.
+    /// Whether a session with this incarnation of the peer was just opened. Welcomes that answer
+    /// earlier hellos keep arriving for one RTT. If each created a further session, these would
+    /// displace the session that the peer is about to use.
     fn is_opening(&self, peer: Origin, from: SocketAddr, now: Monotonic) -> bool {
         self.newest.iter().chain(self.previous.as_deref()).any(|session| {
             session.is_opening(now)
@@ -236,9 +242,10 @@ impl Entry {
         })
     }
 
-    /// Returns the time of the last activity.
+    /// Returns when the peer was last heard, was last sent a hello, or last had a session created
+    /// that has since ended.
     fn last_active(&self) -> Monotonic {
-        let heard = self.heard().map(|session| session.heard);
+        let heard = self.last_heard_session().map(|session| session.heard);
         let hello_sent_at =
             self.handshake_state.as_ref().and_then(|handshake_state| handshake_state.hello_sent_at);
         heard
@@ -258,30 +265,35 @@ impl Entry {
     }
 
     /// Switches sending to the other session.
-    fn swap(&mut self) {
+    fn swap_sessions(&mut self) {
         if let (Some(newest), Some(previous)) = (&mut self.newest, &mut self.previous) {
             std::mem::swap(newest, previous);
         }
     }
 
-    /// Adds a session, or returns false if that would allow a replay. A used session must not be
-    /// dropped while its nonces are valid, because a recorded handshake could recreate it with an
-    /// empty replay window. Its id is remembered instead if the new session cannot wait that long:
-    /// when the peer has removed a key, or when two handshakes cross and need both slots.
-    fn renew(&mut self, mut session: Session) -> bool {
+    /// Makes `session` the newest session. Returns false, without adding it, if that would allow a
+    /// replay.
+    ///
+    /// There are only two slots, so a third session displaces the previous one. A session that has
+    /// received datagrams must not be forgotten while its nonces are valid, because a recorded
+    /// handshake could recreate it with an empty replay window. The new session is therefore
+    /// refused, unless it cannot wait that long: when the peer has removed a key, or when two
+    /// handshakes cross and need both slots. The displaced session is then remembered as [`Ended`].
+    fn add_session(&mut self, mut session: Session) -> bool {
         let now = session.created_at;
         let replayable = || self.ended().filter(|ended| ended.is_replayable(now));
         if replayable().any(|ended| ended.id == session.id()) {
             return false;
         }
         let may_remember = replayable().count() < ENDED_MAX;
-        // The peer may be about to send in a session that this node has just opened. Keep that one,
-        // even if this node has fallen back to an older one meanwhile.
+        // The peer may be about to send in a session that this node has just opened. If this node
+        // has since fallen back to an older session, swap them again, so that the older one is
+        // displaced.
         if let (Some(newest), Some(previous)) = (&self.newest, &self.previous)
             && previous.is_opening(now)
             && previous.created_at > newest.created_at
         {
-            self.swap();
+            self.swap_sessions();
         }
         let Some(newest) = &self.newest else {
             self.newest = Some(session);
@@ -290,9 +302,9 @@ impl Entry {
         if session.incarnation == newest.incarnation {
             session.features = session.features.or(newest.features);
         }
-        let (life, previous_addr) = (handshake::NONCE_LIFE_MAX, newest.addr);
+        let (nonce_life, previous_addr) = (handshake::NONCE_LIFE_MAX, newest.addr);
         let is_droppable =
-            |s: &Session| s.is_unused() || session.created_at.since(s.created_at) >= life;
+            |s: &Session| s.is_unused() || session.created_at.since(s.created_at) >= nonce_life;
         if session.incarnation > newest.incarnation {
             // A new incarnation invalidates everything from the previous one, including its nonces.
             (self.previous, self.handshake_state().original_addr) = (None, Some(session.addr));
@@ -303,12 +315,14 @@ impl Entry {
                 || [newest, previous].iter().any(|it| it.serial != session.serial))
             && may_remember
         {
+            // The handshakes have crossed (`newest` is unused), or the network key has changed.
             let ended = Ended::of(previous);
             self.handshake_state().note_ended(now, ended);
             self.previous = self.newest.take().map(Box::new);
         } else {
             return false;
         }
+        // Remember the peer's original address only while it differs from the current one.
         let original_addr = self.handshake_state().original_addr.unwrap_or(previous_addr);
         self.handshake_state().original_addr =
             (!same_addr(original_addr, session.addr)).then_some(original_addr);
@@ -363,7 +377,7 @@ impl Sessions {
             self.peers.insert(index, Entry::new(peer.node));
             index
         });
-        self.peers[index].renew(session);
+        self.peers[index].add_session(session);
     }
 
     /// Shortly after a launch, creates a session with any node in the directory. Returns its index.
@@ -409,9 +423,9 @@ impl Sessions {
         Some(index)
     }
 
-    /// Authenticates and decodes a datagram. Returns `None` if only the session layer needs it, and
-    /// a datagram without frames for a completed handshake. Encrypted frames are decrypted into
-    /// `plaintext`.
+    /// Authenticates and decodes a datagram. Returns `None` if the datagram concerns only the
+    /// session layer. A completed handshake is returned as a datagram without frames. Encrypted
+    /// frames are decrypted into `plaintext`.
     pub(crate) fn open<'a>(
         &mut self,
         config: &Config,
@@ -422,6 +436,7 @@ impl Sessions {
         counters: &mut Recorded,
     ) -> Result<Option<Datagram<'a>>, Dropped> {
         let datagram = header::read(bytes)?;
+        // Only a handshake with another node that has this node's number may name it as the sender.
         if datagram.header.sender() == config.node
             && datagram.header.receiver() != Some(config.node)
         {
@@ -466,7 +481,8 @@ impl Sessions {
         self.replies.is_empty() && self.steps.is_empty() && self.released.is_empty()
     }
 
-    /// Schedules a peer's waiting frames and summary for the next flush.
+    /// Schedules a peer's waiting frames and summary for the next flush, now that it has a usable
+    /// session.
     fn on_usable(&mut self, index: usize, now: Monotonic) {
         let entry = &mut self.peers[index];
         if entry.has_waiting(now) {
@@ -490,7 +506,8 @@ impl Sessions {
         }
     }
 
-    /// Appends hellos and welcomes. They follow the frames, which may make them unnecessary.
+    /// Appends the queued key exchange steps, hellos and welcomes to `out`. They follow the frames,
+    /// which may make them unnecessary.
     pub(crate) fn flush(&mut self, config: &Config, out: &mut Outputs, counters: &mut Recorded) {
         if !self.steps.is_empty() {
             self.flush_steps(config, out, counters);
@@ -516,14 +533,15 @@ impl Sessions {
             return None;
         };
         let entry = &mut self.peers[index];
-        let silent = entry.heard().map(|session| now.since(session.heard));
+        let silence = entry.last_heard_session().map(|session| now.since(session.heard));
         let suspect_after = config.timing.suspect_after;
-        let (interval, must_wait) = match silent {
-            Some(silent) if silent < suspect_after => {
-                return self.secure(index, now).then_some(index);
+        let (interval, must_wait) = match silence {
+            Some(silence) if silence < suspect_after => {
+                return self.poll_encryption(index, now).then_some(index);
             }
-            // Keep using the session until a third one may be created; see `Entry::renew`.
-            Some(silent) if silent < handshake::NONCE_LIFE_MAX.max(suspect_after * 4) => {
+            // Keep using the session for as long as a third one might be refused; see
+            // `Entry::add_session`.
+            Some(silence) if silence < handshake::NONCE_LIFE_MAX.max(suspect_after * 4) => {
                 (HELLO_INTERVAL, false)
             }
             _ => (HELLO_INTERVAL_WAITING, true),
@@ -531,8 +549,9 @@ impl Sessions {
         let handshake_state = entry.handshake_state();
         if handshake_state.hello_sent_at.is_none_or(|sent_at| now.since(sent_at) >= interval) {
             let previous = handshake_state.hello_sent_at.replace(now);
-            let is_only = previous.is_none_or(|at| now.since(at) >= handshake::NONCE_LIFE_MAX);
-            handshake_state.timed_hello = is_only.then_some(now);
+            let is_only_recent_hello =
+                previous.is_none_or(|at| now.since(at) >= handshake::NONCE_LIFE_MAX);
+            handshake_state.timed_hello = is_only_recent_hello.then_some(now);
             // Also try the original address: the new one may belong to an attacker that forwarded
             // the handshake and has since left.
             let original_addr = handshake_state
@@ -544,7 +563,7 @@ impl Sessions {
                 self.queue_hello(config, now, target, known, None, counters);
             }
         }
-        (!must_wait && self.secure(index, now)).then_some(index)
+        (!must_wait && self.poll_encryption(index, now)).then_some(index)
     }
 
     /// Queues a hello. `known` is the peer's latest known incarnation, or 0. `elsewhere` is the
@@ -578,7 +597,8 @@ impl Sessions {
         }
     }
 
-    /// Appends a datagram for the peer at this index, and returns its length.
+    /// Appends a datagram for the peer at this index, and returns its length. `frames` writes the
+    /// datagram's frames.
     pub(crate) fn seal(
         &mut self,
         index: usize,

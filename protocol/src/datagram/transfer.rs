@@ -1,4 +1,5 @@
-//! The extension frames that carry messages: large ones in chunks, and those with an annotation.
+//! The extension frames that carry messages: large ones in chunks, and those with an annotation,
+//! such as a topic (see [`super::annotation`]).
 //!
 //! A large message spreads as a [`TransferFrame::Copy`], which has a [`Manifest`] instead of the
 //! payload. The receiver fetches the chunks from one peer. Each frame fits a 1,200-byte datagram,

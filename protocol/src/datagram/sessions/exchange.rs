@@ -1,11 +1,17 @@
 //! The key exchanges of one session, and the keys that they yield.
 //!
-//! A Noise handshake runs inside the session, so only a peer that has shown the network key and its
-//! address causes any public-key work, and a replay causes none. Either end may begin one, to get
-//! the first keys or to replace old ones. As in WireGuard, the responder sends with new keys only
-//! once the initiator has, and both keep the previous keys for datagrams that are still in flight.
+//! A Noise handshake runs inside the session, so only a peer that has proved its address and its
+//! knowledge of the network key causes any public-key work, and a replay causes none. The handshake
+//! has three [`Step`]s: initiation, response and confirmation. Each handshake yields one
+//! *generation* of keys.
 //!
-//! The session's counter is the nonce. It never goes back, and keys never leave their session.
+//! Either end may begin a handshake, to get the first keys or to replace old ones (*rekeying*). As
+//! in WireGuard, the responder sends with new keys only after the initiator has done so, and both
+//! keep the previous keys for datagrams that are still in flight. In *transitional* mode, a node
+//! sends clear text until it has keys.
+//!
+//! The session's counter is the AEAD nonce. No nonce is reused with a key, because the counter
+//! never decreases and keys never leave their session.
 
 use std::time::Duration;
 
@@ -24,12 +30,15 @@ const EXTENSION_FRAME: u32 = 23;
 pub(crate) const INITIATION: u32 = 11;
 pub(crate) const RESPONSE: u32 = 12;
 
-/// The minimum interval between initiations, with and without frames waiting for the keys.
+/// The minimum interval between initiations if encryption is required, so that frames wait for the
+/// keys.
 const RETRY_INTERVAL_WAITING: Duration = Duration::from_millis(50);
+/// The minimum interval between initiations otherwise.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
-/// The least time beyond the RTT that a step of a rekeying is given to arrive.
+/// During rekeying, the timeout for a step exceeds the RTT by at least this.
 const REKEY_MARGIN: Duration = Duration::from_millis(50);
-/// The longest wait for such a step, which leaves room for many attempts within `EXPIRY_MARGIN`.
+/// The maximum timeout for a step of rekeying. It leaves room for many attempts within
+/// `EXPIRY_MARGIN`.
 const REKEY_TIMEOUT_MAX: Duration = Duration::from_secs(5);
 /// In transitional mode, a peer that ignores this many initiations is not sent another until
 /// `rekey_after` has passed.
@@ -91,7 +100,8 @@ impl Step {
 struct Generation {
     /// The generation's number, which counts up within the session.
     number: u64,
-    /// Boxed, because moving them within the list would leave copies behind.
+    /// Boxed, because moving the keys within the list would leave copies in memory that are never
+    /// zeroed.
     ciphers: Box<Ciphers>,
     /// The initiation and the response. Only the responder keeps them, to recognise a retransmitted
     /// initiation and resend the response.
@@ -100,7 +110,7 @@ struct Generation {
     is_confirmed: bool,
     created_at: Monotonic,
     /// When the peer last used these keys or repeated their initiation.
-    used: Monotonic,
+    used_at: Monotonic,
 }
 
 /// An initiation that awaits its response.
@@ -115,7 +125,7 @@ struct Pending {
 pub(super) struct Exchange {
     generations: Vec<Generation>,
     /// The number of the latest generation.
-    count: u64,
+    latest_generation: u64,
     /// The generation that this end sends with.
     sending: Option<u64>,
     /// The generation that the peer last sent with.
@@ -125,13 +135,16 @@ pub(super) struct Exchange {
     last_initiation_at: Option<Monotonic>,
     /// The number of consecutive initiations sent while this end had no keys to encrypt with.
     attempts: u8,
-    /// Whether nothing has been sent yet with keys that this end initiated.
+    /// Whether this end has completed a handshake as initiator, and has yet to send anything with
+    /// the new keys.
     pub(super) owes_confirmation: bool,
 }
 
 impl std::fmt::Debug for Exchange {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Exchange").field("handshakes", &self.count).finish_non_exhaustive()
+        f.debug_struct("Exchange")
+            .field("handshakes", &self.latest_generation)
+            .finish_non_exhaustive()
     }
 }
 
@@ -141,8 +154,9 @@ fn psk(session_key: &Wiped) -> Wiped {
     derive("gossip-network 2026 noise psk v1", &[&session_key.0.0])
 }
 
-/// How long a rekeying waits for the response, or for the confirmation of the peer's exchange,
-/// before it sends an initiation. Each takes one RTT, and the old keys serve in the meantime.
+/// How long a node that is rekeying waits before it sends another initiation. It is waiting either
+/// for the response to its own initiation, or for the confirmation of the peer's. Each takes one
+/// RTT, and the old keys remain in use meanwhile.
 fn rekey_timeout(rtt: RoundTrip) -> Duration {
     rtt.timeout(REKEY_MARGIN).unwrap_or_default().clamp(RETRY_INTERVAL, REKEY_TIMEOUT_MAX)
 }
@@ -157,13 +171,14 @@ impl Exchange {
         self.sending_generation().map(|generation| &*generation.ciphers)
     }
 
-    /// Zeroes old keys, so that neither silence nor blocking the exchange keeps them in memory.
+    /// Drops, and thereby zeroes, old keys. They must not stay in memory just because the peer is
+    /// silent or an attacker blocks the exchange.
     pub(super) fn expire(&mut self, now: Monotonic, rekey_after: Duration) {
         let (current, age_max) =
             ([self.sending, self.receiving], rekey_after.saturating_add(EXPIRY_MARGIN));
         self.generations.retain(|it| {
             now.since(it.created_at) < age_max
-                && (current.contains(&Some(it.number)) || now.since(it.used) < UNUSED_KEPT)
+                && (current.contains(&Some(it.number)) || now.since(it.used_at) < UNUSED_KEPT)
         });
         self.pending.take_if(|it| now.since(it.created_at) >= UNUSED_KEPT);
     }
@@ -222,7 +237,7 @@ impl Exchange {
                     if let Some((initiation, response)) = earlier.messages
                         && initiation == message
                     {
-                        earlier.used = now;
+                        earlier.used_at = now;
                         return (!earlier.is_confirmed).then_some(Step::Response(response));
                     }
                 }
@@ -240,7 +255,7 @@ impl Exchange {
                     scrubbed::<DERIVATION_STACK_BYTES, _>(|| initiator.finish(&response))?;
                 (self.pending, self.attempts) = (None, 0);
                 self.add(now, ciphers, None);
-                (self.sending, self.owes_confirmation) = (Some(self.count), true);
+                (self.sending, self.owes_confirmation) = (Some(self.latest_generation), true);
                 ring.key_exchanges += 1;
                 Some(Step::Confirmation)
             }
@@ -249,6 +264,8 @@ impl Exchange {
     }
 
     /// Adds a generation. At the limit, it replaces the oldest that neither end sends with.
+    /// `messages` is `None` for the initiator, to which the response has already proved that the
+    /// peer has the keys.
     fn add(&mut self, now: Monotonic, ciphers: Box<Ciphers>, messages: Option<(Message, Message)>) {
         let current = [self.sending, self.receiving];
         if self.generations.len() >= GENERATIONS_MAX
@@ -257,14 +274,14 @@ impl Exchange {
         {
             self.generations.remove(oldest);
         }
-        self.count += 1;
+        self.latest_generation += 1;
         self.generations.push(Generation {
-            number: self.count,
+            number: self.latest_generation,
             ciphers,
             messages,
             is_confirmed: messages.is_none(),
             created_at: now,
-            used: now,
+            used_at: now,
         });
     }
 
@@ -292,7 +309,7 @@ impl Exchange {
         let Some(generation) = self.generations.iter_mut().find(|it| it.number == number) else {
             return false;
         };
-        generation.used = now;
+        generation.used_at = now;
         if is_newest {
             self.receiving = Some(number);
         }
@@ -351,6 +368,7 @@ mod tests {
     #[test]
     fn unanswered_initiation_expires() {
         let (mut ours, mut theirs) = (End::new(2), End::new(3));
+        // A retry repeats the same initiation.
         let first = ours.poll(0);
         assert_eq!(ours.poll(29), first);
         // After `UNUSED_KEPT`, a new initiation replaces it, and only that one can complete.
@@ -380,7 +398,8 @@ mod tests {
         assert_eq!((ours.poll(127), ours.poll(128)), (None, initiation));
     }
 
-    /// Earlier attempts do not count, whichever end succeeded and however often rekeying failed.
+    /// After its keys expire, a node gets all `TRANSITION_ATTEMPTS` again. Earlier attempts do not
+    /// count, whichever end initiated the first exchange and however often rekeying failed.
     #[test]
     fn expired_keys_get_all_attempts() {
         for (is_initiator, rekeyings) in [(true, 0), (false, 0), (true, 1), (true, 2), (true, 3)] {

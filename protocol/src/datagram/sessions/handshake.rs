@@ -1,16 +1,17 @@
 //! Stateless handshake nonces, and the derivation of session keys from them.
 //!
-//! A nonce is a keyed hash of this node's start nonce, the peer, its address and the current epoch
-//! of a few seconds. A node can therefore verify its own nonces without a table that an attacker
-//! could fill, and a returned nonce proves that the peer is now at that address. All functions are
-//! pure.
+//! A nonce is a keyed hash of this node's start nonce, the peer, its address and the current
+//! *epoch*, a period of four seconds. A node can therefore verify its own nonces without a table
+//! that an attacker could fill, and a returned nonce proves that the peer is now at that address.
+//! All functions are pure.
 //!
 //! A node also sends hellos to its own number, to detect another node that uses it. Those nonces
-//! omit the address, so that it recognises its own hello from any source.
+//! omit the address, so that the node recognises its own hello from any source.
 //!
-//! With repair off, a nonce also encodes when it was created, so that every handshake gives the RTT
-//! (see `waiting`). Otherwise it does not: repeated hellos would get different welcomes, for each
-//! of which a node of an earlier release makes a new session.
+//! With repair off, a nonce also encodes its *tick*, the time within the epoch at which it was
+//! created, so that every handshake measures the RTT (see `waiting`). With repair on, the tick is
+//! left out. Repeated hellos would otherwise get different welcomes, and a node of an earlier
+//! release creates a new session for each.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -26,9 +27,10 @@ const EPOCH_NANOS: u64 = 4_000_000_000;
 /// The maximum lifetime of a nonce.
 pub(super) const NONCE_LIFE_MAX: Duration = Duration::from_secs(8);
 
-/// The resolution of a nonce's creation time, which divides an epoch into 2^16 ticks or fewer.
+/// The length of a tick. An epoch has at most 2^16 ticks, so that the count fits in two bytes.
 const TICK_NANOS: u64 = 62_500;
 
+// Labels that separate the uses of the keyed hash.
 const HELLO: &[u8] = b"gossip-network 2026 hello v2";
 const WELCOME: &[u8] = b"gossip-network 2026 welcome v2";
 const SESSION: &[u8] = b"gossip-network 2026 session v2";
@@ -47,7 +49,7 @@ pub(super) fn initiator_nonce(config: &Config, peer: PeerAddr, now: Monotonic) -
     with_tick(config, nonce(config, HELLO, &[], peer, epoch(now)), tick(now))
 }
 
-/// Verifies that this is an unexpired hello nonce of this node for this peer and address, and
+/// Verifies that `received` is an unexpired hello nonce of this node for this peer and address, and
 /// returns its age as [`verify`] does.
 pub(super) fn verify_hello(
     config: &Config,
@@ -79,8 +81,8 @@ pub(super) fn verify_welcome(
     verify(config, now, responder, |epoch| nonce(config, WELCOME, &initiator.0, peer, epoch))
 }
 
-/// Returns the age of a nonce if it is the `expected` one of a valid epoch. With repair on, the age
-/// counts from the start of that epoch.
+/// Returns the age of `received` if it equals `expected(epoch)` for an epoch that is still valid.
+/// With repair on, nonces have no tick, so the age counts from the start of that epoch.
 fn verify(
     config: &Config,
     now: Monotonic,
@@ -89,6 +91,7 @@ fn verify(
 ) -> Option<Duration> {
     valid_epochs(now).find_map(|epoch| {
         let expected = expected(epoch);
+        // Recover the tick that `with_tick` mixed in. It is 0 for a valid nonce without one.
         let tick = u16::from_le_bytes([0, 1].map(|index| received.0[index] ^ expected.0[index]));
         let created = Monotonic((epoch * EPOCH_NANOS).saturating_add(u64::from(tick) * TICK_NANOS));
         (with_tick(config, expected, tick) == received).then(|| now.since(created))
@@ -135,6 +138,7 @@ pub(super) fn launched(
     secret(&hasher)
 }
 
+/// Reads a 32-byte key and a 4-byte session id from the hasher's output.
 fn secret(hasher: &blake3::Hasher) -> Secret {
     // Read the key and the id together, because each read hashes again.
     let mut output = zeroize::Zeroizing::new([0; 36]);
@@ -150,7 +154,8 @@ pub(super) fn same_addr(a: SocketAddr, b: SocketAddr) -> bool {
     a == b || (a.ip().to_canonical(), a.port()) == (b.ip().to_canonical(), b.port())
 }
 
-/// `label` separates hellos from welcomes. `answered` is the nonce that a welcome replies to.
+/// Computes a nonce without its tick. `label` separates hellos from welcomes. `answered` is the
+/// nonce that a welcome replies to, and is empty for a hello.
 fn nonce(config: &Config, label: &[u8], answered: &[u8], peer: PeerAddr, epoch: u64) -> Nonce {
     let mut hasher = blake3::Hasher::new_keyed(&config.key.0);
     hasher.update(label).update(&config.start.nonce).update(answered);

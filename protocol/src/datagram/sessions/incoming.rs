@@ -1,4 +1,7 @@
 //! Validates incoming datagrams of each form before any state is stored.
+//!
+//! The parent module describes the handshake (hello, welcome, opening) and why a peer can have two
+//! sessions. In this file, `index` is the position of the sender's entry in the session table.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -38,7 +41,7 @@ impl<'a> Incoming<'a, '_> {
         let (now, from, datagram) = (self.now, self.from, self.datagram);
         let (sender, receipt) = self
             .validate_in_session(index, id, |it| it.authenticate(now, from, counter, &datagram))?;
-        self.frames(sender, receipt, datagram.frames)
+        self.decode_frames(sender, receipt, datagram.frames)
     }
 
     /// Decrypts frames into `plaintext`. A datagram without frames only confirms new keys.
@@ -54,12 +57,13 @@ impl<'a> Incoming<'a, '_> {
         let authenticate = |session: &mut Session| {
             session.authenticate_encrypted(now, from, nonce, &datagram, plaintext)
         };
-        let (sender, (receipt, confirms)) = self.validate_in_session(index, id, authenticate)?;
-        if let Some(ring) = self.sessions.keyring.as_mut().filter(|_| confirms) {
+        let (sender, (receipt, completes_exchange)) =
+            self.validate_in_session(index, id, authenticate)?;
+        if let Some(ring) = self.sessions.keyring.as_mut().filter(|_| completes_exchange) {
             ring.key_exchanges += 1;
         }
-        let has_first_keys = self.sessions.on_keys(index, now, could_encrypt);
-        let datagram = self.frames(sender, receipt, plaintext)?;
+        let has_first_keys = self.sessions.release_if_newly_encrypted(index, now, could_encrypt);
+        let datagram = self.decode_frames(sender, receipt, plaintext)?;
         Ok((has_first_keys || !datagram.frames.is_empty()).then_some(datagram))
     }
 
@@ -74,9 +78,9 @@ impl<'a> Incoming<'a, '_> {
         let node = entry.node;
         let is_superseded = entry.is_superseded(id);
         let session = entry.session(id).ok_or(Dropped::Session)?;
-        // A superseded session still accepts an awaited key exchange response. If the two ends send
-        // in different sessions, this node's session looks superseded because nothing else arrives
-        // in it.
+        // A superseded session accepts nothing except an awaited key exchange response. That
+        // exception is needed if the two ends send in different sessions: the one in which this
+        // node sends then looks superseded, because nothing else arrives in it.
         if is_superseded
             && !(session.exchange().is_some_and(Exchange::awaits_response)
                 && !matches!(self.datagram.header, Header::Encrypted { .. })
@@ -87,18 +91,19 @@ impl<'a> Incoming<'a, '_> {
         let (incarnation, heard) = (session.incarnation, session.heard);
         match authenticate(session) {
             Ok(receipt) if is_superseded => {
+                // Undo the update of `heard`, so that the session stays superseded.
                 session.heard = heard;
                 Ok((Origin { node, incarnation }, receipt))
             }
             Ok(receipt) => {
-                // The peer uses the other session, and may not have received the first datagram of
-                // the newest.
+                // If the peer still uses the previous session, it may have missed the opening of
+                // the newest. Fall back to sending in the previous session.
                 if entry
                     .newest
                     .as_ref()
                     .is_some_and(|newest| newest.id() != id && newest.is_unconfirmed())
                 {
-                    entry.swap();
+                    entry.swap_sessions();
                 }
                 Ok((Origin { node, incarnation }, receipt))
             }
@@ -123,8 +128,9 @@ impl<'a> Incoming<'a, '_> {
         }
     }
 
-    /// Probes `addr` for an older node with this node's number. It is rate-limited, because the
-    /// trigger may be a replay and the address may now belong to someone else.
+    /// Sends a hello to `addr`, to check whether an older node with this node's number runs there.
+    /// This is rate-limited, because the datagram that triggered it may be a replay, and the
+    /// address may now belong to someone else.
     fn probe_own_number(&mut self, addr: SocketAddr) {
         if self.sessions.next_own_number_probe <= self.now {
             self.sessions.next_own_number_probe = self.now + HELLO_INTERVAL;
@@ -153,6 +159,7 @@ impl<'a> Incoming<'a, '_> {
     ) -> Result<(SessionId, Datagram<'a>), Dropped> {
         let Self { config, now, from, datagram, .. } = *self;
         let secrets = self.secrets(sender, me(config), nonces);
+        // The peer sends openings until it hears from this node, so the session may already exist.
         if let Ok(index) = self.sessions.index_of(sender.node)
             && let Some(id) = secrets
                 .iter()
@@ -167,7 +174,7 @@ impl<'a> Incoming<'a, '_> {
         let id = secret.id;
         let mut session = Session::new(secret, sender.incarnation, from, None, now);
         let receipt = session.authenticate(now, from, counter, &datagram)?;
-        let datagram = self.frames(sender, receipt, datagram.frames)?;
+        let datagram = self.decode_frames(sender, receipt, datagram.frames)?;
         self.add_session(sender, session)?;
         self.on_nonce_returned(sender.node, age);
         Ok((id, datagram))
@@ -223,9 +230,10 @@ impl<'a> Incoming<'a, '_> {
             return Ok(());
         }
         if sender.node == config.node {
-            // Two nodes have the same number, and the one that receives a welcome stops. Here
-            // `known` is the sender's uptime. If the sender has run longer, this node should stop,
-            // so it sends its own hello to get a welcome.
+            // Two nodes have the same number. The rule is that a node stops when it receives a
+            // welcome from its own number, and the younger node should be the one to stop. In such
+            // a hello, `known` is the sender's uptime. If the sender has run longer, this node
+            // sends a hello of its own, in order to get a welcome.
             if known > self.sessions.age_in_millis(self.now) {
                 self.probe_own_number(from);
                 return Ok(());
@@ -240,11 +248,13 @@ impl<'a> Incoming<'a, '_> {
         let known = entry.map_or(0, Entry::incarnation);
         // An active peer keeps its address, so neither a replayed hello nor another node with its
         // number can divert its traffic.
-        let elsewhere = entry.and_then(Entry::heard).filter(|session| {
+        let elsewhere = entry.and_then(Entry::last_heard_session).filter(|session| {
             now.since(session.heard) < config.timing.suspect_after && !same_addr(session.addr, from)
         });
         let elsewhere = elsewhere.map(|session| session.addr);
         if elsewhere.is_some() || sender.incarnation < known {
+            // Instead of a welcome, send a hello that names the other address or the later
+            // incarnation.
             self.queue_hello(remote, known, elsewhere);
             return Err(elsewhere.map_or(Dropped::Stale, |_| Dropped::WrongAddress));
         }
@@ -259,8 +269,8 @@ impl<'a> Incoming<'a, '_> {
         Ok(())
     }
 
-    /// Handles a welcome. It must answer a recent hello of this node, from the address it was sent
-    /// to.
+    /// Handles a welcome. It must answer a recent hello of this node, and come from the address to
+    /// which that hello was sent. Returns `None` if it creates no session.
     pub(super) fn on_welcome(
         &mut self,
         sender: Origin,
@@ -275,6 +285,8 @@ impl<'a> Incoming<'a, '_> {
         if sender.node == config.node {
             return Err(Dropped::NumberTaken);
         }
+        // No new session is needed if a working one exists, if this welcome is a repeat, or if
+        // another session with the peer has just been opened.
         if let Ok(index) = self.sessions.index_of(sender.node)
             && self.sessions.peers[index].is_active_at(sender, from, now, config)
         {
@@ -287,7 +299,7 @@ impl<'a> Incoming<'a, '_> {
                 (session.is_unconfirmed(), &mut self.sessions.peers[index]);
             // A repeated welcome shows that the peer lacks the session that we send in.
             if is_unconfirmed && entry.previous.as_ref().is_some_and(|s| s.id() == secret.id) {
-                entry.swap();
+                entry.swap_sessions();
             }
             return Ok(None);
         }
@@ -324,7 +336,7 @@ impl<'a> Incoming<'a, '_> {
         if peer.incarnation < entry.incarnation() {
             return Err(Dropped::Stale);
         }
-        if !entry.renew(session) {
+        if !entry.add_session(session) {
             return Err(Dropped::Refused);
         }
         self.counters.sessions_made += 1;
@@ -341,7 +353,9 @@ impl<'a> Incoming<'a, '_> {
         Ok(())
     }
 
-    fn frames(
+    /// Decodes the frames of an authenticated datagram, and counts the losses that its counter
+    /// revealed.
+    fn decode_frames(
         &mut self,
         sender: Origin,
         receipt: Receipt,

@@ -58,6 +58,7 @@ impl Keyring {
         ring
     }
 
+    /// Mixes the cluster label, if there is one, into a network key.
     fn bind(&self, key: &Key, serial: KeySerial) -> NetworkKey {
         let mix_in = |label: &str| {
             derive("gossip-network 2026 cluster label v1", &[&key.0, label.as_bytes()])
@@ -66,7 +67,7 @@ impl Keyring {
         NetworkKey { serial, fingerprint: key.fingerprint(), bound }
     }
 
-    /// Replaces the keys. Those that stay keep their serials.
+    /// Replaces the keys. A key that was already present keeps its serial.
     pub(super) fn set(&mut self, keys: &Keys) {
         let mut all = Vec::with_capacity(keys.iter().len());
         for key in keys.iter() {
@@ -92,7 +93,8 @@ impl Keyring {
         self.keys.iter().map(|key| key.fingerprint.clone()).collect()
     }
 
-    /// Returns a new ephemeral secret. The state is ratcheted, so it cannot reproduce earlier ones.
+    /// Returns a new ephemeral secret. The state is then replaced by its hash, so that whoever
+    /// obtains it cannot reproduce earlier secrets.
     pub(super) fn draw_secret(&mut self) -> Wiped {
         let secret = derive("gossip-network 2026 ephemeral key v1", &[&self.entropy.0.0]);
         self.entropy = derive("gossip-network 2026 entropy ratchet v1", &[&self.entropy.0.0]);
@@ -106,7 +108,8 @@ pub(crate) fn retire(key: &mut Key) {
     *key = derive("gossip-network 2026 retired key v1", &[&key.0]).0;
 }
 
-/// Mixes in the start nonce, so that ephemeral secrets differ even if a driver reuses its entropy.
+/// Derives the keyring's secret state from the driver's `entropy`, which is zeroed. The start nonce
+/// is mixed in, so that ephemeral secrets differ even if a driver reuses its entropy.
 pub(crate) fn seed_entropy(entropy: &mut [u8; 32], nonce: &[u8; 16]) -> Wiped {
     let seeded = derive("gossip-network 2026 entropy v1", &[entropy, nonce]);
     entropy.zeroize();

@@ -1,8 +1,8 @@
 //! The Noise handshake and the AEAD. All primitives come from third-party crates.
 //!
-//! `snow` zeroes nothing. Its state, with the chaining key, therefore exists only on the stack,
-//! which the caller erases after each step of a handshake. What it keeps on the heap is in types of
-//! ours that zero themselves.
+//! The `snow` crate, which implements Noise, does not zero its secrets. Its state, including the
+//! chaining key, is therefore kept only on the stack, which the caller erases after each step of a
+//! handshake. Whatever `snow` keeps on the heap is in types from this file, which zero themselves.
 
 use chacha20poly1305::{AeadInOut, ChaCha20Poly1305, KeyInit, Nonce};
 use snow::params::{CipherChoice, DHChoice, HashChoice};
@@ -27,7 +27,7 @@ const AEAD_STACK_BYTES: usize = 4 << 10;
 pub(crate) type Message = [u8; 48];
 
 /// A handshake that waits for its response. It keeps only the pre-shared key and the ephemeral
-/// secret, from which `snow`'s state is computed again.
+/// secret, in that order, and recomputes `snow`'s state from them when the response arrives.
 pub(crate) struct Initiator(Box<(Wiped, Wiped)>);
 
 /// The result of a handshake: one key for each direction.
@@ -52,6 +52,7 @@ impl Initiator {
         Ciphers::of(&mut state)
     }
 
+    /// Computes `snow`'s state and the first message. Every call gives the same result.
     fn begin(&self) -> Option<(HandshakeState, Message)> {
         let (psk, secret) = &*self.0;
         let mut state = builder(PROLOGUE, psk, secret.clone())?.build_initiator().ok()?;
@@ -138,7 +139,8 @@ fn nonce(counter: u64) -> Nonce {
     nonce
 }
 
-/// Supplies snow with our randomness, and with an X25519 and a cipher that zero their keys.
+/// Supplies `snow` with an X25519 and a cipher that zero their keys, and with an RNG that yields
+/// the ephemeral secret held here.
 struct Primitives(Wiped);
 
 impl CryptoResolver for Primitives {
@@ -197,7 +199,7 @@ impl Cipher for ChaChaPoly {
     }
 }
 
-/// Yields its 32 bytes once, and fails after that.
+/// An RNG for `snow` that yields one 32-byte secret, and fails if it is used again.
 struct OneSecret {
     secret: Wiped,
     is_used: bool,
@@ -296,9 +298,9 @@ mod tests {
         (0..digits.len()).step_by(2).map(byte).collect()
     }
 
-    /// The vector `Noise_NNpsk0_25519_ChaChaPoly_BLAKE2s` of Cacophony, an implementation in Haskell:
-    /// `vectors/cacophony.txt` in <https://github.com/haskell-cryptography/cacophony> at commit
-    /// 18b7348c, which is in the public domain.
+    /// The vector `Noise_NNpsk0_25519_ChaChaPoly_BLAKE2s` of Cacophony, an implementation in
+    /// Haskell: `vectors/cacophony.txt` in <https://github.com/haskell-cryptography/cacophony> at
+    /// commit 18b7348c, which is in the public domain.
     #[test]
     fn matches_published_vector() {
         let key = |digits| Wiped(Key(hex(digits).try_into().unwrap()));

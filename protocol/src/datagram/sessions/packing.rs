@@ -42,7 +42,8 @@ impl Packing<'_> {
                 if item.frame.summary {
                     sessions.schedule_summary(to.node);
                 } else {
-                    // Copies of a run wait one by one, because only some of them may fit.
+                    // Queue the copies of a run (several frames encoded together) one by one,
+                    // because only some of them may fit.
                     let mut rest = item.frame;
                     while let Some(frame) = rest.take_first(buffer) {
                         sessions.wait(config, *now, to.node, frame, buffer, counters);
@@ -57,6 +58,7 @@ impl Packing<'_> {
         let mut frames = items.iter().map(|item| item.frame).peekable();
         while frames.peek().is_some() {
             let (mut has_rumors, mut purpose) = (false, Purpose::default());
+            // Take the observer out of `out`, which `seal` borrows.
             let (mut observer, mut described) = (out.observer.take(), None);
             let length = sessions.seal(session, config, out, |datagram| {
                 let mut used = 0;
@@ -67,6 +69,8 @@ impl Packing<'_> {
                         datagram.extend_from_slice(bytes);
                         used += bytes.len();
                         has_rumors |= frame.rumor;
+                        // A datagram counts under the first of its frames' purposes in the enum's
+                        // order.
                         purpose = purpose.min(frame.purpose);
                     }
                     // Whatever did not fit begins the next datagram.

@@ -1,9 +1,12 @@
 //! Replay protection: accepts each counter of a session at most once.
 //!
 //! The window is a ring bitmap, as in RFC 6479. It holds the highest counter so far and one bit for
-//! each of the 960 counters up to it. Late counters are accepted within the ring and rejected
-//! below it. In addition, a floor rises with time, so that an attacker cannot withhold datagrams
-//! and deliver them much later.
+//! each of the 960 counters up to it. A late counter is accepted if it is within the ring and its
+//! bit is clear. In addition, counters below a *floor* are rejected. The floor rises with time, so
+//! that an attacker cannot withhold datagrams and deliver them much later.
+//!
+//! The window also detects lost datagrams for the statistics. A *gap* is a missing counter below
+//! the highest.
 
 use std::time::Duration;
 
@@ -12,8 +15,10 @@ use crate::time::Monotonic;
 /// A missing counter expires one to two of these periods after a later one arrives.
 const FLOOR_PERIOD: Duration = Duration::from_secs(2);
 
+/// The number of 64-bit words in the ring.
 const WORDS: u64 = 16;
-/// The counters that the ring covers. One of its words is always being reused.
+/// The number of counters that the ring covers. One word does not count, because it is partly
+/// filled and is cleared on reuse.
 const COUNTERS: u64 = (WORDS - 1) * 64;
 
 /// A bit for each of the latest counters.
@@ -49,9 +54,9 @@ struct Gaps {
     /// Loss detection has processed all counters below this. Those before the first one received
     /// are not losses, because this node may not have been running.
     checked_below: u64,
-    /// A gap is declared lost once more than this many later datagrams have arrived. It is 0 until
-    /// the path reorders (RFC 8985, section 6.2).
-    reordering: u16,
+    /// The loss threshold: a gap is declared lost once more than this many later datagrams have
+    /// arrived. It is 0 until the path reorders datagrams (RFC 8985, section 6.2).
+    loss_threshold: u16,
     /// Counters below this are rejected.
     floor: u64,
     /// The next floor, which is the value of `top` at the start of this period.
@@ -101,7 +106,7 @@ impl Gaps {
         Self {
             seen,
             checked_below,
-            reordering: 0,
+            loss_threshold: 0,
             floor: 0,
             next_floor: counter,
             period_start: now,
@@ -113,8 +118,8 @@ impl Gaps {
         self.seen[Self::word(counter)] & Self::bit(counter) == 0
     }
 
-    /// Returns the current floor. It passes a counter two to four seconds after a later one
-    /// arrived, even if nothing else arrives.
+    /// Returns the current floor. The floor rises above a missing counter two to four seconds after
+    /// a later counter arrived, even if nothing else arrives.
     fn floor_at(&self, now: Monotonic, top: u64) -> u64 {
         match now.since(self.period_start) {
             since if since >= FLOOR_PERIOD * 2 => top,
@@ -132,27 +137,27 @@ impl Gaps {
             (self.floor, self.next_floor, self.period_start) =
                 (self.floor_at(now, top), top, period_start);
             // Let the loss threshold decay, in case the path has stopped reordering.
-            self.reordering -= self.reordering / 8;
+            self.loss_threshold -= self.loss_threshold / 8;
         }
         let is_newest = counter >= top;
         if is_newest {
             // Clear the words that the ring reuses between the previous highest counter and this
             // one.
-            let before = top.saturating_sub(1) / 64;
-            for word in 1..=(counter / 64 - before).min(WORDS) {
-                self.seen[((before + word) % WORDS) as usize] = 0;
+            let previous_word = top.saturating_sub(1) / 64;
+            for word in 1..=(counter / 64 - previous_word).min(WORDS) {
+                self.seen[((previous_word + word) % WORDS) as usize] = 0;
             }
         } else {
-            let reordering = ((top - counter) * REORDERING_FACTOR).min(COUNTERS / 2);
-            self.reordering = self.reordering.max(reordering as u16);
+            let threshold = ((top - counter) * REORDERING_FACTOR).min(COUNTERS / 2);
+            self.loss_threshold = self.loss_threshold.max(threshold as u16);
         }
         self.seen[Self::word(counter)] |= Self::bit(counter);
         let was_lost = counter < self.checked_below;
 
-        // Declare lost the gaps that are now more than `reordering` below the highest counter.
+        // Declare lost the gaps that are now more than `loss_threshold` below the highest counter.
         let top = top.max(counter + 1);
         let from = self.checked_below.max(top.saturating_sub(COUNTERS));
-        self.checked_below = from.max((top - 1).saturating_sub(self.reordering.into()));
+        self.checked_below = from.max((top - 1).saturating_sub(self.loss_threshold.into()));
         let lost =
             (from..self.checked_below).filter(|counter| self.is_missing(*counter)).count() as u64;
         Receipt { is_newest, lost, was_lost }

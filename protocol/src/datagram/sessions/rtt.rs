@@ -26,16 +26,17 @@ impl Sessions {
         self.rtt(node).or(self.overall_rtt)
     }
 
-    /// Adds a sample of a peer's RTT that ends at `now`, and returns whether it counted. It does not
-    /// if this node was paused meanwhile, because the reply then waited in the socket.
+    /// Adds a sample of a peer's RTT that ends at `now`, and returns whether it was used. A sample
+    /// is ignored if this node was paused while it was taken, because the reply then waited in the
+    /// socket.
     pub(crate) fn on_rtt_sample(&mut self, now: Monotonic, node: NodeId, sample: Duration) -> bool {
         let Ok(index) = self.index_of(node) else { return false };
-        let counts = now - sample >= self.resumed_at;
-        if counts {
+        let is_valid = now - sample >= self.resumed_at;
+        if is_valid {
             self.peers[index].rtt.measure_path(sample);
             self.overall_rtt.measure_path(sample);
         }
-        counts
+        is_valid
     }
 
     /// Records that this node runs again after a pause.

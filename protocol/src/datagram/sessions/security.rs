@@ -1,5 +1,7 @@
 //! Encryption and key rotation in the session layer: when to exchange keys, which frames must wait
-//! or be refused, and which sessions end with a network key.
+//! or be refused, and which sessions end when a network key is removed.
+//!
+//! In this file, `index` is the position of a peer's entry in the session table.
 
 use std::time::Duration;
 
@@ -34,9 +36,10 @@ pub(super) struct Unsent {
 }
 
 impl Entry {
-    /// Whether frames are sent in the previous session while the newest one exchanges keys. They
-    /// are not if the peer has probably dropped the previous session, or if this node would reject
-    /// replies in it.
+    /// Whether frames are sent in the previous session, because it has encryption keys and the
+    /// newest session is still exchanging them. This is ruled out if the peer has probably dropped
+    /// the previous session (its network key or address differs), or if this node would reject
+    /// replies in it (it is superseded).
     fn sends_in_previous(&self) -> bool {
         let (Some(newest), Some(previous)) = (&self.newest, &self.previous) else { return false };
         previous.can_encrypt()
@@ -46,7 +49,7 @@ impl Entry {
             && !self.is_superseded(previous.id())
     }
 
-    /// The session for frames.
+    /// The session in which to send frames.
     pub(super) fn sending(&mut self) -> Option<&mut Session> {
         if self.sends_in_previous() { self.previous.as_deref_mut() } else { self.newest.as_mut() }
     }
@@ -117,7 +120,7 @@ impl Sessions {
     }
 
     /// Starts or repeats a key exchange if it is due. Returns whether frames may be sent now.
-    pub(super) fn secure(&mut self, index: usize, now: Monotonic) -> bool {
+    pub(super) fn poll_encryption(&mut self, index: usize, now: Monotonic) -> bool {
         let is_on = |ring: &&mut Keyring| ring.security.encryption != Encryption::Off;
         let Some(ring) = self.keyring.as_deref_mut().filter(is_on) else { return true };
         let entry = &mut self.peers[index];
@@ -129,8 +132,9 @@ impl Sessions {
         ring.security.encryption != Encryption::Required || entry.can_encrypt()
     }
 
-    /// Handles and removes any key exchange step in a clear-text datagram. Rejects other frames if
-    /// encryption is required.
+    /// Handles a datagram that arrived in clear text. If it holds a step of the key exchange,
+    /// processes and removes that step. If it holds other frames, passes them on unless encryption
+    /// is required.
     pub(super) fn filter_clear_text<'a>(
         &mut self,
         now: Monotonic,
@@ -143,6 +147,7 @@ impl Sessions {
             Some(Step::Initiation { is_required: true, .. }) if encryption == Encryption::Off => {
                 return Err(Dropped::EncryptionRequired);
             }
+            // With encryption off, any other step is ignored.
             _ if encryption == Encryption::Off => return Ok(None),
             // Drop the initiation before it costs any public-key work.
             Some(Step::Initiation { .. }) if self.steps.len() >= REPLIES_MAX => {
@@ -159,7 +164,7 @@ impl Sessions {
             let since = *entry.handshake_state().clear_since.get_or_insert(now);
             // Start a key exchange: a peer in transitional mode stops sending clear text once it
             // has the keys.
-            self.secure(index, now);
+            self.poll_encryption(index, now);
             let is_persistent = !could_encrypt && now.since(since) >= CLEAR_REPORTED_AFTER;
             return Err(Dropped::Clear { is_persistent });
         };
@@ -171,12 +176,17 @@ impl Sessions {
             self.steps.push(Unsent { to: entry.node, session: id, step });
         }
         datagram.frames.clear();
-        Ok(self.on_keys(index, now, could_encrypt).then_some(datagram))
+        Ok(self.release_if_newly_encrypted(index, now, could_encrypt).then_some(datagram))
     }
 
     /// Releases the waiting frames if encryption with this peer has just become possible, and
-    /// returns whether it has.
-    pub(super) fn on_keys(&mut self, index: usize, now: Monotonic, could_encrypt: bool) -> bool {
+    /// returns whether it has. `could_encrypt` is the state before the datagram was handled.
+    pub(super) fn release_if_newly_encrypted(
+        &mut self,
+        index: usize,
+        now: Monotonic,
+        could_encrypt: bool,
+    ) -> bool {
         let is_new = !could_encrypt && self.peers[index].can_encrypt();
         if is_new {
             let state = self.peers[index].handshake_state();
@@ -205,7 +215,7 @@ impl Sessions {
                 Some((kind, body)) => session.seal_clear(config, &mut out.bytes, |datagram| {
                     codec::encode_into(&Frame::Extension { kind, body: &body }, datagram);
                 }),
-                // Frames in this flush have confirmed the keys already.
+                // A confirmation is unnecessary if frames in this flush have already used the keys.
                 None if !session.owes_confirmation() => continue,
                 None => session.seal(config, &mut out.bytes, |_| ()),
             }
@@ -229,12 +239,13 @@ impl Sessions {
         for entry in &mut self.peers {
             let loses_active_session =
                 |it: &&Session| now.since(it.heard) < IN_USE_WITHIN && !ring.has(it.serial);
-            let peer = entry.heard().filter(loses_active_session);
+            let peer = entry.last_heard_session().filter(loses_active_session);
             let peer =
                 peer.map(|it| (PeerAddr { node: entry.node, addr: it.addr }, it.incarnation));
             entry.retain_keys(now, ring);
             if let Some(peer) = peer {
                 // The peer keeps sending in the old session until a datagram opens the new one.
+                // Schedule a summary, so that there is such a datagram.
                 let handshake_state = entry.handshake_state();
                 (handshake_state.waiting.summary, handshake_state.hello_sent_at) =
                     (true, Some(now));

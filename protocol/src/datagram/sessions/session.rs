@@ -13,14 +13,16 @@ use crate::ids::{Incarnation, Origin};
 use crate::time::Monotonic;
 use crate::time::round_trip::RoundTrip;
 
-/// How long an unconfirmed session is preferred to a new one; less than a nonce's lifetime.
+/// For this long, a session that the peer has not yet confirmed is kept instead of being replaced
+/// by a new one. It is less than a nonce's lifetime.
 const OPENING_PERIOD: Duration = Duration::from_secs(3);
 
-/// A session. Both directions use the same key. A datagram cannot be reflected to its sender,
-/// because it names the sender and a node drops its own datagrams.
+/// A session. Both directions use the same key. An attacker still cannot reflect a datagram back to
+/// its sender, because the datagram names the sender and a node drops its own datagrams.
 #[derive(Debug)]
 pub(super) struct Session {
     key: Wiped,
+    /// The network key from which `key` is derived.
     pub(super) serial: KeySerial,
     /// The key exchange state, present only if the node encrypts.
     exchange: Option<Box<Exchange>>,
@@ -29,12 +31,13 @@ pub(super) struct Session {
     pub(super) incarnation: Incarnation,
     /// The peer's verified address. Datagrams are only accepted from it and sent to it.
     pub(super) addr: SocketAddr,
-    /// Included in each datagram until the peer confirms the session. Only the initiator has them.
+    /// The handshake's nonces, which the initiator includes in each datagram until the peer
+    /// confirms the session. Always `None` for the responder.
     nonces: Option<Box<Nonces>>,
     /// The features that the peer shares with this node, once they are known.
     pub(super) features: Option<u8>,
-    /// The next counter.
-    sent: u64,
+    /// The counter of the next datagram that this node sends.
+    next_counter: u64,
     window: ReplayWindow,
     /// When a datagram with a new highest counter last arrived; initially the creation time.
     pub(super) heard: Monotonic,
@@ -59,7 +62,7 @@ impl Session {
             addr,
             nonces,
             features: None,
-            sent: 0,
+            next_counter: 0,
             window,
             heard: now,
             created_at: now,
@@ -125,6 +128,7 @@ impl Session {
         Ok((receipt, confirms))
     }
 
+    /// Checks the source address of an authentic datagram, and records its counter.
     fn accept(
         &mut self,
         now: Monotonic,
@@ -192,8 +196,8 @@ impl Session {
         let Some(ciphers) = self.exchange.as_ref().and_then(|exchange| exchange.ciphers()) else {
             return self.seal_clear(config, to, frames);
         };
-        let (sender, counter) = (config.node, self.sent);
-        self.sent += 1;
+        let (sender, counter) = (config.node, self.next_counter);
+        self.next_counter += 1;
         header::write(
             &Header::Encrypted { sender, session: self.id, key: ciphers.id, counter },
             to,
@@ -214,8 +218,8 @@ impl Session {
         to: &mut Vec<u8>,
         frames: impl FnOnce(&mut Vec<u8>),
     ) {
-        let (start, node, counter) = (to.len(), config.node, self.sent);
-        self.sent += 1;
+        let (start, node, counter) = (to.len(), config.node, self.next_counter);
+        self.next_counter += 1;
         let header = match self.nonces.as_deref() {
             None => Header::Session { sender: node, session: self.id, counter },
             Some(&nonces) => {

@@ -1,9 +1,10 @@
 //! Frames that wait until there is a session to send them in: about one datagram's worth for each
 //! peer.
 //!
-//! With repair off, frames about messages wait for one handshake only. Sending them to a peer that
-//! returns seconds later would be a repair. The handshake itself gives the RTT, so a distant peer
-//! is not mistaken for one that was down.
+//! With repair off, *frames about messages* (all but [`Purpose::Idle`]) wait only as long as one
+//! handshake takes. Sending them to a peer that returns seconds later would amount to a repair.
+//! That time is derived from the RTT, which the handshake itself measures, so a distant peer is not
+//! mistaken for one that was down.
 
 use std::time::Duration;
 
@@ -16,9 +17,10 @@ use crate::time::Monotonic;
 
 /// How long frames may wait. Older ones are dropped, because they have been retransmitted or will
 /// be requested by repair. A handshake takes one RTT, and its nonces are valid for at least this
-/// long.
+/// long, so frames outlast any handshake that is certain to succeed.
 const TIME_MAX: Duration = Duration::from_secs(4);
-/// A handshake and a key exchange take one RTT each. The third allows for variation.
+/// The number of RTTs allowed for a handshake. The handshake and the key exchange take one each,
+/// and the third allows for variation.
 const HANDSHAKE_RTTS: u32 = 3;
 const HANDSHAKE_MARGIN: Duration = Duration::from_millis(10);
 /// How long a handshake may take before the RTT is known: the initial timeout of RFC 6298.
@@ -64,14 +66,15 @@ impl Waiting {
         !self.frames.is_empty() && now.since(self.since) < TIME_MAX
     }
 
-    /// Drops the frames about messages that have waited longer than `limit`, and the frames before
-    /// the next such frame.
+    /// Drops the frames about messages that have waited longer than `limit`. All frames ahead of
+    /// the first remaining frame about a message are dropped too, and the whole queue if none
+    /// remains.
     fn drop_messages_older_than(&mut self, limit: Duration, now: Monotonic) {
-        let late = self.messages.partition_point(|(queued, _)| now.since(*queued) > limit);
-        if late == 0 {
+        let late_count = self.messages.partition_point(|(queued, _)| now.since(*queued) > limit);
+        if late_count == 0 {
             return;
         }
-        self.messages.drain(..late);
+        self.messages.drain(..late_count);
         let Some(&(_, start)) = self.messages.first() else {
             *self = Self { summary: self.summary, ..Self::default() };
             return;
@@ -82,7 +85,8 @@ impl Waiting {
 }
 
 impl Entry {
-    /// Queues the frames that were sent in clear text again, because the peer requires encryption.
+    /// Handles a peer that requires encryption: the frames that were sent to it in clear text are
+    /// queued again, unless other frames are already waiting.
     pub(super) fn on_clear_text_refused(&mut self, now: Monotonic) {
         let state = self.handshake_state();
         if let Some(sent) = state.sent_clear.take().filter(|sent| sent.is_fresh(now))
@@ -100,9 +104,10 @@ impl Entry {
 }
 
 impl Sessions {
-    /// Keeps the frames that open a session in clear text, in case the peer refuses them. For a
-    /// probe or a shuffle to a node that is no neighbour, these are all the frames there will be.
-    /// Frames about messages are left to recovery, which counts their copies.
+    /// In transitional mode, remembers the frames that open a session in clear text, so that they
+    /// can be sent again if the peer refuses them. This matters for a probe or a shuffle to a node
+    /// that is not a neighbour, which no later frames would follow. Frames about messages are not
+    /// kept: loss recovery resends those, and counts the copies.
     pub(super) fn keep_if_clear(&mut self, index: usize, now: Monotonic, sent: Waiting) {
         let is_clear = self.encryption() == Encryption::Transitional && !self.can_encrypt(index);
         if is_clear && sent.purpose == Purpose::Idle {
@@ -131,9 +136,10 @@ impl Sessions {
     ) -> bool {
         let Ok(index) = self.index_of(to) else { return now.since(since) > HANDSHAKE_TIME_INITIAL };
         let entry = &self.peers[index];
-        let unreachable_until = match entry.heard() {
+        let unreachable_until = match entry.last_heard_session() {
             Some(session) if now.since(session.heard) < config.timing.suspect_after => {
-                // Only the first session with an incarnation ends an outage.
+                // The peer is reachable now. If this is the only session with its incarnation, it
+                // was unreachable until the session was created. A second session shows no outage.
                 if entry.previous.is_none() { session.created_at } else { since }
             }
             _ => now,
