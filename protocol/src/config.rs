@@ -193,8 +193,12 @@ impl Config {
     }
 }
 
-/// Declares a struct of options, each with its default and optionally its own maximum, which
-/// replaces `$default_most`. Options after `and` have a different type and are not validated.
+/// Declares a struct of options of type `$kind`, with its `Default` and a `list` method for
+/// validation.
+///
+/// Each option is written `name = default;` or `name = default, at most maximum;`. Without its own
+/// maximum it gets `$default_most`. An option preceded by `and` states its own type, and is not
+/// validated.
 macro_rules! table {
     (
         $(#[$about:meta])+ $table:ident: $kind:ty, at most $default_most:expr;
@@ -383,30 +387,34 @@ table! {
 
 /// The highest value of [`Limits::text_bytes_max`]: 16 MiB.
 pub const MESSAGE_BYTES_MAX: usize = 16 << 20;
-/// The longest payload that fits in a datagram with the header, tag and path. It is all that a peer
-/// without chunks can receive.
+/// The longest payload that fits in one datagram with the header, tag and path. A peer that does
+/// not support chunks cannot receive a longer one.
 pub(crate) const WHOLE_BYTES_MAX: usize = 60_000;
 
-/// Minimum retention per node in the network, in messages and in maximum-size payloads. With these,
-/// `tests/sim/send_window.rs` loses nothing when all nodes start sending at once under 40 % loss.
+/// The minimum number of messages that a node must be able to retain, per node in the network. With
+/// this and the next minimum, `tests/sim/send_window.rs` loses nothing when all nodes start sending
+/// at once under 40 % loss.
 const MESSAGES_PER_NODE_MIN: usize = 16;
+/// The minimum number of maximum-size payloads that a node must be able to retain, per node in the
+/// network.
 const PAYLOADS_PER_NODE_MIN: usize = 3;
 /// Minimum retention in maximum-size payloads, however small the network is.
 const PAYLOADS_MIN: usize = 16;
 /// The approximate memory used by a message apart from its payload.
 const MESSAGE_OVERHEAD_BYTES: usize = 1_000;
 
-/// The smallest peer sample and request size with which the scenarios of `sim/src/hostile`
-/// converge.
+/// The smallest peer sample with which the scenarios of `sim/src/hostile` converge.
 const SAMPLE_MIN: usize = 8;
+/// The smallest number of messages per repair request with which those scenarios converge.
 const REQUEST_MIN: usize = 16;
 
 /// The default maximum, chosen so that the product of two limits cannot overflow.
 const LIMIT_MAX: usize = u32::MAX as usize;
 
 impl Limits {
-    /// Returns the longest payload that a node accepts: `text_bytes_max`, unless too few bytes are
-    /// retained for that.
+    /// Returns the longest payload that a node accepts. This is `text_bytes_max`, unless
+    /// `retained_bytes_max` is too low to hold 16 such payloads. Low retention never reduces it
+    /// below 60,000 bytes.
     #[must_use]
     pub fn message_bytes_max(&self) -> usize {
         self.text_bytes_max.min((self.retained_bytes_max / PAYLOADS_MIN).max(WHOLE_BYTES_MAX))
@@ -443,10 +451,11 @@ impl Limits {
             }
         }
         let (nodes, defaults) = (nodes as usize, Self::default());
-        // Both minimums are capped at the defaults, which are therefore accepted at any size: in a
-        // very large network, all nodes rarely start sending at once.
-        let messages = nodes.saturating_mul(MESSAGES_PER_NODE_MIN).min(defaults.messages_max);
-        let bytes = if self.text_bytes_max > defaults.text_bytes_max {
+        // The minimums for `messages_max` and `retained_bytes_max` grow with the network, but are
+        // capped at the defaults. The defaults are therefore valid for any size. This is acceptable
+        // because, in a very large network, it is rare for all nodes to start sending at once.
+        let messages_min = nodes.saturating_mul(MESSAGES_PER_NODE_MIN).min(defaults.messages_max);
+        let bytes_min = if self.text_bytes_max > defaults.text_bytes_max {
             // A raised payload limit needs retention to match. Up to the default, low retention
             // lowers `message_bytes_max` instead.
             self.text_bytes_max * PAYLOADS_MIN
@@ -457,8 +466,8 @@ impl Limits {
         };
         let (lost, slow) = ("messages in flight could be lost", "repair could take minutes");
         for (limit, value, least, harm) in [
-            ("messages_max", self.messages_max, messages, lost),
-            ("retained_bytes_max", self.retained_bytes_max, bytes, lost),
+            ("messages_max", self.messages_max, messages_min, lost),
+            ("retained_bytes_max", self.retained_bytes_max, bytes_min, lost),
             ("sample_max", self.sample_max, SAMPLE_MIN, "isolated nodes could not reconnect"),
             ("contacts_max", self.contacts_max, SAMPLE_MIN, "dead neighbours would be forgotten"),
             ("wanted_per_peer_max", self.wanted_per_peer_max, REQUEST_MIN, slow),
@@ -650,13 +659,14 @@ impl Timing {
                 return Err(ConfigError::TooLong { interval, value, most });
             }
         }
-        for &(least, low, _) in &all {
-            let Some(stem) = least.strip_suffix("_min") else { continue };
+        // Compare each interval named `x_min` with `x_max`, if that exists.
+        for &(min_name, low, _) in &all {
+            let Some(stem) = min_name.strip_suffix("_min") else { continue };
             let counterpart = all.iter().find(|(name, ..)| name.strip_suffix("_max") == Some(stem));
-            if let Some(&(most, high, _)) = counterpart
+            if let Some(&(max_name, high, _)) = counterpart
                 && low > high
             {
-                return Err(ConfigError::Order { least, low, most, high });
+                return Err(ConfigError::Order { least: min_name, low, most: max_name, high });
             }
         }
         Ok(())

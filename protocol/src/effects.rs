@@ -1,5 +1,7 @@
 //! The only interface between a node's state machines and the outside: outgoing frames, events,
-//! counters, the RNG, the time and the configuration.
+//! counters, the RNG, the time and the configuration. Other modules pass it around as `fx`.
+//!
+//! The `send` methods only queue frames. [`Effects::flush`] packs them into datagrams.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -27,9 +29,11 @@ use crate::time::{Monotonic, Now, Wall, round_trip};
 
 pub(crate) mod payload_pool;
 
-/// The size of an id frame without its ids: the frame type and the count.
+/// The size of a frame that lists ids, such as [`Frame::Have`], without the ids: the frame type and
+/// the count.
 const IDS_OVERHEAD_BYTES: usize = 4;
-/// The same for a receipt: the frame type, the kind, the length, the verdict and the count.
+/// The size of a receipt without its ids: the frame type, the extension kind, the length, the
+/// verdict and the count.
 const RECEIPT_OVERHEAD_BYTES: usize = 9;
 
 /// A heartbeat may wait in a batch for the suspicion timeout divided by this.
@@ -38,8 +42,9 @@ const HEARTBEAT_SLACK_DIVISOR: u32 = 8;
 /// The state that all state machines of a node share.
 #[derive(Debug)]
 pub(crate) struct Effects {
-    /// The time of the current call: monotonic for timers, wall-clock for display.
+    /// The monotonic time of the current call, for timers.
     pub(crate) now: Monotonic,
+    /// The wall-clock time of the current call, for timestamps.
     pub(crate) wall: Wall,
     /// The configuration, without the initial peers, which are needed only at startup.
     pub(crate) config: Config,
@@ -49,9 +54,11 @@ pub(crate) struct Effects {
     pub(crate) batches: Option<Box<Batches>>,
     /// Whether the node passes on the messages of others.
     pub(crate) is_relaying: bool,
-    /// Whether the strategy sends payloads whole if they fit a UDP datagram.
+    /// Whether the strategy sends every payload that fits a UDP datagram whole, instead of in
+    /// chunks.
     pub(crate) pushes_payloads: bool,
-    /// The payload pool, present while a driver of many nodes has lent its buffers to this node.
+    /// The pool through which nodes in one process share large payloads. Present only while the
+    /// driver has lent its [`Buffers`] to this node.
     pub(crate) payloads: Option<Box<PayloadPool>>,
     pub(crate) sessions: Sessions,
     pub(crate) counters: Recorded,
@@ -183,7 +190,8 @@ impl Effects {
             || (rumor.frame_bytes_max() > FRAME_BYTES_MAX && !self.is_loopback(to))
     }
 
-    /// Returns whether a peer takes copies with an annotation, or `None` until it has been asked.
+    /// Returns whether a peer supports copies with an annotation, or `None` if its features are not
+    /// known yet.
     pub(crate) fn takes_annotations(&self, to: NodeId) -> Option<bool> {
         self.sessions.supports(to, CHUNKS)
     }
@@ -219,7 +227,8 @@ impl Effects {
         sessions.flush(config, out, counters);
     }
 
-    /// Adopts each of the buffers, unless the one it would replace is in use.
+    /// Starts using the driver's buffers. The node keeps its own outbox or event list if that is
+    /// not empty.
     pub(crate) fn lend_buffers(&mut self, Buffers { outbox, events, payloads }: Buffers) {
         self.payloads = Some(payloads.unwrap_or_default());
         if self.outbox.is_empty() {
@@ -251,6 +260,7 @@ impl Effects {
     }
 
     /// Sends ids in as many control frames as it takes to fit each into one packet on any path.
+    /// `kind` is the frame's constructor, such as [`Frame::Want`].
     pub(crate) fn send_ids(
         &mut self,
         to: NodeId,
@@ -281,7 +291,7 @@ impl Effects {
         self.send_for(Purpose::Signal, to, &Frame::Extension { kind, body: &body });
     }
 
-    /// Sends a probe or a request, preceded by a timestamp whose echo measures the RTT.
+    /// Like [`Effects::send_ids`], but first sends a timestamp, whose echo measures the RTT.
     pub(crate) fn send_timed(
         &mut self,
         to: NodeId,
@@ -303,7 +313,7 @@ impl Effects {
         self.send_to(to, &Frame::Extension { kind, body: &body });
     }
 
-    /// Polls a seed, with the key in use.
+    /// Sends a discovery datagram, tagged with the network key in use.
     pub(crate) fn send_discovery(&mut self, to: SocketAddr, discovery: &Discovery) {
         let bytes = discovery.seal(self.sessions.first_key(&self.config));
         self.sessions.send_sessionless(to, bytes, &mut self.counters);

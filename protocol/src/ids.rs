@@ -45,17 +45,20 @@ pub fn incarnation_at(start: Wall) -> Incarnation {
 /// Returns an incarnation that no other start is likely to have, even if the clock was set back or
 /// the disk was restored from a backup.
 ///
-/// It is higher than `stored`, the last incarnation on the node's disk, or 0 if there is none.
-/// `nonce` is the random [`Start::nonce`] of this start. The result is [`incarnation_at`] plus up to
-/// 4 ms. If the clock is before 2020 or behind `stored`, it is one of the next 2³⁰ numbers instead.
+/// The result is higher than `stored`, which is the last incarnation on the node's disk, or 0 if
+/// there is none. `nonce` is the random [`Start::nonce`] of this start.
+///
+/// Normally the result is [`incarnation_at`] plus a random offset of up to 4 ms. If the clock is
+/// implausible (before 2020 or after 2246) or behind `stored`, the result is instead a random step
+/// of up to 2³⁰ above `stored` or the clock, whichever is higher.
 #[must_use]
 pub fn fresh_incarnation(start: Wall, stored: Incarnation, nonce: &[u8; 16]) -> Incarnation {
     let micros = incarnation_at(start);
     if micros > stored && PLAUSIBLE_CLOCKS.contains(&micros) {
         return micros + hash_nonce(nonce) % JITTER_MICROS;
     }
-    let floor = stored.max(micros.min(PLAUSIBLE_CLOCKS.end));
-    incarnation_after(floor, nonce).unwrap_or(Incarnation::MAX)
+    let lower_bound = stored.max(micros.min(PLAUSIBLE_CLOCKS.end));
+    incarnation_after(lower_bound, nonce).unwrap_or(Incarnation::MAX)
 }
 
 /// The range of the random offset that is added to the clock: about 4 ms.
@@ -64,11 +67,12 @@ const JITTER_MICROS: u64 = 1 << 12;
 const STEP_MAX: u64 = 1 << 30;
 /// Incarnations stay below this, so that JSON parsers that use doubles read them exactly.
 const INCARNATION_END: Incarnation = 1 << 53;
-/// The years 2020 to 2246, in microseconds. A host without a clock starts in 1970 every time.
+/// The clock readings that are trusted: the years 2020 to 2246, in microseconds. A host without a
+/// real-time clock starts in 1970 every time.
 const PLAUSIBLE_CLOCKS: std::ops::Range<u64> = 1_577_836_800_000_000..INCARNATION_END - (1 << 48);
 
-/// Returns a random incarnation above `known`. The steps shrink near the end of the range, which a
-/// long crash loop would otherwise reach.
+/// Returns a random incarnation above `known`, or `None` on overflow. The steps shrink as they
+/// approach [`INCARNATION_END`], which a node that keeps crashing would otherwise reach.
 pub(crate) fn incarnation_after(known: Incarnation, nonce: &[u8; 16]) -> Option<Incarnation> {
     // A step uses at most 1/65,536 of the remaining range.
     let step_max = INCARNATION_END.checked_sub(known).map_or(STEP_MAX, |left| left >> 16);
@@ -190,6 +194,7 @@ mod tests {
     #[test]
     fn different_nonces_give_distinct_incarnations() {
         let today = 1_795_902_959_123_456;
+        // Correct, unset and far-future clocks, with and without a stored incarnation.
         for (clock, stored) in
             [(today, 0), (today, today), (0, 0), (0, today), (u64::MAX / 1_000, 0), (0, 1 << 52)]
         {

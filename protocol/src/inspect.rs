@@ -32,8 +32,8 @@ pub struct RumorSeen {
     pub repaired: bool,
 }
 
-/// Parses a datagram without verifying its tag. Handshakes have no frames, and encrypted ones are
-/// left out; see [`Node::reveal`].
+/// Parses a datagram without verifying its tag. The list of frames is empty for a handshake, and
+/// for an encrypted datagram; see [`Node::reveal`].
 pub(crate) fn parse(bytes: &[u8]) -> Option<(Header, Frames<'_>)> {
     let datagram = header::read(bytes).ok()?;
     let frames = match datagram.frames {
@@ -62,10 +62,12 @@ pub fn has_clear_text(bytes: &[u8]) -> bool {
     parse(bytes).is_some_and(|(_, frames)| !frames.is_empty() && Step::of(&frames).is_none())
 }
 
-/// Returns whether a datagram contains an answer, an acknowledgement, or any part of a message.
+/// Returns whether a datagram contains a reply or data: the answer to a probe, an echo, an
+/// acknowledgement, a copy of a message, or any extension frame except the initiation of a key
+/// exchange.
 #[must_use]
 pub fn answers(bytes: &[u8]) -> bool {
-    let answers = |frame: &Frame<'_>| {
+    let is_reply_or_data = |frame: &Frame<'_>| {
         matches!(
             frame,
             Frame::Answer { .. }
@@ -76,7 +78,8 @@ pub fn answers(bytes: &[u8]) -> bool {
         )
     };
     let is_initiation = |frames: &[_]| matches!(Step::of(frames), Some(Step::Initiation { .. }));
-    parse(bytes).is_some_and(|(_, frames)| frames.iter().any(answers) && !is_initiation(&frames))
+    parse(bytes)
+        .is_some_and(|(_, frames)| frames.iter().any(is_reply_or_data) && !is_initiation(&frames))
 }
 
 /// Calls `visit` for each copy of a message in a datagram, in order.
@@ -92,8 +95,8 @@ pub fn rumors(bytes: &[u8], mut visit: impl FnMut(RumorSeen)) {
     }
 }
 
-/// Calls `visit` for each message that a datagram carries, offers or requests, with whether it is a
-/// request. Repair's listings and requests are left out.
+/// Calls `visit` for each message that a datagram carries, offers or requests. The second argument
+/// is true for a request. The listings and requests of repair are left out.
 pub fn messages(bytes: &[u8], mut visit: impl FnMut(MessageId, bool)) {
     const REQUESTED: bool = true;
     const SUPPLIED: bool = false;
@@ -117,6 +120,7 @@ pub fn messages(bytes: &[u8], mut visit: impl FnMut(MessageId, bool)) {
     }
 }
 
+/// Decodes `frame` as a transfer frame, if it is one.
 fn transfer_in<'a>(header: &Header, frame: &Frame<'a>) -> Option<TransferFrame<'a>> {
     let Frame::Extension { kind, body } = frame else { return None };
     TransferFrame::decode(header.sender(), *kind, body)
@@ -191,7 +195,8 @@ pub struct Revealed {
 }
 
 impl Node {
-    /// Decrypts a datagram that this node has just flushed for `to`. Returns `None` for a clear one.
+    /// Decrypts a datagram that this node has just flushed for `to`. Returns `None` if it is in
+    /// clear text.
     pub fn reveal(&self, to: NodeId, bytes: &[u8]) -> Option<Revealed> {
         let datagram = header::read(bytes).ok()?;
         let Header::Encrypted { sender, session, counter, .. } = datagram.header else {
@@ -209,8 +214,9 @@ impl Node {
         self.fx.sessions.nodes()
     }
 
-    /// Returns whether frames about messages wait for a handshake, or a large message whose copy has
-    /// arrived is incomplete. Either can lead to a delivery without repair.
+    /// Returns whether a message is still on its way: frames about messages wait for a handshake,
+    /// or the chunks of a large message are still being fetched after its copy arrived. Either can
+    /// lead to a delivery without repair.
     pub fn has_unfinished_copies(&self) -> bool {
         self.broadcast.store.arriving().is_some()
             || self.fx.sessions.has_waiting_messages(self.fx.now)
@@ -254,8 +260,8 @@ impl Node {
         awaited.filter_map(|record| Some(self.membership.peers.get(record.link.node)?.addr))
     }
 
-    /// Returns the earliest last-send time among the messages that `peer` has not acknowledged.
-    /// Scans all messages.
+    /// Among the messages that `peer` has not acknowledged, returns the earliest time at which one
+    /// was last sent. Scans all messages.
     pub fn in_flight_since(&self, peer: NodeId) -> Option<Monotonic> {
         let link = self.broadcast.links.to(peer)?.link.id;
         let all = &self.broadcast.store.messages;
@@ -290,13 +296,15 @@ impl Node {
         self.broadcast.store.origins.offered().contains(id)
     }
 
-    /// Returns whether a message with this stamp is as old as those of forgotten senders.
+    /// Returns whether an unknown message with this stamp is so old that it may be one that the
+    /// node has forgotten.
     pub fn is_behind_horizon(&self, id: MessageId, stamp_time: u64) -> bool {
         self.broadcast.store.is_behind_horizon(id.origin, stamp_time)
     }
 
-    /// Returns whether a message would be refused because the id ranges are used up, more than half
-    /// of them by holes. Forgetting old senders does not make room then.
+    /// Returns whether a message would be refused because the id ranges are used up, and more than
+    /// half of them are due to holes in senders' sequence numbers. Forgetting old senders does not
+    /// make room then.
     pub fn is_blocked_by_holes(&self, id: MessageId) -> bool {
         let store = &self.broadcast.store;
         store.would_exceed_range_limit(id, self.fx.me(), &self.fx.config.limits)

@@ -107,7 +107,7 @@
 //!
 //! A payload may have up to [`Limits::message_bytes_max`] bytes. The node splits it into chunks and
 //! paces them with congestion control, so a driver only has to honour [`Node::deadline`]. Datagrams
-//! to other hosts have at most 1,200 bytes, except for peers of release 577b404.
+//! to other hosts have at most 1,200 bytes, except for peers of release 0.1.0 (577b404).
 //!
 //! # Events
 //!
@@ -126,13 +126,14 @@
 //!
 //! # Members
 //!
-//! A node can keep a table of all [`members`] of the cluster, with their tags, and report who joins,
-//! changes and departs.
+//! A node can keep a table of all [`members`] of the cluster, with their tags, and report who
+//! joins, changes and departs.
 //!
 //! # Shutting down
 //!
-//! Call [`Node::hand_over`], and drive the node until [`Node::is_handed_over`] or you can wait no
-//! longer. The messages in [`Node::unshared`] may then be lost.
+//! Call [`Node::hand_over`], which passes this node's messages on to its peers, and drive the node
+//! until [`Node::is_handed_over`] or until you can wait no longer. Any messages still listed by
+//! [`Node::unshared`] may be lost.
 //!
 //! Then call [`Node::leave`], which lets the neighbours repair the overlay at once. Keep
 //! driving the node until [`Node::has_left`] returns `true`: its messages are then acknowledged, or

@@ -115,7 +115,8 @@ pub struct MessageInfo {
     pub paths: Vec<PathInfo>,
     /// Copies sent by the strategy.
     pub copies_sent: u32,
-    /// Copies sent with the payload. The rest went to neighbours that had already sent it here.
+    /// Copies sent with the payload. The other copies had none, because they went to neighbours
+    /// that had already sent the message to this node.
     pub texts_sent: u32,
     /// Copies sent in reply to repair requests.
     pub repairs_sent: u32,

@@ -1,8 +1,14 @@
 //! Subscriptions: ordered reading of the store.
 //!
-//! Relaying is unordered. A subscription restores each sender's order by keeping one position per
-//! sender, and merges the senders by stamp. It buffers no messages, so a stalled consumer uses no
-//! extra memory. If messages are evicted before the consumer reads them, it gets a gap instead.
+//! Relaying is unordered. A subscription restores each sender's order by keeping one *position* per
+//! sender, the last message that it has dealt with. Together the positions form its *cursor*. It
+//! merges the senders by *stamp*, the order on which all nodes agree. It buffers no messages, so a
+//! stalled consumer uses no extra memory. If messages are evicted before the consumer reads them,
+//! it gets a *gap* instead.
+//!
+//! A *sender* is one incarnation of a node ([`Origin`]). A *slot* is a message's index in the
+//! store, in order of arrival. A message's *date* says when it was sent, which decides whether it
+//! precedes [`StartAt::Now`]. A *marker* is a message that clears a retained value.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
@@ -35,16 +41,18 @@ const SKIPPED_MAX: usize = 4_096;
 pub enum StartAt {
     /// With each sender's first message. Those that are no longer retained are a gap.
     Beginning,
-    /// With the messages sent from now on. Older ones are skipped even if they arrive later, if
-    /// their age shows it. An age may be too low by a second per hop (two for a large message) plus
-    /// the time in transit, and nodes of release 0.1.1 do not add to it.
+    /// With the messages sent from now on. Older ones are skipped even if they arrive later,
+    /// provided that the age stated in their copies shows them to be older. That age may be too low
+    /// by a second per hop (two for a large message) plus the time in transit, and nodes of release
+    /// 0.1.1 do not add to it.
     Now,
     /// After the positions of an earlier subscription.
     Cursor(Cursor),
     /// With the current [retained values](crate::Node::send_retained), and then their changes.
     ///
-    /// There are no other messages and no gaps. The stamps on a topic only rise, and a value that is
-    /// replaced before it is read is skipped. A cleared value is a message with an empty payload.
+    /// There are no other messages and no gaps. The stamps on a topic only rise, and a value that
+    /// is replaced before it is read is skipped. A cleared value is a message with an empty
+    /// payload.
     Retained,
 }
 
@@ -80,22 +88,24 @@ pub struct Subscription {
     topic: Option<Topic>,
     /// Whether `topic` also matches the topics that begin with it.
     is_prefix: bool,
-    /// For [`StartAt::Retained`], the lowest slot that has not been read.
-    next_value: Option<u64>,
+    /// For [`StartAt::Retained`], the lowest slot that has not been read. `None` for any other
+    /// subscription.
+    next_value_slot: Option<u64>,
     reports_connectivity: bool,
-    /// The state that was reported last.
+    /// The connectivity that was reported last.
     reported: Option<Connectivity>,
     /// Whether the last batch left nothing to read.
     is_drained: bool,
     cursor: Cursor,
     /// Skipped positions not yet reported to the consumer.
     skipped: Cursor,
-    /// The senders of a resumed cursor whose ids may have been reused.
+    /// The senders of a resumed cursor whose positions may stem from an earlier network that used
+    /// the same ids; see [`Subscription::verify_position`].
     unverified: BTreeSet<Origin>,
     /// The senders that may have something to read.
     pending: BTreeSet<Origin>,
-    /// The end index of the store, and the number of gaps, when `pending` was last updated.
-    seen: Option<(u64, u64)>,
+    /// The state of the store when `pending` was last updated.
+    last_scan: Option<Scan>,
     /// The end index of the store when the subscription began. Messages before it are replayed
     /// history.
     live_from: u64,
@@ -109,6 +119,15 @@ pub struct Subscription {
     known_at_start: Vec<MessageId>,
 }
 
+/// What [`Subscription::find_pending`] saw, so that its next call can look only at what is new.
+#[derive(Clone, Copy, Debug)]
+struct Scan {
+    /// The slot after the newest message.
+    end: u64,
+    /// The number of gaps that the node had declared.
+    gap_count: u64,
+}
+
 /// An [`Item`] whose message is still in the store.
 #[derive(Clone, Copy)]
 pub(crate) enum Entry<'a> {
@@ -116,9 +135,11 @@ pub(crate) enum Entry<'a> {
     Message(&'a Record, Slot),
 }
 
-/// What comes next from one sender. Gaps sort first.
+/// What comes next from one sender. The derived order decides which sender is read first: gaps,
+/// then skips, then messages by stamp.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Next {
+    /// The messages from `first` to sequence number `last` are lost.
     Gap {
         first: MessageId,
         last: u64,
@@ -144,12 +165,14 @@ impl Subscription {
         let new = Self { topic, live_from: store.messages.end, ..Self::default() };
         match start {
             StartAt::Beginning => new,
-            StartAt::Retained => Self { next_value: Some(0), ..new },
+            StartAt::Retained => Self { next_value_slot: Some(0), ..new },
             StartAt::Cursor(cursor) => {
                 let unverified = cursor.positions().map(|position| position.id.origin).collect();
                 Self { cursor, unverified, ..new }
             }
             StartAt::Now => {
+                // Start each sender after the last of its messages that is known to exist, whether
+                // it has arrived or is still missing.
                 let mut cursor = Cursor::default();
                 let missing = broadcast.delivery.iter().flat_map(|delivery| {
                     let last =
@@ -184,7 +207,9 @@ impl Subscription {
         self.reports_connectivity = true;
     }
 
-    /// Returns the state to report after the last batch, if any.
+    /// Returns the connectivity to report after the last batch, if it has changed.
+    /// [`Connectivity::CaughtUp`] is held back until the consumer has been given all messages and
+    /// gaps of the catch-up.
     pub(crate) fn take_change(
         &mut self,
         broadcast: &Broadcast,
@@ -192,7 +217,7 @@ impl Subscription {
     ) -> Option<Connectivity> {
         let state =
             self.reports_connectivity.then(state).filter(|it| Some(*it) != self.reported)?;
-        let awaits_gaps = || self.next_value.is_none() && broadcast.awaits_messages();
+        let awaits_gaps = || self.next_value_slot.is_none() && broadcast.awaits_messages();
         if state == Connectivity::CaughtUp && (!self.is_drained || awaits_gaps()) {
             return None;
         }
@@ -200,13 +225,14 @@ impl Subscription {
         self.reported
     }
 
-    /// Skips the messages that are older than `age` at `now`, as [`StartAt::Now`] does for those
-    /// that are older than the node's last input.
+    /// Skips the messages that are older than `age` at `now`. [`StartAt::Now`] does the same with
+    /// an age of zero, measured from the node's last input.
     #[doc(hidden)]
     pub fn skip_older_than(&mut self, now: Now, age: Duration) {
         self.start = Some(Moment::before(now.monotonic, age));
     }
 
+    /// Reads the next batch. `senders_max` bounds the number of positions in the cursor.
     pub(crate) fn read(&mut self, now: Now, broadcast: &Broadcast, senders_max: usize) -> Batch {
         let (entries, batch) = self.advance(now, broadcast, senders_max);
         let items = entries.into_iter().map(|entry| match entry {
@@ -218,7 +244,8 @@ impl Subscription {
         Batch { items: items.collect(), ..batch }
     }
 
-    /// Moves past the next batch. Returns its items, and the batch without them.
+    /// Advances the cursor past the next batch. Returns the batch's items as references into the
+    /// store, and the rest of the batch separately.
     pub(crate) fn advance<'a>(
         &mut self,
         now: Now,
@@ -226,13 +253,14 @@ impl Subscription {
         senders_max: usize,
     ) -> (Vec<Entry<'a>>, Batch) {
         let (mut entries, mut batch) = (Vec::new(), Batch::default());
-        // The consumer applies skipped positions after a batch's items. So those left over from
-        // earlier batches must be reported before any new item.
+        // The consumer applies a batch's skipped positions after its items. Skipped positions left
+        // over from earlier batches must therefore be reported before any new item. Nothing is read
+        // either while the node makes subscriptions wait for history that it is fetching.
         if self.skipped.positions().len() > 0
             || broadcast.history.holds_subscriptions(now.monotonic)
         {
             self.is_drained = false;
-        } else if let Some(first) = self.next_value {
+        } else if let Some(first) = self.next_value_slot {
             self.is_drained = self.read_values(&broadcast.store, first, &mut entries);
         } else {
             self.find_pending(broadcast);
@@ -244,8 +272,9 @@ impl Subscription {
         (entries, batch)
     }
 
-    /// Reads the retained values from slot `first` on, and returns whether all fitted the batch. A
-    /// new value has a later slot than the one that it replaces, so one position is enough.
+    /// Reads the retained values from slot `first` on, and returns whether all of them fitted the
+    /// batch. A new value has a later slot than the value that it replaces, so one slot number is
+    /// enough to track progress.
     fn read_values<'a>(
         &mut self,
         store: &'a Store,
@@ -257,7 +286,7 @@ impl Subscription {
             if entries.len() == STEPS_MAX || bytes >= BATCH_BYTES {
                 return false;
             }
-            self.next_value = Some(slot.0 + 1);
+            self.next_value_slot = Some(slot.0 + 1);
             if let Some(record) = store.at(slot).filter(|it| self.matches(content(it).0)) {
                 bytes += record.payload().len();
                 entries.push(Entry::Message(record, slot));
@@ -266,8 +295,10 @@ impl Subscription {
         true
     }
 
-    /// Once the cursor is a tenth above `senders_max`, drops the oldest of the senders that the node
-    /// does not know. Until then, their positions prevent a gap if they send again.
+    /// Limits the size of the cursor, by dropping the positions of the oldest senders that the node
+    /// has forgotten. This happens only once the cursor has grown by a tenth of `senders_max`,
+    /// beyond both that limit and its size after the last pruning. Until then, such a position is
+    /// useful: it prevents a gap if its sender sends again.
     fn prune(&mut self, broadcast: &Broadcast, senders_max: usize) {
         let count = self.cursor.positions().len();
         if count.saturating_sub(self.pruned_to.max(senders_max)) <= senders_max / 10 {
@@ -294,13 +325,14 @@ impl Subscription {
         let (end, gap_count) = (store.messages.end, gaps.map_or(0, |gaps| gaps.count));
         // Scan only the new messages, unless a gap has appeared, some of them are already evicted,
         // or scanning all senders is cheaper.
-        let is_incremental = |(from, count): &(u64, u64)| {
-            *count == gap_count
-                && (store.messages.first..=end).contains(from)
-                && end - from <= store.known().ranges().max(STEPS_MAX) as u64
+        let is_incremental = |last: &Scan| {
+            last.gap_count == gap_count
+                && (store.messages.first..=end).contains(&last.end)
+                && end - last.end <= store.known().ranges().max(STEPS_MAX) as u64
         };
-        if let Some((from, _)) = self.seen.replace((end, gap_count)).filter(is_incremental) {
-            let arrived = (from..end).filter_map(|index| Some(store.at(Slot(index))?.id.origin));
+        if let Some(scan) = self.last_scan.replace(Scan { end, gap_count }).filter(is_incremental) {
+            let arrived =
+                (scan.end..end).filter_map(|index| Some(store.at(Slot(index))?.id.origin));
             // Insert a run of messages from one sender only once.
             let mut last = None;
             self.pending.extend(arrived.filter(|origin| last.replace(*origin) != Some(*origin)));
@@ -310,12 +342,13 @@ impl Subscription {
         }
     }
 
-    /// Merges the pending senders by stamp until the batch is full.
+    /// Merges the pending senders by stamp until the batch is full. This is a k-way merge: `heads`
+    /// is a min-heap of what comes next from each sender.
     fn merge<'a>(&mut self, now: Now, broadcast: &'a Broadcast, entries: &mut Vec<Entry<'a>>) {
         let store = &broadcast.store;
         let pending = std::mem::take(&mut self.pending);
         let heads = pending.into_iter().filter_map(|origin| {
-            self.verify(store, origin);
+            self.verify_position(store, origin);
             self.next_of(now, broadcast, origin).map(Reverse)
         });
         let mut heads: BinaryHeap<_> = heads.collect();
@@ -325,6 +358,7 @@ impl Subscription {
             && let Some(Reverse(next)) = heads.pop()
         {
             steps += 1;
+            // The sender's new position, and whether the consumer gets an item at that position.
             let (position, is_yielded) = match next {
                 Next::Gap { first, last } => {
                     let gap = Gap::new(first.origin, first.sequence, last);
@@ -356,6 +390,7 @@ impl Subscription {
                 },
             };
             self.cursor.extend([position]);
+            // The consumer learns a position from an item, or else from the batch's `skipped` list.
             if is_yielded {
                 self.skipped.remove(position.id.origin);
             } else {
@@ -363,6 +398,7 @@ impl Subscription {
             }
             heads.extend(self.next_of(now, broadcast, position.id.origin).map(Reverse));
         }
+        // The senders that still have something to read stay pending for the next batch.
         self.pending.extend(heads.into_iter().map(|Reverse(next)| match next {
             Next::Gap { first: id, .. }
             | Next::Skip { last: id }
@@ -370,8 +406,8 @@ impl Subscription {
         }));
     }
 
-    /// Returns the stamp of the message in `slot`, if [`Subscription::next_of`] would yield it after
-    /// `last`.
+    /// Returns the stamp of the message in `slot`, if it is the one that [`Subscription::next_of`]
+    /// would yield after `last`.
     fn successor(&self, now: Now, store: &Store, last: MessageId, slot: Slot) -> Option<Stamp> {
         let id = MessageId { sequence: last.sequence.checked_add(1)?, ..last };
         let record = store.at(slot).filter(|record| record.id == id)?;
@@ -380,9 +416,9 @@ impl Subscription {
     }
 
     /// Forgets a resumed position if it belongs to an earlier network that used the same ids.
-    /// Stamps rise with sequence numbers, so this is the case if a stored message at or before the
-    /// position has a later stamp than the position.
-    fn verify(&mut self, store: &Store, origin: Origin) {
+    /// Within one network, stamps rise with sequence numbers. So the position is from an earlier
+    /// one if a stored message at or before it has a later stamp than the position itself.
+    fn verify_position(&mut self, store: &Store, origin: Origin) {
         if !self.unverified.contains(&origin) {
             return;
         }
@@ -397,17 +433,18 @@ impl Subscription {
         }
     }
 
-    /// Returns `None` if the sender's next message is still awaited, or has not been sent.
+    /// Returns what comes next from a sender, or `None` if its next message is still awaited or has
+    /// not been sent.
     fn next_of(&self, now: Now, broadcast: &Broadcast, origin: Origin) -> Option<Next> {
         let store = &broadcast.store;
-        let done = self.cursor.get(origin).map_or(0, |position| position.id.sequence);
+        let last_read = self.cursor.get(origin).map_or(0, |position| position.id.sequence);
         // A sender whose position was pruned resumes where the subscription began.
-        if done == 0
-            && let Ok(at) = self.known_at_start.binary_search_by_key(&origin, |id| id.origin)
+        if last_read == 0
+            && let Ok(index) = self.known_at_start.binary_search_by_key(&origin, |id| id.origin)
         {
-            return Some(Next::Skip { last: self.known_at_start[at] });
+            return Some(Next::Skip { last: self.known_at_start[index] });
         }
-        let id = MessageId { origin, sequence: done.checked_add(1)? };
+        let id = MessageId { origin, sequence: last_read.checked_add(1)? };
         if let Some(sequence) = self.last_before_start(now, broadcast, id) {
             return Some(Next::Skip { last: MessageId { origin, sequence } });
         }
@@ -415,21 +452,24 @@ impl Subscription {
             let stamp = Stamp { time: store.at(slot)?.first_copy().stamp(), id };
             return Some(Next::Message { stamp, slot: slot.0 });
         }
-        // The gap extends to the next stored message. It covers both evicted messages and those
-        // that the node stopped waiting for.
+        // The next message is not stored. Messages that were evicted, or that the node has given up
+        // waiting for, form a gap. The gap ends before the first message that is stored or still
+        // awaited. If that is the very next message, there is no gap.
         let given_up = broadcast.delivery.as_ref().map_or(0, |it| it.gaps.given_up(origin));
-        let from = |first: u64| IdRange { origin, first, more: u64::MAX - first };
-        let after = given_up.max(done).saturating_add(1);
-        let awaited = store.known().missing_in(from(after)).next();
-        let stored = store.held().common_with(from(id.sequence)).next();
+        let ids_from = |first: u64| IdRange { origin, first, more: u64::MAX - first };
+        let first_not_given_up = given_up.max(last_read).saturating_add(1);
+        let awaited = store.known().missing_in(ids_from(first_not_given_up)).next();
+        let stored = store.held().common_with(ids_from(id.sequence)).next();
         let end = awaited.into_iter().chain(stored).map(|range| range.first - 1).min();
         let last = end.unwrap_or(u64::MAX);
-        if last <= done {
+        if last <= last_read {
             return None;
         }
-        // The message that is being fetched may show that the gap precedes the subscription. The
-        // sender is pending again once that message has arrived or is given up. A stopping node
-        // reads at the end of time, when nothing can arrive any more.
+        // A gap that precedes the subscription's start is skipped instead of reported. If this gap
+        // has no date yet, but a message that is being fetched will supply one, wait for that. The
+        // sender becomes pending again once that message has arrived or is given up. A stopping
+        // node does not wait: it reads with `now` at `u64::MAX`, because nothing can arrive any
+        // more.
         let may_wait = self.start.is_some() && now.monotonic < Monotonic(u64::MAX);
         let is_undecided = may_wait && broadcast.is_fetching_date(id, last);
         (!is_undecided).then_some(Next::Gap { first: id, last })
@@ -441,6 +481,8 @@ impl Subscription {
         let (start, store, MessageId { origin, sequence }) = (self.start?, &broadcast.store, next);
         let rest = IdRange { origin, first: sequence, more: u64::MAX - sequence };
         let stored = store.held().common_with(rest).next();
+        // A sender's messages are sent in order, so any one that is dated before the start shows
+        // that all earlier ones are too.
         let dates = [
             stored.and_then(|range| store.date_near(range.first_id())),
             store.date_of_evicted(origin),
@@ -450,17 +492,21 @@ impl Subscription {
         old.map(|date| date.sequence).filter(|last| *last >= sequence).max()
     }
 
-    /// The marker of a cleared value is skipped like a message on another topic.
+    /// Whether the consumer gets this message. A marker is skipped, like a message on another
+    /// topic.
     fn wants(&self, record: &Record) -> bool {
         let (topic, payload) = content(record);
         !payload.is_empty() && self.matches(topic)
     }
 
+    /// Whether `topic` passes the subscription's filter.
     fn matches(&self, topic: &str) -> bool {
         let rest = self.topic.as_ref().map_or(Some(""), |it| topic.strip_prefix(it.as_str()));
         rest.is_some_and(|rest| self.is_prefix || rest.is_empty())
     }
 
+    /// Whether a message is history instead of live: it was stored before the subscription began,
+    /// or was fetched by repair while the node caught up.
     pub(crate) fn is_replayed(&self, broadcast: &Broadcast, record: &Record, slot: Slot) -> bool {
         slot.0 < self.live_from || (record.repaired && broadcast.history.includes(slot))
     }
