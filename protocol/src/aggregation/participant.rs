@@ -1,5 +1,8 @@
 //! One node's state in one aggregation.
 //!
+//! A node's *mass* is a value and a weight, whose ratio is its estimate of the result. The result
+//! is right only if the total mass of all nodes stays constant.
+//!
 //! A node sends half of its mass to a partner and retransmits until it gets a reply. That portion
 //! is called a *half*. The partner counts each half once and caches its reply, so lost or
 //! duplicated datagrams do not change the total. With push-pull the reply is half of the partner's
@@ -10,8 +13,9 @@
 //! - A half without a reply after eight rounds ([`ATTEMPTS_MAX`] attempts) is reclaimed by its
 //!   sender.
 //!
-//! A node that dies therefore takes only its own mass with it. A half counts twice only if the
-//! replies to some thirty attempts are all lost.
+//! A node that dies therefore takes only its own mass with it. A half is counted twice only if the
+//! partner accepts it and the sender also reclaims it. The partner accepts it only during the first
+//! half of the attempts, so the replies to the remaining thirty or so would all have to be lost.
 //!
 //! For the minimum and maximum, mass is not split: both sides keep the more extreme value.
 //!
@@ -31,7 +35,6 @@ use crate::time::timers::between;
 /// The number of times a half is sent within [`AggregationTask::answered_within`].
 const ATTEMPTS_MAX: u32 = 64;
 /// The number of rounds for which a reply is cached, which is longer than any sender retransmits.
-/// The cache has room for one reply per possible partner and round.
 const REPLY_CACHE_ROUNDS: u32 = 16;
 /// How long the result is kept after the last retransmissions have ended.
 const RESULT_RETENTION: Duration = Duration::from_secs(10);
@@ -61,6 +64,7 @@ pub(super) struct Participant {
     sent: BTreeMap<u32, SentHalf>,
     /// The reply cache: the replies to recent halves, by sender and round.
     replies: BTreeMap<(Origin, u32), Mass>,
+    /// The capacity of the reply cache: one reply per possible partner and cached round.
     replies_max: usize,
 }
 
@@ -73,7 +77,7 @@ struct SentHalf {
     retry_at: Monotonic,
 }
 
-/// Combines two masses.
+/// Combines two masses: adds them, or keeps the more extreme one for a minimum or maximum.
 fn combine(aggregate: Aggregate, a: Mass, b: Mass) -> Mass {
     let keeps_a = match aggregate {
         Aggregate::Average | Aggregate::Sum | Aggregate::Count => {
@@ -125,17 +129,17 @@ impl Participant {
     }
 
     /// Begins a round, or the final state if `round` is past the last one.
-    fn begin(&mut self, fx: &mut Effects, round: u32, at: Monotonic) {
+    fn begin(&mut self, fx: &mut Effects, round: u32, began: Monotonic) {
         let received = std::mem::take(&mut self.received);
         self.mass = combine(self.task.aggregate, self.mass, received);
         self.history.resize(round as usize + 1, self.mass);
-        (self.round, self.began) = (round, at);
+        (self.round, self.began) = (round, began);
         self.replies.retain(|(_, given_in), _| *given_in + REPLY_CACHE_ROUNDS > round);
         let wait = match self.task.mixing {
             Mixing::PushPull => between(&mut fx.rng, Duration::ZERO, self.task.round()),
             Mixing::PushSum => Duration::ZERO,
         };
-        self.send_at = (!self.is_over()).then(|| at + wait);
+        self.send_at = (!self.is_over()).then(|| began + wait);
     }
 
     /// Begins every round that is due.
@@ -156,16 +160,16 @@ impl Participant {
     /// only a dishonest peer can cause.
     fn add(&mut self, mass: Mass) -> bool {
         let is_counted_later = self.task.mixing == Mixing::PushSum && !self.is_over();
-        let to = if is_counted_later { &mut self.received } else { &mut self.mass };
-        let sum = combine(self.task.aggregate, *to, mass);
+        let total = if is_counted_later { &mut self.received } else { &mut self.mass };
+        let sum = combine(self.task.aggregate, *total, mass);
         if sum.is_valid() {
-            *to = sum;
+            *total = sum;
         }
         sum.is_valid()
     }
 
-    /// Splits off half of this node's mass for a partner. The minimum and maximum are copied
-    /// instead.
+    /// Halves this node's mass, and returns the other half for a partner. For a minimum or maximum,
+    /// the mass stays whole and a copy is returned.
     fn halve(&mut self) -> Mass {
         let Mass { value, weight } = self.mass;
         if !matches!(self.task.aggregate, Aggregate::Min | Aggregate::Max) {
@@ -174,12 +178,13 @@ impl Participant {
         self.mass
     }
 
-    /// A frame of this aggregation without mass.
+    /// Returns a frame of this aggregation that carries no mass.
     pub(super) fn share(&self, step: Step) -> Share {
         let (id, task, round) = (self.id, self.task, self.round);
         Share { id, task, round, step, given_in: 0, mass: Mass::default() }
     }
 
+    /// Handles a frame of this aggregation: replies to a half, or adds the mass of a reply.
     pub(super) fn on_share(&mut self, fx: &mut Effects, from: Origin, share: &Share) {
         self.advance_rounds(fx);
         // Catch up with a node that is ahead, so that all nodes are in the same round.
@@ -194,8 +199,9 @@ impl Participant {
                 fx.send(from.node, &Frame::Share(answer));
             }
             Step::Answer => {
-                let is_from = |sent: &SentHalf| sent.to == from.node;
-                if self.sent.get(&share.given_in).is_some_and(is_from) && self.add(share.mass) {
+                let is_awaited =
+                    self.sent.get(&share.given_in).is_some_and(|sent| sent.to == from.node);
+                if is_awaited && self.add(share.mass) {
                     self.sent.remove(&share.given_in);
                 }
             }

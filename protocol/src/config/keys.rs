@@ -18,7 +18,8 @@ impl Drop for Wiped {
 }
 
 /// Runs `work`, then zeroes `BYTES` of the stack that it used. Moves and third-party code leave
-/// copies of keys there that no destructor reaches. The result must hold its secrets on the heap.
+/// copies of keys on the stack, which no destructor erases. The returned value is not zeroed, so it
+/// must hold its secrets on the heap.
 pub(crate) fn scrubbed<const BYTES: usize, T>(work: impl FnOnce() -> T) -> T {
     // A separate frame puts everything that `work` uses in the part of the stack that is zeroed.
     #[inline(never)]
@@ -37,7 +38,7 @@ pub(crate) fn scrubbed<const BYTES: usize, T>(work: impl FnOnce() -> T) -> T {
 #[derive(Clone, PartialEq, Eq)]
 pub struct Keys(Vec<Wiped>);
 
-/// The text or list is not a valid [`Keys`]. The error never contains any of it.
+/// The text or list is not a valid [`Keys`]. The error never quotes the input, which may be secret.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ParseKeysError {
@@ -77,7 +78,8 @@ impl Keys {
     fn collect(
         keys: impl Iterator<Item = Result<Key, ParseKeysError>>,
     ) -> Result<Self, ParseKeysError> {
-        // Growing would leave copies behind.
+        // Reserve the full capacity, because a reallocation would leave copies of keys in freed
+        // memory.
         let mut all = Vec::with_capacity(Self::MAX);
         for key in keys {
             let key = Wiped(key?);

@@ -18,7 +18,8 @@ use serde::{Deserialize, Serialize};
 #[serde(default)]
 #[non_exhaustive]
 pub struct NodeOptions {
-    /// What the node does when a neighbour is about to fall out of retention.
+    /// What the node does when a neighbour is so far behind that messages it lacks will soon be
+    /// evicted.
     pub slow_peers: SlowPeers,
     /// How long short messages and their acknowledgements wait on each link, so that they share
     /// datagrams. Zero, the default, turns batching off. Times above
@@ -27,15 +28,17 @@ pub struct NodeOptions {
     /// A batch leaves early when it fills a datagram, or when an urgent frame goes to that peer.
     /// All nodes of a network should have the same time.
     pub batch: Duration,
-    /// How long a message that no peer offers delays its sender's later ones before it is reported
-    /// as a gap. The delay is up to twice this, and longer on paths with a long RTT. While the
-    /// message is being fetched, or the node has no live neighbour, it is up to 60 times this.
+    /// How long the node waits for a missing message that no peer offers, before it reports a gap.
+    /// The sender's later messages are held back meanwhile. The actual wait is up to twice this,
+    /// and longer on paths with a long RTT. While the message is being fetched, or the node has no
+    /// live neighbour, the wait is up to 60 times this.
     ///
     /// A shorter timeout reports gaps for messages that would still have arrived. The default is
     /// 5 s, and values below 10 ms count as 10 ms.
     pub gap_timeout: Duration,
-    /// How long after it was sent a message is evicted. Its age travels with it, and one that
-    /// arrives too old becomes a gap. By default, only the limits on messages and bytes evict.
+    /// The age at which a message is evicted, measured from when it was sent. Copies carry their
+    /// age, and a message that is already too old on arrival becomes a gap. By default, only the
+    /// limits on messages and bytes cause evictions.
     pub retention_age: Option<Duration>,
     /// Whether the node passes on the messages of others. The default is `true`.
     ///
@@ -43,9 +46,9 @@ pub struct NodeOptions {
     /// messages, but supplies no other message, not even for repair. Nodes that only it connects
     /// to the rest may therefore miss messages. Change this only before the node's first input.
     pub relaying: bool,
-    /// Whether the node keeps a [member table](crate::members). With `None`, the default, that is
-    /// up to the driver: a bare [`Node`](crate::Node) keeps none, and one that the node crate builds
-    /// does. All nodes of a network should have the same value.
+    /// Whether the node keeps a [member table](crate::members). With `None`, the default, the
+    /// driver decides: a bare [`Node`](crate::Node) keeps no table, and a node that the node crate
+    /// builds keeps one. All nodes of a network should have the same value.
     pub member_table: Option<bool>,
 }
 

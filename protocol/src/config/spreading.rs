@@ -1,4 +1,6 @@
 //! Broadcast settings. The strategies themselves are in `broadcast::strategy`.
+//!
+//! A *partner* is a node to which the strategy may send.
 
 use serde::{Deserialize, Serialize};
 

@@ -10,15 +10,15 @@ pub(crate) const SHARED_BYTES_MIN: usize = 512;
 /// The pool is not searched for unused entries until it has this many.
 const SWEEP_AT_MIN: usize = 1_024;
 
-/// A payload in the stores of several nodes. The `Vec` keeps the pointer thin, and lets the bytes be
-/// freed while the pool still has a weak reference.
+/// A payload in the stores of several nodes. Unlike `Arc<[u8]>`, this is a thin pointer, and the
+/// bytes are a separate allocation, which is freed even while the pool still has a weak reference.
 pub(crate) type SharedPayload = Arc<Vec<u8>>;
 
 /// The payloads that some node has stored. The pool keeps none of them alive.
 #[derive(Debug, Default)]
 pub(crate) struct PayloadPool {
     payloads: BTreeMap<MessageId, Weak<Vec<u8>>>,
-    /// The number of entries at which those of freed payloads are next removed.
+    /// When the pool has this many entries, it removes the entries whose payloads have been freed.
     sweep_at: usize,
 }
 

@@ -13,7 +13,8 @@ impl LinkId {
     /// Sorts before all links, whose ids start at 1.
     pub(crate) const NONE: Self = Self(0);
 
-    /// The virtual link to a node in the directory. It always exists, and has no failure detection.
+    /// The virtual link to a node in the directory, which lists the nodes that a strategy may send
+    /// to although they are not neighbours. It always exists, and has no failure detection.
     pub(crate) fn virtual_to(node: NodeId) -> Self {
         Self(u32::MAX - node.0)
     }
@@ -37,7 +38,8 @@ pub(crate) fn search_by_link<T>(
         COMPARISONS.set(COMPARISONS.get() + 1);
         id_of(entry)
     };
-    // Ids are consecutive until a link is replaced, so the index can usually be computed.
+    // Ids are consecutive until a link is replaced, so the index is usually the distance from the
+    // first id. If that guess is wrong, fall back to a binary search.
     let (Some(first), Some(last)) = (list.first(), list.last()) else { return Err(0) };
     let index = link.0.wrapping_sub(id_of(first).0) as usize;
     match list.get(index) {
@@ -47,7 +49,8 @@ pub(crate) fn search_by_link<T>(
     }
 }
 
-/// Counts a scan of a table with this many `entries`, in tests only.
+/// Records that a table with this many `entries` was scanned, so that tests can bound the work per
+/// neighbour. Does nothing outside tests.
 pub(crate) fn count_scan(entries: usize) {
     #[cfg(test)]
     SCANNED.set(SCANNED.get() + entries);
@@ -90,8 +93,8 @@ pub(crate) enum LinkChange {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Sender {
     pub(crate) node: NodeId,
-    /// The link to which its copies and acknowledgements are attributed, even if it is not a
-    /// neighbour.
+    /// The link to which the peer's copies and acknowledgements are attributed. A peer has one even
+    /// if it is not a neighbour.
     pub(crate) link: LinkId,
 }
 

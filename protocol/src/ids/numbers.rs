@@ -70,21 +70,21 @@ impl Numbers {
         self.remove_range(number, number);
     }
 
-    /// Removes the numbers from `first` to `last`, if the set has all of them.
+    /// Removes the numbers from `first` to `last`. Does nothing unless the set has all of them.
     pub(crate) fn remove_range(&mut self, first: u64, last: u64) {
-        let at = self.0.partition_point(|range| range.1 < last);
-        let Some(range) = self.0.get(at).copied().filter(|range| range.0 <= first) else {
+        let index = self.0.partition_point(|range| range.1 < last);
+        let Some(range) = self.0.get(index).copied().filter(|range| range.0 <= first) else {
             return;
         };
-        // Keep what remains of their range on either side.
+        // Keep the parts of the containing range that lie below `first` and above `last`.
         let (keeps_below, keeps_above) = (range.0 < first, last < range.1);
         match (keeps_below, keeps_above) {
-            (false, false) => drop(self.0.remove(at)),
-            (false, true) => self.0[at].0 = last + 1,
-            (true, false) => self.0[at].1 = first - 1,
+            (false, false) => drop(self.0.remove(index)),
+            (false, true) => self.0[index].0 = last + 1,
+            (true, false) => self.0[index].1 = first - 1,
             (true, true) => {
-                self.0[at].1 = first - 1;
-                self.0.insert(at + 1, (last + 1, range.1));
+                self.0[index].1 = first - 1;
+                self.0.insert(index + 1, (last + 1, range.1));
             }
         }
     }

@@ -123,6 +123,7 @@ pub(crate) fn mix(value: u64) -> u64 {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct IdSet {
     origins: ByOrigin<Numbers>,
+    /// The total number of ranges of all origins.
     ranges: usize,
 }
 
@@ -201,7 +202,8 @@ impl IdSet {
     }
 }
 
-/// A read-only view of a set of ids, over any map whose values contain [`Numbers`].
+/// A read-only view of a set of ids, over any map whose values contain [`Numbers`]. It lets an
+/// [`IdSet`] and the store's per-origin index share the same queries.
 pub(crate) struct Ids<'a, T> {
     origins: &'a ByOrigin<T>,
     ranges: usize,
@@ -245,7 +247,8 @@ impl<'a, T> Ids<'a, T> {
     /// Whether the set contains every id of `last`'s origin, from sequence number 1 up to `last`.
     pub(crate) fn contains_all_up_to(self, last: MessageId) -> bool {
         let first_range = self.numbers_of(last.origin).and_then(|numbers| numbers.ranges().first());
-        last.sequence == 0 || first_range.is_some_and(|it| it.0 <= 1 && it.1 >= last.sequence)
+        last.sequence == 0
+            || first_range.is_some_and(|&(low, high)| low <= 1 && high >= last.sequence)
     }
 
     /// Whether adding this id would take one more range.
@@ -255,18 +258,19 @@ impl<'a, T> Ids<'a, T> {
 
     /// The parts of `range` that are in this set, in order.
     pub(crate) fn common_with(self, range: IdRange) -> impl Iterator<Item = IdRange> + use<'a, T> {
+        // An invalid range matches nothing, because sequence numbers start at 1.
         let last = range.last().unwrap_or(0);
         let origin = range.origin;
         let known = self.numbers_of(origin).map_or(&[][..], Numbers::ranges);
         // Skip the ranges that end before `range`, and stop at the first that starts after it.
-        known[known.partition_point(|known| known.1 < range.first)..]
+        known[known.partition_point(|&(_, high)| high < range.first)..]
             .iter()
-            .take_while(move |known| known.0 <= last)
-            .map(move |known| (known.0.max(range.first), known.1.min(last)))
+            .take_while(move |&&(low, _)| low <= last)
+            .map(move |&(low, high)| (low.max(range.first), high.min(last)))
             .map(move |(first, last)| IdRange { origin, first, more: last - first })
     }
 
-    /// The parts of this set in `first..end`, in order.
+    /// The parts of this set in `first..end`, in order. An `end` of `None` means no upper bound.
     pub(crate) fn between(
         self,
         first: MessageId,

@@ -67,7 +67,8 @@ pub struct AggregationTask {
 }
 
 impl AggregationTask {
-    /// Returns whether the round length and count are in range. Nodes reject other tasks.
+    /// Returns whether the task is valid: its round length and count are in range. Nodes reject
+    /// other tasks.
     #[must_use]
     pub fn is_sound(&self) -> bool {
         (ROUND_MS_MIN..=ROUND_MS_MAX).contains(&self.round_ms)
@@ -80,7 +81,8 @@ impl AggregationTask {
         Duration::from_millis(self.round_ms.into())
     }
 
-    /// Returns how long a node waits for a partner's reply before reclaiming the mass it sent.
+    /// Returns the reply timeout: how long a node waits for a partner's reply before reclaiming the
+    /// mass that it sent.
     #[must_use]
     pub fn answered_within(&self) -> Duration {
         self.round() * REPLY_TIMEOUT_ROUNDS
@@ -100,7 +102,7 @@ pub const ROUNDS_MAX: u32 = 1_000;
 /// Identifies an aggregation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct AggregationId {
-    /// The node that started it, and that node's incarnation.
+    /// The node that started the aggregation, and that node's incarnation.
     pub starter: Origin,
     /// The starter's sequence number for it, from 1.
     pub number: u32,
@@ -133,7 +135,8 @@ impl Mass {
 /// One node's progress in an aggregation.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct AggregationInfo {
-    /// The mass at the start of each round and after the last, beginning with the initial mass.
+    /// The history of the node's mass: at the start of each round and after the last, beginning
+    /// with the initial mass.
     pub held: Vec<Mass>,
     /// The current mass.
     pub holds: Mass,

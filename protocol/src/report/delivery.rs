@@ -18,16 +18,18 @@ use crate::time::Wall;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Stamp {
-    /// The origin's hybrid logical clock: nanoseconds since the Unix epoch, or more.
+    /// The origin's hybrid logical clock, in nanoseconds since the Unix epoch. It is ahead of the
+    /// send time if the origin had seen a later stamp.
     pub time: u64,
-    /// The tie-break.
+    /// The message's id, which orders messages with the same time.
     pub id: MessageId,
 }
 
 impl fmt::Display for Stamp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let MessageId { origin: Origin { node, incarnation }, sequence } = self.id;
-        // `{:016x}` would write each leading zero separately.
+        // Write the four fields in hexadecimal by hand, separated by hyphens. `{:016x}` is slower,
+        // because it writes each leading zero separately.
         let mut text = [b'-'; 59];
         let fields = [
             (self.time, 0..16),
@@ -63,8 +65,8 @@ pub struct Message {
     pub sent_at: Wall,
     /// When it arrived, by this node's clock.
     pub received_at: Wall,
-    /// Whether it is history: the node had it before the subscription began, or fetched it while
-    /// catching up after its start.
+    /// Whether the message is history rather than live: the node had it before the subscription
+    /// began, or fetched it while catching up after a start.
     pub replayed: bool,
 }
 
@@ -108,7 +110,8 @@ impl fmt::Display for Gap {
     }
 }
 
-/// One step of a subscription. Each id of each sender occurs once, in order, in one or the other.
+/// One step of a subscription. Each id of each sender occurs once and in order, either as a message
+/// or inside a gap.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Item {
     /// The sender's next message on the subscribed topic.
@@ -121,11 +124,11 @@ pub enum Item {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Connectivity {
-    /// The node may be missing messages: it has no live neighbour although it should, or has not
-    /// caught up since it started, had none, or was suspended.
+    /// The node may be missing messages. Either it should have a live neighbour and has none, or it
+    /// has not caught up since it started, lost all neighbours, or was suspended.
     CutOff,
-    /// The node has what a live neighbour had, or is meant to be alone. A partition that leaves it
-    /// a neighbour goes unnoticed.
+    /// The node has fetched everything that a live neighbour had, or is meant to be alone. A
+    /// partition goes unnoticed if the node still has a neighbour on its own side.
     CaughtUp,
 }
 
@@ -148,7 +151,7 @@ pub enum RetainError {
     /// The payloads of all retained values would exceed 16 MiB.
     #[error("the retained values would take {bytes} bytes, but the limit is {bytes_max}")]
     TooManyBytes {
-        /// Their total with this one.
+        /// The total size of the values, including the rejected one.
         bytes: usize,
         /// The limit.
         bytes_max: usize,

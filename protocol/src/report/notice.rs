@@ -1,4 +1,7 @@
 //! Conditions that an operator should know about.
+//!
+//! Release 577b404 is the release that has no extension frames, named by its commit. A *stamp* is
+//! the timestamp by which all nodes order messages.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -59,7 +62,7 @@ pub enum Notice {
         /// The peer's address.
         addr: SocketAddr,
     },
-    /// A peer runs a release without custom signals, so it does not get those of this node's
+    /// A peer runs a release without custom signals, so it does not get the signals of this node's
     /// strategy. Reported once per address, for at most 16 addresses.
     #[non_exhaustive]
     SignalsUnsupported {
@@ -81,17 +84,18 @@ pub enum Notice {
         addr: SocketAddr,
         /// Whether this node's clock is the one that is ahead.
         is_ahead: bool,
-        /// The least difference.
+        /// A lower bound on the difference between the clocks.
         by: Duration,
     },
     /// New stamps are more than a second ahead of this node's wall clock. Reported once.
     #[non_exhaustive]
     StampsAhead {
-        /// The lead.
+        /// How far the stamps are ahead.
         by: Duration,
     },
-    /// Stamps are ahead of the wall clock, and a peer runs a release whose stamps stand still then.
-    /// Reported once per address, for at most 16 addresses.
+    /// Stamps are ahead of the wall clock, and a peer runs a release whose stamps stop advancing in
+    /// that case, so its messages may be ordered before earlier ones. Reported once per address,
+    /// for at most 16 addresses.
     #[non_exhaustive]
     ClocksUnsupported {
         /// The peer's address.

@@ -1,6 +1,7 @@
 //! What a node sends and stores, in enough detail to animate it. Not a stable API.
 //!
-//! These types also travel over the control port by position, so they cannot change.
+//! These types are also sent over the control port, in an encoding that identifies fields and
+//! variants by position, so they cannot change.
 
 use std::borrow::Cow;
 use std::time::Duration;

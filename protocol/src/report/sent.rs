@@ -1,4 +1,7 @@
 //! What a node sent about one message.
+//!
+//! A link is *eager* if the strategy sends payloads over it at once, instead of only announcing
+//! ids.
 
 use serde::{Deserialize, Serialize};
 

@@ -22,7 +22,8 @@ impl Statistic {
         self.name
     }
 
-    /// Returns its description, as plain text.
+    /// Returns its description, as plain text: the doc comment of its declaration, without the
+    /// markup of links to limits.
     #[must_use]
     pub fn help(&self) -> String {
         self.docs.trim().replace("[`Limits::", "the limit ").replace("`]", "")

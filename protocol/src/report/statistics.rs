@@ -1,8 +1,9 @@
 //! [`Statistics`]: all counters and gauges of a node, by name.
 //!
-//! To add one, declare it in [`Recorded`] and update `fx.counters.<name>` where it happens; a
-//! driver uses `Node::recorded`. It then appears in JSON, Prometheus and surveys. The other
-//! statistics are fields of reports whose wire format is frozen, or are computed from those.
+//! To add a statistic, declare it in [`Recorded`], and update `fx.counters.<name>` where the event
+//! happens. A driver updates it through `Node::recorded`. It then appears in JSON, Prometheus and
+//! surveys. The other statistics are fields of reports whose wire format is frozen, or are computed
+//! from those reports.
 
 use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
@@ -32,7 +33,8 @@ use super::{Counters, PeerState, Status};
 pub struct Statistics(Vec<(Statistic, u64)>);
 
 with_statistics! {
-    /// The statistics that a node updates as it runs. It dereferences to the released [`Counters`].
+    /// The statistics that a node updates as it runs. It dereferences to [`Counters`], which holds
+    /// those whose layout is fixed by an earlier release.
     ///
     /// Declare a new one as `pub name: u64 as Counter,` or `as Gauge`, with its help as the doc
     /// comment. End the name of a time in `_us`, which Prometheus gets as seconds.
@@ -133,7 +135,7 @@ fn count_peers(status: &Status, state: PeerState) -> u64 {
     sum(&status.peers, |peer| (peer.state == state).into())
 }
 
-/// Saturates, because the report may come from another host.
+/// Adds up one value per item. The sum saturates, because the report may come from another host.
 fn sum<T>(items: &[T], value: impl Fn(&T) -> u64) -> u64 {
     items.iter().map(value).fold(0, u64::saturating_add)
 }

@@ -12,8 +12,9 @@ use super::transport::TransportStatus;
 use super::{Holding, PeerInfo, Status};
 use crate::ids::{Incarnation, MessageId, NodeId};
 
-// `Query`, `QueryResult` and `MemberInfo` travel between releases. Append variants to the enums;
-// append new member data after the `QueryResult` of an answer.
+// Nodes of different releases exchange `Query`, `QueryResult` and `MemberInfo`, so their encoding
+// must stay compatible. Add variants only at the end of the enums, and add new member data after
+// the `QueryResult` of an answer.
 
 /// What a survey asks each member for, in addition to its [`MemberInfo`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -106,8 +107,9 @@ pub struct MemberInfo {
     pub peers: Vec<PeerInfo>,
     /// The incarnation of each of `peers`, or 0 if it was never heard from.
     pub peer_incarnations: Vec<Incarnation>,
-    /// Whether there may be members that it has no path to. Unlike `!ready`, this is true for a
-    /// sole seed that has only just started, and false if all its fixed peers left cleanly.
+    /// Whether there may be members that this node cannot reach. This differs from `!ready` in two
+    /// cases. A sole seed that has only just started is ready, but cut off. A node whose fixed
+    /// peers all left cleanly is not ready, but not cut off either.
     pub cut_off: bool,
 }
 

@@ -1,4 +1,6 @@
 //! The state of congestion control, large messages and slow peers at one node.
+//!
+//! Senders are *held* while back-pressure makes the node refuse new messages.
 
 use serde::{Deserialize, Serialize};
 

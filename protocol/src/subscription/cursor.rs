@@ -14,8 +14,8 @@ pub struct Position {
     /// The id of that message. Sequence number 0 is the position before the first message, which a
     /// [`Cursor`] does not keep.
     pub id: MessageId,
-    /// The time of its stamp, if known. A recreated network may reuse ids, and this distinguishes
-    /// its messages from the earlier ones.
+    /// The time of the message's stamp, if known. A recreated network may reuse ids, and this time
+    /// distinguishes its messages from those of the earlier network.
     pub stamp_time: Option<u64>,
 }
 
@@ -57,7 +57,8 @@ impl Cursor {
         self.0.get(&origin).copied()
     }
 
-    /// Replaces a sender's position, also with one before its first message.
+    /// Replaces a sender's position. Unlike `extend`, it also keeps a position with sequence
+    /// number 0.
     pub(super) fn set(&mut self, position: Position) {
         self.0.insert(position.id.origin, position);
     }

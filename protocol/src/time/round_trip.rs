@@ -24,8 +24,11 @@ pub(crate) fn since_timestamp(now: Monotonic, stamp: u32) -> Duration {
 /// several.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RoundTrip {
+    /// SRTT in the RFC, or 0 if there is no estimate.
     smoothed: u32,
+    /// RTTVAR in the RFC.
     variation: u32,
+    /// The latest sample, or 0 if there is none.
     latest: u32,
     /// Whether the latest sample was the first, or more than twice the one before.
     has_jumped: bool,
@@ -44,6 +47,8 @@ impl RoundTrip {
             (self.smoothed, self.variation, self.is_provisional) = (sample, sample / 2, false);
             return;
         }
+        // A moving average in which the new value has the weight `1 / divisor`. The RFC uses 1/4
+        // for the variation and 1/8 for the RTT.
         let smooth = |before: u32, new: u32, divisor: u64| {
             let sum = u64::from(before) * (divisor - 1) + u64::from(new);
             u32::try_from(sum / divisor).unwrap_or(u32::MAX)
@@ -54,8 +59,10 @@ impl RoundTrip {
 
     /// Adds a sample of a path's RTT, which is measured rarely.
     ///
-    /// The second sample replaces the first, which may include the peer's startup. So does a sample
-    /// below a sixteenth of the estimate: the earlier ones came from a paused node or another path.
+    /// With so few samples, an outlier would distort the average for long, so two kinds of sample
+    /// replace the estimate. One is the second sample, because the first may include the peer's
+    /// startup. The other is a sample below a sixteenth of the estimate, which shows that the
+    /// earlier samples came from a paused node or another path.
     pub(crate) fn measure_path(&mut self, sample: Duration) {
         if sample > RTT_SAMPLE_MAX {
             return;
@@ -63,6 +70,7 @@ impl RoundTrip {
         let before = self.smoothed();
         self.is_provisional |= before.is_some_and(|smoothed| sample < smoothed / 16);
         self.measure(sample);
+        // If this was the first sample, the next one replaces it.
         self.is_provisional = before.is_none();
     }
 
@@ -152,6 +160,8 @@ mod tests {
         assert!(rtt.timeout(MS).unwrap() > Duration::from_secs(3_600));
     }
 
+    /// The second sample, 800 ms, replaces the first, and 400 ms is averaged in. The sample of 60 s
+    /// is ignored. Finally, 2 ms is so far below the estimate that it replaces it.
     #[test]
     fn misleading_path_samples_are_discarded() {
         let mut rtt = RoundTrip::default();

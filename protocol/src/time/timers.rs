@@ -22,8 +22,8 @@ pub(crate) fn below(rng: &mut impl Rng, end: usize) -> usize {
 /// backing off at once would only add delay.
 const STEADY_ATTEMPTS: u8 = 5;
 
-/// The retry interval: `first` for the first few attempts, then 1.5 times longer with each, up to
-/// about 17 times `first`.
+/// The retry interval after this many `attempts`. It is `first` for up to [`STEADY_ATTEMPTS`], and
+/// then grows by a factor of 1.5 with each attempt, up to about 17 times `first`.
 pub(crate) fn back_off(first: Duration, attempts: u8) -> Duration {
     // (3/2)⁷ is about 17, and 3⁷ cannot overflow.
     let exponent = u32::from(attempts.saturating_sub(STEADY_ATTEMPTS).min(7));
@@ -73,6 +73,7 @@ pub(crate) struct Trickle {
     interval: Duration,
     /// When the timer fires in this interval; `None` once it has fired.
     fires: Option<Monotonic>,
+    /// When this interval ends.
     ends: Monotonic,
 }
 
