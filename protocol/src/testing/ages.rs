@@ -8,11 +8,13 @@ use crate::{MessageId, NodeOptions, Now, Wall};
 
 const SECOND: Duration = Duration::from_secs(1);
 
+/// Sets the `retention_age` of a node.
 fn retain_for(network: &mut TestNetwork, node: u32, seconds: u32) {
     let retention_age = Some(SECOND * seconds);
     network.node(node).set_options(NodeOptions { retention_age, ..NodeOptions::default() });
 }
 
+/// The age of a message at a node, rounded to seconds.
 fn age_secs(network: &mut TestNetwork, node: u32, id: MessageId) -> u64 {
     let (now, store) = (network.now, &network.node(node).broadcast.store);
     store.age(store.slot(id).unwrap(), now).unwrap().as_secs_f64().round() as u64
@@ -30,6 +32,7 @@ fn rolling_restarts_do_not_renew_age() {
             network.start(node, incarnation, &[other]);
             retain_for(&mut network, node, 18);
             network.run(SECOND * 4);
+            // Each incarnation so far has lasted four seconds.
             assert_eq!(age_secs(&mut network, node, id), incarnation * 4);
         }
         network.run(SECOND * 3);
@@ -63,6 +66,8 @@ fn expired_message_arrives_as_gap() {
     assert_eq!(network.node(2).status().missing, 0);
 }
 
+/// Node 2 saves a message, is down for five seconds, and restores it, twice. The age must include
+/// both the age when it was saved and the downtime.
 #[test]
 fn saved_message_keeps_its_age() {
     let mut network = TestNetwork::with_links(2, &[(1, 2)]);

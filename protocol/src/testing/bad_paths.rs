@@ -1,4 +1,6 @@
 //! Tests that repair uses the full capacity of a lossy path without exceeding it.
+//!
+//! A *narrow path* has limited bandwidth and a queue that drops packets when it is full.
 
 use std::cell::Cell;
 use std::net::SocketAddr;
@@ -69,6 +71,8 @@ fn repair_matches_path_capacity() {
     // Bytes per millisecond, latency, and maximum queueing delay.
     let (fast, slow, far) =
         ((6_500, ms(1), ms(50)), (1_250, ms(10), ms(60)), (250, ms(50), ms(200)));
+    // Each row: the path, the number and length of the messages, and the most bytes that may be
+    // sent per payload byte.
     for ((bytes_per_ms, latency, queue), messages, bytes, cost_max) in [
         (fast, 500, 10_000, 1.7),
         (slow, 10_000, 100, 1.3),
@@ -123,6 +127,7 @@ fn catch_up_tolerates_random_loss() {
     }
 }
 
+/// On a long path, requests must not be repeated before their replies can arrive.
 #[test]
 fn long_path_causes_few_duplicates() {
     for millis in [50, 250] {
@@ -162,7 +167,8 @@ fn lossy_link_rarely_blocks_senders() {
 }
 
 /// Node 2 does not support chunks, and its path drops long messages, like a path that drops IP
-/// fragments.
+/// fragments. A long message is therefore *stuck*. Its retransmissions must become rare, other
+/// messages must keep flowing, and it must arrive once the path recovers.
 #[test]
 fn stuck_message_backs_off_without_blocking() {
     let mut network = TestNetwork::ring(3);
@@ -194,6 +200,7 @@ fn stuck_message_backs_off_without_blocking() {
         }
         sent_per_minute.push(long_copies.get() - before);
     }
+    // Of 24,000 attempts.
     assert!(accepted > 23_500, "{accepted}: the stuck message blocks others");
     // The counts cover both neighbours of node 2, since both have the stuck message.
     assert!(sent_per_minute[0] <= 32, "{sent_per_minute:?}");
@@ -219,7 +226,8 @@ fn repair_works_without_fragments() {
     network.filter = Box::new(|_, _, frames| encoded(frames).len() <= 1_200);
     network.run(SECOND);
     for start in 1..=300 {
-        // Each message has its own origin, so it needs its own id range.
+        // Each message has its own origin, so it needs its own id range. The large incarnation and
+        // sequence number make each range long on the wire.
         let id = MessageId::new(9, start << 50, 1 << 20);
         let arrival = Arrival::of(id, b"banana", 1, &[9]);
         network.node(1).broadcast.store.insert(&arrival, Default::default());
@@ -231,7 +239,8 @@ fn repair_works_without_fragments() {
     assert!(longest <= Some(1_200), "{longest:?}");
 }
 
-/// A ping is queued for longer than the suspicion timeout, while acknowledgements keep arriving.
+/// The queue towards node 2 delays a ping for longer than the suspicion timeout. Acknowledgements
+/// keep arriving meanwhile, so no node may be suspected.
 #[test]
 fn deep_queue_causes_no_suspicion() {
     for links in [&[(1, 2), (1, 3)][..], &[(1, 2), (1, 3), (2, 3)]] {
@@ -253,7 +262,8 @@ fn deep_queue_causes_no_suspicion() {
     }
 }
 
-/// Regression: probes and their answers were so frequent that they used the path's whole capacity.
+/// A *policed* path has no queue, and drops whatever exceeds its rate. Regression: probes and their
+/// answers were so frequent that they used the path's whole capacity.
 #[test]
 fn probes_leave_room_on_policed_path() {
     let mut network = TestNetwork::with_links(2, &[(1, 2)]);

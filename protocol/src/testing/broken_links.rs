@@ -1,5 +1,7 @@
 //! Tests of links between live nodes that fail in one or both directions: senders are not blocked
 //! for long, and the links recover.
+//!
+//! A peer is *cut* if other nodes still hear from it, but the link to it is broken.
 
 use std::time::Duration;
 
@@ -10,7 +12,7 @@ const SECOND: Duration = Duration::from_secs(1);
 /// The links of a complete graph of four nodes.
 const COMPLETE_4: [(u32, u32); 6] = [(1, 2), (1, 3), (1, 4), (2, 3), (2, 4), (3, 4)];
 /// The minimum number of messages that a node must accept out of 10,000, sent one per millisecond.
-/// It allows for being blocked no longer than the suspicion timeout.
+/// It allows the node to be blocked for three seconds, which covers the suspicion timeout.
 const ACCEPTED_MIN: usize = 7_000;
 
 /// Sends a message every millisecond for ten seconds while the node's window is open, and returns
@@ -137,6 +139,8 @@ fn repeatedly_leaving_peer_blocks_briefly() {
     });
 }
 
+/// Node 2 never answers, and 10,000 messages are sent. The list of those that await its
+/// acknowledgement must stay within twice the size of the store.
 #[test]
 fn absent_neighbour_backlog_is_bounded() {
     let small_store = |config: &mut Config| config.limits_mut().messages_max = 100;
@@ -155,7 +159,8 @@ fn absent_neighbour_backlog_is_bounded() {
 /// A *stand-in* is a temporary neighbour that replaces a lost one until it returns.
 #[test]
 fn stand_ins_cover_broken_link() {
-    // Links to these peers form no triangle. If they did, any of its links might later be dropped.
+    // Choose the peer samples so that links to these peers form no triangle. In a triangle, any of
+    // the three links might later be dropped, including one of the ring.
     let sample = |config: &mut Config| {
         let known: &[u32] = match config.node.0 {
             1 => &[4, 6],

@@ -1,4 +1,7 @@
 //! Fuzzer input for clusters: options, discovery datagrams, extension frames and survey answers.
+//!
+//! A survey asks every member a query. Its requests and responses are forwarded along a *route*,
+//! which their *envelope* lists, and a long answer is split into *pages*.
 
 use std::net::{Ipv4Addr, SocketAddr};
 
@@ -62,6 +65,10 @@ impl Input<'_> {
     }
 
     /// A capability probe, an old node's answer to one, or an advertised address.
+    ///
+    /// All three reuse ordinary frames. A capability probe asks which extensions a peer supports:
+    /// it is a probe on behalf of its own sender, with an unspecified address. An address is
+    /// advertised by a shuffle that lists the sender first.
     pub(super) fn capability_frame(&mut self, sender: NodeId) -> Frame<'static> {
         let nowhere = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
         match self.below(3) {
@@ -75,6 +82,7 @@ impl Input<'_> {
         }
     }
 
+    /// The age and send time of an evicted message.
     fn dated(&mut self) -> Dated {
         let id = MessageId::new(self.skewed_u32(), self.skewed_u64(), self.skewed_u64());
         Dated { id, age_ms: self.skewed_u64(), sent_at: Wall(self.skewed_u64()) }
@@ -120,10 +128,10 @@ impl Input<'_> {
 
     /// A custom signal, usually of the strategy that the node under test may run.
     fn custom_signal(&mut self) -> CustomSignal {
-        let own = erratic::register().tag().filter(|_| self.below(4) > 0);
+        let erratic_tag = erratic::register().tag().filter(|_| self.below(4) > 0);
         let data_bytes = [0, 3, SIGNAL_DATA_BYTES_MAX, SIGNAL_DATA_BYTES_MAX + 1];
         CustomSignal {
-            strategy: own.unwrap_or_else(|| self.skewed_u32().to_le_bytes()),
+            strategy: erratic_tag.unwrap_or_else(|| self.skewed_u32().to_le_bytes()),
             number: self.byte(),
             about: self
                 .several(6, |input| About { id: input.message(), value: input.skewed_u32() }),
@@ -131,11 +139,13 @@ impl Input<'_> {
         }
     }
 
+    /// One of `items`, or `None` if there are none.
     fn one_of<T: Copy>(&mut self, items: &[T]) -> Option<T> {
         items.get(usize::from(self.byte()) % items.len().max(1)).copied()
     }
 
-    /// An envelope whose route contains the two nodes of `hop`, one after the other.
+    /// An envelope whose route contains the two nodes of `hop`, one after the other. It belongs to
+    /// one of `surveys`, if there are any.
     fn envelope(&mut self, hop: [NodeId; 2], surveys: &[u64]) -> Envelope {
         let mut route = Vec::from(hop);
         match self.below(8) {
@@ -151,6 +161,8 @@ impl Input<'_> {
         Envelope { route, survey, sent_at: Monotonic(self.skewed_u64()) }
     }
 
+    /// A survey request from `sender`. Its query is usually valid, and otherwise arbitrary bytes,
+    /// or as long as the limit or one byte longer.
     fn request(&mut self, sender: NodeId) -> Request {
         let query = match self.below(8) {
             0 => self.bytes(3).to_vec(),
@@ -164,6 +176,8 @@ impl Input<'_> {
         }
     }
 
+    /// A response that `sender` passes to the node under test. The *target* is the node that was
+    /// asked, which is the last of the route.
     fn response(&mut self, sender: NodeId, surveys: &[u64]) -> Response {
         let envelope = self.envelope([NodeId(ME), sender], surveys);
         let target = envelope.route.last().copied().unwrap_or(sender);

@@ -1,5 +1,7 @@
 //! Tests of registered strategies on full nodes: their signals, and the limits that contain a
 //! misbehaving strategy.
+//!
+//! A *signal* is a control message between the strategies of two neighbours.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -77,6 +79,8 @@ impl Strategy for Script {
     }
 
     fn trace_as(&self, signal: u8) -> Option<What> {
+        // `OFFER` is traced as an announcement. `Text` is not a valid kind for a signal, so
+        // `ACCEPT` does not appear in traces.
         Some(if signal == 0 { What::Announcement } else { What::Text })
     }
 }
@@ -107,6 +111,8 @@ fn reached(network: &mut TestNetwork) -> u64 {
     (1..=network.nodes.len() as u32).map(|node| network.stored_count(node)).sum()
 }
 
+/// A strategy that sends nothing, or one that the program lacks, reaches only the origin. With
+/// repair, all four nodes get the message, without any copy from the strategy.
 #[test]
 fn repair_covers_silent_strategy() {
     let silent = registered("silent", SILENT);
@@ -134,6 +140,7 @@ fn custom_signals_are_delivered_and_traced() {
     assert_eq!(sent.list, [(one, offers, 1), (three, What::Text, 1), (three, offers, 1)]);
 }
 
+/// The message is sent only if the signal with exactly 1,024 bytes of data arrives.
 #[test]
 fn signal_data_is_bounded() {
     let script = Script {
@@ -161,6 +168,7 @@ fn signal_data_is_bounded() {
     );
 }
 
+/// Two strategies have the same code but different names. Neither may receive the other's signals.
 #[test]
 fn signals_are_scoped_to_strategy() {
     let [one, other] = ["twin-a", "twin-b"].map(|name| registered(name, OFFERING));
@@ -211,6 +219,8 @@ fn old_peer_gets_no_custom_signals() {
     assert_eq!(network.node(1).next_notice(), None);
 }
 
+/// Node 1 does not know yet whether the restarted node 2 supports custom signals. Its offer must
+/// wait for that answer instead of being dropped.
 #[test]
 fn signal_waits_for_capabilities() {
     let offering = registered("probing", OFFERING);
@@ -227,6 +237,8 @@ fn signal_waits_for_capabilities() {
     assert_eq!((network.stored_count(2), network.count(|it| it.rumors_sent)), (1, 1));
 }
 
+/// The strategy repeats its copies, and names links and a message that do not exist. Only one copy
+/// in each direction of the two links may be sent.
 #[test]
 fn invalid_actions_are_ignored() {
     let script = Script {
@@ -268,6 +280,8 @@ fn relaying_every_duplicate_terminates() {
     }
 }
 
+/// The strategy asks for ten times the limit on actions in one call. The excess is dropped and
+/// counted, and the link survives.
 #[test]
 fn excess_actions_are_dropped() {
     let script = Script {
@@ -288,6 +302,8 @@ fn excess_actions_are_dropped() {
     assert_eq!(network.neighbours(1), [2]);
 }
 
+/// One strategy always sets its deadline in the past, and the other one nanosecond ahead. Each
+/// sends a signal whenever its timer fires, so the signals count the calls.
 #[test]
 fn timer_is_rate_limited() {
     fn call(cx: &mut Context<'_>) -> Monotonic {

@@ -1,4 +1,7 @@
 //! Tests of encryption, cluster labels and key rotation between whole nodes.
+//!
+//! To *rekey* is to replace a session's encryption keys through a new key exchange. To *rotate* is
+//! to replace the network key, which authenticates the members.
 
 use std::time::Duration;
 
@@ -25,7 +28,8 @@ fn set_keys(network: &mut TestNetwork, node: u32, keys: &[Key]) {
     network.node(node).set_keys(now, &Keys::new(keys.iter().copied()).unwrap());
 }
 
-/// A line of nodes that were started separately, so that each link takes a handshake.
+/// A line with one node per entry of `modes`, whose datagrams are recorded. The nodes were started
+/// separately, so each link needs a handshake.
 fn line(modes: &[Encryption]) -> TestNetwork {
     let links: Vec<(u32, u32)> = (1..modes.len() as u32).map(|node| (node, node + 1)).collect();
     let mut network = TestNetwork::with(modes.len() as u32, &links, |config| {
@@ -58,6 +62,7 @@ fn suspicions(network: &TestNetwork) -> usize {
 
 #[test]
 fn encrypts_everything_and_rekeys_without_loss() {
+    // Nodes that were launched together begin with sessions, while those of `line` need handshakes.
     let mut launched = TestNetwork::ring(3);
     (1..=3).for_each(|node| secure(&mut launched, node, Encryption::Required, None));
     launched.recorded = Some(Vec::new());
@@ -97,6 +102,7 @@ fn transitional_node_bridges_both_modes() {
 fn required_encryption_never_falls_back() {
     let mut network = line(&[Encryption::Required, Encryption::Off]);
     let sent = stream(&mut network, SECOND * 10);
+    // Each node has only its own half of the messages.
     assert_eq!((network.stored_count(1), network.stored_count(2)), (sent / 2, sent / 2));
     assert!(!is_readable(&network, 1, "banana"));
     assert!(matches!(network.node(1).next_notice(), Some(Notice::PeerSendsClearText { .. })));

@@ -11,7 +11,8 @@ pub(super) const NAME: &str = "erratic";
 /// How many links and message ids the strategy remembers, whether they still exist or not.
 const REMEMBERED_MAX: usize = 16;
 
-/// Registers the strategy, if it is not already registered.
+/// Registers the strategy, if it is not already registered. A name parses only once it has been
+/// registered.
 pub(super) fn register() -> StrategyChoice {
     let factory = || Factory::new(NAME, "act at random", |_| Erratic::default());
     let registered = NAME.parse().ok().or_else(|| strategy::register(factory()).ok());
@@ -26,7 +27,11 @@ struct Erratic {
 }
 
 impl Erratic {
+    /// Remembers `ids`, performs up to seven random actions on remembered links and messages, and
+    /// sets a random deadline, which may be in the past.
     fn act(&mut self, cx: &mut Context<'_>, ids: impl IntoIterator<Item = MessageId>) {
+        // Always add an invalid link and an invalid id, which also keeps both lists from being
+        // empty.
         self.links.extend(cx.random_link().into_iter().chain([LinkId::default()]));
         self.ids.extend(ids.into_iter().chain([MessageId::new(0, 0, 0)]));
         self.links = cx.rng().sample(self.links.drain(..), REMEMBERED_MAX);
@@ -39,6 +44,7 @@ impl Erratic {
             match cx.rng().below(6) {
                 0 => cx.signal(link, kind, id),
                 1 => cx.signal_list(link, kind, &vec![About::from(id); size]),
+                // `size` is below 80, so the data is sometimes longer than the limit.
                 2 => cx.signal_data(link, kind, &vec![0; SIGNAL_DATA_BYTES_MAX - 70 + size]),
                 _ => cx.send_copy(link, id),
             }

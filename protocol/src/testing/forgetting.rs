@@ -3,6 +3,11 @@
 //! A *sender* is one incarnation of a node. A node first *unlists* its oldest senders, which hides
 //! them from anti-entropy, and later *forgets* them. It then refuses messages behind the *horizon*:
 //! those as old as the forgotten ones. See `broadcast::forgetting`.
+//!
+//! Known ids are stored as ranges, and each sender takes at least one. Unlisting begins at three
+//! quarters of `id_ranges_max`, and forgetting at the limit. A *listing* (`Ranges`) tells a peer
+//! which ids a node knows. A missing message is *awaited* in the *gap table* until it arrives or is
+//! reported as a gap.
 
 use std::time::Duration;
 
@@ -16,8 +21,8 @@ const SECOND: Duration = Duration::from_secs(1);
 /// The peer that sends the copies. It is not a full node.
 const SOURCE: u32 = 9;
 
-/// The id of the only message of short-lived sender `number`. A multiplicative hash scatters the
-/// node numbers, so that id order differs from arrival order.
+/// The id of the only message of short-lived sender `number`. The number is also its incarnation. A
+/// multiplicative hash scatters the node numbers, so that id order differs from arrival order.
 fn id(number: u32) -> MessageId {
     MessageId::new(1_000 + number.wrapping_mul(2_654_435_761) % 1_000_000, number.into(), 1)
 }
@@ -32,7 +37,8 @@ fn feed_message(network: &mut TestNetwork, node: u32, id: MessageId, stamp: u64)
     network.feed(node, SOURCE, &[Frame::Rumor(rumor)]);
 }
 
-/// Feeds node 1 one message from each of these senders, ten per second.
+/// Feeds node 1 one message from each of these senders, ten per second. A sender's number is also
+/// its stamp, so lower numbers are older.
 fn churn(network: &mut TestNetwork, senders: std::ops::RangeInclusive<u32>) {
     for number in senders {
         feed_message(network, 1, id(number), number.into());
@@ -40,7 +46,7 @@ fn churn(network: &mut TestNetwork, senders: std::ops::RangeInclusive<u32>) {
     }
 }
 
-/// A line of nodes with these limits on id ranges.
+/// Returns a line with one node per entry of `limits`, which is that node's `id_ranges_max`.
 fn line(limits: &[usize]) -> TestNetwork {
     let nodes = limits.len() as u32;
     let links: Vec<(u32, u32)> = (1..nodes).map(|node| (node, node + 1)).collect();
@@ -69,16 +75,20 @@ fn drain(
     }
 }
 
+/// The number of gaps that `node` has reported.
 fn gaps(network: &mut TestNetwork, node: u32) -> u64 {
     network.node(node).delivery_status().gaps
 }
 
+/// Three times as many senders appear as the default limit of 100,000 ranges. Every message must be
+/// delivered, while the node's sender table and the consumer's cursor stay bounded.
 #[test]
 fn default_limits_outlast_300_000_senders() {
     let mut network = TestNetwork::with_links(1, &[]);
     network.node(1).tell_messages(false);
     let mut subscription = network.node(1).subscribe(None, StartAt::Beginning);
-    // `peaks` has the most known senders and cursor positions in each third of the run.
+    // For each third of the run, `peaks` has the highest number of known senders and the highest
+    // number of cursor positions.
     let (mut cursor, mut peaks) = (Cursor::default(), [(0, 0); 3]);
     for first in (0..300_000).step_by(500) {
         (first + 1..=first + 500).for_each(|it| feed_message(&mut network, 1, id(it), it.into()));
@@ -99,7 +109,8 @@ fn default_limits_outlast_300_000_senders() {
 #[test]
 fn equal_limits_cause_no_gaps() {
     let mut network = line(&[100, 100]);
-    // Node 2 forgets at other times than node 1, and every loss makes them compare their ids.
+    // This extra sender makes node 2 forget at other times than node 1. Each of the ten rounds then
+    // has 47 senders and one loss, which makes the nodes compare their ids.
     network.send(2, "banana");
     for round in 0..10 {
         churn(&mut network, round * 47 + 1..=round * 47 + 46);
@@ -113,10 +124,13 @@ fn equal_limits_cause_no_gaps() {
         network.run(SECOND * 6);
     }
     assert!(network.count(|c| c.ranges_sent) > 0);
+    // Both nodes deliver the messages of the 470 senders, and "banana".
     assert_eq!(network.count(|c| c.delivered), 2 * 471);
     assert_eq!((gaps(&mut network, 1), gaps(&mut network, 2)), (0, 0));
 }
 
+/// A message with the lowest stamp arrives just before unlisting begins at 75 ranges. Old senders
+/// are unlisted, but the new arrival must still be offered, because peers may not have it yet.
 #[test]
 fn recent_message_with_low_stamp_stays_on_offer() {
     let mut network = line(&[100]);
@@ -128,6 +142,8 @@ fn recent_message_with_low_stamp_stays_on_offer() {
     assert!(!offered.contains(id(2)) && offered.contains(late));
 }
 
+/// The oldest sender has only even sequence numbers, so it takes 30 ranges. With 49 other senders
+/// that makes 79, and unlisting must bring the listed ranges down to the threshold of 75.
 #[test]
 fn oldest_sender_with_many_ranges_is_unlisted() {
     let mut network = line(&[100]);
@@ -139,13 +155,16 @@ fn oldest_sender_with_many_ranges_is_unlisted() {
     assert!(listed <= 75, "{listed} of 79 ranges");
 }
 
+/// Node 1 remembers all 300 senders, and node 2 at most 20. Node 2 must deliver no message twice,
+/// and repair traffic must end.
 #[test]
 fn peer_that_forgets_nothing_causes_no_endless_repair() {
     let mut network = line(&[100_000, 20]);
     churn(&mut network, 1..=300);
     network.run(SECOND * 5);
     assert_eq!(network.count(|c| c.ranges_sent), 0, "forgotten ids stay in the summary");
-    // A difference makes node 1 offer all that node 2 has forgotten.
+    // Give node 1 three more messages. The summaries then differ, so node 1 offers these three
+    // along with all that node 2 has forgotten.
     network.preload(1, IdRange { more: 2, ..IdRange::one(MessageId::new(SOURCE, 1_000, 1)) });
     network.run(SECOND * 60);
     assert_eq!(network.node(2).status().counters.delivered, 303);
@@ -155,6 +174,8 @@ fn peer_that_forgets_nothing_causes_no_endless_repair() {
     assert_eq!(traffic(&network), before);
 }
 
+/// Messages of senders that the node has forgotten arrive again. Refusing them must not evict the
+/// messages that it still offers.
 #[test]
 fn forgotten_messages_displace_no_listed_sender() {
     let mut network = line(&[40]);
@@ -164,11 +185,13 @@ fn forgotten_messages_displace_no_listed_sender() {
     assert!(offered.iter().all(|range| network.node(1).holds(range.first_id())));
 }
 
+/// A peer lists a second message for each of two old senders. The node requests only the message of
+/// the sender that it currently knows.
 #[test]
 fn listing_causes_requests_only_for_known_senders() {
     let mut network = line(&[20, 20]);
     churn(&mut network, 1..=100);
-    // Both senders were forgotten. The refusal makes the first one known again.
+    // Senders 5 and 6 have both been forgotten. Refusing this copy makes sender 5 known again.
     feed_message(&mut network, 1, id(5), 5);
     let ids = [5, 6].map(|number| MessageId { sequence: 2, ..id(number) });
     let listing = Ranges {
@@ -182,10 +205,12 @@ fn listing_causes_requests_only_for_known_senders() {
     assert_eq!(ids.map(|id| wanted.contains_key(&id)), [true, false]);
 }
 
+/// Every message is delivered, so forgetting must never put a sender into the gap table.
 #[test]
 fn delivered_senders_leave_no_gap() {
     let mut network = line(&[20]);
-    // The first senders arrive in reverse stamp order, so the horizon passes some that are known.
+    // The first 18 senders arrive in reverse stamp order, so the horizon moves past some senders
+    // that are still known.
     for number in (1..=18).rev().chain(19..=60) {
         feed_message(&mut network, 1, MessageId::new(1_000 + number, 1, 1), number.into());
         network.run(SECOND / 10);
@@ -220,6 +245,9 @@ fn message_behind_horizon_is_a_gap_even_after_restore() {
     }
 }
 
+/// Sender 5's message precedes a subscription from now, and is later forgotten by both the node and
+/// the cursor. When a copy arrives again, it looks fresh, but the subscription must yield neither
+/// the message nor a gap.
 #[test]
 fn from_now_skips_forgotten_message_that_returns_without_its_age() {
     let mut network = line(&[20]);
@@ -235,6 +263,9 @@ fn from_now_skips_forgotten_message_that_returns_without_its_age() {
     assert!(drain(&mut network, &mut subscription, &mut cursor).is_empty());
 }
 
+/// Incarnations come from the wall clock, and one sender's clock is far ahead. If that sender were
+/// forgotten, the horizon would cover all incarnations below its own, and new senders would be
+/// refused.
 #[test]
 fn future_incarnation_blocks_no_new_sender() {
     const AHEAD: u64 = 1_000_000;
@@ -249,11 +280,14 @@ fn future_incarnation_blocks_no_new_sender() {
     assert!(network.node(1).holds(id(101)));
 }
 
+/// A node restores 20 evicted senders, which fill its table, from a release that could not forget.
+/// It must still refuse their messages, and accept that of a new sender.
 #[test]
 fn full_id_table_saved_by_old_release_makes_room() {
     let ranges: Vec<IdRange> = (1..=20).map(|number| IdRange::one(id(number))).collect();
     let checksum = ranges.iter().map(|it| Checksum::of(it.first_id())).reduce(Checksum::plus);
-    // The eviction record as release 0.1.1 (dc9e2ea) saved it.
+    // The eviction record as release 0.1.1 (dc9e2ea) saved it: the lower bound for new stamps, the
+    // checksum and the ranges.
     let evicted = codec::encode(&(21u64, checksum.unwrap(), ranges));
     let mut network = line(&[20]);
     let now = network.now();
@@ -262,6 +296,8 @@ fn full_id_table_saved_by_old_release_makes_room() {
     assert!(network.stored_count(1) == 1 && network.node(1).holds(id(21)));
 }
 
+/// Node 2 is down while node 1 unlists senders, and a subscription reads nothing while node 1
+/// forgets them. Each misses messages, and must learn of that through a gap.
 #[test]
 fn missing_forgotten_senders_causes_a_gap() {
     let mut network = line(&[100, 100]);
@@ -276,6 +312,8 @@ fn missing_forgotten_senders_causes_a_gap() {
     assert!(items.len() < 200 && items.iter().any(|item| matches!(item, Item::Gap(_))));
 }
 
+/// Node 1 hears of 50 senders only through `Lacks` frames, by which a peer says that it cannot
+/// supply their messages. It reports all 50 gaps, but keeps no more senders than its limit.
 #[test]
 fn senders_known_only_as_gaps_are_forgotten_too() {
     let mut network = line(&[20, 20]);
@@ -288,6 +326,8 @@ fn senders_known_only_as_gaps_are_forgotten_too() {
     assert!(network.node(1).broadcast.delivery.as_ref().unwrap().gaps.origins().count() <= 20);
 }
 
+/// Node 2 knows the ids of 100 senders, but has none of their messages. Node 1 has room for only 20
+/// ranges, yet must report every gap exactly once, after which the listings must stop.
 #[test]
 fn reports_more_evicted_senders_than_its_limit() {
     let mut network = line(&[20, 100_000]);
@@ -323,6 +363,8 @@ fn message_without_a_free_range_is_a_gap() {
     assert_eq!([1, 2, 3].map(id).map(is_in_gap), [true; 3]);
 }
 
+/// As above, the holes of one sender use up the ranges, so node 1 gives up on a message that node 2
+/// holds. That message is older than the subscription, so the subscription must not yield the gap.
 #[test]
 fn from_now_skips_old_message_without_a_free_range() {
     let mut network = line(&[20, 100_000]);
@@ -338,6 +380,8 @@ fn from_now_skips_old_message_without_a_free_range() {
     assert!(drain(&mut network, &mut subscription, &mut Cursor::default()).is_empty());
 }
 
+/// A missing message normally becomes a gap only after a timeout. When the gap table has no room to
+/// await it, it is reported immediately.
 #[test]
 fn full_gap_table_reports_at_once() {
     let mut network = line(&[20, 20]);
@@ -348,7 +392,8 @@ fn full_gap_table_reports_at_once() {
     let ids: Vec<MessageId> = (1..=100_003).map(id).collect();
     ids[..100_000].chunks(1_000).for_each(|ids| report_missing(&mut network, ids));
     assert_eq!(gaps(&mut network, 1), 0);
-    // The second id is awaited until the next sender displaces it.
+    // Three more senders follow. The second id has the same sender as the first, so it is awaited
+    // until the next sender displaces that sender from the table.
     let beyond =
         [ids[100_000], MessageId { sequence: 2, ..ids[100_000] }, ids[100_001], ids[100_002]];
     beyond.iter().for_each(|id| report_missing(&mut network, &[*id]));
@@ -360,12 +405,15 @@ fn full_gap_table_reports_at_once() {
     assert_eq!(senders, 100_001);
 }
 
+/// Node 2 has forgotten sender 1, which node 1 has unlisted but still stores. Node 1's handover
+/// must not mention that sender, or node 2 would report a gap for a message that it has delivered.
 #[test]
 fn handover_offers_no_unlisted_sender() {
     let mut network = line(&[100, 80]);
     churn(&mut network, 1..=85);
     assert!(network.node(1).holds(id(1)) && !network.node(2).knows(id(1)));
-    // Nothing is known about the peer on a new link, so it is probed for every message.
+    // Break the link, so that a new one replaces it. On a new link, node 1 does not know what the
+    // peer has, so the handover probes for every message.
     network.filter = Box::new(|_, _, _| false);
     network.run(SECOND * 10);
     let now = network.now();

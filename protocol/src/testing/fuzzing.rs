@@ -2,6 +2,10 @@
 //!
 //! They are in this crate because they inspect the codec and a node's internal state. `fuzz/` feeds
 //! them libFuzzer's input, and `tests/wire/fuzz.rs` a bounded number of seeded inputs.
+//!
+//! The input decides every step, through `Input`. In a `match` on an input byte, the width of
+//! each range is the weight of that choice. To *seal* a datagram is to append its authentication
+//! tag.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -40,7 +44,8 @@ const KEY: Key = Key([7; 32]);
 const STRATEGIES: [&str; 9] =
     ["flood", "flood", "flood", "tree", "mesh", "push", "mongering", "push-pull", erratic::NAME];
 
-/// Checks that a datagram is either rejected or survives an encoding round trip.
+/// Checks that a datagram is either rejected or survives an encoding round trip. `data` is tried as
+/// a whole datagram, as the body of a correctly sealed one, and as an extension frame.
 pub fn datagram(data: &[u8]) {
     let _ = inspect::parse(data);
     let (sealed, mut encoded) = (sealed(data), Vec::new());
@@ -48,37 +53,38 @@ pub fn datagram(data: &[u8]) {
         assert_eq!(Discovery::open(&discovery.seal(&KEY), [&KEY]), Ok(discovery));
     }
     if let [kind, body @ ..] = data {
+        // `Extension` and `TransferFrame` use kinds below 18.
         check_extension(NodeId(ME), u32::from(kind % 18), body);
     }
-    let Some((read, frames)) = inspect::parse(&sealed) else { return };
-    header::write(&read, &mut encoded);
+    let Some((parsed_header, frames)) = inspect::parse(&sealed) else { return };
+    header::write(&parsed_header, &mut encoded);
     for frame in &frames {
         if let Frame::Extension { kind, body } = frame {
-            check_extension(read.sender(), *kind, body);
+            check_extension(parsed_header.sender(), *kind, body);
         }
         codec::encode_into(frame, &mut encoded);
     }
     header::seal(&mut encoded, 0, &KEY.0);
     assert!(encoded.len() <= sealed.len(), "re-encoding never grows");
     let reread = inspect::parse(&encoded).expect("an encoded datagram parses");
-    assert_eq!(reread, (read, frames));
+    assert_eq!(reread, (parsed_header, frames));
 }
 
 /// Checks that an extension is either skipped or survives an encoding round trip.
 fn check_extension(sender: NodeId, kind: u32, body: &[u8]) {
-    if let Some(read) = Extension::decode(kind, body) {
-        let (kind, encoded) = read.encode();
-        assert_eq!(Extension::decode(kind, &encoded), Some(read));
+    if let Some(decoded) = Extension::decode(kind, body) {
+        let (kind, encoded) = decoded.encode();
+        assert_eq!(Extension::decode(kind, &encoded), Some(decoded));
     }
-    if let Some(read) = TableFrame::decode(kind, body) {
-        let (kind, encoded) = read.encode();
-        assert_eq!(TableFrame::decode(kind, &encoded), Some(read));
+    if let Some(decoded) = TableFrame::decode(kind, body) {
+        let (kind, encoded) = decoded.encode();
+        assert_eq!(TableFrame::decode(kind, &encoded), Some(decoded));
     }
-    if let Some(read) = TransferFrame::decode(sender, kind, body) {
+    if let Some(decoded) = TransferFrame::decode(sender, kind, body) {
         let mut encoded = Vec::new();
-        assert_eq!(read.encode_into(&mut encoded), kind);
+        assert_eq!(decoded.encode_into(&mut encoded), kind);
         assert!(encoded.len() <= body.len(), "re-encoding never grows");
-        assert_eq!(TransferFrame::decode(sender, kind, &encoded), Some(read));
+        assert_eq!(TransferFrame::decode(sender, kind, &encoded), Some(decoded));
     }
 }
 
@@ -119,6 +125,7 @@ pub fn extensions_decoded(bytes: &[u8]) -> Vec<bool> {
 #[must_use]
 pub fn some_datagram(data: &[u8]) -> Vec<u8> {
     let input = &mut Input(data);
+    // One datagram in ten is a discovery datagram.
     if input.below(10) == 9 {
         return input.discovery(&[]).seal(&KEY);
     }
@@ -144,6 +151,7 @@ pub fn some_datagram(data: &[u8]) -> Vec<u8> {
     };
     let mut bytes = Vec::new();
     header::write(&header, &mut bytes);
+    // Only hellos and welcomes name a receiver, and they carry no frames.
     if header.receiver().is_none() {
         put_frames(input, node, &mut bytes);
     }
@@ -158,6 +166,7 @@ pub fn node(data: &[u8]) -> u64 {
     run(data).0
 }
 
+/// Runs the [`node`] target. Returns the number of steps, and the harness in its final state.
 fn run(data: &[u8]) -> (u64, Harness) {
     let mut input = Input(data);
     let mut harness = Harness::new(&mut input);
@@ -173,31 +182,35 @@ fn run(data: &[u8]) -> (u64, Harness) {
 /// A node with small limits, and a record of its behaviour.
 struct Harness {
     node: Node,
+    /// The fault rules that apply to the node's outgoing datagrams.
     faults: Faults,
     now: Now,
     out: Outputs,
+    /// The messages that the node has accepted or delivered.
     delivered: BTreeSet<MessageId>,
     /// The simulated peers, by number and incarnation.
     peers: BTreeMap<(u32, Incarnation), SessionPeer>,
     /// Recent datagrams, kept for replay.
     recorded: Vec<Vec<u8>>,
-    /// The nonces of the node's latest seed polls.
+    /// The nonces of the node's latest seed polls: the discovery requests that it sent to its
+    /// seeds.
     polls: Vec<[u8; 16]>,
     /// The node's unfinished surveys by id, each with the time by which it must end.
     surveys: BTreeMap<u64, Monotonic>,
     transfers: TransferPeers,
     /// The number of bytes that the node received since the last check.
-    fed: usize,
+    received_bytes: usize,
 }
 
 impl Harness {
     fn new(input: &mut Input<'_>) -> Self {
         let mut config = Config::new(NodeId(ME), crate::testing::start(1), KEY, input.number());
-        let known = |nodes: std::ops::Range<u8>| {
+        let peers_in = |nodes: std::ops::Range<u8>| {
             nodes.map(|n| PeerAddr { node: NodeId(n.into()), addr: addr(n) }).collect()
         };
-        config.neighbours = known(if input.below(4) == 3 { 0..0 } else { 2..5 });
-        config.sample = known(5..9);
+        // One node in four starts without neighbours.
+        config.neighbours = peers_in(if input.below(4) == 3 { 0..0 } else { 2..5 });
+        config.sample = peers_in(5..9);
         let limits = config.limits_mut();
         // Pairs of the longest payload and the retention limit, in bytes.
         // The last pair admits messages that are too long for a peer without chunks.
@@ -242,7 +255,7 @@ impl Harness {
             polls,
             surveys,
             transfers,
-            fed: 0,
+            received_bytes: 0,
         }
     }
 
@@ -264,6 +277,7 @@ impl Harness {
                 self.receive(addr(input.below(NODES)), &bytes);
             }
             190..200 => self.replay(input),
+            // Arbitrary bytes with a valid tag.
             200..220 => {
                 let length = usize::from(input.byte());
                 let bytes = sealed(input.bytes(length));
@@ -273,6 +287,7 @@ impl Harness {
                     self.receive(addr(input.below(NODES)), &bytes);
                 }
             }
+            // Arbitrary bytes without a valid tag.
             220..230 => {
                 let length = usize::from(input.byte());
                 self.receive(addr(input.below(NODES)), input.bytes(length));
@@ -282,9 +297,10 @@ impl Harness {
     }
 
     fn receive(&mut self, from: SocketAddr, bytes: &[u8]) {
-        self.fed += bytes.len();
+        self.received_bytes += bytes.len();
         self.transfers.on_input(bytes);
-        // Exercise both entry points. The length decides, so that no input byte is used.
+        // Exercise both entry points. The length chooses between them, so that the choice consumes
+        // no fuzzer input.
         if bytes.len().is_multiple_of(2) {
             self.node.receive(self.now, from, bytes);
         } else {
@@ -292,7 +308,8 @@ impl Harness {
         }
     }
 
-    /// Advances time. The wall clock may jump to any value.
+    /// Advances time, usually runs the node's timers, and checks that no deadline stays in the
+    /// past. The wall clock may jump to any value.
     fn wait(&mut self, input: &mut Input<'_>) {
         let time = match input.byte() {
             255 => Duration::from_nanos(input.number()),
@@ -307,6 +324,7 @@ impl Harness {
         }
         self.now.wall = Wall(self.now.wall.0.wrapping_add(input.skewed_u64()));
         let is_due = self.node.deadline().is_some_and(|at| at <= self.now.monotonic);
+        // If no timer is due, tick only half of the time.
         if input.flag() && !is_due {
             return;
         }
@@ -315,9 +333,9 @@ impl Harness {
             self.node.tick(self.now);
             self.node.flush(&mut self.out);
         }
-        // Near the clock's maximum, deadlines saturate and stay expired.
-        let end = self.now.monotonic + Duration::from_secs(3_600);
-        if end < Monotonic(u64::MAX) {
+        // Skip the checks near the clock's maximum, where deadlines saturate and so stay expired.
+        let in_an_hour = self.now.monotonic + Duration::from_secs(3_600);
+        if in_an_hour < Monotonic(u64::MAX) {
             let deadline = self.node.deadline();
             assert!(
                 deadline.is_none_or(|at| at > self.now.monotonic),
@@ -344,6 +362,7 @@ impl Harness {
         }
     }
 
+    /// Removes the finished surveys from the node, and checks their results.
     fn take_surveys(&mut self) {
         while let Some((id, survey)) = self.node.next_survey() {
             assert!(self.surveys.remove(&id.0).is_some(), "a survey ended twice");
@@ -355,7 +374,8 @@ impl Harness {
         }
     }
 
-    /// Sends plausible frames in a session of their sender.
+    /// Sends frames from a random peer, in its session with the node. `put` is given the peer's
+    /// number, and appends the encoded frames to the buffer.
     fn send_frames(
         &mut self,
         input: &mut Input<'_>,
@@ -364,8 +384,8 @@ impl Harness {
         let sender = input.sender();
         let mut frames = Vec::new();
         put(input, sender.0, &mut frames);
-        // Perform a handshake if a trial frame (9 is `Unlink`) cannot be sealed for lack of a
-        // session, and occasionally anyway.
+        // Perform a handshake if the sender has no session, and occasionally even if it has one.
+        // Sealing a trial frame shows whether there is a session; `[9]` is an encoded `Unlink`.
         if input.byte() < 8 || self.seal_in_session(sender, &[9]).is_none() {
             self.handshake(sender);
         }
@@ -414,6 +434,7 @@ impl Harness {
         }
     }
 
+    /// Keeps a datagram for replay, and drops the oldest if there are more than 16.
     fn record(&mut self, bytes: Vec<u8>) {
         self.recorded.push(bytes);
         if self.recorded.len() > 16 {
@@ -439,12 +460,12 @@ impl Harness {
         let (node, incarnation) = sender;
         let now = self.now.monotonic;
         let from = addr(u8::try_from(node).unwrap_or(0));
-        let other = self.peers.entry(sender).or_insert_with(|| {
+        let peer = self.peers.entry(sender).or_insert_with(|| {
             let nonce = (u128::from(node) << 64 | u128::from(incarnation)).to_le_bytes();
             let start = Start { incarnation, nonce };
             SessionPeer::new(&Config::new(NodeId(node), start, KEY, 1), from, now)
         });
-        let hello = other.hello(now, PeerAddr { node: NodeId(ME), addr: addr(1) });
+        let hello = peer.hello(now, PeerAddr { node: NodeId(ME), addr: addr(1) });
         self.receive(from, &hello);
         self.recorded.push(hello);
         self.flush();
@@ -458,8 +479,8 @@ impl Harness {
             self.out.datagrams().skip(before).map(|(to, bytes)| (to, bytes.to_vec())).collect();
         let mut answers = Vec::new();
         for (to, bytes) in sent {
-            for other in self.peers.values_mut().filter(|other| other.addr == to) {
-                let replies = other.receive(self.now.monotonic, addr(1), &bytes);
+            for peer in self.peers.values_mut().filter(|peer| peer.addr == to) {
+                let replies = peer.receive(self.now.monotonic, addr(1), &bytes);
                 answers.extend(replies.into_iter().map(|bytes| (to, bytes)));
             }
         }
@@ -476,6 +497,7 @@ impl Harness {
                 let text = "x".repeat(input.skewed_u64().min(3_000) as usize);
                 let _ = self.node.send_anyway(self.now, text.as_bytes(), input.below(18));
             }
+            // A long message, which is sometimes too long for a peer without chunks.
             60..95 => {
                 let length = match input.byte() {
                     240.. => WHOLE_BYTES_MAX + 1 + 50 * usize::from(input.byte()),
@@ -518,7 +540,8 @@ impl Harness {
             235..250 => {
                 let timeout = input.duration();
                 if let Ok(id) = self.node.survey(self.now, input.query(), timeout) {
-                    // Ten timeouts, plus at most one more until the node's next check.
+                    // A survey ends after ten timeouts. Allow one more, because the node may notice
+                    // that only at its next check.
                     let longest = timeout.max(Duration::from_millis(100)).saturating_mul(11);
                     self.surveys.insert(id.0, self.now.monotonic + longest);
                 }
@@ -548,8 +571,12 @@ impl Harness {
         // The bound allows for some frames to every neighbour, the repair budget, deferred
         // datagrams, and a small multiple of the input.
         assert!(datagrams < 1_000, "{datagrams} datagrams at once");
-        assert!(bytes < (256 << 10) + 64 * self.fed, "{bytes} bytes for {} received", self.fed);
-        self.fed = 0;
+        assert!(
+            bytes < (256 << 10) + 64 * self.received_bytes,
+            "{bytes} bytes for {} received",
+            self.received_bytes
+        );
+        self.received_bytes = 0;
         // Apply faults only after checking the bound, because a delay rule releases the output of
         // many flushes at once.
         let counts = self.faults.treat(self.now.monotonic, &mut self.out);
@@ -577,7 +604,8 @@ impl Node {
     fn assert_bounded(&self) {
         let (limits, status) = (&self.fx.config.limits, self.status());
         assert!(status.messages <= limits.messages_max as u64);
-        // The newest message is kept, however long.
+        // The newest message is kept however long it is, so allow for one more payload and 4 KiB of
+        // overhead.
         let max_bytes = limits.retained_bytes_max + limits.text_bytes_max + (4 << 10);
         assert!(status.retained_bytes <= max_bytes as u64, "{} bytes", status.retained_bytes);
         assert!(status.sample.len() <= limits.sample_max, "the sample exceeds its limit");

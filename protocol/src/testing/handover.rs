@@ -1,5 +1,9 @@
 //! Tests of replica counts and of the *handover*, in which a stopping node makes sure that its
 //! messages survive it. Its peers refuse messages, stop too, or run release 0.1.1 (dc9e2ea).
+//!
+//! A *replica* is another node that is known to store a message. A *receipt* is a frame in which a
+//! peer says that it keeps or has refused a message, or that it is stopping too. Release 0.1.1 has
+//! no receipts. A node *holds* senders when it pauses them for a neighbour that lags behind.
 
 use std::time::Duration;
 
@@ -38,6 +42,7 @@ fn outcome(network: &mut TestNetwork, node: u32) -> Outcome {
     Outcome { is_complete: node.is_handed_over(now), at_risk: node.unshared().collect() }
 }
 
+/// Makes `node` announce that it leaves, and then stops it.
 fn leave(network: &mut TestNetwork, node: u32) {
     let now = network.now();
     network.node(node).leave(now);
@@ -54,7 +59,7 @@ fn replicas(network: &mut TestNetwork, id: MessageId) -> usize {
     network.node(origin).replicas(now, id, 2)
 }
 
-/// Nodes 1 and 2, of which the second refuses messages above 100 bytes.
+/// Two linked nodes, of which node 2 refuses messages above 100 bytes.
 fn with_small_neighbour() -> TestNetwork {
     let mut network = TestNetwork::with(2, &[(1, 2)], |config| {
         if config.node == NodeId(2) {
@@ -86,14 +91,16 @@ fn treat_as_old_peer(network: &mut TestNetwork, node: u32, peer: u32) {
 fn answered_probes_do_not_back_off() {
     let mut network = TestNetwork::with_links(2, &[(1, 2)]);
     network.run(SECOND);
-    // This many ranges take eight probes, which would last about a second with backoff.
+    // Each incarnation takes an id range. Asking about 8,192 ranges takes eight probes, which would
+    // last about a second if each one increased the backoff.
     for incarnation in 1..=8_192 {
         for node in [1, 2] {
             network.preload(node, IdRange::one(MessageId::new(9, incarnation, 1)));
         }
     }
-    // Undo the effect of matching summaries, so that every message needs a probe. Summaries never
-    // match if one node has missed an evicted message.
+    // Matching anti-entropy summaries show node 1 that its peer has all earlier messages. Erase
+    // that knowledge, so that every message needs a probe. This happens in practice, because
+    // summaries never match if one node has missed an evicted message.
     let links = network.node(1).broadcast.links.iter_mut();
     links.for_each(|record| record.known_before = Monotonic(0));
     hand_over(&mut network, 1);
@@ -102,6 +109,8 @@ fn answered_probes_do_not_back_off() {
     assert_eq!(outcome(&mut network, 1), COMPLETE);
 }
 
+/// Node 2 refuses a message for its length. Node 1 must stop probing for it, but must not count
+/// node 2 as a replica, and its handover must report the message as at risk.
 #[test]
 fn refused_message_has_no_holder() {
     for bytes in [500, 100_000] {
@@ -143,6 +152,8 @@ fn fetched_message_counts_as_shared() {
     assert_eq!(outcome(&mut network, 1), COMPLETE);
 }
 
+/// The origin crashes, so node 2 has the only copy. Its handover must wait for node 3, although the
+/// message is not its own.
 #[test]
 fn serves_messages_of_others() {
     let (mut network, id) = with_slow_node();
@@ -155,6 +166,8 @@ fn serves_messages_of_others() {
     assert_eq!((outcome(&mut network, 2), network.stored_count(3)), (COMPLETE, 1));
 }
 
+/// Nodes 1 and 2 have a message that node 3 lacks. It is safe while node 2 keeps running, and at
+/// risk on both nodes once node 2 is stopping too.
 #[test]
 fn stopping_neighbour_does_not_take_over_messages() {
     let (mut network, id) = with_slow_node();
@@ -168,6 +181,8 @@ fn stopping_neighbour_does_not_take_over_messages() {
     }
 }
 
+/// Node 3 is partitioned and declared dead. Node 1 may leave, because node 2 has both messages.
+/// Node 2 is then the last holder of the later message, and must report only that one as at risk.
 #[test]
 fn last_holder_reports_messages_that_dead_peer_lacks() {
     let mut network = TestNetwork::ring(3);
@@ -188,6 +203,8 @@ fn last_holder_reports_messages_that_dead_peer_lacks() {
     }
 }
 
+/// Node 2 dropped its copy for node 3 while node 3 was unreachable, and awaits no acknowledgement
+/// for it. The handover must still notice that node 3 lacks the message.
 #[test]
 fn dropped_copy_is_handed_over() {
     let mut network = TestNetwork::with_links(3, &[(1, 2), (2, 3)]);
@@ -213,6 +230,7 @@ fn dropped_copy_is_handed_over() {
     assert_eq!((outcome(&mut network, 2), network.stored_count(3)), (COMPLETE, 1));
 }
 
+/// Node 2's handover must complete although new messages keep arriving.
 #[test]
 fn stream_does_not_prolong_handover() {
     let mut network = TestNetwork::with_links(3, &[(1, 2), (2, 3)]);
@@ -254,7 +272,8 @@ fn message_acked_by_old_peer_is_not_at_risk() {
     assert_eq!(outcome(&mut network, 1), incomplete(&[]));
 }
 
-/// A line of four nodes that retain 2 MB. Node 4 gets no payloads, and lags by `messages` of `bytes`.
+/// A line of four nodes that retain 2 MB. Node 3 sends `messages` messages of `bytes` bytes each,
+/// none of which reaches node 4. `change` is applied to the network before that.
 fn with_lag(messages: usize, bytes: usize, change: impl Fn(&mut TestNetwork)) -> TestNetwork {
     let mut network = TestNetwork::with(4, &[(1, 2), (2, 3), (3, 4)], |config| {
         config.limits_mut().retained_bytes_max = 2_000_000;
@@ -312,6 +331,8 @@ fn lag_of_short_messages_or_full_store_holds_all_messages() {
     }
 }
 
+/// An old peer does not know the request to hold only large messages, so node 2 asks it to hold
+/// all.
 #[test]
 fn lag_of_large_messages_holds_all_messages_of_old_peer() {
     let mut network = with_lag(6, 100_000, |network| treat_as_old_peer(network, 2, 1));

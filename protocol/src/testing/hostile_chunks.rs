@@ -3,6 +3,10 @@
 //!
 //! Node 1 is that member and node 2 its target. Honest messages start at node 3 and must reach the
 //! target, and node 4 behind it.
+//!
+//! A large message spreads as a *manifest*, which is the length and hash of its payload, in either
+//! a *copy* or an *announcement*. The receiver then fetches the payload in chunks. Only a copy has
+//! the other fields of the message, so an announcement alone can never lead to a delivery.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -27,8 +31,10 @@ const TARGET: u32 = 2;
 const HONEST: u32 = 3;
 const BEHIND: u32 = 4;
 
+/// The length of an honest message.
 const HONEST_BYTES: usize = 100_000;
-/// A transfer is abandoned after 30 s without progress. A relayed transfer may take another 30 s.
+/// A transfer is abandoned after 30 s without progress. A node that fetches it from the target may
+/// take another 30 s.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(65);
 
 /// The four nodes, with methods that send frames as the hostile member.
@@ -179,8 +185,8 @@ impl Attack {
     }
 }
 
-/// The id of a message from a node that does not exist. The gaps keep the ids from merging into one
-/// range.
+/// The id of a message from a node that does not exist. Sequence numbers are even, so that the ids
+/// do not merge into one range.
 fn forged_id(number: u64) -> MessageId {
     MessageId::new(9, 1, 2 * number)
 }
@@ -200,6 +206,8 @@ fn incomplete_messages_are_bounded_and_expire() {
     }
 }
 
+/// The hostile member fills the target's reassembly memory, and announces an honest message before
+/// its origin does, but sends no chunks.
 #[test]
 fn silent_announcer_does_not_delay_message() {
     let mut attack = Attack::new();
@@ -227,6 +235,7 @@ fn oversized_messages_reserve_nothing() {
         }
     }
     let counters = attack.status(TARGET).counters;
+    // All chunks are dropped: 250 for each of the four lengths.
     assert_eq!(counters.chunk_bytes_dropped, 1_000 * CHUNK_BYTES as u64);
     attack.assert_a_new_message_arrives();
 }
@@ -260,6 +269,8 @@ fn contradictory_chunks_deliver_nothing() {
     attack.assert_recovers();
 }
 
+/// Chunk 0 arrives with the right bytes, and then again as zeros, in one frame with the other two
+/// chunks. The payload matches its hash only if the first version is kept.
 #[test]
 fn first_version_of_chunk_wins() {
     let mut attack = Attack::new();
@@ -271,6 +282,8 @@ fn first_version_of_chunk_wins() {
     attack.assert_arrives(id, Duration::from_secs(1));
 }
 
+/// The hostile member announces a forged payload under the next honest id, and supplies all of it.
+/// The chunks are accepted, but the honest message must be the one that is delivered.
 #[test]
 fn announced_payload_is_not_delivered() {
     let mut attack = Attack::new();
@@ -297,6 +310,8 @@ fn unsolicited_chunks_are_ignored() {
     assert_eq!(attack.status(TARGET).counters.hash_mismatches, 0);
 }
 
+/// The hostile member sends a correct manifest first, and then wrong chunks. After the hash
+/// mismatch, the target must fetch from the honest node.
 #[test]
 fn corrupt_source_is_replaced() {
     let mut attack = Attack::new();
@@ -311,6 +326,8 @@ fn corrupt_source_is_replaced() {
     attack.assert_recovers();
 }
 
+/// A false manifest for the next honest id blocks that message only until the transfer is
+/// abandoned.
 #[test]
 fn forged_copy_only_delays_message() {
     let mut attack = Attack::new();
@@ -335,7 +352,7 @@ fn hostile_fetches_spare_other_peers() {
     let sent_before = attack.status(TARGET).counters.chunk_bytes_sent;
     for &id in ids.iter().cycle().take(1_500) {
         attack.send(&TransferFrame::Fetch { id, chunks: everything.clone() });
-        // These packets were never sent, so the window stays closed.
+        // Acknowledge packets that were never sent. That must not open the congestion window.
         let largest = attack.rng.random_range(1 << 20..=u64::MAX);
         attack.send(&TransferFrame::Ack(PacketAck { largest, missing: 0 }));
     }

@@ -1,4 +1,7 @@
 //! Tests of node identity: incarnations out of order, duplicate node numbers, and mismatched keys.
+//!
+//! An *incarnation* numbers one start of a node, and comes from the wall clock. Peers refuse an
+//! incarnation that is lower than one they have seen, so the node has to *raise* its own.
 
 use std::time::Duration;
 
@@ -9,8 +12,8 @@ use crate::*;
 const SECOND: Duration = Duration::from_secs(1);
 const MS: Duration = Duration::from_millis(1);
 
-/// A ring of three whose node 3 ran with a clock that was ahead, which gave it a high incarnation,
-/// and was then killed.
+/// A ring of three in which node 3 has been killed. Its clock was ahead in its last run, so its
+/// neighbours remember a very high incarnation.
 fn after_fast_clock() -> TestNetwork {
     let mut network = TestNetwork::ring(3);
     network.run(SECOND * 5);
@@ -38,8 +41,8 @@ fn raised(network: &TestNetwork) -> Vec<Event> {
     events.map(|(_, event)| event.clone()).collect()
 }
 
-/// Regression: the node was excluded for as long as its neighbours ran, while it kept accepting
-/// messages.
+/// Node 3 restarts with a correct clock, and so with a lower incarnation. Regression: it was
+/// excluded for as long as its neighbours ran, while it kept accepting messages.
 #[test]
 fn lower_incarnation_is_raised_at_once() {
     let mut network = after_fast_clock();
@@ -114,7 +117,7 @@ fn with_a_second_node_3(incarnation: u64) -> TestNetwork {
 /// Regression: two nodes with the same number silently displaced each other.
 #[test]
 fn duplicate_number_affects_only_newcomer() {
-    // The later start may have the lower incarnation, or the same.
+    // The running node 3 has incarnation 1. The newcomer's is the same, or higher.
     for incarnation in [0, 1, 1 << 40] {
         let mut network = with_a_second_node_3(incarnation.max(1));
         network.run(MS * 5);
@@ -132,6 +135,7 @@ fn duplicate_number_affects_only_newcomer() {
             let peers = network.node(node).peers();
             assert!(peers.iter().all(|peer| peer.addr == addr(peer.node.0).addr), "{peers:?}");
         }
+        // The original nodes report nothing but messages, which are the events that have a payload.
         let others: Vec<_> = network
             .events
             .iter()
@@ -141,7 +145,9 @@ fn duplicate_number_affects_only_newcomer() {
     }
 }
 
-/// Regression: the earlier node exited, because it was the one that was refused.
+/// A second node 3, which the test network calls node 4, links to node 2 before the original does.
+/// It must still be the one that is told that its number is taken. Regression: the original exited,
+/// because it was the one that node 2 refused.
 #[test]
 fn later_duplicate_loses_even_if_linked() {
     for incarnation in [1, 1 << 40] {
@@ -229,10 +235,12 @@ fn reflected_number_check_is_ignored() {
     network.kill(3);
     network.recorded = Some(Vec::new());
     network.run(MS * 3);
-    let asked = network.recorded.take().unwrap();
-    let asked: Vec<_> = asked.into_iter().filter(|(from, to, _)| (*from, *to) == (4, 3)).collect();
-    assert!(!asked.is_empty(), "its neighbours still regard the killed node as alive");
-    for (.., bytes) in asked {
+    let checks = network.recorded.take().unwrap();
+    let checks: Vec<_> =
+        checks.into_iter().filter(|(from, to, _)| (*from, *to) == (4, 3)).collect();
+    assert!(!checks.is_empty(), "its neighbours still regard the killed node as alive");
+    for (.., bytes) in checks {
+        // No node has the address of number 66.
         for from in [3, 4, 66] {
             network.inject(4, from, &bytes);
         }

@@ -1,4 +1,8 @@
 //! Fuzzer input: decisions read from bytes, and plausible frames built from them.
+//!
+//! Each method consumes bytes, so the same input always gives the same values. In a `match` on an
+//! input byte, the width of each range is the weight of that choice. Values are mostly small or
+//! valid, so that frames get past validation, and occasionally extreme.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -48,6 +52,7 @@ impl<'a> Input<'a> {
         taken
     }
 
+    /// A uniformly distributed number.
     pub(super) fn number(&mut self) -> u64 {
         let mut bytes = [0; 8];
         let taken = self.bytes(8);
@@ -68,11 +73,17 @@ impl<'a> Input<'a> {
         u32::try_from(self.skewed_u64() & u64::from(u32::MAX)).unwrap_or(0)
     }
 
-    /// Up to `max` items, each made by `one`.
-    pub(super) fn several<T>(&mut self, max: u8, mut one: impl FnMut(&mut Self) -> T) -> Vec<T> {
-        (0..self.below(max + 1)).map(|_| one(self)).collect()
+    /// Up to `max` items, each made by `make_item`.
+    pub(super) fn several<T>(
+        &mut self,
+        max: u8,
+        mut make_item: impl FnMut(&mut Self) -> T,
+    ) -> Vec<T> {
+        (0..self.below(max + 1)).map(|_| make_item(self)).collect()
     }
 
+    /// Usually a node in `1..=NODES`. Its address is chosen separately, so it may be another
+    /// node's.
     pub(super) fn peer(&mut self) -> PeerAddr {
         let node = match self.byte() {
             250.. => self.skewed_u32(),
@@ -83,7 +94,7 @@ impl<'a> Input<'a> {
 
     /// A node number in `1..=NODES`, and one of that node's first four incarnations.
     pub(super) fn sender(&mut self) -> (u32, Incarnation) {
-        // Only the byte 255 selects the fourth incarnation.
+        // Dividing a byte by 85 gives 0, 1 or 2 equally often. Only the byte 255 gives 3.
         (1 + u32::from(self.below(NODES)), 1 + Incarnation::from(self.byte() / 85))
     }
 
@@ -94,37 +105,41 @@ impl<'a> Input<'a> {
         Nonce(nonce)
     }
 
+    /// A message id from a small set, so that ids recur. It may be invalid, such as that of node 0.
     pub(super) fn message(&mut self) -> MessageId {
         let node = u32::from(self.below(NODES));
         let sequence = self.skewed_u64();
         MessageId::new(node, u64::from(self.below(3)), sequence)
     }
 
-    /// A rumor without a payload. Its path, which is written to `nodes`, is usually valid.
+    /// A rumor without a payload. Its path, which is written to `path_bytes`, is usually valid.
     pub(super) fn rumor<'p>(
         &mut self,
         id: MessageId,
         sender: NodeId,
-        nodes: &'p mut Vec<u8>,
+        path_bytes: &'p mut Vec<u8>,
     ) -> Rumor<'p> {
-        let between = match self.byte() {
+        let relay_nodes = match self.byte() {
             // A path whose length is close to the limit for a copy frame.
             254.. => vec![NodeId(7); COPY_PATH_BYTES_MAX - usize::from(self.below(4))],
             _ => self.several(4, |input| NodeId(u32::from(input.below(NODES + 1)))),
         };
         if id.origin.node != sender || self.flag() {
-            path::push(nodes, id.origin.node);
-            between.iter().for_each(|node| path::push(nodes, *node));
+            path::push(path_bytes, id.origin.node);
+            relay_nodes.iter().for_each(|node| path::push(path_bytes, *node));
         }
-        path::push(nodes, sender);
-        let (hops, cut) = path::check(nodes).map_or((0, false), |shape| (shape.nodes, shape.cut));
+        path::push(path_bytes, sender);
+        // A truncated path has more hops than the nodes that it names.
+        let (hops, is_truncated) =
+            path::check(path_bytes).map_or((0, false), |shape| (shape.nodes, shape.cut));
         Rumor {
             id,
             sent_at: Wall(self.skewed_u64()),
+            // This includes invalid values: 0, and one above the maximum of 16.
             relays: self.below(18),
             repaired: self.flag(),
-            hops: hops.saturating_add(if cut { self.skewed_u32() } else { 0 }),
-            path: nodes,
+            hops: hops.saturating_add(if is_truncated { self.skewed_u32() } else { 0 }),
+            path: path_bytes,
             payload: &[],
             annotation: &[],
         }
@@ -173,11 +188,14 @@ impl<'a> Input<'a> {
         AggregationTask {
             aggregate: [Average, Sum, Count, Min, Max][usize::from(self.below(5))],
             mixing: if self.flag() { Mixing::PushPull } else { Mixing::PushSum },
+            // The lowest value, 9, is just below the minimum round length.
             round_ms: self.skewed_u32().saturating_add(9),
             rounds: self.skewed_u32(),
         }
     }
 
+    /// An aggregation frame. Its mass is large enough for sums to overflow, and sometimes not
+    /// finite.
     fn share(&mut self) -> Share {
         let id = AggregationId { starter: self.message().origin, number: self.below(3).into() };
         let steps = [Step::Start, Step::Half, Step::Answer];
@@ -191,6 +209,7 @@ impl<'a> Input<'a> {
         }
     }
 
+    /// A fault rule, whose probabilities and node ranges may be invalid.
     pub(super) fn rule(&mut self) -> FaultRule {
         FaultRule {
             from: self.several(2, |input| (input.skewed_u32(), input.skewed_u32())),
@@ -228,6 +247,7 @@ fn ranges(input: &mut Input<'_>) -> Vec<IdRange> {
 /// Appends one frame of any kind.
 fn put_frame(input: &mut Input<'_>, sender: u32, to: &mut Vec<u8>) {
     let frame = match input.below(32) {
+        // Up to 22, each number is the encoded kind of its frame.
         1 => Frame::Have(ranges(input)),
         2 => Frame::Got(ranges(input)),
         3 => Frame::Want(ranges(input)),

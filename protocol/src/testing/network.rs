@@ -6,6 +6,9 @@
 //!
 //! Callbacks and logs give the sender first, but `feed`, `sealed` and `inject` take the receiver
 //! first.
+//!
+//! To *seal* frames is to wrap them in an authenticated datagram of a session. The initial nodes
+//! share a *launch id*, which gives neighbours a session without a handshake.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -107,7 +110,7 @@ impl TestNetwork {
                 .map(|&(a, b)| addr(if a == number { b } else { a }))
                 .collect();
             change(&mut config);
-            Some(Node::new(&config, at(now)))
+            Some(Node::new(&config, on_both_clocks(now)))
         };
         Self {
             nodes: (1..=nodes).map(node).collect(),
@@ -139,6 +142,7 @@ impl TestNetwork {
         self
     }
 
+    /// Applies the network's encryption mode to a node, with entropy derived from its number.
     fn secure(&mut self, node: u32) {
         if self.encryption != Encryption::Off {
             let security = Security { encryption: self.encryption, ..Security::default() };
@@ -151,10 +155,10 @@ impl TestNetwork {
     }
 
     pub(crate) fn now(&self) -> Now {
-        at(self.now)
+        on_both_clocks(self.now)
     }
 
-    /// Sends a message from a node, ignoring flow control.
+    /// Sends a message from a node, ignoring flow control. Each link carries it once.
     pub(crate) fn send(&mut self, node: u32, text: &str) -> MessageId {
         let now = self.now();
         self.node(node).send_anyway(now, text.as_bytes(), 1).unwrap()
@@ -231,6 +235,7 @@ impl TestNetwork {
         self.node(to).receive(now, addr(from).addr, bytes);
     }
 
+    /// The sessions and configuration of a node, which may have been killed.
     fn effects(&mut self, node: u32) -> &mut Effects {
         let running = self.nodes[node as usize - 1].as_mut();
         &mut running.or(self.killed.get_mut(&node)).unwrap().fx
@@ -241,7 +246,7 @@ impl TestNetwork {
         let end = self.now + time;
         loop {
             self.flush_all();
-            let arrival = self.in_flight.front().map(|(at, ..)| *at);
+            let arrival = self.in_flight.front().map(|(arrives_at, ..)| *arrives_at);
             let tick = self.nodes.iter().flatten().filter_map(Node::deadline).min();
             let Some(next) = arrival.into_iter().chain(tick).min().filter(|next| *next <= end)
             else {
@@ -250,9 +255,9 @@ impl TestNetwork {
             assert!(next >= self.now || tick == Some(next), "time went backwards");
             self.now = self.now.max(next);
             let now = self.now();
-            while let Some((at, from, to, bytes)) = self.in_flight.pop_front() {
-                if at > self.now {
-                    self.in_flight.push_front((at, from, to, bytes));
+            while let Some((arrives_at, from, to, bytes)) = self.in_flight.pop_front() {
+                if arrives_at > self.now {
+                    self.in_flight.push_front((arrives_at, from, to, bytes));
                     break;
                 }
                 if let Some(node) = &mut self.nodes[to as usize - 1] {
@@ -294,10 +299,11 @@ impl TestNetwork {
                     continue;
                 }
                 let path = self.narrow_paths.get_mut(&(number, to));
-                let passed = path.map_or(Some(self.now), |path| path.carry(self.now, bytes.len()));
-                if let Some(at) = passed.map(|passed| passed + self.latency) {
-                    let index = self.in_flight.partition_point(|(before, ..)| *before <= at);
-                    self.in_flight.insert(index, (at, number, to, bytes.to_vec()));
+                let leaves_path_at =
+                    path.map_or(Some(self.now), |path| path.carry(self.now, bytes.len()));
+                if let Some(arrives_at) = leaves_path_at.map(|time| time + self.latency) {
+                    let index = self.in_flight.partition_point(|(other, ..)| *other <= arrives_at);
+                    self.in_flight.insert(index, (arrives_at, number, to, bytes.to_vec()));
                 }
             }
             out.clear();
@@ -348,8 +354,8 @@ impl TestNetwork {
     }
 }
 
-/// Turns a copy that is annotated with an age into a rumor, so that a filter for rumors still matches
-/// a message as it gets older.
+/// Turns a copy that is annotated with an age into a rumor. A message gets that annotation as it
+/// grows older, and then travels in an extension frame, which a filter for rumors would miss.
 fn without_age(sender: u32, frame: Frame<'_>) -> Frame<'_> {
     let Frame::Extension { kind, body } = frame else { return frame };
     match TransferFrame::decode(NodeId(sender), kind, body) {
@@ -358,8 +364,8 @@ fn without_age(sender: u32, frame: Frame<'_>) -> Frame<'_> {
     }
 }
 
-/// The same instant on both clocks.
-fn at(now: Monotonic) -> Now {
+/// Returns a `Now` whose wall clock equals its monotonic clock.
+fn on_both_clocks(now: Monotonic) -> Now {
     Now { monotonic: now, wall: Wall(now.0) }
 }
 

@@ -1,5 +1,8 @@
 //! Tests of large and annotated messages with an *old* peer: one that has no extensions, like
 //! release 577b404.
+//!
+//! Such a peer cannot receive chunks or annotations. It therefore gets no message above 60,000
+//! bytes and no message with a topic.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -73,6 +76,7 @@ fn oversized_message_is_reported_once() {
     assert_eq!(network.node(1).next_notice(), None);
     assert_eq!(network.node(1).in_flight(), 0);
 
+    // The old node must not keep requesting the messages that it cannot get.
     let FrameCounts { extensions, requests } = counts.get();
     network.send(3, "cherry");
     network.run(SECOND * 60);
@@ -80,6 +84,7 @@ fn oversized_message_is_reported_once() {
     assert_eq!(counts.get(), FrameCounts { extensions: 0, requests });
 }
 
+/// Returns all messages of a node. Panics if it has a gap.
 fn messages(network: &mut TestNetwork, node: u32) -> Vec<Message> {
     let message = |item| match item {
         Item::Message(message) => message,
@@ -88,6 +93,8 @@ fn messages(network: &mut TestNetwork, node: u32) -> Vec<Message> {
     network.read(node, StartAt::Beginning).into_iter().map(message).collect()
 }
 
+/// A message's *lead* is how far its stamp is ahead of its send time, and travels in an annotation.
+/// An old relay drops the annotation, but all nodes must still agree on the stamp.
 #[test]
 fn stamp_lead_survives_old_relay() {
     let line = TestNetwork::with(3, &[(1, 2), (2, 3)], |config| {
@@ -102,9 +109,9 @@ fn stamp_lead_survives_old_relay() {
     network.send(1, "second");
     network.run(SECOND / 10);
 
-    let [sent, old, beyond_old] = [1, 2, 3].map(|node| messages(&mut network, node));
+    let [sent, at_old_relay, beyond_old] = [1, 2, 3].map(|node| messages(&mut network, node));
     let stamps = |all: &[Message]| all.iter().map(|it| it.stamp).collect::<Vec<_>>();
-    assert_eq!([stamps(&old), stamps(&beyond_old)], [stamps(&sent), stamps(&sent)]);
+    assert_eq!([stamps(&at_old_relay), stamps(&beyond_old)], [stamps(&sent), stamps(&sent)]);
     // Node 1's stamp clock has run since "first" arrived, two hops after it was sent.
     let stamp = ahead.wall.0 + advance_in(SECOND / 10 - network.latency * 2);
     assert_eq!((&*beyond_old[1].payload, beyond_old[1].stamp.time), (&b"second"[..], stamp));
@@ -131,12 +138,15 @@ fn withheld_topic_is_reported_once() {
     assert_eq!(network.node(1).next_notice(), None);
     assert_eq!(network.node(1).in_flight(), 0);
 
+    // The old node must not keep requesting the messages that it cannot get.
     let FrameCounts { extensions, requests } = counts.get();
     network.run(SECOND * 60);
     assert_eq!(extensions, 0);
     assert_eq!(counts.get(), FrameCounts { extensions: 0, requests });
 }
 
+/// The old node is node 1's only live peer. A message with a topic must have no replica, and the
+/// handover must report it as `unshared`: not known to be stored anywhere else.
 #[test]
 fn old_peer_cannot_replicate_topics() {
     let (mut network, counts) = with_an_old_node();

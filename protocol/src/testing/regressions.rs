@@ -1,4 +1,8 @@
 //! Regression tests for races, forged frames and limits.
+//!
+//! The tests forge these frames: `Have` announces ids, `Ranges` is a *listing* of the ids that a
+//! node knows, and `Beat` is a heartbeat, which requests a link if it is `asking`. A test pauses a
+//! node by taking it out of `network.nodes`, where node 3 has index 2.
 
 use std::time::Duration;
 
@@ -14,6 +18,8 @@ use crate::*;
 
 const SECOND: Duration = Duration::from_secs(1);
 
+/// Node 3 crashes, restarts and then leaves. Nodes 2 and 4 must close the ring after both
+/// departures.
 #[test]
 fn ring_closes_when_restarted_node_leaves() {
     let mut network = TestNetwork::ring(6);
@@ -71,6 +77,8 @@ fn received_own_id_is_not_reused() {
     assert_eq!([1, 2, 3].map(|node| network.stored_count(node)), [2, 2, 2]);
 }
 
+/// A peer announces 5,000 ids, which are all odd so that each takes a range. The node must remember
+/// no more than `id_ranges_max` of them.
 #[test]
 fn offers_are_bounded() {
     let mut network = TestNetwork::with(2, &[(1, 2)], |c| c.limits_mut().id_ranges_max = 1000);
@@ -112,6 +120,8 @@ fn resumed_node_does_not_undo_rewiring() {
     assert_eq!(network.neighbours(2)[..2], [1, 5][..]);
 }
 
+/// A peer sends thousands of small frames that each invite a reply. The replies must stay below 200
+/// kB, so that the node cannot be used to amplify traffic.
 #[test]
 fn summary_replies_are_bounded() {
     let mut network = TestNetwork::ring(3);
@@ -124,6 +134,7 @@ fn summary_replies_are_bounded() {
             relays: 1,
             repaired: false,
             hops: 2,
+            // A placeholder: the real path is encoded below.
             path: &[251, 0, 0],
             payload: b"x",
             annotation: &[],
@@ -164,6 +175,8 @@ fn summary_replies_are_bounded() {
     );
 }
 
+/// The ring closes around the paused node 3, so its former neighbours are at their limit of two
+/// links when it resumes. The audit checks that limit every millisecond.
 #[test]
 fn resumed_node_respects_neighbour_limit() {
     let mut network =
@@ -198,6 +211,8 @@ fn truncated_path_stays_well_formed() {
     assert!(path::check(&path).is_some());
 }
 
+/// Each link carries 16 copies of every message. The paths of the duplicates are stored with the
+/// message, and the audit checks that they do not take the store above its byte limit.
 #[test]
 fn bytes_limit_holds_after_duplicates() {
     let mut network = TestNetwork::with(
@@ -233,8 +248,8 @@ fn missing_count_saturates() {
 
 #[test]
 fn late_repair_does_not_inflate_rtt() {
-    // Node 1 learns of node 3's messages from node 2, which goes silent. Later node 3 sends them at
-    // once.
+    // Node 3's messages to node 1 are lost. Node 1 hears of them from node 2, and gets them only
+    // when the link recovers, 1.5 s later. That wait must not be taken for the RTT to node 3.
     let mut network = TestNetwork::with_links(3, &[(1, 2), (1, 3)]);
     network.run(SECOND);
     network.filter = Box::new(|from, to, _| !(from == 3 && to == 1));
@@ -251,6 +266,8 @@ fn late_repair_does_not_inflate_rtt() {
     assert!(time < Duration::from_millis(100), "{time:?}");
 }
 
+/// Node 2 leaves 500 times, and each time names two invented nodes as its neighbours. Node 1's peer
+/// table must not grow with them.
 #[test]
 fn repeated_leaves_keep_peers_bounded() {
     let mut network = TestNetwork::with(2, &[(1, 2)], |c| {
@@ -325,6 +342,7 @@ fn mismatched_copy_acknowledges_stored_length() {
     network.node(2).audit_in_flight().unwrap();
 }
 
+/// Stored and refused ids alternate, so a complete listing would have 16,000 ranges.
 #[test]
 fn a_listing_fits_a_datagram() {
     let mut network = TestNetwork::with_links(2, &[(1, 2)]);
@@ -365,6 +383,8 @@ fn relaying_resumes_after_abandoned_catch_up() {
     assert_eq!(network.node(1).status().counters.repairs_sent, 0, "3 need not ask for it");
 }
 
+/// After two minutes of 30 % loss, every node must have exactly two neighbours again, although its
+/// peer sample offers many others.
 #[test]
 fn a_lossy_ring_stays_a_ring() {
     let links: Vec<(u32, u32)> = (1..=32).map(|n| (n, n % 32 + 1)).collect();
@@ -392,7 +412,8 @@ fn a_lossy_ring_stays_a_ring() {
     assert!(wrong_degree.is_empty(), "{dead} dead, {wrong_degree:?}");
 }
 
-/// A *contact* is a known peer that is not a neighbour.
+/// A *contact* is a known peer that is not a neighbour. Its offer of a message that is still
+/// spreading must not make the node link to it.
 #[test]
 fn offer_from_contact_makes_no_link() {
     let mut network = TestNetwork::with_links(9, &[(1, 2), (2, 3), (3, 1)]);
@@ -474,6 +495,8 @@ fn garbage_after_pause_keeps_links_consistent() {
     network.run(SECOND);
     network.filter = Box::new(|_, _, _| false);
     network.run(SECOND * 3);
+    // Both neighbours are suspected by now. The next datagram comes a minute later, so the node
+    // detects its own pause and clears the suspicions.
     let mut now = network.now();
     now.monotonic = now.monotonic + SECOND * 60;
     network.node(1).receive(now, addr(2).addr, b"garbage");
@@ -481,7 +504,8 @@ fn garbage_after_pause_keeps_links_consistent() {
     network.node(1).audit_links().unwrap();
 }
 
-/// Regression: mongering continued for forty rounds, because no partner answered.
+/// Regression: mongering continued for forty rounds. It stops when a partner answers that it knows
+/// the message, and a partner that had evicted the message did not answer.
 #[test]
 fn mongering_stops_if_partner_evicted_message() {
     let mut network = TestNetwork::with(2, &[(1, 2)], |config| {
@@ -498,7 +522,8 @@ fn mongering_stops_if_partner_evicted_message() {
     assert_eq!(network.node(1).counters().rumors_sent, 4, "one useful and one redundant copy each");
 }
 
-/// Regression: each link request reset the heartbeats to the shortest interval.
+/// Nodes 1 and 2 survive alone, and keep requesting links to the dead nodes. Regression: each
+/// request reset the heartbeats between the two to the shortest interval.
 #[test]
 fn retrying_dead_nodes_keeps_link_idle() {
     let ring: Vec<(u32, u32)> = (1..=12).map(|node| (node, node % 12 + 1)).collect();

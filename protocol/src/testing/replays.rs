@@ -1,5 +1,9 @@
 //! Tests that recorded datagrams are useless without the key, and that sessions survive restarts,
 //! address changes and pauses and do not lose a first message. They run with and without encryption.
+//!
+//! A handshake consists of a *hello*, the *welcome* that answers it, and an *opening*, which is the
+//! first datagram with frames. A session accepts each datagram once, and its *replay window*
+//! records the ones that are still missing.
 
 use std::time::Duration;
 
@@ -11,7 +15,7 @@ use crate::*;
 
 const SECOND: Duration = Duration::from_secs(1);
 const MS: Duration = Duration::from_millis(1);
-/// The node number that stands for the eavesdropper's address.
+/// A node number that no node has. Its address is the eavesdropper's.
 const EAVESDROPPER: u32 = 66;
 
 /// A ring of three nodes whose datagrams are recorded.
@@ -36,7 +40,8 @@ fn addr_of(network: &mut TestNetwork, node: u32, peer: u32) -> std::net::SocketA
     network.node(node).peers().iter().find(|seen| seen.node.0 == peer).unwrap().addr
 }
 
-/// Regression: the neighbour permanently sent its datagrams to the eavesdropper.
+/// The eavesdropper delivers a restarted node's first datagram from its own address. Regression:
+/// the neighbour then permanently sent its datagrams to the eavesdropper.
 #[test]
 fn replayed_first_datagram_does_not_divert_traffic() {
     for mode in MODES {
@@ -97,12 +102,16 @@ fn replays_of_lost_datagrams_barely_delay_failure_detection() {
     }
 }
 
+/// An answer to a probe is withheld until its sender has died and is suspected. It is accepted as a
+/// late datagram, but does not show that the sender is still alive.
 #[test]
 fn reordered_answer_clears_no_suspicion() {
     for mode in MODES {
         let mut network = recorded_ring(mode);
-        // All gaps in the replay window expire together, on a two-second cycle that starts with the
-        // first gap. Opening a gap beforehand keeps the answer's gap open for four seconds.
+        // A datagram that is sealed but not delivered leaves a gap in the replay window. All gaps
+        // expire together, on a two-second cycle that starts with the first gap. Opening a gap
+        // beforehand therefore keeps the answer's gap open for four seconds, long enough for this
+        // test.
         let _skipped = network.sealed(2, 3, &[Frame::Have(vec![])]);
         let first = network.sealed(2, 3, &[Frame::Have(vec![])]);
         network.inject(2, 3, &first);
@@ -155,16 +164,18 @@ fn forward(network: &mut TestNetwork) -> usize {
     let to_eavesdropper = |(from, to, bytes): &(u32, u32, Vec<u8>)| {
         (*to == EAVESDROPPER).then(|| (*from, bytes.clone()))
     };
-    let passed: Vec<_> =
+    let forwarded: Vec<_> =
         network.recorded.as_ref().unwrap().iter().filter_map(to_eavesdropper).collect();
     network.recorded.as_mut().unwrap().retain(|(_, to, _)| *to != EAVESDROPPER);
-    for (from, bytes) in &passed {
+    for (from, bytes) in &forwarded {
+        // `3 - from` is the other of nodes 1 and 2.
         network.inject(3 - from, EAVESDROPPER, bytes);
     }
-    passed.len()
+    forwarded.len()
 }
 
-/// Regression: after the eavesdropper had gone, both ends kept sending hellos only to its address.
+/// During an outage, the eavesdropper relays a handshake, which diverts the link to its address.
+/// Regression: after the eavesdropper had gone, both ends kept sending hellos only to that address.
 #[test]
 fn link_recovers_from_relayed_handshake() {
     for mode in MODES {
@@ -277,6 +288,7 @@ fn handshake_adds_one_round_trip() {
     assert_eq!(network.stored_count(2), 1);
 }
 
+/// Neighbours with the same `Config::launch` value begin with a session.
 #[test]
 fn shared_launch_needs_no_handshake() {
     let mut network = TestNetwork::with_links(2, &[(1, 2)]);
@@ -293,6 +305,7 @@ fn simultaneous_hellos_succeed() {
     network.send(2, "apple");
     network.run(MS * 3);
     assert_eq!((network.stored_count(1), network.stored_count(2)), (2, 2));
+    // Each hello creates a session, and both ends count each session.
     assert_eq!(network.count(|c| c.sessions_made), 4);
     network.run(SECOND * 60);
     let made = network.count(|c| c.sessions_made);
@@ -307,7 +320,9 @@ fn simultaneous_hellos_displace_old_session() {
     let welcome: Form = |it| matches!(it, Header::Welcome { .. });
     let opening: Form = |it| matches!(it, Header::Opening { .. });
     let old: Form = |it| matches!(it, Header::Session { .. } | Header::Encrypted { .. });
-    // A datagram in the old session makes its receiver fall back to that.
+    // Each list is the order in which the header forms arrive. In the second list, a datagram of
+    // the old session arrives during the handshake, which makes its receiver fall back to that
+    // session.
     for forms in [&[hello, welcome, opening][..], &[hello, welcome, old, opening]] {
         for mode in MODES {
             let mut network = TestNetwork::with_links(2, &[(1, 2)]).secured(mode);

@@ -13,7 +13,9 @@ const SECOND: Duration = Duration::from_secs(1);
 /// The saved state of node 1: the arguments of `Node::restore`.
 #[derive(Clone)]
 struct Saved {
+    /// The eviction record: the known ids whose messages are not stored, and the stamp clock.
     evicted: Vec<u8>,
+    /// The store index of the first of `messages`.
     first: u64,
     messages: Vec<Vec<u8>>,
 }
@@ -52,6 +54,8 @@ fn pair_with_history() -> TestNetwork {
     network
 }
 
+/// A restored node must yield the same items, and stamp new messages above the highest earlier
+/// stamp. The first index is the real one, or a very large one.
 #[test]
 fn restore_preserves_items_and_clock() {
     for first in [2, 1 << 40] {
@@ -59,6 +63,7 @@ fn restore_preserves_items_and_clock() {
         let before = network.read(1, StartAt::Beginning);
         let saved = Saved { first, ..Saved::of(&mut network) };
         saved.restore(&mut network).unwrap();
+        // The six items are the four messages, and a gap for each sender's evicted message.
         assert_eq!((before.len(), network.read(1, StartAt::Beginning)), (6, before));
         assert_eq!(network.node(1).stored(), first..first + 4);
 
@@ -76,6 +81,7 @@ fn restore_preserves_items_and_clock() {
     }
 }
 
+/// Randomly damaged state must either be refused, or give a consistent node that can still send.
 #[test]
 fn damaged_state_is_refused_or_harmless() {
     let intact = Saved::of(&mut pair_with_history());

@@ -1,4 +1,13 @@
 //! Tests of retained values and of connectivity events.
+//!
+//! A topic's *value* is its retained message with the highest stamp. A *marker* is the message that
+//! clears a value. Ordinary messages are evicted from the *log*, oldest first, while a value stays
+//! stored after it has left the log. The tests send "noise" to push values out of the log. A sender
+//! allows 16 MiB of values and one topic per ten id ranges; a receiver allows four times as much.
+//!
+//! A node is *cut off* while it may be missing messages. It is *caught up* once it has compared ids
+//! with a neighbour and fetched what it lacked. In that comparison, a *summary* is a checksum of a
+//! node's ids, and a *listing* is a `Ranges` frame that names them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,6 +28,7 @@ const SECOND: Duration = Duration::from_secs(1);
 /// The peer that sends forged copies. It is not a full node.
 const SOURCE: u32 = 9;
 
+/// Sends a retained message from `node`. An empty `value` clears the topic.
 fn set(
     network: &mut TestNetwork,
     node: u32,
@@ -29,21 +39,22 @@ fn set(
     network.node(node).send_retained(now, &topic.parse().unwrap(), value, 1)
 }
 
+/// Returns the retained values of `node`, by topic.
 fn values(network: &mut TestNetwork, node: u32) -> BTreeMap<String, Vec<u8>> {
     network.node(node).retained("", None).map(|it| (it.topic.to_string(), it.payload)).collect()
 }
 
-/// Feeds node 1 a copy with this stamp time.
+/// Feeds node 1 a copy with this stamp time, as if `SOURCE` had relayed it.
 fn feed(
     network: &mut TestNetwork,
     id: MessageId,
     stamp: u64,
-    label: (&str, Retain),
+    (topic, retain): (&str, Retain),
     payload: &[u8],
 ) {
     let mut path = Vec::new();
     [id.origin.node, NodeId(SOURCE)].into_iter().for_each(|node| path::push(&mut path, node));
-    let annotation = &Annotation { lead_ns: 0, topic: label.0 }.encode_with(label.1);
+    let annotation = &Annotation { lead_ns: 0, topic }.encode_with(retain);
     let (sent_at, path, mut body) = (Wall(stamp), &path[..], Vec::new());
     let rumor =
         Rumor { id, sent_at, relays: 1, repaired: false, hops: 2, path, payload, annotation };
@@ -51,7 +62,8 @@ fn feed(
     network.feed(1, SOURCE, &[Frame::Extension { kind, body: &body }]);
 }
 
-/// Restarts node 1 from what a driver would have saved, after `damage` has changed its values.
+/// Restarts node 1 from what a driver would have saved. `damage` may first change the saved values,
+/// each of which is a store index and an encoded message. Returns whether the node accepted them.
 fn restart(network: &mut TestNetwork, damage: impl FnOnce(&mut [(u64, Vec<u8>)])) -> bool {
     let (now, node) = (network.now(), network.node(1));
     let (evicted, first, mut config) =
@@ -70,11 +82,13 @@ fn restart(network: &mut TestNetwork, damage: impl FnOnce(&mut [(u64, Vec<u8>)])
 fn sender_enforces_the_default_limits() {
     let mut network = TestNetwork::with_links(1, &[]);
     let (large, bytes_max) = (vec![0; 4 << 20], 16 << 20);
+    // Four values of 4 MiB reach the byte limit. Replacing "a" needs no more room.
     for topic in ["a", "b", "c", "d", "a"] {
         set(&mut network, 1, topic, &large).unwrap();
     }
     let too_large = RetainError::TooManyBytes { bytes: bytes_max + 1, bytes_max };
     assert_eq!(set(&mut network, 1, "e", b"x"), Err(too_large));
+    // Clearing "a" frees its bytes, but it still counts as a topic. Then fill up to 10,000 topics.
     set(&mut network, 1, "a", b"").unwrap();
     for number in 4..10_000 {
         set(&mut network, 1, &number.to_string(), b"x").unwrap();
@@ -87,6 +101,8 @@ fn sender_enforces_the_default_limits() {
     assert_eq!(values(&mut network, 1).len(), 10_000);
 }
 
+/// With 20 id ranges, a sender allows two topics. Two nodes set two topics each at the same moment.
+/// Both must keep all four and allow updates to them, but refuse a fifth.
 #[test]
 fn concurrent_senders_beyond_the_limit_lose_nothing() {
     let mut network = TestNetwork::with(2, &[(1, 2)], |it| it.limits_mut().id_ranges_max = 20);
@@ -101,17 +117,21 @@ fn concurrent_senders_beyond_the_limit_lose_nothing() {
     }
 }
 
+/// A node receives writes to more topics than it has room for, in random order. It must keep the
+/// topics whose latest writes have the highest stamps, and still have them after a restart.
 #[test]
 fn overflow_keeps_the_highest_stamps_in_any_order() {
     for seed in 0..100 {
         let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
-        // Room for 40 topics, of 60.
+        // With 100 id ranges, a receiver has room for 40 topics. The writes use up to 60.
         let mut network = TestNetwork::with(1, &[], |config| {
             (config.limits_mut().id_ranges_max, config.limits_mut().messages_max) = (100, 16);
         });
+        // Each write is a stamp, a topic, and whether it sets the value or clears it.
         let mut writes: Vec<(u64, u32, bool)> =
             (1..=90).map(|stamp| (stamp, rng.random_range(0..60), rng.random_bool(0.7))).collect();
-        let latest: BTreeMap<u32, _> = writes.iter().map(|it| (it.1, *it)).collect();
+        let latest: BTreeMap<u32, _> =
+            writes.iter().map(|&(stamp, topic, is_set)| (topic, (stamp, topic, is_set))).collect();
         let mut latest: Vec<_> = latest.into_values().collect();
         latest.sort_unstable();
         let kept = latest.iter().rev().take(40).filter(|(.., is_set)| *is_set);
@@ -133,12 +153,15 @@ fn overflow_keeps_the_highest_stamps_in_any_order() {
     }
 }
 
+/// A marker is dropped because the values exceed the receiver's limit. The older value that it
+/// cleared arrives after a restart, and must not become the topic's value.
 #[test]
 fn dropped_marker_keeps_its_value_out() {
     let mut network = TestNetwork::with(1, &[], |it| it.limits_mut().text_bytes_max = 16 << 20);
     let (id, large) = (|sequence| MessageId::new(50, 1, sequence), vec![0; 16 << 20]);
     feed(&mut network, id(2), 2, (MARKER_TOPIC, Retain::Marker), b"cleared");
-    // Only concurrent senders could do this.
+    // Bypass the sender's limit, which only concurrent senders could exceed like this. Five values
+    // of 16 MiB do not fit in 64 MiB, so the two lowest stamps are dropped: the marker and "a".
     let (now, node) = (network.now(), network.node(1));
     for topic in ["a", "b", "c", "d", "e"] {
         node.fx.set_time(now);
@@ -148,7 +171,8 @@ fn dropped_marker_keeps_its_value_out() {
     for topic in ["b", "c", "d", "e"] {
         set(&mut network, 1, topic, b"").unwrap();
     }
-    // There is room again. The restarted node has no session with the source.
+    // Clearing those values has made room again. The restarted node has no session with `SOURCE`,
+    // so move it into a new test network, which creates one.
     assert!(restart(&mut network, |_| ()));
     let restarted = network.nodes[0].take();
     network = TestNetwork::with_links(1, &[]);
@@ -157,6 +181,9 @@ fn dropped_marker_keeps_its_value_out() {
     assert!(network.node(1).knows(id(1)) && values(&mut network, 1).is_empty());
 }
 
+/// So many senders appear that node 1 forgets the oldest, and then refuses ordinary messages that
+/// are as old (*behind the horizon*). Values are exempt: an early one stays, a late one is
+/// accepted, and a restarted peer fetches both.
 #[test]
 fn values_outlast_forgotten_senders() {
     let mut network = TestNetwork::with(2, &[], |it| it.limits_mut().id_ranges_max = 40);
@@ -175,6 +202,8 @@ fn values_outlast_forgotten_senders() {
     }
 }
 
+/// Node 2 subscribes from now, and then fetches three values that were set before it started. It
+/// stores them, but the subscription yields only the new message.
 #[test]
 fn subscription_from_now_skips_old_values() {
     let mut network = TestNetwork::with(2, &[], |it| it.limits_mut().messages_max = 16);
@@ -193,6 +222,8 @@ fn subscription_from_now_skips_old_values() {
     assert_eq!(values(&mut network, 2).len(), 3);
 }
 
+/// Node 1 sets a value while all datagrams are lost, and begins its handover. The value must count
+/// as `unshared`, which means that no peer is known to have it, until node 2 has fetched it.
 #[test]
 fn handover_reports_a_value_that_has_left_the_log() {
     let mut network = TestNetwork::with(2, &[(1, 2)], |it| it.limits_mut().messages_max = 16);
@@ -208,6 +239,8 @@ fn handover_reports_a_value_that_has_left_the_log() {
     assert_eq!((network.node(1).unshared().count(), values(&mut network, 2).len()), (0, 1));
 }
 
+/// A node receives values and markers that may be invalid, and restarts from saved values that may
+/// be damaged. If it accepts them, its state must be consistent and every topic valid.
 #[test]
 fn arbitrary_markers_and_damaged_values_are_harmless() {
     for seed in 0..300 {
@@ -223,9 +256,9 @@ fn arbitrary_markers_and_damaged_values_are_harmless() {
         }
         let is_restored = restart(&mut network, |values| {
             for (index, bytes) in values {
-                let at = rng.random_range(0..bytes.len());
+                let offset = rng.random_range(0..bytes.len());
                 match rng.random_range(0..6) {
-                    0 => bytes[at] = rng.random(),
+                    0 => bytes[offset] = rng.random(),
                     1 => *index = rng.random_range(0..10),
                     _ => {}
                 }
@@ -242,8 +275,9 @@ fn arbitrary_markers_and_damaged_values_are_harmless() {
     }
 }
 
-/// Runs the network, and returns what the subscription to node 2 reads: `m` for a batch with
-/// messages, `g` for one with a gap, and `-` and `+` for being cut off and caught up.
+/// Runs the network for `seconds`, and returns what the subscription to node 2 reads, as letters:
+/// `m` for messages, `g` for gaps, `-` for becoming cut off and `+` for having caught up.
+/// Consecutive equal letters are merged into one.
 fn watch(network: &mut TestNetwork, subscription: &mut Subscription, seconds: u32) -> String {
     let mut seen = Vec::new();
     for _ in 0..seconds * 200 {
@@ -261,6 +295,8 @@ fn watch(network: &mut TestNetwork, subscription: &mut Subscription, seconds: u3
     seen.into_iter().collect()
 }
 
+/// Returns two linked nodes that hold up to 1,000 messages, and a subscription to node 2 that
+/// reports connectivity. Node 2 has caught up.
 fn watched_pair() -> (TestNetwork, Subscription) {
     let mut network = TestNetwork::with(2, &[(1, 2)], |it| it.limits_mut().messages_max = 1_000);
     let mut subscription = network.node(2).subscribe(None, StartAt::Beginning);
@@ -269,6 +305,8 @@ fn watched_pair() -> (TestNetwork, Subscription) {
     (network, subscription)
 }
 
+/// After an outage, "caught up" must come after all that node 2 missed. Of 1,100 missed messages,
+/// node 1 has evicted the first 100, which become a gap.
 #[test]
 fn caught_up_follows_missed_messages_and_gaps() {
     for (missed, expected) in [(0, "+"), (900, "m+"), (1_100, "gm+")] {
@@ -291,11 +329,12 @@ fn suspended_node_counts_as_cut_off() {
     assert_eq!(watch(&mut network, &mut subscription, 20), "-m+");
 }
 
+/// Whether node 2 has caught up.
 fn is_caught_up(network: &mut TestNetwork) -> bool {
     network.node(2).connectivity() == Connectivity::CaughtUp
 }
 
-/// Separates nodes 1 and 2 until they have noticed it, and then calls `meanwhile`.
+/// Separates nodes 1 and 2 until they have noticed, calls `meanwhile`, and reconnects them.
 fn outage(network: &mut TestNetwork, meanwhile: impl FnOnce(&mut TestNetwork)) {
     network.filter = Box::new(|_, _, _| false);
     network.run(SECOND * 20);
@@ -303,11 +342,15 @@ fn outage(network: &mut TestNetwork, meanwhile: impl FnOnce(&mut TestNetwork)) {
     network.filter = Box::new(|_, _, _| true);
 }
 
+/// Reports to node 2 that its host was suspended for `slept`.
 fn resume(network: &mut TestNetwork, slept: Duration) {
     let now = network.now();
     network.node(2).on_host_resumed(now, slept);
 }
 
+/// In each outage, node 2 misses four values with evicted messages between them, so each value
+/// needs an id range of its own. Twenty outages must not use up its 40 ranges, and the nodes must
+/// stop exchanging listings afterwards.
 #[test]
 fn repeated_outages_leave_id_ranges() {
     let mut network = TestNetwork::with(2, &[(1, 2)], |config| {
@@ -331,6 +374,8 @@ fn repeated_outages_leave_id_ranges() {
     assert_eq!(network.count(|c| c.limit_ranges_refused), 0);
 }
 
+/// Node 2 has room for one id range, which its own message takes. It cannot store the value that it
+/// missed, so it must not claim to have caught up.
 #[test]
 fn node_without_a_free_range_is_not_caught_up() {
     let mut network = TestNetwork::with(2, &[(1, 2)], |config| {
@@ -350,6 +395,8 @@ fn host_sleep_counts_as_cut_off() {
     assert_eq!(watch(&mut network, &mut subscription, 10), "-+");
 }
 
+/// A matching summary that arrives just after a suspension may have waited in the socket, so it
+/// does not show that the node has missed nothing. Only a later summary does.
 #[test]
 fn stale_summary_does_not_end_an_isolated_pause() {
     let mut network = TestNetwork::with_links(2, &[(1, 2)]);
@@ -363,6 +410,8 @@ fn stale_summary_does_not_end_an_isolated_pause() {
     assert!(is_caught_up(&mut network));
 }
 
+/// All of node 2's requests (`Want`) for a missed message are lost, until it gives up. It must not
+/// report having caught up before a request gets through.
 #[test]
 fn abandoned_request_is_not_caught_up() {
     let (mut network, mut subscription) = watched_pair();
@@ -374,11 +423,15 @@ fn abandoned_request_is_not_caught_up() {
     assert!(is_caught_up(&mut network));
 }
 
+/// Node 2 resumes from a suspension while its listing is unanswered. An answer then arrives, for
+/// all ids or only for those from `first` on. Neither may count as having caught up: that takes a
+/// listing that began after the suspension and covers all ids.
 #[test]
 fn only_a_whole_new_listing_ends_the_comparison() {
     for first in [MessageId::new(0, 0, 0), MessageId::new(7, 1, 1)] {
         let (mut network, _) = watched_pair();
-        // The difference starts a listing that is not answered.
+        // Give node 1 an id that node 2 lacks, so that their summaries differ and node 2 sends a
+        // listing. The filter drops it.
         network.node(1).broadcast.store.refuse(MessageId::new(8, 1, 1));
         network.filter =
             Box::new(|_, _, frames| !frames.iter().any(|it| matches!(it, Frame::Ranges(_))));
@@ -394,6 +447,8 @@ fn only_a_whole_new_listing_ends_the_comparison() {
     }
 }
 
+/// Node 2 receives a value, but its acknowledgements are lost until the value has left node 1's
+/// log. Node 1 must still learn later that a peer has it.
 #[test]
 fn kept_value_is_confirmed_by_a_peer() {
     let mut network = TestNetwork::with(2, &[(1, 2)], |it| it.limits_mut().messages_max = 16);

@@ -46,7 +46,8 @@ const PROBE: Frame<'static> = Frame::Probe { on_behalf_of: None };
 /// Frames that the node sent, each with its receiver.
 type Sent = Vec<(u32, Frame<'static>)>;
 
-/// The node under test, node 1. It has sessions with nodes 2 to 9, which do not run.
+/// The node under test, node 1. It has sessions with nodes 2 to 9, which do not run: the test sends
+/// their frames.
 struct Fixture {
     network: TestNetwork,
     /// The peers that send heartbeats while time passes.
@@ -72,7 +73,7 @@ impl Fixture {
         fixture
     }
 
-    /// A node whose neighbours have joined.
+    /// A node whose neighbours have joined. They send heartbeats whenever the test waits.
     fn with(neighbours: &[u32], change: impl Fn(&mut Config)) -> Self {
         let mut fixture = Self::before_join(neighbours, change);
         fixture.beating = neighbours.to_vec();
@@ -133,13 +134,14 @@ impl Fixture {
         self.node().fx.sessions.set_features(NodeId(peer), 0);
     }
 
-    /// Gives the node an RTT sample for a neighbour.
+    /// Gives the node an RTT sample for a neighbour, by echoing a timestamp that is `millis` old.
     fn learn_round_trip(&mut self, from: u32, millis: u32) {
         let stamp = crate::time::round_trip::timestamp(self.network.now - MS * millis);
         self.receive(from, Frame::Echo(stamp));
     }
 
-    /// Runs for `millis` milliseconds, and returns what the node sends.
+    /// Runs for `millis` milliseconds, and returns what the node sends. The `beating` peers send a
+    /// heartbeat at the start, even if `millis` is 0, and then every 500 ms.
     fn wait(&mut self, mut millis: u32) -> Sent {
         loop {
             for node in &self.beating {
@@ -154,6 +156,8 @@ impl Fixture {
         }
     }
 
+    /// Returns the frames sent since the last call. The datagrams are leaked, so that the frames
+    /// can borrow from them for `'static`.
     fn take_sent(&mut self) -> Sent {
         let frames = |(_, to, bytes): (u32, u32, Vec<u8>)| {
             inspect::parse(bytes.leak()).unwrap().1.into_iter().map(move |frame| (to, frame))
@@ -199,17 +203,17 @@ fn summary_of(sequence: u64) -> Summary {
     Summary { checksum: Checksum::of(id(sequence)), recent: Vec::new() }
 }
 
-/// The page of a listing that covers every id.
+/// The page that covers every id. Anti-entropy compares ids one *page*, or interval, at a time.
 fn all_ids() -> Page {
     Page { first: MessageId::new(0, 0, 0), end: None }
 }
 
-/// An anti-entropy offer of the messages in `held`.
+/// An anti-entropy offer of the messages in `held`, which makes the node request them.
 fn offer(held: Vec<IdRange>) -> Frame<'static> {
     Frame::Offer(Box::new(Offer { summary: summary_of(1), page: all_ids(), wanting: false, held }))
 }
 
-/// The messages that the node asked for, each with the peer that it asked.
+/// The messages that the node requested: the peer that it asked, and the sequence number.
 fn wanted(sent: Sent) -> Vec<(u32, u64)> {
     let ranges =
         |(to, frame)| if let Frame::Want(ranges) = frame { Some((to, ranges)) } else { None };

@@ -1,4 +1,6 @@
 //! A minimal session peer for tests and fuzzers. It only performs handshakes and seals datagrams.
+//!
+//! To *seal* frames is to wrap them in a datagram with a session's header and authentication tag.
 
 use std::net::SocketAddr;
 
@@ -18,7 +20,8 @@ pub(crate) struct SessionPeer {
 }
 
 impl SessionPeer {
-    /// Creates a peer at `addr`, with the sessions that its launch id provides.
+    /// Creates a peer at `addr`. If `config` has a launch id, the peer begins with a session to
+    /// each of its neighbours, and needs no handshake with them.
     pub(crate) fn new(config: &Config, addr: SocketAddr, now: Monotonic) -> Self {
         let sessions = Sessions::new(config, now);
         Self { addr, config: config.clone(), sessions }
@@ -27,7 +30,15 @@ impl SessionPeer {
     /// Returns a hello datagram, which requests a session.
     pub(crate) fn hello(&mut self, now: Monotonic, to: PeerAddr) -> Vec<u8> {
         let (mut counters, mut out) = (Recorded::default(), Outputs::default());
-        self.sessions.queue_hello(&self.config, now, to, 0, None, &mut counters);
+        let (known_incarnation, elsewhere) = (0, None);
+        self.sessions.queue_hello(
+            &self.config,
+            now,
+            to,
+            known_incarnation,
+            elsewhere,
+            &mut counters,
+        );
         self.sessions.flush(&self.config, &mut out, &mut counters);
         out.bytes
     }
@@ -40,7 +51,8 @@ impl SessionPeer {
         bytes: &[u8],
     ) -> Vec<Vec<u8>> {
         let (mut counters, mut out) = (Recorded::default(), Outputs::default());
-        // Dropped datagrams are ignored.
+        // Only the handshake matters, so ignore the frames, and the error if the datagram is
+        // dropped.
         let _ = self.sessions.open(&self.config, now, from, bytes, &mut Vec::new(), &mut counters);
         self.sessions.release(&self.config, now, &mut Outbox::default());
         self.sessions.flush(&self.config, &mut out, &mut counters);

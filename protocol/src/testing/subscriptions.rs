@@ -18,7 +18,7 @@ fn pair(messages_max: usize) -> TestNetwork {
     network
 }
 
-/// The payloads, and the sequence numbers of the gaps.
+/// Describes each item: a message by its payload, and a gap by its range of sequence numbers.
 fn describe(items: &[Item]) -> Vec<String> {
     let show = |item: &Item| match item {
         Item::Message(message) => String::from_utf8(message.payload.clone()).unwrap(),
@@ -33,6 +33,7 @@ fn cursor_after(items: &[Item]) -> Cursor {
     cursor
 }
 
+/// A cursor from an earlier network must not hide the messages of a new network with the same ids.
 #[test]
 fn stale_cursor_skips_nothing() {
     let mut earlier = pair(100);
@@ -71,6 +72,8 @@ fn start_now_yields_only_later_messages() {
     assert_eq!(describe(&network.read(1, StartAt::Beginning)), ["1..=2", "c", "d"]);
 }
 
+/// A subscription to one topic skips message 3, which is later evicted. A cursor that omits the
+/// skipped position then gets a gap for it, and a cursor that includes the position gets none.
 #[test]
 fn skipped_positions_prevent_false_gaps() {
     let mut network = pair(3);
@@ -93,8 +96,8 @@ fn skipped_positions_prevent_false_gaps() {
     assert_eq!(describe(&network.read(1, StartAt::Cursor(cursor))), ["d", "e", "f"]);
 }
 
-/// Feeds node 1 a listing that names node 9's first message as evicted, and returns the number of
-/// gaps that node 1 then reports.
+/// Feeds node 1 a listing of known ids that names node 9's first message as evicted, with this
+/// checksum of the peer's ids. Returns the number of gaps that node 1 then reports.
 fn gaps_after_a_listing(checksum: Checksum) -> u64 {
     let mut network = pair(100);
     let page = Page { first: MessageId::new(0, 0, 0), end: None };
@@ -109,6 +112,8 @@ fn gaps_after_a_listing(checksum: Checksum) -> u64 {
     network.node(1).delivery_status().gaps
 }
 
+/// The evicted message is a gap if the peer's checksum includes it. If the checksum equals node 1's
+/// own, which is empty, the two know the same ids and nothing is missing.
 #[test]
 fn peer_eviction_causes_gap() {
     assert_eq!(gaps_after_a_listing(Checksum::of(MessageId::new(9, 1, 1))), 1);
@@ -171,6 +176,9 @@ fn start_now_skips_late_history_whatever_its_clock() {
     }
 }
 
+/// Node 1 holds only one message, so it has evicted those of 38 incarnations of node 2. The
+/// restarted node 2 counts them as gaps, but they precede its subscription, which must not yield
+/// them. This also holds if node 1 has restarted from saved state.
 #[test]
 fn start_now_skips_earlier_gaps() {
     for is_restored in [false, true] {
@@ -210,6 +218,8 @@ fn start_now_reports_later_gaps() {
     assert_eq!(describe(&network.node(2).read(now, &mut subscription).items), ["1..=1", "b"]);
 }
 
+/// Node 1 restores a new message after its wall clock has jumped far ahead. The jump must not make
+/// the message look older than node 2's subscription.
 #[test]
 fn clock_jump_during_restart_skips_nothing() {
     let mut network = pair(100);

@@ -1,4 +1,8 @@
 //! Fuzzer input for large messages: payloads derived from their id, and transfer frames.
+//!
+//! A large message is offered by a *manifest*, which has the length and hash of its payload. The
+//! receiver then fetches the payload in *chunks*. An *annotation* holds a message's topic and other
+//! optional fields.
 
 use crate::config::MESSAGE_BYTES_MAX;
 use crate::datagram::annotation::{ANNOTATION_BYTES_MAX, Annotation, Retain};
@@ -11,7 +15,8 @@ use crate::ids::topic::Topic;
 use crate::ids::{MessageId, NodeId};
 use crate::testing::input::Input;
 
-/// Payload lengths around the sizes of a chunk and a datagram. The last is too long for some nodes.
+/// Payload lengths around the sizes of a chunk and a datagram. The last exceeds the payload limit
+/// in most configurations of the fuzzed node.
 const LENGTHS: [usize; 9] = [1, 1_024, 1_025, 1_201, 2_048, 3_000, 5_000, 9_000, 12_001];
 
 /// The payload that honest peers hold for this id. Its chunks all differ.
@@ -35,10 +40,12 @@ impl Input<'_> {
     /// Appends a transfer frame of any kind about `id`. Its fields may contradict earlier frames,
     /// and its encoding may be damaged.
     pub(super) fn put_any_transfer(&mut self, sender: NodeId, id: MessageId, to: &mut Vec<u8>) {
+        // The frame borrows these buffers, so they must outlive the `match`.
         let (mut path, bytes);
         let frame = match self.below(11) {
             0 | 1 => {
                 path = Vec::new();
+                // A copy with a manifest should have no payload, but occasionally give it one.
                 let payload: &[u8] = if self.byte() >= 250 { b"y" } else { b"" };
                 bytes = self.annotation();
                 let fields = self.rumor(id, sender, &mut path);
@@ -109,6 +116,7 @@ impl Input<'_> {
         }
     }
 
+    /// The ranges of a fetch: usually a few, and sometimes as many as the limit or one more.
     pub(super) fn chunk_ranges(&mut self) -> Vec<ChunkRange> {
         if self.byte() >= 250 {
             let ranges = (0..).step_by(2).map(|first| ChunkRange { first, count: 1 });
@@ -120,11 +128,13 @@ impl Input<'_> {
         })
     }
 
+    /// Usually the manifest of [`payload_of`], and otherwise one with a wrong hash or length.
     fn manifest(&mut self, id: MessageId) -> Manifest {
         let honest = Manifest::of(&payload_of(id));
         match self.byte() {
             0..216 => honest,
-            // A second payload for the id, which dishonest chunks can complete.
+            // The manifest of a payload of zeros. Peers sometimes send zeroed chunks, so this
+            // second payload for the same id can be completed too.
             216..232 => Manifest::of(&vec![0; honest.length as usize]),
             232..240 => Manifest { hash: [self.byte(); 32], ..honest },
             240..252 => Manifest { length: self.skewed_u32(), ..honest },
@@ -132,6 +142,8 @@ impl Input<'_> {
         }
     }
 
+    /// One or two chunks of the honest payload, from `index` on. They are sometimes zeroed,
+    /// truncated or a byte too long.
     fn chunk_bytes(&mut self, id: MessageId, index: u32) -> Vec<u8> {
         let payload = payload_of(id);
         let rest = payload.get((index as usize).saturating_mul(CHUNK_BYTES)..).unwrap_or(&payload);

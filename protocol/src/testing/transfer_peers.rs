@@ -2,6 +2,9 @@
 //!
 //! Random frames almost never complete a transfer. These peers note what the node sends and answer
 //! it, mostly as the protocol requires. They also check its frames and deliveries.
+//!
+//! A *manifest* is the length and hash of a payload, and a *prompt* is a frame from the node that
+//! awaits an answer.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
@@ -29,16 +32,22 @@ const REMOTE_BYTES_MAX: usize = 1_200;
 
 /// A frame from the node under test that a peer would answer.
 enum Prompt {
+    /// Asks which extensions the peer supports. An old peer returns this address in its answer.
     CapabilityProbe(PeerAddr),
+    /// A timestamp to echo.
     Timestamp(u32),
+    /// A copy or announcement of a large message, which the peer fetches.
     Offer(MessageId, Manifest),
+    /// A request for chunks, which the peer sends.
     Fetch(MessageId, Vec<ChunkRange>),
+    /// The packet number of a chunk or ping, which the peer acknowledges.
     Packet(u64),
 }
 
 /// The state of all simulated peers.
 #[derive(Default)]
 pub(super) struct TransferPeers {
+    /// The unanswered frames, oldest first, each with the peer that it was sent to.
     prompts: VecDeque<(NodeId, Prompt)>,
     /// The messages of the latest transfers.
     recent: VecDeque<MessageId>,
@@ -46,7 +55,8 @@ pub(super) struct TransferPeers {
     packets: BTreeMap<NodeId, u64>,
     /// The hash of every manifest and whole payload that the node was sent.
     hashes: BTreeSet<(MessageId, [u8; 32])>,
-    /// The deliveries of payloads that honest peers send only in chunks.
+    /// The number of delivered honest payloads that are longer than a chunk. Peers never send those
+    /// whole, so each one shows a completed transfer.
     pub(super) reassembled: u64,
 }
 
@@ -138,6 +148,8 @@ impl TransferPeers {
         Some((peer, vec![frame]))
     }
 
+    /// Checks that a copy from the node describes the payload that it holds, and returns the
+    /// frame's prompt if it needs an answer.
     fn on_transfer_frame(&mut self, node: &Node, frame: TransferFrame<'_>) -> Option<Prompt> {
         if let TransferFrame::Copy { rumor, manifest } = &frame
             && let Some(held) = node.message(rumor.id)
@@ -213,6 +225,7 @@ fn capability_reply(peer: NodeId, prober: PeerAddr) -> Vec<u8> {
     codec::encode(&Frame::Extension { kind, body: &body })
 }
 
+/// The message and manifest that a frame offers, if it is a copy or an announcement.
 fn offer_in(frame: &TransferFrame<'_>) -> Option<(MessageId, Manifest)> {
     match frame {
         TransferFrame::Copy { rumor, manifest } => Some((rumor.id, *manifest)),

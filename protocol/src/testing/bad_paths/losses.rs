@@ -1,4 +1,7 @@
 //! Tests that losses are repaired within a few RTTs, with no spurious traffic on a lossless path.
+//!
+//! A *probe* is a `Have` frame, which asks a neighbour about a message that it has not
+//! acknowledged.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,7 +17,7 @@ use crate::time::Monotonic;
 
 const MS: Duration = Duration::from_millis(1);
 
-/// A ring, with another link from each node to one drawn at random.
+/// A ring, plus a link between each of a set of random pairs that are not adjacent in the ring.
 fn random_links(nodes: u32, seed: u64) -> Vec<(u32, u32)> {
     let mut all: Vec<u32> = (1..=nodes).collect();
     all.shuffle(&mut Xoshiro256PlusPlus::seed_from_u64(seed));
@@ -32,6 +35,7 @@ fn delivery_times(network: &mut TestNetwork, loss: f64, messages: u32) -> Vec<u1
     // For each message: when it was sent, how many nodes have it, and when the last one got it.
     let mut spreads: BTreeMap<MessageId, (Monotonic, u32, Monotonic)> = BTreeMap::new();
     for count in 0..messages {
+        // Spread the senders over the ring.
         let id = network.send(count * 7 % nodes + 1, "banana");
         spreads.insert(id, (network.now, 1, network.now));
         let is_last = count + 1 == messages;
@@ -102,6 +106,8 @@ fn single_loss_causes_few_retransmissions() {
     assert!(repairs < 10, "{repairs} sent again");
 }
 
+/// With 5 % loss, the latency rises from 5 to 25 ms. The probes and retransmissions are counted in
+/// three phases: before the rise, just after it, and later.
 #[test]
 fn probe_timeout_follows_rising_rtt() {
     let mut network = TestNetwork::ring(3);

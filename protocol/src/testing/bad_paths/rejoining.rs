@@ -15,6 +15,8 @@ fn state(network: &mut TestNetwork, node: u32, peer_number: u32) -> PeerState {
     network.node(node).peers().iter().find(|peer| peer.node.0 == peer_number).unwrap().state
 }
 
+/// The nodes start without a peer sample, and must learn of others while they run. Two adjacent
+/// pairs then die, which splits the ring, and a message must still reach all survivors.
 #[test]
 fn empty_sample_still_heals_overlay() {
     let ring: Vec<(u32, u32)> = (1..=8).map(|node| (node, node % 8 + 1)).collect();
@@ -32,6 +34,7 @@ fn empty_sample_still_heals_overlay() {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
+/// What happens to indirect probes, in which a node asks another to probe a peer for it.
 enum IndirectProbes {
     Delivered,
     Dropped,
@@ -91,6 +94,8 @@ fn neighbours_reconnect_after_both_move() {
     }
 }
 
+/// Half an hour after node 7 died, the nodes that were not its neighbours must still try to contact
+/// it, but at most twice a minute.
 #[test]
 fn lost_node_is_retried_rarely() {
     let sample = |config: &mut Config| {
@@ -109,6 +114,8 @@ fn lost_node_is_retried_rarely() {
     }
 }
 
+/// The link between nodes 1 and 2 and one other link break for a minute. Afterwards, the links that
+/// replaced them must be dropped, so that exactly the original ring remains.
 #[test]
 fn ring_is_restored_after_links_recover() {
     let ring: Vec<(u32, u32)> = (1..=12).map(|node| (node, node % 12 + 1)).collect();

@@ -1,4 +1,7 @@
 //! Searches this process's memory for secrets that must have been erased.
+//!
+//! In test builds, the key exchange records each secret in `SECRETS`. `scrubbed` runs a closure and
+//! then zeroes the given number of bytes of the stack that it used.
 
 #[cfg(test)]
 mod tests {
@@ -48,14 +51,15 @@ mod tests {
         scrubbed::<{ 16 << 10 }, _>(|| ranges.into_iter().map(count).sum())
     }
 
-    /// Runs `work` so deep in the stack that the search does not overwrite its stack frames, and
-    /// checks that it leaves no secret there.
+    /// Runs `work`, and checks that it leaves no secret on the stack. `work` runs below 32 KiB of
+    /// padding, so that the search's own stack frames do not overwrite what it left there.
     #[track_caller]
     fn assert_no_secret_left(work: impl FnOnce()) {
         #[inline(never)]
         fn run_deep_in_stack(work: impl FnOnce()) -> u64 {
             let padding = [0u8; 32 << 10];
             let top = black_box(&padding).as_ptr().addr() as u64;
+            // This zeroes nothing, and only gives `work` a stack frame of its own.
             scrubbed::<0, _>(work);
             black_box(&padding);
             top
@@ -70,6 +74,7 @@ mod tests {
         let mut out = Outputs::default();
         assert_no_secret_left(|| network.node(from).flush(&mut out));
         for (_, range) in out.datagrams.clone() {
+            // `3 - from` is the other of nodes 1 and 2.
             assert_no_secret_left(|| network.inject(3 - from, from, &out.bytes[range]));
         }
     }
@@ -78,11 +83,13 @@ mod tests {
     #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
     fn no_secret_outlives_a_dead_peer() {
         let mut network = TestNetwork::with_links(2, &[(1, 2)]);
-        // The label and the entropy keep the secrets apart from those of other tests.
+        // Other tests may run in this process. A label and entropy that none of them uses keep
+        // their secrets different from these.
         let label = Some("erasure".into());
         let security = Security { encryption: Encryption::Required, label, ..Security::default() };
         let entropy = |node: u32| [200 + node as u8; 32];
         let nonce = network.node(1).fx.config.start.nonce;
+        // Record the first secret of each node, the seed that it derives from its entropy.
         let inverted_seed = |node| seed_entropy(&mut entropy(node), &nonce).0.0.map(|byte| !byte);
         SECRETS.set(Some(scrubbed::<STACK_BYTES, _>(|| vec![inverted_seed(1), inverted_seed(2)])));
         for node in [1, 2] {
@@ -90,6 +97,7 @@ mod tests {
         }
         // Use a long message, for which the cipher takes another code path.
         network.send(1, &"banana".repeat(150));
+        // Two round trips complete the key exchange and deliver the message.
         for from in [1, 2, 1, 2] {
             deliver(&mut network, from);
         }

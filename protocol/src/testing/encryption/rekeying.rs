@@ -1,4 +1,6 @@
 //! Tests of the lifecycle of encryption keys: when they are agreed, replaced and forgotten.
+//!
+//! The nodes of `line` rekey every five seconds. Keys that are not replaced expire a minute later.
 
 use super::*;
 use crate::datagram::frame::Frame;
@@ -48,6 +50,7 @@ fn keys_expire_without_key_exchange() {
     assert_eq!(network.stored_count(2), 1);
 }
 
+/// `reveal` decrypts a datagram that the node sent, which works only while it has the key.
 #[test]
 fn unused_session_keys_are_erased() {
     let mut network = line(&[Encryption::Required; 2]);
@@ -60,7 +63,8 @@ fn unused_session_keys_are_erased() {
     assert!(network.node(1).reveal(NodeId(2), &sent).is_none());
 }
 
-/// The peer must not reply in the old session, which has expired at the sender.
+/// Node 1 probes a non-neighbour every 15 s, so each probe needs a new session, which both ends
+/// count. The peer must not reply in the old session, which has expired at the sender.
 #[test]
 fn reply_arrives_after_long_silence() {
     let mut network = TestNetwork::with(2, &[], |config| {

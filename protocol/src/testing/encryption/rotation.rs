@@ -4,7 +4,9 @@ use super::*;
 use crate::datagram::discovery::{Discover, Discovery};
 use crate::ids::Origin;
 
-/// The link already has two recent sessions, and a third is usually refused.
+/// Removing the old key ends the link's sessions, so a new one is needed. The link has just made
+/// two, and a third so soon is usually refused. Here it must be allowed, so that no message is
+/// lost.
 #[test]
 fn key_removal_right_after_handshake() {
     for mode in MODES {
@@ -21,8 +23,9 @@ fn key_removal_right_after_handshake() {
     }
 }
 
-/// The ended session's nonces are still valid, so a replay of its opening datagram could recreate
-/// it.
+/// Node 2 removes the key in use, which ends its sessions, and adds it again. An ended session's
+/// nonces are still valid, so a replay of its opening datagram could recreate it. That must not
+/// happen.
 #[test]
 fn restored_key_revives_no_session() {
     for mode in MODES {
@@ -39,6 +42,8 @@ fn restored_key_revives_no_session() {
     }
 }
 
+/// A seed must answer a discovery request with the key of that request, which may be the only one
+/// that the joining node has.
 #[test]
 fn seed_answers_with_same_key() {
     let mut network = TestNetwork::with_links(1, &[]);

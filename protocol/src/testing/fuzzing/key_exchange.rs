@@ -20,10 +20,10 @@ use crate::time::{Monotonic, Now, Wall};
 
 const KEYS: [Key; 2] = [Key([7; 32]), Key([8; 32])];
 const PAYLOAD: &[u8] = b"a secret payload";
-/// How many datagrams are kept in flight, and for replays.
+/// The most datagrams that are kept in flight, and the most that are recorded for replays.
 const KEPT_MAX: usize = 32;
-/// The deadline for recovery. It exceeds the probe interval, and the time for which a node keeps
-/// using session keys that its peer has lost.
+/// The deadline for recovery. It exceeds both the probe interval and the time for which a node
+/// keeps using session keys that its peer has lost.
 const RECOVERS_WITHIN: Duration = Duration::from_secs(120);
 
 /// Lets `data` decide what happens between two nodes. Neither may panic, repeat a nonce or deliver
@@ -33,6 +33,7 @@ pub fn key_exchange(data: &[u8]) -> u64 {
     run(data).0
 }
 
+/// Runs the [`key_exchange`] target. Returns the number of steps, and the final state.
 fn run(data: &[u8]) -> (u64, Pair) {
     let input = &mut Input(data);
     let (mut pair, mut steps) = (Pair::new(input), 1);
@@ -44,14 +45,14 @@ fn run(data: &[u8]) -> (u64, Pair) {
     (steps, pair)
 }
 
-/// A node, and what it has delivered since it started.
+/// One end of the link: a node, and what it has delivered since it started.
 struct End {
     node: Node,
     encryption: Encryption,
     delivered: BTreeSet<MessageId>,
 }
 
-/// A datagram and the index of its receiver.
+/// The index of a datagram's receiver, and its bytes.
 type Datagram = (usize, Vec<u8>);
 
 /// The two nodes and the network between them.
@@ -67,6 +68,7 @@ struct Pair {
     nonces: BTreeSet<([u8; 32], u64)>,
 }
 
+/// The number and address of the end at `index`.
 fn peer(index: usize) -> PeerAddr {
     PeerAddr { node: NodeId(index as u32 + 1), addr: addr(index as u8 + 1) }
 }
@@ -77,6 +79,7 @@ impl End {
         let nonce = (u128::from(incarnation) << 8 | index as u128).to_le_bytes();
         let mut config = Config::new(peer(index).node, Start { incarnation, nonce }, KEYS[0], 1);
         config.neighbours = vec![peer(1 - index)];
+        // If both nodes have this launch id, they begin with a session and need no handshake.
         config.launch = (incarnation == 1 && input.flag()).then_some([5; 16]);
         let encryption = match input.below(8) {
             0..5 => Encryption::Required,
@@ -99,10 +102,12 @@ impl Pair {
         Self { ends, now, last_incarnation: 1, in_flight, recorded, nonces }
     }
 
+    /// Performs one action. The width of each range of the input byte is the weight of that action.
     fn step(&mut self, input: &mut Input<'_>) {
         let index = usize::from(input.flag());
         match input.byte() {
             0..70 => self.deliver_all(),
+            // Take any datagram out of flight, and deliver it three times in four.
             70..110 if !self.in_flight.is_empty() => {
                 let position = usize::from(input.byte()) % self.in_flight.len();
                 let (to, bytes) = self.in_flight.remove(position);
@@ -120,6 +125,7 @@ impl Pair {
                 let lists = [&[old][..], &[old, new], &[new, old], &[new]];
                 self.set_keys(index, lists[usize::from(input.below(4))]);
             }
+            // Restart a node.
             253.. => {
                 self.last_incarnation += 1;
                 self.ends[index] = End::start(input, index, self.last_incarnation, self.now);
@@ -153,7 +159,8 @@ impl Pair {
         self.recorded.get(usize::from(input.byte()) % self.recorded.len().max(1)).cloned()
     }
 
-    /// Repeats a datagram, perhaps altered, tagged with a network key, or reflected to its sender.
+    /// Repeats a recorded datagram. It may be altered, tagged again with a network key, reflected
+    /// to its sender, or sent from another address.
     fn replay(&mut self, input: &mut Input<'_>) {
         let Some((to, mut bytes)) = self.recording(input) else { return };
         mutate(input, &mut bytes);
@@ -177,6 +184,7 @@ impl Pair {
                 _ => None,
             });
         let recorded = steps.rev().nth(input.below(4).into());
+        // Until a real step has been recorded, invent an initiation from input bytes.
         let (kind, mut body) = recorded.unwrap_or_else(|| (INITIATION, input.bytes(49).to_vec()));
         mutate(input, &mut body);
         let other_kind = if kind == INITIATION { RESPONSE } else { INITIATION };
@@ -195,8 +203,8 @@ impl Pair {
     fn receive(&mut self, to: usize, from: PeerAddr, bytes: &[u8]) {
         let End { node, encryption, .. } = &mut self.ends[to];
         node.receive(self.now, from.addr, bytes);
-        let is_refused = *encryption == Encryption::Required && inspect::has_clear_text(bytes);
-        assert!(!(is_refused && node.last_datagram_was_in_session()), "clear text was accepted");
+        let must_refuse = *encryption == Encryption::Required && inspect::has_clear_text(bytes);
+        assert!(!(must_refuse && node.last_datagram_was_in_session()), "clear text was accepted");
         self.flush(to);
     }
 
@@ -219,6 +227,7 @@ impl Pair {
             let is_readable = inspect::has_clear_text(bytes)
                 || bytes.windows(PAYLOAD.len()).any(|part| part == PAYLOAD);
             assert!(!(is_readable && *encryption == Encryption::Required), "clear text was sent");
+            // Datagrams to any address but the peer's are lost.
             let lists = [&mut self.in_flight, &mut self.recorded];
             for list in lists.into_iter().filter(|_| addr == to.addr) {
                 list.push((1 - index, bytes.to_vec()));
@@ -230,6 +239,7 @@ impl Pair {
     /// Ends all faults, and waits for a message to get through in each direction.
     fn recover(&mut self) {
         let modes = self.ends.each_ref().map(|end| end.encryption);
+        // These two modes cannot communicate, so there is nothing to wait for.
         if modes.contains(&Encryption::Required) && modes.contains(&Encryption::Off) {
             return;
         }
@@ -255,7 +265,8 @@ fn mutate(input: &mut Input<'_>, bytes: &mut Vec<u8>) {
         6 => bytes[index] = input.byte(),
         7 => bytes.truncate(index),
         8 => bytes.insert(index, input.byte()),
-        // In a key exchange message, this is a low-order public key.
+        // A key exchange message begins with a 32-byte public key. All zeros is a low-order point,
+        // which gives a predictable shared secret.
         9 => bytes.iter_mut().take(32).for_each(|byte| *byte = 0),
         _ => {}
     }
@@ -277,6 +288,7 @@ mod tests {
         run(&data);
     }
 
+    /// Guards the fuzzer's coverage: ten random inputs must use over 100 encryption keys in total.
     #[test]
     fn random_input_reaches_rekeying() {
         let keys_used = |seed| {

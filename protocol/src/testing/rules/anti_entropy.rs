@@ -1,8 +1,10 @@
 //! Tests of anti-entropy.
 //!
-//! A *summary* is a checksum of a node's known ids. A node that sees a different summary sends a
-//! *listing* of its id ranges. If that finds nothing to fetch, the node remembers the difference as
-//! an *agreement*, and does not list its ids for it again.
+//! A *summary* is a checksum of a node's known ids. A node that sees a different summary sends
+//! a *listing* (`Ranges`) of its id ranges, one *page* at a time. The peer answers each page with
+//! an `Offer` of the messages that it holds beyond those. If that finds nothing to fetch, the node
+//! remembers the difference as an *agreement*, and sends no further listing for the same
+//! difference.
 
 use super::*;
 use crate::broadcast::store::{Listing, SenderInfo};
@@ -31,15 +33,17 @@ fn empty_answer(page: Page, summary: Summary) -> Frame<'static> {
     Frame::Offer(Box::new(Offer { summary, page, wanting: false, held: vec![] }))
 }
 
-/// Makes the node forget a sender with node 9's incarnation. It then cannot tell from an id whether
-/// it has had that message of node 9.
+/// Makes the node forget a sender that has the same incarnation as node 9. The node records only
+/// the range of forgotten incarnations, so from then on any unknown message of node 9 may be one
+/// that it has forgotten.
 fn forget_a_sender(fixture: &mut Fixture) {
     let origin = MessageId::new(8, 1, 1).origin;
     let sender = SenderInfo { origin, stamp: 0, recency: 0, listing: Listing::None };
     fixture.node().broadcast.store.forget(&sender);
 }
 
-/// How many ids the node's summary lists as recent.
+/// How many ids the node's summary lists as recent. Recent messages may still be in transit, so
+/// they are listed individually instead of being part of the checksum.
 fn recent_count(fixture: &mut Fixture) -> u64 {
     let listed =
         |(_, frame)| if let Frame::Summary(summary) = frame { summary.recent } else { vec![] };
@@ -93,6 +97,8 @@ fn agreement_needs_complete_listing_with_nothing_to_exchange() {
     assert!(sends_listing(&mut fixture, summary_of(1)));
 }
 
+/// The peer answers the listing without offering anything. That is an agreement, unless the peer
+/// says that it is `wanting`, which means that it is requesting a listed message.
 #[test]
 fn difference_is_agreed_if_peer_wants_nothing() {
     for wanting in [false, true] {
@@ -111,7 +117,8 @@ fn agreement_excludes_ids_that_arrive_between_pages() {
     let mut fixture = Fixture::new(&[2]);
     assert!(sends_listing(&mut fixture, summary_of(1)));
     fixture.receive(2, empty_answer(Page { end: Some(id(5)), ..all_ids() }, summary_of(1)));
-    // The peer gets message 2, whose page has been compared already.
+    // The peer now gets message 2. The page with that id has been compared already, so the
+    // agreement must cover only message 1.
     let checksum = Checksum::of(id(1)).plus(Checksum::of(id(2)));
     let both = || Summary { checksum, recent: vec![] };
     fixture.receive(2, empty_answer(Page { first: id(5), end: None }, both()));
@@ -119,20 +126,27 @@ fn agreement_excludes_ids_that_arrive_between_pages() {
     assert!(sends_listing(&mut fixture, both()));
 }
 
+/// A listing that resumes at a skipped id does not cover all ids, so the difference that it ends
+/// with must not be agreed.
 #[test]
 fn resumed_listing_ends_in_no_agreement() {
     let mut fixture = Fixture::with(&[2], |config| config.limits_mut().id_ranges_max = 1);
     forget_a_sender(&mut fixture);
     assert!(sends_listing(&mut fixture, summary_of(1)));
-    // The difference is agreed, but only the first range is requested.
+    // Both offered messages may be forgotten ones, so the difference is agreed. The node has room
+    // for one id range, so it requests only message 2.
     assert_eq!(wanted(fixture.receive(2, offer([ids(2..=2), ids(4..=4)].concat()))), [(2, 2)]);
     fixture.receive(2, Frame::Lacks(ids(2..=2)));
+    // The peer could not supply message 2, so the next listing resumes at that id.
     assert_eq!(listed_from(&mut fixture, summary_of(1)), Some(id(2)));
     fixture.receive(2, empty_answer(Page { first: id(2), end: None }, summary_of(2)));
+    // The earlier agreement still holds, but the new difference causes a listing of all ids.
     assert!(!sends_listing(&mut fixture, summary_of(1)));
     assert_eq!(listed_from(&mut fixture, summary_of(2)), Some(all_ids().first));
 }
 
+/// The node evicts message 1 and forgets its sender. A peer's summary that lists the message as
+/// recent must not cause a listing.
 #[test]
 fn recent_message_of_forgotten_sender_is_no_difference() {
     let mut fixture = Fixture::new(&[2]);
@@ -157,6 +171,8 @@ fn page_is_repeated_until_it_is_answered() {
     assert_eq!(listed_from(&mut fixture, summary_of(1)), Some(id(5)));
 }
 
+/// The node holds 1,100 separate ranges: the even numbers. An offer has room for 1,000, so its page
+/// ends at the next one, message 2,002.
 #[test]
 fn offer_that_does_not_fit_ends_its_page_early() {
     let mut fixture = Fixture::new(&[2]);
@@ -166,6 +182,8 @@ fn offer_that_does_not_fit_ends_its_page_early() {
     assert_eq!((offer.held.len(), offer.page.end), (1_000, Some(id(2_002))));
 }
 
+/// Node 2 offers a message that the node may have forgotten. The node skips it while node 2 is not
+/// a neighbour, and resumes the listing at that id once the two are linked.
 #[test]
 fn forgotten_offer_is_fetched_once_the_peer_is_a_neighbour() {
     let mut fixture = Fixture::new(&[]);
@@ -177,6 +195,8 @@ fn forgotten_offer_is_fetched_once_the_peer_is_a_neighbour() {
     assert_eq!(listed_from(&mut fixture, summary_of(1)), Some(id(1)));
 }
 
+/// Three separate messages are offered, and the node has room for two id ranges. It requests
+/// messages 1 and 3, and gap detection must not wait for message 5.
 #[test]
 fn offer_that_finds_no_room_is_not_awaited() {
     let mut fixture = Fixture::with(&[2], |config| config.limits_mut().id_ranges_max = 2);
@@ -219,10 +239,12 @@ fn a_page_has_a_thousand_ranges() {
     assert_eq!((listed.held.len(), listed.page.end), (1_000, Some(id(2_002))));
 }
 
+/// A summary lists a new message as recent for at least 500 ms. A strategy that spreads slowly or a
+/// long acknowledgement time extends that period, unless datagrams are being lost.
 #[test]
 fn recent_period_follows_latency_and_loss() {
-    // A summary lists a new message as recent for at least 500 ms. Each row gives the strategy, the
-    // acknowledgement time, the datagrams lost, and the ids still listed after 600 ms.
+    // Each row: the strategy, the acknowledgement time, the datagrams lost, and the number of ids
+    // that are still recent after 600 ms.
     for (strategy, ack_time_ms, lost, listed) in
         [("flood", 1, 0, 0), ("tree", 1, 0, 1), ("flood", 400, 0, 1), ("flood", 400, 1, 0)]
     {
@@ -248,6 +270,8 @@ fn recent_messages_are_bounded() {
     assert_eq!(recent_count(&mut fixture), 32_768);
 }
 
+/// A *shuffle* exchanges peer samples with a random node. If a non-neighbour supplies a missing
+/// message, the node makes eight extra shuffles. If a neighbour supplies it, the node makes none.
 #[test]
 fn repair_from_contact_triggers_shuffles() {
     // Node 2 is a neighbour. Node 3 is a *contact*: a known peer that is not a neighbour.

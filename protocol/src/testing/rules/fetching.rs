@@ -1,13 +1,17 @@
 //! Tests of requesting missing messages from peers.
+//!
+//! A request that times out is repeated, if possible to another peer that has offered the message.
+//! Without an RTT sample, the timeout is 100 ms.
 
 use super::*;
 
-/// Whether the node relays a message that a peer offers and then sends.
+/// Has peer `from` offer message `number` and then send it. Returns whether the node relays it.
 fn relays_fetched(fixture: &mut Fixture, from: u32, number: u64) -> bool {
     fixture.receive(from, offer(ids(number..=number)));
     !receivers!(fixture.receive_repair(from, number, "banana"), Frame::Rumor(_)).is_empty()
 }
 
+/// At most 16 requests are outstanding. The node sends more only once four have been answered.
 #[test]
 fn requests_more_once_a_quarter_is_answered() {
     let mut fixture = Fixture::with(&[2], |config| config.limits_mut().repair_replies_max = 16);
@@ -24,6 +28,8 @@ fn requests_more_once_a_quarter_is_answered() {
     assert_eq!(fixture.counters().repairs_received, 5);
 }
 
+/// The total is limited to `wanted_per_peer_max` times `neighbours_max`, which is four here. Node
+/// 2's offer uses all of it, so nothing is requested from node 3.
 #[test]
 fn total_requests_are_bounded() {
     let mut fixture = Fixture::with(&[2], |config| {
@@ -47,7 +53,8 @@ fn retry_skips_peer_at_its_request_limit() {
 #[test]
 fn repeated_offer_resends_request_only_after_an_rtt() {
     let mut fixture = Fixture::new(&[2, 3]);
-    // Each row: the time to wait, the peer that offers the message, and the requests sent.
+    // Each row: the time to wait, the peer that offers the message, and the requests sent. The
+    // request is repeated only when node 2 offers the message again, and late enough.
     for (after, from, asked) in [(0, 2, 1), (50, 2, 0), (10, 3, 0), (0, 2, 1)] {
         fixture.wait(after);
         assert_eq!(
@@ -57,7 +64,8 @@ fn repeated_offer_resends_request_only_after_an_rtt() {
         );
     }
     assert_eq!(wanted(fixture.wait(101)), [(3, 1)], "then another peer is asked");
-    // A probe for a message that has not arrived indicates a loss.
+    // A probe (`Have`) for a message that has not arrived indicates a loss, so the request is
+    // repeated after only a millisecond. Each row: the time to wait, and the requests sent.
     for (after, asked) in [(0, 1), (0, 0), (1, 1)] {
         fixture.wait(after);
         assert_eq!(wanted(fixture.receive(2, Frame::Have(ids(2..=2)))).len(), asked);
@@ -102,6 +110,8 @@ fn catch_up_lasts_until_last_message() {
     assert!(relays_fetched(&mut fixture, 2, 400));
 }
 
+/// The only peer that offered the 300 missing messages leaves. That ends the catch-up, so the node
+/// relays the next message that it fetches.
 #[test]
 fn catch_up_ends_when_source_leaves() {
     let mut fixture = Fixture::new(&[2, 3, 4]);
@@ -111,6 +121,8 @@ fn catch_up_ends_when_source_leaves() {
     assert!(relays_fetched(&mut fixture, 3, 400));
 }
 
+/// There is room for one id range. Messages 7, 9 and 11 would each need another, and each is
+/// counted, whether it comes as an offer or as a copy.
 #[test]
 fn refused_ranges_are_counted() {
     let mut fixture = Fixture::with(&[2], |config| {
@@ -126,6 +138,9 @@ fn refused_ranges_are_counted() {
     assert_eq!(fixture.counters().limit_ranges_refused, 3);
 }
 
+/// Message 1 is requested, then message 2, and then message 1 again after a timeout. The reply with
+/// message 1 may answer its first request, so it does not show that the request for message 2 was
+/// lost.
 #[test]
 fn reply_to_retried_request_marks_no_other_as_lost() {
     let mut fixture = Fixture::new(&[2]);

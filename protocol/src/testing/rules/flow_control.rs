@@ -2,13 +2,17 @@
 //!
 //! A *ping* is a `Timestamp` frame. A link that answers none is *skipped*: its messages no longer
 //! count as in flight.
+//!
+//! The send window starts at 8 messages. Back-pressure is flooded as numbered requests
+//! called *waves*. A neighbour's *lag* is what it has not acknowledged yet.
 
 use super::*;
 use crate::Refused;
 use crate::datagram::frame::BackPressure;
 
-/// A node that retains 2 MiB, so a link holds 1/16 of that, 128 KiB, in flight. With
-/// `in_flight_max` at 256, the initial window is 4 KiB.
+/// A node that retains 2 MiB, so a link may have 1/16 of that, 128 KiB, in flight. The window's
+/// bytes are in proportion to its messages: with `in_flight_max` at 256, the initial 8 messages
+/// correspond to 4 KiB.
 fn retaining_2_mib(in_flight_max: usize) -> Fixture {
     let mut fixture = Fixture::with(&[2], |config| {
         let limits = config.limits_mut();
@@ -23,6 +27,7 @@ fn retaining_2_mib(in_flight_max: usize) -> Fixture {
 struct Window {
     /// How many more messages the node accepts.
     room: usize,
+    /// How many messages it accepts when nothing is in flight.
     size: usize,
 }
 
@@ -37,6 +42,8 @@ fn send(fixture: &mut Fixture, bytes: usize) -> Frame<'static> {
     Frame::Got(vec![IdRange::one(fixture.network.send(1, &"x".repeat(bytes)))])
 }
 
+/// A message of 5,000 bytes exceeds the initial 4 KiB and is never acknowledged. The window closes,
+/// which is counted once for three refusals, and opens again after a second.
 #[test]
 fn long_message_closes_window_briefly() {
     let mut fixture = retaining_2_mib(256);
@@ -46,12 +53,13 @@ fn long_message_closes_window_briefly() {
         assert_eq!(fixture.node().send(now, &[7; 2_000], 1), Err(Refused::Full));
     }
     assert_eq!(fixture.counters().limit_in_flight_held_up, 1);
-    for (after, left) in [(1_000, 0), (1, 8)] {
-        fixture.wait(after);
-        assert_eq!(poll_window(&mut fixture), Window { room: left, size: 8 });
+    for (after_ms, room) in [(1_000, 0), (1, 8)] {
+        fixture.wait(after_ms);
+        assert_eq!(poll_window(&mut fixture), Window { room, size: 8 });
     }
 }
 
+/// One message of 2,100 bytes uses just over half of the initial 4 KiB.
 #[test]
 fn window_doubles_when_half_acknowledged() {
     let mut fixture = retaining_2_mib(256);
@@ -61,6 +69,8 @@ fn window_doubles_when_half_acknowledged() {
     assert_eq!(poll_window(&mut fixture), Window { room: 16, size: 16 });
 }
 
+/// Half of the window is acknowledged, which would normally double it. But the node has also
+/// received 35 messages meanwhile, and twice that load would make a neighbour lag.
 #[test]
 fn window_does_not_grow_under_relay_load() {
     let mut fixture = Fixture::with(&[2], |config| config.limits_mut().messages_max = 256);
@@ -72,6 +82,8 @@ fn window_does_not_grow_under_relay_load() {
     assert_eq!(poll_window(&mut fixture), Window { room: 8, size: 8 });
 }
 
+/// The window is at its maximum of 8. Three messages of 50,000 bytes exceed the link's 128 KiB and
+/// close it. Once one is acknowledged, there is room for all but the two still in flight.
 #[test]
 fn largest_window_counts_only_bytes() {
     let mut fixture = retaining_2_mib(8);
@@ -103,6 +115,8 @@ fn joining_neighbour_causes_no_back_pressure() {
     assert_eq!(fixture.counters().back_pressure_sent, 0);
 }
 
+/// Three waves in quick succession close the window, and halve it only once. For the next 100 ms,
+/// the node answers copies and probes with the wave, so that their sender pauses too.
 #[test]
 fn back_pressure_halves_window_and_propagates() {
     let mut fixture = retaining_2_mib(16);
@@ -119,6 +133,8 @@ fn back_pressure_halves_window_and_propagates() {
     assert_eq!(receivers!(fixture.receive_copy(2, 2, "banana"), Frame::BackPressure(_)), NO_PEERS);
 }
 
+/// A neighbour that forwards a wave to the node has got it from another node. If that neighbour is
+/// slow, the node saves its bandwidth by not sending it the next wave.
 #[test]
 fn slow_neighbour_that_forwards_a_wave_is_spared_the_next() {
     let mut fixture = Fixture::with(&[2, 3, 4], |config| config.limits_mut().messages_max = 16);
@@ -134,11 +150,14 @@ fn slow_neighbour_that_forwards_a_wave_is_spared_the_next() {
     }
     assert_eq!(forwarded_to(&mut fixture, 11), [3]);
     assert_eq!(forwarded_to(&mut fixture, 12), [2, 3]);
-    // A wave that is repeated with an answer does not show that node 2 has another source.
+    // A wave that accompanies an acknowledgement may only repeat what this node sent. It does not
+    // show that node 2 has another source, so node 2 gets the next wave.
     fixture.network.feed(1, 2, &[request(12), Frame::Got(Vec::new())]);
     assert_eq!(forwarded_to(&mut fixture, 13), [2, 3]);
 }
 
+/// Relayed messages fill both links. So that it does not starve, the node may send one message of
+/// its own after a second, and another once that is acknowledged.
 #[test]
 fn full_links_admit_one_message() {
     let mut fixture = Fixture::with(&[2, 3], |config| config.limits_mut().messages_max = 128);
@@ -165,16 +184,18 @@ fn full_links_admit_one_message() {
 #[test]
 fn link_byte_limit_is_exact() {
     let overhead = crate::broadcast::store::in_flight_bytes(0) as usize;
-    // Four messages fill the link's 128 KiB exactly, or leave one byte free.
-    for (free_bytes, left) in [(0, 0), (1, 4)] {
+    // Four messages fill the link's 128 KiB exactly, which closes the window, or leave one byte
+    // free, which leaves room for the other four of its 8 messages.
+    for (free_bytes, room) in [(0, 0), (1, 4)] {
         let mut fixture = retaining_2_mib(8);
         for shortfall in [0, 0, 0, free_bytes] {
             send(&mut fixture, (32 << 10) - overhead - shortfall);
         }
-        assert_eq!(poll_window(&mut fixture).room, left);
+        assert_eq!(poll_window(&mut fixture).room, room);
     }
 }
 
+/// Four messages are sent, and all but the first are acknowledged. The window still doubles.
 #[test]
 fn window_grows_despite_one_straggler() {
     let mut fixture = retaining_2_mib(256);
@@ -184,8 +205,8 @@ fn window_grows_despite_one_straggler() {
     assert_eq!(poll_window(&mut fixture).size, 16);
 }
 
-/// A message is in flight to a neighbour that sends heartbeats. The first probe is due after two
-/// seconds.
+/// A node with one message in flight to node 2, which sends heartbeats but no acknowledgement. The
+/// first probe for the message is due only after two seconds.
 fn with_slow_probes() -> Fixture {
     let mut fixture =
         Fixture::with(&[2], |config| config.timing_mut().ack_timeout_initial = MS * 2_000);
@@ -194,6 +215,8 @@ fn with_slow_probes() -> Fixture {
     fixture
 }
 
+/// After a second without an acknowledgement, the node sends eight pings. After two seconds, it
+/// skips the link, until an echo shows that the link works.
 #[test]
 fn silent_link_is_pinged_then_skipped() {
     let mut fixture = with_slow_probes();
@@ -212,6 +235,8 @@ fn silent_link_is_pinged_then_skipped() {
     assert_eq!(fixture.node().in_flight(), 1);
 }
 
+/// An echo shows that the link worked when the ping was sent, so the next ping and the timeout are
+/// measured from then.
 #[test]
 fn echo_counts_from_its_send_time() {
     // Each row: the echo's RTT, the time until the next ping, and the time until the link times
@@ -228,6 +253,8 @@ fn echo_counts_from_its_send_time() {
     }
 }
 
+/// With an RTT of 1.2 s, a first ping after the usual second could not be answered before the link
+/// times out. It is sent after 300 ms instead.
 #[test]
 fn distant_neighbour_is_pinged_early() {
     let mut fixture =
@@ -239,6 +266,8 @@ fn distant_neighbour_is_pinged_early() {
     assert_eq!(receivers!(fixture.wait(301), Frame::Timestamp(_)), [2]);
 }
 
+/// The clock jumps by five seconds while no timers run. That is the node's own pause, so it must
+/// not count as silence of the link.
 #[test]
 fn pause_does_not_expire_link() {
     let mut fixture = with_slow_probes();
@@ -253,7 +282,8 @@ fn pause_does_not_expire_link() {
 /// accumulated, so that flow control covers that neighbour too.
 #[test]
 fn skipped_neighbours_get_offers() {
-    // 1/128 of the retention limits is 10 short messages, or 5 long ones.
+    // The node offers ids once more than 1/128 of a retention limit has accumulated. That fraction
+    // is 10 short messages or 5 long ones, and `threshold` is the message that exceeds it.
     for (bytes, threshold) in [(6, 11), (1_000, 6)] {
         let mut fixture = Fixture::with(&[2, 3], |config| {
             spread_by("mongering")(config);
@@ -284,6 +314,9 @@ fn skipped_neighbours_get_offers() {
     }
 }
 
+/// Messages 1 to 100 are flooded, and the rest wait for mongering. The 782nd of those exceeds 1/128
+/// of the default `messages_max`, and causes an offer. That offer names only ten messages, a
+/// quarter of `in_flight_max`, and none that was flooded.
 #[test]
 fn offer_is_bounded_and_omits_flooded_messages() {
     let mut fixture = Fixture::with(&[2, 3], |config| config.limits_mut().in_flight_max = 40);
@@ -301,6 +334,8 @@ fn offer_is_bounded_and_omits_flooded_messages() {
     assert_eq!(fixture.node().audit_in_flight(), Ok(()));
 }
 
+/// Two messages are in flight to node 2, which sends one of them back after 1.5 s. That shows that
+/// the link works, so the other message still counts as in flight after the two-second timeout.
 #[test]
 fn returned_copy_extends_link_timeout() {
     let mut fixture =
@@ -318,6 +353,7 @@ fn returned_copy_extends_link_timeout() {
 fn large_message_stays_blocked_between_waves() {
     let mut fixture = Fixture::new(&[2]);
     fixture.receive(2, Frame::BackPressure(crate::datagram::frame::BackPressure { wave: 1 }));
+    // Each row: the time to wait, and whether a short and a large message are accepted then.
     for (after, is_open) in [(0, [false, false]), (100, [true, false]), (900, [true, true])] {
         fixture.wait(after);
         let now = fixture.network.now();

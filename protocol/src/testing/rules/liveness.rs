@@ -1,10 +1,15 @@
 //! Tests of failure detection: suspicion, probes, dead peers and their return.
+//!
+//! A neighbour is suspected after two seconds of silence, and declared dead if it then answers no
+//! probe. A `ProbeFor` frame is an *indirect* probe: it asks another neighbour to probe the
+//! suspect.
 
 use PeerState::{Alive, Dead, Joining, Suspected};
 
 use super::*;
 
-/// Node 2 has been silent for `millis` milliseconds, while nodes 3 and 4 sent heartbeats.
+/// Node 2 has been silent for `millis` milliseconds, while nodes 3 and 4 sent heartbeats. Also
+/// returns what the node sent in that time.
 fn silent_for(millis: u32) -> (Fixture, Sent) {
     let mut fixture = Fixture::new(&[2, 3, 4]);
     fixture.beating = vec![3, 4];
@@ -22,6 +27,7 @@ fn suspect_is_probed_twelve_times() {
         (10..=12).contains(&heartbeats.len()),
         "heartbeats from the third probe on: {heartbeats:?}"
     );
+    // The counter includes the twelve indirect probes.
     assert_eq!((fixture.counters().probes_sent, fixture.counters().peers_dead), (24, 1));
     let asked = receivers!(fixture.wait(30_000), Frame::ProbeFor { .. });
     assert_eq!(asked.len(), 3, "once in ten seconds");
@@ -55,6 +61,8 @@ fn deaf_neighbour_needs_confirmation() {
     assert_eq!(fixture.state(2), Some(Alive));
 }
 
+/// A message to a neighbour that has not joined yet counts as in flight for two seconds, and again
+/// once the neighbour answers.
 #[test]
 fn senders_wait_two_seconds_for_join() {
     let mut fixture = Fixture::before_join(&[2], |_| ());
@@ -73,6 +81,7 @@ fn dead_peer_returns_after_confirmation() {
     // Node 2 has not heard node 1 yet, so it is probed once and stays dead.
     assert_eq!(fixture.receive(2, link_request(None)), [(2, PROBE)]);
     assert_eq!(fixture.receive(2, link_request(None)), []);
+    // The 24 probes before it was declared dead, and this one.
     assert_eq!((fixture.state(2), fixture.counters().probes_sent), (Some(Dead), 25));
     fixture.receive(2, heartbeat(Some(0)));
     assert_eq!((fixture.state(2), fixture.counters().peers_returned), (Some(Alive), 1));
@@ -91,6 +100,9 @@ fn only_restart_clears_in_flight() {
     assert_eq!(node.peers()[0].in_flight, 0);
 }
 
+/// Before the node's own pause, node 2 is suspected, node 3 has not joined yet, and node 5 is being
+/// asked to replace node 4. Afterwards, nodes 2 and 3 get a fresh timeout, and the request to node
+/// 5 has expired.
 #[test]
 fn pause_restarts_peer_timeouts() {
     let mut fixture = Fixture::before_join(&[2, 3, 4], |_| ());
@@ -116,6 +128,8 @@ fn indirect_probe_vouches_or_forwards() {
     assert_eq!(fixture.counters().probes_sent, 1);
 }
 
+/// Node 2 goes silent, and node 3 1.5 s later. Activity on the links to nodes 4 and 5 must not
+/// delay the verdict on either.
 #[test]
 fn other_links_do_not_clear_suspicion() {
     let (mut fixture, _) = silent_for(1_500);

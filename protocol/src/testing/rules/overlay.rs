@@ -12,7 +12,8 @@ fn joining(fixture: &mut Fixture) -> Vec<u32> {
     (2..=9).filter(|node| fixture.state(*node) == Some(Joining)).collect()
 }
 
-/// Makes the neighbour `node` leave. It first sends its neighbour list.
+/// Makes the neighbour `node` leave. It first sends its neighbour list, from which the node under
+/// test picks a replacement.
 fn leave(fixture: &mut Fixture, node: u32, its_neighbours: &[u32]) -> Sent {
     fixture.receive(node, neighbour_list(its_neighbours));
     fixture.receive(node, Frame::Leave)
@@ -37,6 +38,8 @@ fn new_neighbour_gets_list_until_acknowledged() {
     assert_eq!(fixture.receive(3, Frame::Beat(acknowledging)).len(), 3);
 }
 
+/// A heartbeat that was overtaken by `Unlink` is answered with `Unlink`. A link request that was
+/// overtaken by `Leave` is ignored.
 #[test]
 fn late_heartbeat_restores_no_link() {
     let mut fixture = Fixture::new(&[2, 3]);
@@ -61,6 +64,8 @@ fn healing_skips_gone_nodes() {
     assert_eq!(joining(&mut fixture), [6, 7]);
 }
 
+/// Node 2 leaves and names node 3 as its replacement. Node 3 is a neighbour already, so it must
+/// stay alive instead of being asked to join again.
 #[test]
 fn existing_neighbour_does_not_become_stand_in() {
     let mut fixture = Fixture::new(&[2, 3]);
@@ -68,6 +73,9 @@ fn existing_neighbour_does_not_become_stand_in() {
     assert_eq!(fixture.state(3), Some(Alive));
 }
 
+/// Node 5 is asked to replace node 2, and sends probes but never confirms the link. Its first probe
+/// restarts the timeout of the request, and later probes do not. Node 3 is a configured neighbour,
+/// so the request to it stays.
 #[test]
 fn first_contact_restarts_stand_in_timeout() {
     let mut fixture = Fixture::before_join(&[2, 3], |_| ());
@@ -115,6 +123,8 @@ fn link_added_during_rewiring_stays() {
     assert_eq!(fixture.network.neighbours(1), [2, 3]);
 }
 
+/// Node 2 drops its link as surplus, and then the node's only other neighbour leaves. The node
+/// requests the link to node 2 again, and forgets node 2 when there is no answer.
 #[test]
 fn surplus_link_is_retried_then_forgotten() {
     let mut fixture = Fixture::new(&[2]);
@@ -128,6 +138,8 @@ fn surplus_link_is_retried_then_forgotten() {
     assert_eq!(fixture.state(2), None);
 }
 
+/// Node 2 dies and node 5 replaces it. Then node 3 leaves and node 2 returns. The node needs two
+/// links, so it keeps the stand-in.
 #[test]
 fn needed_stand_in_is_kept() {
     let mut fixture = Fixture::new(&[2, 3]);
@@ -142,8 +154,9 @@ fn needed_stand_in_is_kept() {
 
 #[test]
 fn triangle_drops_at_most_one_link() {
-    // The number of links that the node drops if peer `spare` has a link to spare and is linked to
-    // `third`, whose neighbours are `of_third`.
+    // The node under test is linked to `spare` and `third`. Peer `spare` has a link to spare, and
+    // says that it is linked to `third` too. Peer `third` lists `of_third` as its neighbours.
+    // Returns the number of links that the node drops.
     let drops = |spare: u32, third: u32, of_third: &[u32]| {
         let mut fixture = Fixture::new(&[third]);
         fixture.receive(spare, link_request(Some(0)));
@@ -162,6 +175,8 @@ fn triangle_drops_at_most_one_link() {
     assert!(total_dropped > 0);
 }
 
+/// Node 3 dies, and node 4 from the peer sample replaces it. Node 4 is dropped when node 3 returns,
+/// but not when nodes 5 and 6 add unrelated links.
 #[test]
 fn stand_in_is_dropped_when_neighbour_returns() {
     let mut fixture = Fixture::with(&[2, 3], |config| config.sample = vec![addr(4)]);

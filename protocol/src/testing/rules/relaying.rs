@@ -2,6 +2,8 @@
 
 use super::*;
 
+/// In both cases, the strategy sends no copy back to node 2 that could serve as an acknowledgement.
+/// The node sends a `Got` instead, but only if repair is on.
 #[test]
 fn id_acknowledgements_require_repair() {
     for (strategy, neighbours) in [("tree", &[2, 3][..]), ("flood", &[2])] {
@@ -16,6 +18,9 @@ fn id_acknowledgements_require_repair() {
     }
 }
 
+/// The node fetches a message while it lacks many, so it does not relay it. A bare copy from node 3
+/// then shows that the flood is passing. The node relays the payload to node 4, and a bare copy to
+/// node 2, which supplied the message.
 #[test]
 fn bare_copy_relays_fetched_payload() {
     let mut fixture = Fixture::new(&[2, 3, 4]);
@@ -70,11 +75,15 @@ fn incoming_link_is_served_last() {
     }
 }
 
+/// "banana" is above the limit for short payloads, and "apple" is not. Node 3 supports chunks, so
+/// it gets the longer message as a *manifest*: the length and hash, with which it can fetch the
+/// payload. Node 4 does not support chunks, so it gets the payload itself.
 #[test]
 fn only_unchunked_peers_get_whole_payload() {
     let mut fixture =
         Fixture::with(&[2, 3, 4], |config| config.limits_mut().short_text_bytes_max = 5);
     fixture.treat_as_old_peer(4);
+    // For each frame: its receiver, and its payload length if it is a rumor.
     let payload_lengths = |sent: Sent| -> Vec<(u32, Option<usize>)> {
         let length =
             |frame| if let Frame::Rumor(it) = frame { Some(it.payload.len()) } else { None };
@@ -89,6 +98,9 @@ fn only_unchunked_peers_get_whole_payload() {
     assert_eq!(payload_lengths(fixture.receive_copy(2, 2, "apple")), [(3, Some(5)), (4, Some(5))]);
 }
 
+/// With one tree per source, a source's first message still uses the shared tree. A duplicate of
+/// message 2 prunes the link to node 3 from the source's own tree, so message 2 has one *eager*
+/// link, which carries payloads, while message 1 keeps both.
 #[test]
 fn first_message_uses_shared_tree() {
     let mut fixture = Fixture::with(&[2, 3], spread_by("tree:roots=per-source"));
@@ -111,6 +123,7 @@ fn first_messages_of_burst_wait_for_session() {
     });
     let (now, topic, texts) = (network.now(), "run".parse().unwrap(), vec![vec![b'x'; 200]; 8]);
     let mut sent = 0;
+    // `send_run` accepts a prefix of the texts, and returns the first id and the number accepted.
     while let [first, more @ ..] = &texts[sent..] {
         sent += network.node(1).send_run(now, &topic, (first, more), 1).unwrap().1;
     }

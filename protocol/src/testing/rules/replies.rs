@@ -32,6 +32,8 @@ fn copy_is_lost_after_two_rtts() {
     assert!(fixture.counters().repair_bytes_sent > "banana".len() as u64);
 }
 
+/// While a message may still be in transit to a peer, the node answers a request for it with
+/// `Lacks`, so that repair does not duplicate the strategy's copy.
 #[test]
 fn request_is_refused_during_spreading() {
     // Node 3 becomes a neighbour after the message arrives, and node 4 never does.
@@ -93,6 +95,8 @@ fn unchunked_message_is_stuck_after_nine_replies() {
     assert_eq!((0..20).filter(|_| answers(&mut fixture, 3)).count(), 9);
 }
 
+/// Node 2 restarts 13 times and fetches the same long message each time. That is more than nine
+/// replies, but they go to different incarnations, so the message must not count as stuck.
 #[test]
 fn peer_restarts_reset_stuck_count() {
     let mut network = TestNetwork::with_links(2, &[(1, 2)]);
