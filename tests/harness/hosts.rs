@@ -96,8 +96,8 @@ impl Hosts {
 
     /// Adds hosts 1 to `count` behind a router, whose interface towards host N is `portN`.
     ///
-    /// Unlike on the bridge, a packet queued there does not count against its sender's socket
-    /// buffer. Segmentation offload is off, so that packets are dropped one by one.
+    /// A packet that is queued at the router does not count against its sender's socket buffer, as
+    /// it would on the bridge. Segmentation offload is off, so that packets are dropped one by one.
     pub(crate) fn add_routed(&self, count: u8, mtu: u32) -> Vec<Host<'_>> {
         self.shell("echo 1 > /proc/sys/net/ipv4/ip_forward");
         let add = |number| {
@@ -207,6 +207,8 @@ impl Host<'_> {
             move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network)).unwrap();
             Client::connect(([127, 0, 0, 1], 7000).into(), &token, TEST_TIMEOUT).unwrap()
         };
+        // Entering a namespace affects the calling thread, so use a temporary one. The socket stays
+        // in the namespace in which it was created.
         thread::Builder::new().name("connect".into()).spawn(connect).unwrap().join().unwrap()
     }
 
@@ -266,6 +268,7 @@ impl Host<'_> {
         let events = Lines::of(child.stdout.take().unwrap());
         let mut log = Lines::of(child.stderr.take().unwrap());
         let first = log.until("the node to listen", |line| line.starts_with("node "));
+        // The line begins with "node" and the node's number.
         let number = first.split(' ').nth(1).unwrap().parse().unwrap();
         HostNode { host: self, number, events, log, child }
     }

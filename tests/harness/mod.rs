@@ -176,7 +176,7 @@ impl Lab {
         self.ok(&format!("start-network {arguments} --ports-origin {}", self.ports_origin()))
     }
 
-    /// Sends `count` messages from a node.
+    /// Sends `count` messages from a node, over its control port.
     pub(crate) fn send_many(&self, node: u32, count: usize) {
         let text = |number| format!("one of many: {number}");
         let mut texts: Vec<String> = (1..=count).map(text).collect();
@@ -289,6 +289,7 @@ impl Run {
         let lines: Vec<&str> = error.lines().collect();
         assert_eq!(lines.len(), 3, "{what}: {error}");
         assert!(lines[1].starts_with("  why:  ") && lines[2].starts_with("  next: "), "{error}");
+        // Neither a raw OS error nor `Debug` output may reach the user.
         assert!(!error.contains("os error") && !error.contains(" { "), "{error}");
         error.to_owned()
     }
@@ -306,7 +307,8 @@ fn json_error_as_text(stderr: &str) -> Option<String> {
     ))
 }
 
-/// The identifier of this boot and container, as used in the names of state directories.
+/// The identifier of this boot and container, which follows the `@` in the names of state
+/// directories.
 pub(crate) fn host_context() -> String {
     let directory = StateDir::at(Path::new("/")).directory("default").unwrap();
     directory.to_str().unwrap().split_once('@').unwrap().1.to_owned()
@@ -356,6 +358,7 @@ pub(crate) fn make_directory() -> PathBuf {
 /// Reserves a block of free ports. The first stays bound as a lock, which also works across users
 /// and checkouts.
 fn reserve_ports() -> (u16, UdpSocket) {
+    // Start at a block that depends on the pid, so that concurrent tests rarely try the same one.
     let first = u16::try_from(std::process::id() % u32::from(BLOCKS)).unwrap();
     let blocks = (0..BLOCKS).map(|offset| (first + offset) % BLOCKS);
     let reserve = |block: u16| {

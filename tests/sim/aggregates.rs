@@ -39,6 +39,7 @@ fn network(Size { degree, nodes }: Size, partners: PartnerChoice, seed: u64) -> 
     simulation
 }
 
+/// Starts an aggregation at node 1.
 fn start(simulation: &mut Simulation, task: AggregationTask) -> AggregationId {
     simulation.ask(1, |node, now| node.aggregate(now, task)).unwrap().unwrap()
 }
@@ -153,7 +154,8 @@ fn crashes_lose_only_their_own_mass() {
             network(Size { degree: 6, nodes: 40 }, PartnerChoice::Neighbours, seed);
         let task = task(Aggregate::Average, mixing);
         let id = start(&mut simulation, task);
-        // Wait for a moment when all nodes have started six rounds and no mass is in transit.
+        // Wait for a moment when all nodes have started six rounds and no mass is in transit, so
+        // that the mass of each crashed node is known exactly.
         while reports(&simulation, id).len() < 40
             || reports(&simulation, id)
                 .iter()

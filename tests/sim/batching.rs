@@ -44,6 +44,7 @@ fn gossip_glomers_bounds_need_batching() {
         assert_eq!(meets_cost_bound, batch_ms > 0);
         assert_eq!(outcome.counters.repairs_sent, 0);
         let delivery_times =
+            // The last entry of `reached_after` is the time to reach all nodes.
             outcome.messages.iter().map(|it| it.reached_after.last().unwrap().unwrap());
         let mut delivery_times: Vec<_> = delivery_times.collect();
         delivery_times.sort_unstable();

@@ -22,11 +22,12 @@ use super::{members, random_encryption};
 /// The name of every node, in the clusters that have names.
 const NAME: &str = "host";
 
-/// After a partition, a connected component notices within 10 s that its root is gone. (The root's
-/// number is the component's identifier.) The component polls a seed node within 5 s, and may need
-/// several polls to find one in another component.
+/// Each connected component is identified by one of its nodes, its *root*. After a partition, a
+/// component notices within 10 s that its root is gone. It then polls a seed node within 5 s, and
+/// may need several polls to find a seed node in another component.
 const CONVERGENCE_TIMEOUT: Duration = secs(30);
-/// Nodes keep trying to link to the dead nodes in their peer samples for a while.
+/// How long the cluster may take to become idle. Nodes keep trying to link to the dead nodes in
+/// their peer samples for a while.
 const IDLE_TIMEOUT: Duration = secs(90);
 
 /// RNG seeds that exposed bugs: survivors that kept requesting links to dead nodes (1113, 1119),
@@ -45,6 +46,7 @@ fn run_scenario(rng_seed: u64) -> Result<(), Box<dyn Error>> {
     let nodes = rng.random_range(2..=30);
     let seed_nodes: Vec<u32> = (1..=rng.random_range(1..=nodes.min(5))).collect();
     let latency = Duration::from_micros([100, 2_000, 40_000][rng.random_range(0..3)]);
+    // A trace is written only when a single seed is replayed.
     let trace_file = super::seed_from_env().and(std::env::var_os("GOSSIP_TRACE"));
     let mut simulation = unstarted_cluster(nodes, rng_seed, |options| {
         (options.latency, options.traced) = (latency, trace_file.is_some());
@@ -67,6 +69,8 @@ fn churn(
     let mut options = ClusterOptions::default();
     let links = [2, 3, 4, 4, 4, 6][rng.random_range(0..6)];
     options.links = Some(links);
+    // Half of the clusters have names. The regression seeds use none of the optional features, so
+    // that they keep their original scenarios.
     let is_named = rng_seed % 2 == 1 && !REGRESSION_SEEDS.contains(&rng_seed);
     options.name = is_named.then(|| NAME.into());
     simulation.use_cluster_options(options);
@@ -143,6 +147,7 @@ fn randomize_member_tables(
     })
 }
 
+/// Applies one random action, and then has a random node send a message.
 fn apply_random_action(
     simulation: &mut Simulation,
     rng: &mut Xoshiro256PlusPlus,
@@ -191,6 +196,7 @@ fn check_converges_and_idles(
     }
     let began = simulation.elapsed();
     while let Err(error) = check_idle(simulation, links) {
+        // A violated invariant fails at once. Any other error may pass, so retry until the timeout.
         if error.is::<gossip_sim::simulator::Violation>()
             || simulation.elapsed() - began > IDLE_TIMEOUT
         {
@@ -212,7 +218,7 @@ fn check_idle(simulation: &mut Simulation, links: usize) -> Result<(), Box<dyn E
     let living = simulation.living();
     // One datagram per second for each end of a link, plus 1.5 per node for shuffles.
     let bound: f64 = living.iter().map(|node| simulation.links(*node) as f64 + 1.5).sum();
-    // A node without neighbours polls its seed nodes every second.
+    // The bound does not apply to a lone node, which polls its seed nodes every second.
     if rate > bound && living.len() > 1 {
         return Err(format!("{rate:.1} datagrams per second when idle, limit {bound:.1}").into());
     }

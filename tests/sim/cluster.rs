@@ -1,4 +1,7 @@
 //! Nodes that join through seed nodes form one random overlay, and form it again after restarts.
+//!
+//! A *seed node* is a node whose address others are given in order to join. The seed of the random
+//! number generator is called `rng_seed`.
 
 use std::time::Duration;
 
@@ -47,6 +50,8 @@ fn diameter(simulation: &Simulation) -> u32 {
     let neighbours: Vec<Vec<u32>> = (0..=simulation.nodes())
         .map(|node| if node == 0 { Vec::new() } else { simulation.neighbours(node) })
         .collect();
+    // The largest distance from any of `sources` to any node. Bit `i` of `reached[node]` is set
+    // once the search from `sources[i]` has reached `node`.
     let eccentricity = |sources: &[u32]| {
         let mut reached = vec![0_u128; neighbours.len()];
         (0..).zip(sources).for_each(|(bit, node)| reached[*node as usize] = 1 << bit);
@@ -165,6 +170,8 @@ fn restarted_seeds_rejoin() {
     }
 }
 
+/// Every node is replaced by a new one without links. Once the seed list names two of the new
+/// nodes, they must form one network.
 #[test]
 fn cluster_moves_to_new_addresses() {
     let mut simulation = settled_cluster(10, &[1, 2], 1);
@@ -202,6 +209,8 @@ fn readiness_needs_neighbour_or_sole_seed() {
     assert!(is_ready(&simulation, 1), "a cluster of one");
 }
 
+/// A node that starts with configured neighbours is not ready just because it has links. It must
+/// also have reached its seed node.
 #[test]
 fn launched_node_is_ready_only_once_its_seed_node_answers() {
     let mut simulation = Simulation::waiting(Options::new(&graph(Kind::Line, 4, 1), 1));
@@ -216,6 +225,8 @@ fn launched_node_is_ready_only_once_its_seed_node_answers() {
     assert!(simulation.node(1).unwrap().is_ready());
 }
 
+/// The partition lasts so long that each half forgets its dead peers, so the halves can find each
+/// other only through the seed node.
 #[test]
 fn islands_merge_after_long_partition() {
     for rng_seed in 0..4 {
@@ -254,6 +265,8 @@ fn younger_duplicate_node_exits() {
     assert_eq!([simulation.life(1), simulation.life(2)], [Life::Up, Life::Crashed]);
 }
 
+/// All other nodes have fixed links to nodes 1 to `hubs`. The hubs stop cleanly for `down_for`
+/// seconds, and every fixed link must return and stay.
 #[test]
 fn fixed_links_return_after_restart() {
     for (nodes, hubs, down_for) in [(5, 1, 1), (5, 1, 600), (8, 3, 1), (8, 3, 60)] {

@@ -104,6 +104,7 @@ fn idle_cluster_stays_quiet() {
 }
 
 /// Node 4 of one cluster crashes, and another cluster starts a node with its address and number.
+/// The clusters merge through that node, unless they have different labels.
 #[test]
 fn labels_separate_clusters_sharing_a_key() {
     for mode in [Encryption::Off, Encryption::Required] {

@@ -48,6 +48,7 @@ fn long_paths_cost_no_more() {
             let mut running = experiment.begin(&graph);
             // Step the experiment until it ends.
             while running.go_on().unwrap().is_none() {}
+            // The ideal cost: one datagram per message in each direction of every link.
             let flood = 2 * graph.edge_count() as u64 * u64::from(messages);
             let cost = running.accounting().traffic.for_messages().datagrams as f64 / flood as f64;
             println!("{kind} of {nodes}, {delay} ms, {messages} messages: {cost:.3} × 2E");
@@ -56,8 +57,9 @@ fn long_paths_cost_no_more() {
     }
 }
 
-/// The message overtakes the first heartbeats, so it travels over links that are not established
-/// yet.
+/// A message from the hub or from a leaf costs two datagrams on each of the 49 links. That must
+/// hold although the message overtakes the first heartbeats, and so travels over links that are not
+/// established yet.
 #[test]
 fn hub_gets_one_ack_per_leaf() {
     let graph = graph(Kind::Star, 50, 1);
@@ -90,7 +92,8 @@ fn ten_thousand_nodes_need_few_hops() {
     let outcome = Experiment::default().run(&graph(RANDOM_3, 10_000, 1)).unwrap();
     let spread = outcome.spread;
     assert_eq!(spread.coverage(), 1.0);
-    // Moore's bound for degree 3: 3 · 2¹² nodes within 12 hops; a random graph takes a few more.
+    // With degree 3, at most about 3 · 2ᵏ nodes are within k hops (Moore's bound), so 10,000 nodes
+    // need at least 12. A random graph takes a few more.
     assert!((12..=20).contains(&spread.last_delivery_hop()), "{}", spread.last_delivery_hop());
 }
 
@@ -174,6 +177,8 @@ fn idontwant_saves_payloads_on_narrow_links() {
     }
 }
 
+/// An experiment that only runs until all nodes have the messages skips some of the traffic that
+/// sets up links. The messages must spread exactly as in a full run.
 #[test]
 fn skipping_handshakes_keeps_the_spread() {
     let graph = graph(Kind::Random { degree: Some(4) }, 200, 1);

@@ -1,4 +1,7 @@
 //! Simulated networks, faults and queries that several tests share.
+//!
+//! Nodes are numbered from 1. Groups of nodes are lists of inclusive ranges, so `[(4, 4)]` is node
+//! 4 alone.
 
 use std::time::Duration;
 
@@ -78,7 +81,8 @@ pub(crate) fn graph(kind: Kind, nodes: u32, seed: u64) -> Graph {
     topology::build(kind, nodes, seed).unwrap().0
 }
 
-/// A network that has run until all links are established and it is idle.
+/// A network that has run until all links are established and it is idle. `seed` determines the
+/// topology and all other random choices.
 pub(crate) fn started(kind: Kind, nodes: u32, seed: u64) -> Simulation {
     started_with(kind, nodes, seed, |_| ())
 }
@@ -185,7 +189,7 @@ pub(crate) fn is_a_ring(simulation: &Simulation) -> bool {
 
 /// Builds the trace of a message from the state of every node.
 pub(crate) fn trace(simulation: &Simulation, id: MessageId) -> Trace {
-    let answer = |node: u32| {
+    let report_of = |node: u32| {
         let status = simulation.node(node).map(|node| node.status());
         let state = match simulation.life(node) {
             Life::Up => NodeState::Up,
@@ -203,6 +207,6 @@ pub(crate) fn trace(simulation: &Simulation, id: MessageId) -> Trace {
             peers: status.map(|status| status.peers).unwrap_or_default(),
         }
     };
-    let answers = (1..=simulation.nodes()).map(answer).collect();
+    let answers = (1..=simulation.nodes()).map(report_of).collect();
     Trace::of("simulated", id, answers, &Faults::default()).unwrap()
 }

@@ -91,12 +91,14 @@ fn broken_link_does_not_stall_senders() {
     for (seed, one_way) in [(1, false), (2, true)] {
         let mut simulation = started(RANDOM_3, 32, seed);
         let (end, other) = (1, simulation.neighbours(1)[0]);
+        // A node that is not adjacent to `end`.
         let third = (2..=32).find(|node| *node != other && !simulation.linked(*node, end));
         let (from, to) = ([(end, end)], [(other, other)]);
         let faults = if one_way { vec![cut(&from, &to)] } else { partition(&from, &to) };
         simulation.set_faults(faults);
         let accepted = count_accepted(&mut simulation, &[end, other, third.unwrap()]);
         println!("seed {seed}, one way {one_way}: {accepted:?} accepted in ten seconds");
+        // Of 1,000 attempts, so no node may be blocked for 3.5 s or more.
         assert!(accepted.iter().all(|accepted| *accepted > 650), "{accepted:?}");
         simulation.run_for(secs(20)).unwrap();
         assert_eq!(simulation.disconnected_node(), None);
@@ -114,6 +116,8 @@ fn broken_link_does_not_stall_senders() {
     }
 }
 
+/// Node 1 sends 1,000 messages while one of its links is broken. If its store can retain them all,
+/// it need not wait for that neighbour. If it retains only 400, it must wait.
 #[test]
 fn broken_link_blocks_sender_only_near_retention_limit() {
     for (one_way, retained) in [(false, 100_000), (true, 100_000), (false, 400), (true, 400)] {

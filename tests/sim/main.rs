@@ -2,6 +2,11 @@
 //!
 //! A hostile scenario, or plan, is a random network and schedule of faults, drawn from one seed. A
 //! hazard is an optional part of such a scenario, such as encryption or hosts with narrow links.
+//!
+//! These conventions hold in all modules. The last argument of `Simulation::send` is `relays`, the
+//! number of copies per link. `run_until(timeout, step, condition)` returns the time taken, or
+//! `None` on timeout. `feed` queues messages that a node sends as fast as its send window allows.
+//! `Action::Partition` separates inclusive ranges of nodes from all others.
 
 #![allow(missing_docs, reason = "test names describe the tests")]
 #![expect(
@@ -97,6 +102,8 @@ fn run(seed: u64, hazards: &[Hazard]) {
     }
 }
 
+/// Runs the suite's seeds and the regression seeds. With `GOSSIP_SEED`, replays only that seed, and
+/// writes its trace to the file that `GOSSIP_TRACE` names, if any.
 #[test]
 fn random_faults() {
     let Some(seed) = seed_from_env() else {
@@ -145,8 +152,13 @@ fn peer_without_session_is_not_probed() {
     run(60_402, &gossip_sim::hostile::plan::draw::hazards::ALL[..13]);
 }
 
-/// Seeds that exposed bugs with the first 19 hazards. A gap is a range of lost messages, and a date
-/// tells a peer how old an evicted message is.
+/// Seeds that exposed bugs with the first 19 hazards. A seed gives the same scenario only with the
+/// same hazards, so later ones are left out.
+///
+/// A *gap* is a range of lost messages, and a *date* tells a peer how old an evicted message is. A
+/// node *forgets* its oldest senders when it runs out of id ranges, and then *refuses* their
+/// messages. A *listing* tells a peer which ids a node knows. A difference between two nodes' ids
+/// is *agreed* if they have found nothing to fetch, and then causes no more listings.
 ///
 /// - 81: a replayed copy was taken as proof of a working link.
 /// - 131: a sender was forgotten before its gap was read.
@@ -245,6 +257,8 @@ fn random_faults_with_tutorial_strategy() {
     gossip::hostile::check(plan::strategy_named("hush"), SEEDS.take(10)).unwrap();
 }
 
+/// A pull strategy with a round of 5 ms exceeds the bound on idle traffic, which the checks must
+/// report.
 #[test]
 fn never_idle_strategy_is_rejected() {
     let error = gossip::hostile::check("mongering:mode=pull,round=5ms".parse().unwrap(), 1..2);

@@ -1,5 +1,10 @@
 //! Member tables: joins, mass failures, loss, forgetting, long absences and size.
 //!
+//! Each node's table has one *record* per member, with its state and tags. A *verdict* is another
+//! node's claim that a member has failed. It becomes visible only after a *grace period*, in which
+//! a live member can *override* it. A *reader* is the simulated application that follows the
+//! changes of a node's table.
+//!
 //! The churn and hostile scenarios check convergence and the order of events under random faults.
 
 use std::time::Duration;
@@ -11,8 +16,12 @@ use rand::RngExt;
 use rand::rngs::Xoshiro256PlusPlus;
 
 use super::cluster::unstarted_cluster;
-use super::harness::{RING, loss, millis, secs, started};
+use super::harness::{RING, SimulationExt, loss, millis, secs, started};
 
+/// The longest value that fits the 4 KiB limit on tags, together with the three bytes of "key".
+const TAG_VALUE_BYTES_MAX: usize = 4_093;
+
+/// Turns the member table on or off on all nodes.
 pub(crate) fn keep_tables(simulation: &mut Simulation, is_on: bool) {
     let mut options = NodeOptions::default();
     options.member_table = Some(is_on);
@@ -34,13 +43,15 @@ pub(crate) fn apply_random_action(
     Ok(())
 }
 
+/// Replaces a node's tags with the single tag "key".
 fn set_tag(simulation: &mut Simulation, node: u32, value: &str) {
     let tags = Tags::from([("key".into(), value.into())]);
     simulation.ask(node, |node, _| node.replace_tags(tags).unwrap());
 }
 
-fn forget(simulation: &mut Simulation, at: u32, member: u32) -> Option<Result<(), Error>> {
-    simulation.ask(at, |node, now| node.forget_member(now, NodeId(member)))
+/// Asks `node` to forget `member`. Returns `None` if `node` is not up.
+fn forget(simulation: &mut Simulation, node: u32, member: u32) -> Option<Result<(), Error>> {
+    simulation.ask(node, |it, now| it.forget_member(now, NodeId(member)))
 }
 
 /// A settled cluster whose seed is node 1.
@@ -50,7 +61,7 @@ fn cluster(nodes: u32, rng_seed: u64) -> Simulation {
     simulation.set_seeds(&[1]);
     (1..=nodes).for_each(|node| simulation.start(node));
     simulation.run_for(secs(15)).unwrap();
-    assert_eq!(simulation.unrest(), None, "seed {rng_seed}");
+    assert_eq!(simulation.convergence_problem(), None, "seed {rng_seed}");
     simulation
 }
 
@@ -75,21 +86,26 @@ fn assert_only_joins(simulation: &Simulation) {
     }
 }
 
+/// Runs until the network is connected and every table is accurate, checking once per `step`.
+/// Returns the time taken, and panics after `within`.
 #[track_caller]
 fn await_accurate_tables(
     simulation: &mut Simulation,
     within: Duration,
     step: Duration,
 ) -> Duration {
-    let is_accurate = |it: &Simulation| it.apart().or_else(|| it.inaccurate_table()).is_none();
+    let is_accurate =
+        |it: &Simulation| it.disconnected_node().or_else(|| it.inaccurate_table()).is_none();
     let took = simulation.run_until(within, step, is_accurate).unwrap();
-    took.unwrap_or_else(|| panic!("{:?}, {:?}", simulation.apart(), simulation.inaccurate_table()))
+    took.unwrap_or_else(|| {
+        panic!("{:?}, {:?}", simulation.disconnected_node(), simulation.inaccurate_table())
+    })
 }
 
 #[test]
 fn changes_spread_without_waiting_for_a_timer() {
     let mut simulation = cluster(32, 1);
-    set_tag(&mut simulation, 7, &"x".repeat(4_093));
+    set_tag(&mut simulation, 7, &"x".repeat(TAG_VALUE_BYTES_MAX));
     await_accurate_tables(&mut simulation, millis(3), millis(1));
     simulation.leave(9);
     simulation.run_for(millis(3)).unwrap();
@@ -100,10 +116,13 @@ fn changes_spread_without_waiting_for_a_timer() {
     assert!((1..=32).all(|node| state(&simulation, node, 9) == Some(State::Alive)));
 }
 
+/// Nodes 101 to 200 crash or are partitioned. Every running node must report the other half as
+/// failed.
 #[test]
 fn every_survivor_reports_a_mass_failure() {
     for (rng_seed, is_crash) in [(1, true), (2, false)] {
         let mut simulation = cluster(200, rng_seed);
+        // Some of these nodes have no neighbour in the first half that could report their failure.
         let is_unwitnessed = |node: &u32| simulation.neighbours(*node).iter().all(|it| *it > 100);
         assert!((101..=200).any(|node| is_unwitnessed(&node)));
         match is_crash {
@@ -112,11 +131,11 @@ fn every_survivor_reports_a_mass_failure() {
         }
         let sees_other_half_failed = |simulation: &Simulation, node: u32| {
             let table = simulation.node(node).unwrap().member_table().unwrap();
-            let is_right = |it: &gossip_protocol::members::Member| {
-                let is_near = (it.node.0 <= 100) == (node <= 100);
-                it.state == if is_near { State::Alive } else { State::Failed }
+            let has_expected_state = |it: &gossip_protocol::members::Member| {
+                let is_same_half = (it.node.0 <= 100) == (node <= 100);
+                it.state == if is_same_half { State::Alive } else { State::Failed }
             };
-            table.members.len() == 200 && table.members.iter().all(is_right)
+            table.members.len() == 200 && table.members.iter().all(has_expected_state)
         };
         let is_reported =
             |it: &Simulation| it.living().iter().all(|node| sees_other_half_failed(it, *node));
@@ -138,37 +157,45 @@ fn loss_fails_no_live_member() {
     assert_only_joins(&simulation);
 }
 
-/// With large tags on long paths, the verdicts and their overrides take longer than a grace period.
+/// When a partition heals, each side learns that the other has declared it failed. Readers must see
+/// only joins after that, although with large tags on long paths, the verdicts and their overrides
+/// take longer than a grace period.
 #[test]
 fn healing_a_partition_fails_no_further_member() {
-    for (nodes, near) in [(40, 20), (40, 1)] {
+    for (nodes, separated) in [(40, 20), (40, 1)] {
         let mut simulation = cluster(nodes, 3);
-        (1..=nodes).for_each(|node| set_tag(&mut simulation, node, &"x".repeat(4_093)));
+        (1..=nodes)
+            .for_each(|node| set_tag(&mut simulation, node, &"x".repeat(TAG_VALUE_BYTES_MAX)));
         simulation.run_for(secs(1)).unwrap();
         simulation.act(&Action::Latency(millis(50)));
-        simulation.act(&Action::Partition(vec![(nodes + 1 - near, nodes)]));
+        simulation.act(&Action::Partition(vec![(nodes + 1 - separated, nodes)]));
         simulation.run_for(secs(50)).unwrap();
-        let seen = Vec::from_iter((1..=nodes).map(|node| simulation.member_history(node).len()));
-        let bytes = simulation.traffic().bytes;
+        let events_before =
+            Vec::from_iter((1..=nodes).map(|node| simulation.member_history(node).len()));
+        let bytes_before = simulation.traffic().bytes;
         simulation.act(&Action::Heal);
         simulation.run_for(secs(45)).unwrap();
-        assert_eq!(simulation.unrest(), None);
-        for (node, seen) in (1..).zip(seen) {
-            let later = &simulation.member_history(node)[seen..];
+        assert_eq!(simulation.convergence_problem(), None);
+        for (node, events_before) in (1..).zip(events_before) {
+            let later = &simulation.member_history(node)[events_before..];
             assert!(later.iter().all(|(_, kind)| *kind == EventKind::Joined), "{node}: {later:?}");
         }
-        // A node that was alone fetches the table, and only its own record reaches the others.
-        let tables = (simulation.traffic().bytes - bytes) / (4_096 * u64::from(nodes));
-        assert!(near > 1 || tables < 25, "the traffic was that of {tables} tables");
+        // Measure the traffic in whole tables, at 4 KiB per record. If a single node was separated,
+        // it fetches the table, and only its own record needs to reach the others.
+        let tables = (simulation.traffic().bytes - bytes_before) / (4_096 * u64::from(nodes));
+        assert!(separated > 1 || tables < 25, "the traffic was that of {tables} tables");
     }
 }
 
+/// Each node periodically probes its *successor*, the member with the next number. If only the
+/// direct path is broken, there must be no verdict. A verdict would show as a peak in traffic,
+/// because the successor would override it by sending its 4 KiB record to all nodes.
 #[test]
 fn broken_path_to_a_successor_causes_no_verdict() {
     let mut simulation = cluster(16, 1);
     let from = (1..16).find(|node| !simulation.linked(*node, node + 1)).unwrap();
     simulation.act(&Action::Break { from, to: from + 1 });
-    set_tag(&mut simulation, from + 1, &"x".repeat(4_093));
+    set_tag(&mut simulation, from + 1, &"x".repeat(TAG_VALUE_BYTES_MAX));
     simulation.run_for(secs(1)).unwrap();
     let mut peak = 0;
     for _ in 0..100 {
@@ -186,10 +213,12 @@ fn suspending_the_whole_cluster_fails_nobody() {
     simulation.run_for(secs(3_600)).unwrap();
     (1..=12).for_each(|node| simulation.resume(node));
     simulation.run_for(secs(70)).unwrap();
-    assert_eq!(simulation.unrest(), None);
+    assert_eq!(simulation.convergence_problem(), None);
     assert_only_joins(&simulation);
 }
 
+/// Two neighbours are paused and partitioned for longer than departed members stay in a table. When
+/// they resume, neither their table nor a survey may claim to be complete.
 #[test]
 fn neighbours_that_resume_without_the_rest_keep_their_dead_peers() {
     let mut simulation = cluster(12, 1);
@@ -204,6 +233,8 @@ fn neighbours_that_resume_without_the_rest_keep_their_dead_peers() {
     assert!(!simulation.survey(12, Query::Members, secs(2)).unwrap().unwrap().is_complete());
 }
 
+/// Nodes 7 to 12 form their cluster 400 s after nodes 1 to 6. Records expire by the age of the
+/// cluster, but merging the two must make no member depart.
 #[test]
 fn clusters_of_different_ages_merge() {
     let mut simulation = unstarted_cluster(12, 1, |_| ());
@@ -216,7 +247,7 @@ fn clusters_of_different_ages_merge() {
     }
     simulation.act(&Action::Heal);
     simulation.run_for(secs(70)).unwrap();
-    assert_eq!(simulation.unrest(), None);
+    assert_eq!(simulation.convergence_problem(), None);
     assert_only_joins(&simulation);
 }
 
@@ -234,11 +265,16 @@ fn restart_after_a_crash_is_reported_once_even_with_loss() {
     }
 }
 
+/// Node 6 crashes and is forgotten while node 5 is paused. When node 5 resumes, its outdated table
+/// must not bring node 6 back.
 #[test]
 fn forgotten_member_does_not_return_through_a_suspended_node() {
     use EventKind::{Failed, Forgotten, Joined};
-    // Shorter than the reset rule, shorter than a marker's lifetime, and far longer.
-    for (away, is_frozen) in [(20, false), (200, false), (3_600, false), (3_601, true)] {
+    // A node that was away for a minute discards its table, and a forgotten member leaves
+    // a *marker* for some minutes. The absences are shorter than that minute, shorter than the
+    // marker's lifetime, and far longer. In the last case, node 5's monotonic clock stops too, as
+    // when its host is suspended.
+    for (away, is_clock_stopped) in [(20, false), (200, false), (3_600, false), (3_601, true)] {
         let mut simulation = cluster(6, away);
         assert_eq!(forget(&mut simulation, 1, 6), Some(Err(Error::Alive(NodeId(6)))));
         simulation.pause(5);
@@ -246,10 +282,10 @@ fn forgotten_member_does_not_return_through_a_suspended_node() {
         simulation.run_for(secs(15)).unwrap();
         assert_eq!(forget(&mut simulation, 2, 6), Some(Ok(())));
         simulation.run_for(secs(away)).unwrap();
-        simulation.set_back_monotonic(5, secs(if is_frozen { away + 15 } else { 0 }));
+        simulation.set_back_monotonic(5, secs(if is_clock_stopped { away + 15 } else { 0 }));
         simulation.resume(5);
         simulation.run_for(secs(30)).unwrap();
-        assert_eq!(simulation.unrest(), None);
+        assert_eq!(simulation.convergence_problem(), None);
         for node in 1..=5 {
             assert_eq!(
                 history(&simulation, node, 6),
@@ -266,6 +302,7 @@ fn forgotten_member_does_not_return_through_a_suspended_node() {
     }
 }
 
+/// A member that left stays in the table for five minutes.
 #[test]
 fn departed_member_expires_and_may_join_again() {
     use EventKind::{Forgotten, Joined, Left};
@@ -284,7 +321,9 @@ fn departed_member_expires_and_may_join_again() {
 fn node_without_a_table_makes_all_tables_incomplete() {
     let mut simulation = started(RING, 8, 1);
     keep_tables(&mut simulation, true);
-    let set = |simulation: &mut Simulation, is_on| {
+    // Turns node 3's table on or off. Returns the size of node 7's table, and whether it is
+    // complete.
+    let set_table_of_node_3 = |simulation: &mut Simulation, is_on| {
         simulation.ask(3, |node, _| node.keep_member_table(is_on));
         simulation.run_for(secs(10)).unwrap();
         let table = simulation.node(7).unwrap().member_table().unwrap();
@@ -292,10 +331,10 @@ fn node_without_a_table_makes_all_tables_incomplete() {
     };
     simulation.crash(3);
     simulation.start(3);
-    assert_eq!(set(&mut simulation, false), (7, false));
+    assert_eq!(set_table_of_node_3(&mut simulation, false), (7, false));
     simulation.crash(3);
     simulation.start(3);
-    assert_eq!(set(&mut simulation, true), (8, true));
+    assert_eq!(set_table_of_node_3(&mut simulation, true), (8, true));
 }
 
 #[test]
@@ -308,14 +347,16 @@ fn tables_add_few_idle_datagrams() {
         simulation.run_for(secs(30)).unwrap();
         let before = simulation.traffic().datagrams;
         simulation.run_for(secs(180)).unwrap();
-        let ends: usize = (1..=32).map(|node| simulation.links(node)).sum();
-        (simulation.traffic().datagrams - before) as f64 / 180.0 / (ends as f64 + 32.0 * 1.5)
+        let link_ends: usize = (1..=32).map(|node| simulation.links(node)).sum();
+        // The idle bound is one datagram per second for each end of a link, plus 1.5 per node for
+        // shuffles.
+        (simulation.traffic().datagrams - before) as f64 / 180.0 / (link_ends as f64 + 32.0 * 1.5)
     });
     println!("fractions of the idle bound: {rates:.2?}");
     assert!(rates[1] <= 1.0, "{rates:?}");
 }
 
-/// `scripts/bench` runs 2,000.
+/// `scripts/bench` runs this scenario with 2,000 nodes.
 #[test]
 fn joining_costs_less_than_a_kilobyte_per_member_and_node() {
     const NODES: u32 = 300;

@@ -80,6 +80,7 @@ fn degrees_stay_stable_as_nodes_leave() {
             let initial_degrees: Vec<usize> =
                 (1..=32).map(|n| simulation.neighbours(n).len()).collect();
             let leavers: Vec<u32> = (1..=32).filter(|node| node % 2 == 0).collect();
+            // The mean degree at the start, and after a quarter and a half of the nodes have left.
             let [before, quarter, half] = leave_one_by_one(&mut simulation, &leavers);
             println!("{kind}, seed {seed}: {before:.2}, {quarter:.2}, {half:.2}");
             assert!(quarter <= before + 0.5, "{kind}, seed {seed}: {before:.2} {quarter:.2}");
@@ -103,6 +104,7 @@ fn ring_stays_ring_as_nodes_leave() {
     }
 }
 
+/// A node's *partial view* is the set of other nodes that it knows.
 #[test]
 fn partial_views_stay_small() {
     let mut simulation = started(RANDOM_3, 1_000, 1);

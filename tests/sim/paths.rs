@@ -22,8 +22,8 @@ mod subscriptions;
 const MIB: usize = 1 << 20;
 /// The RTT between hosts in one building.
 const LAN: Duration = millis(1);
-/// A healthy host's link, with 20 ms of queue.
-/// The arguments are bits per second and the size of the queue in bytes.
+/// A healthy host's link, with 20 ms of queue. The arguments of `Shaper::new` are bits per second
+/// and the size of the queue in bytes.
 const FAST: Shaper = Shaper::new(100_000_000, 250_000);
 /// A slow host's link, with half a second of queue.
 const SLOW: Shaper = Shaper::new(256_000, 16_000);

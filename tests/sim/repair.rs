@@ -2,6 +2,9 @@
 //!
 //! In repair, neighbours compare the message ids that they know and fetch the missing messages. A
 //! rumor is a copy sent by the flood; control datagrams are those without one.
+//!
+//! A *probe* asks a neighbour about a message that it has not acknowledged. A *shuffle* exchanges
+//! peer samples with a random node.
 
 use std::time::Duration;
 
@@ -76,6 +79,7 @@ fn repair_is_idle_without_loss() {
         let repair = busy.control.saturating_sub(idle.control * u64::from(seconds) / 5);
         println!("{rate}/s: busy {busy:?}, idle {idle:?}");
         assert!(
+            // Repair may add less than 5 %.
             repair * 20 < busy.rumor,
             "{rate}/s: repair adds {repair} to {} datagrams",
             busy.rumor
@@ -119,6 +123,8 @@ fn full_store_adds_no_idle_traffic() {
     assert!(bytes < 100.0, "{bytes:.0} bytes each");
 }
 
+/// Node 8 starts after 10,000 messages were sent. It must fetch at most 2 % of them twice, and
+/// relay less than 2 % to neighbours that have them already.
 #[test]
 fn newcomer_fetches_each_message_once() {
     let messages = 10_000;
@@ -163,6 +169,7 @@ fn send_many(simulation: &mut Simulation, messages: u64) -> Vec<gossip_protocol:
 
 #[test]
 fn catch_up_cost_is_independent_of_store_size() {
+    // The bytes beyond idle traffic that it takes to deliver 20 messages that node 8 has missed.
     let cost = |store_size: u64| {
         let mut simulation = Simulation::new(newcomer_options());
         simulation.run_for(secs(3)).unwrap();

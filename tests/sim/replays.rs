@@ -61,7 +61,8 @@ fn replays_change_nothing() {
     }
 }
 
-/// The later launch has the same key, node numbers and addresses.
+/// A *launch* is one start of a whole network. The later launch has the same key, node numbers and
+/// addresses, but must accept none of the earlier one's datagrams.
 #[test]
 fn datagrams_of_earlier_launch_are_ignored() {
     for mode in MODES {

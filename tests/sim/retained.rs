@@ -1,4 +1,6 @@
 //! Retained values over long times. Random faults are covered by the hazard `retained-values`.
+//!
+//! A topic's *value* is its latest retained message. Unlike other messages, it is never evicted.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,11 +9,11 @@ use gossip_protocol::{Limits, NodeOptions};
 use gossip_sim::simulator::{Application, Checks, Simulation};
 
 use super::cluster::unstarted_cluster;
-use super::harness::{loss, millis, secs};
+use super::harness::{SimulationExt, loss, millis, secs};
 
 const RETENTION_AGE: Duration = secs(20);
 
-/// A cluster that evicts by count and by age, of which nodes 1 to `started` run.
+/// A cluster whose nodes evict messages by count and by age. Only nodes 1 to `started` are running.
 fn cluster(nodes: u32, started: u32, checks: Checks) -> Simulation {
     let mut simulation = unstarted_cluster(nodes, 1, |options| {
         options.limits = Arc::new(Limits { messages_max: 1_000, ..Limits::default() });
@@ -26,15 +28,19 @@ fn cluster(nodes: u32, started: u32, checks: Checks) -> Simulation {
     simulation
 }
 
+/// Sends a retained message from `node`. An empty `value` clears the topic.
 fn set(simulation: &mut Simulation, node: u32, topic: &str, value: &str) {
     simulation.send_retained(node, &topic.parse().unwrap(), value.as_bytes()).unwrap();
 }
 
+/// The retained values of `node`, each as `topic=value`.
 fn values(simulation: &Simulation, node: u32) -> Vec<String> {
     let values = simulation.node(node).unwrap().retained("", None);
     values.map(|it| format!("{}={}", it.topic, String::from_utf8_lossy(&it.payload))).collect()
 }
 
+/// Node 3 sets a value and is paused while node 2 clears it. When node 3 resumes an hour later, it
+/// must drop its outdated value instead of spreading it.
 #[test]
 fn cleared_value_does_not_return_after_an_hour() {
     let mut simulation = cluster(4, 3, Checks::All);
@@ -44,7 +50,8 @@ fn cleared_value_does_not_return_after_an_hour() {
     simulation.pause(3);
     set(&mut simulation, 2, "colour", "");
     simulation.run_for(secs(3_600)).unwrap();
-    // Node 4 has never seen the cleared value, so it fetches it from node 3 if it can.
+    // Node 4 has never seen "red", so it will fetch that message from node 3. It must not take it
+    // for the current value.
     simulation.start(4);
     simulation.run_for(secs(5)).unwrap();
     simulation.crash(2);
@@ -59,7 +66,8 @@ fn cleared_value_does_not_return_after_an_hour() {
 #[test]
 fn late_joiner_gets_every_value() {
     let mut simulation = cluster(4, 3, Checks::Deliveries);
-    // The messages in between leave each value in an id range of its own.
+    // The ordinary messages in between are evicted later, which leaves each value in an id range of
+    // its own.
     for number in 0..10_000 {
         set(&mut simulation, 3, &format!("config/{number}"), "x");
         simulation.send(3, "noise", 1).unwrap();
@@ -81,7 +89,8 @@ fn late_joiner_gets_every_value() {
     let before = simulation.traffic().datagrams;
     simulation.run_for(secs(60)).unwrap();
     let rate = (simulation.traffic().datagrams - before) / 60;
-    // As in the other scenarios: one per end of a link, and 1.5 per node for shuffles.
+    // The usual idle bound, for three nodes with three links: one datagram per second for each end
+    // of a link, plus 1.5 per node for shuffles.
     assert!(rate <= 11, "{rate} datagrams per second when idle");
 }
 
@@ -100,5 +109,5 @@ fn values_survive_a_crash_of_all_nodes() {
     (1..=3).for_each(|node| simulation.start(node));
     simulation.run_for(secs(30)).unwrap();
     assert_eq!([1, 2, 3].map(|node| values(&simulation, node)), [["a=1", "b=2"]; 3]);
-    assert_eq!(simulation.unrest(), None);
+    assert_eq!(simulation.convergence_problem(), None);
 }

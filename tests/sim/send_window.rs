@@ -1,6 +1,9 @@
 //! Flow control: nodes send as fast as their send windows allow, more than the network can carry.
 //!
 //! A node's send window is the number of new messages that it can accept at the moment.
+//!
+//! A message is *evicted in flight* if it leaves the store before a neighbour has acknowledged it.
+//! Flow control exists to prevent that.
 
 use std::sync::Arc;
 
@@ -109,6 +112,7 @@ fn smallest_valid_limits_lose_nothing() {
     };
     for (kind, nodes) in [(RANDOM_3, 8), (RING, 16), (RANDOM_3, 40)] {
         for loss_rate in [0.2, 0.4] {
+            // Each case: the limits, the messages per node, and the length of a long message.
             let cases = [
                 (smallest_valid(nodes, few_messages), 30, 10),
                 (smallest_valid(nodes, few_bytes), 10, 10_000),
@@ -208,6 +212,8 @@ fn every_strategy_delivers_beyond_retention() {
     }
 }
 
+/// Eight messages are still spreading by mongering when a flood of 2,000 begins, which is more than
+/// a node retains. All must still reach every node.
 #[test]
 fn flood_does_not_evict_messages_of_slower_strategy() {
     let mut simulation = lossy_network(RANDOM_3, 8, 1, 1_280, 0.0);

@@ -26,6 +26,7 @@ enum Slow {
     AfterTreeFormed,
 }
 
+/// An idle random network of degree 8 that uses this strategy.
 fn network(strategy: &str, repair: Repair, nodes: u32, seed: u64) -> Simulation {
     let repair = repair == Repair::On;
     let strategy = strategy.parse().unwrap();
@@ -105,8 +106,9 @@ fn run_in_rounds(strategy: &str, until: Until, seed: u64) -> Outcome {
 #[test]
 fn round_counts_match_theory() {
     let runs = 10;
-    // Push-pull nodes contact peers even without a message, so the first round begins at the moment
-    // the message is sent.
+    // Each row: the strategy, the rounds to add to the measured time, the expected rounds, and the
+    // tolerance. Push-pull nodes contact peers even without a message, so their first round begins
+    // at the moment the message is sent, and takes no time.
     for (strategy, initial_round, rounds, tolerance) in [
         ("mongering:k=20", 0.0, 1000f64.log2() + 1000f64.ln(), 1.5),
         ("push-pull", 1.0, 1000f64.log(3.0) + 1000f64.ln().log2(), 0.6),
@@ -142,7 +144,8 @@ fn second_sender_costs(strategy: &str, count: usize) -> Vec<(u64, u32)> {
     (0..count).map(|_| send(1)).collect()
 }
 
-/// The tree optimisation of Leitão et al. 2007.
+/// The tree that node 500's message builds is deep when seen from node 1. The tree optimisation of
+/// Leitão et al. 2007 must make it almost as shallow as a flood, at one copy per node.
 #[test]
 fn optimisation_makes_tree_shallow() {
     // With equal link latencies, a flood is a breadth-first search.
@@ -156,6 +159,8 @@ fn optimisation_makes_tree_shallow() {
     }
 }
 
+/// With `per-source`, a new sender's tree starts as a copy of the shared one. With `separate`, its
+/// first message is flooded to build a tree.
 #[test]
 fn only_separate_trees_flood_new_senders() {
     let copies =
@@ -165,6 +170,8 @@ fn only_separate_trees_flood_new_senders() {
     assert_eq!(copies("tree:roots=separate"), [6_000 - 999, 999]);
 }
 
+/// Ten nodes send at the same moment, five times. With one tree per source, each message finally
+/// costs the minimum of 63 copies. A shared tree costs over half as much again.
 #[test]
 fn concurrent_senders_disturb_only_shared_trees() {
     let copies_in_the_fifth_round = |strategy| {
@@ -197,6 +204,8 @@ fn copies_on_a_slow_tree(strategy: &str, repair: Repair, slow: Slow) -> u64 {
     simulation.counters().rumors_sent - before
 }
 
+/// The default graft timeout follows the RTT, so each message costs the minimum of 99 copies. A
+/// fixed timeout that is too short makes nodes request copies that are still on their way.
 #[test]
 fn tree_settles_on_slow_links() {
     for repair in [Repair::Off, Repair::On] {

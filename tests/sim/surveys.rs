@@ -11,6 +11,7 @@ fn survey(simulation: &mut Simulation, node: u32, query: Query) -> Survey {
     simulation.survey(node, query, secs(2)).unwrap().unwrap()
 }
 
+/// The numbers of the members that a survey reports in this state.
 fn in_state(survey: &Survey, state: MemberState) -> Vec<u32> {
     let members = survey.members.iter().filter(|member| member.state == state);
     members.map(|member| member.node.0).collect()
@@ -99,6 +100,8 @@ fn crash_after_earlier_clean_stop_is_reported() {
     }
 }
 
+/// A sole seed node that has only just restarted cannot know whether other members exist that have
+/// not found it yet.
 #[test]
 fn survey_from_restarted_sole_seed_is_incomplete() {
     let mut simulation = settled_cluster(1, &[1], 1);

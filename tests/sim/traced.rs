@@ -34,6 +34,7 @@ fn ring_matches_theory() {
         // All hops have the same latency, so time is proportional to distance.
         let hop = figures.hop_latency_us.unwrap().value;
         assert_eq!(figures.time_to_us.p100.unwrap().value, 16.0 * hop);
+        // The time to reach half of the nodes equals both its lower bound and its estimate.
         let half = figures.time_to_us.p50.unwrap();
         assert_eq!((half.to_floor, half.estimate), (Some(1.0), Some(half.value)));
         for node in &trace.nodes {
@@ -110,6 +111,8 @@ fn assert_bounds_hold(figures: &Figures) {
     }
 }
 
+/// With jitter, a trace must never show a lower bound or prediction above its measurement, even
+/// while the message is still spreading. A model whose assumptions fail must be left out.
 #[test]
 fn inapplicable_theory_is_omitted() {
     let jitter = Effect { jitter: millis(2), ..Effect::default() };

@@ -44,7 +44,8 @@ fn churn_follows_rate_and_downtime() {
         }
     }
     assert!(down.is_empty());
-    // About 4,000 crashes, with a standard deviation of 1.6 %.
+    // The rate is in crashes per second that a node is up. There are about 4,000 crashes, so it has
+    // a standard deviation of 1.6 %.
     let rate = crashes / (1_000.0 * 100.0 - seconds_down);
     assert!((0.047..0.053).contains(&rate), "{rate}");
     assert_eq!(actions, churn_actions(1_000, churn, |_| ()));

@@ -52,6 +52,9 @@ fn later_write_wins_after_future_stamp() {
     }
 }
 
+/// Only nodes 1 and 2 see the future stamp, and its message expires before the partition heals. The
+/// stamp clock must still reach all nodes, including those without a link across the former
+/// partition.
 #[test]
 fn stamp_clock_spreads_beyond_new_link() {
     let mut simulation = settled_cluster(8, &[1], 1);
@@ -78,6 +81,7 @@ fn stamp_clock_survives_restart_in_partition() {
 
 #[test]
 fn wrong_clock_is_reported_and_does_not_shift_stamps() {
+    // A node's three clock gauges, rounded to seconds.
     let gauges = |simulation: &Simulation, node| {
         let statistics = simulation.node(node).unwrap().statistics();
         let seconds = |name| (statistics.get(name).unwrap() + 500_000) / 1_000_000;
@@ -101,6 +105,8 @@ fn wrong_clock_is_reported_and_does_not_shift_stamps() {
     }
 }
 
+/// Node 3 restarts from the same backup four times, while its clock jumps a year ahead and back. It
+/// must never reuse a message id.
 #[test]
 fn restored_backup_sends_messages_with_new_ids() {
     for seed in 1..=8 {

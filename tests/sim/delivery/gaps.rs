@@ -17,6 +17,7 @@ fn retaining_1000() -> Simulation {
     })
 }
 
+/// Sends `count` messages from `node`, one per millisecond.
 fn send_many(simulation: &mut Simulation, node: u32, count: usize) -> Vec<MessageId> {
     let send = |_| {
         simulation.run_for(millis(1)).unwrap();
@@ -30,6 +31,8 @@ fn gap_ranges(gaps: &[Gap]) -> Vec<(MessageId, MessageId)> {
     gaps.iter().map(|gap| (gap.first, gap.last)).collect()
 }
 
+/// Node 4 is down or partitioned while 3,000 messages are sent, of which the others retain the last
+/// 1,000. Its gaps must be exactly the first 2,000.
 #[test]
 fn gaps_match_evicted_messages() {
     let partition = (Action::Partition(vec![(4, 4)]), Action::Heal);
@@ -62,12 +65,15 @@ fn gaps_match_evicted_messages() {
     }
 }
 
-/// The wait for a message is extended while the node has no live neighbour, also during a stall.
+/// Node 2 misses a message, and then loses its only neighbour for 20 s, during which its subscriber
+/// is stalled too. Time without a live neighbour does not count towards the gap timeout, so the gap
+/// must be reported only about five seconds after node 1 returns.
 #[test]
 fn wait_is_extended_during_stall() {
     let mut simulation = started(Kind::Full, 2, 1);
     let start = simulation.elapsed();
     set_application(&mut simulation, 2, |it| it.stalled = start + secs(1)..start + secs(22));
+    // The first message is lost. The second arrives, and shows node 2 that the first exists.
     let [lost, _] = [loss(1.0), Vec::new()].map(|faults| {
         simulation.set_faults(faults);
         let id = simulation.send(1, "a message", 1).unwrap();
@@ -84,6 +90,7 @@ fn wait_is_extended_during_stall() {
     assert_eq!((messages.len(), gap_ranges(&gaps)), (1, vec![(lost, lost)]));
 }
 
+/// The subscriber reads nothing while 1,200 messages arrive, so the first 200 are evicted unread.
 #[test]
 fn stalled_subscriber_gets_a_gap() {
     let mut simulation = retaining_1000();

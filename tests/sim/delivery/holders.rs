@@ -86,6 +86,8 @@ fn saved_messages_survive_total_crash() {
     }
 }
 
+/// All nodes send a message and stop, `interval` apart. Although a handover may take 8 s, all must
+/// be gone within 2 s, with no message that only its sender had.
 #[test]
 fn healthy_network_stops_at_once() {
     for (kind, seed) in [(Kind::Circular, 1), (Kind::Full, 2), (RANDOM_3, 3), (RANDOM_3, 4)] {

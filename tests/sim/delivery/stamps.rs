@@ -27,6 +27,8 @@ fn read_history(simulation: &mut Simulation, node: u32) -> Vec<Message> {
     items.unwrap().into_iter().filter_map(message).collect()
 }
 
+/// Three nodes take turns to write six versions, and one has a clock that is an hour behind. A
+/// restarted node must replay the versions in the order in which they were written.
 #[test]
 fn restarted_node_replays_in_stamp_order() {
     const VERSIONS: [&str; 6] = ["v1", "v2", "v3", "v4", "v5", "v6"];
@@ -55,6 +57,8 @@ fn restarted_node_replays_in_stamp_order() {
     }
 }
 
+/// Node 2 has seen a stamp that is an hour ahead. Its next stamp must be higher still, while
+/// `sent_at` shows its own correct clock.
 #[test]
 fn send_time_is_independent_of_stamp() {
     let mut simulation = settled_cluster(4, &[1], 1);
@@ -80,6 +84,8 @@ fn apply(map: &mut Map, messages: Vec<Message>) {
     }
 }
 
+/// Ten nodes with skewed clocks write to 40 keys during loss, partitions and crashes. Afterwards,
+/// all must agree on the winning write to each key.
 #[test]
 fn last_writer_wins_map_converges() {
     for seed in 1..=8 {
@@ -88,6 +94,7 @@ fn last_writer_wins_map_converges() {
         for node in 1..=10 {
             let save_interval = (node % 2 == 0).then_some(millis(50));
             set_application(&mut simulation, node, |it| it.save_interval = save_interval);
+            // An hour behind, correct, or an hour ahead.
             let by_ms = HOUR_MS * (i64::from(node) % 3 - 1);
             simulation.act(&Action::StepWall { node, by_ms });
         }

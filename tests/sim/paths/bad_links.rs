@@ -1,4 +1,6 @@
 //! Lossy, narrow and long links.
+//!
+//! `Shaper::new` takes a link's rate in bits per second and the size of its queue in bytes.
 
 use std::sync::Arc;
 

@@ -18,12 +18,14 @@ fn link(queue: Duration) -> Shaper {
 fn transfer_fills_the_link() {
     // TCP carries 1,448 bytes in a packet of 1,500.
     const TCP_BITS_PER_SECOND: f64 = BITS_PER_SECOND as f64 * 1_448.0 / 1_500.0;
+    // The payload rate of a 4 MiB transfer, as a fraction of what an ideal TCP would achieve.
     let relative_goodput = |(rtt_ms, queue_ms)| {
         let (rtt, queue) = (millis(rtt_ms), millis(queue_ms));
         let mut simulation = Setup::line(2, rtt).uplinks(link(queue)).start();
         let id = send(&mut simulation, 1, 4 * MIB);
         let took = time_to_all(&mut simulation, id, secs(60)).unwrap();
-        // TCP also needs a handshake, and a slow start from 10 packets to the path's capacity.
+        // TCP also needs 1.5 RTTs for its handshake and the first data to arrive, and a slow start
+        // that doubles its window once per RTT, from 10 packets to the path's capacity.
         let packets_in_flight = BITS_PER_SECOND as f64 / 8.0 * rtt.as_secs_f64() / 1_500.0;
         let startup = rtt.mul_f64(1.5 + (packets_in_flight / 10.0).log2().max(0.0));
         let tcp = startup + Duration::from_secs_f64((4 * MIB * 8) as f64 / TCP_BITS_PER_SECOND);
@@ -53,6 +55,8 @@ fn window_grows_on_long_narrow_path() {
     }
 }
 
+/// Nodes forward chunks before they have the whole message, so eight links take at most 1.5 times
+/// as long as one.
 #[test]
 fn transfer_is_pipelined_across_links() {
     let ratio = |rtt| {
@@ -68,6 +72,8 @@ fn transfer_is_pipelined_across_links() {
     assert!([1, 20].map(ratio).iter().all(|ratio| *ratio <= 1.5));
 }
 
+/// While five large messages arrive at node 2, there must be a time when it accepts messages of up
+/// to 60,000 bytes, but no large one.
 #[test]
 fn send_window_reopens_for_small_messages() {
     let mut simulation = Setup::line(2, millis(20)).uplinks(link(millis(50))).start();
@@ -84,8 +90,11 @@ fn send_window_reopens_for_small_messages() {
     assert!(only_large_waited);
 }
 
+/// A short message is sent every 50 ms during a transfer. None may take more than 100 ms longer
+/// than the path's latency, however deep the queues are.
 #[test]
 fn short_messages_overtake_a_transfer() {
+    // Each row: the hosts in the line, and each link's RTT and queue in milliseconds.
     for (nodes, rtt, queue) in [(2, 1, 1_000), (2, 20, 50), (2, 100, 1_000), (9, 10, 1_000)] {
         let (rtt, queue) = (millis(rtt), millis(queue));
         let mut simulation = Setup::line(nodes, rtt).uplinks(link(queue)).start();

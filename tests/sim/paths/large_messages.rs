@@ -1,4 +1,4 @@
-//! Large messages reach every host, and cross few links.
+//! Large messages reach every host, and each host downloads a payload only about once.
 
 use gossip_sim::simulator::{Shaper, Simulation};
 use gossip_sim::topology::Kind;
@@ -158,6 +158,8 @@ fn slow_origin_uploads_only_to_neighbours() {
     assert!(uploaded <= 2.3);
 }
 
+/// 24 nodes send 48 large messages at once, and each node retains only 16. Flow control must slow
+/// the senders enough that every node gets all 48.
 #[test]
 fn concurrent_senders_respect_retention() {
     let (nodes, bytes) = (24, 128 << 10);

@@ -33,6 +33,7 @@ fn retaining_2000(slow_peers: SlowPeers) -> Simulation {
 #[test]
 fn slow_host_delays_no_others() {
     let healthy = Setup::new(Kind::Full, 5, LAN).uplinks(FAST);
+    // The time until the healthy hosts have all messages, without and with a slow fifth host.
     let [(usual, _), (took, mut simulation)] =
         [healthy.clone(), healthy.behind(5, SLOW)].map(|setup| {
             let mut simulation = setup.start();
