@@ -65,7 +65,8 @@ pub enum SpawnError {
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct Builder {
-    /// Its `node`, `start`, `key` and `seed` are placeholders until `resolve_options` fills them in.
+    /// Its `node`, `start`, `key` and `seed` are placeholders until `resolve_options` fills them
+    /// in.
     config: Config,
     keys: Keys,
     key_file: Option<PathBuf>,
@@ -167,7 +168,8 @@ impl Builder {
         self
     }
 
-    /// Sets the UDP address. The default is port 7000 on all addresses, and port 0 picks a free one.
+    /// Sets the UDP address. The default is port 7000 on all addresses, and port 0 picks a free
+    /// port.
     pub fn listen(self, addr: SocketAddr) -> Self {
         Self { listen: Some(addr), ..self }
     }
@@ -190,8 +192,8 @@ impl Builder {
         self
     }
 
-    /// Sets the node's number, which must be unique. By default it is the one in the data directory,
-    /// or is drawn at random and drawn again if it is taken.
+    /// Sets the node's number, which must be unique. By default it is the one in the data
+    /// directory, or is drawn at random and drawn again if it is taken.
     pub fn number(self, number: NodeId) -> Self {
         Self { number: Some(number), ..self }
     }
@@ -342,6 +344,7 @@ impl Builder {
         let parse = |text: &String| text.parse().map_err(|why| SpawnError::Seed(text.clone(), why));
         let seeds = self.seeds.iter().map(parse).collect::<Result<_, _>>()?;
         let mut options = self.cluster.clone();
+        // Only a node with a number and no seeds has no random links by default.
         if self.number.is_none() || !self.seeds.is_empty() {
             options.links.get_or_insert(ClusterOptions::LINKS_DEFAULT);
         }
@@ -365,6 +368,7 @@ impl Builder {
         let mut runtime = bind()?;
         #[cfg(feature = "control")]
         if self.has_control_port {
+            // With port 0, the system picks a free UDP port, but that TCP port may be taken.
             let mut attempts = 1;
             while let Err(error) = runtime.open_control_port(&options.config) {
                 let may_try_another_port = options.listen.port() == 0 && attempts < PORT_ATTEMPTS;

@@ -111,21 +111,21 @@ fn relayed_text(ids: &[MessageId]) -> String {
     if ids.is_empty() {
         return String::new();
     }
-    format!("; the node has already relayed {}", crate::runtime::shutdown::list(ids))
+    format!("; the node has already relayed {}", crate::runtime::shutdown::format_ids(ids))
 }
 
 /// The maximum length of a short payload, in bytes. Longer ones are called large.
 pub(crate) const SHORT_BYTES_MAX: usize = gossip_protocol::Query::PAYLOAD_BYTES_MAX;
-/// A whole survey ends after this many times its per-member timeout; see
-/// [`gossip_protocol::Node::survey`].
+/// A survey is a query that every member of the cluster answers. It ends after at most this many
+/// times its per-member timeout; see [`gossip_protocol::Node::survey`].
 pub(crate) const SURVEY_TIMEOUTS: u32 = 10;
 
 /// Why the node gave no answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Unanswered {
-    /// It may answer later.
+    /// The node is overloaded or the wait timed out. It may answer later.
     Busy,
-    /// It has stopped, or the client has hung up.
+    /// The node has stopped, or the client has hung up.
     Closed,
 }
 
@@ -150,7 +150,7 @@ pub enum Request {
     Send {
         /// The payloads.
         texts: Vec<String>,
-        /// The maximum copies of each that a node may send per link.
+        /// The maximum copies of each message that a node may send per link.
         relays: u8,
     },
     /// Lists retained messages.
@@ -180,8 +180,8 @@ pub enum Request {
     Link(Vec<PeerAddr>),
     /// Links to these peers, then drops all other links.
     Rewire(Vec<PeerAddr>),
-    /// Changes the broadcast strategy. A node that lacks it closes the connection; a
-    /// `ClusterClient` can ask first.
+    /// Changes the broadcast strategy. A node that does not know the strategy closes the
+    /// connection, so check a custom one with `ClusterClient::strategy_refusal` first.
     SetStrategy(StrategyChoice),
     /// Replaces the fault rules for outgoing datagrams.
     SetFaults(Vec<FaultRule>),
@@ -220,7 +220,8 @@ pub enum Response {
     },
     /// The reply to [`Request::Messages`].
     Messages(MessagePage),
-    /// The reply to [`Request::Message`].
+    /// The reply to [`Request::Message`]: whether the node holds the message, and the message if
+    /// so.
     Message(Holding),
     /// The reply to [`Request::Numbered`].
     Ids(Vec<MessageId>),

@@ -15,7 +15,7 @@ use gossip_protocol::{
 
 use crate::control::{SURVEY_TIMEOUTS, StorageFailure, Unanswered};
 use crate::retained;
-use crate::runtime::admission::{ADMISSION_TIMEOUT, Texts, WaitPolicy};
+use crate::runtime::admission::{ADMISSION_TIMEOUT, Submission, WaitPolicy};
 use crate::runtime::command_queue::{ANSWER_TIMEOUT, CommandQueue};
 use crate::runtime::readers::Reader;
 use crate::runtime::shutdown::ShutdownError;
@@ -27,7 +27,8 @@ const MEMBER_TIMEOUT: Duration = Duration::from_secs(3);
 /// The most messages and bytes that [`Handle::send_all`] copies for one request.
 const BATCH_MESSAGES: usize = 4_096;
 const BATCH_BYTES: usize = 1 << 20;
-/// The message limit of its first request, and the lowest of any later one.
+/// The message limit of the first request of [`Handle::send_all`]. Later requests adapt their
+/// limit, but never below this.
 const BATCH_MESSAGES_MIN: usize = BATCH_MESSAGES / 16;
 /// The copies that a node may send per link. One is enough for delivery.
 const RELAYS: u8 = 1;
@@ -118,6 +119,7 @@ impl Runtime {
         let run = {
             let result = Arc::clone(&result);
             move || {
+                // This sender is dropped when the thread ends, which disconnects `ended`.
                 let _running = running;
                 result.get_or_init(|| self.run(&mut |_, _| {}).map_err(ShutdownError::from));
             }
@@ -217,27 +219,30 @@ impl Handle {
     ///
     /// # Errors
     ///
-    /// The same as [`Handle::send`]. `ids` then has those that were sent before.
+    /// The same as [`Handle::send`]. `ids` then has the ids of the messages sent before the
+    /// failure.
     pub fn send_all(
         &self,
         topic: &str,
         mut payloads: &[impl AsRef<[u8]>],
         ids: &mut Vec<MessageId>,
     ) -> Result<(), Error> {
-        let mut count = BATCH_MESSAGES_MIN;
+        let mut batch_messages = BATCH_MESSAGES_MIN;
         while !payloads.is_empty() {
             // The payload that crosses the byte limit is included, so a batch is never empty.
             let mut bytes = 0;
-            let batch = payloads.iter().map(AsRef::as_ref).take(count).take_while(|payload| {
-                let before = bytes;
-                bytes += payload.len();
-                before < BATCH_BYTES
-            });
-            let texts = Texts::new(batch, topic.parse()?, RELAYS, WaitPolicy::RefuseIfHeld);
-            let (accepted, refused) = self.0.queue.admit(texts)??;
-            // Make the next batch twice what the node accepted. Payloads that it does not accept
-            // have to be copied again.
-            count = (2 * accepted.len()).clamp(BATCH_MESSAGES_MIN, BATCH_MESSAGES);
+            let batch =
+                payloads.iter().map(AsRef::as_ref).take(batch_messages).take_while(|payload| {
+                    let before = bytes;
+                    bytes += payload.len();
+                    before < BATCH_BYTES
+                });
+            let submission =
+                Submission::new(batch, topic.parse()?, RELAYS, WaitPolicy::RefuseIfHeld);
+            let (accepted, refused) = self.0.queue.admit(submission)??;
+            // Limit the next batch to twice what the node accepted. A much larger one would be
+            // wasteful, because payloads that the node does not accept have to be copied again.
+            batch_messages = (2 * accepted.len()).clamp(BATCH_MESSAGES_MIN, BATCH_MESSAGES);
             payloads = &payloads[accepted.len()..];
             ids.extend(accepted);
             if let Some(refused) = refused.filter(|refused| *refused != Refused::Full) {
@@ -252,8 +257,8 @@ impl Handle {
     ///
     /// # Errors
     ///
-    /// The same as [`Handle::send`], and [`Error::Retain`] if the topic is empty, or the values would
-    /// exceed 10,000 topics (by default) or 16 MiB.
+    /// The same as [`Handle::send`], and [`Error::Retain`] if the topic is empty, or the values
+    /// would exceed 10,000 topics (by default) or 16 MiB.
     pub fn send_retained(
         &self,
         topic: &str,
@@ -276,8 +281,11 @@ impl Handle {
 
     fn set_retained(&self, topic: &str, payload: &[u8]) -> Result<MessageId, Error> {
         loop {
-            let texts = Texts::new([payload], topic.parse()?, RELAYS, WaitPolicy::RefuseIfHeld);
-            match self.0.queue.admit_as(texts, true)??? {
+            let submission =
+                Submission::new([payload], topic.parse()?, RELAYS, WaitPolicy::RefuseIfHeld);
+            let retains = true;
+            // The three errors are: no answer, a value that cannot be retained, and a disk failure.
+            match self.0.queue.admit_as(submission, retains)??? {
                 (ids, _) if !ids.is_empty() => return Ok(ids[0]),
                 (_, None | Some(Refused::Full)) => {}
                 (_, Some(refused)) => return Err(refused.into()),
@@ -294,7 +302,7 @@ impl Handle {
     pub fn retained(&self, prefix: &str) -> Result<Vec<Message>, Error> {
         Ok(retained::collect(|after| {
             let prefix = prefix.to_owned();
-            self.0.queue.call(move |it| retained::page(&it.node, &prefix, after.as_ref()))
+            self.0.queue.call(move |runtime| retained::page(&runtime.node, &prefix, after.as_ref()))
         })?)
     }
 
@@ -305,7 +313,7 @@ impl Handle {
         policy: WaitPolicy,
     ) -> Result<MessageId, Error> {
         let (ids, refused) =
-            self.0.queue.admit(Texts::new([payload], topic.parse()?, RELAYS, policy))??;
+            self.0.queue.admit(Submission::new([payload], topic.parse()?, RELAYS, policy))??;
         ids.first().copied().ok_or(refused.unwrap_or(Refused::Full).into())
     }
 
@@ -410,8 +418,8 @@ impl Handle {
         Ok(())
     }
 
-    /// Removes a member that has failed or left from all tables and surveys. If it is only cut off,
-    /// it joins again when it returns.
+    /// Removes a member that has failed or left from all tables and surveys. If the member was only
+    /// disconnected, it joins again when it reconnects.
     ///
     /// # Errors
     ///
@@ -420,8 +428,9 @@ impl Handle {
         Ok(self.0.queue.call(move |runtime| runtime.forget_member(node))??)
     }
 
-    /// Asks the cluster for its members. One that does not answer within three seconds is listed as
-    /// such, and the survey then says that it is incomplete. [`Handle::member_table`] does not wait.
+    /// Asks the cluster for its members. A member that does not reply within three seconds is
+    /// listed as not answering, and the survey is then marked incomplete. For a result without
+    /// waiting, use [`Handle::member_table`].
     ///
     /// # Errors
     ///
@@ -469,8 +478,8 @@ impl Handle {
     }
 
     /// Replaces the network keys: the first is used, and all are accepted. To rotate without
-    /// interruption, add the new key on every node, then put it first on every node, and then remove
-    /// the old one.
+    /// interruption, add the new key on every node, then put it first on every node, and then
+    /// remove the old one.
     ///
     /// # Errors
     ///

@@ -1,5 +1,5 @@
 //! A bounded, blocking HTTP/1.1 server with one request per connection, for the metrics endpoint
-//! and the program's page. Not a stable API.
+//! and the program's web page. Not a stable API.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -85,8 +85,9 @@ impl Request {
         let (mut buffer, mut length) = (vec![0; limits.head_bytes_max], 0);
         let mut reader = timed(&mut stream, TIMEOUT);
         let head_length = loop {
+            // The head ends with an empty line. Earlier reads have been searched for it already.
             let searched = usize::saturating_sub(length, 2);
-            // This also reads nothing once the buffer is full.
+            // A read also returns 0 once the buffer is full, which rejects a head that is too long.
             match reader.read(&mut buffer[length..])? {
                 0 => return Err(ErrorKind::UnexpectedEof.into()),
                 more => length += more,
@@ -109,7 +110,8 @@ impl Request {
                 let headers = headers.map(|it| (it.name.to_ascii_lowercase(), text(it.value)));
                 (format!("{method} {target}"), headers.collect())
             }
-            // Hand-written health probes omit the version, for example. They get no headers.
+            // The head is not valid HTTP, for example because a hand-written health probe omits the
+            // version. Take its first two words as the method and target, and ignore headers.
             _ => (str::from_utf8(head).map_err(|_| ErrorKind::InvalidData)?.into(), Vec::new()),
         };
         let mut words = line.split_ascii_whitespace();

@@ -1,15 +1,19 @@
 //! Reading retained values: all at once, or as a stream of changes.
+//!
+//! The *retained value* of a topic is the message with the highest stamp among those sent as
+//! retained on it. An empty payload clears the value.
 
 use std::collections::BTreeMap;
 
 use gossip_protocol::{Item, Message, Node, Stamp, Topic};
 
-/// A page ends at this many values or once it has this many bytes. The node relays nothing while
-/// it copies one.
+/// A page ends at this many values or once it has this many bytes. Pages are limited because the
+/// node relays nothing while it copies one.
 const PAGE_VALUES: usize = 512;
 const PAGE_BYTES: usize = 256 << 10;
 
-/// Returns the next values after a topic, or none at the end.
+/// Returns the next page of values whose topics begin with `prefix` and sort after `after`. The
+/// page is empty if there are no more.
 pub(crate) fn page(node: &Node, prefix: &str, after: Option<&Topic>) -> Vec<Message> {
     let (mut values, mut page, mut bytes) = (node.retained(prefix, after), Vec::new(), 0);
     while page.len() < PAGE_VALUES
@@ -22,7 +26,7 @@ pub(crate) fn page(node: &Node, prefix: &str, after: Option<&Topic>) -> Vec<Mess
     page
 }
 
-/// Collects all pages. `next` returns the one after a topic.
+/// Collects all pages. `next` returns the page after the given topic, or the first page for `None`.
 pub(crate) fn collect<E>(
     mut next: impl FnMut(Option<Topic>) -> Result<Vec<Message>, E>,
 ) -> Result<Vec<Message>, E> {
@@ -36,8 +40,11 @@ pub(crate) fn collect<E>(
     }
 }
 
-/// What a consumer of retained values has been given. It outlives a node, whose successor may
-/// begin with older values. Not a stable API.
+/// The latest value that a consumer has been given on each topic: its stamp, and whether it set the
+/// topic (`true`) or cleared it.
+///
+/// A consumer keeps this across restarts of the node, because a restarted node may begin with older
+/// values. Not a stable API.
 #[derive(Debug, Default)]
 pub struct SeenValues(BTreeMap<Topic, (Stamp, bool)>);
 

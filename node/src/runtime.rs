@@ -1,7 +1,7 @@
 //! The socket loop that drives a [`Node`], and its supporting threads.
 //!
-//! Most programs need only [`Builder`](crate::Builder). Use [`Runtime`] to run the loop on a thread of
-//! your own, or to see every event.
+//! Most programs need only [`Builder`](crate::Builder). Use [`Runtime`] to run the loop on a thread
+//! of your own, or to see every event.
 //!
 //! ```text
 //!                    datagrams
@@ -18,8 +18,13 @@
 //! ```
 //!
 //! The loop blocks in `recv`, with the node's next deadline as the read timeout. A thread that
-//! queues a command wakes it with an empty datagram, as in the self-pipe trick. The loop owns the
-//! node without a lock and contains no protocol logic.
+//! queues a command wakes the loop with an empty datagram, as in the self-pipe trick. The loop owns
+//! the node without a lock and contains no protocol logic.
+//!
+//! Each iteration receives datagrams, serves commands, runs the timers that are due, *flushes*
+//! (takes the node's outgoing datagrams and events, and sends the datagrams), and finally answers
+//! the threads that wait. A *backlog* is the datagrams already waiting in the socket. A *launcher*
+//! is a process that starts nodes on its own host, such as the `gossip` program.
 
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
@@ -83,6 +88,8 @@ use subscribers::{Subscriber, Subscribers};
 /// The requested socket receive buffer, enough for about 5,000 small datagrams. The usual default
 /// holds 256 and overflows silently in a burst.
 pub const RECEIVE_BUFFER_BYTES: usize = 4 << 20;
+/// The size of the buffer for one received datagram, enough for any UDP payload.
+const DATAGRAM_BUFFER_BYTES: usize = 1 << 16;
 /// The most blocking receives in a row before the loop checks again for a backlog of datagrams.
 const BLOCKING_RECEIVES_MAX: u8 = 8;
 /// The most datagrams received before flushing.
@@ -143,6 +150,7 @@ pub struct Runtime {
     sleep: SleepDetector,
     /// The fault injector between the node and the socket.
     pub(crate) faults: Faults,
+    /// The node's current number, which changes if it is redrawn after a collision.
     number: gossip_protocol::NodeId,
     pub(crate) queue: Arc<CommandQueue>,
     commands: Commands,
@@ -162,7 +170,7 @@ pub struct Runtime {
     confirm_by: Option<Monotonic>,
     /// The socket's current read timeout.
     read_timeout: Duration,
-    /// Whether the last wait ended by that timeout.
+    /// Whether the last wait ended because `read_timeout` expired.
     timed_out: bool,
     /// Blocking receives since the last check for a backlog.
     blocking_receives: u8,
@@ -179,7 +187,7 @@ pub struct Runtime {
     unshared: Vec<MessageId>,
     #[cfg(feature = "control")]
     control: Option<control_port::OpenPort>,
-    /// Present while a page shows this node.
+    /// Present while a client, such as the program's web page, polls this node's activity.
     #[cfg(feature = "control")]
     recorder: Option<activity::Recorder>,
     #[cfg(feature = "metrics")]
@@ -229,6 +237,7 @@ impl Runtime {
         Ok(())
     }
 
+    /// Binds the UDP socket, and creates the node by calling `node` with the current time.
     fn bind_with(
         options: &Options,
         clock: Clock,
@@ -343,7 +352,8 @@ impl Runtime {
         events
     }
 
-    /// Like [`Runtime::subscribe`], with the gaps that the node finds; see [`Events::wait_with_gap`].
+    /// Like [`Runtime::subscribe`], with the gaps that the node finds; see
+    /// [`Events::wait_with_gap`].
     pub fn subscribe_with_gaps(&mut self) -> Events {
         let (mut subscriber, events) = Subscriber::new();
         subscriber.gets_gaps = true;
@@ -353,7 +363,8 @@ impl Runtime {
 
     fn add_subscriber(&mut self, subscriber: Subscriber) {
         self.subscribers.add(subscriber);
-        // Enable this now, because a send may be accepted in the same iteration.
+        // Turn on message events now instead of at the start of the next iteration, because a send
+        // may still be accepted in this one.
         self.node.tell_messages(true);
     }
 
@@ -399,7 +410,7 @@ impl Runtime {
         on_event: &mut dyn FnMut(Wall, &Event),
         on_notice: &mut dyn FnMut(Wall, Notice),
     ) -> Result<(), Error> {
-        let mut buffer = vec![0; 1 << 16];
+        let mut buffer = vec![0; DATAGRAM_BUFFER_BYTES];
         let mut out = Outputs::default();
         let (mut now, mut ended) = (self.clock.now(), Ok(()));
         while self.state != State::Ended {
@@ -419,6 +430,7 @@ impl Runtime {
             // Reply after flushing: waking a client first would delay the outgoing datagrams.
             self.reply(now, &out.events);
             self.finish_surveys();
+            // The address of an older node that has the same number, if one was found.
             let mut duplicate_addr = None;
             for event in &out.events {
                 on_event(now.wall, event);
@@ -501,8 +513,9 @@ impl Runtime {
         None
     }
 
-    /// Returns when the loop has work other than the node's timers.
-    fn own_deadline(&self) -> Option<Monotonic> {
+    /// Returns the earliest deadline of the runtime itself, apart from the node's timers and
+    /// delayed datagrams.
+    fn runtime_deadline(&self) -> Option<Monotonic> {
         let handover = match self.state {
             State::HandingOver { until } => Some(until),
             _ => None,
@@ -520,9 +533,11 @@ impl Runtime {
     /// Drains pending datagrams, or waits for one until the next deadline. Returns the current
     /// time.
     ///
-    /// A backlog is drained at once, so that the resulting frames share datagrams. A datagram that
-    /// had to be waited for is relayed immediately. Checking an empty socket wastes a system call,
-    /// so the next few checks are skipped.
+    /// A backlog is drained before the next flush, so that the resulting frames share datagrams. A
+    /// datagram that the loop had to wait for is relayed immediately.
+    ///
+    /// Checking an empty socket for a backlog wastes a system call. After finding none, the loop
+    /// therefore skips the check for up to [`BLOCKING_RECEIVES_MAX`] receives.
     fn receive(&mut self, before: Now, buffer: &mut [u8], out: &mut Outputs) -> Now {
         if self.blocking_receives == 0 {
             let mut recv_one = || self.recv_one(RecvFlags::DONTWAIT, buffer, None);
@@ -556,8 +571,9 @@ impl Runtime {
         now
     }
 
-    /// Receives one datagram and returns its arrival time. If `early_out` is given, the datagram has no
-    /// backlog behind it, and a new message in it is relayed at once through that output buffer.
+    /// Receives one datagram and returns its arrival time. The caller passes `early_out` if the
+    /// datagram has no backlog behind it. A new message in the datagram is then relayed at once,
+    /// through that output buffer.
     fn recv_one(
         &mut self,
         flags: RecvFlags,
@@ -565,18 +581,18 @@ impl Runtime {
         early_out: Option<&mut Outputs>,
     ) -> Option<Now> {
         match self.socket.receive(buffer, flags) {
-            Ok(Arrival { bytes, from, at }) => {
+            Ok(Arrival { length, from, local }) => {
                 let now = self.now_after_wait();
                 // An empty datagram from this socket itself is only a wake-up.
-                if let Some(from) = from.filter(|from| bytes > 0 || !self.queue.is_self(*from)) {
-                    let bytes = &buffer[..bytes];
+                if let Some(from) = from.filter(|from| length > 0 || !self.queue.is_self(*from)) {
+                    let bytes = &buffer[..length];
                     match early_out {
                         Some(out) => self.on_single_datagram(now, from, bytes, out),
                         None => self.node.receive(now, from, bytes),
                     }
-                    if let (Some(at), Some(sources)) = (at, self.socket.sources()) {
+                    if let (Some(local), Some(sources)) = (local, self.socket.sources()) {
                         let in_session = self.node.last_datagram_was_in_session();
-                        sources.on_datagram(now.monotonic, from, at, in_session);
+                        sources.on_datagram(now.monotonic, from, local, in_session);
                     }
                 }
                 Some(now)
@@ -617,6 +633,7 @@ impl Runtime {
         }
         #[cfg(feature = "control")]
         if self.recorder.as_mut().is_some_and(|it| !it.on_flush(now, &self.node, out)) {
+            // No client has asked for a while, so stop recording.
             (self.recorder, out.observer) = (None, None);
         }
     }
@@ -624,11 +641,12 @@ impl Runtime {
     /// Prepares to wait until the next deadline. Returns the receive flags, or `None` if work is
     /// due.
     ///
-    /// The read timeout is only as precise as the kernel tick: 1 ms can take 12. `poll` is precise
-    /// but costs about 10 % of throughput, so it is used only while datagrams are lost or delayed.
+    /// The read timeout is only as precise as the kernel tick: a timeout of 1 ms can take 12 ms.
+    /// `poll` is precise but costs about 10 % of throughput, so it is used only while datagrams are
+    /// lost or delayed. In that case this function does the waiting, and returns `DONTWAIT`.
     fn prepare_wait(&mut self, now: Monotonic) -> Option<RecvFlags> {
         let (node, faults) = (self.node.deadline(), self.faults.deadline());
-        let due = Monotonic::earliest([node, faults, self.own_deadline()]);
+        let due = Monotonic::earliest([node, faults, self.runtime_deadline()]);
         let time = due.map_or(WAIT_MAX, |due| due.since(now)).min(WAIT_MAX);
         if time.is_zero() || self.queue.has_waiting() {
             return None;
@@ -640,8 +658,8 @@ impl Runtime {
             return Some(RecvFlags::DONTWAIT);
         }
         let time = time.max(READ_TIMEOUT_MIN);
-        // Setting the timeout is a system call, so do it only if the old one is too long or has
-        // expired.
+        // Setting the timeout is a system call, so do it only if the old timeout is more than 10 %
+        // too long, or proved too short by expiring.
         if (self.read_timeout > time + time / 10 || self.timed_out)
             && set_socket_timeout(&self.socket, Timeout::Recv, Some(time)).is_ok()
         {

@@ -3,6 +3,11 @@
 //! Records are opaque bytes here. They live in one redb database, and this module adds what redb
 //! does not provide: a damaged file is refused without a panic, a write or a rollback.
 //!
+//! Each message has an *index*, which rises by one for each message that the node stores. *Pruning*
+//! deletes the messages below an index, after the node has evicted them. A *read mark* records that
+//! a message has been shown to a user. A *retained value* is the current value of a topic, which
+//! must outlive the pruning of its message.
+//!
 //! - [`directory`] locks the directory, checks the format version and makes creation atomic.
 //! - [`header`] adds a checksum to redb's header, which is the root of its tree of checksums.
 //! - [`overlay`] lets redb verify that tree without writing to the file.
@@ -38,7 +43,8 @@ use self::header::Header;
 pub(crate) use self::identity::Identity;
 use self::overlay::Overlay;
 
-/// Commits touch only the ends of each table, and the kernel caches the file anyway.
+/// The size of redb's page cache. It can be small, because commits touch only the ends of each
+/// table, and the kernel caches the file anyway.
 const CACHE_BYTES: usize = 2 << 20;
 /// The database is reopened after this many commits. Before redb 4.4, the eviction queue of the
 /// page cache grows with each commit, and only closing the database frees it.
@@ -63,8 +69,9 @@ pub(crate) struct Contents {
 pub(crate) struct Batch {
     /// Replaces the stored identity.
     pub(crate) identity: Option<Vec<u8>>,
-    /// Deletes messages and marks below the index, and replaces [`Contents::evicted`]. An index
-    /// beyond the end becomes the end.
+    /// An index and an eviction record. Messages and marks below the index are deleted, and the
+    /// record replaces [`Contents::evicted`]. If the index is beyond the stored messages, it
+    /// becomes the index of the next message.
     pub(crate) prune: Option<(u64, Vec<u8>)>,
     /// The index of `messages[0]`, ignored if there are none.
     ///
@@ -180,12 +187,13 @@ impl DataDir {
         // Reopening after a failure scans the whole file, so first check that space has been
         // freed. Skip the check for a smaller batch, which may fit where the last one did not.
         if self.database.is_none() && batch.bytes() >= self.failed_bytes {
-            self.device.probe()?;
+            self.device.check_space()?;
         }
         let database = self.database.take().map_or_else(|| self.reopen(), Ok);
         let result = database.and_then(|database| {
-            // Before redb 4.2, closing commits once more, even if a failed commit has left the
-            // state in memory inconsistent. Make it look like a crash, which reopening repairs.
+            // Before redb 4.2, closing a database commits once more, even if a failed commit has
+            // left its state in memory inconsistent. So block writes after a failure. The close
+            // then looks like a crash, which reopening repairs.
             transact(&database, |transaction| tables::apply(transaction, batch))
                 .inspect_err(|_| self.device.block_writes())?;
             (self.database, self.commits) = (Some(database), self.commits + 1);
@@ -194,7 +202,8 @@ impl DataDir {
         result.inspect_err(|_| self.failed_bytes = batch.bytes())
     }
 
-    /// Pages need no [`verify`] here: redb's own repair checks them if anything was committed.
+    /// Opens the database again, after a failure or after [`COMMITS_PER_OPEN`] commits. This needs
+    /// no [`verify`], because redb's own repair checks the pages if anything was committed.
     fn reopen(&mut self) -> Result<Database, ErrorCause> {
         self.commits = 0;
         tracing::debug!(path = %self.directory.path().display(), "reopening the database");

@@ -1,4 +1,8 @@
 //! A subscription as a channel.
+//!
+//! Each subscription has a thread that fetches batches from the socket loop and forwards their
+//! items to a bounded channel. Nothing is ever sent on the `alive` channel: it disconnects when the
+//! [`Subscription`] is dropped, which ends the thread.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -29,7 +33,8 @@ const PAUSE_MAX: Duration = Duration::from_millis(64);
 /// How often an idle subscription checks whether it has been dropped.
 const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The messages of a topic and the gaps among them; see [`Handle::subscribe`](crate::Handle::subscribe).
+/// The messages of a topic and the gaps among them; see
+/// [`Handle::subscribe`](crate::Handle::subscribe).
 ///
 /// It is an iterator, and dereferences to a channel for `recv_timeout` and
 /// [`crossbeam_channel::select!`]. Both end once the node has stopped and all that it stored has
@@ -40,8 +45,8 @@ const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// place.
 ///
 /// A `Subscription<members::Event>` from [`Handle::follow_members`](crate::Handle::follow_members)
-/// holds one copy of the member table. After a stall it yields the events that it had ready, and
-/// then the net change. It ends when the node stops.
+/// holds one copy of the member table. If it is not read for a while, it first yields the events
+/// that it had already fetched, and then the net change since. It ends when the node stops.
 #[derive(Debug)]
 pub struct Subscription<T = Item> {
     items: Receiver<T>,
@@ -136,6 +141,7 @@ impl Queued {
     fn wait_for_room(&mut self, items: &Sender<Item>, alive: &Receiver<Infallible>) -> bool {
         let mut pause = PAUSE_MIN;
         loop {
+            // Forget the items that the consumer has taken out of the channel.
             let received = self.sizes.len() - items.len();
             self.bytes -= self.sizes.drain(..received).sum::<usize>();
             if self.bytes <= BYTES_MAX {

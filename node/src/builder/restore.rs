@@ -7,6 +7,8 @@ use crate::runtime::{self, ClusterConfig, Options, Runtime};
 use crate::storage::{Batch, DataDir, Identity, StorageError};
 
 impl Builder {
+    /// Opens the data directory at `path`, binds the node with the identity stored there, and
+    /// restores its messages.
     pub(super) fn bind_durable(
         &self,
         path: &Path,
@@ -31,6 +33,8 @@ impl Builder {
             config.node = stored.node;
             cluster.redraw_number = false;
             peers = stored.peers;
+            // A node with random links uses its former peers as its initial sample of the cluster,
+            // through which it reconnects.
             if cluster.options.links.is_some() {
                 config.sample = peers.iter().copied().take(config.limits.sample_max).collect();
             }
@@ -48,13 +52,13 @@ impl Builder {
         let saved = contents.first..contents.first + contents.messages.len() as u64;
         let (now, evicted) = (runtime.clock.now(), contents.evicted.as_deref());
         let restored = runtime.node.restore(now, evicted, contents.first, contents.messages);
-        let values = contents.retained.keys().copied().collect();
+        let value_indexes = contents.retained.keys().copied().collect();
         let restored = restored.and_then(|()| runtime.node.restore_retained(contents.retained));
         restored.map_err(|error| corrupt(error.to_string()))?;
         runtime.node.restore_clock(now, &identity.clock);
         // The incarnation must be on disk before any message uses it.
         directory.commit(&Batch { identity: Some(identity.encode()), ..Batch::default() })?;
-        let opened = runtime.open_storage(directory, identity, saved, values);
+        let opened = runtime.open_storage(directory, identity, saved, value_indexes);
         opened.map_err(|error| runtime::Error::Io("start the storage thread", error))?;
         Ok(runtime)
     }

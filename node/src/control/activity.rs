@@ -1,4 +1,4 @@
-//! What a node reports to a client that animates it. Not a stable API.
+//! What a node reports to a client that visualises its traffic. Not a stable API.
 
 use gossip_protocol::observation::{Arrival, Datagram};
 use gossip_protocol::{NodeId, PeerState, Wall};
@@ -12,11 +12,11 @@ pub(crate) const ACTIVITY: &str = "activity";
 pub struct Activity {
     /// The datagrams that it sent, each with its time.
     pub datagrams: Vec<(Wall, Datagram)>,
-    /// How many more it sent.
+    /// How many datagrams it sent that are not listed in `datagrams`.
     pub missed_datagrams: u64,
     /// The messages that it stored.
     pub arrivals: Vec<Arrival>,
-    /// How many more it stored before those.
+    /// How many earlier messages it stored that are not listed in `arrivals`.
     pub missed_arrivals: u64,
     /// Its current and former neighbours.
     pub links: Vec<(NodeId, PeerState)>,

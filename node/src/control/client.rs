@@ -13,8 +13,9 @@ use super::{FRAME_BYTES_MAX, Hello, RESPONSE_BYTES_MAX, Request, Response, Token
 
 /// The delay before reconnecting to a busy node.
 const RETRY_DELAY: Duration = Duration::from_millis(5);
-/// The client gives up after this many connections have been closed before authentication. A
-/// node closes some during a connection flood, whereas an unrelated program closes all.
+/// The client gives up after this many connections have been closed before authentication. A node
+/// closes only some connections, during a connection flood, so if all are closed the port probably
+/// belongs to another program.
 const CLOSED_ATTEMPTS_MAX: u32 = 20;
 
 /// A connection to one node. Every request has a timeout.
@@ -45,7 +46,7 @@ impl Subscription {
 
     pub(super) fn read_frame<T: serde::de::DeserializeOwned>(&mut self) -> Result<T, Error> {
         let value = frame::read_up_to(&mut self.stream, RESPONSE_BYTES_MAX);
-        value.map_err(failed(self.addr, Duration::ZERO))
+        value.map_err(classify(self.addr, Duration::ZERO))
     }
 }
 
@@ -61,7 +62,7 @@ pub enum Error {
     /// The node did not reply within the timeout.
     #[error("its control port {0} did not respond within {1:?}; it may be paused or overloaded")]
     TimedOut(SocketAddr, Duration),
-    /// The reply is not valid in the control protocol.
+    /// A protocol error: the reply is malformed or does not fit the request.
     #[error("the program listening on {0} does not speak gossip's control protocol")]
     Rubbish(SocketAddr),
     /// The node rejected the token because it has a different key, or because the connection passes
@@ -95,9 +96,11 @@ impl Client {
     /// safe because no request has been sent yet.
     ///
     /// Both ends prove that they have `token` without sending it. The proofs cover the addresses of
-    /// the connection, so it must not pass through a proxy. A program that answers like a node of
-    /// release 0.1.1 or earlier is sent the token itself, unless a later node has proved itself to
-    /// this process on the same port.
+    /// the connection, so the connection must not pass through a proxy.
+    ///
+    /// Nodes of release 0.1.1 and earlier lack this handshake. If the other end answers like such a
+    /// node, the client falls back to sending the token itself. It withholds the token if a node on
+    /// the same port has completed the handshake with this process before.
     ///
     /// # Errors
     ///
@@ -142,7 +145,7 @@ impl Client {
             Ok(stream)
         };
         let connect =
-            || Ok(Self { stream: open_stream().map_err(failed(addr, timeout))?, addr, timeout });
+            || Ok(Self { stream: open_stream().map_err(classify(addr, timeout))?, addr, timeout });
         let mut client = connect()?;
         if !client.prove(hello)? {
             // An older node has refused the handshake, so reconnect and send the token itself.
@@ -151,7 +154,7 @@ impl Client {
             client.write(hello)?;
         }
         let response = client.read_frame()?;
-        match client.accept(response)? {
+        match client.check_response(response)? {
             Response::Done => Ok(client),
             _ => Err(Error::Rubbish(addr)),
         }
@@ -162,7 +165,7 @@ impl Client {
     fn prove(&mut self, hello: &Hello) -> Result<bool, Error> {
         let addr = self.addr;
         let (transcript, opening) =
-            Transcript::begin(&self.stream, hello.token).map_err(failed(addr, self.timeout))?;
+            Transcript::begin(&self.stream, hello.token).map_err(classify(addr, self.timeout))?;
         self.write(&opening)?;
         let response = self.read_frame()?;
         if response == Response::NotAllowed {
@@ -173,7 +176,9 @@ impl Client {
                        not; if that node was downgraded, run this command again";
             return Err(Error::Io(addr, io::Error::new(ErrorKind::PermissionDenied, why)));
         }
-        let Response::Done = self.accept(response)? else { return Err(Error::Rubbish(addr)) };
+        let Response::Done = self.check_response(response)? else {
+            return Err(Error::Rubbish(addr));
+        };
         let (nonce, proof) = self.read_frame::<Challenge>()?.ok_or(Error::NotAllowed(addr))?;
         let hello =
             transcript.respond(&nonce, &proof, hello.version).ok_or(Error::Rubbish(addr))?;
@@ -190,7 +195,7 @@ impl Client {
         let mut stream = frame::timed(&mut self.stream, self.timeout);
         let response = frame::read_up_to(&mut stream, RESPONSE_BYTES_MAX);
         drop(stream);
-        self.accept(response.map_err(failed(self.addr, self.timeout))?)
+        self.check_response(response.map_err(classify(self.addr, self.timeout))?)
     }
 
     /// Subscribes to the node's future events.
@@ -208,27 +213,27 @@ impl Client {
     /// Converts the connection to an event stream. The node must have confirmed the subscription.
     pub(super) fn into_subscription(self) -> Result<Subscription, Error> {
         // A paused node may be silent indefinitely.
-        self.stream.set_read_timeout(None).map_err(failed(self.addr, self.timeout))?;
+        self.stream.set_read_timeout(None).map_err(classify(self.addr, self.timeout))?;
         Ok(Subscription { stream: BufReader::new(self.stream), addr: self.addr })
     }
 
     /// Raises the timeout of later reads to at least `min`.
     pub(super) fn raise_timeout(&mut self, min: Duration) -> Result<(), Error> {
         self.timeout = self.timeout.max(min);
-        self.stream.set_read_timeout(Some(self.timeout)).map_err(failed(self.addr, self.timeout))
+        self.stream.set_read_timeout(Some(self.timeout)).map_err(classify(self.addr, self.timeout))
     }
 
     pub(super) fn write<T: serde::Serialize>(&mut self, value: &T) -> Result<(), Error> {
-        frame::write(&mut self.stream, value).map_err(failed(self.addr, self.timeout))
+        frame::write(&mut self.stream, value).map_err(classify(self.addr, self.timeout))
     }
 
     pub(super) fn read_frame<T: serde::de::DeserializeOwned>(&mut self) -> Result<T, Error> {
         let value = frame::read(&mut frame::timed(&mut self.stream, self.timeout));
-        value.map_err(failed(self.addr, self.timeout))
+        value.map_err(classify(self.addr, self.timeout))
     }
 
     /// Turns the responses that report a failure into errors.
-    pub(super) fn accept(&self, response: Response) -> Result<Response, Error> {
+    pub(super) fn check_response(&self, response: Response) -> Result<Response, Error> {
         match response {
             Response::NotAllowed => Err(Error::NotAllowed(self.addr)),
             Response::OtherVersion(version) => Err(Error::OtherVersion(self.addr, version)),
@@ -238,8 +243,8 @@ impl Client {
     }
 }
 
-/// Classifies an I/O or framing error.
-pub(super) fn failed(addr: SocketAddr, timeout: Duration) -> impl Fn(io::Error) -> Error {
+/// Returns a function that converts an I/O or framing error on the connection to `addr`.
+pub(super) fn classify(addr: SocketAddr, timeout: Duration) -> impl Fn(io::Error) -> Error {
     move |error| match error.kind() {
         ErrorKind::ConnectionRefused => Error::Refused(addr),
         ErrorKind::ConnectionReset

@@ -2,7 +2,9 @@
 //!
 //! The wire format of [`Request`](super::Request) and [`Response`](super::Response) is frozen, so
 //! these queries have their own frames. A client selects them with its own version in the
-//! [`Hello`](super::Hello), which a node of release 577b404 rejects.
+//! [`Hello`](super::Hello), which a node of release 0.1.0 (commit 577b404) rejects.
+//!
+//! A *survey* is a query that the node puts to every member of its cluster.
 
 use std::io::{self, BufWriter, ErrorKind, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -44,9 +46,11 @@ pub(super) enum ClusterRequest {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) enum ClusterResponse {
     Info(Box<MemberInfo>),
+    /// A keep-alive while a survey runs.
     Pending,
     Member(Box<Member>),
     End {
+        /// Whether part of the survey was left out.
         truncated: bool,
     },
     /// The request failed and may be repeated on this connection.
@@ -140,7 +144,7 @@ impl Client {
 
     pub(super) fn survey(&mut self, query: Query, timeout: Duration) -> Result<Survey, Error> {
         let timeout = timeout.min(SURVEY_TIMEOUT_MAX);
-        // The keep-alives must arrive in time.
+        // The read timeout must be longer than the interval between keep-alives.
         self.raise_timeout(2 * PENDING_INTERVAL)?;
         let expired = after(timeout.saturating_add(self.timeout));
         loop {
@@ -154,6 +158,7 @@ impl Client {
         }
     }
 
+    /// Reads the frames of one survey, and gives up if it is still pending after `within`.
     fn read_survey(&mut self, within: Duration) -> Result<Survey, Error> {
         let (mut survey, expired, addr) = (Survey::default(), after(within), self.addr);
         loop {

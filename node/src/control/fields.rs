@@ -25,7 +25,8 @@ impl Fields {
     /// Decodes the value. Unknown fields are skipped, and missing ones take their defaults. Returns
     /// `None` if a field is malformed.
     pub(crate) fn decode<T: Default + Serialize + DeserializeOwned>(&self) -> Option<T> {
-        // A struct's positional encoding is that of its fields, one after the other.
+        // The codec encodes a struct as its fields in order, without names. So build that encoding:
+        // for each field of `T`, take the received value, or else the default.
         let mut bytes = Vec::new();
         for (name, default) in &Self::of(&T::default()).0 {
             let received = self.0.iter().find(|(other, _)| other == name);

@@ -6,13 +6,14 @@
 //! | Node | [`Response::Done`], then its nonce and proof, or `None` if it lacks that token | Authenticates the node |
 //! | Client | A `Hello` of the version that it wants, with its proof in place of the token | Authenticates the client |
 //!
-//! The tag and the proofs cover both addresses of the connection, so a program that has taken a
-//! stopped node's port cannot relay them to another node.
+//! A *nonce* is a random value used for one connection. The *tag* and the *proofs* are hashes keyed
+//! by the token, so only a holder of the token can compute them. They cover both addresses of the
+//! connection, so a program that has taken a stopped node's port cannot relay them to another node.
 //!
-//! Releases up to 0.1.1 take the first frame for a wrong token, and the client then reconnects and
-//! sends the token itself. Any program can imitate that refusal, so a process never falls back to
-//! sending the token to a port where a node has completed the handshake before, or is known to
-//! support it.
+//! Releases up to 0.1.1 reject the first frame as a wrong token, and the client then reconnects and
+//! sends the token itself. Any program could imitate that rejection to obtain the token. A process
+//! therefore never falls back on a *proven* port: one where a node has completed the handshake
+//! before, or is known to support it.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr, TcpStream};
@@ -30,6 +31,7 @@ const VERSION: u32 = 0;
 const HELLO_TIMEOUT: Duration = Duration::from_secs(1);
 const HELLO_BYTES_MAX: u32 = 256;
 
+/// The key derivation contexts of the tag and the two proofs, which keep them distinct.
 const OPENING: &str = "gossip-network 2026 control opening v1";
 const NODE_PROOF: &str = "gossip-network 2026 control node v1";
 const CLIENT_PROOF: &str = "gossip-network 2026 control client v1";
@@ -137,8 +139,10 @@ impl Opening {
         let (client, node) = (stream.peer_addr()?, stream.local_addr()?);
         // The nonce is the first half of the opening; see `Transcript::opening`.
         let client_nonce = std::array::from_fn(|index| given[index]);
-        let mut all = tokens.iter().map(|&token| Transcript { token, client, node, client_nonce });
-        Ok(all.find(|it| is_given(&it.opening())).map_or(Self::WrongTag, Self::Tag))
+        let mut candidates =
+            tokens.iter().map(|&token| Transcript { token, client, node, client_nonce });
+        let matching = candidates.find(|transcript| is_given(&transcript.opening()));
+        Ok(matching.map_or(Self::WrongTag, Self::Tag))
     }
 
     /// Completes the authentication. Returns the version that the client wants, or `None` after
@@ -147,7 +151,8 @@ impl Opening {
         let transcript = match self {
             Self::Token(version) => return Ok(Some(version)),
             Self::WrongToken => return reject(stream),
-            // `NotAllowed` would make the client send its token.
+            // Do not reply `NotAllowed`, or the client would take this for an old node and send its
+            // token.
             Self::WrongTag => return write_challenge(stream, None).map(|()| None),
             Self::Tag(transcript) => transcript,
         };

@@ -21,7 +21,8 @@ impl PayloadClient {
         Ok(self.ask_named(MEMBER_CHANGES, &since)?.flatten())
     }
 
-    /// Removes some tags, and then adds or replaces others. Returns all of them.
+    /// Removes the tags with the keys in `remove`, and then adds or replaces those in `set`.
+    /// Returns all tags of the node.
     pub fn update_tags(&mut self, set: &Tags, remove: &[String]) -> Result<Answer<Tags>, Error> {
         Ok(self.ask_named(UPDATE_TAGS, &(set, remove))?.flatten())
     }

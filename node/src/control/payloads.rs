@@ -2,11 +2,16 @@
 //!
 //! The wire format of [`Request`] and [`Response`] is frozen, so a [`PayloadClient`] has its own
 //! frames and its own version in the [`Hello`](super::Hello). Whole payloads follow their frame as
-//! raw bytes. All other responses are [`Excerpt`]s, so that listing or watching large messages
-//! stays cheap.
+//! raw bytes. Any other [`Response`] is sent as an [`Excerpt`], in which *large* payloads (those
+//! above [`EXCERPT_BYTES_MAX`]) are truncated, so that listing or watching large messages stays
+//! cheap.
 //!
-//! A node holds at most four large payloads on their way in and four on their way out, however many
-//! clients it has. The other clients wait.
+//! Newer requests are *named requests*: a name, and arguments that are encoded by field name. A
+//! node can reply that it does not know a name, so releases can add such requests without a new
+//! protocol version.
+//!
+//! A connection needs a *permit* to hold a large payload. A node has four permits for uploads and
+//! four for downloads, however many clients it has. The other clients wait.
 
 use std::time::Duration;
 
@@ -36,9 +41,10 @@ pub const EXCERPT_BYTES_MAX: usize = SHORT_BYTES_MAX;
 /// The named request for [`StorageFailure::ids`] of the previous response on the same connection.
 pub(super) const UNSAVED: &str = "unsaved";
 
-/// The named request that makes the next send on the same connection a retained one.
+/// The named request that makes the next send on the same connection set a retained value.
 pub(super) const RETAIN: &str = "retain";
-/// The named request for the retained values with a prefix that follow a topic.
+/// The named request for one page of retained values. Its arguments are a topic prefix, and the
+/// last topic of the previous page.
 pub(crate) const RETAINED: &str = "retained";
 /// The named request for the node's [`Connectivity`](gossip_protocol::Connectivity).
 pub(crate) const CONNECTIVITY: &str = "connectivity";
@@ -94,13 +100,14 @@ impl Excerpt {
         Self { response, payload_bytes, gap: None }
     }
 
-    /// Whether any payload is incomplete.
+    /// Whether any payload was truncated.
     #[must_use]
     pub fn is_cut(&self) -> bool {
         self.payload_bytes.iter().any(|bytes| *bytes > EXCERPT_BYTES_MAX as u64)
     }
 }
 
+/// Returns the payloads that a response contains, in order.
 fn payloads_mut(response: &mut Response) -> Vec<&mut Vec<u8>> {
     match response {
         Response::Messages(page) => page.messages.iter_mut().map(|it| &mut it.payload).collect(),
@@ -129,8 +136,9 @@ pub(super) enum PayloadRequest {
     Transport,
     /// Asks whether a payload of this length is allowed. Answered with `Proceed` or `Refused`.
     Check { bytes: u64 },
-    /// Answered with `Refused`, or with `Proceed`. The client then writes the payload, and gets
-    /// `Sent` or `Refused`. After each `Held` in between, it writes whether to keep waiting.
+    /// Announces a payload of this length. Answered with `Refused`, `Wait` or `Proceed`. After
+    /// `Proceed` the client writes the payload, and gets `Sent` or an error. Before that it may get
+    /// `Held` any number of times, and replies to each with a `bool`: whether to keep waiting.
     Send { bytes: u64, relays: u8, topic: Topic },
     /// Answered with `Payload` or `NotRetained`.
     Get(MessageId),
@@ -187,6 +195,6 @@ pub(crate) enum PayloadResponse {
     Security(SecurityStatus),
     /// `None` if the node does not know the request.
     Named(Option<Fields>),
-    /// Only after [`RETAIN`].
+    /// The message cannot be a retained value. This answers only a send that follows [`RETAIN`].
     NotRetainable(RetainError),
 }

@@ -21,8 +21,8 @@ mod payloads;
 
 pub(crate) use payloads::{PayloadService, ReadBatch, SendOptions, Sent, Upload};
 
-/// The maximum number of unauthenticated connections. At the limit the oldest is closed, so that a
-/// client without the token (a stranger) cannot lock others out.
+/// The maximum number of unauthenticated connections ("strangers"). At the limit the oldest is
+/// closed, so that a client without the token cannot lock others out.
 pub const STRANGERS_MAX: usize = 64;
 /// How long a connection may be idle or leave a response unread.
 pub const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -82,7 +82,8 @@ pub(crate) fn spawn_services(
     services: Services,
 ) -> io::Result<Accepting> {
     let mut pending = VecDeque::new();
-    // These are counters: each connection holds a reference while it is open, or authenticated.
+    // The reference counts of these two serve as counters. Each connection holds a clone of `open`
+    // until it closes, and a clone of `authenticated` while it is served.
     let (open, authenticated) = (Arc::new(()), Arc::new(()));
     // The factor of two leaves room for the threads of evicted connections, which are about to
     // exit.
@@ -132,8 +133,8 @@ fn make_room(pending: &mut VecDeque<Unauthenticated>) {
     }
 }
 
-/// Spawns a connection's thread. The reference counts of `open` and `authenticated` track all connections
-/// and the authenticated ones.
+/// Spawns a connection's thread. The reference count of `open` tracks all connections, and that of
+/// `authenticated` tracks the authenticated ones.
 fn spawn_connection(
     mut stream: TcpStream,
     tokens: Tokens,
@@ -157,7 +158,8 @@ fn spawn_connection(
         if !was_closed && let Ok(Some(version)) = opening.and_then(|it| it.answer(&mut stream)) {
             let _ = serve_authenticated(&mut stream, version, &services, &authenticated);
         }
-        // The accepting thread may still hold a clone of the stream.
+        // Dropping the stream would not close it, because the accepting thread may still hold a
+        // clone.
         let _ = stream.shutdown(Shutdown::Both);
         drop(open);
     })?;
@@ -192,7 +194,7 @@ fn serve_authenticated(
     }
 }
 
-/// Serves requests until the connection closes or sends an invalid frame.
+/// Serves protocol 11 until the connection closes or sends an invalid frame.
 fn serve(stream: &mut TcpStream, services: &Services) -> io::Result<()> {
     let mut write = {
         let mut stream = &*stream;
@@ -206,6 +208,7 @@ fn serve(stream: &mut TcpStream, services: &Services) -> io::Result<()> {
             return Ok(());
         }
         let answer = match (&services.payloads, &request) {
+            // These responses may contain large payloads, which need a permit.
             (Some(service), Request::Messages(_) | Request::Message(_)) => {
                 payloads::answer_whole(service.as_ref(), request)
             }

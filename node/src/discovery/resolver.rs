@@ -23,7 +23,7 @@ const FAILURES_PER_WARNING: u64 = 60;
 /// The most addresses kept per name.
 const ADDRS_MAX: usize = 4_096;
 
-/// New addresses for the seed at an index. Never empty.
+/// The new addresses of the seed at `index` in the list of seeds. `addrs` is never empty.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Resolved {
     index: usize,

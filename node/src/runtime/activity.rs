@@ -1,7 +1,8 @@
 //! Records the datagrams that a node sends, while a client asks for its [`Activity`].
 //!
-//! The node never waits for that client. It describes a bounded number of frames per second, keeps
-//! the latest descriptions in a ring, and stops soon after the last request.
+//! The node never waits for that client. While recording, each flush produces a *description* of
+//! every datagram sent, up to a budget of frames per period. The latest descriptions are kept in a
+//! ring buffer, and recording stops soon after the last request.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -14,8 +15,8 @@ use crate::control::activity::{Activity, ActivityCursor};
 /// The frames that may be described in each `BUDGET_PERIOD`.
 const FRAME_BUDGET: usize = 512;
 const BUDGET_PERIOD: Duration = Duration::from_millis(100);
-/// Recording stops after this many periods without a request. They are counted and not timed, so
-/// that it survives a suspension of the node.
+/// Recording stops after this many budget periods without a request. The periods are counted
+/// instead of timed, so that recording continues after the process has been suspended.
 const IDLE_PERIODS_MAX: u32 = 50;
 /// The most datagrams that are kept.
 const DATAGRAMS_MAX: usize = 1_024;
@@ -24,11 +25,14 @@ const ARRIVALS_MAX: u64 = 32;
 
 #[derive(Debug, Default)]
 pub(super) struct Recorder {
-    /// Each datagram with the value of `sent` after it, and its time.
+    /// For each described datagram: the value of `sent` after its flush, its time and its
+    /// description.
     datagrams: VecDeque<(u64, Wall, Datagram)>,
     /// How many datagrams the node had sent at the last flush, described or not.
     sent: u64,
+    /// When the next budget period begins.
     refill_at: Monotonic,
+    /// The budget periods since the last request.
     idle_periods: u32,
 }
 
@@ -50,8 +54,8 @@ impl Recorder {
         self.idle_periods <= IDLE_PERIODS_MAX
     }
 
-    /// Returns what happened after `cursor`. Without one, there are no datagrams yet, and the
-    /// latest messages.
+    /// Returns what happened after `cursor`. Without a cursor, the answer has the latest messages
+    /// and no datagrams.
     pub(super) fn activity(&mut self, node: &Node, cursor: Option<ActivityCursor>) -> Activity {
         self.idle_periods = 0;
         let from = cursor.unwrap_or(ActivityCursor { datagrams: self.sent, messages: 0 });

@@ -1,8 +1,16 @@
 //! The queue of messages waiting for the send window.
 //!
-//! A node that accepted more than the network can carry would eventually lose messages. Requests
-//! are therefore admitted in FIFO order as the window opens, except that short messages do not wait
-//! for large ones. A client gets its reply only then, which slows it down.
+//! A node that accepted more than the network can carry would eventually lose messages. The *send
+//! window* is how many more messages the node may accept now. It closes while too many are
+//! unacknowledged, and opens as neighbours acknowledge them.
+//!
+//! A client's request is a [`Submission`] of one or more messages. Requests are *admitted*, that
+//! is, passed to the node, in FIFO order as the window opens, except that short messages do not
+//! wait for large ones. A client gets its reply only after admission, which slows the client down
+//! to the rate of the network.
+//!
+//! Senders are *held* while the node is under back-pressure from a slow peer. A node is *durable*
+//! if it has a data directory.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -15,8 +23,9 @@ use gossip_protocol::{MessageId, Monotonic, Node, Now, Refused, RetainError, Top
 use crate::control::SHORT_BYTES_MAX;
 use crate::control::StorageFailure;
 
-/// After this wait, one message is accepted even if the window is closed, so that a nearly stalled
-/// network is slow rather than failing. See [`WaitPolicy`] for the exceptions.
+/// After a request has waited this long, one of its messages is accepted even if the window is
+/// closed, so that a nearly stalled network is slow rather than failing. See [`WaitPolicy`] for the
+/// exceptions.
 pub(crate) const ADMISSION_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long accepted messages wait for the disk. Their sender then gets an error with their ids.
 pub(crate) const SAVE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -26,43 +35,48 @@ pub(crate) const SEND_TIMEOUT: Duration =
 /// The most messages taken from one request; the client resends the rest. This bounds the queue and
 /// keeps the reply within one frame.
 pub(crate) const TEXTS_MAX: usize = 16_384;
-/// The limit for a node without storage, which accepts only one send window per request anyway.
+/// The limit that replaces [`TEXTS_MAX`] on a node without storage. It can be lower because such a
+/// node accepts only one send window of messages per request anyway.
 const WINDOW_TEXTS_MAX: usize = 1_024;
 /// With storage, a partly accepted request stays queued for this long, so that several send windows
 /// of messages share one sync.
 const GROUP_COMMIT_TIME: Duration = Duration::from_millis(100);
 
-/// The accepted ids and why the next message was refused, unless the disk failed.
+/// The reply to a request: the ids of the accepted messages, and why the next message was refused,
+/// if it was. It is an error if the data directory cannot be written.
 pub(crate) type Admitted = Result<(Vec<MessageId>, Option<Refused>), StorageFailure>;
 
 /// What happens to a request while the window stays closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WaitPolicy {
-    /// One message is accepted after [`ADMISSION_TIMEOUT`]. Under back-pressure from a slow peer, a
-    /// short message is still accepted, because clients of release 577b404 fail on a refusal. A
-    /// large one is not, because a few of them would evict what the slow peer still needs.
+    /// For clients of release 0.1.0 (577b404), which treat a refusal as a failure. One message is
+    /// accepted after [`ADMISSION_TIMEOUT`]. A short message is accepted even while senders are
+    /// held. A large one is not, because a few large messages would evict what the slow peer still
+    /// needs. Its request gets a reply with no ids and no refusal.
     #[cfg(any(test, feature = "control"))]
     OldClient,
-    /// One message is accepted after the same timeout, except under back-pressure from a slow peer.
-    /// Then the request is refused with [`Refused::Full`], and the client retries.
+    /// One message is accepted after [`ADMISSION_TIMEOUT`], unless senders are held. In that case
+    /// the request is refused with [`Refused::Full`], and the client retries.
     RefuseIfHeld,
     /// The request is refused with [`Refused::Full`] after this time.
     Timeout(Duration),
 }
 
 /// The messages of one request.
-pub(crate) struct Texts {
+pub(crate) struct Submission {
     pub(crate) payloads: VecDeque<Vec<u8>>,
     /// A single payload, used instead of `payloads`. It is shared so that the caller can retry.
     pub(crate) shared: Option<Arc<dyn AsRef<[u8]> + Send + Sync>>,
     pub(crate) topic: Topic,
+    /// The maximum copies of each message that a node may send per link.
     pub(crate) relays: u8,
     pub(crate) policy: WaitPolicy,
-    /// Present if the messages are retained. It gets the errors that [`Refused`] has no variant for.
+    /// Present if the messages are sent as retained values. The channel carries the errors that
+    /// [`Refused`] has no variant for.
     pub(crate) retain: Option<Sender<RetainError>>,
 }
 
-impl Texts {
+impl Submission {
     pub(crate) fn new(
         payloads: impl IntoIterator<Item = impl Into<Vec<u8>>>,
         topic: Topic,
@@ -73,6 +87,7 @@ impl Texts {
         Self { payloads, shared: None, topic, relays, policy, retain: None }
     }
 
+    /// Returns the next payload to submit, or `None` if all have been accepted.
     fn first(&self) -> Option<&[u8]> {
         let shared = self.shared.as_deref().map(|shared| shared.as_ref());
         self.payloads.front().map(Vec::as_slice).or(shared)
@@ -81,23 +96,24 @@ impl Texts {
 
 /// A request in the queue.
 struct QueuedRequest {
-    texts: Texts,
+    submission: Submission,
     reply: Sender<Admitted>,
     /// The messages accepted so far.
     ids: Vec<MessageId>,
     /// When the request stops waiting for the send window.
     until: Monotonic,
     /// Whether the statistics have already counted this request as delayed.
-    held_up: bool,
+    is_counted_as_delayed: bool,
 }
 
 impl QueuedRequest {
     /// Submits as many messages as the send window allows, and at least one. Returns any refusal.
     fn accept(&mut self, now: Now, node: &mut Node) -> Option<Refused> {
         let mut is_first = true;
-        while let Some(payload) = self.texts.first() {
-            let Texts { payloads, topic, relays, retain, .. } = &self.texts;
+        while let Some(payload) = self.submission.first() {
+            let Submission { payloads, topic, relays, retain, .. } = &self.submission;
             let is_first = std::mem::take(&mut is_first);
+            // On success, `sent` is the first id and the number of messages accepted.
             let sent = if let Some(errors) = retain {
                 if !is_first && node.send_window_for(now, payload.len()) == 0 {
                     return None;
@@ -108,40 +124,45 @@ impl QueuedRequest {
                     Err(error) => {
                         // The client may have hung up.
                         let _ = errors.try_send(error);
+                        // This refusal only ends the request. `CommandQueue::admit_as` replaces it
+                        // when it finds the error.
                         return Some(Refused::Full);
                     }
                 }
             } else if is_first {
                 node.send_anyway_on(now, topic, payload, *relays).map(|id| (id, 1))
             } else {
+                // Offer the following payloads too, so that the node can accept several at once.
                 let (contiguous, _) = payloads.as_slices();
                 let more = contiguous.get(1..).unwrap_or_default();
                 node.send_run(now, topic, (payload, more), *relays)
             };
             let (first, count) = match sent {
                 Ok(run) => run,
-                // The window has closed, which is no refusal: the rest can be sent later.
+                // The window has closed. That does not count as a refusal, because the rest can be
+                // sent later.
                 Err(Refused::Full) => return None,
                 Err(why) => return Some(why),
             };
             let sequences = (0..count as u64).map(|n| first.sequence + n);
             self.ids.extend(sequences.map(|sequence| MessageId { sequence, ..first }));
-            self.texts.payloads.drain(..count.min(self.texts.payloads.len()));
-            self.texts.shared = None;
+            self.submission.payloads.drain(..count.min(self.submission.payloads.len()));
+            self.submission.shared = None;
         }
         None
     }
 
     /// Applies the [`WaitPolicy`] after a timeout with the window closed. Returns any refusal.
     fn expire(&mut self, now: Now, node: &mut Node) -> Option<Refused> {
-        match self.texts.policy {
+        match self.submission.policy {
+            // The request has made progress, so the client can resend the rest.
             _ if !self.ids.is_empty() => None,
             WaitPolicy::Timeout(_) => Some(Refused::Full),
             _ if !node.transport_status().senders_held => self.accept(now, node),
             WaitPolicy::RefuseIfHeld => Some(Refused::Full),
             #[cfg(any(test, feature = "control"))]
             WaitPolicy::OldClient => {
-                let is_large = self.texts.first().is_some_and(|it| it.len() > SHORT_BYTES_MAX);
+                let is_large = self.submission.first().is_some_and(|it| it.len() > SHORT_BYTES_MAX);
                 if is_large { None } else { self.accept(now, node) }
             }
         }
@@ -171,24 +192,24 @@ impl Admission {
     pub(super) fn put(
         &mut self,
         now: Monotonic,
-        mut texts: Texts,
+        mut submission: Submission,
         reply: Sender<Admitted>,
         node: &Node,
     ) {
         if !self.is_durable {
-            texts.payloads.truncate(node.send_window_max().clamp(1, WINDOW_TEXTS_MAX));
-            texts.payloads.shrink_to_fit();
+            submission.payloads.truncate(node.send_window_max().clamp(1, WINDOW_TEXTS_MAX));
+            submission.payloads.shrink_to_fit();
         }
-        let until = match texts.policy {
+        let until = match submission.policy {
             WaitPolicy::Timeout(timeout) => now + timeout,
             _ => now + ADMISSION_TIMEOUT,
         };
         self.waiting.push_back(QueuedRequest {
-            texts,
+            submission,
             reply,
             ids: Vec::new(),
             until,
-            held_up: false,
+            is_counted_as_delayed: false,
         });
     }
 
@@ -199,8 +220,8 @@ impl Admission {
 
     /// Admits as many requests as the send window allows, and moves their replies to `done`.
     pub(super) fn admit_waiting(&mut self, now: Now, node: &mut Node) {
-        // Short messages may overtake large ones. Otherwise a request that has to wait blocks
-        // (`is_blocked`) all later ones, except those that have timed out.
+        // Once a request has to wait, `is_blocked` makes all later requests wait too, except those
+        // that have timed out. A large message that waits does not block short ones.
         let (mut index, mut is_blocked) = (0, false);
         while let Some(request) = self.waiting.get_mut(index) {
             let has_timed_out = request.until <= now.monotonic;
@@ -214,16 +235,18 @@ impl Admission {
                 continue;
             } else {
                 let window =
-                    node.send_window_for(now, request.texts.first().map_or(0, <[u8]>::len));
-                // Wait for room for a batch: fewer, larger replies are cheaper.
-                let enough = request.texts.payloads.len().min(node.send_window_size() / 4).max(1);
-                if window < enough && !has_timed_out {
-                    if !request.held_up {
-                        request.held_up = true;
+                    node.send_window_for(now, request.submission.first().map_or(0, <[u8]>::len));
+                // Wait until the whole request fits or a quarter of the window is free, because
+                // fewer, larger replies are cheaper.
+                let window_needed =
+                    request.submission.payloads.len().min(node.send_window_size() / 4).max(1);
+                if window < window_needed && !has_timed_out {
+                    if !request.is_counted_as_delayed {
+                        request.is_counted_as_delayed = true;
                         node.count_held_up();
                     }
-                    // Later requests may overtake only if the window is closed for this message
-                    // but open for a one-byte one.
+                    // Later requests may overtake only if this message waits because of its size:
+                    // the window is closed for it, but open for a message of one byte.
                     let may_overtake = window == 0 && node.send_window_for(now, 1) > 0;
                     is_blocked = !may_overtake;
                     index += 1;
@@ -233,11 +256,9 @@ impl Admission {
                 let refused =
                     if window == 0 { request.expire(now, node) } else { request.accept(now, node) };
                 // Group commit: keep a partly accepted request queued for further send windows.
-                if self.is_durable
-                    && refused.is_none()
-                    && !has_timed_out
-                    && request.texts.first().is_some()
-                {
+                // `index` stays, so the next iteration looks at the same request again.
+                let has_more = refused.is_none() && request.submission.first().is_some();
+                if self.is_durable && has_more && !has_timed_out {
                     if is_first_window {
                         request.until = request.until.min(now.monotonic + GROUP_COMMIT_TIME);
                     }
@@ -303,6 +324,7 @@ mod tests {
             }
             out.clear();
         };
+        // Four round trips are enough for the handshake.
         for _ in 0..4 {
             pass(&mut neighbour, 7002, node);
             pass(node, 7001, &mut neighbour);
@@ -319,7 +341,7 @@ mod tests {
         now: Now,
     ) -> Receiver<Admitted> {
         let (reply, answer) = bounded(1);
-        let texts = Texts::new(texts.iter().copied(), Topic::default(), 1, policy);
+        let texts = Submission::new(texts.iter().copied(), Topic::default(), 1, policy);
         admission.put(now.monotonic, texts, reply, node);
         answer
     }
@@ -351,6 +373,8 @@ mod tests {
         }
     }
 
+    /// The first request fills the window and the second waits. Two later requests with timeouts of
+    /// 0 and 50 ms are refused on time, although they are not at the front of the queue.
     #[test]
     fn timeout_applies_behind_other_requests() {
         let (mut node, mut admission) = (node(), Admission::default());
@@ -369,6 +393,8 @@ mod tests {
         assert_eq!(node.status().counters.accepted, 4);
     }
 
+    /// Only 4 of 10 messages fit the window. The reply waits for `GROUP_COMMIT_TIME`, in case the
+    /// window opens again.
     #[test]
     fn durable_request_waits_for_more_windows() {
         let (mut node, mut admission) = (node(), Admission { is_durable: true, ..<_>::default() });
@@ -389,6 +415,8 @@ mod tests {
         assert_eq!(node.status().counters.accepted, 0);
     }
 
+    /// The first request fills the window. The second waits until `ADMISSION_TIMEOUT`, and counts
+    /// as one delayed request however often admission is attempted.
     #[test]
     fn excess_messages_wait_and_are_counted_once() {
         let (mut node, mut admission) = (node(), Admission::default());
@@ -417,7 +445,7 @@ mod tests {
     #[test]
     fn back_pressure_admits_only_short_texts_of_old_clients() {
         let (mut node, mut admission) = (node(), Admission::default());
-        // So many unacknowledged messages make the neighbour a slow peer.
+        // Twenty unacknowledged messages are enough to make the neighbour a slow peer.
         for _ in 0..20 {
             node.send_anyway(at(1), b"apple", 1).unwrap();
         }
@@ -448,7 +476,7 @@ mod tests {
         let (mut node, mut admission) = (node(), Admission::default());
         drop(put_short(&mut admission, &node, 1_000_000, at(1)));
         // The queue keeps only one send window of the request.
-        let payloads = &admission.waiting[0].texts.payloads;
+        let payloads = &admission.waiting[0].submission.payloads;
         assert_eq!((payloads.len(), payloads.capacity()), (4, 4));
 
         // With an unlimited window, the fixed limit applies.
@@ -486,6 +514,7 @@ mod tests {
         assert_eq!((admission.waiting.len(), accepted(&third)), (0, Some(1)));
     }
 
+    /// An empty text is refused only when its request reaches the node, here at its timeout.
     #[test]
     fn queued_invalid_text_is_refused_in_order() {
         let (mut node, mut admission) = (node(), Admission::default());

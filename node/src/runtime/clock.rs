@@ -52,10 +52,12 @@ impl Clock {
 /// Detects that the host was suspended, which stops the monotonic clock but not the uptime.
 #[derive(Debug)]
 pub(crate) struct SleepDetector {
-    /// Shorter times are ignored until they add up to this.
+    /// Shorter suspensions are ignored until they add up to more than this.
     threshold: Duration,
-    /// The leads of the wall clock and of the uptime over the monotonic clock, in nanoseconds.
+    /// The wall clock minus the monotonic clock, in nanoseconds. It changes when the host sleeps,
+    /// but also when the wall clock is set.
     wall_lead: i128,
+    /// The uptime minus the monotonic clock, in nanoseconds. It grows only when the host sleeps.
     uptime_lead: i128,
 }
 
@@ -102,6 +104,8 @@ mod tests {
         const SECOND: u64 = 1_000_000_000;
         let threshold = Duration::from_secs(2);
         let mut detector = SleepDetector { threshold, wall_lead: 0, uptime_lead: 0 };
+        // The arguments are totals in seconds: how far the wall clock has been set forward, and how
+        // long the host has slept.
         let mut check = |stepped: u64, slept: u64| {
             let now = Now { monotonic: Monotonic(0), wall: Wall((stepped + slept) * SECOND) };
             detector.check_with(now, || (slept * SECOND).into()).map(|it| it.as_secs())

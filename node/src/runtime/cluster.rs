@@ -1,4 +1,9 @@
 //! Runs a node as part of a cluster: seeds, surveys and randomly drawn node numbers.
+//!
+//! A *seed* is an address that the node polls to find the cluster. A *survey* is a query that every
+//! member answers. A node without a configured number *draws* one at random. If an older node turns
+//! out to have the same number, the runtime *redraws*: it replaces its [`Node`] with a new one that
+//! has another number.
 
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
@@ -62,8 +67,10 @@ pub(super) struct Cluster {
     pub(super) config: Config,
     /// Present while a node with seeds runs.
     resolver: Option<Resolver>,
-    /// The neighbours before a restart, and until when they are polled like seeds.
+    /// The addresses of the neighbours from before a restart, and the time until which they are
+    /// polled like seeds.
     former_peers: Option<(Vec<SocketAddr>, Monotonic)>,
+    /// How many times the node has drawn a new number.
     redraws: usize,
     /// The channels of [`Runtime::redrawn_numbers`].
     watchers: Vec<Sender<NodeId>>,
@@ -167,7 +174,8 @@ impl Runtime {
             && cluster.former_peers.take_if(|(_, until)| *until <= now.monotonic).is_some()
         {
             if cluster.resolver.is_none() {
-                // `update_seeds` does nothing without a resolver or former peers.
+                // Clear the seeds here, because `update_seeds` sets none if there is neither a
+                // resolver nor a former peer.
                 let has_unresolved = false;
                 self.node.set_seeds(now, &[], has_unresolved);
             }
@@ -175,6 +183,7 @@ impl Runtime {
         }
     }
 
+    /// Gives the node the current addresses of its seeds and former peers.
     fn update_seeds(&mut self) {
         if let Some(Cluster { resolver, former_peers, .. }) = self.cluster.as_deref()
             && (resolver.is_some() || former_peers.is_some())
@@ -238,14 +247,15 @@ impl Runtime {
         if let Some(error) = self.node.security_status().key_error {
             node.report_key_error(error);
         }
-        // Subscriptions and the data directory expect indexes to keep rising.
+        // Start the new store at the old store's next index, because subscriptions and the data
+        // directory expect indexes to keep rising.
         let no_messages = std::iter::empty::<(&[u8], bool)>();
         node.restore(now, None, self.node.stored().end, no_messages).expect("a new node is empty");
         node.restore_clock(now, &self.node.save_clock());
         node.keep_member_table(true);
         node.set_options(self.node.options().clone());
         node.set_listen_addr(self.socket.local_addr());
-        // This fails only if the table is off.
+        // This fails only if the member table is off.
         let _ = node.replace_tags(self.node.tags());
         #[cfg(feature = "storage")]
         if let Some(journal) = &mut self.journal {
@@ -278,8 +288,8 @@ impl Runtime {
 /// delivered under its old id, so resending it could deliver it twice.
 fn resend_untransmitted(now: Now, old: &Node, new: &mut Node) {
     let status = old.status();
-    // A copy counts as sent even while it waits for a session, so the counts of copies prove
-    // nothing unless the node has had a session.
+    // The node counts a copy as sent even while the copy still waits for a session with its peer.
+    // If the node has never had a session, nothing was transmitted, whatever the counts say.
     let had_session = status.counters.sessions_made > 0;
     new.set_value(status.value);
     let own = own_messages(old, status.node);
@@ -292,6 +302,7 @@ fn resend_untransmitted(now: Now, old: &Node, new: &mut Node) {
             Err(why) => error!(id = %message.id, %why, "lost a message with the old number"),
         }
     }
+    // Warn about the transmitted and evicted messages, unless the neighbours have everything.
     let is_settled = had_session && old.is_ready() && old.in_flight() == 0 && !old.owes_copies();
     if !is_settled && (evicted > 0 || !sent.is_empty()) {
         let last = sent.last().map(|message| tracing::field::display(message.id));
@@ -300,9 +311,12 @@ fn resend_untransmitted(now: Now, old: &Node, new: &mut Node) {
     }
 }
 
-/// The values and markers that `node` accepted and that have left its log, in order. Those of earlier
-/// starts are left out, because a new stamp would let them replace newer values.
-fn own_kept_values(node: &Node) -> Vec<MessageInfo> {
+/// Returns, in order, the retained values that `node` itself accepted and whose messages have been
+/// evicted from its log. They include the empty values that mark a topic as cleared.
+///
+/// Values from earlier incarnations are left out. Resending one would give it a new stamp, with
+/// which it could replace a newer value.
+fn own_evicted_values(node: &Node) -> Vec<MessageInfo> {
     let (me, mut values) = (node.member_info(), node.subscribe(None, StartAt::Retained));
     let origin = Origin { node: me.node, incarnation: me.incarnation };
     let batches = std::iter::repeat_with(|| node.read(END_OF_TIME, &mut values).items);
@@ -310,13 +324,13 @@ fn own_kept_values(node: &Node) -> Vec<MessageInfo> {
         Item::Message(value) if value.id.origin == origin => Some(value.id),
         _ => None,
     });
-    let kept = ids.filter(|id| node.index_of(*id) < Some(node.stored().start));
-    kept.filter_map(|id| node.message(id)).collect()
+    let evicted = ids.filter(|id| node.index_of(*id) < Some(node.stored().start));
+    evicted.filter_map(|id| node.message(id)).collect()
 }
 
 /// The stored messages that `node` itself accepted, in order.
 fn own_messages(node: &Node, number: NodeId) -> Vec<MessageInfo> {
-    let (mut own, mut after) = (own_kept_values(node), None);
+    let (mut own, mut after) = (own_evicted_values(node), None);
     loop {
         let page = node.messages(&MessageQuery { which: Which::All, last: None, after });
         own.extend(
@@ -462,6 +476,8 @@ mod tests {
         assert_eq!(runtime.node.transport_status().slow_peers, SlowPeers::Skip);
     }
 
+    /// The log holds 16 of the 20 retained values, and the first value marks its topic as cleared.
+    /// The new node must have all 20.
     #[test]
     fn kept_values_survive_number_redraw() {
         let cluster = ClusterConfig { redraw_number: true, ..ClusterConfig::default() };

@@ -1,4 +1,9 @@
 //! The queue through which other threads run code on the socket loop and wake it.
+//!
+//! A *command* is a closure that the loop runs with exclusive access to the [`Runtime`]. The loop
+//! blocks on its UDP socket, not on this queue, so a caller wakes it by sending an empty datagram
+//! to that socket. A flag records that commands are waiting, so that a burst of commands needs only
+//! one wake-up.
 
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,7 +14,7 @@ use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
 use gossip_protocol::{Node, Query, RetainError, Survey};
 use rustix::net::{SendFlags, sendto};
 
-use super::admission::{Admitted, SEND_TIMEOUT, Texts};
+use super::admission::{Admitted, SEND_TIMEOUT, Submission};
 use super::{Runtime, clock};
 use crate::addresses::canonical;
 use crate::control::Unanswered;
@@ -29,12 +34,13 @@ pub(super) type Command = Box<dyn FnOnce(&mut Runtime) + Send>;
 /// The sending side of the queue.
 pub(crate) struct CommandQueue {
     commands: Sender<Command>,
+    /// The loop takes commands from here. After it has stopped, callers use this to discard them.
     receiver: Receiver<Command>,
     /// A clone of the node's socket, until the loop stops.
     socket: Weak<UdpSocket>,
     /// The socket loop's own address.
     addr: SocketAddr,
-    /// Whether a wake-up is already pending.
+    /// Whether commands may be waiting. While this is set, a new command sends no further wake-up.
     waiting: AtomicBool,
     is_stopped: AtomicBool,
     /// Holds the node after the loop has stopped, so that subscriptions can finish reading. The
@@ -43,7 +49,7 @@ pub(crate) struct CommandQueue {
     has_stopped_node: AtomicBool,
 }
 
-/// Omits the stopped node, or logging a handle would print every retained payload.
+/// Omits the stopped node, because logging a handle would otherwise print every retained payload.
 impl std::fmt::Debug for CommandQueue {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let mut fields = f.debug_struct("CommandQueue");
@@ -110,14 +116,14 @@ impl CommandQueue {
         &self,
         command: impl FnOnce(&mut Runtime) + Send + 'static,
     ) -> Result<(), Unanswered> {
-        let taken = self.commands.send_timeout(Box::new(command), ANSWER_TIMEOUT);
+        let queued = self.commands.send_timeout(Box::new(command), ANSWER_TIMEOUT);
         if self.is_stopped() {
             // Return no error: the loop may have run this command before it stopped, and its reply
             // is then valid.
             self.discard_commands();
         }
         self.wake();
-        taken.map_err(|_| Unanswered::Busy)
+        queued.map_err(|_| Unanswered::Busy)
     }
 
     pub(super) fn is_stopped(&self) -> bool {
@@ -154,6 +160,8 @@ impl CommandQueue {
         answer: &Receiver<T>,
         mut timeout: Duration,
     ) -> Result<T, Unanswered> {
+        // Wait in short steps and count each as its nominal length, so that a suspension uses up
+        // only one step.
         loop {
             let step = if self.has_waiting() { WAKE_RETRY_INTERVAL } else { STOP_CHECK_INTERVAL };
             let was_stopped = self.is_stopped();
@@ -174,23 +182,27 @@ impl CommandQueue {
     }
 
     /// Submits messages and waits until they are accepted, and synced if the node has storage.
-    pub(crate) fn admit(&self, texts: Texts) -> Result<Admitted, Unanswered> {
+    pub(crate) fn admit(&self, submission: Submission) -> Result<Admitted, Unanswered> {
         let answer = self.request(|runtime, reply| {
-            runtime.admission.put(clock::monotonic(), texts, reply, &runtime.node);
+            runtime.admission.put(clock::monotonic(), submission, reply, &runtime.node);
         })?;
         self.wait(&answer, SEND_TIMEOUT)
     }
 
-    /// Like [`CommandQueue::admit`], as retained messages if `retains` is set. If a limit ends the
-    /// request after some were accepted, the reply asks for the rest again, which then fails.
+    /// Like [`CommandQueue::admit`], but sends the messages as retained values if `retains` is set.
+    ///
+    /// A message that cannot be retained ends the request. If it is the first, its [`RetainError`]
+    /// is returned. Otherwise the reply has the ids accepted so far and no refusal, so the client
+    /// resends the rest and gets the error then.
     pub(crate) fn admit_as(
         &self,
-        texts: Texts,
+        submission: Submission,
         retains: bool,
     ) -> Result<Result<Admitted, RetainError>, Unanswered> {
         let (retain, errors) = retains.then(|| bounded(1)).unzip();
-        let admitted = self.admit(Texts { retain, ..texts })?;
-        Ok(match (errors.and_then(|errors| errors.try_recv().ok()), admitted) {
+        let admitted = self.admit(Submission { retain, ..submission })?;
+        let retain_error = errors.and_then(|errors| errors.try_recv().ok());
+        Ok(match (retain_error, admitted) {
             (Some(error), Ok((ids, _))) if ids.is_empty() => Err(error),
             (Some(_), Ok((ids, _))) => Ok(Ok((ids, None))),
             (_, admitted) => Ok(admitted),

@@ -1,4 +1,8 @@
 //! Serves the control port's requests through the command queue.
+//!
+//! [`ControlPort`] implements the service traits of [`crate::control::server`]. Its methods run on
+//! the connections' threads, and queue commands that run the [`Runtime`] methods below on the
+//! socket loop. See [`crate::control::payloads`] for excerpts, permits and named requests.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
@@ -13,7 +17,7 @@ use gossip_protocol::{
 };
 
 use super::activity::Recorder;
-use super::admission::{Texts, WaitPolicy};
+use super::admission::{Submission, WaitPolicy};
 use super::command_queue::{ANSWER_TIMEOUT, CommandQueue};
 use super::readers::Reader;
 use super::subscribers::{Queued, Subscriber, Told as Notification};
@@ -60,14 +64,14 @@ struct ControlPort {
 pub(super) struct OpenPort {
     _accepting: server::Accepting,
     /// Sends the accepting thread a new list of valid tokens.
-    replace: Sender<server::Tokens>,
+    token_sender: Sender<server::Tokens>,
 }
 
 impl OpenPort {
     /// Accepts new connections only with the token of one of these keys.
     pub(super) fn set_keys(&self, keys: &Keys) {
-        // The accepting thread lives as long as this does.
-        let _ = self.replace.send(keys.iter().map(Token::of).collect());
+        // This cannot fail, because the accepting thread runs until `self` is dropped.
+        let _ = self.token_sender.send(keys.iter().map(Token::of).collect());
     }
 }
 
@@ -93,10 +97,10 @@ impl Runtime {
             payloads: Some(port),
         };
         let tokens = [Token::of(&config.key)].into();
-        let (replace, new_tokens) = unbounded();
+        let (token_sender, new_tokens) = unbounded();
         let accepting = server::spawn_services(listener, tokens, new_tokens, services);
         let _accepting = accepting.map_err(|error| Error::Io("start the control thread", error))?;
-        self.control = Some(OpenPort { _accepting, replace });
+        self.control = Some(OpenPort { _accepting, token_sender });
         Ok(())
     }
 
@@ -176,7 +180,8 @@ impl Runtime {
 }
 
 impl ControlPort {
-    /// Handles a request on the loop, and converts the response there.
+    /// Handles a request on the socket loop. `convert` runs there too, so that it can truncate
+    /// large payloads before they leave the loop.
     fn ask<T: Send + 'static>(
         &self,
         request: Request,
@@ -192,7 +197,8 @@ impl ControlPort {
         self.queue.wait(&answer, ANSWER_TIMEOUT)
     }
 
-    /// Like [`ControlPort::ask`], with this policy for a send.
+    /// Like [`ControlPort::ask`], but passes a [`Request::Send`] to the admission queue with
+    /// `policy`.
     fn ask_with_policy<T: Send + 'static>(
         &self,
         request: Request,
@@ -203,15 +209,16 @@ impl ControlPort {
             return self.ask(request, convert);
         };
         texts.truncate(SEND_REQUEST_TEXTS_MAX);
-        // `Response` has no variant for a storage failure.
-        let admitted = self.queue.admit(Texts::new(texts, Topic::default(), relays, policy))?;
+        // `Response` has no variant for a storage failure, so it is reported as `Busy`.
+        let admitted =
+            self.queue.admit(Submission::new(texts, Topic::default(), relays, policy))?;
         let (ids, refused) = admitted.map_err(|_| Unanswered::Busy)?;
         Ok(convert(Response::Sent { ids, refused }))
     }
 
     /// Replaces an event's truncated payload with the whole one from the store. The event counts as
     /// lost if its message has been evicted or there is no download permit.
-    fn complete(&self, mut response: Response, permit: Option<&Permit>) -> Response {
+    fn with_whole_payload(&self, mut response: Response, permit: Option<&Permit>) -> Response {
         if let Response::Event { event, lost, .. } = &mut response
             && let Event::Accepted { id, payload } | Event::Delivered { id, payload, .. } = event
         {
@@ -251,7 +258,7 @@ impl Service for ControlPort {
                     continue;
                 }
                 let permit = self.downloads.take(ANSWER_TIMEOUT);
-                responses.push(self.complete(excerpt.response, permit.as_ref()));
+                responses.push(self.with_whole_payload(excerpt.response, permit.as_ref()));
                 // Send it while the permit is held.
                 send(&std::mem::take(&mut responses))?;
             }
@@ -274,8 +281,8 @@ impl PayloadService for ControlPort {
         if bytes <= bytes_max {
             return Ok(());
         }
-        // Submit an oversized dummy so that the node counts the refusal. It is never read, so its
-        // zeroed pages use no memory.
+        // Submit an oversized dummy payload so that the node counts the refusal. The dummy is never
+        // read, so its zeroed pages use no memory.
         let _ = self.queue.submit(move |runtime| {
             let _ = runtime.node.send_anyway(runtime.clock.now(), &vec![0; bytes_max + 1], 1);
         });
@@ -285,13 +292,14 @@ impl PayloadService for ControlPort {
     fn send(&self, upload: Arc<Upload>, options: SendOptions) -> Result<Sent, Unanswered> {
         let SendOptions { topic, relays, retains } = options;
         let no_payloads =
-            Texts::new(Vec::<Vec<u8>>::new(), topic, relays, WaitPolicy::RefuseIfHeld);
-        self.queue.admit_as(Texts { shared: Some(upload), ..no_payloads }, retains)
+            Submission::new(Vec::<Vec<u8>>::new(), topic, relays, WaitPolicy::RefuseIfHeld);
+        self.queue.admit_as(Submission { shared: Some(upload), ..no_payloads }, retains)
     }
 
     fn send_texts(&self, texts: Vec<String>, options: SendOptions) -> Result<Sent, Unanswered> {
         let SendOptions { topic, relays, retains } = options;
-        self.queue.admit_as(Texts::new(texts, topic, relays, WaitPolicy::RefuseIfHeld), retains)
+        self.queue
+            .admit_as(Submission::new(texts, topic, relays, WaitPolicy::RefuseIfHeld), retains)
     }
 
     fn replicas(&self, id: MessageId, wanted: u64, timeout: Duration) -> Result<u64, Unanswered> {
@@ -326,9 +334,11 @@ impl PayloadService for ControlPort {
     }
 
     fn named(&self, name: String, fields: Fields) -> Result<Option<Fields>, Unanswered> {
+        // This request waits for a change, which must not block the loop.
         if name == MEMBER_CHANGES {
             let Some(cursor) = fields.decode() else { return Ok(None) };
-            return members::changes(&self.queue, cursor).map(|it| Some(Fields::of(&Some(it))));
+            return members::changes(&self.queue, cursor)
+                .map(|changes| Some(Fields::of(&Some(changes))));
         }
         let refused = self.refused.swap(0, Ordering::Relaxed);
         self.queue.call(move |runtime| {
@@ -343,8 +353,8 @@ impl PayloadService for ControlPort {
 
     fn subscribe_to_excerpts(&self, send: &mut dyn FnMut(Vec<Excerpt>) -> io::Result<()>) {
         let (subscriber, events) = Subscriber::of_excerpts();
-        // Confirm the subscription to the client.
         let added = self.queue.call(|runtime| runtime.add_subscriber(subscriber));
+        // The first `Done` confirms the subscription to the client.
         if added.is_err() || send(vec![Excerpt::of(Response::Done)]).is_err() {
             return;
         }
@@ -388,6 +398,7 @@ impl ClusterService for ControlPort {
         let deadline = after(timeout * SURVEY_TIMEOUTS + ANSWER_TIMEOUT);
         loop {
             match self.queue.wait(&answer, PENDING_INTERVAL) {
+                // Here `Busy` means only that the interval passed without a result.
                 Err(Unanswered::Busy) if deadline.try_recv().is_err() => {
                     keep_alive().map_err(|_| Unanswered::Closed)?;
                 }

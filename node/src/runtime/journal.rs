@@ -1,11 +1,16 @@
 //! Copies the node's store to the data directory, on a worker thread.
 //!
-//! One transaction is in progress at a time, and the next one takes whatever has arrived meanwhile.
-//! That is group commit, and the store itself is the queue, so a slow disk costs no memory and never
-//! delays relaying. Only the replies to senders wait.
+//! One transaction is in progress at a time, and the next one takes whatever has arrived meanwhile
+//! (group commit). The node's store itself serves as the queue of unsaved messages, so a slow disk
+//! costs no memory and never delays relaying. Only the replies to senders wait.
 //!
 //! A write that takes too long is *stalled*. It cannot be cancelled, so it counts as failed until
 //! it returns.
+//!
+//! Messages are numbered by their *index*, which rises by one for each message that the node
+//! stores. The store and the disk each hold a contiguous range of indexes. *Pruning* deletes from
+//! the disk the messages that the store has evicted. A *read mark* records that a message has been
+//! shown to a user.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
@@ -36,9 +41,11 @@ const LAZY_INTERVAL: Duration = Duration::from_millis(100);
 /// The interval for retrying a failed write, deleting a few evicted messages, and checking for
 /// changed neighbours.
 const SLOW_INTERVAL: Duration = Duration::from_secs(1);
-/// Evicted messages are deleted at once if they exceed the number of retained ones divided by this.
+/// Pruning does not wait for [`SLOW_INTERVAL`] once the evicted messages on disk exceed the number
+/// of stored messages divided by this.
 const PRUNE_DIVISOR: u64 = 8;
-/// The maximum messages and bytes per transaction. The loop relays nothing while it copies them.
+/// The maximum messages and bytes per transaction. They are limited because the loop relays nothing
+/// while it copies a batch.
 const BATCH_MESSAGES: usize = 16_384;
 const BATCH_BYTES: usize = 4 << 20;
 /// A transaction is stalled after this time.
@@ -58,10 +65,10 @@ pub(super) struct Journal {
     /// The indexes of the messages on disk.
     saved: Range<u64>,
     values: SavedValues,
-    /// The transaction in progress: what `saved` becomes, and the read marks in it.
-    writing: Option<(Range<u64>, Vec<u64>)>,
+    /// The transaction in progress.
+    writing: Option<Transaction>,
     /// When the latest transaction began.
-    written_at: Monotonic,
+    write_started_at: Monotonic,
     /// When the oldest unsaved change began waiting for a transaction.
     unsaved_since: Option<Monotonic>,
     /// When evicted messages were last deleted from the disk.
@@ -70,16 +77,26 @@ pub(super) struct Journal {
     is_identity_saved: bool,
     identity_checked_at: Monotonic,
     /// The indexes of the messages that were marked as read, if that mark is not on disk yet.
-    read: BTreeSet<u64>,
+    unsaved_marks: BTreeSet<u64>,
+    /// The replies that wait for the disk, oldest first.
     replies: VecDeque<Reply>,
     /// Why the latest transaction failed or is stalled.
     error: Option<String>,
 }
 
+/// What the journal remembers about a transaction until the worker reports its result.
+#[derive(Debug)]
+struct Transaction {
+    /// The indexes that are on disk if the transaction succeeds.
+    saved: Range<u64>,
+    /// The read marks in the transaction, which must be written again if it fails.
+    marks: Vec<u64>,
+}
+
 /// A reply that waits until its messages are on disk.
 #[derive(Debug)]
 struct Reply {
-    /// The index that `saved` must reach.
+    /// The reply is sent once `Journal::saved` extends to this index.
     end: u64,
     /// When the reply fails: [`SAVE_TIMEOUT`] after it was queued.
     until: Monotonic,
@@ -106,7 +123,7 @@ impl Runtime {
     }
 }
 
-/// The worker thread.
+/// The worker thread: commits each batch, and wakes the loop to take the result.
 fn commit_batches(
     mut directory: DataDir,
     batches: &Receiver<Batch>,
@@ -141,13 +158,13 @@ impl Journal {
             saved,
             values: SavedValues::default(),
             writing: None,
-            written_at: Monotonic(0),
+            write_started_at: Monotonic(0),
             unsaved_since: None,
             pruned_at: Monotonic(0),
             identity,
             is_identity_saved: true,
             identity_checked_at: Monotonic(0),
-            read: BTreeSet::new(),
+            unsaved_marks: BTreeSet::new(),
             replies: VecDeque::new(),
             error: None,
         })
@@ -155,7 +172,7 @@ impl Journal {
 
     #[cfg(feature = "control")]
     pub(super) fn mark_read(&mut self, indexes: impl Iterator<Item = u64>) {
-        self.read.extend(indexes);
+        self.unsaved_marks.extend(indexes);
     }
 
     /// Notes the node's number, incarnation, stamp clock and neighbours, which may have changed.
@@ -181,9 +198,11 @@ impl Journal {
         let has_ids = |(_, admitted): &mut (_, Admitted)| {
             admitted.as_ref().is_ok_and(|(ids, _)| !ids.is_empty())
         };
-        let (end, done) = (node.stored().end, admission.done.extract_if(.., has_ids));
-        let until = now + SAVE_TIMEOUT;
-        self.replies.extend(done.map(|(sender, admitted)| Reply { end, until, sender, admitted }));
+        // Only replies that report accepted messages have to wait for the disk.
+        let accepted = admission.done.extract_if(.., has_ids);
+        let (end, until) = (node.stored().end, now + SAVE_TIMEOUT);
+        let replies = accepted.map(|(sender, admitted)| Reply { end, until, sender, admitted });
+        self.replies.extend(replies);
         if self.writing.is_some() {
             match self.results.try_recv() {
                 Ok(result) => self.on_written(result.map_err(|error| describe(&error))),
@@ -204,25 +223,25 @@ impl Journal {
             self.unsaved_since.get_or_insert(now);
         }
         if self.next_write(node).is_some_and(|due| due <= now) {
-            self.start(now, node);
+            self.start_write(now, node);
         }
     }
 
     /// Returns when to call [`Journal::serve`] at the latest.
     pub(super) fn deadline(&self, node: &Node) -> Option<Monotonic> {
         match self.writing {
-            Some(_) => self.error.is_none().then(|| self.or_next_reply(self.stalls_at())),
+            Some(_) => self.error.is_none().then(|| self.cap_at_reply_timeout(self.stalls_at())),
             None => self.next_write(node),
         }
     }
 
     /// Returns when the transaction in progress counts as stalled.
     fn stalls_at(&self) -> Monotonic {
-        self.written_at + WRITE_TIMEOUT
+        self.write_started_at + WRITE_TIMEOUT
     }
 
     /// Returns `until`, or the deadline of a waiting sender if that is earlier.
-    fn or_next_reply(&self, until: Monotonic) -> Monotonic {
+    fn cap_at_reply_timeout(&self, until: Monotonic) -> Monotonic {
         self.replies.front().map_or(until, |reply| reply.until.min(until))
     }
 
@@ -233,7 +252,7 @@ impl Journal {
         if self.writing.is_some() {
             None
         } else if self.error.is_some() {
-            Some(self.written_at + SLOW_INTERVAL)
+            Some(self.write_started_at + SLOW_INTERVAL)
         } else if !self.replies.is_empty() || backlog >= BATCH_MESSAGES as u64 {
             Some(AT_ONCE)
         } else if self.has_unsaved(node) {
@@ -246,20 +265,22 @@ impl Journal {
     }
 
     fn has_unsaved(&self, node: &Node) -> bool {
-        node.stored().end > self.saved.end || !self.read.is_empty() || !self.is_identity_saved
+        node.stored().end > self.saved.end
+            || !self.unsaved_marks.is_empty()
+            || !self.is_identity_saved
     }
 
     /// Passes the next transaction to the worker.
-    fn start(&mut self, now: Monotonic, node: &Node) {
+    fn start_write(&mut self, now: Monotonic, node: &Node) {
         let (stored, mut saved) = (node.stored(), self.saved.clone());
         let mut batch = Batch::default();
         let evicted = stored.start - saved.start;
+        // Without pruning, messages that were evicted unsaved would leave a hole in the log.
+        let has_evicted_unsaved = stored.start > saved.end;
+        let has_many_evicted = evicted > (stored.end - stored.start) / PRUNE_DIVISOR;
+        let is_prune_due = || evicted > 0 && self.pruned_at + SLOW_INTERVAL <= now;
         // Prune after an error too, because the failed transaction may have deleted messages.
-        if self.error.is_some()
-            || stored.start > saved.end
-            || evicted > (stored.end - stored.start) / PRUNE_DIVISOR
-            || (evicted > 0 && self.pruned_at + SLOW_INTERVAL <= now)
-        {
+        if self.error.is_some() || has_evicted_unsaved || has_many_evicted || is_prune_due() {
             batch.prune = Some((stored.start, node.save_evicted()));
             (saved, self.pruned_at) = (stored.start..saved.end.max(stored.start), now);
         }
@@ -277,8 +298,8 @@ impl Journal {
             batch.retained = self.values.changes(node, &saved);
         }
         // The marks of messages that are not saved yet wait for a later transaction.
-        let later = self.read.split_off(&saved.end);
-        batch.read = std::mem::replace(&mut self.read, later).into_iter().collect();
+        let later = self.unsaved_marks.split_off(&saved.end);
+        batch.read = std::mem::replace(&mut self.unsaved_marks, later).into_iter().collect();
         if !std::mem::replace(&mut self.is_identity_saved, true) {
             batch.identity = Some(self.identity.encode());
         }
@@ -286,20 +307,21 @@ impl Journal {
         if saved.end == stored.end {
             self.unsaved_since = None;
         }
-        (self.writing, self.written_at) = (Some((saved, batch.read.clone())), now);
+        self.writing = Some(Transaction { saved, marks: batch.read.clone() });
+        self.write_started_at = now;
         if self.batches.try_send(batch).is_err() {
             self.on_written(Err("the storage thread has stopped".into()));
         }
     }
 
     fn on_written(&mut self, result: Result<(), String>) {
-        let Some((saved, read)) = self.writing.take() else { return };
+        let Some(Transaction { saved, marks }) = self.writing.take() else { return };
         self.values.on_written(result.is_err());
         self.set_error(result.err());
         if self.error.is_none() {
             self.saved = saved;
         } else {
-            self.read.extend(read.into_iter().filter(|index| *index >= saved.start));
+            self.unsaved_marks.extend(marks.into_iter().filter(|index| *index >= saved.start));
             self.is_identity_saved = false;
         }
     }
@@ -318,13 +340,16 @@ impl Journal {
         self.error = error;
     }
 
+    /// Sends the replies whose messages are saved. Fails the others if they have timed out or the
+    /// disk has an error.
     fn send_replies(&mut self, now: Monotonic) {
         let count = self.replies.partition_point(|reply| reply.end <= self.saved.end);
         for reply in self.replies.drain(..count) {
             // The client may have hung up.
             let _ = reply.sender.try_send(reply.admitted);
         }
-        // A sender may wait for several transactions, so its timeout is no sign of a stall.
+        // A reply can time out while the disk works, because it may wait for several transactions.
+        // A timeout therefore fails only that reply, and does not set `error`.
         let count = self.replies.partition_point(|it| self.error.is_some() || it.until <= now);
         if count > 0 {
             let slow = || format!("data directory {} is too slow", self.path.display());
@@ -347,12 +372,12 @@ impl Journal {
     }
 
     fn close_by(mut self, node: &Node, until: Monotonic) -> Result<(), String> {
-        // One more attempt is made even if the transaction in progress fails.
+        // If the transaction in progress fails, the loop below still makes one more attempt.
         let mut is_stalled = !self.await_write(until);
         while !is_stalled && self.next_write(node).is_some() {
             // Passing the latest possible time makes all periodic work due.
-            self.start(Monotonic(u64::MAX), node);
-            self.written_at = clock::monotonic();
+            self.start_write(Monotonic(u64::MAX), node);
+            self.write_started_at = clock::monotonic();
             is_stalled = !self.await_write(until);
             if self.error.is_some() {
                 break;
@@ -375,7 +400,7 @@ impl Journal {
     fn await_write(&mut self, until: Monotonic) -> bool {
         let until = until.min(self.stalls_at());
         while self.writing.is_some() {
-            let due = self.or_next_reply(until);
+            let due = self.cap_at_reply_timeout(until);
             match self.results.recv_timeout(due.since(clock::monotonic())) {
                 Ok(result) => self.on_written(result.map_err(|error| describe(&error))),
                 Err(_) if due < until => self.send_replies(due),

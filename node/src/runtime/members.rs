@@ -13,7 +13,8 @@ use super::Runtime;
 use super::command_queue::{ANSWER_TIMEOUT, CommandQueue};
 use crate::control::Unanswered;
 
-/// How long a reader waits for a change, before it checks that it is still wanted.
+/// How long the loop waits for a change before it answers with none. The reader can then check
+/// whether its consumer still exists.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Returns the next page of changes, or an empty one after a second.
@@ -29,7 +30,8 @@ pub(crate) fn changes(
 }
 
 impl Runtime {
-    /// Removes some of the node's tags, and then adds or replaces others. Returns all of them.
+    /// Removes the tags with the keys in `remove`, and then adds or replaces those in `set`.
+    /// Returns all tags of the node.
     pub(crate) fn update_tags(&mut self, set: Tags, remove: &[String]) -> Result<Tags, Error> {
         let mut tags = self.node.tags();
         tags.retain(|key, _| !remove.contains(key));
@@ -58,13 +60,16 @@ impl MemberWaits {
         self.0.iter().map(|wait| wait.until).min()
     }
 
+    /// Answers and removes the readers that have changes to read or have timed out.
     pub(super) fn serve(&mut self, now: Now, node: &Node) {
         self.0.retain(|wait| {
             let timed_out =
                 || (wait.until <= now.monotonic).then(|| Ok(Changes::none(wait.cursor)));
             let answer = node.member_changes(wait.cursor).transpose().or_else(timed_out);
+            let Some(answer) = answer else { return true };
             // The reader may have given up.
-            answer.map(|answer| wait.reply.try_send(answer)).is_none()
+            let _ = wait.reply.try_send(answer);
+            false
         });
     }
 }

@@ -1,7 +1,8 @@
 //! Subscriptions that other threads read, one batch at a time.
 //!
-//! A reader lends its subscription to the loop, which returns it with a batch as soon as there is
-//! one. Nothing is queued for a reader that does not ask.
+//! A [`Subscription`] is a position in the node's store, which only the socket loop may access. A
+//! [`Reader`] therefore lends its subscription to the loop, and the loop returns it with a batch as
+//! soon as there is something to read. Nothing is queued for a reader that does not ask.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -27,7 +28,7 @@ pub struct Reader {
     subscription: Option<Subscription>,
     /// For [`StartAt::Now`], the initial batch, which carries the starting position.
     start: Option<Batch>,
-    /// Present for [`StartAt::Retained`].
+    /// For [`StartAt::Retained`], the values returned so far, used to filter out stale ones.
     seen: Option<SeenValues>,
     reports_connectivity: bool,
     return_to: Sender<(Subscription, RawBatch)>,
@@ -62,8 +63,10 @@ struct Loan {
     subscription: Subscription,
     /// Whether the loop returns the items already encoded.
     encodes: bool,
+    /// The batch that is returned with the subscription.
     raw: RawBatch,
     return_to: Sender<(Subscription, RawBatch)>,
+    /// Refers to `Reader::alive`.
     reader: Weak<()>,
 }
 
@@ -130,7 +133,8 @@ impl Reader {
     /// Returns the next items, or an empty batch after `timeout` at the latest. Returns `None` once
     /// the node has stopped and everything that it stored has been read.
     pub fn read(&mut self, timeout: Duration) -> Option<Batch> {
-        let mut batch = self.read_raw(timeout, false)?.batch;
+        let encodes = false;
+        let mut batch = self.read_raw(timeout, encodes)?.batch;
         self.seen.iter_mut().for_each(|seen| seen.filter(&mut batch.items));
         Some(batch)
     }
@@ -152,7 +156,9 @@ impl Reader {
         }
         let (subscription, raw) = match self.queue.wait(&self.returned, timeout) {
             Ok(returned) => returned,
+            // The timeout has passed. The subscription stays lent for the next call.
             Err(Unanswered::Busy) => return Some(RawBatch::default()),
+            // The loop has stopped, and returns the subscription when it drops its loans.
             Err(Unanswered::Closed) => self.returned.recv_timeout(ANSWER_TIMEOUT).ok()?,
         };
         let subscription = self.subscription.insert(subscription);

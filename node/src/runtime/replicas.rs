@@ -1,7 +1,9 @@
 //! Waits until enough other nodes hold a message.
 //!
-//! The neighbours' receipts take one round trip. If more holders are wanted than the receipts
-//! show, a survey asks the whole cluster.
+//! A *replica* is another node that holds the message. The node first counts *receipts*, with which
+//! its neighbours confirm a message within one round trip. If they are too few, a survey asks the
+//! whole cluster. The two alternate, with exponential backoff, until there are enough replicas or
+//! the time is up.
 
 use std::time::Duration;
 
@@ -12,13 +14,14 @@ use super::clock;
 use super::command_queue::{ANSWER_TIMEOUT, CommandQueue};
 use crate::control::Unanswered;
 
-/// The interval between surveys (the step) doubles from the minimum to the maximum.
+/// A *step* is the wait for receipts before each survey. It doubles from the minimum to the
+/// maximum.
 const STEP_MIN: Duration = Duration::from_millis(25);
 const STEP_MAX: Duration = Duration::from_secs(2);
 /// A survey waits this many steps for a member.
 const SURVEY_STEPS: u32 = 4;
 
-/// Returns how many other nodes hold the message, once that is `wanted` or after `timeout`.
+/// Waits until `wanted` other nodes hold the message, or for `timeout`. Returns how many hold it.
 pub(crate) fn wait(
     queue: &CommandQueue,
     id: MessageId,
@@ -55,6 +58,7 @@ fn holders(survey: &Survey, id: MessageId) -> usize {
     answers.filter(|answer| matches!(answer.result, QueryResult::PayloadBytes(Some(_)))).count()
 }
 
+/// A caller that waits until the node knows of `wanted` replicas of message `id`, or until `until`.
 #[derive(Debug)]
 struct Wait {
     id: MessageId,

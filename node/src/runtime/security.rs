@@ -36,7 +36,8 @@ impl SecurityState {
     /// Gives `node` these settings and keys, and a fresh seed for its ephemeral keys.
     pub(super) fn apply(&self, now: Now, node: &mut Node) -> io::Result<()> {
         let seeded = self.seed(node);
-        // The seed would reproduce every ephemeral key of the node.
+        // Erase the seed from the stack, because every ephemeral key of the node can be derived
+        // from it.
         zeroize::zeroize_stack::<SEED_STACK_BYTES>();
         seeded?;
         if let Some(keys) = &self.keys {
@@ -45,7 +46,8 @@ impl SecurityState {
         Ok(())
     }
 
-    /// Not inlined, so that its copies of the seed are in the part of the stack that is erased.
+    /// Passes the settings and a random seed to `node`. This function is never inlined, so that its
+    /// copies of the seed are in the part of the stack that [`Self::apply`] erases.
     #[inline(never)]
     fn seed(&self, node: &mut Node) -> io::Result<()> {
         let secured = node.secure(&self.security, random()?);
@@ -127,7 +129,8 @@ fn reload(
     let (mut applied, mut last_read) = (keys.map(Ok), None);
     while stopped.recv_timeout(RELOAD_INTERVAL) == Err(RecvTimeoutError::Timeout) {
         let read = reread_keys(path).map_err(|error| error.to_string());
-        // A file that is being written may look valid with a key missing, so wait until it is stable.
+        // A file that is being written may look valid with a key missing, so act only after two
+        // consecutive reads agree.
         let is_stable = last_read.as_ref() == Some(&read);
         last_read = Some(read.clone());
         if !is_stable || applied.as_ref() == Some(&read) {

@@ -17,7 +17,7 @@ const PAIRS_MAX: usize = 16;
 
 #[derive(Debug, Default)]
 pub(super) struct SendErrors {
-    /// The pairs logged recently, and when.
+    /// The destination, cause and time of each recently logged failure.
     recent: Vec<(SocketAddr, Errno, Monotonic)>,
     /// The failures since the last log entry.
     suppressed: u64,
@@ -35,9 +35,11 @@ impl SendErrors {
     /// If this failure is to be logged, returns how many were suppressed before it.
     fn admit(&mut self, now: Monotonic, to: SocketAddr, errno: Errno) -> Option<u64> {
         self.recent.retain(|(.., at)| now.since(*at) < INTERVAL);
-        // A full buffer fails the sends to all destinations at once.
-        let is_repeat =
-            |&(before, cause, _): &_| cause == errno && (before == to || is_full(errno));
+        // A full send buffer affects all destinations at once, so it counts as a repeat whatever
+        // the destination.
+        let is_repeat = |&(logged_to, cause, _): &_| {
+            cause == errno && (logged_to == to || is_buffer_full(errno))
+        };
         if self.recent.len() == PAIRS_MAX || self.recent.iter().any(is_repeat) {
             self.suppressed += 1;
             return None;
@@ -47,7 +49,7 @@ impl SendErrors {
     }
 }
 
-fn is_full(errno: Errno) -> bool {
+fn is_buffer_full(errno: Errno) -> bool {
     matches!(errno, Errno::AGAIN | Errno::NOBUFS)
 }
 
@@ -57,7 +59,7 @@ fn hint(local: SocketAddr, to: SocketAddr, errno: Errno) -> Option<&'static str>
     let local = canonical(local);
     Some(match errno {
         Errno::PERM => "a firewall on this host drops it",
-        _ if is_full(errno) => "the send buffer is full, so the datagram counts as lost",
+        _ if is_buffer_full(errno) => "the send buffer is full, so the datagram counts as lost",
         _ if !is_dual_stack && local.is_ipv4() != to.is_ipv4() => {
             "the node listens on an address of the other IP version"
         }

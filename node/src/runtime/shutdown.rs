@@ -1,4 +1,8 @@
 //! Graceful shutdown: hand over the stored messages, then leave.
+//!
+//! During the *handover*, the node refuses new messages and passes its stored ones to the peers
+//! that lack them. A message that no other node has confirmed by the end is *unshared*. It may be
+//! lost unless it is saved in the data directory.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -16,10 +20,10 @@ const RANGES_SHOWN_MAX: usize = 20;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ShutdownError {
-    /// The node may have been the last to hold these messages: no node that keeps running confirmed
-    /// them in time, and they are not on disk. They may be lost. They include other nodes' messages
-    /// that a peer still lacked.
-    #[error("no other node has confirmed {}", list(.0))]
+    /// These messages may be lost, because this node may have been the last to hold them: no node
+    /// that keeps running confirmed them in time, and they are not on disk. The list includes
+    /// messages from other origins that a peer still lacked.
+    #[error("no other node has confirmed {}", format_ids(.0))]
     Undelivered(Vec<MessageId>),
     /// The last write to the data directory failed. Other nodes have the messages that it lacks.
     #[error("{0}")]
@@ -33,7 +37,7 @@ pub enum ShutdownError {
 }
 
 /// Lists sorted ids, with consecutive ones as a range.
-pub(crate) fn list(ids: &[MessageId]) -> String {
+pub(crate) fn format_ids(ids: &[MessageId]) -> String {
     let runs = ids.chunk_by(|a, b| a.origin == b.origin && a.sequence + 1 == b.sequence);
     let mut ranges: Vec<String> = runs
         .take(RANGES_SHOWN_MAX + 1)
@@ -103,7 +107,7 @@ impl Runtime {
         lost.sort_unstable();
         match saved {
             Some(Ok(())) if !lost.is_empty() => {
-                let messages = list(&lost);
+                let messages = format_ids(&lost);
                 tracing::warn!("no other node has confirmed {messages}; kept for the next start");
                 Ok(())
             }

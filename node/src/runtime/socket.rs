@@ -1,7 +1,8 @@
 //! The node's UDP socket.
 //!
-//! On a specific address it uses plain `recvfrom` and `sendto`. On a wildcard address it also learns
-//! at which local address each datagram arrived, and replies from there; see [`Sources`].
+//! Bound to a specific address, the socket uses plain `recvfrom` and `sendto`. Bound to a wildcard
+//! address, it also learns at which local address each datagram arrived, and replies from there;
+//! see [`Sources`].
 //!
 //! Receiving may block, but sending never does: one slow interface would stall the whole node. A
 //! datagram that does not fit the send buffer is lost, as it would be in any queue on the path.
@@ -52,10 +53,11 @@ struct Wildcard {
 /// A datagram in the caller's buffer.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Arrival {
-    pub(super) bytes: usize,
+    /// The datagram's length in bytes.
+    pub(super) length: usize,
     pub(super) from: Option<SocketAddr>,
     /// The local address at which it arrived, if the socket is bound to a wildcard address.
-    pub(super) at: Option<Source>,
+    pub(super) local: Option<Source>,
 }
 
 impl Socket {
@@ -91,7 +93,8 @@ impl Socket {
         self.udp.try_clone()
     }
 
-    /// The granted size. Linux reports twice that, to account for its own bookkeeping.
+    /// Returns the size of the receive buffer that the system granted. Linux reports twice that
+    /// size, to account for its own bookkeeping.
     pub(super) fn receive_buffer_bytes(&self) -> u64 {
         let granted = SockRef::from(&self.udp).recv_buffer_size().unwrap_or(0) as u64;
         if cfg!(target_os = "linux") { granted / 2 } else { granted }
@@ -109,9 +112,9 @@ impl Socket {
         flags: RecvFlags,
     ) -> Result<Arrival, Errno> {
         let Some(wildcard) = &mut self.wildcard else {
-            let (bytes, _, from) = rustix::net::recvfrom(&self.udp, buffer, flags)?;
+            let (length, _, from) = rustix::net::recvfrom(&self.udp, buffer, flags)?;
             let from = from.and_then(|from| SocketAddr::try_from(from).ok()).map(canonical);
-            return Ok(Arrival { bytes, from, at: None });
+            return Ok(Arrival { length, from, local: None });
         };
         let flags = if flags.is_empty() { MsgFlags::empty() } else { MsgFlags::MSG_DONTWAIT };
         let (mut buffers, control) = ([IoSliceMut::new(buffer)], Some(&mut *wildcard.control));
@@ -122,8 +125,8 @@ impl Socket {
             Some(v4) => Some(SocketAddr::from(*v4)),
             None => from.as_sockaddr_in6().map(|v6| canonical((*v6).into())),
         });
-        let at = message.cmsgs().ok().and_then(|mut all| all.find_map(source_of));
-        Ok(Arrival { bytes: message.bytes, from, at })
+        let local = message.cmsgs().ok().and_then(|mut all| all.find_map(source_of));
+        Ok(Arrival { length: message.bytes, from, local })
     }
 
     /// Sends and clears the datagrams in `out`. Returns how many failed, which count as lost.
@@ -168,18 +171,20 @@ impl AsFd for Socket {
     }
 }
 
-/// Requests a buffer size, and halves it while it is refused. Linux reduces a size above its limit,
-/// but macOS may refuse it and keep the default.
+/// Requests a buffer size, and halves it until the system accepts it. Linux silently caps a size
+/// above its limit, but macOS may refuse the request and keep the default.
 fn request_buffer(mut bytes: usize, mut set: impl FnMut(usize) -> io::Result<()>) {
     while bytes >= BUFFER_BYTES_MIN && set(bytes).is_err() {
         bytes /= 2;
     }
 }
 
+/// Returns the local address at which a datagram arrived, if this ancillary message has it.
 fn source_of(message: ControlMessageOwned) -> Option<Source> {
     match message {
         ControlMessageOwned::Ipv4PacketInfo(info) => {
-            // macOS fills in only the destination from the header.
+            // `ipi_spec_dst` is the local address. macOS leaves it zero and fills in only
+            // `ipi_addr`, the destination in the IP header.
             let local =
                 if info.ipi_spec_dst.s_addr == 0 { info.ipi_addr } else { info.ipi_spec_dst };
             let ip = Ipv4Addr::from(local.s_addr.to_ne_bytes());
@@ -194,6 +199,7 @@ fn source_of(message: ControlMessageOwned) -> Option<Source> {
     }
 }
 
+/// Sends a datagram from the local address `source`, without blocking.
 fn send_from(udp: &UdpSocket, source: Source, to: SocketAddr, bytes: &[u8]) -> Result<(), Errno> {
     let (buffers, to) = ([IoSlice::new(bytes)], SockaddrStorage::from(to));
     let send = |control: ControlMessage<'_>| {

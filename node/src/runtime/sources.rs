@@ -1,9 +1,12 @@
 //! The local address from which to send to each peer, on a host that has several.
 //!
-//! A peer accepts replies only from the address that it sent to, but the system picks the source by
-//! the route. The node therefore replies from the address at which the peer's datagram arrived. That
-//! address is *proven*, and remembered, only if the datagram was in a session. Any other datagram
-//! could be forged, so its address is used for the immediate reply at most.
+//! A peer accepts replies only from the address that it sent to, but the system picks the source
+//! address by the route. The node therefore replies from the local address at which the peer's
+//! datagram arrived.
+//!
+//! That address is *proven*, and remembered, only if the datagram was in a *session*: the
+//! authenticated connection that two nodes set up by a handshake. Any other datagram could be
+//! forged, so its address is *unproven* and is used for the immediate reply at most.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -28,8 +31,8 @@ pub(super) struct Source {
 pub(super) struct Sources {
     /// Where each peer's latest datagram in a session arrived, and when.
     proven: BTreeMap<SocketAddr, (Source, Monotonic)>,
-    /// Where datagrams outside a session arrived since the last flush, so at most one receive
-    /// batch.
+    /// The sender and the local address of each datagram outside a session since the last flush.
+    /// The list stays short, because the loop flushes after each batch of received datagrams.
     unproven: Vec<(SocketAddr, Source)>,
     fresh_for: Duration,
 }
@@ -47,14 +50,16 @@ impl Sources {
         &mut self,
         now: Monotonic,
         from: SocketAddr,
-        at: Source,
+        local: Source,
         in_session: bool,
     ) {
         if !in_session {
-            self.unproven.push((from, at));
+            self.unproven.push((from, local));
             return;
         }
-        if self.proven.insert(from, (at, now)).is_none() && self.proven.len() > PEERS_MAX {
+        let is_new_peer = self.proven.insert(from, (local, now)).is_none();
+        if is_new_peer && self.proven.len() > PEERS_MAX {
+            // Forget the expired peers, and also the oldest one if that frees no room.
             self.proven.retain(|_, (_, heard)| now.since(*heard) < EXPIRE_AFTER);
             let oldest = self.proven.iter().min_by_key(|(_, (_, heard))| *heard);
             if let Some((&oldest, _)) = oldest.filter(|_| self.proven.len() > PEERS_MAX) {
@@ -72,8 +77,9 @@ impl Sources {
     pub(super) fn get(&self, now: Monotonic, to: SocketAddr) -> Option<Source> {
         let proven = self.proven.get(&to);
         let proven_within =
-            |time| proven.filter(|(_, heard)| now.since(*heard) < time).map(|it| it.0);
-        let unproven = || self.unproven.iter().rfind(|(from, _)| *from == to).map(|it| it.1);
+            |time| proven.filter(|(_, heard)| now.since(*heard) < time).map(|(source, _)| *source);
+        let unproven =
+            || self.unproven.iter().rfind(|(from, _)| *from == to).map(|(_, source)| *source);
         // A fresh proven source wins, then an unproven one, then an older proven one.
         proven_within(self.fresh_for).or_else(unproven).or_else(|| proven_within(EXPIRE_AFTER))
     }

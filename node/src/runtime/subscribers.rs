@@ -1,4 +1,7 @@
 //! Event subscriptions. A slow subscriber loses events, which are counted; it never slows the node.
+//!
+//! Each subscription is a bounded queue with two ends. The socket loop holds the [`Subscriber`] and
+//! writes to it, and the consumer's thread reads from the [`Events`].
 
 use std::borrow::Cow;
 use std::convert::Infallible;
@@ -13,10 +16,11 @@ use crate::control::SHORT_BYTES_MAX;
 
 /// The capacity of a subscriber's queue in events.
 const EVENTS_MAX: usize = 4_096;
-/// The queue's approximate capacity in bytes, for short and for large payloads. They are counted
-/// separately, so that one large message does not displace the events after it.
+/// The queue's approximate capacity in bytes: first for short payloads, and second for large ones
+/// (above [`SHORT_BYTES_MAX`]). They are counted separately, so that one large message does not
+/// displace the events after it.
 const BYTES_MAX: [usize; 2] = [4 << 20, 32 << 20];
-/// How long a stopping node waits for subscribers to write their last events.
+/// How long a stopping node waits for subscribers to process their last events.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A notification for a subscriber: an event, a count of dropped events, or both.
@@ -47,12 +51,13 @@ pub(super) struct Subscriber {
     queued_bytes: Arc<QueuedBytes>,
     /// Whether large payloads are truncated to [`SHORT_BYTES_MAX`].
     truncates: bool,
+    /// Whether gaps are queued as well as events.
     pub(super) gets_gaps: bool,
     /// The events dropped since the last notification that was queued.
     lost: u64,
     /// Whether the [`Events`] has been dropped.
     is_gone: bool,
-    /// Disconnects when this is dropped, which ends a pause of the [`Events`].
+    /// Dropping the subscriber disconnects this channel, which ends [`Events::pause`] early.
     _closed: Sender<Infallible>,
     /// Disconnects when the [`Events`] is dropped, which shows that its thread has finished.
     done: Receiver<Infallible>,
@@ -63,8 +68,10 @@ pub(super) struct Subscriber {
 pub struct Events {
     channel: Receiver<Queued>,
     queued_bytes: Arc<QueuedBytes>,
+    /// The other end of `Subscriber::_closed`.
     #[cfg_attr(not(feature = "control"), allow(dead_code, reason = "for the control port"))]
     closed: Receiver<Infallible>,
+    /// The other end of `Subscriber::done`.
     _done: Sender<Infallible>,
 }
 
@@ -72,7 +79,7 @@ pub struct Events {
 type QueuedBytes = [AtomicUsize; 2];
 
 /// The index into [`QueuedBytes`] and [`BYTES_MAX`] for a payload of this length.
-fn class_of(bytes: usize) -> usize {
+fn size_class(bytes: usize) -> usize {
     usize::from(bytes > SHORT_BYTES_MAX)
 }
 
@@ -87,8 +94,8 @@ impl Events {
     }
 
     /// Like [`Events::wait`]. After
-    /// [`Runtime::subscribe_with_gaps`](super::Runtime::subscribe_with_gaps), a notification without
-    /// an event may come with a gap that the node has found.
+    /// [`Runtime::subscribe_with_gaps`](super::Runtime::subscribe_with_gaps), a notification
+    /// without an event may come with a gap that the node has found.
     ///
     /// # Errors
     ///
@@ -122,7 +129,7 @@ impl Events {
 
     fn on_dequeued(&self, notification: &Told) {
         let bytes = notification.payload_bytes();
-        self.queued_bytes[class_of(bytes)].fetch_sub(bytes, Ordering::Relaxed);
+        self.queued_bytes[size_class(bytes)].fetch_sub(bytes, Ordering::Relaxed);
     }
 }
 
@@ -157,7 +164,8 @@ impl Subscriber {
         )
     }
 
-    /// Like [`Subscriber::new`], with payloads cut to [`SHORT_BYTES_MAX`].
+    /// Like [`Subscriber::new`], but for the control port: the subscriber also gets gaps, and its
+    /// payloads are truncated to [`SHORT_BYTES_MAX`].
     #[cfg(any(test, feature = "control"))]
     pub(super) fn of_excerpts() -> (Self, Events) {
         let (subscriber, events) = Self::new();
@@ -169,12 +177,13 @@ impl Subscriber {
     fn notify(&mut self, at: Wall, event: Option<Cow<'_, Event>>, gap: Option<Gap>) {
         let full_bytes = event.as_ref().map_or(0, |event| event.payload().len());
         let is_truncated = self.truncates && full_bytes > SHORT_BYTES_MAX;
-        let event = event.map(|event| if is_truncated { cut(&event) } else { event.into_owned() });
+        let event =
+            event.map(|event| if is_truncated { truncated(&event) } else { event.into_owned() });
         let notification = Told { at, event, lost: self.lost };
         let bytes = notification.payload_bytes();
-        let queued_bytes = &self.queued_bytes[class_of(bytes)];
+        let queued_bytes = &self.queued_bytes[size_class(bytes)];
         let has_room =
-            queued_bytes.fetch_add(bytes, Ordering::Relaxed) <= BYTES_MAX[class_of(bytes)];
+            queued_bytes.fetch_add(bytes, Ordering::Relaxed) <= BYTES_MAX[size_class(bytes)];
         let queued = Queued { notification, full_bytes, gap };
         let sent = if has_room && self.channel.len() < EVENTS_MAX {
             self.channel.try_send(queued)
@@ -187,6 +196,7 @@ impl Subscriber {
                 return;
             }
             Err(TrySendError::Full(queued)) => {
+                // A notification that only reports the count is not itself a lost event.
                 self.lost += u64::from(queued.notification.event.is_some() || gap.is_some());
             }
             Err(TrySendError::Disconnected(_)) => self.is_gone = true,
@@ -197,7 +207,7 @@ impl Subscriber {
 }
 
 /// Copies an event with only the start of its large payload.
-fn cut(event: &Event) -> Event {
+fn truncated(event: &Event) -> Event {
     let payload = event.payload()[..SHORT_BYTES_MAX].to_vec();
     match *event {
         Event::Accepted { id, .. } => Event::Accepted { id, payload },
@@ -221,15 +231,16 @@ impl Subscribers {
     /// Disconnects all subscribers and waits briefly for them to write their last events.
     pub(super) fn finish(self, at: Wall, clock: impl Fn() -> Monotonic) {
         let until = clock() + DRAIN_TIMEOUT;
-        for Subscriber { channel, lost, .. } in self.0.iter().filter(|one| one.lost > 0) {
+        for Subscriber { channel, lost, .. } in self.0.iter().filter(|it| it.lost > 0) {
             let notification = Told { at, event: None, lost: *lost };
             let _ = channel.try_send(Queued { notification, full_bytes: 0, gap: None });
         }
-        // Disconnect all subscribers before waiting for any, since that wakes those that are
-        // sleeping between batches.
-        let ends: Vec<Receiver<Infallible>> = self.0.into_iter().map(|one| one.done).collect();
-        for end in ends {
-            let _ = end.recv_timeout(until.since(clock()));
+        // Collecting drops every subscriber, which disconnects it. Do that before waiting for any
+        // of them, because it wakes the threads that are sleeping between batches.
+        let done_channels: Vec<Receiver<Infallible>> =
+            self.0.into_iter().map(|subscriber| subscriber.done).collect();
+        for done in done_channels {
+            let _ = done.recv_timeout(until.since(clock()));
         }
     }
 

@@ -19,8 +19,9 @@ pub(super) struct Device {
     backend: Backend,
     /// Holds the first operation that ran out of space since the database was opened.
     no_space: Receiver<NoSpace>,
-    /// Whether writes fail; shared with the backend of the open database. `backend` has a flag of
-    /// its own that is never set, so that [`Device::probe`] can still write.
+    /// Whether writes are blocked. The flag is shared with the backend of the open database. The
+    /// `backend` field has a separate flag that is never set, so that [`Device::check_space`] can
+    /// still write.
     is_blocked: Arc<AtomicBool>,
 }
 
@@ -35,7 +36,9 @@ struct Backend {
 /// An operation that failed for lack of space.
 #[derive(Debug, Clone, Copy)]
 enum NoSpace {
+    /// A write whose last byte was at this offset.
     Write { last_offset: u64 },
+    /// Growing the file to this length.
     Grow { len: u64 },
 }
 
@@ -52,6 +55,7 @@ impl Device {
 
     /// Returns the backend for a new database handle. The previous one must have been dropped.
     pub(super) fn backend(&self) -> impl StorageBackend {
+        // The new database starts with no recorded failure, and may write.
         let _ = self.no_space.try_recv();
         self.is_blocked.store(false, Ordering::Relaxed);
         Backend { is_blocked: Arc::clone(&self.is_blocked), ..self.backend.clone() }
@@ -64,7 +68,7 @@ impl Device {
 
     /// Retries the operation that ran out of space, and fails if there is still none. No stored
     /// data changes.
-    pub(super) fn probe(&self) -> io::Result<()> {
+    pub(super) fn check_space(&self) -> io::Result<()> {
         let Ok(no_space) = self.no_space.try_recv() else { return Ok(()) };
         // Put the record back: it is needed until a new database is opened.
         let _ = self.backend.no_space.try_send(no_space);
@@ -128,6 +132,7 @@ impl StorageBackend for Backend {
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
         self.check_writable()?;
+        // A write at offset 0 is the header, which gets a checksum.
         let result = match (offset, data.try_into()) {
             (0, Ok(header)) => self.file.write(0, &header::seal(header)),
             // Fail now rather than leave a file that the next start refuses.

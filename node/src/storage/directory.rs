@@ -1,7 +1,10 @@
 //! The files of a data directory: the lock, the format marker and atomic creation.
 //!
+//! The *marker* is an empty file whose name contains the format version.
+//!
 //! Creation builds the database as [`DRAFT_DATABASE`], adds the marker and renames the draft to
-//! [`DATABASE`]. So a draft never holds a commit, and a marker with neither file means data loss.
+//! [`DATABASE`]. Data is committed only after the rename, so a draft can safely be discarded. The
+//! marker is added only once the draft exists, so a marker with neither file means data loss.
 
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions, TryLockError};
 use std::io::{self, ErrorKind};
@@ -34,7 +37,8 @@ pub(super) enum State {
 #[derive(Debug)]
 pub(super) struct Directory {
     path: PathBuf,
-    /// The lock is on the directory itself, since a lock file would modify a foreign one.
+    /// The lock is on the directory itself, because creating a lock file would modify a directory
+    /// that may belong to another program.
     handle: File,
 }
 
@@ -61,34 +65,36 @@ impl Directory {
 
     /// Classifies the directory by its entries, the format version first.
     pub(super) fn inspect(&self) -> Result<State, ErrorCause> {
-        let (mut version, mut database, mut draft, mut others) = (None, false, false, false);
+        let (mut version, mut has_database, mut has_draft, mut has_others) =
+            (None, false, false, false);
         for entry in fs::read_dir(&self.path)? {
             let entry = entry?;
             match entry.file_name().to_str() {
                 Some("lost+found") => {}
-                Some(DATABASE) if entry.path().is_file() => database = true,
+                Some(DATABASE) if entry.path().is_file() => has_database = true,
                 // Require a regular file: a draft is overwritten, which would destroy a symbolic
                 // link's target.
-                Some(DRAFT_DATABASE) if entry.file_type()?.is_file() => draft = true,
+                Some(DRAFT_DATABASE) if entry.file_type()?.is_file() => has_draft = true,
                 name => match name.and_then(marker_version) {
                     Some(found) => version = version.max(Some(found)),
-                    None => others = true,
+                    None => has_others = true,
                 },
             }
         }
         match version {
             Some(version) if version > VERSION => Err(ErrorCause::Newer(version)),
-            Some(_) if database => Ok(State::Complete),
-            Some(_) if draft => Ok(State::Vacant),
+            Some(_) if has_database => Ok(State::Complete),
+            Some(_) if has_draft => Ok(State::Vacant),
             Some(_) => Err(ErrorCause::corrupt(format!("{DATABASE} is missing"))),
-            None if database && self.database_is_ours()? => {
+            None if has_database && self.database_is_ours()? => {
                 Err(ErrorCause::corrupt(format!("{MARKER_PREFIX}{VERSION} is missing")))
             }
-            None if database || others => Err(ErrorCause::Foreign),
+            None if has_database || has_others => Err(ErrorCause::Foreign),
             None => Ok(State::Vacant),
         }
     }
 
+    /// Whether the database's header has the checksum that only this module writes.
     fn database_is_ours(&self) -> io::Result<bool> {
         let mut start = [0; header::SEALED_BYTES];
         match File::open(self.path.join(DATABASE))?.read_exact_at(&mut start, 0) {
@@ -109,7 +115,8 @@ impl Directory {
 
     /// Turns the finished draft into the database. Each step is durable before the next.
     pub(super) fn publish(&self) -> io::Result<()> {
-        // A mounted volume may belong to another user. The files are private regardless.
+        // This may fail on a mounted volume that belongs to another user. That is harmless, because
+        // the files have private permissions of their own.
         if let Err(error) = self.handle.set_permissions(Permissions::from_mode(DIRECTORY_MODE)) {
             tracing::debug!(%error, "cannot make the data directory private");
         }
@@ -153,7 +160,8 @@ impl Directory {
 
 impl Drop for Directory {
     fn drop(&mut self) {
-        // Closing is not enough while a forked child that has yet to exec shares the descriptor.
+        // Unlock explicitly. Closing would not release the lock while a forked child that has yet
+        // to exec shares the descriptor.
         let _ = self.handle.unlock();
     }
 }

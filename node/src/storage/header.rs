@@ -5,7 +5,10 @@
 //! written together with a *seal*, a BLAKE3 hash in the unused bytes after it. Both lie in the
 //! first sector, which the disk writes atomically.
 //!
-//! The offsets are those of redb's file format 3, from its `page_store/header.rs`.
+//! The offsets are those of redb's file format 3, from its `page_store/header.rs`. The header has
+//! two *commit slots*, for the current and the previous commit, and a flag says which is the
+//! *primary* (current) one. After the header's page, the file is divided into *regions*, each with
+//! header pages and data pages. Only the last region may be partial.
 
 use redb::StorageBackend;
 
@@ -55,6 +58,7 @@ impl Header {
         }
         let mut start = [0; SEALED_BYTES];
         file.read(0, &mut start)?;
+        // A redb file with no seal at all was written by another program.
         if start.starts_with(MAGIC) && start[HEADER_BYTES..] == [0; blake3::OUT_LEN] {
             return Err(ErrorCause::Foreign);
         }
@@ -72,8 +76,10 @@ impl Header {
 
     /// Returns a header under which redb verifies the current commit before it parses any page.
     ///
-    /// redb does that only in a full repair, which it may skip if the two-phase flag is set.
-    /// Without the flag it falls back to the other commit slot, so both get the current commit.
+    /// redb verifies only during a full repair, which it may skip if the header's two-phase commit
+    /// flag is set. So this clears all flags except "recovery required". Without the two-phase
+    /// flag, redb would fall back to the other commit slot if verification fails, so the current
+    /// commit is copied to both slots.
     pub(super) fn forcing_verification(&self) -> [u8; SEALED_BYTES] {
         let mut bytes = self.0;
         let primary = usize::from(bytes[FLAGS_OFFSET] & PRIMARY_SLOT_FLAG);
@@ -83,15 +89,15 @@ impl Header {
         bytes
     }
 
-    /// The length of the file according to the header, including the header's own page.
+    /// The length of the file in pages according to the header, including the header's own page.
     fn pages(&self) -> u128 {
         let field =
             |index: usize| u128::from(u32::from_le_bytes([0, 1, 2, 3].map(|i| self.0[index + i])));
-        let region = |data_pages| match data_pages {
+        let region_pages = |data_pages| match data_pages {
             0 => 0,
             _ => field(REGION_HEADER_PAGES_OFFSET) + data_pages,
         };
-        1 + field(FULL_REGIONS_OFFSET) * region(field(REGION_DATA_PAGES_OFFSET))
-            + region(field(TRAILING_PAGES_OFFSET))
+        1 + field(FULL_REGIONS_OFFSET) * region_pages(field(REGION_DATA_PAGES_OFFSET))
+            + region_pages(field(TRAILING_PAGES_OFFSET))
     }
 }

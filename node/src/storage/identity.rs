@@ -16,7 +16,8 @@ pub(crate) struct Identity {
 }
 
 impl Identity {
-    /// Later releases may append fields.
+    /// Encodes the fields in order. Later releases may append fields, so [`Identity::decode`]
+    /// ignores trailing bytes.
     pub(crate) fn encode(&self) -> Vec<u8> {
         codec::encode(&(self.node, self.incarnation, &self.peers, &self.clock))
     }
@@ -28,8 +29,8 @@ impl Identity {
         Some(Self { node, incarnation, peers, clock })
     }
 
-    /// Returns a new identity whose peers begin with `neighbours`. Former peers are kept while there
-    /// is room, because a node that is cut off has no other addresses to rejoin through.
+    /// Returns a new identity whose peers begin with `neighbours`. Former peers are kept while
+    /// there is room, because a node that is cut off has no other addresses to rejoin through.
     pub(crate) fn updated<'a>(
         &self,
         node: NodeId,

@@ -16,7 +16,8 @@ pub(super) struct Overlay {
     log: Log,
 }
 
-/// A list that grows through a shared reference, which is all that redb gives a backend.
+/// An append-only linked list of changes. It grows through a shared reference, because redb gives a
+/// backend no mutable access.
 #[derive(Debug, Default)]
 struct Log(OnceLock<Box<Entry>>);
 
@@ -36,7 +37,8 @@ impl Log {
     fn push(&self, change: Change) {
         let mut entry = Box::new(Entry { change, rest: Self::default() });
         let mut log = self;
-        // Walk to the first empty link. A link that is taken hands the entry back.
+        // Walk to the end of the list. `set` fails on a link that is occupied, and returns the
+        // entry.
         while let Err(returned) = log.0.set(entry) {
             (log, entry) = (&log.0.wait().rest, returned);
         }
@@ -67,19 +69,20 @@ impl StorageBackend for Overlay {
         if bytes_below(self.len()?, offset, wanted) < wanted {
             return Err(ErrorKind::UnexpectedEof.into());
         }
+        // Start from the real file, padded with zeros, and then replay the changes in order.
         let (in_file, beyond) = out.split_at_mut(bytes_below(self.file_len, offset, wanted));
         self.file.read(offset, in_file)?;
         beyond.fill(0);
         for change in self.log.iter() {
             match change {
-                // Space that is cut off and grows again reads as zeros.
+                // Bytes that were truncated read as zeros if the file has grown again since.
                 Change::SetLen(len) => out[bytes_below(*len, offset, wanted)..].fill(0),
                 Change::Write { offset: start, data } => {
                     // Copy the part of this write that overlaps the range being read.
-                    let from = &data[bytes_below(offset, *start, data.len())..];
-                    let skipped = bytes_below(*start, offset, wanted);
-                    let shared = from.len().min(wanted - skipped);
-                    out[skipped..][..shared].copy_from_slice(&from[..shared]);
+                    let source = &data[bytes_below(offset, *start, data.len())..];
+                    let out_start = bytes_below(*start, offset, wanted);
+                    let overlap = source.len().min(wanted - out_start);
+                    out[out_start..][..overlap].copy_from_slice(&source[..overlap]);
                 }
             }
         }

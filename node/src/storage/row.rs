@@ -1,7 +1,8 @@
 //! The encoding of table rows: a checksum on each, and several messages in one.
 //!
 //! redb's checksums are verified only at startup. If a page is damaged later, redb may copy its
-//! rows to a new page under a valid checksum, so rows carry their own.
+//! rows to a new page under a valid checksum, so each row carries its own checksum. A row is a
+//! *body* followed by that checksum.
 
 use redb::{ReadableTable, Table};
 
@@ -67,6 +68,7 @@ pub(super) fn pack(messages: &mut &[impl AsRef<[u8]>]) -> Result<Vec<u8>, ErrorC
     Ok(body)
 }
 
+/// Splits a body that [`pack`] produced into its messages.
 pub(super) fn unpack(mut body: &[u8]) -> Result<Vec<&[u8]>, ErrorCause> {
     let mut messages = Vec::new();
     while !body.is_empty() {

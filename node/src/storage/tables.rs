@@ -7,7 +7,8 @@
 //! | `marks` | index / 1024 | a bitmap of read marks |
 //! | `retained` | index | a retained value. The table is created with its first row |
 //!
-//! Pruning deletes whole rows. The first index hides what remains of a partly pruned one.
+//! Pruning deletes only whole rows. A partly pruned row stays, and its messages below the first
+//! index in `meta` are ignored when loading.
 
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::ops::{Bound, Range, RangeBounds};
@@ -66,7 +67,7 @@ pub(super) fn load(transaction: &ReadTransaction) -> Result<Contents, ErrorCause
         if index % MARKS_PER_ROW == 0 {
             bitmap = get_bitmap(&marks, index / MARKS_PER_ROW)?;
         }
-        let (byte, mask) = bit(index);
+        let (byte, mask) = mark_position(index);
         *read = bitmap[byte] & mask != 0;
     }
 
@@ -87,6 +88,7 @@ fn load_retained(transaction: &ReadTransaction) -> Result<BTreeMap<u64, Vec<u8>>
     rows.collect()
 }
 
+/// Makes the changes of `batch` in the transaction.
 pub(super) fn apply(transaction: &WriteTransaction, batch: &Batch) -> Result<(), ErrorCause> {
     let mut meta = transaction.open_table(META)?;
     let mut log = Log {
@@ -124,6 +126,7 @@ struct Log<'txn> {
 }
 
 impl Log<'_> {
+    /// Deletes the rows that hold only messages or marks below the index `below`.
     fn prune(&mut self, below: u64) -> Result<(), ErrorCause> {
         let first = self.bounds.start.max(below);
         self.bounds = first..self.bounds.end.max(first);
@@ -131,6 +134,7 @@ impl Log<'_> {
         remove(&mut self.marks, ..first / MARKS_PER_ROW)
     }
 
+    /// Stores `messages` from the index `first` on, replacing any that are stored from there.
     fn write(&mut self, first: u64, messages: &[Vec<u8>]) -> Result<(), ErrorCause> {
         if messages.is_empty() {
             return Ok(());
@@ -167,7 +171,7 @@ impl Log<'_> {
         let start = split_end.checked_sub(packed.len() as u64).filter(|&start| start <= end);
         let start = start.ok_or_else(not_contiguous)?;
 
-        // Delete it and all later rows, then put back its messages before `end`.
+        // Delete that row and all later ones, then put back its messages before `end`.
         remove(&mut self.messages, after)?;
         self.bounds.end = start.max(self.bounds.start);
         self.append(&packed[(self.bounds.end - start) as usize..(end - start) as usize])?;
@@ -175,7 +179,7 @@ impl Log<'_> {
         // Likewise for the marks.
         let key = end / MARKS_PER_ROW;
         let mut bitmap = get_bitmap(&self.marks, key)?;
-        for (byte, mask) in (end % MARKS_PER_ROW..MARKS_PER_ROW).map(bit) {
+        for (byte, mask) in (end % MARKS_PER_ROW..MARKS_PER_ROW).map(mark_position) {
             bitmap[byte] &= !mask;
         }
         remove(&mut self.marks, key..)?;
@@ -190,14 +194,15 @@ impl Log<'_> {
                 Entry::Occupied(entry) => entry.into_mut(),
                 Entry::Vacant(entry) => entry.insert(get_bitmap(&self.marks, key)?),
             };
-            let (byte, mask) = bit(index);
+            let (byte, mask) = mark_position(index);
             bitmap[byte] |= mask;
         }
         changed.into_iter().try_for_each(|(key, map)| row::put(&mut self.marks, key, map.to_vec()))
     }
 }
 
-/// Unlike redb's `retain_in`, this does not allocate a copy of the tree's path for every row.
+/// Deletes the rows with these keys. Unlike redb's `retain_in`, this does not allocate a copy of
+/// the tree's path for every row.
 fn remove(table: &mut Rows<'_>, keys: impl RangeBounds<u64>) -> Result<(), ErrorCause> {
     let keys = table.range(keys)?.map(|entry| entry.map(|(key, _)| key.value()));
     for key in keys.collect::<Result<Vec<_>, _>>()? {
@@ -226,7 +231,7 @@ fn get_bitmap(
 }
 
 /// The byte and the mask of a message's mark within its bitmap.
-fn bit(index: u64) -> (usize, u8) {
+fn mark_position(index: u64) -> (usize, u8) {
     ((index % MARKS_PER_ROW / 8) as usize, 1 << (index % 8))
 }
 

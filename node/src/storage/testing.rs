@@ -93,7 +93,8 @@ impl Disk {
         DataDir::open_with(path, |file| Arc::new(FaultyFile { file, disk: self.clone() }))
     }
 
-    /// After this many more writes, resizes and syncs, all of them fail with the error.
+    /// Lets this many more operations (writes, resizes and syncs) succeed. All later ones fail with
+    /// `errno`.
     pub(super) fn fail_after(&self, operations: u32, errno: Errno) {
         self.0.operations_left.store(operations, Relaxed);
         self.0.errno.store(errno.raw_os_error(), Relaxed);
@@ -181,7 +182,7 @@ impl Contents {
         self.first + self.messages.len() as u64
     }
 
-    /// The specification of [`DataDir::commit`].
+    /// Applies a batch in memory. This is the model against which [`DataDir::commit`] is tested.
     pub(super) fn apply(&mut self, batch: &Batch) {
         self.identity = batch.identity.clone().or(self.identity.take());
         if let Some((below, evicted)) = &batch.prune {
@@ -206,13 +207,15 @@ impl Contents {
     }
 }
 
+/// Returns up to `len_max` random bytes.
 pub(super) fn bytes(rng: &mut Xoshiro256PlusPlus, len_max: usize) -> Vec<u8> {
     let mut bytes = vec![0; rng.random_range(0..=len_max)];
     rng.fill_bytes(&mut bytes);
     bytes
 }
 
-/// A batch that appends `count` short messages to `contents`, and marks some as read.
+/// A batch that appends `count` short messages to `contents`. It also sets random read marks, sets
+/// or deletes some retained values, and may replace the identity.
 pub(super) fn appending(rng: &mut Xoshiro256PlusPlus, contents: &Contents, count: u64) -> Batch {
     let first = contents.end();
     Batch {

@@ -222,7 +222,8 @@ fn is_refused(
 fn header_damage_is_reported_as_corruption() {
     let Sample { contents, crashed, closed } = Sample::new();
     for files in [crashed, closed] {
-        // Bit 0 of byte 9 selects the previous commit.
+        // Flip a bit in each of the first 32 bytes, and in every seventh byte after them. This
+        // includes bit 0 of byte 9, which would make redb use the previous commit.
         for index in (0..32).chain((32..SEALED_BYTES).step_by(7)) {
             assert!(
                 is_refused(&files, &contents, "header", |file| file[index] ^= 1),
@@ -232,6 +233,8 @@ fn header_damage_is_reported_as_corruption() {
     }
 }
 
+/// Damages the file in a different way for each seed: by changing bytes, zeroing, randomising or
+/// overwriting a page in use, or resizing the file.
 fn damage_randomly(files: &Files, contents: &Contents) {
     const SEEDS: u64 = 240;
     let refused = (0..SEEDS).filter(|&seed| {
@@ -271,6 +274,7 @@ fn damage_after_a_crash_is_harmless_or_detected() {
     damage_randomly(&sample.crashed, &sample.contents);
 }
 
+/// A disk that fails from the n-th operation on leaves the same files as a kill at that point.
 #[test]
 fn creation_survives_a_kill_at_any_step() {
     for operations in 0.. {
@@ -304,6 +308,8 @@ fn recovery_and_closing_survive_a_kill_at_any_step() {
     }
 }
 
+/// Makes a commit fail at each of its disk operations in turn. The directory must then hold the
+/// contents from before or after the batch, and a retry on a healthy disk must succeed.
 #[test]
 fn failed_commit_is_atomic_and_retryable() {
     let Sample { contents: before, closed, .. } = Sample::new();
@@ -326,7 +332,8 @@ fn failed_commit_is_atomic_and_retryable() {
         assert!(recovered == before || recovered == after, "after {operations} operations");
         stored_despite_failure |= recovered == after;
 
-        // The same failure again, then one that interrupts the reopening or the second attempt.
+        // Retry twice on a disk that still fails: first at once, and then partway through the
+        // reopening or the commit.
         for left in [0, operations / 2] {
             disk.fail_after(left, errno);
             match data.commit(&batch) {
@@ -362,6 +369,7 @@ fn a_retry_on_a_full_disk_does_not_scan_the_file() {
     }
 }
 
+/// Each of ten rounds replaces all stored messages, and records the largest file size.
 #[test]
 fn steady_load_keeps_file_size_bounded_and_syncs_twice_per_commit() {
     const RETAINED: u64 = 5000;

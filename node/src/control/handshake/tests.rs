@@ -114,6 +114,8 @@ fn falls_back_until_a_node_proves_itself() {
     }
 }
 
+/// A program without the token echoes the client's opening as its proof. The client must
+/// disconnect.
 #[test]
 fn sends_nothing_after_a_wrong_proof() {
     let listener = listener();
@@ -127,6 +129,8 @@ fn sends_nothing_after_a_wrong_proof() {
     assert!(matches!(result, Err(Error::Rubbish(_))), "{result:?}");
 }
 
+/// An opening frame made for one connection is rejected on another, both as an opening and as a
+/// token.
 #[test]
 fn opening_is_bound_to_its_connection() {
     let (first, second) = (listener(), listener());

@@ -1,4 +1,14 @@
 //! The blocking client that makes every control request.
+//!
+//! The client adapts to the node's release:
+//!
+//! - Release 0.1.0, identified below by its commit 577b404, has only protocol 11. The client uses
+//!   plain [`Request`]s, and returns `None` or [`SendError::Unsupported`] for anything else.
+//! - Release 0.1.1 has protocols 12 and 13, but closes the connection on a named request. The
+//!   client reconnects and treats the request as unknown.
+//! - Later releases answer named requests, or reply that they do not know the name.
+//!
+//! See the [parent module](super) for excerpts, large payloads and named requests.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr};
@@ -18,7 +28,7 @@ use super::{
     PayloadRequest, PayloadResponse, REPLICAS_WAIT_MAX, RETAIN, RETAINED, UNSAVED, VERSION,
 };
 use crate::control::activity::{ACTIVITY, Activity, ActivityCursor};
-use crate::control::client::{Client, Error, Subscription, failed};
+use crate::control::client::{Client, Error, Subscription, classify};
 use crate::control::fields::Fields;
 use crate::control::{
     self, RESPONSE_BYTES_MAX, Request, Response, StorageFailure, Token, cluster, frame,
@@ -29,7 +39,8 @@ use crate::runtime::clock;
 
 /// The shortest timeout for a step of a transfer. The node responds at least every two seconds.
 const STEP_TIMEOUT_MIN: Duration = Duration::from_secs(5);
-/// The shortest timeout for a send, which outlasts the node's wait for the send window and its disk.
+/// The shortest timeout for a send. It is longer than the node itself waits for the send window and
+/// the disk.
 const SEND_TIMEOUT_MIN: Duration = Duration::from_secs(SEND_TIMEOUT.as_secs() + 1);
 /// How long a download is retried. Within this time the node disconnects any client that has
 /// stalled in a download, which frees its permit.
@@ -47,8 +58,8 @@ pub struct PayloadClient {
     /// The protocol version of `client`; `None` if it is closed and the next request reconnects.
     version: Option<u32>,
     token: Token,
-    /// Whether the node runs release 577b404, which has only protocol 11.
-    is_old: bool,
+    /// Whether the node runs release 0.1.0 (577b404), which has only protocol 11.
+    is_release_0_1_0: bool,
     topic: Topic,
     /// Whether messages are sent as retained ones.
     retains: bool,
@@ -91,14 +102,21 @@ impl PayloadClient {
             }
             client => (client?, VERSION),
         };
-        let (is_old, topic) = (version != VERSION, Topic::default());
-        Ok(Self { client, version: Some(version), token: *token, is_old, topic, retains: false })
+        let (is_release_0_1_0, topic) = (version != VERSION, Topic::default());
+        Ok(Self {
+            client,
+            version: Some(version),
+            token: *token,
+            is_release_0_1_0,
+            topic,
+            retains: false,
+        })
     }
 
     /// Whether the node accepts payloads that are binary or large.
     #[must_use]
     pub fn supports_any_payload(&self) -> bool {
-        !self.is_old
+        !self.is_release_0_1_0
     }
 
     /// Like [`Client::ask`], with large payloads cut. While senders are held for a slow peer,
@@ -108,12 +126,12 @@ impl PayloadClient {
     ///
     /// The same as [`Client::ask`].
     pub fn ask(&mut self, request: Request) -> Result<Excerpt, Error> {
-        if self.is_old {
+        if self.is_release_0_1_0 {
             return self.client.ask(&request).map(Excerpt::of);
         }
         match self.exchange(&PayloadRequest::Ask(request))? {
             PayloadResponse::Excerpt(excerpt) => {
-                Ok(Excerpt { response: self.client.accept(excerpt.response)?, ..excerpt })
+                Ok(Excerpt { response: self.client.check_response(excerpt.response)?, ..excerpt })
             }
             _ => Err(self.unexpected_response()),
         }
@@ -124,15 +142,17 @@ impl PayloadClient {
         self.topic = topic;
     }
 
-    /// Makes all later sends retained ones, for which an empty payload clears the value. Returns
-    /// `false` if the node's release has none; the sends then fail. Not a stable API.
+    /// Makes all later sends set retained values, where an empty payload clears the value. Returns
+    /// `false` if the node's release does not support retained values, in which case those sends
+    /// fail. Not a stable API.
     #[doc(hidden)]
     pub fn retain(&mut self) -> Result<bool, Error> {
         self.retains = true;
         Ok(self.ask_named::<()>(RETAIN, &())?.is_some())
     }
 
-    /// Sends a request that submits messages. The connection may be new, so it is told each time.
+    /// Sends a request that submits messages. The node applies [`RETAIN`] only to the next request
+    /// on the same connection, so it is repeated before every retained send.
     fn submit(&mut self, request: &impl Serialize) -> Result<PayloadResponse, SendError> {
         if self.retains && !self.retain()? {
             return Err(SendError::Unsupported);
@@ -141,7 +161,7 @@ impl PayloadClient {
     }
 
     /// Returns the node's retained values whose topics begin with `prefix`, or `None` if its
-    /// release has none. Not a stable API.
+    /// release does not support retained values. Not a stable API.
     #[doc(hidden)]
     pub fn retained(&mut self, prefix: &str) -> Result<Option<Vec<Message>>, Error> {
         let mut is_supported = true;
@@ -186,10 +206,10 @@ impl PayloadClient {
         relays: u8,
     ) -> Result<(Vec<MessageId>, Option<Refused>), SendError> {
         self.client.raise_timeout(SEND_TIMEOUT_MIN)?;
-        if self.is_old && (self.retains || !self.topic.is_empty()) {
+        if self.is_release_0_1_0 && (self.retains || !self.topic.is_empty()) {
             return Err(SendError::Unsupported);
         }
-        if self.is_old {
+        if self.is_release_0_1_0 {
             let texts = texts.iter().map(|text| (*text).to_owned()).collect();
             return match self.client.ask(&Request::Send { texts, relays })? {
                 Response::Sent { ids, refused } => Ok((ids, refused)),
@@ -200,7 +220,7 @@ impl PayloadClient {
         match self.submit(&(super::SEND_TEXTS, texts, relays, self.topic.clone()))? {
             PayloadResponse::SentTexts { ids, refused } => Ok((ids, refused)),
             PayloadResponse::NotRetainable(error) => Err(error.into()),
-            PayloadResponse::StorageFailed(failure) => Err(self.with_ids(failure)),
+            PayloadResponse::StorageFailed(failure) => Err(self.storage_error_with_ids(failure)),
             _ => Err(self.unexpected_response().into()),
         }
     }
@@ -217,7 +237,7 @@ impl PayloadClient {
         wanted: u64,
         timeout: Duration,
     ) -> Result<Option<u64>, Error> {
-        if self.is_old {
+        if self.is_release_0_1_0 {
             return Ok(None);
         }
         let until = clock::monotonic() + timeout;
@@ -225,6 +245,7 @@ impl PayloadClient {
             let timeout = until.since(clock::monotonic()).min(REPLICAS_WAIT_MAX);
             self.client.raise_timeout(timeout + STEP_TIMEOUT_MIN)?;
             match self.exchange(&PayloadRequest::Replicas { id, wanted, timeout })? {
+                // One request waits at most `REPLICAS_WAIT_MAX`, so ask again while time is left.
                 PayloadResponse::Replicas(count)
                     if count < wanted && clock::monotonic() < until => {}
                 PayloadResponse::Replicas(count) => return Ok(Some(count)),
@@ -239,7 +260,7 @@ impl PayloadClient {
     ///
     /// The same as [`Client::ask`].
     pub fn delivery_status(&mut self) -> Result<Option<DeliveryStatus>, Error> {
-        if self.is_old {
+        if self.is_release_0_1_0 {
             return Ok(None);
         }
         match self.exchange(&PayloadRequest::Delivery)? {
@@ -254,7 +275,7 @@ impl PayloadClient {
     ///
     /// The same as [`Client::ask`].
     pub fn security_status(&mut self) -> Result<Option<SecurityStatus>, Error> {
-        if self.is_old {
+        if self.is_release_0_1_0 {
             return Ok(None);
         }
         match self.exchange(&PayloadRequest::Security)? {
@@ -263,8 +284,8 @@ impl PayloadClient {
         }
     }
 
-    /// Subscribes to one topic, or to all. Returns `None` if the node runs release 577b404, or
-    /// lacks [`StartAt::Retained`] and that is asked for.
+    /// Subscribes to one topic, or to all if `topic` is `None`. Returns `None` if the node runs
+    /// release 577b404, or if `start` is [`StartAt::Retained`] and the node does not support that.
     ///
     /// # Errors
     ///
@@ -273,8 +294,8 @@ impl PayloadClient {
         self.follow_with(topic, start, FollowOptions::default())
     }
 
-    /// Like [`PayloadClient::follow`], with options. A node of release 0.1.1 ignores `since`, and
-    /// with any other the result is `None`.
+    /// Like [`PayloadClient::follow`], with options. A node of release 0.1.1 supports none of them:
+    /// `since` is then ignored, and any other option makes this return `None`.
     #[doc(hidden)]
     pub fn follow_with(
         mut self,
@@ -282,13 +303,13 @@ impl PayloadClient {
         start: &StartAt,
         options: FollowOptions,
     ) -> Result<Option<Follower>, Error> {
-        if self.is_old {
+        if self.is_release_0_1_0 {
             return Ok(None);
         }
         let is_retained = *start == StartAt::Retained;
         let options = FollowOptions { prunes_cursor: true, is_retained, ..options };
-        let is_required = is_retained || options.is_prefix || options.reports_connectivity;
-        if self.ask_named::<()>(FOLLOW_OPTIONS, &options)?.is_none() && is_required {
+        let needs_options = is_retained || options.is_prefix || options.reports_connectivity;
+        if self.ask_named::<()>(FOLLOW_OPTIONS, &options)?.is_none() && needs_options {
             return Ok(None);
         }
         self.client.raise_timeout(STEP_TIMEOUT_MIN)?;
@@ -335,7 +356,7 @@ impl PayloadClient {
                 }
             }
         }
-        if self.is_old {
+        if self.is_release_0_1_0 {
             return Err(SendError::Unsupported);
         }
         let topic = self.topic.clone();
@@ -347,22 +368,25 @@ impl PayloadClient {
                 PayloadResponse::Wait => return Err(Refused::Full.into()),
                 PayloadResponse::Proceed => {
                     let Client { stream, addr, timeout } = &mut self.client;
-                    stream.write_all(payload).map_err(failed(*addr, *timeout))?;
+                    stream.write_all(payload).map_err(classify(*addr, *timeout))?;
                     self.read()?
                 }
                 // The node asks whether to keep waiting, and the reply is a bare `bool`.
                 PayloadResponse::Held => self.exchange(&keep_waiting())?,
                 PayloadResponse::Sent(id) => return Ok(id),
                 PayloadResponse::NotRetainable(error) => return Err(error.into()),
-                PayloadResponse::StorageFailed(failure) => return Err(self.with_ids(failure)),
+                PayloadResponse::StorageFailed(failure) => {
+                    return Err(self.storage_error_with_ids(failure));
+                }
                 PayloadResponse::Refused(refused) => return Err(refused.into()),
                 _ => return Err(self.unexpected_response().into()),
             };
         }
     }
 
-    /// Adds the ids of the relayed messages, if the node reports them.
-    fn with_ids(&mut self, mut failure: StorageFailure) -> SendError {
+    /// Fetches the ids of the messages that were relayed before the failure, if the node reports
+    /// them, and returns the failure as an error.
+    fn storage_error_with_ids(&mut self, mut failure: StorageFailure) -> SendError {
         if failure.was_relayed {
             failure.ids = self.ask_named(UNSAVED, &()).ok().flatten().unwrap_or_default();
         }
@@ -376,7 +400,7 @@ impl PayloadClient {
     ///
     /// See [`SendError`].
     pub fn check_length(&mut self, bytes: u64) -> Result<(), SendError> {
-        if self.is_old {
+        if self.is_release_0_1_0 {
             return Err(SendError::Unsupported);
         }
         match self.exchange(&PayloadRequest::Check { bytes })? {
@@ -393,7 +417,7 @@ impl PayloadClient {
     /// The same as [`Client::ask`]. While the node is handing out four other payloads, this retries
     /// for up to 30 seconds.
     pub fn payload(&mut self, id: MessageId) -> Result<Option<Vec<u8>>, Error> {
-        if self.is_old {
+        if self.is_release_0_1_0 {
             return match self.client.ask(&Request::Message(id))? {
                 Response::Message(Holding::Held(message, _)) => Ok(Some(message.payload)),
                 Response::Message(_) => Ok(None),
@@ -411,7 +435,7 @@ impl PayloadClient {
                     let mut payload = vec![0; bytes as usize];
                     let Client { stream, addr, timeout } = &mut self.client;
                     let read = frame::timed(stream, *timeout).read_exact(&mut payload);
-                    return read.map(|()| Some(payload)).map_err(failed(*addr, *timeout));
+                    return read.map(|()| Some(payload)).map_err(classify(*addr, *timeout));
                 }
                 _ => return Err(self.unexpected_response()),
             }
@@ -425,7 +449,7 @@ impl PayloadClient {
     ///
     /// The same as [`Client::ask`].
     pub fn transport_status(&mut self) -> Result<Option<TransportStatus>, Error> {
-        if self.is_old {
+        if self.is_release_0_1_0 {
             return Ok(None);
         }
         match self.exchange(&PayloadRequest::Transport)? {
@@ -441,7 +465,7 @@ impl PayloadClient {
     ///
     /// The same as [`Client::ask`].
     pub fn traffic(&mut self) -> Result<Option<TrafficCounters>, Error> {
-        if self.is_old {
+        if self.is_release_0_1_0 {
             return Ok(None);
         }
         match self.exchange(&PayloadRequest::Traffic)? {
@@ -511,7 +535,7 @@ impl PayloadClient {
     ///
     /// The same as [`Client::ask`].
     pub fn member(&mut self) -> Result<Option<MemberInfo>, Error> {
-        if self.is_old {
+        if self.is_release_0_1_0 {
             return Ok(None);
         }
         self.connection(cluster::VERSION)?.member().map(Some)
@@ -524,7 +548,7 @@ impl PayloadClient {
     ///
     /// The same as [`Client::ask`]. A node closes the connection if its release lacks the query.
     pub fn survey(&mut self, query: Query, timeout: Duration) -> Result<Option<Survey>, Error> {
-        if self.is_old {
+        if self.is_release_0_1_0 {
             return Ok(None);
         }
         self.connection(cluster::VERSION)?.survey(query, timeout).map(Some)
@@ -536,7 +560,7 @@ impl PayloadClient {
     ///
     /// The same as [`Client::ask`].
     pub fn strategy_refusal(&mut self, strategy: StrategyChoice) -> Result<Option<String>, Error> {
-        if self.is_old {
+        if self.is_release_0_1_0 {
             let reason = "its release has no custom strategies";
             return Ok((!strategy.is_built_in()).then(|| reason.into()));
         }
@@ -552,8 +576,8 @@ impl PayloadClient {
         if self.ask(Request::Subscribe)?.response != Response::Done {
             return Err(self.unexpected_response());
         }
-        let (addr, is_old) = (self.client.addr, self.is_old);
-        Ok(ExcerptSubscription { events: self.client.into_subscription()?, addr, is_old })
+        let (addr, is_release_0_1_0) = (self.client.addr, self.is_release_0_1_0);
+        Ok(ExcerptSubscription { events: self.client.into_subscription()?, addr, is_release_0_1_0 })
     }
 
     fn exchange(&mut self, request: &impl Serialize) -> Result<PayloadResponse, Error> {
@@ -581,7 +605,7 @@ impl PayloadClient {
         name: &str,
         arguments: &impl Serialize,
     ) -> Result<Option<T>, Error> {
-        if self.is_old {
+        if self.is_release_0_1_0 {
             return Ok(None);
         }
         let request = PayloadRequest::Named { name: name.into(), fields: Fields::of(arguments) };
@@ -602,9 +626,10 @@ impl PayloadClient {
 
     fn read(&mut self) -> Result<PayloadResponse, Error> {
         let Client { stream, addr, timeout } = &mut self.client;
-        // A page of retained values may end in a large one.
+        // Allow a response above the usual frame limit, because a page of retained values may end
+        // with a large value.
         let response = frame::read_up_to(&mut frame::timed(stream, *timeout), RESPONSE_BYTES_MAX);
-        match response.map_err(failed(*addr, *timeout))? {
+        match response.map_err(classify(*addr, *timeout))? {
             PayloadResponse::Busy => Err(Error::Busy(self.client.addr)),
             response => Ok(response),
         }
@@ -621,7 +646,7 @@ impl PayloadClient {
 pub struct ExcerptSubscription {
     events: Subscription,
     addr: SocketAddr,
-    is_old: bool,
+    is_release_0_1_0: bool,
 }
 
 impl ExcerptSubscription {
@@ -631,7 +656,7 @@ impl ExcerptSubscription {
     ///
     /// The same as [`Subscription::wait`].
     pub fn wait(&mut self) -> Result<Excerpt, Error> {
-        if self.is_old {
+        if self.is_release_0_1_0 {
             return self.events.wait().map(Excerpt::of);
         }
         match self.events.read_frame()? {
@@ -740,6 +765,7 @@ mod tests {
         assert_eq!(values, [Some(1), Some(1), None]);
     }
 
+    /// The mock closes the connection on the named request and then exits, so reconnecting fails.
     #[test]
     fn fails_if_node_stops_during_fallback() {
         assert!(statistics_of(Release::V0_1_1, 1).is_err());

@@ -3,7 +3,7 @@
 use gossip_protocol::{Batch, codec};
 
 use super::{BATCH, PayloadRequest, PayloadResponse};
-use crate::control::client::{Client, Error, failed};
+use crate::control::client::{Client, Error, classify};
 use crate::control::{RESPONSE_BYTES_MAX, frame};
 
 /// A subscription at a node; see [`PayloadClient::follow`](super::PayloadClient::follow).
@@ -23,6 +23,7 @@ impl Follower {
         self.0.write(&PayloadRequest::Read)?;
         match self.read_frame()? {
             PayloadResponse::Batch(batch) => Ok(batch),
+            // A batch's connectivity, if it has one, comes in a separate frame before the batch.
             PayloadResponse::Named(Some(fields)) => match (self.read_frame()?, fields.decode()) {
                 (PayloadResponse::Batch(mut batch), Some(connectivity)) => {
                     batch.connectivity = connectivity;
@@ -38,7 +39,8 @@ impl Follower {
     fn read_frame(&mut self) -> Result<PayloadResponse, Error> {
         let Client { stream, addr, timeout } = &mut self.0;
         let bytes = frame::read_bytes(&mut frame::timed(stream, *timeout), RESPONSE_BYTES_MAX);
-        let bytes = bytes.map_err(failed(*addr, *timeout))?;
+        let bytes = bytes.map_err(classify(*addr, *timeout))?;
+        // A frame that begins with the variant number `BATCH` has its own decoder.
         match bytes.strip_prefix(&[BATCH]).and_then(Batch::decode) {
             Some(batch) => Ok(PayloadResponse::Batch(batch)),
             None => codec::decode(&bytes).map_err(|_| Error::Rubbish(*addr)),

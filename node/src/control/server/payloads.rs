@@ -1,4 +1,6 @@
-//! The node's side of a connection for payloads.
+//! The node's side of control protocol 13, which
+//! [`PayloadClient`](crate::control::payloads::PayloadClient) speaks. See
+//! [`crate::control::payloads`] for excerpts, permits and named requests.
 
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
@@ -26,8 +28,9 @@ const OLD_CLIENT_PERMIT_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long the consumer of a subscription may stall before it is disconnected.
 const FOLLOWER_TIMEOUT: Duration = Duration::from_secs(3_600);
 
-/// The accepted ids and why the next message was refused, unless the disk failed or a retained
-/// message exceeds a limit.
+/// The result of a send. The outer error means that a message cannot be a retained value, and the
+/// inner one that the disk failed. On success it has the accepted ids, and why the next message was
+/// refused, if it was.
 pub(crate) type Sent = Result<Admitted, RetainError>;
 /// Returns a subscription's next batch, which is empty after a short wait.
 pub(crate) type ReadBatch<'a> = Box<dyn FnMut() -> Result<RawBatch, Unanswered> + 'a>;
@@ -37,6 +40,7 @@ pub(crate) type ReadBatch<'a> = Box<dyn FnMut() -> Result<RawBatch, Unanswered> 
 pub(crate) struct SendOptions {
     pub(crate) topic: Topic,
     pub(crate) relays: u8,
+    /// Whether the messages set retained values.
     pub(crate) retains: bool,
 }
 
@@ -56,8 +60,10 @@ impl AsRef<[u8]> for Upload {
 
 /// Handles payloads. Shared by all connection threads.
 pub(crate) trait PayloadService: Service {
+    /// The permits for large payloads from clients.
     fn uploads(&self) -> &Permits;
 
+    /// The permits for large payloads to clients.
     fn downloads(&self) -> &Permits;
 
     /// Fails if the node accepts no payload of this length.
@@ -69,6 +75,7 @@ pub(crate) trait PayloadService: Service {
     /// Like [`PayloadService::send`], for as many of `texts` as the send window allows.
     fn send_texts(&self, texts: Vec<String>, options: SendOptions) -> Result<Sent, Unanswered>;
 
+    /// Waits up to `timeout` until `wanted` other nodes hold a message, and returns how many do.
     fn replicas(&self, id: MessageId, wanted: u64, timeout: Duration) -> Result<u64, Unanswered>;
 
     /// Begins a subscription.
@@ -95,9 +102,11 @@ pub(crate) trait PayloadService: Service {
 
 /// Serves requests until the connection closes or sends an invalid frame.
 pub(super) fn serve(stream: &mut TcpStream, service: &dyn PayloadService) -> io::Result<()> {
+    // `Seek` and `FOLLOW_OPTIONS` requests fill these in for a later `Follow`.
     let (mut cursor, mut options) = (Cursor::default(), FollowOptions::default());
     // The ids in the previous response, if that was a storage failure; see `UNSAVED`.
     let mut unsaved: Vec<MessageId> = Vec::new();
+    // Set by `RETAIN`, and applied only to the request that follows it.
     let mut retains_next = false;
     loop {
         let retains = std::mem::take(&mut retains_next);
@@ -163,7 +172,7 @@ pub(super) fn serve(stream: &mut TcpStream, service: &dyn PayloadService) -> io:
             PayloadRequest::Send { bytes, relays, topic } => {
                 on_send(stream, service, bytes, &SendOptions { topic, relays, retains })?
             }
-            PayloadRequest::Get(id) => match get(service, id) {
+            PayloadRequest::Get(id) => match fetch_payload(service, id) {
                 Ok(Some((payload, _permit))) => {
                     let bytes = payload.len() as u64;
                     frame::write(stream, &PayloadResponse::Payload { bytes })?;
@@ -262,8 +271,9 @@ fn on_send(
     }
 }
 
-/// A retained payload, with the permit to hold it.
-fn get(
+/// Returns a stored message's payload with the permit to hold it, or `None` if the node does not
+/// have the message.
+fn fetch_payload(
     service: &dyn PayloadService,
     id: MessageId,
 ) -> Result<Option<(Vec<u8>, Permit)>, Unanswered> {
@@ -283,6 +293,7 @@ pub(super) fn answer_whole(
 ) -> Option<(Response, Option<Permit>)> {
     match service.excerpt(request.clone()) {
         Ok(excerpt) if !excerpt.is_cut() => Some((excerpt.response, None)),
+        // The response has a large payload, so take a permit and ask again for all of it.
         Ok(_) => match service.downloads().take(OLD_CLIENT_PERMIT_TIMEOUT) {
             None => Some((Response::Busy, None)),
             permit => Some((service.answer(request)?, permit)),

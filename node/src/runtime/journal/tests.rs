@@ -4,7 +4,7 @@ use gossip_protocol::testing::start;
 use gossip_protocol::{Config, Key, MessageId, NodeId, Now, Topic};
 
 use super::*;
-use crate::runtime::admission::{Texts, WaitPolicy};
+use crate::runtime::admission::{Submission, WaitPolicy};
 use crate::storage::testing::{Disk, TempDir};
 
 struct Fixture {
@@ -17,7 +17,7 @@ struct Fixture {
 }
 
 impl Fixture {
-    /// Returns a node whose syncs hang until the sender is dropped.
+    /// Returns a fixture whose disk syncs hang until the returned `Sender` is dropped.
     fn hanging() -> (Self, Sender<()>) {
         let (directory, disk) = (TempDir::new(), Disk::default());
         let (data, _) = disk.open(&directory.0).unwrap();
@@ -46,6 +46,7 @@ impl Fixture {
         self.serve();
     }
 
+    /// Blocks until the worker has finished a transaction, without taking its result.
     fn await_result(&self) {
         let mut select = crossbeam_channel::Select::new();
         select.recv(&self.journal.results);
@@ -57,8 +58,10 @@ impl Fixture {
         self.serve();
     }
 
-    /// Sends a message just after a commit has begun, and lets that commit take `time`. The
-    /// message's own commit has then begun, and hangs until the returned sender is dropped.
+    /// Sends one message, whose commit takes `time`, and a second that has to wait for that commit.
+    ///
+    /// Returns the fixture, the channel of the second message's reply, and a guard. The second
+    /// message's own commit has begun, and hangs until the guard is dropped.
     fn behind_a_commit(time: Duration) -> (Self, Receiver<Admitted>, Sender<()>) {
         let (mut fixture, hang) = Self::hanging();
         let (first, second) = (fixture.send(&["apple"]), fixture.send(&["pear"]));
@@ -78,7 +81,7 @@ impl Fixture {
 
     fn send(&mut self, texts: &[&str]) -> Receiver<Admitted> {
         let (reply, answer) = bounded(1);
-        let texts = Texts::new(texts.to_vec(), Topic::default(), 1, WaitPolicy::RefuseIfHeld);
+        let texts = Submission::new(texts.to_vec(), Topic::default(), 1, WaitPolicy::RefuseIfHeld);
         self.admission.put(self.now.monotonic, texts, reply, &self.node);
         self.serve();
         answer
@@ -129,6 +132,8 @@ fn slow_commits_within_timeouts_succeed() {
     assert!(waiting.try_recv().unwrap().is_ok());
 }
 
+/// The waiting message spends 7 s behind another commit, so it reaches `SAVE_TIMEOUT` before its
+/// own commit counts as stalled. A message sent later still succeeds.
 #[test]
 fn timeout_fails_only_its_sender() {
     let (mut fixture, waiting, hang) = Fixture::behind_a_commit(Duration::from_secs(7));
@@ -169,11 +174,12 @@ fn close_times_out_on_stalled_write() {
 fn close_continues_after_sender_times_out() {
     let (mut fixture, hang) = Fixture::hanging();
     let waiting = fixture.send(&["apple"]);
-    // By the real clock, the sender's deadline has passed and that of the write has not.
+    // `close_by` reads the real clock. Make the sender's deadline lie in the past, and the write's
+    // deadline in the future.
     let timeout = Duration::from_secs(60);
     let until = clock::monotonic() + timeout;
     fixture.journal.replies[0].until = Monotonic(0);
-    fixture.journal.written_at = until;
+    fixture.journal.write_started_at = until;
     thread::scope(|scope| {
         scope.spawn(move || {
             assert!(waiting.recv_timeout(timeout).unwrap().is_err());
@@ -193,7 +199,8 @@ fn close_times_out_if_database_hangs() {
     assert_eq!(fixture.journal.close_by(&fixture.node, Monotonic(0)), Ok(()));
 }
 
-/// The transaction that deletes a value has no room for the message that replaced it.
+/// The retained value "red" is evicted and replaced by "blue". The transaction that prunes the log
+/// is full before it reaches "blue", and the node crashes after it. "blue" must still be restored.
 #[test]
 fn crash_with_a_backlog_keeps_a_value() {
     let (mut fixture, hang) = Fixture::hanging();
@@ -208,7 +215,7 @@ fn crash_with_a_backlog_keeps_a_value() {
         node.send_anyway(now, &vec![0; BATCH_BYTES / 8], 1).unwrap();
     }
     node.send_retained(now, &topic, b"blue", 1).unwrap();
-    journal.start(now.monotonic, node);
+    journal.start_write(now.monotonic, node);
     fixture.await_result();
     let Fixture { journal: Journal { batches, worker, .. }, node, _directory, .. } = fixture;
     drop(batches);

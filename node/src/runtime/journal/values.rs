@@ -1,8 +1,12 @@
-//! Decides which retained values a transaction saves apart from the log.
+//! Decides which retained values a transaction saves in their own table.
 //!
-//! Pruning deletes the old messages and records the evicted ids. The same transaction must save the
-//! values that the log on disk does not hold. That includes those that it does not hold *yet*,
-//! because the values that they replaced are being deleted.
+//! The *log* is the contiguous range of messages on disk. A retained value must survive a restart
+//! even if its message is outside that range, so such values are rows of a separate table, keyed by
+//! the message's index.
+//!
+//! Pruning deletes old messages from the log and records their ids as evicted. The same transaction
+//! must therefore save every value outside the log. That includes a value that is too new to be in
+//! the log yet, because the older value that it replaced is being deleted.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -14,21 +18,23 @@ use gossip_protocol::Node;
 pub(super) struct SavedValues {
     /// The rows once the transaction in progress has succeeded.
     rows: BTreeSet<u64>,
-    /// The rows that this transaction changes.
+    /// The rows that the transaction in progress sets or deletes.
     writing: BTreeSet<u64>,
     /// The rows whose contents are unknown, so that the next pruning must set or delete them.
-    doubtful: BTreeSet<u64>,
+    unknown: BTreeSet<u64>,
 }
 
 impl SavedValues {
     /// `first` is the index at which the log on disk begins.
     pub(super) fn new(mut rows: BTreeSet<u64>, first: u64) -> Self {
-        // A value that was saved ahead of the log has another index after a restart.
-        let doubtful = rows.split_off(&first);
-        Self { rows, writing: BTreeSet::new(), doubtful }
+        // A row from `first` on was saved before the log had reached its index. Its value has
+        // another index after a restart, so the row is out of date.
+        let unknown = rows.split_off(&first);
+        Self { rows, writing: BTreeSet::new(), unknown }
     }
 
-    /// Returns the changes for a transaction that prunes, after which the disk has the log `saved`.
+    /// Returns the rows to set (`Some`) or delete (`None`) in a transaction that prunes. `saved` is
+    /// the range of the log after that transaction.
     pub(super) fn changes(
         &mut self,
         node: &Node,
@@ -36,7 +42,7 @@ impl SavedValues {
     ) -> Vec<(u64, Option<Vec<u8>>)> {
         let rows: BTreeSet<u64> =
             node.retained_indexes().filter(|it| !saved.contains(it)).collect();
-        self.writing = std::mem::take(&mut self.doubtful);
+        self.writing = std::mem::take(&mut self.unknown);
         self.writing.extend(rows.symmetric_difference(&self.rows));
         self.rows = rows;
         let value = |index| self.rows.get(index).and_then(|index| node.save_message(*index));
@@ -44,7 +50,7 @@ impl SavedValues {
     }
 
     pub(super) fn on_written(&mut self, has_failed: bool) {
-        // A failed transaction may have reached the disk.
-        self.doubtful.extend(std::mem::take(&mut self.writing).into_iter().filter(|_| has_failed));
+        // A failed transaction may or may not have reached the disk, so its rows become unknown.
+        self.unknown.extend(std::mem::take(&mut self.writing).into_iter().filter(|_| has_failed));
     }
 }
