@@ -14,6 +14,7 @@ use std::net::TcpStream;
 
 use harness::*;
 
+/// Counts the entries of a directory in `/proc/self`: `task` for threads, `fd` for descriptors.
 fn count(directory: &str) -> usize {
     fs::read_dir(format!("/proc/self/{directory}")).unwrap().count()
 }

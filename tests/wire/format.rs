@@ -3,7 +3,15 @@
 //! The tests encode and decode datagrams from that document alone, without the crate's codec. A
 //! format change therefore fails here even if the encoder and decoder agree on it.
 //!
-//! Frames are written in hexadecimal. Message 8.1 is the first message of node 8.
+//! The node under test is node 9, and the tests act as its neighbours 8 and 10. Node *n* has the
+//! address 127.0.0.1:(7000 + *n*). Message 8.1 is the first message of node 8.
+//!
+//! A datagram is a header, any frames and an authentication tag. Its *form* is the header byte that
+//! gives its type, such as a hello or a datagram in a session. Frames are written in hexadecimal,
+//! and their first byte is their kind. The names of the constants below follow the document.
+//!
+//! Nodes that were *launched together* share a launch value, from which they derive their sessions
+//! without a handshake. A neighbour has *joined* once it has sent a heartbeat.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -23,6 +31,12 @@ use reference_codec::{LAUNCH, Session, hex, key, varint};
 const DOCUMENT: &str = include_str!("../../docs/wire-format.md");
 /// For tests that run without and with encryption.
 const MODES: [Encryption; 2] = [Encryption::Off, Encryption::Required];
+
+/// The offset of the form in a datagram's header, and the forms that carry frames.
+const FORM_OFFSET: usize = 3;
+const FORM_OPENING: u8 = 2;
+const FORM_SESSION: u8 = 3;
+const FORM_ENCRYPTED: u8 = 6;
 
 fn addr(node: u32) -> SocketAddr {
     ([127, 0, 0, 1], u16::try_from(7000 + node).unwrap()).into()
@@ -130,6 +144,7 @@ impl Fixture {
         self.feed_bytes(from, &bytes)
     }
 
+    /// Like [`Fixture::feed`], but delivers a whole datagram as it is.
     fn feed_bytes(&mut self, from: u32, bytes: &[u8]) -> Vec<Sent> {
         self.out.clear();
         self.node.receive_alone(at(self.now_ms), addr(from), bytes, &mut self.out, &mut |_| ());
@@ -148,8 +163,9 @@ impl Fixture {
         let mut sent = Vec::new();
         for (to, bytes) in self.out.datagrams() {
             let node = u32::from(to.port()).wrapping_sub(7000);
-            // Byte 3 is the form. Forms 2 (opening), 3 (session) and 6 (encrypted) carry frames.
-            let peer = self.peers.get_mut(&node).filter(|_| matches!(bytes[3], 2 | 3 | 6));
+            let has_frames =
+                || matches!(bytes[FORM_OFFSET], FORM_OPENING | FORM_SESSION | FORM_ENCRYPTED);
+            let peer = self.peers.get_mut(&node).filter(|_| has_frames());
             let opened = peer.map(|peer| {
                 let frames = peer.session.opened(self.number, peer.counter_from_node, bytes);
                 peer.counter_from_node += 1;
@@ -167,8 +183,8 @@ impl Fixture {
 
     /// Completes a handshake that `node` initiates, and returns the frames sent in the new session.
     fn complete_handshake(&mut self, node: u32) -> Vec<Sent> {
-        // Each pair is a node and its incarnation, where 0 means unknown.
         let nonce = [0x77; 16];
+        // Each pair is a node and its incarnation, where 0 means unknown.
         let sent =
             self.feed_bytes(node, &reference_codec::hello((node, 1), (self.number, 0), nonce));
         let [(to, welcome)] = &sent[..] else { panic!("{sent:?}") };
@@ -209,16 +225,23 @@ impl Fixture {
 
 // Examples of each kind of frame, as node 9 of the document's network sends or receives them.
 const RUMOR: &str = "00 08 01 01 fd15cd853dfe9c9717 03 00 01 01 08 06 62616e616e61";
+/// The same message after node 9 has added itself to the path.
 const RELAYED: &str = "00 08 01 01 fd15cd853dfe9c9717 03 00 02 02 08 09 06 62616e616e61";
+/// Like `RELAYED`, but flagged as sent by repair.
 const REPAIRED: &str = "00 08 01 01 fd15cd853dfe9c9717 03 01 02 02 08 09 06 62616e616e61";
+/// Asks whether the receiver has message 8.1.
 const HAVE: &str = "01 01 08 01 01 00";
+/// Acknowledges message 8.1.
 const GOT: &str = "02 01 08 01 01 00";
 /// Requests messages 8.2 to 8.5.
 const WANT: &str = "03 01 08 01 02 03";
+// A summary of the known ids: none, message 8.1 while it is recent, and its checksum later.
 const SUMMARY_EMPTY: &str = "04 00 00 00";
 const SUMMARY_RECENT: &str = "04 00 00 01 08 01 01 00";
 const SUMMARY_CHECKSUM: &str = "04 01 fd5b02216019416905 00";
+/// Lists the known ids, in reply to a summary that differs.
 const RANGES: &str = "05 00 00 01 08 01 01 00 00 00 00 00 01 08 01 01 00 00";
+/// Offers message 8.1, in reply to a listing that lacks it.
 const OFFER: &str = "06 00 00 01 08 01 01 00 00 00 00 00 00 01 08 01 01 00";
 const LINK_REQUEST: &str = "07 01 01 00 00";
 const HEARTBEAT: &str = "07 00 00 00 01 05";
@@ -227,18 +250,22 @@ const UNLINK: &str = "09";
 const LEAVE: &str = "0a";
 const PROBE: &str = "0b 00";
 const PROBE_ON_BEHALF_OF_10: &str = "0b 01 0a 00 7f000001 fb621b";
+/// The reply to a probe.
 const ANSWER: &str = "0c 00";
 const ANSWER_ON_BEHALF_OF_10: &str = "0c 01 0a 00 7f000001 fb621b";
 /// The document's *probe for* frame, which asks the receiver to probe node 8.
 const INDIRECT_PROBE_REQUEST: &str = "0d 08 00 7f000001 fb601b";
 /// Reports that the sender has just heard from node 8.
 const VOUCH: &str = "0e 08";
+// Exchanges samples of known nodes.
 const SHUFFLE: &str = "0f 01 0c 00 7f000001 fb641b 00";
 const SHUFFLE_REPLY: &str = "0f 01 0d 00 7f000001 fb651b 01";
 
+/// Names the sender's connected component after one of its nodes.
 const COMPONENT: &str = "10 09 01 01 00";
 const STABLE_COMPONENT: &str = "10 08 01 05 01";
 const BACK_PRESSURE: &str = "11 05";
+/// Says that the requested messages 8.2 to 8.5 will not be sent.
 const LACKS: &str = "12 01 08 01 02 03";
 /// A strategy signal that announces message 8.1.
 const SIGNAL: &str = "13 04 01 08 01 01 02";
@@ -246,18 +273,23 @@ const SIGNAL: &str = "13 04 01 08 01 01 02";
 const SHARE_START: &str = "14 08 01 01 02 00 64 1e 03 00 00 0000000000000000 0000000000000000";
 const SHARE_HALF: &str = "14 08 01 01 02 00 64 1e 03 01 03 000000000000e03f 000000000000d03f";
 const SHARE_REPLY: &str = "14 08 01 01 02 00 64 1e 03 02 03 000000000000e03f 0000000000000000";
+// A timestamp and its echo measure the RTT.
 const TIMESTAMP: &str = "15 00";
 const ECHO: &str = "16 00";
+/// Node 9's advertised address, as a shuffle reply that lists only itself.
 const ADVERTISED: &str = "0f 01 09 00 cb007109 fb581b 01";
+/// Asks which extensions the receiver supports. Older releases take it for an ordinary probe.
 const CAPABILITY_PROBE: &str = "0b 01 09 00 00000000 00";
 /// The reply to `CAPABILITY_PROBE` from a release that has no extension frames.
 const OLD_ANSWER: &str = "0c 01 09 00 00000000 00";
 const CAPABILITIES: &str = "17 00 01 7f";
 const UNKNOWN_EXTENSION: &str = "17 63 02 abcd";
+// A survey's requests, and two responses that report failures.
 const REQUEST: &str = "17 01 08 02 08 09 07 05 00 01 00";
 const REQUEST_FOR_10: &str = "17 01 09 03 08 09 0a 07 05 00 01 00";
 const UNSUPPORTED: &str = "17 02 08 03 08 09 0a 07 05 01 0a";
 const UNREACHABLE: &str = "17 02 07 03 08 09 0c 07 05 02";
+// The frames that transfer a large message's chunks.
 const FETCH: &str = "17 05 06 08 01 01 01 00 03";
 const CANCEL: &str = "17 05 04 08 01 01 00";
 const ACCEPTED: &str = "17 06 04 08 01 01 01";
@@ -271,6 +303,7 @@ const RECEIPT_REFUSED: &str = "17 0f 06 00 01 08 01 01 00";
 const RECEIPT_STOPPING: &str = "17 0f 06 01 01 08 01 01 00";
 const RECEIPT_KEPT: &str = "17 0f 06 02 01 08 01 01 00";
 const LARGE_BACK_PRESSURE: &str = "17 10 01 07";
+/// Says that the evicted message 8.1 is 3 s old.
 const DATES: &str = "17 11 08 01 08 01 01 fbb80b 05";
 const MEMBER_FINGERPRINT: &str = "17 12 06 01 00 01 07 00 00";
 const MEMBER_DIGEST: &str = "17 13 05 01 00000000";
@@ -366,7 +399,10 @@ mod golden {
         let mut fixture = Fixture::new();
         assert_eq!(fixture.feed(8, RUMOR), [(addr(10), hex(RELAYED))]);
         let events = std::mem::take(&mut fixture.out.events);
-        let delivered = |event: &Event| matches!(event, Event::Delivered { payload, hops: 1, .. } if payload == b"banana");
+        let delivered = |event: &Event| match event {
+            Event::Delivered { payload, hops: 1, .. } => payload == b"banana",
+            _ => false,
+        };
         assert!(events.iter().any(delivered), "{events:?}");
     }
 
@@ -401,7 +437,8 @@ mod golden {
     #[test]
     fn probes_for_unacknowledged_message() {
         let mut fixture = Fixture::new().joined();
-        // Probes wait until the RTT is known.
+        // The node asks about an unacknowledged message only once it knows the RTT, so supply a
+        // sample.
         fixture.feed(10, ECHO);
         fixture.feed(8, RUMOR);
         let sent = fixture.advance(250);
@@ -467,6 +504,7 @@ mod golden {
             let z = (z ^ z >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
             z ^ z >> 31
         }
+        // The id of message 8.1: node 8, incarnation 1 and sequence number 1.
         let fingerprint = mix(mix(mix(8).wrapping_add(1)).wrapping_add(1));
         let summary = [hex("04 01"), varint(fingerprint), hex("00")].concat();
         assert_eq!(summary, hex(SUMMARY_CHECKSUM));
@@ -549,6 +587,8 @@ mod golden {
         assert_eq!(fixture.feed(8, earlier_wave), [(addr(8), hex(BACK_PRESSURE))]);
     }
 
+    /// The first share of an unknown aggregation gets a reply, and makes the node announce the
+    /// aggregation to both neighbours.
     #[test]
     fn joins_and_forwards_aggregation() {
         let mut fixture = Fixture::new().joined();
@@ -577,6 +617,8 @@ mod golden {
         assert_eq!(fixture.flush(), expected);
     }
 
+    /// Only node 10 keeps sending heartbeats, so node 9 probes node 8, and asks node 10 to do the
+    /// same.
     #[test]
     fn probes_silent_neighbour_directly_and_indirectly() {
         let mut fixture = Fixture::new().joined();
@@ -630,6 +672,7 @@ mod golden {
 
     #[test]
     fn accepts_non_minimal_varints() {
+        // This is `RUMOR`, with its numbers encoded in more bytes than necessary.
         let long = "00 fb0800 fc01000000 fd0100000000000000 fd15cd853dfe9c9717 03 00 fb0100 fb0100 08 \
                     fb0600 62616e616e61";
         let mut fixture = Fixture::new();

@@ -13,6 +13,7 @@ const NODES: u32 = 10;
 const RETAINED: usize = 160;
 const LOSS: f64 = 0.1;
 
+/// A node, with the map that it builds from the changes to its retained values.
 struct Member {
     node: Handle,
     changes: Subscription,
@@ -20,8 +21,8 @@ struct Member {
 }
 
 impl Member {
-    /// Starts a lossy node. A third of the nodes have a clock that is an hour ahead, and another
-    /// third one that is an hour behind.
+    /// Starts a node that loses some of its datagrams. A third of the nodes have a clock that is an
+    /// hour ahead, and another third have a clock that is an hour behind.
     fn start(builder: Builder, number: u32) -> Self {
         let node = builder
             .number(NodeId(number))
@@ -70,6 +71,8 @@ fn set_everywhere(members: &mut [Member], writer: usize, key: &str, value: &str)
     wait_until("the write has won", || converge(members, &[key])[key] == value);
 }
 
+/// Ten nodes write keys through packet loss, clock skew, a partition, eviction and restarts. After
+/// each stage, all maps must agree.
 #[test]
 fn maps_converge_under_faults() {
     let mut members = vec![Member::start(builder(), 1)];
@@ -81,7 +84,7 @@ fn maps_converge_under_faults() {
         _ => Member::start(joining.clone(), number),
     };
     members.extend((2..=NODES).map(start));
-    // A write wins over those that its node has seen, whichever clock is ahead.
+    // A write wins over all writes that its node has already seen, whichever clock is ahead.
     for writer in 0..members.len() {
         set_everywhere(&mut members, writer, "causal", &writer.to_string());
     }
@@ -117,7 +120,7 @@ fn maps_converge_under_faults() {
     converge(&mut members, &keys);
     for number in [2, 3, 7] {
         let index = number as usize - 1;
-        // It has no time for a handover, as in a crash.
+        // The handover timeout is zero, so this is like a crash and may report lost messages.
         let _ = members[index].node.shutdown();
         members[0].set(&format!("while {number} is down"), "set");
         members[index] = start(number);
@@ -127,6 +130,6 @@ fn maps_converge_under_faults() {
     wait_until("node 2 finds other messages evicted", || {
         members[1].node.delivery_status().unwrap().gaps > 0
     });
-    // Node 2 has restarted without a disk, and its clock is behind.
+    // Node 2 has restarted without a disk, and its clock is behind. Its new write must still win.
     set_everywhere(&mut members, 1, "contested", "last");
 }

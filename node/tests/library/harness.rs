@@ -32,19 +32,21 @@ pub(crate) fn pair(first: Builder) -> [Handle; 2] {
     [first, second]
 }
 
-/// Starts nodes 1 to `count` with fixed links from each to the next, and waits for those.
+/// Starts nodes 1 to `count` with fixed links from each to the next, and waits until those links
+/// are up.
 pub(crate) fn line(count: u32) -> Vec<Handle> {
     let mut nodes: Vec<Handle> = Vec::new();
     for number in 1..=count {
-        let before =
+        let previous =
             nodes.last().map(|it| PeerAddr { node: NodeId(number - 1), addr: it.local_addr() });
-        nodes.push(builder().number(NodeId(number)).peers(before).spawn().unwrap());
+        nodes.push(builder().number(NodeId(number)).peers(previous).spawn().unwrap());
     }
     let link_ends = || nodes.iter().map(neighbours).sum::<usize>();
     wait_until("the line is linked", || link_ends() == 2 * (nodes.len() - 1));
     nodes
 }
 
+/// Counts the node's live neighbours.
 pub(crate) fn neighbours(node: &Handle) -> usize {
     node.info().unwrap().peers.iter().filter(|peer| peer.state == PeerState::Alive).count()
 }

@@ -56,6 +56,8 @@ fn follows_a_member_from_join_to_forgetting() {
     assert!(events.count() <= 1, "it ends, at most after the node's own departure");
 }
 
+/// The tags change 500 times while nobody reads the events. At most one outdated event may precede
+/// the latest tags.
 #[test]
 fn stalled_reader_gets_the_latest_tags_in_few_events() {
     let [first, second] = pair(builder());
@@ -70,6 +72,7 @@ fn stalled_reader_gets_the_latest_tags_in_few_events() {
 #[test]
 fn invalid_tags_change_nothing() {
     let node = builder().tag("role", "db").spawn().unwrap();
+    // The update as a whole exceeds the size limit, so the small tag must not be set either.
     let large = [("zone", "b".into()), ("large", "x".repeat(TAG_BYTES_MAX - 10))];
     assert!(matches!(node.set_tags(large), Err(Error::Members(members::Error::TagsTooLarge))));
     assert_eq!(node.member_table().unwrap().members[0].tags.len(), 1);

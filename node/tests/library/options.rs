@@ -99,6 +99,8 @@ fn data_directory_restores_state() {
     assert!(first.stamp < second.stamp);
 }
 
+/// A data directory records an incarnation from a clock that was a day ahead. Two nodes that start
+/// from copies of it have the same number, but must give their first messages different ids.
 #[test]
 fn restored_backup_reuses_no_id() {
     let directory = TempDir::new();
@@ -118,6 +120,8 @@ fn restored_backup_reuses_no_id() {
     assert_ne!(ids[0], ids[1]);
 }
 
+/// A node learns a stamp clock that is a day ahead from a peer that has no messages left. After a
+/// restart on its own, the node must still have that clock.
 #[test]
 fn stamp_clock_survives_restart_without_messages() {
     let ahead = builder().clock_skew_secs(86_400).retention_age(SHORT_WAIT).spawn().unwrap();
@@ -137,6 +141,8 @@ fn stamp_clock_survives_restart_without_messages() {
     wait_until("the node continues the stamp clock", || has_lead(&node));
 }
 
+/// A restarted node polls its former peer, which is gone. It must become ready once that polling
+/// times out.
 #[test]
 fn becomes_ready_without_former_peers() {
     let directory = TempDir::new();

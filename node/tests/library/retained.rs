@@ -31,13 +31,13 @@ fn next_change(reader: &mut Reader) -> (Vec<Vec<u8>>, Connectivity) {
 fn values_outlast_eviction_and_a_restart_of_all_nodes() {
     let directories = [TempDir::new(), TempDir::new()];
     let limits = Limits { retained_bytes_max: 2 << 20, text_bytes_max: 1 << 17, ..<_>::default() };
-    // A restarted node would wait for its stopped peer.
+    // Skip the handover, or a restarted node would wait at shutdown for its stopped peer.
     let base = builder().limits(limits).handover_timeout(Duration::ZERO);
-    let durable = |at: usize| base.clone().data_dir(directories[at].path());
+    let durable = |index: usize| base.clone().data_dir(directories[index].path());
     let first = durable(0).spawn().unwrap();
     let second = durable(1).join([first.local_addr()]).spawn().unwrap();
     let mut expected = vec![("a".into(), b"new".into()), ("large".into(), vec![0xff; 100_000])];
-    // More than one page of them.
+    // Add enough values that listing them takes more than one page.
     expected.extend((0..600).map(|n| (format!("n/{n:03}"), n.to_string().into_bytes())));
     first.send_retained("a", "old").unwrap();
     first.send_retained("cleared", "secret").unwrap();
@@ -49,6 +49,7 @@ fn values_outlast_eviction_and_a_restart_of_all_nodes() {
             });
         }
     });
+    // This sends more than a node can retain, so it evicts all earlier messages.
     let flood = || first.send_all("noise", &vec![[0; 50_000]; 50], &mut Vec::new()).unwrap();
     flood();
     // These replace values that have left the log.
@@ -59,10 +60,11 @@ fn values_outlast_eviction_and_a_restart_of_all_nodes() {
     assert!(first.status().unwrap().counters.limit_bytes_evicted > 600);
     [first, second].iter().for_each(|node| node.shutdown().unwrap());
 
-    // Each directory has them all, also after a second restart.
-    for at in [0, 1, 0] {
-        let node = durable(at).spawn().unwrap();
-        assert!(values(&node) == expected, "directory {at}");
+    // Each directory has all values, also after a second restart. The 603 topics are the 602 in
+    // `expected` and the cleared one.
+    for index in [0, 1, 0] {
+        let node = durable(index).spawn().unwrap();
+        assert!(values(&node) == expected, "directory {index}");
         assert_eq!(node.statistics().unwrap().get("retained_topics"), Some(603));
         node.shutdown().unwrap();
     }
@@ -96,6 +98,7 @@ fn subscription_yields_values_then_changes() {
 
 #[test]
 fn sender_refuses_invalid_and_excess_values() {
+    // The limit on topics derives from `id_ranges_max`, and is two here. A cleared topic counts.
     let node = builder().limits(Limits { id_ranges_max: 20, ..<_>::default() }).spawn().unwrap();
     assert!(matches!(node.send_retained("", "x"), Err(Error::Retain(RetainError::NoTopic))));
     assert!(matches!(node.send_retained("a", ""), Err(Error::Refused(Refused::Empty))));

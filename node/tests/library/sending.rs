@@ -131,6 +131,7 @@ fn all_payload_sizes_keep_topic() {
     }
 }
 
+/// On a line of four nodes, the first waits for its neighbour, and then for all three other nodes.
 #[test]
 fn confirmation_counts_distant_nodes() {
     let nodes = line(4);

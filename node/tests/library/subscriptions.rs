@@ -30,6 +30,8 @@ fn filters_topic_and_marks_history() {
     assert_eq!([next(&from_start).0, next(&from_now).0], [remote; 2]);
 }
 
+/// Two nodes whose clocks are two hours apart take turns to send. A new node must replay the
+/// messages in the order in which they were sent.
 #[test]
 fn replays_causally_despite_clock_skew() {
     let ahead = builder().clock_skew_secs(3_600).spawn().unwrap();
@@ -62,7 +64,8 @@ fn subscriptions_work_with_select() {
     }
 }
 
-/// Checks that each of one sender's `ids` comes once and in order. Returns how many are in gaps.
+/// Checks that each of one sender's `ids` arrives once and in order, as a message or inside a gap.
+/// Returns how many are in gaps.
 fn count_missed(subscription: &Subscription, mut ids: &[MessageId]) -> usize {
     let mut missed = 0;
     while !ids.is_empty() {
@@ -99,6 +102,8 @@ fn stalled_subscriber_gets_gap() {
     assert!((4_000 - 512 - 1_024..=4_000).contains(&missed), "{missed}");
 }
 
+/// Of twenty messages of 1 MiB, an unread subscription buffers five: it stops fetching once it
+/// exceeds 4 MiB.
 #[test]
 fn stalled_subscriber_has_bounded_buffer() {
     let (node, mut ids) = (builder().spawn().unwrap(), Vec::new());

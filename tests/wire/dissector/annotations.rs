@@ -22,6 +22,7 @@ fn copy(annotation: &str) -> String {
 #[test]
 fn info_shows_topic_and_lead() {
     let lab = Lab::new();
+    // Valid annotations, each with the text that it adds to the Info column.
     let shown = [
         (LEAD_AND_TOPIC, ", topic “cache”, stamped 5 ns ahead"),
         ("04 00 02 c3a4", ", topic “ä”"),
@@ -35,6 +36,7 @@ fn info_shows_topic_and_lead() {
     ];
     let long_topic = format!("fb0401 00 fb0001 {}", "74".repeat(256));
     let long_annotation = format!("fb4101 {}", "00".repeat(321));
+    // Invalid annotations, each with the reason for which its frame is skipped.
     let skipped = [
         ("03 00 01 0a", "a topic with a control character"),
         ("04 00 02 c285", "a topic with a control character"),

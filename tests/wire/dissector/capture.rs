@@ -60,6 +60,7 @@ impl BinDir {
     }
 }
 
+/// Two networks run, and the script must capture only the ports of the one that it is asked for.
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn captures_network_ports() {
@@ -126,6 +127,8 @@ fn fails_for_unknown_network() {
     bin.capture(&lab, &["--network", "nope"]).fails("capture");
 }
 
+/// The script prefers dumpcap to tshark, and tshark to tcpdump. The test installs fakes in the
+/// reverse order, and checks the command line that each gets.
 #[test]
 fn uses_first_installed_tool() {
     let lab = Lab::new();

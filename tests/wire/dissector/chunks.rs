@@ -1,4 +1,8 @@
 //! The dissector's output for the frames that carry large messages.
+//!
+//! These are the extension kinds 3 (copy), 4 (announce), 5 (fetch), 6 (fetch reply), 7 (chunk),
+//! 8 (ping) and 9 (ack) of `docs/wire-format.md`. Kind 0 lists capabilities, and kind 1 is a query.
+//! In the frames below, `08 01 01` is the id of message 8.1.
 
 use super::examples::datagram;
 use super::tshark::Pcap;
@@ -24,6 +28,7 @@ fn copy(rumor: &str) -> String {
 #[test]
 fn info_describes_each_frame() {
     let lab = Lab::new();
+    // Each case is a frame from node 9, and the text that follows "node 9" in the Info column.
     let mut cases = vec![
         (extension(0, "03"), "supports queries and chunks"),
         (extension(0, "02"), "supports chunks but no queries"),
@@ -54,6 +59,7 @@ fn info_describes_each_frame() {
         ),
     ];
     let long_path = format!("08 01 01 00 01 00 fbe903 fbe903 {} 09 00", "08".repeat(1_000));
+    // Invalid frames: the extension kind, the body, and the reason for which it is skipped.
     let skipped = [
         (3, format!("08 01 01 00 01 00 02 02 08 09 01 61 01 {HASH}"), "a copy with a payload"),
         (3, format!("08 01 01 00 01 00 01 01 08 00 01 {HASH}"), "the path 8, sent by node 9"),

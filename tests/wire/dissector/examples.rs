@@ -24,9 +24,11 @@ pub(crate) fn bytes(digits: &str) -> Vec<u8> {
     digits.chunks(2).map(byte).collect()
 }
 
+/// An all-zero authentication tag. The dissector has no key, so it does not check tags.
 pub(crate) const TAG: &str = "00000000000000000000000000000000";
 const NONCE: &str = "77777777777777777777777777777777";
 
+// Message 8.1 from its origin, the same relayed by node 9, and a frame that asks about it.
 const RUMOR: &str = "00 08 01 01 fd15cd853dfe9c9717 03 00 01 01 08 06 62616e616e61";
 const RELAYED: &str = "00 08 01 01 fd15cd853dfe9c9717 03 00 02 02 08 09 06 62616e616e61";
 const HAVE: &str = "01 01 08 01 01 00";
@@ -273,6 +275,7 @@ fn copies_link_to_the_first() {
         .map(|name| format!("gossip.rumor.{name}"));
     let fields: Vec<&str> =
         ["frame.number"].into_iter().chain(names.iter().map(String::as_str)).collect();
+    // Each row has the packet number, then the fields in `names`. An absent field is empty.
     let rows = |tshark: &super::tshark::Tshark| -> Vec<String> {
         let rows = tshark.fields("gossip.rumor.copy", &fields);
         rows.iter().map(|row| row.join(" ")).collect()

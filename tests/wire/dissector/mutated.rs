@@ -63,9 +63,9 @@ fn mutated(rng: &mut Xoshiro256PlusPlus) -> Vec<u8> {
     let mut bytes = random_datagram(rng);
     for _ in 0..rng.random_range(1..=2) {
         // Mostly mutate the bytes between the magic and the tag, which are the interesting ones.
-        let all = rng.random_bool(0.1);
+        let anywhere = rng.random_bool(0.1);
         let (first, last) =
-            if all { (0, bytes.len()) } else { (2, bytes.len().saturating_sub(TAG_BYTES)) };
+            if anywhere { (0, bytes.len()) } else { (2, bytes.len().saturating_sub(TAG_BYTES)) };
         if first >= last {
             continue;
         }
@@ -124,8 +124,8 @@ fn with_random_path(rng: &mut Xoshiro256PlusPlus) -> Vec<u8> {
     bytes
 }
 
-/// A frame with a huge varint after `index` one-byte fields. `high_byte` is its most significant
-/// byte.
+/// A datagram with a `have` frame in which an eight-byte varint follows `index` one-byte fields.
+/// `high_byte` is its most significant byte.
 fn with_huge_varint(index: usize, high_byte: u8) -> Vec<u8> {
     let mut bytes = MAGIC.to_vec();
     bytes.extend(HEADER);
@@ -136,6 +136,7 @@ fn with_huge_varint(index: usize, high_byte: u8) -> Vec<u8> {
     bytes
 }
 
+/// Returns the same `DATAGRAMS` datagrams on every call.
 fn corpus() -> Vec<Vec<u8>> {
     let mut rng = Xoshiro256PlusPlus::seed_from_u64(7);
     let mut corpus: Vec<Vec<u8>> =
@@ -154,7 +155,8 @@ fn corpus() -> Vec<Vec<u8>> {
     corpus
 }
 
-/// Fails with the first few datagrams on which dissector and node differ.
+/// Fails with the first few datagrams on which dissector and node differ. Each row of `flags` has
+/// the field `gossip.malformed` of one datagram, which is empty if the dissector accepts it.
 #[track_caller]
 fn assert_flags(flags: &[Vec<String>], corpus: &[Vec<u8>]) {
     assert_eq!(flags.len(), corpus.len());
@@ -229,6 +231,7 @@ fn skips_same_extensions_as_node() {
     let mut seen = std::collections::BTreeSet::new();
     for (row, bytes) in rows.iter().zip(&corpus) {
         let expected = fuzzing::extensions_decoded(bytes);
+        // The dissector shows one of `fields` for each extension that it decodes.
         let shown = row.iter().flat_map(|field| field.split_terminator(',')).count();
         assert_eq!(shown, expected.iter().filter(|it| **it).count(), "{bytes:02x?}");
         seen.extend(expected);

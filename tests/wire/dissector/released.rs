@@ -1,6 +1,7 @@
 //! Captures and display filters of earlier releases keep working.
 //!
-//! The files in `released/` were recorded with those releases:
+//! The files in `released/` were recorded with those releases, which are named by their commits.
+//! Release d697a66 used wire version 1, and 577b404 uses version 2.
 //!
 //! - `fields.txt`: every field that the dissectors of d697a66 and 577b404 registered.
 //! - `wire1.pcap`: a ring of three d697a66 nodes starts, spreads "banana" from node 1, and stops.
@@ -85,6 +86,8 @@ fn renamed_fields_match_both_names() {
     let datagrams = [frames.map(wire1), frames.map(datagram)].concat();
     let tshark = Pcap::of(&datagrams).into_tshark(lab.directory());
     let root = "gossip.root.node == 8 && gossip.root.incarnation == 2 && gossip.root.beat == 5";
+    // Each case is a filter with the old names, the same with the current names, and the packets
+    // that both must match.
     let cases: [(&str, &str, &[usize]); 7] = [
         ("gossip.root", "gossip.component", &[1, 2, 4, 5]),
         (root, &root.replace("root", "component"), &[1, 4]),
@@ -102,6 +105,7 @@ fn renamed_fields_match_both_names() {
     assert!(!details.contains("Root") && !details.contains("No room"), "{details}");
 }
 
+/// The same five frames are malformed in version 1 (packets 1 to 5), and valid in version 2.
 #[test]
 fn wire_1_rejects_newer_frames() {
     let lab = Lab::new();

@@ -70,23 +70,24 @@ fn lua_constants() -> Vec<(String, String)> {
             continue;
         }
         // A comma inside brackets does not separate values.
-        let (mut depth, mut all) = (0, vec![String::new()]);
+        let (mut depth, mut split_values) = (0, vec![String::new()]);
         for c in values.chars() {
             depth += i32::from("({".contains(c)) - i32::from(")}".contains(c));
             match c {
-                ',' if depth == 0 => all.push(String::new()),
-                c => all.last_mut().unwrap().push(c),
+                ',' if depth == 0 => split_values.push(String::new()),
+                c => split_values.last_mut().unwrap().push(c),
             }
         }
         let names: Vec<&str> = names.split(", ").collect();
-        assert_eq!(names.len(), all.len(), "{line}");
-        let named = names.into_iter().zip(all);
+        assert_eq!(names.len(), split_values.len(), "{line}");
+        let named = names.into_iter().zip(split_values);
         constants.extend(named.map(|(name, value)| (name.to_owned(), value.trim().to_owned())));
     }
     constants
 }
 
-/// The Lua table entry that maps the varint prefix of `number` to the `width` bytes that follow it.
+/// Returns the entry of the Lua table `WIDTHS` for the varint encoding of `number`. It maps the
+/// prefix byte to `width`, the number of bytes that follow the prefix.
 fn width_entry(number: u64, width: usize) -> String {
     let bytes = gossip_protocol::codec::encode(&number);
     assert_eq!(bytes.len(), 1 + width);

@@ -1,5 +1,8 @@
 //! Captures real traffic with every kind of frame, in a network namespace of its own. The dissected
 //! fields are compared with what the nodes report.
+//!
+//! A *rumor* is a frame with one copy of a message. Its `relays` field limits the copies that a
+//! node sends per link, so a flood produces `2 * LINKS * relays` copies in total.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -20,6 +23,23 @@ const NODES: u64 = 8;
 const LINKS: u64 = NODES * 3 / 2;
 /// The test provokes the frame kinds below this number. `docs/wire-format.md` lists the kinds.
 const FRAME_KIND_COUNT: u32 = 17;
+
+/// The numbers of the frame kinds that the test names.
+mod kind {
+    pub(super) const RUMOR: u32 = 0;
+    pub(super) const HAVE: u32 = 1;
+    pub(super) const GOT: u32 = 2;
+    pub(super) const WANT: u32 = 3;
+    pub(super) const RANGES: u32 = 5;
+    pub(super) const OFFER: u32 = 6;
+    pub(super) const UNLINK: u32 = 9;
+    pub(super) const LEAVE: u32 = 10;
+    pub(super) const PROBE: u32 = 11;
+    pub(super) const ANSWER: u32 = 12;
+    pub(super) const PROBE_FOR: u32 = 13;
+    pub(super) const VOUCH: u32 = 14;
+    pub(super) const BACK_PRESSURE: u32 = 17;
+}
 
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
@@ -68,6 +88,7 @@ fn captured_chunks_match_manifest() {
         let invalid = "gossip.malformed || gossip.extension.skipped";
         assert!(tshark.fields(invalid, &["frame.number"]).is_empty());
 
+        // Returns all values of `field` in the packets that match `filter`.
         let column = |filter: &str, field: &str| -> Vec<String> {
             let rows = tshark.fields(&format!("{field} && {filter}"), &[field]).concat();
             rows.iter().flat_map(|row| row.split(',')).map(str::to_owned).collect()
@@ -82,6 +103,7 @@ fn captured_chunks_match_manifest() {
         for kind in ["3", "5", "6", "7", "9"] {
             assert!(kinds.iter().any(|seen| seen == kind), "no extension {kind} in {kinds:?}");
         }
+        // On each of the two links, the chunks of 1,024 bytes must add up to the text.
         for sender in ["gossip.sender == 1", "gossip.sender == 2"] {
             let mut payload = vec![0; text.len()];
             let indices = column(sender, "gossip.chunk.index");
@@ -133,8 +155,8 @@ impl Capture {
     }
 
     fn tshark(&self) -> Tshark {
-        let first = ["-o", "udp.try_heuristic_first:TRUE"];
-        Tshark::new(&self.home, &self.file).option(&first)
+        let heuristics_first = ["-o", "udp.try_heuristic_first:TRUE"];
+        Tshark::new(&self.home, &self.file).option(&heuristics_first)
     }
 
     /// The kinds of frames seen so far.
@@ -182,6 +204,7 @@ fn wait_for_neighbour_lists(lab: &Lab) {
             let peers = node[field].as_array().unwrap().iter();
             peers.map(|peer| peer["node"].as_u64().unwrap()).collect()
         };
+        // Each node must have three peers, and its view of each must match that peer's own status.
         nodes.iter().all(|node| {
             let own = peers(&node["status"], "peers");
             let mut entries = node["status"]["peers"].as_array().unwrap().iter();
@@ -222,6 +245,7 @@ fn send_messages(lab: &Lab) -> BTreeMap<String, Sent> {
     sent
 }
 
+/// Returns a counter's sum over all nodes, from the output of `show-network`.
 fn total(shown: &Value, counter: &str) -> u64 {
     shown["totals"]["counters"][counter].as_u64().unwrap()
 }
@@ -229,7 +253,7 @@ fn total(shown: &Value, counter: &str) -> u64 {
 /// What the nodes report while the network is quiet.
 struct Reports {
     /// When the reports were collected, in seconds since 1970.
-    at: f64,
+    collected_at: f64,
     /// The output of `show-network`.
     shown: Value,
     /// The paths by which a message arrived, keyed by node and message ID.
@@ -252,12 +276,12 @@ impl Reports {
             }
         }
         let nanoseconds = clock::now().wall.0;
-        Self { at: nanoseconds as f64 / 1e9, shown, paths }
+        Self { collected_at: nanoseconds as f64 / 1e9, shown, paths }
     }
 
     /// Restricts `filter` to the packets captured before the reports were collected.
     fn before(&self, filter: &str) -> String {
-        format!("{filter} && frame.time_epoch < {:.6}", self.at)
+        format!("{filter} && frame.time_epoch < {:.6}", self.collected_at)
     }
 
     /// Checks that each captured copy agrees with the reports of its origin and its receiver, and
@@ -265,6 +289,7 @@ impl Reports {
     fn assert_copies(&self, tshark: &Tshark, messages: &BTreeMap<String, Sent>) {
         let mut captured_paths: BTreeMap<(u64, String), Vec<Vec<u64>>> = BTreeMap::new();
         let mut copies: BTreeMap<&str, u64> = BTreeMap::new();
+        // The sender, receiver and message ID of each copy so far.
         let mut carried: BTreeSet<(u64, u64, String)> = BTreeSet::new();
         let seen = Rumor::all(tshark, &self.before("gossip.rumor"));
         for rumor in &seen {
@@ -316,12 +341,12 @@ impl Reports {
         let rows = tshark.fields(&self.before("gossip"), &["gossip.kind"]);
         let kinds: Vec<u32> = rows.iter().flat_map(|row| numbers(&row[0])).collect();
         for (kind, counter) in [
-            (0, "rumors_sent"),
-            (1, "haves_sent"),
-            (3, "wants_sent"),
-            (5, "ranges_sent"),
-            (11, "probes_sent"),
-            (17, "back_pressure_sent"),
+            (kind::RUMOR, "rumors_sent"),
+            (kind::HAVE, "haves_sent"),
+            (kind::WANT, "wants_sent"),
+            (kind::RANGES, "ranges_sent"),
+            (kind::PROBE, "probes_sent"),
+            (kind::BACK_PRESSURE, "back_pressure_sent"),
         ] {
             let seen = kinds.iter().filter(|seen| **seen == kind).count() as u64;
             assert_eq!(seen, total(&self.shown, counter), "{counter}");
@@ -331,6 +356,8 @@ impl Reports {
     /// Checks that the last neighbour list that each node sent matches its status.
     fn assert_neighbours(&self, lab: &Lab, tshark: &Tshark) {
         let fields = ["gossip.sender", "gossip.neighbours.peer", "gossip.neighbours.peer.port"];
+        // Maps each sender to the nodes and ports in its list. A later packet replaces an earlier
+        // one.
         let announced: BTreeMap<u32, (Vec<u32>, Vec<u32>)> = tshark
             .fields(&self.before("gossip.neighbours"), &fields)
             .iter()
@@ -439,16 +466,24 @@ fn provoke_every_kind(lab: &Lab, capture: &Capture) {
     // Each stage has commands to run once, commands to repeat, and the frame kinds that they cause.
     let stages: [(&[&str], &[&str], &[u32]); 4] = [
         // A node that is silent for one neighbour only is probed directly and through others.
-        (&[&silent], &[], &[11, 12, 13, 14]),
-        // Loss causes `Have`, `Got` and `Want`.
-        (&["heal-network", "inject-faults --loss 40%"], &["send-message 4 lossy"], &[1, 2, 3]),
-        // A node that leaves and catches up after a restart causes `Ranges`, `Offer` and `Leave`.
-        (&["heal-network", "remove-node 8", "start-node 8"], &[], &[5, 6, 10]),
-        // Rewiring causes `Unlink`.
-        (&[], &["rewire-network --min-peers 2 --max-peers 4"], &[9]),
+        (&[&silent], &[], &[kind::PROBE, kind::ANSWER, kind::PROBE_FOR, kind::VOUCH]),
+        // Loss triggers repair.
+        (
+            &["heal-network", "inject-faults --loss 40%"],
+            &["send-message 4 lossy"],
+            &[kind::HAVE, kind::GOT, kind::WANT],
+        ),
+        // A node leaves, and catches up after a restart.
+        (
+            &["heal-network", "remove-node 8", "start-node 8"],
+            &[],
+            &[kind::RANGES, kind::OFFER, kind::LEAVE],
+        ),
+        // Rewiring drops links.
+        (&[], &["rewire-network --min-peers 2 --max-peers 4"], &[kind::UNLINK]),
     ];
-    for (first, repeated, kinds) in stages {
-        first.iter().for_each(|line| drop(lab.ok(line)));
+    for (once, repeated, kinds) in stages {
+        once.iter().for_each(|line| drop(lab.ok(line)));
         capture.wait_for_kinds(kinds, || repeated.iter().for_each(|line| drop(lab.ok(line))));
     }
     let all: Vec<u32> = (0..FRAME_KIND_COUNT).collect();

@@ -47,6 +47,7 @@ impl Pcap {
     pub(crate) fn packet(&mut self, packet: &[u8], captured: usize) {
         let captured = &packet[..captured.min(packet.len())];
         let lengths = [captured.len(), packet.len()].map(|length| u32::try_from(length).unwrap());
+        // The record header: seconds, microseconds, captured length and original length.
         self.bytes.extend((START_TIME + self.packets).to_le_bytes());
         self.bytes.extend([0, lengths[0], lengths[1]].map(u32::to_le_bytes).concat());
         self.bytes.extend(captured);
@@ -74,9 +75,11 @@ pub(crate) fn ip(protocol: u8, payload: &[u8]) -> Vec<u8> {
 /// A UDP datagram in its IP packet.
 pub(crate) fn udp(port: u16, payload: &[u8]) -> Vec<u8> {
     let length = u16::try_from(8 + payload.len()).unwrap();
+    // The UDP header: source port, destination port, length and no checksum.
     let mut datagram = [port - 1, port, length, 0].map(u16::to_be_bytes).concat();
     datagram.extend(payload);
-    ip(17, &datagram)
+    let udp_protocol = 17;
+    ip(udp_protocol, &datagram)
 }
 
 /// Runs tshark on one capture. It has its own home directory, so that it ignores the user's

@@ -21,9 +21,10 @@ const WITHOUT_LEAD: &str = "00 09 01 01 fd16cd853dfe9c9717 03 00 01 01 09 06 636
 /// Node 9's large message on the topic `cache`. `HASH` stands for the payload's hash.
 const LARGE_ON_TOPIC: &str =
     "17 03 3d 09 01 01 fd15cd853dfe9c9717 03 00 01 01 09 00 fb0608 HASH 07 00 05 6361636865";
-/// Node 9 sets the retained value of `cache` to "blue", or clears it.
+/// Node 9 sets the retained value of `cache` to "blue".
 const VALUE: &str =
     "17 0a 20 09 01 01 fd15cd853dfe9c9717 03 00 01 01 09 04 626c7565 09 00 05 6361636865 00 01";
+/// Node 9 clears that value.
 const MARKER: &str = "17 0a 24 09 01 01 fd15cd853dfe9c9717 03 00 01 01 09 05 6361636865 0c 00 08 24636c6561726564 00 02";
 
 fn cache() -> Topic {
@@ -51,6 +52,8 @@ fn relays_annotation_with_unknown_fields() {
     assert_eq!(Fixture::new().feed(8, &frame), [(addr(10), with_extra_byte(ON_TOPIC_RELAYED))]);
 }
 
+/// Node 9 sends at the same instant as message 8.1, so its stamp must lead its send time by 1 ns.
+/// Only a peer that supports extensions is sent that lead.
 #[test]
 fn clock_lead_requires_extension_support() {
     for (reply, expected) in [(CAPABILITIES, WITH_LEAD), (OLD_ANSWER, WITHOUT_LEAD)] {

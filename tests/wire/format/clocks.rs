@@ -5,6 +5,7 @@ use super::examples_shown::is_documented;
 use super::large_messages::assert_sent;
 use super::*;
 
+// Each frame ends with a stamp clock that is far ahead of node 9's, so node 9 adopts it.
 const CLOCK_REQUEST: &str = "17 0e 14 00 05 fd15cd853dfe9c9717 fd0000000000000020";
 const CLOCK_REPLY: &str = "17 0e 14 01 05 fd15cd853dfe9c9717 fd0000000000000020";
 const CLOCK_FORWARDED: &str = "17 0e 14 00 00 fd15cd853dfe9c9717 fd0000000000000020";

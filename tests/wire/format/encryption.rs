@@ -37,10 +37,12 @@ impl Fixture {
         self.use_keys(node, handshake);
     }
 
+    /// Makes the peer `node` encrypt with the keys of this completed key exchange.
     fn use_keys(&mut self, node: u32, handshake: Handshake) {
         self.peers.get_mut(&node).unwrap().session.transport = Some(Arc::new(handshake.finish()));
     }
 
+    /// Like [`Fixture::feed`], but unencrypted even after a key exchange.
     fn feed_clear(&mut self, from: u32, frames: &[u8]) -> Vec<Sent> {
         let peer = self.peers.get_mut(&from).unwrap();
         let bytes = peer.session.clear_datagram(from, peer.counter_to_node, frames);
@@ -48,9 +50,9 @@ impl Fixture {
         self.feed_bytes(from, &bytes)
     }
 
-    /// The form byte of each datagram that the node last sent. Form 6 is encrypted.
+    /// The form of each datagram that the node last sent.
     fn forms_sent(&self) -> Vec<u8> {
-        self.out.datagrams().map(|(_, bytes)| bytes[3]).collect()
+        self.out.datagrams().map(|(_, bytes)| bytes[FORM_OFFSET]).collect()
     }
 }
 
@@ -58,7 +60,7 @@ impl Fixture {
 fn responds_to_key_exchange_and_relays() {
     let mut fixture = Fixture::new().secured(Encryption::Required).joined();
     assert_eq!(fixture.feed(8, RUMOR)[0], (addr(10), hex(RELAYED)));
-    assert!(fixture.forms_sent().iter().all(|form| *form == 6));
+    assert!(fixture.forms_sent().iter().all(|form| *form == FORM_ENCRYPTED));
     assert_eq!(fixture.node.security_status().key_exchanges, 2);
 }
 
@@ -74,9 +76,10 @@ fn initiates_and_confirms_key_exchange() {
         handshake.read(&body[..MESSAGE_BYTES]);
         let response = [&hex(RESPONSE)[..], &handshake.write()].concat();
         fixture.use_keys(8, handshake);
+        // The node confirms the exchange with an encrypted datagram that has no frames.
         assert_eq!(fixture.feed_clear(8, &response), [(addr(8), Vec::new())]);
         assert_eq!(fixture.feed(8, PROBE), [(addr(8), hex(ANSWER))]);
-        assert_eq!(fixture.forms_sent(), [6]);
+        assert_eq!(fixture.forms_sent(), [FORM_ENCRYPTED]);
     }
 }
 
@@ -108,7 +111,8 @@ fn required_encryption_rejects_clear_frames() {
     }
 }
 
-/// The header is not part of the Noise message, so it must have only one encoding.
+/// The Noise tag does not cover the header's bytes, so the node must reject any encoding of the
+/// header other than the shortest.
 #[test]
 fn rejects_non_minimal_encrypted_header() {
     let mut fixture = Fixture::new().secured(Encryption::Required).joined();
@@ -121,6 +125,8 @@ fn rejects_non_minimal_encrypted_header() {
     assert_eq!(fixture.feed_bytes(8, &good), [(addr(8), hex(ANSWER))]);
 }
 
+/// A node with a cluster label ignores a hello tagged with the plain key, and answers one tagged
+/// with the key derived from the label.
 #[test]
 fn label_derives_network_key() {
     let mut fixture = Fixture::new();

@@ -22,7 +22,8 @@ fn block(fence: &str) -> Vec<&str> {
     rest.split_once("```").unwrap().0.lines().collect()
 }
 
-/// The bytes in the code block whose info string is `fence`. `00 × 3` stands for three zeros.
+/// The bytes in the code block whose info string is `fence`. Each line has hexadecimal digits, then
+/// `|` and a description. `00 × 3` stands for three zeros.
 pub(crate) fn datagram(fence: &str) -> Vec<u8> {
     let bytes = |line: &str| {
         let digits = line.split_once('|').unwrap().0;

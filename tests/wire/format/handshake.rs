@@ -4,7 +4,8 @@
 //! initiator's first datagrams in the session, called openings, repeat both nonces.
 //!
 //! An incarnation numbers the starts of a node. Pairs such as `(9, 1)` are a node and its
-//! incarnation, where 0 means unknown.
+//! incarnation, where 0 means unknown. The first argument of `feed_bytes` selects only the source
+//! address, so `feed_bytes(66, ..)` delivers from an address that no known node has.
 
 use super::reference_codec::{hello, hello_with_address, tagged, verify_welcome};
 use super::*;
@@ -24,7 +25,7 @@ fn build_welcome(sender: u32, receiver: u32, session: &Session, hello_nonce: [u8
 }
 
 /// Returns the node's counter with this name.
-fn count(fixture: &Fixture, name: &str) -> u64 {
+fn counter_value(fixture: &Fixture, name: &str) -> u64 {
     let counters = fixture.node.status().counters.list();
     counters.iter().find(|(counter, _)| *counter == name).unwrap().1
 }
@@ -75,6 +76,7 @@ fn welcome_must_match_hello() {
     let good = welcome(8, 9, nonce);
     let mut flipped = good.clone();
     flipped[40] ^= 1;
+    // The faults are, in order: source address, receiver, sender, nonce and a flipped bit.
     for (from, bytes, counter) in [
         (10, good.clone(), "dropped_session"),
         (8, welcome(8, 10, nonce), "dropped_session"),
@@ -82,14 +84,15 @@ fn welcome_must_match_hello() {
         (8, welcome(8, 9, [0x99; 16]), "dropped_session"),
         (8, flipped, "dropped_tag"),
     ] {
-        let before = count(&fixture, counter);
+        let before = counter_value(&fixture, counter);
         assert_eq!(fixture.feed_bytes(from, &bytes), []);
-        assert_eq!(count(&fixture, counter), before + 1, "{counter}");
-        assert_eq!(count(&fixture, "sessions_made"), 0);
+        assert_eq!(counter_value(&fixture, counter), before + 1, "{counter}");
+        assert_eq!(counter_value(&fixture, "sessions_made"), 0);
     }
+    // Even the correct welcome is refused once the hello's nonce has expired.
     fixture.now_ms += NONCE_EXPIRY_MS;
     fixture.feed_bytes(8, &good);
-    assert_eq!(count(&fixture, "sessions_made"), 0, "nine seconds later");
+    assert_eq!(counter_value(&fixture, "sessions_made"), 0, "nine seconds later");
 }
 
 #[test]
@@ -102,7 +105,7 @@ fn ignores_repeated_welcome() {
     for _ in 0..3 {
         fixture.feed_bytes(8, &welcome);
     }
-    assert_eq!(count(&fixture, "sessions_made"), 1);
+    assert_eq!(counter_value(&fixture, "sessions_made"), 1);
     assert_eq!(fixture.feed_bytes(8, &welcome), []);
 }
 
@@ -117,21 +120,21 @@ fn rejects_replayed_misaddressed_or_stale_opening() {
     let mut fixture = Fixture::new();
     let good = opening(&mut fixture);
     assert_eq!(fixture.feed_bytes(12, &good), [], "the welcome went to another address");
-    assert_eq!(count(&fixture, "dropped_session"), 1);
+    assert_eq!(counter_value(&fixture, "dropped_session"), 1);
     assert_eq!(fixture.feed_bytes(11, &good).len(), 1);
     assert_eq!(fixture.feed_bytes(11, &good), []);
-    assert_eq!(count(&fixture, "dropped_replayed"), 1);
+    assert_eq!(counter_value(&fixture, "dropped_replayed"), 1);
 
     // An opening is refused after its nonce has expired.
     let mut fixture = Fixture::new();
     let good = opening(&mut fixture);
     fixture.now_ms += NONCE_EXPIRY_MS;
     assert_eq!(fixture.feed_bytes(11, &good), []);
-    assert_eq!(count(&fixture, "dropped_session"), 1);
+    assert_eq!(counter_value(&fixture, "dropped_session"), 1);
     // The same node has different nonces after a restart.
     let mut other = Fixture::with_config(|config| config.start.nonce = [3; 16]);
     assert_eq!(other.feed_bytes(11, &good), []);
-    assert_eq!(count(&other, "sessions_made"), 0);
+    assert_eq!(counter_value(&other, "sessions_made"), 0);
 }
 
 #[test]
@@ -146,7 +149,7 @@ fn rejects_replayed_datagram() {
         for bytes in [&rumor, &probe] {
             assert_eq!(fixture.feed_bytes(8, bytes), []);
         }
-        assert_eq!(count(&fixture, "dropped_replayed"), 2);
+        assert_eq!(counter_value(&fixture, "dropped_replayed"), 2);
     }
 }
 
@@ -164,14 +167,16 @@ fn unknown_address_gets_only_hello() {
         verify_hello(bytes, (10, 1));
         assert!(bytes.len() <= 2 * want.len());
         assert_eq!(fixture.feed_bytes(66, &want), [], "hellos are rate-limited");
-        assert_eq!(count(&fixture, "dropped_elsewhere"), 2);
+        assert_eq!(counter_value(&fixture, "dropped_elsewhere"), 2);
         // The original is still accepted, and the reply goes to the peer's real address.
         assert_eq!(fixture.feed_bytes(10, &want), [(addr(10), hex(REPAIRED))]);
         assert_eq!(fixture.feed_bytes(66, &want), []);
-        assert_eq!(count(&fixture, "dropped_replayed"), 1);
+        assert_eq!(counter_value(&fixture, "dropped_replayed"), 1);
     }
 }
 
+/// A datagram of node 8 arrives from a new address, that of node 18. The node sends a hello there,
+/// and uses that address once the handshake has completed.
 #[test]
 fn follows_moved_peer_after_handshake() {
     let mut fixture = Fixture::new().joined();
@@ -258,7 +263,7 @@ fn verifies_node_number_conflict() {
     for from in [8, 9, 66] {
         assert_eq!(fixture.feed_bytes(from, &sent[0].1), []);
     }
-    assert_eq!(count(&fixture, "dropped_own"), 3);
+    assert_eq!(counter_value(&fixture, "dropped_own"), 3);
 
     // Only a welcome that repeats the hello's nonce proves the conflict.
     for (nonce, is_fresh) in [([0x99; 16], false), (nonce, true)] {
@@ -284,20 +289,21 @@ fn restarted_peer_gets_new_session() {
     let session = verify_welcome(&sent[0].1, (9, 1), (8, 2), nonce);
     assert_eq!(fixture.feed_bytes(8, &session.opening((8, 2), 0, &hex(PROBE))).len(), 1);
     assert_eq!(fixture.feed_bytes(8, &old), [], "the old session has ended");
-    assert_eq!(count(&fixture, "dropped_session"), 1);
+    assert_eq!(counter_value(&fixture, "dropped_session"), 1);
+    // A hello from the old incarnation gets a hello that names the newer one.
     assert_hello_reply(&fixture.feed_bytes(8, &hello((8, 1), (9, 0), [0x78; 16])), (8, 2), "00");
-    assert_eq!(count(&fixture, "dropped_stale"), 1);
+    assert_eq!(counter_value(&fixture, "dropped_stale"), 1);
 }
 
 #[test]
 fn drops_misaddressed_and_unauthenticated_hellos() {
     let mut fixture = Fixture::new();
     assert_eq!(fixture.feed_bytes(11, &hello((11, 1), (8, 0), HELLO_NONCE)), []);
-    assert_eq!(count(&fixture, "dropped_session"), 1);
+    assert_eq!(counter_value(&fixture, "dropped_session"), 1);
     let good = hello((11, 1), (9, 0), HELLO_NONCE);
-    let wrong_key = tagged(&[7; 32], good[..good.len() - 16].to_vec());
+    let wrong_key = tagged(&[7; 32], good[..good.len() - TAG_BYTES].to_vec());
     assert_eq!(fixture.feed_bytes(11, &wrong_key), []);
-    assert_eq!(count(&fixture, "dropped_tag"), 1);
+    assert_eq!(counter_value(&fixture, "dropped_tag"), 1);
 }
 
 /// A peer gets at most two sessions within the lifetime of a nonce. Otherwise an evicted session
@@ -305,13 +311,14 @@ fn drops_misaddressed_and_unauthenticated_hellos() {
 #[test]
 fn rate_limits_new_sessions() {
     let mut fixture = Fixture::new();
+    // Runs a handshake with a probe, and returns the number of replies: 1 if the session is made.
     let opening = |fixture: &mut Fixture, nonce: [u8; 16]| {
         let sent = fixture.feed_bytes(11, &hello((11, 1), (9, 0), nonce));
         let session = verify_welcome(&sent[0].1, (9, 1), (11, 1), nonce);
         fixture.feed_bytes(11, &session.opening((11, 1), 0, &hex(PROBE))).len()
     };
     assert_eq!([1, 2, 3].map(|nonce| opening(&mut fixture, [nonce; 16])), [1, 1, 0]);
-    assert_eq!(count(&fixture, "limit_sessions_refused"), 1);
+    assert_eq!(counter_value(&fixture, "limit_sessions_refused"), 1);
     fixture.now_ms += NONCE_EXPIRY_MS;
     assert_eq!(opening(&mut fixture, [4; 16]), 1);
 }
@@ -355,11 +362,11 @@ proptest! {
         recorded.push(session.opening((11, 1), 0, &hex(LINK_REQUEST)));
         // For each attacker address, the bytes that it sent and the bytes that it received.
         let mut balance = BTreeMap::<u32, (usize, usize)>::new();
-        for (which, from, ms) in steps {
-            let bytes = which.get(&recorded).clone();
+        for (choice, from, wait_ms) in steps {
+            let bytes = choice.get(&recorded).clone();
             balance.entry(from).or_default().0 += bytes.len();
             let mut sent = fixture.feed_bytes(from, &bytes);
-            sent.extend(fixture.advance(ms));
+            sent.extend(fixture.advance(wait_ms));
             for (to, bytes) in sent {
                 // Only the attacker's addresses are above this port.
                 if to.port() > 7_060 {

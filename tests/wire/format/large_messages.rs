@@ -39,6 +39,7 @@ fn holding() -> Fixture {
     fixture
 }
 
+/// The payloads that the node delivered in response to the last datagram.
 fn delivered(fixture: &Fixture) -> Vec<Vec<u8>> {
     let payload = |event: &Event| match event {
         Event::Delivered { payload, .. } => Some(payload.clone()),
@@ -47,6 +48,7 @@ fn delivered(fixture: &Fixture) -> Vec<Vec<u8>> {
     fixture.out.events.iter().filter_map(payload).collect()
 }
 
+/// Asserts that `frame` was sent to node `to`, after replacing any `HASH` in it.
 #[track_caller]
 pub(super) fn assert_sent(sent: &[Sent], to: u32, frame: &str) {
     assert!(sent.contains(&(addr(to), hex(&with_hash(frame)))), "no {frame} in {sent:02x?}");

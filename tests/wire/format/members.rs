@@ -19,7 +19,7 @@ fn record_is_stored_acknowledged_and_served() {
     assert_eq!((member.node, member.addr, &*member.version), (NodeId(8), Some(addr(8)), "0.1.2"));
     assert_eq!(member.tags, [("role".into(), "db".into())].into());
 
-    // The record follows the frame's six bytes of header, and the table clock.
+    // The record starts at byte 8: after seven bytes of headers and lengths, and the table's clock.
     let record = &hex(MEMBER_PART)[8..];
     let sent = fixture.feed(10, MEMBER_DIGEST);
     assert!(sent.iter().any(|(_, frame)| frame.windows(record.len()).any(|it| it == record)));

@@ -11,6 +11,8 @@ fn replies_to_want_for_missing_messages_with_lacks() {
     assert_eq!(sent, [(addr(10), hex(LACKS)), (addr(10), hex(REPAIRED))]);
 }
 
+/// Both neighbours announce 8.2 to 8.5. When node 8 replies that it lacks them, node 9 requests
+/// them from node 10 instead.
 #[test]
 fn lacks_frame_redirects_request_to_another_peer() {
     let mut fixture = Fixture::new().joined();

@@ -21,7 +21,7 @@ pub(super) fn documented(text: &str) -> &str {
 /// One end of a key exchange.
 pub(super) struct Handshake(HandshakeState);
 
-/// The result of a key exchange.
+/// The result of a key exchange: the transport keys, and the `id` that names them in headers.
 #[derive(Debug)]
 pub(super) struct Transport {
     pub(super) id: [u8; 2],

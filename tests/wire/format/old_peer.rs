@@ -1,5 +1,6 @@
-//! A neighbour that behaves like release 577b404, which drops any datagram with an extension frame
-//! (kind 23).
+//! A neighbour that behaves like release 0.1.0 (577b404), which drops any datagram with an
+//! extension frame (kind 23). A node detects such a peer with a capability probe, which the peer
+//! answers like an ordinary probe.
 
 use std::time::Duration;
 
@@ -70,6 +71,8 @@ fn request_via_old_peer_is_unsupported() {
     assert_eq!(take_reported_peers(&mut fixture), [addr(10)]);
 }
 
+/// The neighbours never answer the capability probe. The node repeats it only while the survey
+/// runs.
 #[test]
 fn probing_stops_when_survey_ends() {
     let mut fixture = Fixture::with_unknown_features();

@@ -1,4 +1,8 @@
 //! An independent encoder and decoder of datagrams, written from the document alone.
+//!
+//! The document is `docs/wire-format.md`. Every datagram starts with the magic `67c5`, the version
+//! `02` and a form: `00` for a hello, `01` for a welcome, `02` for an opening, `03` in a session
+//! and `06` if encrypted.
 
 use std::sync::Arc;
 
@@ -6,12 +10,15 @@ use gossip_protocol::Key;
 
 use super::noise::Transport;
 
+/// The length of the authentication tag that ends each datagram.
+const TAG_BYTES: usize = 16;
+
 /// The document's key: the bytes 00 to 1f.
 pub(crate) fn key() -> Key {
     Key(std::array::from_fn(|offset| u8::try_from(offset).unwrap()))
 }
 
-/// The document's launch value.
+/// The document's launch value, from which nodes that were started together derive their sessions.
 pub(crate) const LAUNCH: [u8; 16] = *b"started together";
 
 /// Decodes hexadecimal digits, ignoring whitespace.
@@ -22,7 +29,7 @@ pub(crate) fn hex(text: &str) -> Vec<u8> {
     digits.chunks(2).map(byte).collect()
 }
 
-/// Encodes a number as a varint.
+/// Encodes a number as a varint: one byte up to 250, or else a prefix and 2, 4 or 8 bytes.
 pub(crate) fn varint(number: u64) -> Vec<u8> {
     let bytes = number.to_le_bytes();
     match number {
@@ -36,7 +43,7 @@ pub(crate) fn varint(number: u64) -> Vec<u8> {
 /// Appends the authentication tag.
 pub(crate) fn tagged(key: &[u8; 32], mut bytes: Vec<u8>) -> Vec<u8> {
     let hash = blake3::keyed_hash(key, &bytes);
-    bytes.extend_from_slice(&hash.as_bytes()[..16]);
+    bytes.extend_from_slice(&hash.as_bytes()[..TAG_BYTES]);
     bytes
 }
 
@@ -78,7 +85,7 @@ pub(crate) fn verify_welcome(
     let prefix =
         [&hex("67c5 02 01")[..], &encode_instance(sender), &varint(receiver.0.into()), &nonce];
     let prefix = prefix.concat();
-    let (body, _) = welcome.split_at(welcome.len() - 16);
+    let (body, _) = welcome.split_at(welcome.len() - TAG_BYTES);
     let welcome_nonce = body.strip_prefix(&prefix[..]).unwrap();
     let session =
         Session::from_handshake(receiver, sender, nonce, welcome_nonce.try_into().unwrap());
@@ -91,6 +98,7 @@ pub(crate) fn verify_welcome(
 pub(crate) struct Session {
     pub(crate) key: [u8; 32],
     pub(crate) id: [u8; 4],
+    /// The nonces of the hello and the welcome, or zeros if there was no handshake.
     nonces: [[u8; 16]; 2],
     /// The keys from the session's latest key exchange, if it had one.
     pub(super) transport: Option<Arc<Transport>>,
@@ -101,6 +109,7 @@ impl Session {
     fn derive(inputs: &[&[u8]]) -> Self {
         let mut hasher = blake3::Hasher::new_keyed(&key().0);
         hasher.update(&inputs.concat());
+        // The output is the key of 32 bytes, followed by the ID of 4.
         let mut bytes = [0; 36];
         hasher.finalize_xof().fill(&mut bytes);
         let (key, id) = bytes.split_at(32);
@@ -149,6 +158,7 @@ impl Session {
         let Some(transport) = &self.transport else {
             return tagged(&self.key, [header, frames].concat());
         };
+        // This reads the counter from the header, and so supports only counters of one byte.
         let counter = *header.last().unwrap();
         assert_eq!(header.len(), 12, "sender and counter take one byte each");
         [header, &transport.encrypt(counter.into(), frames)].concat()
@@ -174,12 +184,13 @@ impl Session {
 
     /// Verifies a datagram, and returns its frames.
     pub(crate) fn opened(&self, sender: u32, counter: u64, bytes: &[u8]) -> Vec<u8> {
+        // Byte 3 is the form, and form 6 is encrypted.
         if let Some(transport) = self.transport.as_ref().filter(|_| bytes[3] == 6) {
             let message = bytes.strip_prefix(&self.header(sender, counter)[..]).unwrap();
             return transport.decrypt(counter, message);
         }
-        let header_bytes = self.clear_datagram(sender, counter, &[]).len() - 16;
-        let frames = &bytes[header_bytes..bytes.len() - 16];
+        let header_bytes = self.clear_datagram(sender, counter, &[]).len() - TAG_BYTES;
+        let frames = &bytes[header_bytes..bytes.len() - TAG_BYTES];
         assert_eq!(self.clear_datagram(sender, counter, frames), bytes);
         frames.to_vec()
     }

@@ -61,7 +61,8 @@ fn rejects_invalid_tags() {
     }
     assert_refused(&good[..good.len() - 1], "dropped_tag");
     assert_refused(&[&good[..], &[0]].concat(), "dropped_tag");
-    let body = &good[..good.len() - 16];
+    let body = &good[..good.len() - TAG_BYTES];
+    // The tag is made with an unrelated key, the network key, or another session's key.
     for key in [[7; 32], key().0, Session::launched(9, 10).key] {
         assert_refused(&reference_codec::tagged(&key, body.to_vec()), "dropped_tag");
     }
@@ -79,8 +80,11 @@ fn rejects_bit_flips_when_encrypted() {
         // Changes in the 12-byte header may be dropped for other reasons.
         assert!(drop_counter_for(&mut fixture, &flipped) == "dropped_tag" || index < 12);
     }
-    let tagged =
-        reference_codec::tagged(&Session::launched(8, 9).key, good[..good.len() - 16].to_vec());
+    // A tag of the kind that unencrypted datagrams have is refused too.
+    let tagged = reference_codec::tagged(
+        &Session::launched(8, 9).key,
+        good[..good.len() - TAG_BYTES].to_vec(),
+    );
     assert_eq!(drop_counter_for(&mut fixture, &tagged), "dropped_tag");
     assert_eq!(fixture.feed_bytes(8, &good)[0], (addr(10), hex(RELAYED)));
 }
@@ -148,6 +152,7 @@ fn rejects_malformed_headers() {
 
 #[test]
 fn rejects_unauthenticated_or_unsolicited_discovery() {
+    // An identity that answers no poll of this node counts as a replay.
     assert_refused(&examples_shown::datagram("identity"), "dropped_replayed");
     for fence in ["discover", "identity"] {
         let mut bytes = examples_shown::datagram(fence);

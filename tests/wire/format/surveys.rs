@@ -1,5 +1,9 @@
 //! Extension frames, and surveys: queries that one node routes to all members of its cluster. Nodes
 //! of different releases exchange answers, so the tests check the exact bytes of each answer.
+//!
+//! An *answer* is the member's description of itself, followed by the *result* of the query. The
+//! member takes a *snapshot* of its answer and returns it in *pages*, one per response frame. Each
+//! request and response starts with an *envelope*: the route, the survey's id and the send time.
 
 use std::time::Duration;
 
@@ -44,6 +48,7 @@ fn request(query: &str) -> Vec<u8> {
     [hex("17 01"), list(&body)].concat()
 }
 
+/// Like [`Fixture::feed`], for a frame that is given as bytes.
 fn feed_frame(fixture: &mut Fixture, from: u32, frame: &[u8]) -> Vec<Sent> {
     fixture.feed(from, &frame.iter().map(|byte| format!("{byte:02x}")).collect::<String>())
 }
@@ -72,6 +77,7 @@ fn decoded(query: Query, encoded_query: &str, answer: &[u8]) -> Answer {
     fixture.peers = [(9, Peer::new(Session::launched(8, 9)))].into();
     fixture.feed(9, HEARTBEAT);
     fixture.node.survey(at(0), query, Duration::from_secs(1)).unwrap();
+    // The route 8, 9; the survey id, which is the wall-clock time; sent at 0.
     let envelope = [hex("02 08 09"), varint(SENT_AT), varint(0)].concat();
     let body = [&envelope[..], &[0], &list(&hex(encoded_query))].concat();
     assert_eq!(fixture.flush(), [(addr(9), [hex("17 01"), list(&body)].concat())]);
@@ -140,6 +146,7 @@ fn answer_matches_document() {
 
 #[test]
 fn decodes_answer_with_unknown_fields() {
+    // The result `00` is followed by bytes that a later release might append.
     let answer = [member_info(), hex("00 abcd")].concat();
     let Answer { info, result, .. } = decoded(Query::Members, "00", &answer);
     assert_eq!((info.node, info.incarnation, info.ready), (NodeId(9), 1, true));
@@ -179,11 +186,13 @@ fn message_results_keep_their_encoding() {
     assert_eq!(sent.list, [(NodeId(10), What::Text, 1)]);
 }
 
-/// Reordering the fields of a struct breaks no program, but it would swap values between releases.
+/// Fields are encoded by position. Reordering those of a struct would still compile, but it would
+/// swap values between releases.
 #[test]
 fn status_keeps_field_order() {
     let fields: Vec<&str> = STATUS_FIELDS.lines().collect();
-    // The leading fields, which are asserted by name. Each later field holds its position, from 1.
+    // `start` encodes the leading fields, which are asserted by name below. Each field in
+    // `STATUS_FIELDS` then gets its own position, counted from 1, as its value.
     let start = hex("01 09 01 00 01 0c 00 7f000001 fb641b 02 000000000000e03f 03 04 05 06 07 01");
     let numbers = (1..=fields.len() as u64).flat_map(varint).collect();
     let result = decoded(Query::Status, "01", &[member_info(), start, numbers].concat()).result;
@@ -201,6 +210,7 @@ fn status_keeps_field_order() {
 
 #[test]
 fn transport_status_keeps_field_order() {
+    // The numeric fields have rising values, so that swapping two fails an assertion below.
     let result =
         hex("04 01 01 0c 00 7f000001 fb641b 01 02 03 04  01 0a 01 05 06 07 08  0102030405060708");
     let result = decoded(Query::Transport, "04", &[member_info(), result].concat()).result;

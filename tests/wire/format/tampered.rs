@@ -2,8 +2,8 @@
 
 use super::*;
 
-/// The maximum size of the immediate response to one datagram: the reply to a request (64 KiB, plus
-/// the message that crosses that limit), and one listing.
+/// The maximum size of the immediate response to one datagram: the reply to a request for messages
+/// (64 KiB, plus the message that crosses that limit), and one listing of known ids (32 KiB).
 const RESPONSE_BYTES_MAX: usize = (64 << 10) + UDP_PAYLOAD_BYTES_MAX + 32_768;
 
 /// The length of the magic and the version, with which every datagram starts.
@@ -31,6 +31,7 @@ fn assert_bounded(fixture: &mut Fixture, bytes: &[u8]) {
     assert!(sent <= 4 * RESPONSE_BYTES_MAX, "{sent} bytes sent");
 }
 
+/// Generates one to five of the example frames.
 fn frames() -> impl Strategy<Value = Vec<&'static str>> {
     prop::collection::vec(prop::sample::select(&ALL[..]), 1..6)
 }
@@ -48,6 +49,7 @@ fn mutate(mut bytes: Vec<u8>, (index, kind, value): (prop::sample::Index, u8, u8
     bytes
 }
 
+/// Generates one to three arguments for [`mutate`]: a position, a kind and a value.
 fn mutations() -> impl Strategy<Value = Vec<(prop::sample::Index, u8, u8)>> {
     prop::collection::vec((any::<prop::sample::Index>(), any::<u8>(), any::<u8>()), 1..4)
 }
