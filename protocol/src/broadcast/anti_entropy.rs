@@ -25,7 +25,7 @@
 //! dropped to save memory; see `forgetting`.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, VecDeque, vec_deque};
 use std::time::Duration;
 
 use super::dates::Dates;
@@ -53,6 +53,10 @@ const REMOTE_LIST_BYTES_MAX: usize = (FRAME_BYTES_MAX - 80) / 2;
 const RECENT_IDS_MAX: usize = 65_536;
 /// Batching extends a message's presumed transit time by this many batch intervals.
 const BATCHED_HOPS: u32 = 8;
+/// A message may take this many hops to reach a peer that is not a neighbour.
+const DETOUR_HOPS: u32 = 64;
+/// The most time allowed for those hops. It delays repair between the parts of a split overlay.
+const DETOUR_TIME_MAX: Duration = Duration::from_secs(30);
 /// Where the first page begins.
 const START: MessageId =
     MessageId { origin: crate::ids::Origin { node: NodeId(0), incarnation: 0 }, sequence: 0 };
@@ -105,6 +109,12 @@ pub(super) struct Context<'a> {
 impl Context<'_> {
     fn recent_window(&self) -> Duration {
         recent_window(self.fx, self.links, self.strategy)
+    }
+
+    /// Returns how long a message may take to reach `peer` through other nodes. That is zero for a
+    /// neighbour, which gets a copy from this node.
+    fn detour_time(&self, peer: NodeId) -> Duration {
+        self.links.to(peer).map_or_else(|| detour_time(self.fx, self.links), |_| Duration::ZERO)
     }
 
     /// Returns the stored messages that a peer cannot get from this node. They are treated as
@@ -168,7 +178,7 @@ impl AntiEntropy {
         strategy: &Instance,
         ids: IdRange,
     ) {
-        self.expire_recent(fx.now - recent_window(fx, links, strategy));
+        self.expire_recent(fx, links, strategy);
         // Usually one message is in transit at a time, so start with room for one.
         self.recent.reserve_exact(usize::from(self.recent.capacity() == 0));
         self.recent.extend(ids.ids().map(|id| (fx.now, id)));
@@ -213,26 +223,28 @@ impl AntiEntropy {
             return;
         }
         cx.fx.counters.summaries_sent += to.len() as u64;
-        let (local, remote): (Vec<NodeId>, Vec<NodeId>) =
-            to.iter().copied().partition(|node| cx.fx.is_loopback(*node));
-        for (to, list_bytes_max) in [(local, usize::MAX), (remote, 2 * REMOTE_LIST_BYTES_MAX)] {
-            if to.is_empty() {
-                continue;
-            }
-            let summary = Frame::Summary(self.summary(cx, list_bytes_max));
+        // Peers with the same list limit and detour time share one summary.
+        let class = |node: NodeId| (list_bytes_max(cx.fx, node), cx.detour_time(node));
+        let mut peers: Vec<_> = to.iter().map(|node| (class(*node), *node)).collect();
+        peers.sort_by_key(|(class, _)| *class);
+        for peers in peers.chunk_by(|(a, _), (b, _)| a == b) {
+            let ((list_bytes_max, _), first) = peers[0];
+            // A summary alone has one list, where a listing has two.
+            let summary = Frame::Summary(self.summary(cx, first, list_bytes_max.saturating_mul(2)));
             if is_periodic {
                 let summary = cx.fx.outbox.encode(&summary);
-                to.iter().for_each(|node| cx.fx.outbox.put(*node, summary));
+                peers.iter().for_each(|(_, node)| cx.fx.outbox.put(*node, summary));
             } else {
-                to.iter().for_each(|node| cx.fx.send(*node, &summary));
+                peers.iter().for_each(|(_, node)| cx.fx.send(*node, &summary));
             }
         }
     }
 
-    /// Builds the summary of the ids known here.
-    fn summary(&mut self, cx: &Context<'_>, list_bytes_max: usize) -> Summary {
-        self.expire_recent(cx.fx.now - cx.recent_window());
-        let mut recent = set::to_ranges(self.recent.iter().map(|(_, id)| *id).collect());
+    /// Builds the summary of the ids known here, for the peer `to`.
+    fn summary(&mut self, cx: &Context<'_>, to: NodeId, list_bytes_max: usize) -> Summary {
+        self.expire_recent(cx.fx, cx.links, cx.strategy);
+        let recent = self.arrived_since(cx.fx.now - cx.recent_window().max(cx.detour_time(to)));
+        let mut recent = set::to_ranges(recent.map(|(_, id)| *id).collect());
         // Ids that do not fit stay in the checksum. At worst the peer sees them as a difference,
         // which costs a listing.
         recent.truncate(set::count_fitting(&recent, list_bytes_max).min(RANGES_PER_FRAME_MAX));
@@ -247,7 +259,12 @@ impl AntiEntropy {
     ///
     /// Also returns a time: messages that arrived here at that time or later may have been left out
     /// of the comparison.
-    fn difference(&self, cx: &Context<'_>, theirs: &Summary) -> (Checksum, Monotonic) {
+    fn difference(
+        &self,
+        cx: &Context<'_>,
+        from: NodeId,
+        theirs: &Summary,
+    ) -> (Checksum, Monotonic) {
         // First, exclude the ids that the peer listed as recent instead of counting them.
         let listed = theirs.recent.iter().flat_map(|range| counted_in(cx.store, *range));
         let mut mine = listed
@@ -256,10 +273,9 @@ impl AntiEntropy {
         // Second, exclude our latest arrivals, which may still be in transit to the peer, newest
         // first. Stop once both agree: the peer may treat ids as recent for a shorter time, and
         // then already counts the remaining ones in its checksum.
-        let (window_start, mut excluded_from) = (cx.fx.now - cx.recent_window() / 2, cx.fx.now);
-        for (arrived, id) in
-            self.recent.iter().rev().take_while(|(arrived, _)| *arrived >= window_start)
-        {
+        let transit_time = (cx.recent_window() / 2).max(cx.detour_time(from));
+        let mut excluded_from = cx.fx.now;
+        for (arrived, id) in self.arrived_since(cx.fx.now - transit_time).rev() {
             if mine == theirs.checksum {
                 break;
             }
@@ -278,7 +294,7 @@ impl AntiEntropy {
         from: NodeId,
         summary: &Summary,
     ) -> Option<Monotonic> {
-        let (difference, known_before) = self.difference(cx, summary);
+        let (difference, known_before) = self.difference(cx, from, summary);
         if difference == Checksum::default() {
             self.comparisons.remove(&from);
             cx.forget_skipped(from);
@@ -340,7 +356,7 @@ impl AntiEntropy {
                 true
             }));
         }
-        let summary = self.summary(cx, list_bytes_max);
+        let summary = self.summary(cx, to, list_bytes_max);
         let resend_after = cx.fx.now + cx.fx.config.timing.listing_timeout;
         self.comparison(cx, to).listing = Some(Listing { first, resend_after, difference, began });
         cx.fx.counters.ranges_sent += 1;
@@ -399,7 +415,7 @@ impl AntiEntropy {
         } else if is_only_page(&theirs.page) && may_agree {
             self.accept_difference(cx, from, &theirs.summary);
         }
-        let summary = self.summary(cx, list_bytes_max);
+        let summary = self.summary(cx, from, list_bytes_max);
         let offer = Offer { summary, page: Page { end, ..theirs.page }, wanting, held };
         cx.fx.send(from, &Frame::Offer(Box::new(offer)));
         cx.fx.send_ids(from, Frame::Lacks, gone.clone());
@@ -421,7 +437,7 @@ impl AntiEntropy {
         if let Some(listing) = peer.and_then(|peer| peer.listing.take_if(is_answered)) {
             let difference = match listing.first {
                 _ if is_either_missing => None,
-                START => Some(self.difference(cx, &offer.summary).0),
+                START => Some(self.difference(cx, from, &offer.summary).0),
                 _ => listing.difference,
             };
             // List the next page if there is one. After the last, agree on the difference if no
@@ -445,7 +461,7 @@ impl AntiEntropy {
 
     /// Remembers a difference in which there is nothing to fetch.
     fn accept_difference(&mut self, cx: &mut Context<'_>, from: NodeId, summary: &Summary) {
-        let (difference, _) = self.difference(cx, summary);
+        let (difference, _) = self.difference(cx, from, summary);
         self.comparison(cx, from).agreed = difference;
     }
 
@@ -456,8 +472,14 @@ impl AntiEntropy {
         self.comparisons.entry(node).or_default()
     }
 
-    /// Drops the recent ids that arrived before `start`.
-    fn expire_recent(&mut self, start: Monotonic) {
+    /// Iterates over the recent ids that arrived at `start` or later, oldest first.
+    fn arrived_since(&self, start: Monotonic) -> vec_deque::Iter<'_, (Monotonic, MessageId)> {
+        self.recent.range(self.recent.partition_point(|(arrived, _)| *arrived < start)..)
+    }
+
+    /// Drops the ids that are no longer recent for any peer.
+    fn expire_recent(&mut self, fx: &Effects, links: &Links, strategy: &Instance) {
+        let start = fx.now - recent_window(fx, links, strategy).max(detour_time(fx, links));
         // Also limit the count, since age alone does not bound memory at high message rates.
         while self.recent.front().is_some_and(|(arrived, _)| *arrived < start)
             || self.recent.len() > RECENT_IDS_MAX / 2
@@ -507,6 +529,14 @@ fn recent_window(fx: &Effects, links: &Links, strategy: &Instance) -> Duration {
         fx.sessions.overall_rtt().smoothed().map_or(default_crossing_time, |rtt| rtt * 2);
     let window_min = timing.recent_window + strategy.max_delay() + fx.batch_time() * BATCHED_HOPS;
     window_min.max(ack_time.max(crossing_time).min(TRANSIT_TIME_MAX))
+}
+
+/// Returns how long a message may take to reach a node that is not a neighbour. A shuffle partner
+/// can be on the far side of a ring, where fetching a message that is on its way only adds traffic.
+/// After a loss the result is zero, because the message may not be on its way at all.
+fn detour_time(fx: &Effects, links: &Links) -> Duration {
+    let rtt = fx.sessions.overall_rtt().smoothed().filter(|_| !links.has_recent_loss());
+    (rtt.unwrap_or_default() / 2 * DETOUR_HOPS).min(DETOUR_TIME_MAX)
 }
 
 /// Returns the page from `first` that fits one frame, with its stored and its evicted ranges.
