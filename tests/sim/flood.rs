@@ -30,11 +30,23 @@ fn ring_copies_match_theory() {
     simulation.check_paths().unwrap();
 }
 
+#[test]
+fn large_network_skips_only_idle_traffic() {
+    let experiment = Experiment::default();
+    assert!(!experiment.skips_greetings_on(10_000));
+    let graph = graph(Kind::Random { degree: Some(4) }, 10_001, 1);
+    let mut running = experiment.begin(&graph);
+    while running.go_on().unwrap().is_none() {}
+    let traffic = running.accounting().traffic;
+    assert_eq!(traffic.for_messages().datagrams, 2 * graph.edge_count() as u64);
+    assert!(traffic.idle.datagrams < 1_000, "{traffic:?}");
+}
+
 /// Timers follow the RTT from the first message on, so a long path causes no probes or repairs.
 #[test]
 fn long_paths_cost_no_more() {
     let random = |degree| Kind::Random { degree: Some(degree) };
-    let others = [(RING, 8), (RING, 16), (Kind::Star, 50)];
+    let others = [(RING, 8), (RING, 32), (RING, 100), (Kind::Star, 50)];
     for (kind, nodes) in
         [(random(8), 50), (random(3), 100), (random(4), 200)].into_iter().chain(others)
     {

@@ -65,6 +65,8 @@ impl Running {
         workload: &Workload,
         simulation: Simulation,
     ) -> Self {
+        let skips_greetings =
+            experiment.skips_greetings_on(simulation.nodes()) && *workload == Workload::default();
         let mut running = Self {
             plan: Plan::with_workload(experiment, workload, simulation.nodes()),
             simulation,
@@ -73,7 +75,7 @@ impl Running {
             until: experiment.until,
             repair: experiment.spreading.repair,
             sends_warm_up: workload.sends_warm_up(experiment),
-            skips_greetings: workload.skips_greetings(experiment),
+            skips_greetings,
             relays: experiment.relays,
             timeout_at: nanos(experiment.within),
             check_at: 0,

@@ -112,8 +112,8 @@ impl Workload {
             || self.payload_bytes.is_some_and(|bytes| bytes > short_bytes_max)
     }
 
-    /// Whether links start established, without handshakes. This requires both
-    /// [`Experiment::skips_greetings`] and the default workload.
+    /// Whether the links of a small network start established, without handshakes. This requires
+    /// both [`Experiment::skips_greetings`] and the default workload.
     #[must_use]
     pub fn skips_greetings(&self, experiment: &Experiment) -> bool {
         experiment.skips_greetings() && *self == Self::default()
