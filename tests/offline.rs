@@ -1,5 +1,6 @@
-//! The playground as one file, in a browser. `scripts/test-playground` builds the file and runs
-//! these tests. They are not among the others, because that needs a WebAssembly toolchain.
+//! The offline playground: one HTML file that contains the simulator as WebAssembly, tested in a
+//! browser. `scripts/test-playground` builds the file and runs these tests. They are separate from
+//! the other page tests because the build needs a WebAssembly toolchain.
 
 #![expect(clippy::unwrap_used, reason = "a test may panic")]
 
@@ -26,9 +27,11 @@ fn offline_playground_works() {
     plays_everything(&offline_url());
 }
 
+/// For each strategy, the same simulation must give identical events in WebAssembly and natively.
 #[test]
 fn offline_events_equal_native_ones() {
     let page = Page::open(&offline_url());
+    // The page embeds the module as gzip in Base64. Instantiate it, and keep its exports in `wasm`.
     page.browser.eval(
         "const packed = Uint8Array.from(atob(document.getElementById('engine').textContent), (c) => c.charCodeAt(0));
          const bytes = new Response(new Blob([packed]).stream().pipeThrough(new DecompressionStream('gzip'))).arrayBuffer();
@@ -51,6 +54,8 @@ fn offline_events_equal_native_ones() {
         let request = json!({ "ask": "events", "run": run, "until": 10_000_000 }).to_string();
         let native = Playground::default().answer(request.as_bytes());
         assert!(native.matches("\"received\"").count() > 24, "{native:.200}");
+        // Copy the request into the module's buffer, call `answer`, and read the reply from the
+        // buffer.
         let in_browser = page.browser.eval(&format!(
             "const request = new TextEncoder().encode({}), input = wasm.buffer(request.length);
              new Uint8Array(wasm.memory.buffer, input).set(request);

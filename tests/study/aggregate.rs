@@ -1,4 +1,7 @@
 //! `set-value` and `aggregate-network`, on processes and on simulated nodes.
+//!
+//! In the JSON, `answer` is the value on which the nodes agreed, `exact` is the true value, and
+//! `silent` lists the nodes that stopped responding.
 
 use std::process::Child;
 
@@ -22,11 +25,13 @@ fn processes_agree_on_aggregates() {
 
     assert!(lab.ok("set-value 3 -17.5").contains("-17.5"));
     assert_eq!(lab.json("set-value 4 9.5")["value"], 9.5);
+    // The other six nodes have the value 0, so the average is (9.5 − 17.5) / 8 = −1.
     let json = lab.json("aggregate-network average");
     assert!((json["answer"].as_f64().unwrap() + 1.0).abs() < 1e-4, "{json}");
     assert_eq!((&json["exact"], &json["silent"]), (&json!(-1.0), &json!([])));
     assert_eq!(lab.json("aggregate-network min")["answer"], -17.5);
 
+    // Each node's value is its number, and the numbers 1 to 8 add up to 36.
     let json =
         with_values(&lab, "aggregate-network sum --mixing push-sum --json", "echo $GOSSIP_NODE");
     let json: Value = serde_json::from_str(&json.ok("values from a command")).unwrap();
@@ -46,6 +51,8 @@ fn start_aggregation(lab: &Lab, args: &str) -> Child {
     child
 }
 
+/// Averaging moves value and weight, together called mass, between nodes. A node that crashes takes
+/// its part with it, and the output must say so.
 #[test]
 fn crash_reports_lost_mass() {
     let lab = Lab::new();
@@ -64,10 +71,12 @@ fn crash_reports_lost_mass() {
     }
 }
 
+/// Node 1 can count only the four nodes on its side of the partition.
 #[test]
 fn partition_gives_partial_result() {
     let lab = Lab::new();
-    // On `full`, every node hears of the aggregation before the partition begins.
+    // On `full`, every node hears of the aggregation before the partition begins. On `line`, nodes
+    // 5 to 8 never do.
     for topology in ["full", "line"] {
         let args = format!(
             "aggregate-network count --simulated {topology} -n 8 --partition 5-8 --rounds 300 --seed 1"
@@ -103,9 +112,11 @@ fn errors_give_cause_and_advice() {
     let failed = with_values(&lab, "aggregate-network sum", "echo pear").fails("no number");
     assert!(failed.contains("\"pear\""), "{failed}");
     lab.ok("aggregate-network count");
+    // The previous aggregation still occupies the only slot.
     let failed = lab.fails("aggregate-network count");
     assert!(failed.contains("aggregations-max"), "{failed}");
 
+    // Too few rounds give only a range of values, and the output must say why.
     let run = lab.run("aggregate-network sum --simulated line -n 50 --rounds 5 --seed 1");
     assert!(run.code == Some(1) && run.stdout.starts_with("sum between "), "{run:?}");
     assert!(run.stderr.contains("5 rounds"), "{run:?}");

@@ -2,7 +2,9 @@
 //! two reports, and option parsing. Nothing is measured here.
 //!
 //! The bare forwarder floods UDP datagrams with no protocol on top. A round is one repetition of a
-//! measurement.
+//! measurement, and has a list of samples. In a report, `figures` are the metrics. Each has the
+//! rounds of `gossip` (`ours`) and of the forwarder (`bare`). A metric's *ratio* is `ours` divided
+//! by `bare`, and its *noise* is the relative difference between its rounds.
 
 use std::fs;
 use std::net::UdpSocket;
@@ -48,14 +50,15 @@ fn document(figures: &[(&str, &str, &[f64], &[f64])]) -> Value {
     json!({"version": 3, "commit": "cafe", "machine": "2 × abacus, load 0", "figures": figures})
 }
 
-/// A file that no other test of this run writes.
-fn file(name: &str) -> PathBuf {
+/// A path for a report. Tests run concurrently, so each must use its own `name`.
+fn report_path(name: &str) -> PathBuf {
     Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("bench-{name}.json"))
 }
 
+/// Writes `document` to a file, and reads it back as a report.
 fn read(name: &str, document: &Value) -> Result<Report, String> {
-    fs::write(file(name), document.to_string()).unwrap();
-    Report::read(&file(name)).map_err(|error| error.to_string())
+    fs::write(report_path(name), document.to_string()).unwrap();
+    Report::read(&report_path(name)).map_err(|error| error.to_string())
 }
 
 #[test]
@@ -69,7 +72,8 @@ fn comparison_separates_changes_from_noise() {
         ("paths/goodput/cubic", MEGABITS_PER_SECOND, &[10.0, 10.0], &[20.0, 20.0]),
     ]);
     let new = document(&[
-        // Twice the time on a machine that is twice as slow: only the ratio counts.
+        // The time rose, but the bare forwarder's time doubled. Only the ratio counts, so this is
+        // an improvement.
         ("latency/ring/32", "ms", &[2.4, 2.4], &[2.0, 2.0]),
         ("latency/ring/64", "ms", &[1.3, 1.3], &[1.0, 1.0]),
         ("throughput/one/32", MESSAGES_PER_SECOND, &[2800.0, 2800.0], &[4000.0, 4000.0]),
@@ -116,6 +120,8 @@ fn rounds_are_compared_in_pairs() {
     let mut report = read("pairs", &document(&[])).unwrap();
     report.add("x".into(), "ms", ours.clone(), bare);
     report.add("y".into(), "ms", ours, Rounds::new());
+    // With a baseline, all rounds have the same ratio, so the noise is at its minimum of 3 %.
+    // Without one, the slowdown shows as noise.
     let [paired, alone] = &report.figures[..] else { panic!("two were added") };
     assert_eq!((paired.ratio(), paired.noise()), (Some(2.0), 0.03));
     assert_eq!(report::quantile(&paired.ours.concat(), 0.5), Some(6.0));
@@ -126,6 +132,7 @@ fn rounds_are_compared_in_pairs() {
     assert!(!shown.contains("warning: x"), "{shown}");
 }
 
+/// A round without samples, or a note whose value is NaN, must not affect any result.
 #[test]
 fn empty_rounds_are_ignored() {
     let mut report = read("nothing", &document(&[])).unwrap();
@@ -135,22 +142,23 @@ fn empty_rounds_are_ignored() {
     report.add("throughput/all/32".into(), unit, vec![vec![], vec![], vec![]], bare());
     report.note("of nothing", f64::NAN);
     report.note("of something", 1.5);
-    report.write(&file("written")).unwrap();
+    report.write(&report_path("written")).unwrap();
 
-    let again = Report::read(&file("written")).unwrap();
-    let [some, none] = &again.figures[..] else { panic!("two were written") };
-    assert_eq!(some.ratio(), Some(2.0), "from the only round that both measured");
-    assert!(some.is_measured() && !none.is_measured());
-    assert_eq!((none.ratio(), none.notes.len()), (None, 1));
-    let summary = compare::compare(&report, &again);
+    let reread = Report::read(&report_path("written")).unwrap();
+    let [partly_measured, unmeasured] = &reread.figures[..] else { panic!("two were written") };
+    assert_eq!(partly_measured.ratio(), Some(2.0), "from the only round that both measured");
+    assert!(partly_measured.is_measured() && !unmeasured.is_measured());
+    assert_eq!((unmeasured.ratio(), unmeasured.notes.len()), (None, 1));
+    let summary = compare::compare(&report, &reread);
     assert!(summary.ends_with("\n  1 within the noise, 0 not measured this time\n"), "{summary}");
-    let shown = table::text(&again);
+    let shown = table::text(&reread);
     let row = shown.lines().find(|line| line.starts_with("throughput/all/32")).unwrap();
     let cells: Vec<&str> = row.split_whitespace().collect();
     assert_eq!(cells[1..], ["messages/s", "-", "-", "-", "1500", "1990", "-", "±25", "%"]);
     assert!(shown.contains("\nthroughput/all/32: of something 1.50\n"), "{shown}");
 }
 
+/// Parses the arguments of `scripts/bench`.
 fn options(line: &str) -> Result<Options, String> {
     let words = ["scripts/bench"].into_iter().chain(line.split_whitespace());
     Options::try_parse_from(words).map_err(|error| error.to_string())
@@ -173,6 +181,7 @@ fn invalid_options_are_rejected() {
 
 #[test]
 fn only_flag_filters_benchmarks() {
+    // The sizes at which `part` runs, if its defaults are 32 and 64, or only 32 with `--quick`.
     let sizes = |line: &str, part: &str| -> Vec<u32> {
         options(line).unwrap().sizes(part, &[32, 64], &[32]).map(|(size, _)| size).collect()
     };
@@ -192,6 +201,7 @@ fn bare_forwarder_floods_a_ring() {
     let sockets: Vec<UdpSocket> = (0..6).map(|_| UdpSocket::bind("127.0.0.1:0").unwrap()).collect();
     let ports: Vec<u16> = sockets.iter().map(|s| s.local_addr().unwrap().port()).collect();
     for (index, socket) in sockets.into_iter().enumerate() {
+        // The previous and the next forwarder on the ring.
         let neighbours = [ports[(index + 5) % 6], ports[(index + 1) % 6]];
         // The threads run until the test process exits.
         let forward = move || bare::forward(&socket, &neighbours);
@@ -199,7 +209,9 @@ fn bare_forwarder_floods_a_ring() {
     }
     let client = UdpSocket::bind("127.0.0.1:0").unwrap();
     client.set_read_timeout(Some(TIMEOUT)).unwrap();
-    // The reply has the number of messages seen, followed by timestamps.
+    // A datagram with only a message id, here 1, is a query. The reply has the number of messages
+    // seen, the arrival time of the latest, and then the arrival time of each message from that id
+    // on.
     let query = |port: u16| -> Vec<u64> {
         client.send_to(&1_u64.to_le_bytes(), ("127.0.0.1", port)).unwrap();
         let mut answer = [0; 1 << 14];

@@ -1,4 +1,10 @@
 //! The comparison table: costs per message, the contribution of repair, and confidence intervals.
+//!
+//! A *case* is one row of the table, such as one strategy. In the JSON, a case's `values` are its
+//! parameters and its `figures` are its metrics. A name that ends in `_share` is a fraction:
+//! `repaired_share` of the deliveries needed repair, and `atomic_share` of the messages reached
+//! every node. A *signal* is a datagram about a message that has no payload, such as an
+//! acknowledgement.
 
 use std::fs;
 
@@ -17,6 +23,7 @@ fn case<'a>(json: &'a Value, strategy: &str) -> &'a Value {
     cases(json).iter().find(|case| case["values"]["strategy"] == strategy).unwrap()
 }
 
+/// The mean of a metric over the runs of a case.
 #[track_caller]
 fn mean(case: &Value, metric: &str) -> f64 {
     case["figures"][metric]["mean"].as_f64().unwrap_or_else(|| panic!("no {metric} in {case}"))
@@ -28,13 +35,14 @@ fn assert_close(found: f64, expected: f64, tolerance: f64, what: &str) {
     assert!((found - expected).abs() <= expected * tolerance, "{what}: {found}, not {expected}");
 }
 
+/// Idle traffic grows with the length of a run, so it must not count towards the cost of a message.
 #[test]
 fn cost_is_independent_of_run_length() {
     let lab = Lab::new();
-    let pulls = "mongering:mode=pull,mongering:mode=push-pull,digest=yes";
+    let pull_strategies = "mongering:mode=pull,mongering:mode=push-pull,digest=yes";
     let line = format!(
         "compare-strategies random 6 -n 50 --runs 3 --seed 1 \
-         --strategies flood,push,mongering,push-pull,tree,mesh,{pulls}"
+         --strategies flood,push,mongering,push-pull,tree,mesh,{pull_strategies}"
     );
     // Each event is a no-op under its conditions, and only makes the run last longer.
     for (conditions, event) in
@@ -61,7 +69,9 @@ fn cost_is_independent_of_run_length() {
 #[test]
 fn costs_are_split_by_purpose() {
     let json = Lab::new().json(COMPARE);
-    // On 300 links, a flood sends 2·E − (n − 1) payloads and acknowledges 99 deliveries. A tree
+    // The graph has 100 nodes and 300 links. A flood sends a payload in both directions on every
+    // link, except back along the 99 links that delivered it: 600 − 99 = 501. On those links it
+    // sends an acknowledgement instead. A tree sends 99 payloads and 99 acknowledgements, and
     // announces the message in both directions on the 201 links that it does not use.
     for (strategy, payloads, signals) in
         [("flood", 501.0, 99.0), ("mesh", 501.0, 501.0), ("tree", 99.0, 99.0 + 402.0)]
@@ -79,8 +89,8 @@ fn costs_are_split_by_purpose() {
             let total = mean(case, &format!("{unit}_per_message"));
             assert_close(costs.iter().sum(), total, 1e-9, unit);
         }
-        // Each node sends a heartbeat on its 6 links every 1.25 s. Push-pull adds a call and an
-        // answer in each round.
+        // Each node sends a heartbeat on its 6 links every 1.25 s, which makes 4.8 datagrams per
+        // second. Push-pull adds a call and an answer in each round, which makes 20 more.
         let calls = if case["values"]["strategy"] == "push-pull" { 20.0 } else { 0.0 };
         let idle = mean(case, "idle_datagrams_per_node_second");
         assert_close(idle, 4.8 + calls, 0.1, &case["values"].to_string());
@@ -99,6 +109,8 @@ fn idle_rate_excludes_failure_detection() {
     assert_eq!(json["expectations"][0]["holds"], true, "{json}");
 }
 
+/// The reported traffic must equal the packets of `--capture`, and must be the sum of the messages'
+/// cost, idle traffic and the warm-up.
 #[test]
 fn traffic_matches_the_capture() {
     let lab = Lab::new();
@@ -122,6 +134,7 @@ fn traffic_matches_the_capture() {
     }
 }
 
+/// `--until covered` ends a run while copies are still being sent, so its costs must be null.
 #[test]
 fn truncated_run_has_unknown_cost() {
     let json = Lab::new().json(&format!("{COMPARE} --strategies push-pull --until covered"));
@@ -132,6 +145,8 @@ fn truncated_run_has_unknown_cost() {
     }
 }
 
+/// Repair delivers what the strategy misses. So the fraction of repaired deliveries must be close
+/// to the fraction of nodes that are missed with repair off (`residue`).
 #[test]
 fn repaired_fraction_matches_nodes_missed_without_repair() {
     let lab = Lab::new();
@@ -160,23 +175,27 @@ fn confidence_intervals_stay_in_range() {
     for (strategy, successes, low, high) in
         [("flood", 5, 0.5655, 1.0), ("mongering", 0, 0.0, 0.4345)]
     {
-        let all = &case(&json, strategy)["figures"]["atomic_share"];
-        assert_eq!((&all["successes"], &all["trials"]), (&successes.into(), &5.into()));
-        assert_close(all["low_95"].as_f64().unwrap(), low, 1e-3, strategy);
-        assert_close(all["high_95"].as_f64().unwrap(), high, 1e-3, strategy);
+        let atomic_share = &case(&json, strategy)["figures"]["atomic_share"];
+        assert_eq!(
+            (&atomic_share["successes"], &atomic_share["trials"]),
+            (&successes.into(), &5.into())
+        );
+        assert_close(atomic_share["low_95"].as_f64().unwrap(), low, 1e-3, strategy);
+        assert_close(atomic_share["high_95"].as_f64().unwrap(), high, 1e-3, strategy);
     }
     assert!(lab.ok(&line).contains("57–100 %"));
-    // Two runs give wide intervals.
+    // Two runs give wide intervals. Each must be the mean ± its margin, clamped to the metric's
+    // valid range, except for the Wilson interval of `atomic_share`.
     let json = lab.json(&line.replace("--runs 5", "--runs 2"));
     let mut clamped = 0;
-    for (name, figure) in cases(&json).iter().flat_map(|it| it["figures"].as_object().unwrap()) {
-        let numbers = ["low_95", "mean", "high_95", "margin_95"].map(|key| figure[key].as_f64());
+    for (name, metric) in cases(&json).iter().flat_map(|it| it["figures"].as_object().unwrap()) {
+        let numbers = ["low_95", "mean", "high_95", "margin_95"].map(|key| metric[key].as_f64());
         let [Some(low), Some(mean), Some(high), Some(margin)] = numbers else { continue };
         let is_fraction = name.ends_with("_share")
             || name.starts_with("missed_")
             || ["coverage", "residue"].contains(&&**name);
         let max = if is_fraction { 1.0 } else { f64::INFINITY };
-        assert!([0.0, low, mean, high, max].is_sorted(), "{name}: {figure}");
+        assert!([0.0, low, mean, high, max].is_sorted(), "{name}: {metric}");
         if name != "atomic_share" {
             assert_close(low, (mean - margin).max(0.0), 1e-9, name);
             assert_close(high, (mean + margin).min(max), 1e-9, name);
@@ -186,6 +205,7 @@ fn confidence_intervals_stay_in_range() {
     assert!(clamped > 0, "no interval had to be clamped");
 }
 
+/// `--world both` runs the same flood in the simulator and on processes, which gives two cases.
 #[test]
 fn backends_share_delay_and_accounting() {
     let lab = Lab::new();
@@ -196,6 +216,7 @@ fn backends_share_delay_and_accounting() {
     ));
     assert_eq!(cases(&json).len(), 2);
     for case in cases(&json) {
+        // On a ring of 12, the farthest node is 6 hops away.
         assert!(mean(case, "time_to_100_us") >= 6.0 * json["delay_us"].as_f64().unwrap(), "{case}");
         // One copy in each direction of each link, regardless of which copies cross in flight.
         assert_eq!(mean(case, "datagrams_per_message"), 24.0, "{case}");
@@ -214,14 +235,16 @@ fn processes_report_repairs_and_apply_delay() {
     fs::write(lab.directory().join("both.toml"), text).unwrap();
     let json = lab.json(&format!("run-experiment both.toml --ports-origin {}", lab.ports_origin()));
     for case in cases(&json) {
-        // The hub pushes to one of its four leaves.
+        // The hub pushes to one of its four leaves. Repair reaches the other three, with at least
+        // two datagrams each.
         assert_eq!(mean(case, "repaired_share"), 0.75, "{case}");
         assert!(mean(case, "repair_datagrams_per_message") >= 6.0, "{case}");
     }
     let messages = fs::read_to_string(lab.directory().join("both-results/messages.csv")).unwrap();
     let mut rows = messages.lines().map(|line| line.split(',').collect::<Vec<_>>());
-    // Of five nodes, the second one brings coverage to 30 %. It is one hop, or 1 ms, away.
-    let second_node = rows.next().unwrap().iter().position(|it| *it == "time_to_30_us").unwrap();
-    assert!(rows.all(|row| row[second_node].parse::<f64>().unwrap() >= 1_000.0), "{messages}");
+    // Coverage passes 30 % when the second of the five nodes gets the message. That node is one hop
+    // from the origin, so this takes at least the delay of 1 ms.
+    let time_column = rows.next().unwrap().iter().position(|it| *it == "time_to_30_us").unwrap();
+    assert!(rows.all(|row| row[time_column].parse::<f64>().unwrap() >= 1_000.0), "{messages}");
     lab.until_empty();
 }

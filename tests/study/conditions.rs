@@ -52,6 +52,7 @@ fn warnings(lab: &Lab, line: &str) -> Vec<String> {
 #[test]
 fn output_describes_faults() {
     let lab = Lab::new();
+    // The text, the JSON and the HTML page must all give the same description.
     let faults = "random 6 -n 100 --seed 1 --kill 40% --partition 1-5 --at 1ms --heal --at 2ms";
     for (command, crashed) in [
         ("compare-strategies --runs 2 --strategies flood --html a.html", "40%"),
@@ -88,6 +89,7 @@ fn reports_describe_events_after_merge() {
     }
 }
 
+/// With `hop-times = "measured"`, the simulator uses the latencies that were measured on processes.
 #[test]
 fn merged_output_describes_hop_times() {
     let lab = Lab::new();
@@ -102,18 +104,21 @@ fn merged_output_describes_hop_times() {
 fn output_describes_link_properties() {
     let lab = Lab::new();
     write(&lab, "all.csv", "source,target,latency_ms\n1,2,40\n2,3,40\n");
+    // Every link has its own latency, so the default of 1 ms must not be mentioned.
     let text = lab.ok("simulate file:all.csv --seed 1 --loss 1% --at 1ms");
     assert!(text.contains("40.0 ms per hop"), "{text}");
     let lines = description(&lab.json("simulate file:all.csv --seed 1")).concat();
     assert!(lines.contains("40.0 ms per hop") && !lines.contains("1.0 ms"), "{lines}");
+    // Here, one link has no latency of its own and uses the default.
     write(&lab, "some.csv", "source,target,latency_ms,packet_loss\n1,2,40,0.05\n2,3,60,\n3,4,,\n");
     let json = lab.json("simulate file:some.csv --largest-piece --seed 1");
     let parts = ["40.0 ms to 60.0 ms", "2 of 3 links", "1.0 ms", "5% lost", "largest-piece"];
     assert_described(&json, &parts, &[]);
 }
 
-/// Above a size limit, a message is announced and then fetched once instead of being pushed on
-/// every link. The options lie on both sides of that limit, and low redundancy shows fetching.
+/// Above a size limit, a message is announced and then fetched once, instead of being pushed on
+/// every link. The options lie on both sides of that limit. Fetching sends hardly any duplicates,
+/// so a low redundancy shows that it was used.
 #[test]
 fn output_mentions_fetching_only_if_used() {
     let lab = Lab::new();
@@ -194,6 +199,7 @@ fn options_without_effect_get_a_warning() {
     );
 }
 
+/// Killing 2 % of the nodes kills none of 10, but one of 50. Only the smaller case gets a warning.
 #[test]
 fn sweep_warns_only_about_affected_cases() {
     let lab = Lab::new();
@@ -246,12 +252,12 @@ fn formula_symbols_are_defined() {
         let (table, notes) = theory.split_once("</table>").unwrap();
         // The last cell of each row has the formula. Its symbols are the one-letter words other
         // than the article "a", and the notes below the table must define each.
-        let sources = table.split("</td></tr>").filter_map(|row| row.rsplit('>').next());
-        let words = sources.flat_map(|it| it.split(|c: char| !c.is_alphabetic()));
+        let formulas = table.split("</td></tr>").filter_map(|row| row.rsplit('>').next());
+        let words = formulas.flat_map(|it| it.split(|c: char| !c.is_alphabetic()));
         let symbols: Vec<&str> = words.filter(|it| it.len() == 1 && *it != "a").collect();
         assert!(!symbols.is_empty(), "{table}");
         for symbol in symbols {
-            let defines = |before| notes.contains(&format!("{before}{symbol} is "));
+            let defines = |prefix| notes.contains(&format!("{prefix}{symbol} is "));
             assert!(defines("<p>") || defines("; "), "{symbol} in {theory}");
         }
     }

@@ -1,5 +1,8 @@
 //! A program with a custom strategy (`examples/hush.rs`), and how the stock `gossip` program treats
 //! that program's networks and results.
+//!
+//! A backend (`--world`) is where a run takes place: in the simulator or on node processes. The
+//! *stock* program is the unmodified `gossip`, which does not know the strategy `hush`.
 
 use std::fs;
 
@@ -7,6 +10,7 @@ use serde_json::Value;
 
 use crate::harness::{Lab, Run, example, finish};
 
+/// Runs the example program, which takes the same arguments as `gossip`.
 fn hush(lab: &Lab, args: &str) -> Run {
     finish(lab.tool(example("hush")).args(args.split_whitespace()).spawn().unwrap())
 }
@@ -25,13 +29,15 @@ fn runs_on_both_backends() {
     );
     let json = hush_json(&lab, &args);
     let cases = json["cases"].as_array().unwrap();
+    // Two strategies on two backends.
     assert_eq!(cases.len(), 4);
     for case in cases {
         let mean = |metric: &str| case["figures"][metric]["mean"].as_f64().unwrap();
         assert_eq!(mean("coverage"), 1.0, "{case}");
         if case["values"]["strategy"] != "flood" && case["values"]["world"] != "processes" {
-            // Without its signals, `hush` would send a payload on each of the 66 links. On
-            // processes, the scheduler decides how many signals arrive in time.
+            // Without the signals by which `hush` suppresses copies, it would send a payload on
+            // each of the 66 links. This is checked only in the simulator: on processes, the
+            // scheduler decides how many signals arrive in time.
             assert!(mean("payloads_per_node") * 12.0 < 66.0, "{case}");
         }
     }
@@ -44,6 +50,7 @@ fn appears_in_help_and_defaults() {
     let help = hush(&lab, "help strategies").ok("help");
     assert!(help.contains("  hush\n") && help.contains("wait from 1ms to 1s"), "{help}");
     let json = hush_json(&lab, "compare-strategies random 4 -n 20 --runs 1");
+    // By default, it is compared after the six built-in strategies.
     assert_eq!(json["cases"][6]["values"]["strategy"], "hush");
     assert!(
         hush(&lab, "simulate --strategy hush:wait=2s").fails_usage("wait").contains("1ms to 1s")
@@ -88,7 +95,7 @@ fn stock_program_manages_its_network() {
     lab.ok("start-node 2");
     assert!(lab.ok("trace-message last").contains(strategy));
 
-    // Only node 2 runs the stock program.
+    // Node 2 was restarted by the stock program, so it is the only node that does not know `hush`.
     let error = hush(&lab, "set-strategy hush").fails("set-strategy");
     assert!(error.contains("node 2") && error.contains("unknown strategy"), "{error}");
     assert_eq!(lab.json("show-network")["spreading"]["strategy"], "flood");

@@ -1,4 +1,10 @@
 //! `compare-strategies`, `run-experiment` and `merge-results`.
+//!
+//! An experiment runs each *case*, a combination of its parameter values, once per seed. It writes
+//! a results folder, in which `runs.csv` has a row per run and `messages.csv` a row per message. A
+//! *shard* is a subset of the runs, and `merge-results` combines shards. In the JSON, a case's
+//! `values` are its parameters and its `figures` are its metrics. A backend (`world`) is the
+//! simulator or node processes.
 
 mod inputs;
 mod latency_tables;
@@ -15,7 +21,8 @@ use crate::harness::{Lab, Run, finish, path_to_program, signal, wait_for};
 use rustix::process::Signal;
 use serde_json::Value;
 
-/// An experiment with two topologies and two loss rates, which gives four cases.
+/// An experiment with two topologies and two loss rates. Its four cases and five seeds give 20
+/// runs.
 const LINKS: &str = r#"
 title = "Links against losses"
 topology = ["random 3", "random 5"]
@@ -25,6 +32,7 @@ repair = "off"
 seeds = 5
 "#;
 
+/// Writes a file in the lab's directory, and creates its parent directories.
 fn write(lab: &Lab, name: &str, text: &(impl AsRef<[u8]> + ?Sized)) {
     let path = lab.directory().join(name);
     fs::create_dir_all(path.parent().unwrap()).unwrap();
@@ -68,7 +76,8 @@ fn strategies_share_conditions_and_table() {
     assert!(cases.iter().all(|case| case["figures"]["coverage"]["mean"] == 1.0), "{json}");
     let flood = &cases[0]["figures"]["copies_per_node"];
     assert_eq!((&flood["mean"], &flood["theory"]), (&4.0.into(), &4.0.into()));
-    // Each run of the flood equals a `simulate` with the same seed.
+    // The CSV has a header, and a row for each of 6 strategies and 4 runs. The flood's second run,
+    // which has seed 10, must equal a `simulate` with that seed.
     let csv = fs::read_to_string(lab.directory().join("all.csv")).unwrap();
     assert_eq!(csv.lines().count(), 1 + 6 * 4, "{csv}");
     let alone = lab.json("simulate random 4 -n 60 --seed 10 --warm-up 1");
@@ -116,7 +125,8 @@ fn merged_shards_equal_whole_experiment() {
     assert!(error.contains("not empty"), "{error}");
 }
 
-/// Runs `command` once per task, with the variables of `sbatch --array=TASKS`.
+/// Imitates `sbatch --array=TASKS`: runs `command` concurrently, once per task, with Slurm's
+/// environment variables.
 fn sbatch(lab: &Lab, tasks: &[usize], command: &[&str]) -> Vec<Run> {
     let spawn = |task: &usize| {
         let mut job = lab.tool(command[0]);
@@ -131,14 +141,14 @@ fn sbatch(lab: &Lab, tasks: &[usize], command: &[&str]) -> Vec<Run> {
     jobs.into_iter().map(finish).collect()
 }
 
-/// The command of each task in a Slurm array. The first submission pins the range of task ids, so
-/// that a resubmitted task gets the same shard.
+/// The command of each task in a Slurm array. The first submission *pins* the range of task ids by
+/// storing it in `links.shards`, so that a resubmitted task gets the same shard.
 const ARRAY_JOB: [&str; 2] =
     [concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/slurm/array.sh"), "links.toml"];
 
 #[test]
 fn resubmitted_slurm_tasks_keep_their_shards() {
-    for first in [0, 1] {
+    for first_task in [0, 1] {
         let lab = Lab::new();
         write(&lab, "links.toml", LINKS);
         let submit = |tasks: &[usize]| {
@@ -148,15 +158,17 @@ fn resubmitted_slurm_tasks_keep_their_shards() {
         };
         let folder = |task: &usize| lab.directory().join(format!("links-part-{task}"));
         let runs = |task: &usize| fs::read_to_string(folder(task).join("runs.csv")).unwrap();
-        let all: Vec<usize> = (first..first + 8).collect();
-        submit(&all);
-        let original: Vec<String> = all.iter().map(runs).collect();
+        let all_tasks: Vec<usize> = (first_task..first_task + 8).collect();
+        submit(&all_tasks);
+        let original: Vec<String> = all_tasks.iter().map(runs).collect();
+        // Delete the results of some tasks, and resubmit only those. They must repeat the same
+        // runs.
         for tasks in [&[3][..], &[3, 6], &[1, 2]] {
             tasks.iter().for_each(|task| fs::remove_dir_all(folder(task)).unwrap());
             submit(tasks);
-            assert_eq!(all.iter().map(runs).collect::<Vec<_>>(), original, "{tasks:?}");
+            assert_eq!(all_tasks.iter().map(runs).collect::<Vec<_>>(), original, "{tasks:?}");
         }
-        let folders: String = all.iter().map(|task| format!("links-part-{task} ")).collect();
+        let folders: String = all_tasks.iter().map(|task| format!("links-part-{task} ")).collect();
         lab.ok(&format!("merge-results {folders}--out merged"));
         lab.ok("run-experiment links.toml --out whole");
         assert_eq!(results(&lab, "merged"), results(&lab, "whole"));
@@ -166,6 +178,8 @@ fn resubmitted_slurm_tasks_keep_their_shards() {
     }
 }
 
+/// If the first submission has only some of the tasks, the number of shards is unknown. The tasks
+/// must then fail without writing anything.
 #[test]
 fn unpinned_partial_slurm_array_is_rejected() {
     let lab = Lab::new();
@@ -186,8 +200,9 @@ fn killed_experiment_resumes() {
     write(&lab, "links.toml", LINKS);
     lab.ok("run-experiment links.toml --out whole");
     let whole = results(&lab, "whole");
-    // Imitate a killed process or a full disk: the last row is truncated, and some message rows
-    // belong to a run that is not recorded.
+    // Imitate a killed process or a full disk. `runs.csv` has its header, 7 whole rows and a
+    // truncated one. `messages.csv` has 10 rows, some of which belong to runs that are not
+    // recorded.
     let folder = lab.directory().join("killed");
     fs::create_dir(&folder).unwrap();
     fs::copy(lab.directory().join("whole/experiment.toml"), folder.join("experiment.toml"))
@@ -205,12 +220,14 @@ fn killed_experiment_resumes() {
 #[test]
 fn expectations_decide_the_exit_code() {
     let lab = Lab::new();
-    let expect = |is: &str| {
+    // The expectation applies to the two cases without loss. A list gives each case its own value.
+    let experiment_expecting = |value: &str| {
         format!(
-            "{LINKS}\n[[expect]]\nfigure = \"coverage\"\nwhere = {{ loss = \"0%\" }}\nis = {is}\n"
+            "{LINKS}\n[[expect]]\nfigure = \"coverage\"\nwhere = {{ loss = \"0%\" }}\n\
+             is = {value}\n"
         )
     };
-    write(&lab, "true.toml", &expect("\"100%\""));
+    write(&lab, "true.toml", &experiment_expecting("\"100%\""));
     let holds = |name: &str| {
         let json = read(&lab, &format!("{name}-results/results.json"));
         let json: Value = serde_json::from_str(&json).unwrap();
@@ -218,7 +235,7 @@ fn expectations_decide_the_exit_code() {
     };
     lab.ok("run-experiment true.toml");
     assert_eq!(holds("true"), [Some(true); 2]);
-    write(&lab, "false.toml", &expect("[1, 0.5]"));
+    write(&lab, "false.toml", &experiment_expecting("[1, 0.5]"));
     let run = lab.run("run-experiment false.toml");
     assert_eq!((run.code, holds("false")), (Some(1), [Some(true), Some(false)]), "{run:?}");
     assert!(run.stdout.contains("not hold") && run.stderr.contains("1 of 2"), "{run:?}");
@@ -283,7 +300,8 @@ kill = ["5%", "8,14"]
     let cases = json["cases"].as_array().unwrap();
     let values: BTreeSet<String> = cases.iter().map(|case| case["values"].to_string()).collect();
     assert_eq!(values.len(), 4, "{json}");
-    // Two crashes cut the ring, and a fixed overlay does not heal it.
+    // The second case kills nodes 8 and 14 on a fixed overlay. That cuts the ring, and nothing
+    // heals it.
     let coverage = &cases[1]["figures"]["coverage"]["mean"];
     assert!(coverage.as_f64().unwrap() < 1.0, "{json}");
     let json = lab.json("run-experiment events.toml --check");
@@ -302,6 +320,7 @@ fn flood_matches_on_both_backends() {
     let cases = json["cases"].as_array().unwrap();
     for case in cases {
         let mean = |name: &str| case["figures"][name]["mean"].as_f64().unwrap();
+        // Two messages cross each of 8 links in both directions.
         assert_eq!((mean("coverage"), mean("copies")), (1.0, 32.0), "{case}");
         assert!(mean("last_delivery_hop") >= 4.0 && mean("time_to_100_us") < 1e6, "{case}");
     }
@@ -321,6 +340,7 @@ fn added_nodes_get_all_messages() {
     assert_eq!(messages.lines().filter(|line| line.contains(",6,6,")).count(), 4, "{messages}");
     lab.until_empty();
 
+    // Nodes cannot be added during a partition, or if every node is a partner of every other.
     let run = lab.run("simulate circular --partition 1-4 --add 1 --at 1s");
     assert!(run.code == Some(2) && run.stderr.contains("side"), "{run:?}");
     let run = lab.run("simulate circular --partners everybody --add 1");
@@ -339,6 +359,8 @@ fn ctrl_c_stops_the_processes() {
     let child = lab.command(&line).spawn().unwrap();
     let pid = i32::try_from(child.id()).unwrap();
     wait_for("the first run", || lab.processes().len() > 4);
+    // These include the command itself. Every run starts new node processes, so a later run has
+    // begun once the command is the only one of these that is left.
     let first_run = lab.processes();
     let is_next_run = |running: &[i32]| {
         running.len() > 4 && running.iter().all(|other| *other == pid || !first_run.contains(other))
@@ -378,6 +400,7 @@ fn the_bundled_experiments_meet_expectations() {
     }
 }
 
+/// `simulate --replay` repeats a real message in the simulator, and reports both sets of metrics.
 #[test]
 fn real_trace_is_replayed() {
     let lab = Lab::new();

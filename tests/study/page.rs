@@ -1,6 +1,15 @@
 //! The page that `trace-message --html` writes, in a real browser. It must fetch nothing, show the
 //! right nodes at any time, respond to mouse and keyboard, and log no errors. Screenshots are saved
 //! in `target/page-screenshots`.
+//!
+//! The page replays a message's spread along a timeline. Its *pace* is the timeline's scale: with
+//! `time`, positions are microseconds, and with `even`, deliveries are evenly spaced. A URL
+//! fragment such as `#60,bare` opens the page at 60 % of the timeline and shows transmissions of
+//! the kind `bare`, which are copies without a payload.
+//!
+//! Keys control the page: a digit seeks to that tenth of the timeline, space plays or pauses, `t`
+//! switches the theme, and `m` the message. In a trace, a node's `receipt` describes its first
+//! copy.
 
 mod browser;
 mod interactive;
@@ -26,19 +35,21 @@ use serde_json::Value;
 const HOSTILE: &str =
     "</script><img src=x onerror=alert(1)> <!-- \u{2028}\"'\\ 👩‍👩‍👧‍👦 \u{202e}drawkcab";
 
-/// The traces and the page of two messages on a random network. The second message has the text
-/// `HOSTILE`, and misses one node.
+/// The traces and the page of two messages on a random network. The first message, from node 8,
+/// reaches every node. The second, from node 3, has the text `HOSTILE` and misses one node.
 fn synthetic_page(nodes: u32) -> (Vec<Trace>, String) {
     let kind = Kind::Random { degree: Some(3) };
     let (graph, _) = build(kind, nodes, 7).unwrap();
-    let leaf = |trace: &Trace| {
+    // The highest-numbered node from which no other node got its first copy. It can miss the
+    // message without affecting the others.
+    let last_leaf = |trace: &Trace| {
         let parents: BTreeSet<_> =
             trace.nodes.iter().filter_map(|node| node.receipt.as_ref()?.from).collect();
         let leaf = trace.nodes.iter().rev().find(|node| !parents.contains(&node.node));
         leaf.unwrap().node.0
     };
     let first = spread::trace(&graph, 8, 1, "banana", &[]);
-    let missed = leaf(&spread::trace(&graph, 3, 1, HOSTILE, &[]));
+    let missed = last_leaf(&spread::trace(&graph, 3, 1, HOSTILE, &[]));
     let second = spread::trace(&graph, 3, 1, HOSTILE, &[missed]);
     let traces = vec![first, second];
     let page = page(&traces, &Scene { kind: kind.to_string(), ..Scene::default() }).unwrap();
@@ -67,7 +78,7 @@ fn scrub(browser: &Browser, time: f64) {
     ));
 }
 
-/// Lists the nodes that are crossed by a link or tree edge that does not end at them.
+/// A script that lists the nodes that are crossed by a link or tree edge that does not end at them.
 const CROSSED_NODES: &str = "
     const under = new Set();
     for (const line of document.querySelectorAll('#graph .link, #graph .tree')) {
@@ -119,7 +130,7 @@ fn shows_deliveries_at_any_time() {
         ));
         assert_eq!(browser.text("text"), trace.text, "the text as it was sent");
         let times = trace.nodes.iter().filter_map(|node| Some(node.receipt.as_ref()?.after_us));
-        // At the moment of a delivery, and just before it.
+        // Check every ninth delivery, both at its exact time and just before it.
         for time in times.step_by(9).flat_map(|time| [time, (time - 0.01).max(0.0)]) {
             scrub(&browser, time);
             assert_eq!(shown_nodes(&browser), reached(trace, time), "{} at {time} µs", trace.id);
@@ -135,7 +146,7 @@ fn shows_deliveries_at_any_time() {
     assert_no_requests_or_errors(&browser, &file);
 }
 
-/// The cases share a browser, which takes seconds to start.
+/// These checks share a browser, which takes seconds to start.
 #[test]
 fn shows_unusual_traces() {
     let browser = Browser::start(&make_directory());
@@ -145,42 +156,48 @@ fn shows_unusual_traces() {
     shows_node_with_unknown_delivery_time(&browser);
 }
 
-/// The second-last delivery time, in microseconds.
+/// The second-last delivery time in `end_position_survives_rounding`, in microseconds.
 const SECOND_LAST: f64 = 1_000.031;
 
+/// At the end of the timeline, the page must show the last delivery despite floating-point
+/// rounding.
 fn end_position_survives_rounding(browser: &Browser) {
     let (graph, _) = build(Kind::Random { degree: Some(3) }, 4, 1).unwrap();
     let mut traces = vec![spread::trace(&graph, 1, 1, "banana", &[])];
-    // With these times, the obvious formulas for the end of the timeline round to just before the
-    // last delivery.
+    // The page could compute the time at the end of the timeline as `last_us * 100 / 100` with the
+    // pace `time`, or as `SECOND_LAST + (last_us - SECOND_LAST)` with the pace `even`. For these
+    // two values of `last_us`, those formulas round down, which would hide the last delivery. The
+    // assertion confirms that they do.
     let (rounds_in_product, rounds_in_sum) = (1_310.742, 13_000.005);
     assert!(
         rounds_in_product * 100.0 / 100.0 < rounds_in_product
             && SECOND_LAST + (rounds_in_sum - SECOND_LAST) < rounds_in_sum
     );
-    for (last, pace) in [(rounds_in_product, "time"), (rounds_in_sum, "even")] {
+    for (last_us, pace) in [(rounds_in_product, "time"), (rounds_in_sum, "even")] {
         let receipts = traces[0].nodes.iter_mut().filter_map(|node| node.receipt.as_mut());
         let mut receipts: Vec<_> = receipts.filter(|receipt| receipt.hops > 0).collect();
         receipts.sort_by(|a, b| a.after_us.total_cmp(&b.after_us));
-        for (receipt, time) in receipts.iter_mut().zip([500.0, SECOND_LAST, last]) {
+        for (receipt, time) in receipts.iter_mut().zip([500.0, SECOND_LAST, last_us]) {
             receipt.after_us = time;
         }
         let file = browser.directory().join(format!("{pace}.html"));
         fs::write(&file, page(&traces, &Scene::default()).unwrap()).unwrap();
         browser.open_at(&file, "#100");
         assert_eq!(browser.eval("return document.getElementById('pace').value"), pace);
-        assert_eq!(shown_nodes(browser).len(), 4, "the last comes after {last} µs");
+        assert_eq!(shown_nodes(browser).len(), 4, "the last comes after {last_us} µs");
         assert_no_requests_or_errors(browser, &file);
     }
 }
 
-/// Counts the labels of the curve that overlap another.
+/// A script that counts the labels of the coverage curve that overlap another label.
 const OVERLAPPING_LABELS: &str = "
     const boxes = [...document.querySelectorAll('#curve text')].map((label) => label.getBBox());
     const meet = (a, b) => a.x < b.x + b.width && b.x < a.x + a.width && a.y < b.y + b.height && b.y < a.y + a.height;
     return boxes.filter((a, at) => boxes.slice(at + 1).some((b) => meet(a, b))).length;
 ";
 
+/// If deliveries are seconds apart, the coverage curve must use a logarithmic axis, and seeking
+/// must still show gradual progress.
 fn long_pauses_use_logarithmic_time(browser: &Browser) {
     let (mut traces, _) = synthetic_page(16);
     traces.truncate(1);
@@ -206,23 +223,28 @@ fn long_pauses_use_logarithmic_time(browser: &Browser) {
     assert_no_requests_or_errors(browser, &file);
 }
 
+/// On a ring of eight, the link 4-5 is cut until 250 µs after sending, and node 7 is paused from
+/// 150 to 280 µs. The page must draw each fault only while it lasts.
 fn shows_faults_at_any_time(browser: &Browser) {
     let (graph, _) = build(Kind::Circular, 8, 1).unwrap();
     let id = MessageId::new(1, 1, 1);
     let mut answers = spread::answers(&graph, id, "banana", &[]);
-    // Node 2 relayed the message and node 5 did not. Neither answers the query.
+    // Nodes 2 and 5 do not answer the trace query. Node 2 relayed the message, so other nodes'
+    // paths prove that it had it. Node 5 relayed it to no node, so its delivery is unknown.
     for node in [2, 5] {
         answers[node - 1] =
             Said { state: NodeState::Silent, holding: None, ..answers[node - 1].clone() };
     }
     let Some(Holding::Held(info, _)) = &answers[0].holding else { panic!("the origin has it") };
     let period = |from: u64, until: u64| {
-        let at = |us: u64| Wall(info.sent_at.0 + us * 1_000);
-        Period { from: at(from), until: Some(at(until)) }
+        let after_sending = |us: u64| Wall(info.sent_at.0 + us * 1_000);
+        Period { from: after_sending(from), until: Some(after_sending(until)) }
     };
-    let cut = Faults { partitions: vec![vec![vec![(1, 4)], vec![(5, 5)]]], ..Faults::default() };
+    // A partition is a list of groups, and a group is a list of inclusive ranges of nodes.
+    let partition =
+        Faults { partitions: vec![vec![vec![(1, 4)], vec![(5, 5)]]], ..Faults::default() };
     let past = Past {
-        faults: vec![(period(0, 250), cut)],
+        faults: vec![(period(0, 250), partition)],
         away: vec![(period(150, 280), NodeId(7), NodeState::Paused)],
         forgotten: Wall(0),
     };
@@ -234,15 +256,20 @@ fn shows_faults_at_any_time(browser: &Browser) {
         let count = format!("return document.querySelectorAll('#graph {selector}').length");
         browser.eval(&count).as_u64().unwrap()
     };
-    for (time, cut, paused) in
+    for (time, cut_links, paused_nodes) in
         [(100.0, 1, 0), (200.0, 1, 1), (249.0, 1, 1), (250.0, 0, 1), (290.0, 0, 0)]
     {
         scrub(browser, time);
-        assert_eq!([count_of(".link.cut"), count_of(".node.off")], [cut, paused], "at {time} µs");
+        assert_eq!(
+            [count_of(".link.cut"), count_of(".node.off")],
+            [cut_links, paused_nodes],
+            "at {time} µs"
+        );
         assert_eq!([count_of(".node.unknown"), count_of(".node.lacks")], [1, 0]);
     }
     browser.press(END);
     assert_eq!(shown_nodes(browser).len(), 7, "node 2 counts, because it relayed to node 3");
+    // `untold` is the note that some nodes did not report.
     assert_eq!(browser.eval("return document.getElementById('untold').hidden"), false);
     assert_eq!(browser.text("have"), "7 of 7");
     let legend = browser.text("legend");
@@ -260,7 +287,8 @@ fn shows_faults_at_any_time(browser: &Browser) {
     assert_no_requests_or_errors(browser, &file);
 }
 
-/// Regression: an unknown delivery time left the whole page blank.
+/// Node 3 is down. Other nodes' paths show that it relayed the message (`passed_on`), but not when
+/// it received it. The page must still render, and show the node as reached.
 fn shows_node_with_unknown_delivery_time(browser: &Browser) {
     let (graph, _) = build(Kind::Circular, 8, 1).unwrap();
     let mut trace = spread::trace(&graph, 1, 1, "banana", &[]);
@@ -279,7 +307,7 @@ fn shows_node_with_unknown_delivery_time(browser: &Browser) {
     assert_no_requests_or_errors(browser, &file);
 }
 
-/// The cases share a browser, which takes seconds to start.
+/// These checks share a browser, which takes seconds to start.
 #[test]
 fn controls_respond() {
     let browser = Browser::start(&make_directory());
@@ -289,6 +317,8 @@ fn controls_respond() {
     marks_classes_of_nodes(&browser);
 }
 
+/// Each node has a badge with the letter of its class. Nodes are grouped by region at first, and by
+/// whether they relay after the grouping is changed.
 fn marks_classes_of_nodes(browser: &Browser) {
     let lab = Lab::new();
     fs::write(lab.directory().join("regions.csv"), ",eu,us\neu,5,40\nus,40,5\n").unwrap();
@@ -309,7 +339,8 @@ fn marks_classes_of_nodes(browser: &Browser) {
     assert_eq!(browser.console_messages(), [] as [String; 0]);
 }
 
-/// A digit key seeks to that tenth of the timeline, `t` switches the theme, and `m` the message.
+/// Playback, the theme, the choice of message and the nodes' details are all usable without a
+/// mouse.
 fn works_by_keyboard(browser: &Browser) {
     let (traces, page) = synthetic_page(16);
     let file = browser.directory().join("works_by_keyboard.html");
@@ -324,9 +355,9 @@ fn works_by_keyboard(browser: &Browser) {
     browser.press(END);
     assert_eq!(shown_nodes(browser).len(), 16);
     browser.press("5");
-    let half =
+    let halfway_time =
         browser.eval("return Number(document.getElementById('seek').value)").as_f64().unwrap();
-    assert_eq!(shown_nodes(browser), reached(&traces[0], half));
+    assert_eq!(shown_nodes(browser), reached(&traces[0], halfway_time));
     assert!((4..16).contains(&shown_nodes(browser).len()), "half way");
     // The lowest speed, so that playback cannot end before it is paused.
     browser.eval("document.getElementById('speed').selectedIndex = 0");
@@ -344,43 +375,51 @@ fn works_by_keyboard(browser: &Browser) {
     assert_no_requests_or_errors(browser, &file);
 }
 
+/// The legend has a checkbox for each kind of transmission other than a first copy: `show-bare` for
+/// copies without the payload, and `show-text` for later copies with it.
 fn legend_toggles_other_transmissions(browser: &Browser) {
     let (traces, page) = synthetic_page(16);
     let file = browser.directory().join("legend_toggles_other_transmissions.html");
     fs::write(&file, page).unwrap();
     browser.open_at(&file, "#100,bare");
-    let visible = "return [...document.querySelectorAll('#graph .marks path')].filter((path) => path.getClientRects().length).length";
+    let count_visible_marks = "return [...document.querySelectorAll('#graph .marks path')].filter((path) => path.getClientRects().length).length";
     // Every node but the origin returns one copy without the payload; all other copies carry it.
-    assert_eq!(browser.eval(visible), 15, "only the kinds in the URL fragment");
-    let copies = traces[0].sent.iter().filter(|sent| sent.what == What::Text).count();
-    let later = format!("later copy with payload: {}", copies - 15);
+    assert_eq!(browser.eval(count_visible_marks), 15, "only the kinds in the URL fragment");
+    let payload_copies = traces[0].sent.iter().filter(|sent| sent.what == What::Text).count();
+    // Of the copies with the payload, 15 are first copies: one for each node but the origin.
+    let later_copies_entry = format!("later copy with payload: {}", payload_copies - 15);
     let legend = browser.text("legend");
-    assert!(legend.contains(&later) && legend.contains("copy without payload: 15"), "{legend}");
+    assert!(
+        legend.contains(&later_copies_entry) && legend.contains("copy without payload: 15"),
+        "{legend}"
+    );
     assert!(!legend.contains("prune"), "{legend}");
     browser.press(HOME);
-    assert_eq!(browser.eval(visible), 0, "only the origin has sent anything");
+    assert_eq!(browser.eval(count_visible_marks), 0, "only the origin has sent anything");
     browser.press("m");
     browser.press(END);
     assert_eq!(
-        browser.eval(visible),
+        browser.eval(count_visible_marks),
         14,
         "the setting applies to the next message, which misses a node"
     );
     browser.eval("document.getElementById('show-bare').focus()");
     browser.press(" ");
-    assert_eq!(browser.eval(visible), 0);
+    assert_eq!(browser.eval(count_visible_marks), 0);
     browser.click("show-text");
-    assert!(browser.eval(visible).as_u64().unwrap() > 0);
+    assert!(browser.eval(count_visible_marks).as_u64().unwrap() > 0);
     assert_no_requests_or_errors(browser, &file);
 }
 
-/// Counts the outline colours in the graph that the legend does not explain.
+/// A script that counts the outline colours in the graph that the legend does not explain.
 const UNEXPLAINED_OUTLINES: &str = "
     const outlines = (where) => new Set([...document.querySelectorAll(`${where} .disc`)].map((disc) => getComputedStyle(disc).stroke));
     const explained = outlines('#legend').add(getComputedStyle(document.querySelector('#legend .tree')).stroke);
     return [...outlines('#graph')].filter((colour) => !explained.has(colour)).length;
 ";
 
+/// Each of the 16 nodes has its own colour in the terminal. The page outlines the nodes in those
+/// colours only on request, because the legend does not explain them.
 fn terminal_colours_are_opt_in(browser: &Browser) {
     let file = browser.directory().join("terminal_colours_are_opt_in.html");
     fs::write(&file, synthetic_page(16).1).unwrap();
@@ -395,6 +434,7 @@ fn terminal_colours_are_opt_in(browser: &Browser) {
 fn walk_through_nodes(browser: &Browser) {
     let tab = "\u{e004}";
     let focused = "document.activeElement.dataset.node";
+    // Press Tab until a node has the focus.
     for _ in 0..10 {
         if browser.eval(&format!("return {focused} ?? null")) != Value::Null {
             break;
@@ -419,7 +459,8 @@ fn walk_through_nodes(browser: &Browser) {
     );
 }
 
-/// Fills the metrics table with the numbers of a large network, and returns its overflow in pixels.
+/// A script that fills the metrics table with the numbers of a large network, and returns the
+/// table's overflow in pixels.
 const LARGE_NUMBERS: &str = "
     const row = [...document.querySelectorAll('#figures tbody tr')].at(-1).children;
     ['26,554,512', '123,495', '64,000'].forEach((text, at) => { row[at + 1].textContent = text; });
@@ -437,24 +478,32 @@ fn fits_every_screen_and_theme() {
         let (traces, page) = synthetic_page(nodes);
         let file = directory.join(format!("spread-{nodes}.html"));
         fs::write(&file, page).unwrap();
-        for (scheme, (name, size)) in ["light", "dark"].into_iter().flat_map(|scheme| {
-            [("wide", (1920, 1080)), ("medium", (1200, 800)), ("narrow", (390, 844))]
-                .map(|size| (scheme, size))
-        }) {
+        let screens = [("wide", (1920, 1080)), ("medium", (1200, 800)), ("narrow", (390, 844))];
+        let combinations =
+            ["light", "dark"].into_iter().flat_map(|scheme| screens.map(|screen| (scheme, screen)));
+        for (scheme, (name, size)) in combinations {
             browser.screen(size, scheme, "reduce");
             browser.open(&file);
             browser.press("5");
             let theme = browser.eval("return document.documentElement.dataset.theme");
             assert_eq!(theme, scheme, "the theme must follow the preference");
-            let too_wide = browser.eval("return document.documentElement.scrollWidth - innerWidth");
-            assert!(too_wide.as_i64().unwrap() <= 0, "{name}: the page overflows by {too_wide}");
+            let overflow_px =
+                browser.eval("return document.documentElement.scrollWidth - innerWidth");
+            assert!(
+                overflow_px.as_i64().unwrap() <= 0,
+                "{name}: the page overflows by {overflow_px}"
+            );
             // Take the screenshot before `LARGE_NUMBERS` changes the page.
             let png = browser.screenshot();
-            let too_wide = browser.eval(LARGE_NUMBERS);
-            assert!(too_wide.as_i64().unwrap() <= 0, "{name}: the table overflows by {too_wide}");
+            let overflow_px = browser.eval(LARGE_NUMBERS);
+            assert!(
+                overflow_px.as_i64().unwrap() <= 0,
+                "{name}: the table overflows by {overflow_px}"
+            );
             // A PNG file has its width at offset 16, and its height at offset 20.
-            let side = |index: usize| u32::from_be_bytes(png[index..index + 4].try_into().unwrap());
-            assert_eq!((side(16), side(20)), size);
+            let u32_at =
+                |index: usize| u32::from_be_bytes(png[index..index + 4].try_into().unwrap());
+            assert_eq!((u32_at(16), u32_at(20)), size);
             let picture = pictures.join(format!("{nodes}-{scheme}-{name}.png"));
             fs::write(&picture, png).unwrap();
             println!("{}", picture.display());

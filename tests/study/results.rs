@@ -1,4 +1,9 @@
 //! The results of simulations: coverage, the causes of misses, and results per node.
+//!
+//! In the JSON, `spreads` has one entry per message, `incidents` lists the faults, and `figures`
+//! holds the metrics of several runs. `copies` counts all copies, and `with_text` those with a
+//! payload. `residue` is 1 − coverage, and `atomic_share` is the fraction of messages that reached
+//! every node.
 
 mod properties;
 
@@ -24,6 +29,8 @@ fn causes(json: &Value, message: usize) -> String {
     nodes.map(|node| node["causes"][message].as_str().unwrap_or("-")).collect::<Vec<_>>().join(" ")
 }
 
+/// With repair off, nodes 3 and 4 never get the messages that were sent while node 3 was down,
+/// however long the run lasts.
 #[test]
 fn no_catch_up_without_repair() {
     let lab = Lab::new();
@@ -47,6 +54,7 @@ fn no_catch_up_without_repair() {
             }
         }
     }
+    // The first message reaches 4 nodes, and the other two reach 2 nodes each.
     assert_eq!(lab.json(&format!("{RESTARTS} --at 3s --heal --at 10s"))["coverage"], 8.0 / 12.0);
 }
 
@@ -55,21 +63,25 @@ fn repair_off_reaches_only_running_nodes_under_churn() {
     let json = Lab::new()
         .json("simulate random 8 -n 200 --churn 5%/s -m 50 --interval 200ms --repair off --seed 1");
     // Sum, over all messages, the number of nodes that were up when each was sent.
-    let mut up = 0;
+    let mut possible_deliveries = 0;
     for message in json["spreads"].as_array().unwrap() {
-        let before = |kind: &str| {
+        let count_before_send = |kind: &str| {
             let is_before =
                 |it: &&Value| it["after_us"].as_u64() <= message["sent_after_us"].as_u64();
             let incidents = json["incidents"].as_array().unwrap().iter();
             incidents.filter(is_before).filter(|it| it["kind"] == kind).count()
         };
-        up += 200 + before("start") - before("kill");
+        possible_deliveries += 200 + count_before_send("start") - count_before_send("kill");
     }
     let coverage = json["coverage"].as_f64().unwrap();
     // Full coverage would be 10,000 deliveries: 50 messages at 200 nodes.
-    assert!((0.8..=up as f64 / 10_000.0).contains(&coverage), "{coverage} with {up} up");
+    assert!(
+        (0.8..=possible_deliveries as f64 / 10_000.0).contains(&coverage),
+        "{coverage} with {possible_deliveries} up"
+    );
 }
 
+/// Even with repair off, a copy must wait for its link's handshake instead of being dropped.
 #[test]
 fn repair_off_waits_for_a_handshake() {
     // The origin has no session after its restart, and sends the second message at once.
@@ -80,9 +92,11 @@ fn repair_off_waits_for_a_handshake() {
     }
 }
 
+/// A copy must also wait for a handshake that takes much longer than the RTTs measured so far.
 #[test]
 fn repair_off_waits_for_a_distant_peer() {
-    // After its restart, node 2 has measured only node 1, which is 150 times closer than node 3.
+    // After its restart, node 2 has measured only its RTT to node 1. The RTT to node 3 is 150 times
+    // as long. The second message must still reach every node.
     let lab = Lab::new();
     std::fs::write(lab.directory().join("r.csv"), ",a,b\na,1,150\nb,150,1\n").unwrap();
     let line = "simulate line -n 4 --from 1 --regions r.csv --placement a:1-2,b -m 2 --seed 1 \
@@ -96,6 +110,9 @@ fn repair_off_waits_for_a_distant_peer() {
     }
 }
 
+/// Node 2 restarts while node 3 is unreachable, so it has no RTT for node 3. It must not keep the
+/// second message until node 3 returns, as that would amount to repair. Nodes 1 and 2 get the
+/// message, and node 3 misses it.
 #[test]
 fn repair_off_keeps_nothing_for_an_unmeasured_peer() {
     let line = "simulate line -n 3 --from 1 -m 2 --seed 1 --interval 100ms --repair off";
@@ -160,6 +177,7 @@ fn summary_distinguishes_run_time_from_latency() {
     assert!(lab.ok("simulate line -n 2 --seed 1").contains("within 1.0 ms"));
 }
 
+/// Copies that overflow a link's queue must be reported as the cause of the missed deliveries.
 #[test]
 fn queue_drops_explain_coverage() {
     let lab = Lab::new();
@@ -177,6 +195,7 @@ fn queue_drops_explain_coverage() {
     assert!(causes(&downlink, 29) == "- queue" && downlink["queue_drops"] != 0, "{downlink}");
 }
 
+/// Node 1 sends on the line 1-2-3-4. Each expectation has one word per node, as from [`causes`].
 #[test]
 fn misses_are_attributed_to_causes() {
     let lab = Lab::new();

@@ -1,4 +1,7 @@
 //! `simulate`: seeds, origins, stop conditions and exit codes.
+//!
+//! In the JSON, `spreads` has one entry per message, `incidents` lists the faults, and `figures`
+//! holds metrics. `everywhere_after_us` is the time at which every live node had every message.
 
 use std::fs;
 use std::process::Stdio;
@@ -17,6 +20,8 @@ fn json_without_seeds(lab: &Lab, line: &str) -> Value {
     json
 }
 
+/// `--seed` determines the whole run. Overriding the seed of the graph or of the noise (loss and
+/// jitter) changes the latencies, but not which nodes send.
 #[test]
 fn seeds_are_reproducible_and_independent() {
     let lab = Lab::new();
@@ -28,12 +33,15 @@ fn seeds_are_reproducible_and_independent() {
     let again = format!("{line} --graph-seed 7 --noise-seed {}", json["noise_seed"]);
     assert_eq!(json, lab.json(&again));
     let origins = |json: &Value| -> Vec<Value> {
-        json["spreads"].as_array().unwrap().iter().map(|one| one["origin"].clone()).collect()
+        json["spreads"].as_array().unwrap().iter().map(|spread| spread["origin"].clone()).collect()
     };
-    for other in ["--graph-seed 8", "--noise-seed 8"] {
-        let changed = json_without_seeds(&lab, &format!("{line} {other}"));
-        assert_ne!(changed["latency_percentiles_us"], json["latency_percentiles_us"], "{other}");
-        assert_eq!(origins(&changed), origins(&json), "{other}");
+    for other_seed in ["--graph-seed 8", "--noise-seed 8"] {
+        let changed = json_without_seeds(&lab, &format!("{line} {other_seed}"));
+        assert_ne!(
+            changed["latency_percentiles_us"], json["latency_percentiles_us"],
+            "{other_seed}"
+        );
+        assert_eq!(origins(&changed), origins(&json), "{other_seed}");
     }
     let text = lab.ok(&format!("{line} --graph-seed 8"));
     assert!(text.contains("seed 7, graph seed 8"), "{text}");
@@ -44,7 +52,7 @@ fn from_selects_the_origin() {
     let lab = Lab::new();
     let json = lab.json("simulate circular -n 9 --messages 4 --from 5");
     let spreads = json["spreads"].as_array().unwrap();
-    assert!(spreads.len() == 4 && spreads.iter().all(|one| one["origin"] == 5), "{json}");
+    assert!(spreads.len() == 4 && spreads.iter().all(|spread| spread["origin"] == 5), "{json}");
     let error = lab.run("simulate circular -n 9 --from 10").fails_usage("an unknown origin");
     assert!(error.contains("node 10") && error.contains("9 nodes"), "{error}");
 }
@@ -136,14 +144,16 @@ fn faults_take_effect_on_time() {
     let line = "simulate circular -n 20 --from 1 --messages 3 --interval 1s --seed 1 \
                 --partition 11-20 --at 500ms --heal --at 1500ms --kill 2-6 --at 1900ms";
     let json = lab.json(line);
-    let time = |index: usize| json["spreads"][index]["time_to_us"]["p100"].as_u64().unwrap();
-    assert!(time(0) < 100_000 && time(1) > 500_000, "{json}");
+    let full_coverage_us =
+        |index: usize| json["spreads"][index]["time_to_us"]["p100"].as_u64().unwrap();
+    assert!(full_coverage_us(0) < 100_000 && full_coverage_us(1) > 500_000, "{json}");
     assert_eq!((&json["coverage"], &json["ended"]), (&1.0.into(), &"quiet".into()));
     let incidents = json["incidents"].as_array().unwrap();
     let kinds: Vec<&Value> = incidents.iter().map(|incident| &incident["kind"]).collect();
     assert_eq!(kinds, ["partition", "heal", "kill"]);
+    // `ranges` lists the killed nodes as inclusive pairs of first and last node.
     let killed = incidents[2]["ranges"].as_array().unwrap().iter();
-    let killed = killed.map(|ends| 1 + ends[1].as_u64().unwrap() - ends[0].as_u64().unwrap());
+    let killed = killed.map(|range| 1 + range[1].as_u64().unwrap() - range[0].as_u64().unwrap());
     assert_eq!(killed.sum::<u64>(), 5, "{incidents:?}");
     let text = lab.ok(line);
     assert!(text.lines().any(|line| line.contains("500.0 ms") && line.contains("11-20")), "{text}");
@@ -181,15 +191,18 @@ fn page_matches_json_after_crashes() {
     assert_eq!(page_data(&page)["messages"][0]["figures"]["copies"]["theory"], Value::Null);
 }
 
+/// The origin, node 5, is killed before it can send.
 #[test]
 fn unsent_message_fails_the_run() {
     let lab = Lab::new();
-    for more in ["", " --seeds 2"] {
-        let run = lab.run(&format!("simulate circular -n 32 --kill 5 --from 5 --seed 1{more}"));
+    for seeds_option in ["", " --seeds 2"] {
+        let run =
+            lab.run(&format!("simulate circular -n 32 --kill 5 --from 5 --seed 1{seeds_option}"));
         assert_eq!(run.code, Some(1), "{run:?}");
         assert!(run.stderr.contains("1 message ") && run.stderr.contains("sent"), "{run:?}");
-        assert!(!run.stdout.contains("100 %") || !more.is_empty(), "{run:?}");
+        assert!(!run.stdout.contains("100 %") || !seeds_option.is_empty(), "{run:?}");
     }
+    // Events must lie within the time limit, and consecutive seeds must fit in a `u64`.
     let error = lab.run("simulate -n 20 --kill 5 --at 10s --time-limit 3s").fails_usage("too late");
     assert!(error.contains("--time-limit"), "{error}");
     lab.run(&format!("simulate -n 10 --seed {} --seeds 2", u64::MAX))
@@ -202,6 +215,8 @@ fn unsent_message_fails_the_run() {
 #[test]
 fn partners_everybody_floods_to_every_node() {
     let lab = Lab::new();
+    // A large `full` graph has only some of its links, but every node still reaches every other
+    // directly.
     for (nodes, links) in [(8, 28), (400, 1_600)] {
         let json = lab.json(&format!("simulate full -n {nodes} --partners everybody --seed 1"));
         assert_eq!(json["graph"]["link_count"], links);
@@ -219,6 +234,8 @@ fn partners_everybody_floods_to_every_node() {
     assert!(json["everywhere_after_us"].as_u64().unwrap() > 300_000, "{json}");
 }
 
+/// Node 5 gets the message, crashes, and gets it again after restarting at 6 s. The message's
+/// latency counts the first delivery, whereas `everywhere_after_us` counts the second.
 #[test]
 fn restart_keeps_first_delivery_time() {
     let lab = Lab::new();
@@ -233,16 +250,18 @@ pub(crate) fn datagrams(capture: &[u8]) -> Vec<(&[u8], bool)> {
     let mut rest = capture;
     let mut found = Vec::new();
     while !rest.is_empty() {
-        let number =
+        let u32_at =
             |index: usize| u32::from_le_bytes(rest[index..index + 4].try_into().unwrap()) as usize;
-        let (kind, length) = (number(0), number(4));
-        assert_eq!(number(length - 4), length, "each block ends with its length");
-        // An Enhanced Packet Block: the captured length is at offset 20, and the packet at 28. The
-        // IPv4 and UDP headers take another 28 bytes.
-        if kind == 6 {
-            let packet = &rest[28..28 + number(20)];
+        let (block_type, length) = (u32_at(0), u32_at(4));
+        assert_eq!(u32_at(length - 4), length, "each block ends with its length");
+        // Type 6 is an Enhanced Packet Block. It has the captured length at offset 20, and the
+        // packet at offset 28. Within the packet, the IPv4 and UDP headers take another 28 bytes.
+        if block_type == 6 {
+            let packet = &rest[28..28 + u32_at(20)];
             assert!(packet[0] == 0x45 && packet[9] == 17, "UDP in IPv4");
-            found.push((&packet[28..], rest[..length].windows(4).any(|word| word == b"lost")));
+            // The simulator marks a dropped packet with a comment in its block.
+            let is_lost = rest[..length].windows(4).any(|word| word == b"lost");
+            found.push((&packet[28..], is_lost));
         }
         rest = &rest[length..];
     }
@@ -263,6 +282,7 @@ fn writes_capture_and_pictures() {
     assert!(datagrams.iter().all(|(datagram, _)| datagram.starts_with(&MAGIC)));
     let control = json["control"]["datagrams"].as_u64().unwrap() as usize;
     let copies = json["copies"].as_u64().unwrap() as usize;
+    // `control` counts the datagrams without a copy. Each of the others carries at least one copy.
     assert!((control + 1..=control + copies).contains(&datagrams.len()), "{}", datagrams.len());
     let lost = datagrams.iter().filter(|(_, is_lost)| *is_lost).count();
     assert!((1..datagrams.len() / 2).contains(&lost), "{lost} of {}", datagrams.len());

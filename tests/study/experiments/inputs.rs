@@ -1,4 +1,7 @@
 //! The files that an experiment names: where they are found, and their copies in the results.
+//!
+//! A results folder keeps a copy of the experiment as `experiment.toml`, copies of its input files
+//! in `inputs/`, and their hashes in the manifest `inputs.json`.
 
 use std::fs;
 use std::path::Path;
@@ -6,6 +9,7 @@ use std::path::Path;
 use super::{LINKS, assert_mentions, column, read, results, write};
 use crate::harness::{Lab, finish};
 
+/// An experiment that reads its topology from `net.txt`.
 const NET: &str = "topology = \"file:net.txt\"\nseeds = 4\n";
 const TRIANGLE: &str = "1 2\n2 3\n3 1\n";
 const HEXAGON: &str = "1 2\n2 3\n3 4\n4 5\n5 6\n6 1\n";
@@ -17,6 +21,7 @@ fn lab_with_triangle() -> Lab {
     lab
 }
 
+/// After the topology file has changed, its earlier results can be neither resumed nor merged.
 #[test]
 fn different_topologies_are_never_combined() {
     let lab = lab_with_triangle();
@@ -42,6 +47,7 @@ fn different_topologies_are_never_combined() {
 #[test]
 fn results_folder_is_self_contained() {
     let lab = lab_with_triangle();
+    // The copy must preserve these bytes exactly: Latin-1, CRLF and no final newline.
     let bytes = b"# caf\xe9\r\n1 2\r\n2 3\r\n3 1";
     write(&lab, "net.txt", bytes);
     for options in ["--out whole", "--shard 1/2 --out one", "--shard 2/2 --out two"] {
@@ -88,6 +94,7 @@ fn paths_resolve_beside_the_experiment_file() {
     assert_mentions(&run("none").fails("no file"), &["my study/a net.txt"]);
     write(&lab, "my study/a net.txt", HEXAGON);
     run("the results").ok("beside the file");
+    // The triangle's case sends two messages (`-m 2`), and the hexagon's case one.
     assert_eq!(column(&lab, "the results/messages.csv", "nodes"), ["3", "3", "6"]);
     assert_eq!(read(&lab, "the results/inputs/2/a net.txt"), HEXAGON);
     // A file in the working directory takes precedence, with a warning.
@@ -133,6 +140,7 @@ fn lab_with_released_shards() -> Lab {
     lab
 }
 
+/// Merging and resuming an old release's shards must keep every row that they had.
 #[test]
 fn old_release_folders_merge_and_resume() {
     let lab = lab_with_released_shards();
@@ -149,6 +157,7 @@ fn old_release_folders_merge_and_resume() {
     assert_mentions(&run.stderr, &["no record of its inputs", "datagrams_per_message"]);
     run.ok("merging");
     let tables = ["runs.csv", "messages.csv"];
+    // For each table, the rows of both shards before `part-1` is resumed.
     let old = tables.map(|table| [1, 2].map(|part| rows(&format!("part-{part}/{table}"))));
     lab.ok("run-experiment study.toml --out part-1");
     for (table, [first, second]) in tables.into_iter().zip(old) {
@@ -177,6 +186,7 @@ fn runs_without_hashes_stay_unverified() {
     assert!(!lab.run("run-experiment study.toml --out new").stderr.contains("no record"));
 }
 
+/// Before it discards incomplete runs, a resume saves the table as `runs.edited-1.csv`.
 #[test]
 fn incomplete_runs_are_backed_up() {
     let lab = Lab::new();
@@ -190,6 +200,8 @@ fn incomplete_runs_are_backed_up() {
     assert_eq!(read(&lab, "out/runs.edited-1.csv"), before);
 }
 
+/// `low=10,high=3` is contradictory, so the strategy adjusts it. The output must show the values
+/// used.
 #[test]
 fn adjusted_strategy_parameters_are_reported() {
     let lab = Lab::new();
@@ -201,6 +213,7 @@ fn adjusted_strategy_parameters_are_reported() {
     assert!(table.contains("mesh:low=6,high=6") && !table.contains("low=10"), "{table}");
 }
 
+/// The old shards have no hashes, but their rows show that they ran on 6 nodes instead of 3.
 #[test]
 fn changed_node_count_is_detected_without_a_hash() {
     let lab = lab_with_released_shards();

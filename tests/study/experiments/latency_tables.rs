@@ -47,7 +47,7 @@ fn table_formats_are_read_and_reported() {
     }
 }
 
-/// A user passes a matrix in seconds as a topology, and follows the advice of each error.
+/// A user passes a matrix of RTTs in seconds as a topology, and follows the advice of each error.
 #[test]
 fn errors_suggest_the_missing_options() {
     let lab = Lab::new();
@@ -56,6 +56,7 @@ fn errors_suggest_the_missing_options() {
     assert_mentions(&error, &["matrix", "--regions"]);
     let error = lab.run(ONE_HOP).fails_usage("seconds without a unit");
     assert_mentions(&error, &["line 1", "--latency-unit s", "--round-trip"]);
+    // Node 1 is in region 1 and node 2 in region 3. Their RTT is 0.5 s, so one hop takes 250 ms.
     let args = format!("{ONE_HOP} --latency-unit s --round-trip --placement 1:1,3:2");
     assert_eq!(simulate(&lab, &args).0, 250.0);
 }
@@ -79,14 +80,15 @@ fn results_folder_records_round_trip_setting() {
         let keys = format!("num-nodes = 4\nseeds = 1\nregions = {regions}\nround-trip = ");
         write(&lab, "a.toml", &format!("{keys}[false, true]"));
         let json = lab.json(&format!("run-experiment a.toml --out out{index}"));
-        let across =
+        let north_to_south_us =
             |case: usize| &json["cases"][case]["workload"]["regions"]["latencies_us"][0][1];
-        assert_eq!([across(0), across(1)], [70_000, 35_000]);
+        assert_eq!([north_to_south_us(0), north_to_south_us(1)], [70_000, 35_000]);
         lab.ok(&format!("merge-results out{index} --out merged{index}"));
         assert_eq!(
             results(&lab, &format!("merged{index}"))[..2],
             results(&lab, &format!("out{index}"))[..2]
         );
+        // With the setting changed, the folder's runs cannot be resumed.
         write(&lab, "a.toml", &format!("{keys}[true, false]"));
         lab.fails(&format!("run-experiment a.toml --out out{index}"));
     }

@@ -26,6 +26,8 @@ fn list(key: &str, count: u32) -> String {
 #[test]
 fn oversized_experiments_are_rejected() {
     let lab = Lab::new();
+    // Each value in a list makes a case, and several lists multiply. This one gives 10,000 cases,
+    // the most that is allowed.
     let cases = list("noise-seed", 10_000);
     let many_lists = format!("[[events]]\n{}", list("kill", 100)).repeat(100);
     let expectations = "[[expect]]\nfigure = \"coverage\"\nis = 1\n".repeat(101);
@@ -77,6 +79,7 @@ fn experiments_exceeding_memory_are_rejected() {
     assert_mentions(&run_limited(&lab, "merge-results part --out out").fails("merge"), &["memory"]);
 }
 
+/// The memory limit leaves room for only one run at a time.
 #[test]
 fn seeds_run_sequentially_if_memory_is_low() {
     // Each run needs about 300 MB.
@@ -106,6 +109,7 @@ fn oversized_result_files_are_rejected() {
             assert_mentions(&error, &["limit"]);
             std::fs::remove_file(&path).unwrap();
         };
+        // Replace the file with a sparse one of 4 GiB, and then with an endless one.
         File::create(&path).unwrap().set_len(4 << 30).unwrap();
         assert_rejected();
         std::os::unix::fs::symlink("/dev/zero", &path).unwrap();

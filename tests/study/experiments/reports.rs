@@ -6,7 +6,8 @@ use crate::harness::Lab;
 #[test]
 fn user_text_is_escaped() {
     let lab = Lab::new();
-    // The name of the file below, with TOML's escapes.
+    // HTML, Markdown, a terminal escape sequence and a text direction override, written with TOML's
+    // escapes. It serves as the title, the description, and the name of the topology file below.
     let hostile = r"<img src=x onerror=y> [a](b) *c* | \u001b[2J \u202e";
     write(&lab, "<img src=x onerror=y> [a](b) *c* | \u{1b}[2J \u{202e}", "1 2\n2 3\n3 1\n");
     let text = format!(
@@ -29,6 +30,8 @@ fn user_text_is_escaped() {
     }
 }
 
+/// Under loss, a message *dies out* if it is lost before it gets far from its origin. Reports must
+/// explain how that enters the predicted coverage.
 #[test]
 fn reports_mention_early_die_outs() {
     let lab = Lab::new();
@@ -37,7 +40,8 @@ fn reports_mention_early_die_outs() {
     write(&lab, "a.toml", text);
     let terminal = lab.ok("run-experiment a.toml --out out");
     for text in [terminal, read(&lab, "out/report.md"), read(&lab, "out/report.html")] {
-        // One message in 64 dies out near its origin, and the others reach 63 of every 64 nodes.
+        // Theory predicts that one message in 64 (1.56 %) dies out, and that the others reach 63 of
+        // every 64 nodes (98.44 %). Together, that gives a coverage of 96.90 %.
         assert_mentions(&text, &["96.90 %", "die-outs", "1.56 %", "98.44 %"]);
     }
     write(&lab, "b.toml", &text.replace("20%", "0%"));

@@ -3,9 +3,12 @@
 use super::{assert_mentions, column, read, results, write};
 use crate::harness::Lab;
 
+/// An experiment with 6 runs and 12 messages. Its seed has more digits than a spreadsheet
+/// preserves.
 const STUDY: &str = "title = \"Losses\"\ntopology = \"random 3\"\nnum-nodes = 16\nmessages = 2\n\
                      loss = [\"0%\", \"30%\"]\njitter = \"1ms\"\nrepair = \"off\"\nseeds = 3\n\
                      seed = 1234567890123456789\n";
+/// Runs the experiment or, if `out` exists, reads its tables and adds any missing runs.
 const RESUME: &str = "run-experiment study.toml --out out";
 const RUNS_CSV: &str = "out/runs.csv";
 const MESSAGES_CSV: &str = "out/messages.csv";
@@ -48,6 +51,7 @@ fn csv_dialect_and_order_do_not_matter() {
     for delimiter in [b';', b',', b'\t'] {
         for table in [RUNS_CSV, MESSAGES_CSV] {
             edit(&lab, table, delimiter, |rows| {
+                // Reverse the rows and the columns, and use decimal commas.
                 rows[1..].reverse();
                 rows.iter_mut().for_each(|row| row.reverse());
                 rows.iter_mut().flatten().for_each(|cell| *cell = cell.replace('.', ","));
@@ -61,18 +65,24 @@ fn csv_dialect_and_order_do_not_matter() {
     }
 }
 
+/// A resume rewrites the table without a user's extra column, so it must first save the edited
+/// file.
 #[test]
 fn added_columns_are_backed_up() {
     let lab = lab_with_results();
     let expected = results(&lab, "out");
-    for copy in ["out/runs.edited-1.csv", "out/runs.edited-2.csv"] {
-        edit(&lab, RUNS_CSV, b',', |rows| rows.iter_mut().for_each(|it| it.insert(2, copy.into())));
+    for backup in ["out/runs.edited-1.csv", "out/runs.edited-2.csv"] {
+        edit(&lab, RUNS_CSV, b',', |rows| {
+            rows.iter_mut().for_each(|it| it.insert(2, backup.into()))
+        });
         let edited = read(&lab, RUNS_CSV);
-        assert_mentions(&lab.run(RESUME).stderr, &[copy]);
-        assert_eq!((results(&lab, "out"), read(&lab, copy)), (expected.clone(), edited));
+        assert_mentions(&lab.run(RESUME).stderr, &[backup]);
+        assert_eq!((results(&lab, "out"), read(&lab, backup)), (expected.clone(), edited));
     }
 }
 
+/// The metrics of a deleted column become unknown, and the others keep their values. Columns that
+/// follow from the experiment file, such as `seed`, are restored.
 #[test]
 fn missing_column_is_unknown() {
     let lab = lab_with_results();
@@ -94,6 +104,8 @@ fn missing_column_is_unknown() {
     assert_eq!(column(&lab, RUNS_CSV, "seed")[1], "1234567890123456790");
 }
 
+/// Each value is one that a spreadsheet or its user could leave: a rounded number, a date, a
+/// summary row, or a number out of range. The error must name the table, line, column and value.
 #[test]
 fn damaged_values_report_their_line() {
     let lab = lab_with_results();

@@ -1,4 +1,9 @@
 //! Workloads as flags and as experiment keys, in the simulator and on processes.
+//!
+//! A workload is what a run adds to its topology and strategy: message size, bandwidths, regions,
+//! churn, non-relaying nodes and protocol settings. A backend (`--world`) is the simulator or node
+//! processes. In options such as `--uplink 10Mbit:1,1Gbit` and `--placement near:1-2,far`, a colon
+//! selects the nodes that get a value, and a value without a colon applies to the rest.
 
 use std::fs;
 
@@ -9,6 +14,7 @@ use crate::harness::Lab;
 
 /// A latency matrix in which the two directions between the regions differ.
 const REGIONS: &str = "region,near,far\nnear,2ms,30ms\nfar,50ms,4ms\n";
+/// Simulates two linked nodes.
 const PAIR: &str = "simulate line -n 2 --seed 1";
 
 /// Runs a simulation, and returns the time to full coverage in milliseconds.
@@ -33,12 +39,13 @@ fn narrowest_link_sets_transfer_time() {
         ("--uplink 10Mbit", 400.0..520.0),
         ("--uplink 1Gbit --downlink 10Mbit", 400.0..520.0),
         ("--uplink 10Mbit:1,1Gbit", 400.0..520.0),
+        // These limits affect only the direction from node 2 to node 1.
         ("--uplink 10Mbit:2 --downlink 10Mbit:1", 0.0..100.0),
     ] {
         let time = millis_to_all(&lab, &format!("{PAIR} --from 1 --size 500kB {options}"));
         assert!(range.contains(&time), "{options}: {time}");
     }
-    // The hub's uplink carries one copy for each leaf.
+    // The hub's uplink carries one copy for each of four leaves, at 400 ms each.
     let star = "simulate star -n 5 --from 1 --overlay fixed --size 500kB --uplink 10Mbit --seed 1";
     assert!((1_600.0..2_000.0).contains(&millis_to_all(&lab, star)));
 }
@@ -53,6 +60,8 @@ fn run_waits_for_queued_copies() {
     }
 }
 
+/// Ids are numbered in ascending order, so id 4 is node 1, with an uplink of 20 Mbit/s. Id 9 is
+/// node 2, with a downlink of 10 Mbit/s and an invalid uplink, which is ignored with a warning.
 #[test]
 fn options_override_gml_host_bandwidths() {
     let lab = Lab::new();
@@ -80,9 +89,10 @@ fn regions_set_directional_latency() {
     let args = "simulate line -n 4 --regions r.csv --placement near:1-2,far --seed 1 --from";
     assert_eq!(millis_to_all(&lab, &format!("{args} 1")), 2.0 + 30.0 + 4.0);
     assert_eq!(millis_to_all(&lab, &format!("{args} 4")), 4.0 + 50.0 + 2.0);
+    // A link's own latency overrides that of its regions.
     write(&lab, "net.csv", "source,target,latency\n1,2,7ms\n2,3,\n");
-    let own = "simulate file:net.csv --regions r.csv --placement far --from 1";
-    assert_eq!(millis_to_all(&lab, own), 7.0 + 4.0);
+    let with_own_latency = "simulate file:net.csv --regions r.csv --placement far --from 1";
+    assert_eq!(millis_to_all(&lab, with_own_latency), 7.0 + 4.0);
     // Nodes added during the run are also assigned to regions.
     lab.ok("simulate -n 10 --regions r.csv --uplink 1Mbit,2Mbit --add 5 --at 1s --seed 1");
 }
@@ -94,6 +104,7 @@ fn protocol_options_reach_the_nodes() {
         let json = lab.json(&format!("{PAIR} --from 1 -m 50 --interval 2ms --size 100 {options}"));
         json["datagrams_per_message"].as_f64().unwrap()
     };
+    // Batching packs many messages into a datagram, unless only one fits.
     assert!(datagrams("--batch 100ms") * 10.0 < datagrams(""));
     assert!(datagrams("--batch 100ms --limit packed-datagram-bytes-max=200") >= 1.0);
     let idle = |options: &str| {
@@ -111,8 +122,10 @@ fn churn_and_non_relaying_affect_coverage() {
         |kind| json["incidents"].as_array().unwrap().iter().filter(|it| it["kind"] == kind).count();
     assert!(events("kill") > 0 && events("kill") == events("start"), "{json}");
     assert_eq!(json["coverage"], 1.0);
+    // A node that was down gets a message only after its restart, seconds later.
     assert!(json["latency_percentiles_us"]["max"].as_u64() > Some(3_000_000), "{json}");
 
+    // Node 2 does not relay, so it blocks node 1's message. It still sends its own.
     let args =
         "simulate line -n 4 --overlay fixed --non-relaying 2 --time-limit 5s --seed 1 --from";
     assert_eq!(lab.json(&format!("{args} 1"))["coverage"], 0.5);
@@ -193,12 +206,14 @@ fn invalid_workloads_are_rejected() {
     }
 }
 
+/// To *sweep* a key is to give it a list of values, each of which makes a case. Each row has a key,
+/// two values that must give different results, and any other keys that it needs.
 #[test]
 fn every_key_can_be_swept() {
     let lab = Lab::new();
     let common = "topology = \"random 4\"\nnum-nodes = 12\nmessages = 5\nseeds = 1\n";
     let regions = format!("regions = '''\n{REGIONS}'''");
-    for (axis, values, others) in [
+    for (key, values, other_keys) in [
         ("size", r#"["100", "3kB"]"#, ""),
         ("uplink", r#"[false, "1Mbit:50%,2Mbit"]"#, ""),
         ("downlink", r#"["1Mbit", "2Mbit"]"#, ""),
@@ -212,14 +227,14 @@ fn every_key_can_be_swept() {
         ("limit.short-text-bytes-max", "[100, 1_200]", "limit.paths-max = 9\nsize = 500"),
         ("timing.summary-interval-max", r#"["200ms", "1s"]"#, ""),
     ] {
-        write(&lab, "a.toml", &format!("{common}{axis} = {values}\n{others}\n"));
-        let json = lab.json(&format!("run-experiment a.toml --out {axis}"));
+        write(&lab, "a.toml", &format!("{common}{key} = {values}\n{other_keys}\n"));
+        let json = lab.json(&format!("run-experiment a.toml --out {key}"));
         let [first, second] = [0, 1].map(|case| &json["cases"][case]);
-        assert_ne!(first["figures"], second["figures"], "{axis}");
-        assert_ne!(first["workload"], second["workload"], "{axis}");
-        assert_eq!(column(&lab, &format!("{axis}/runs.csv"), axis).len(), 2);
+        assert_ne!(first["figures"], second["figures"], "{key}");
+        assert_ne!(first["workload"], second["workload"], "{key}");
+        assert_eq!(column(&lab, &format!("{key}/runs.csv"), key).len(), 2);
         // No theoretical model applies to a run with a workload.
-        assert_eq!(second["figures"]["copies"]["theory"], Value::Null, "{axis}");
+        assert_eq!(second["figures"]["copies"]["theory"], Value::Null, "{key}");
     }
     assert_eq!(column(&lab, "regions/runs.csv", "regions"), [",a / a,5ms", ",a / a,9ms"]);
 }
@@ -262,6 +277,8 @@ fn processes_apply_size_regions_and_relaying() {
         "line -n 4 --from 1 --overlay fixed --repair off --size 100kB --non-relaying 3 \
          --regions r.csv --placement near:1,far",
     );
+    // Node 3 does not relay, so node 4 is missed. The first hop takes 100 ms, and two payloads of
+    // 100 kB are sent.
     assert_eq!(means(&json, "coverage"), [0.75; 2]);
     assert!(means(&json, "time_to_50_us").iter().all(|time| *time >= 100e3), "{json}");
     assert!(means(&json, "payload_bytes_per_message").iter().all(|it| *it >= 200e3), "{json}");
@@ -276,11 +293,13 @@ fn processes_apply_protocol_options() {
         means(&batched, "payload_datagrams_per_message").iter().all(|it| *it < 1.0),
         "{batched}"
     );
-    // By default, heartbeats are 1.25 s apart.
+    // By default, heartbeats are 1.25 s apart, so a rate above 2 per second shows that `--timing`
+    // was applied.
     assert!(
         means(&batched, "idle_datagrams_per_node_second").iter().all(|it| *it > 2.0),
         "{batched}"
     );
+    // With this limit, only one message of 500 bytes fits in a datagram.
     let unpacked = on_both_backends(
         &lab,
         &format!(

@@ -76,9 +76,9 @@ impl Browser {
     /// Waits until the driver is ready, and returns the port that it prints.
     fn port(&mut self) -> u16 {
         let mut lines = Lines::of(self.driver.stdout.take().unwrap());
-        let before = "started successfully on port ";
-        let line = lines.until("chromedriver's port", |line| line.contains(before));
-        let (_, port) = line.split_once(before).unwrap();
+        let prefix = "started successfully on port ";
+        let line = lines.until("chromedriver's port", |line| line.contains(prefix));
+        let (_, port) = line.split_once(prefix).unwrap();
         port.trim_end_matches('.').parse().unwrap()
     }
 
@@ -87,8 +87,12 @@ impl Browser {
         &self.directory
     }
 
-    fn post(&self, what: &str, body: &Value) -> Value {
-        send_request(minreq::post(format!("{}/{what}", self.session.as_ref().unwrap())), Some(body))
+    /// Sends a WebDriver command to the session. `endpoint` is relative to the session's URL.
+    fn post(&self, endpoint: &str, body: &Value) -> Value {
+        send_request(
+            minreq::post(format!("{}/{endpoint}", self.session.as_ref().unwrap())),
+            Some(body),
+        )
     }
 
     /// Opens a file, and waits until it has loaded.
@@ -168,6 +172,7 @@ impl Browser {
         self.devtools("Emulation.setEmulatedMedia", &json!({ "features": features }));
     }
 
+    /// Sends a command of Chromium's own debugging protocol.
     fn devtools(&self, command: &str, parameters: &Value) {
         self.post("goog/cdp/execute", &json!({ "cmd": command, "params": parameters }));
     }

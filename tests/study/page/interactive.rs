@@ -1,5 +1,5 @@
-//! The interactive page in a browser, as the commands serve it. `tests/offline.rs` has its third
-//! source.
+//! The interactive page in a browser, as `open-playground` and `open-network` serve it.
+//! `tests/offline.rs` tests the same page as a standalone file.
 
 use super::served::Served;
 use super::steps::{Page, plays_everything, sends_crashes_partitions_and_heals};
@@ -20,19 +20,22 @@ fn live_network_works() {
     let served = Served::start(&lab, "open-network");
     let page = Page::open(&served.url);
     sends_crashes_partitions_and_heals(&page);
-    // Commands appear in the page, and a restarted node has a message only once it has fetched it.
+    // The page also shows the effects of CLI commands. Node 6 restarts behind a partition, so it
+    // lacks the message until the network is healed.
     lab.ok("partition-network 1-5 6");
     lab.ok("start-node 6");
     page.until_text(".coverage", "5 of 6");
     lab.ok("heal-network");
     lab.ok("add-node");
     page.until_text(".coverage", "7 of 7");
+    // Slow motion is a delay fault, so `heal-network` must also reset the page's control.
     page.browser.click_on("#slow-motion [value='200']");
     page.until_text("#commands", "--delay 200ms");
     page.until_text("#log", "slow motion");
     lab.ok("heal-network");
     page.browser.until("document.getElementById('slow-motion').value === '0'");
-    // In a burst, the page says that it missed events, and still has the latest message.
+    // The server is suspended during a burst of messages. The page must then say that it missed
+    // events, and still show the latest message.
     served.suspended(|| {
         lab.send_many(1, 1_000);
         lab.ok("wait-message last");

@@ -1,4 +1,8 @@
 //! Experiment reports in a browser: the charts draw the right values, and nothing is clipped.
+//!
+//! A *case* is one combination of an experiment's parameter values, and `figures` are its metrics.
+//! The charts are SVG, in which y grows downwards. Curves are `polyline` elements, their bands are
+//! `polygon`s, cases in a scatter plot are `circle`s, and theory's predictions are `rect`s.
 
 use std::fs;
 
@@ -8,7 +12,8 @@ use super::assert_no_requests_or_errors;
 use super::browser::Browser;
 use crate::harness::{Lab, make_directory};
 
-/// The text of everything that is cut off: tables that scroll, and labels outside their chart.
+/// A script that returns the text of everything that is cut off: tables that scroll, and labels
+/// outside their chart.
 const CUT_OFF: &str = "
     const scrolls = (box) => box.scrollWidth > box.clientWidth;
     const outside = (text) => {
@@ -19,8 +24,11 @@ const CUT_OFF: &str = "
     return [...boxes, ...[...document.querySelectorAll('svg text')].filter(outside)].map((it) => it.textContent);
 ";
 
-/// Evaluates `body` in the page. It can use `chart`, the first figure whose caption contains
-/// `title`, and the helpers defined here.
+/// Evaluates the JavaScript `body` for the first chart whose caption contains `title`.
+///
+/// The script can use these helpers: `all(selector)` lists the chart's matching elements,
+/// `corners(shape)` lists a shape's points as `[x, y]`, `curves` has the thick lines that plot
+/// data, and `tick(label, 'x')` or `tick(label, 'y')` is the coordinate of an axis label.
 fn in_chart(browser: &Browser, title: &str, body: &str) -> Value {
     browser.eval(&format!(
         "const chart = [...document.querySelectorAll('figure')].find((it) => it.firstElementChild.textContent.includes('{title}'));
@@ -32,7 +40,7 @@ fn in_chart(browser: &Browser, title: &str, body: &str) -> Value {
     ))
 }
 
-/// The cases share a browser, which takes seconds to start.
+/// These checks share a browser, which takes seconds to start.
 #[test]
 fn reports_render_correctly() {
     let browser = Browser::start(&make_directory());
@@ -42,6 +50,7 @@ fn reports_render_correctly() {
     cases_keep_their_colours(&browser);
 }
 
+/// Checks the report that compares the six built-in strategies.
 fn comparison_fits_and_plots_cost(browser: &Browser) {
     let lab = Lab::new();
     let json = lab.json("compare-strategies random 4 -n 40 --runs 3 --seed 1 --html report.html");
@@ -55,6 +64,7 @@ fn comparison_fits_and_plots_cost(browser: &Browser) {
     }
     assert_ne!(colours[0], colours[1], "a dark page has colours of its own");
     assert_eq!(in_chart(browser, "over time", "return curves.length"), 6);
+    // The table must have more than ten metrics, and the list below it must define each of them.
     let unexplained = "const texts = (selector) => [...document.querySelectorAll(selector)].map((it) => it.textContent);
         const headings = texts('.wide:has(+ dl) thead th + th');
         return [headings.length > 10, headings.filter((it) => !texts('dt').includes(it))]";
@@ -63,16 +73,20 @@ fn comparison_fits_and_plots_cost(browser: &Browser) {
     let points: Vec<(f64, f64)> =
         serde_json::from_value(in_chart(browser, "latency: datagrams", points)).unwrap();
     let mean = |case: usize, name: &str| json["cases"][case]["figures"][name]["mean"].as_f64();
-    // A case lies left of another only if it is faster, and below it only if it is cheaper.
+    // The scatter plot has latency on the x axis and datagrams on the y axis. So case `a` may lie
+    // left of case `b` only if it is faster, and below `b` only if it is cheaper.
     for (a, b) in (0..6).flat_map(|a| (0..6).map(move |b| (a, b))) {
         let is_less = |name| mean(a, name) < mean(b, name);
         assert!(points[a].0 >= points[b].0 || is_less("time_to_95_us"), "{points:?}");
         assert!(points[a].1 <= points[b].1 || is_less("datagrams_per_message"), "{points:?}");
     }
+    // The checks above would also pass if all points coincided.
     assert!(points.iter().any(|it| it.0 != points[0].0 && it.1 != points[0].1), "{points:?}");
     assert_no_requests_or_errors(browser, &file);
 }
 
+/// Coverage curves must be step functions that rise at the right times. Their bands must stay
+/// between 0 and 100 %, and the marks for theory must be at the predicted coverage.
 fn curves_are_steps_with_bounded_bands(browser: &Browser) {
     let lab = Lab::new();
     let text = "topology = \"random 3\"\nnum-nodes = 100\nloss = [\"0%\", \"20%\", \"40%\"]\n\
@@ -80,23 +94,28 @@ fn curves_are_steps_with_bounded_bands(browser: &Browser) {
     fs::write(lab.directory().join("a.toml"), text).unwrap();
     lab.ok("run-experiment a.toml");
     browser.open(&lab.directory().join("a-results/report.html"));
-    let slopes = "return curves.flatMap((line) => corners(line).filter(([x, y], at, all) =>
+    let sloped_segments =
+        "return curves.flatMap((line) => corners(line).filter(([x, y], at, all) =>
         at > 0 && x !== all[at - 1][0] && y !== all[at - 1][1]))";
-    assert_eq!(in_chart(browser, "over time", slopes), json!([]));
-    let first_rises = "const start = corners(curves[0])[0];
+    assert_eq!(in_chart(browser, "over time", sloped_segments), json!([]));
+    // Find where each curve first rises, and convert that x coordinate to milliseconds by comparing
+    // it with the position of the label `20 ms`.
+    let first_rise_millis = "const start = corners(curves[0])[0];
         return curves.map((line) => corners(line).find(([, y]) => y !== start[1])[0])
             .map((x) => Math.round(20 * (x - start[0]) / (tick('20 ms', 'x') - start[0])))";
     let millis: Vec<u32> =
-        serde_json::from_value(in_chart(browser, "over time", first_rises)).unwrap();
-    // After one hop, 4 % of the nodes have the message, but a curve's first step is at 5 %.
+        serde_json::from_value(in_chart(browser, "over time", first_rise_millis)).unwrap();
+    // A hop takes 5 ms. After one hop, at most 4 % of the nodes have the message, but a curve's
+    // first step is at 5 %. The first rise may therefore come only after two hops.
     assert!(millis.len() == 3 && millis.iter().all(|it| [5, 10].contains(it)), "{millis:?}");
-    let outside = "return all('polygon').flatMap(corners).filter(([, y]) => y < tick('100 %', 'y') || y > tick('0 %', 'y'))";
+    let points_out_of_range = "return all('polygon').flatMap(corners).filter(([, y]) => y < tick('100 %', 'y') || y > tick('0 %', 'y'))";
     for chart in ["over time", "Coverage by loss"] {
-        assert_eq!(in_chart(browser, chart, outside), json!([]), "{chart}");
-        let theory =
+        assert_eq!(in_chart(browser, chart, points_out_of_range), json!([]), "{chart}");
+        let theory_percentages =
             "return all('rect').map((it) => it.y.baseVal.value + it.height.baseVal.value / 2)
             .map((y) => 100 * (tick('0 %', 'y') - y) / (tick('0 %', 'y') - tick('100 %', 'y')))";
-        let drawn: Vec<f64> = serde_json::from_value(in_chart(browser, chart, theory)).unwrap();
+        let drawn: Vec<f64> =
+            serde_json::from_value(in_chart(browser, chart, theory_percentages)).unwrap();
         assert_eq!(drawn.len(), 3, "{chart}");
         for (drawn, predicted) in drawn.into_iter().zip([100.0, 96.9, 49.5]) {
             assert!((drawn - predicted).abs() < 0.5, "{chart}: {drawn}, not {predicted}");
@@ -104,10 +123,13 @@ fn curves_are_steps_with_bounded_bands(browser: &Browser) {
     }
 }
 
+/// A case must have the same colour in every chart, and its own dash pattern. With one strategy,
+/// each of the three delays gets a colour. With two strategies, each strategy does.
 fn cases_keep_their_colours(browser: &Browser) {
     let lab = Lab::new();
-    let dots = "return all('circle').map((it) => it.getAttribute('fill'))";
-    for (out, strategies, colours) in [("one", "\"flood\"", 3), ("two", "[\"flood\", \"tree\"]", 2)]
+    let dot_colours = "return all('circle').map((it) => it.getAttribute('fill'))";
+    for (out, strategies, colour_count) in
+        [("one", "\"flood\"", 3), ("two", "[\"flood\", \"tree\"]", 2)]
     {
         let text = format!(
             "num-nodes = 20\nseeds = 2\nstrategy = {strategies}\ndelay = [\"1ms\", \"2ms\", \"3ms\"]\n"
@@ -115,17 +137,17 @@ fn cases_keep_their_colours(browser: &Browser) {
         fs::write(lab.directory().join("a.toml"), text).unwrap();
         lab.ok(&format!("run-experiment a.toml --out {out}"));
         browser.open(&lab.directory().join(out).join("report.html"));
-        let curves =
+        let curve_colours =
             in_chart(browser, "over time", "return curves.map((it) => it.getAttribute('stroke'))");
         for chart in ["100 % by delay", "latency: datagrams", "latency: bytes"] {
-            assert_eq!(in_chart(browser, chart, dots), curves, "{chart}");
+            assert_eq!(in_chart(browser, chart, dot_colours), curve_colours, "{chart}");
         }
-        let distinct = |style| {
+        let count_distinct = |style| {
             format!("return new Set(curves.map((it) => getComputedStyle(it).{style})).size")
         };
-        assert_eq!(in_chart(browser, "over time", &distinct("stroke")), colours);
-        let cases = curves.as_array().unwrap().len();
-        assert_eq!(in_chart(browser, "over time", &distinct("strokeDasharray")), cases);
+        assert_eq!(in_chart(browser, "over time", &count_distinct("stroke")), colour_count);
+        let case_count = curve_colours.as_array().unwrap().len();
+        assert_eq!(in_chart(browser, "over time", &count_distinct("strokeDasharray")), case_count);
     }
 }
 

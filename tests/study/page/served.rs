@@ -16,11 +16,12 @@ pub(crate) struct Served {
 }
 
 impl Served {
+    /// Starts a command that serves the page, without opening a browser.
     pub(crate) fn start(lab: &Lab, command: &str) -> Self {
         Self::of(lab.command(&format!("{command} --no-browser --json")).spawn().unwrap())
     }
 
-    /// Waits for the address that a command with `--json` prints.
+    /// Wraps a command that was started with `--json`, and waits until it prints the page's URL.
     pub(crate) fn of(mut child: Child) -> Self {
         let mut lines = Lines::of(child.stdout.take().unwrap());
         let mut served = Self { child: Some(child), url: String::new() };
@@ -29,7 +30,7 @@ impl Served {
         served
     }
 
-    /// The address and port, and the path of the page.
+    /// Splits the page's URL into `IP:PORT` and the path.
     pub(crate) fn host_and_path(&self) -> (&str, &str) {
         let rest = self.url.strip_prefix("http://").unwrap();
         rest.split_at(rest.find('/').unwrap())
@@ -50,14 +51,14 @@ impl Served {
         String::from_utf8(response).unwrap()
     }
 
-    /// Sends a request as the page does.
+    /// Posts a JSON request as the page does, and returns the reply.
     pub(crate) fn ask(&self, request: &Value) -> Value {
         let request = minreq::post(format!("{}ask", self.url)).with_body(request.to_string());
         let response = request.with_timeout(TEST_TIMEOUT.as_secs()).send().unwrap();
         serde_json::from_str(response.as_str().unwrap()).unwrap()
     }
 
-    /// Calls `meanwhile` while the command is stopped.
+    /// Suspends the command with SIGSTOP, calls `meanwhile`, and resumes the command.
     pub(crate) fn suspended(&self, meanwhile: impl FnOnce()) {
         self.signal(Signal::STOP);
         meanwhile();

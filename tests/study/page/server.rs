@@ -1,4 +1,9 @@
 //! The interactive page's server and saved experiments, without a browser.
+//!
+//! The page's URL has a secret token as its path. The page posts JSON requests to `ask` below that
+//! path, and reads a live network's activity from `events` as server-sent events. *Slow motion* is
+//! a delay fault that the page injects into a live network, so that the user can watch messages
+//! travel.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -10,11 +15,13 @@ use serde_json::{Value, json};
 use super::served::Served;
 use crate::harness::{Lab, Lines, TEST_TIMEOUT, wait_for};
 
+/// The status code of an HTTP response, or an empty string if there was no response.
 fn status(response: &str) -> &str {
     response.split(' ').nth(1).unwrap_or_default()
 }
 
-/// The events that a live page gets, one by one.
+/// Subscribes to the events of a live network as the page does, and yields them one by one. The
+/// iterator never ends, and panics after `TEST_TIMEOUT`.
 fn follow(served: &Served) -> impl Iterator<Item = Value> + use<> {
     let (mut stream, (host, path)) = (served.connect(), served.host_and_path());
     write!(stream, "GET {path}events HTTP/1.1\r\nHost: {host}\r\n\r\n").unwrap();
@@ -43,33 +50,38 @@ fn foreign_and_oversized_requests_disturb_no_node() {
             "POST {path}ask HTTP/1.1\r\n{headers}Content-Length: {length}\r\n\r\n{body}"
         ))
     };
-    let own = format!("Host: {host}\r\n");
+    let own_host = format!("Host: {host}\r\n");
+    // A request to kill node 1 must be refused if its token, `Host` or `Origin` is not the page's
+    // own.
     let wrong_token = format!("/{}/", "0".repeat(32));
     for (path, headers) in [
-        ("/", &*own),
-        ("//", &own),
-        (&wrong_token, &own),
+        ("/", &*own_host),
+        ("//", &own_host),
+        (&wrong_token, &own_host),
         (path, ""),
         (path, "Host: example.org\r\n"),
         (path, "Host: localhost.example.org:80\r\n"),
-        (path, &format!("{own}Host: example.org\r\n")),
-        (path, &format!("{own}Origin: http://example.org\r\n")),
-        (path, &format!("{own}Origin: http://127.0.0.1:1\r\n")),
-        (path, &format!("{own}Origin: null\r\n")),
+        (path, &format!("{own_host}Host: example.org\r\n")),
+        (path, &format!("{own_host}Origin: http://example.org\r\n")),
+        (path, &format!("{own_host}Origin: http://127.0.0.1:1\r\n")),
+        (path, &format!("{own_host}Origin: null\r\n")),
     ] {
         assert_eq!(status(&post(path, headers, &kill)), "403", "{path} {headers}");
     }
-    // The refusal comes before the body, and a client that still sends may only see a reset.
-    let announced = format!("POST {path}ask HTTP/1.1\r\n{own}Content-Length: 10000000\r\n\r\n");
-    assert_eq!(status(&served.exchange(&announced)), "413");
+    // The server refuses an oversized request as soon as it has read the headers. A client that is
+    // still sending the body may therefore see a connection reset instead of the response.
+    let headers_only =
+        format!("POST {path}ask HTTP/1.1\r\n{own_host}Content-Length: 10000000\r\n\r\n");
+    assert_eq!(status(&served.exchange(&headers_only)), "413");
     assert!(["413", ""].contains(&status(&post(
         path,
-        &own,
+        &own_host,
         &format!("{kill}{}", " ".repeat(10_000_000))
     ))));
-    let page = served.exchange(&format!("GET {path} HTTP/1.1\r\n{own}\r\n"));
+    let page = served.exchange(&format!("GET {path} HTTP/1.1\r\n{own_host}\r\n"));
     assert!(status(&page) == "200" && page.contains("Content-Security-Policy: default-src 'none'"));
 
+    // Hundreds of idle connections must not stop the events of an open page.
     let mut events = follow(&served);
     events.next();
     let idle: Vec<_> = (0..300).map(|_| served.connect()).collect();
@@ -85,6 +97,8 @@ fn foreign_and_oversized_requests_disturb_no_node() {
     served.wait();
 }
 
+/// The URL on the browser's command line must not contain the token. It redirects to the page once,
+/// and is refused afterwards. A script stands in for the browser and records that URL.
 #[test]
 fn browser_gets_an_address_that_works_once() {
     let lab = Lab::new();
@@ -103,6 +117,8 @@ fn browser_gets_an_address_that_works_once() {
     served.interrupt();
 }
 
+/// Healing from the page removes every fault except slow motion. Ending the command removes only
+/// slow motion.
 #[test]
 fn slow_motion_outlasts_healing_and_ends_with_the_command() {
     let lab = Lab::new();
@@ -118,14 +134,17 @@ fn slow_motion_outlasts_healing_and_ends_with_the_command() {
     assert_eq!(served.ask(&json!({ "ask": "act", "action": { "do": "heal" } })), json!({}));
     assert_eq!(faults(), [slow_motion]);
     lab.ok("inject-faults --loss 2%");
-    let own = faults()[1].clone();
-    // The system hangs up on a stopped child when its parent exits.
+    let users_fault = faults()[1].clone();
+    // The kernel can send SIGHUP to a stopped child when its parent exits. A paused node must
+    // survive the exit of the command that started it.
     lab.ok("pause-node 2");
     served.interrupt();
-    assert_eq!(faults(), [own]);
+    assert_eq!(faults(), [users_fault]);
     assert!(lab.record().is_paused(&lab.record().nodes[1]));
 }
 
+/// Ending slow motion must remove only the page's own fault, never an equal one that the user
+/// injected.
 #[test]
 fn equal_faults_and_later_networks_are_left_alone() {
     let lab = Lab::new();
@@ -134,10 +153,14 @@ fn equal_faults_and_later_networks_are_left_alone() {
     let slow_motion = |milliseconds: u32| {
         served.ask(&json!({ "ask": "slow-motion", "milliseconds": milliseconds }))
     };
+    // The user replaces the page's fault with an equal one, which must survive turning slow motion
+    // off.
     slow_motion(30);
     lab.ok("heal-network");
     lab.ok("inject-faults --delay 30ms");
     assert_eq!((slow_motion(0), lab.record().faults.len()), (json!({}), 1));
+    // The user replaces the whole network, and injects an equal fault into the new one. That fault
+    // must survive the exit of the command.
     slow_motion(20);
     let mut events = follow(&served);
     events.find(|event| event["state"] == "up");
@@ -157,13 +180,15 @@ fn encrypted_nodes_report_their_frames_and_what_they_omit() {
     lab.start("line -n 2 --encrypt");
     let served = Served::start(&lab, "open-network");
     let mut events = follow(&served);
+    // Wait until both nodes are up.
     events.by_ref().filter(|event| event["state"] == "up").nth(1);
     let action = json!({ "do": "send", "node": 1, "text": "-n 'it'" });
     assert_eq!(served.ask(&json!({ "ask": "act", "action": action })), json!({}));
     let copy = json!({ "kind": "copy", "ids": ["1.1"] });
     events.find(|event| event["frames"].as_array().is_some_and(|frames| frames.contains(&copy)));
     assert_eq!(lab.json("get-messages 1")["messages"][0]["text"], "-n 'it'");
-    // While the command is suspended, the nodes go on.
+    // While the command is suspended, the nodes keep running but cannot report every event. The
+    // page must then be told how many it missed.
     served.suspended(|| {
         lab.send_many(1, 1_000);
         lab.ok("wait-message last");
@@ -172,6 +197,8 @@ fn encrypted_nodes_report_their_frames_and_what_they_omit() {
     served.interrupt();
 }
 
+/// The playground can save a run as an experiment file. Under `run-experiment`, each message must
+/// reach as many nodes as it did in the playground.
 #[test]
 fn saved_experiment_has_the_coverage_of_the_run() {
     let lab = Lab::new();
@@ -211,10 +238,13 @@ fn saved_experiment_has_the_coverage_of_the_run() {
         let measured: Vec<usize> =
             rows.records().map(|row| row.unwrap()[column].parse().unwrap()).collect();
         assert_eq!(measured, [reached("1.1"), reached("3.1")], "{options}");
+        // The partition must have kept the second message from some nodes.
         assert!(measured[1] < run["nodes"].as_u64().unwrap() as usize);
     }
 }
 
+/// An experiment with `[[actions]]` is rejected if its other keys conflict with them. The error
+/// must name both sides of the conflict.
 #[test]
 fn actions_exclude_other_messages_and_events() {
     let lab = Lab::new();

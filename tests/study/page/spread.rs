@@ -1,4 +1,8 @@
-//! Synthetic traces of messages that spread at 100 µs per hop.
+//! Synthetic traces of messages that spread at 100 µs per hop, for testing the page without a
+//! network.
+//!
+//! A trace is built from each node's report on the message. A report's `Holding` says whether the
+//! node has the message and, if so, how it arrived and what the node sent on.
 
 use gossip_protocol::{
     Holding, MessageId, MessageInfo, NodeId, PathInfo, PeerInfo, PeerState, Sent, Wall, What,
@@ -6,6 +10,7 @@ use gossip_protocol::{
 use gossip_sim::analysis::trace::{Faults, NodeState, Said as NodeReport, Trace};
 use gossip_sim::topology::{Graph, measure, neighbours};
 
+/// An arbitrary send time, in nanoseconds since the Unix epoch.
 const SENT_AT_NS: u64 = 1_785_499_402_000_000_000;
 
 /// The trace of message `sequence` from `origin`. Each node gets it from its first neighbour that
@@ -22,7 +27,7 @@ pub(crate) fn trace(
     Trace::of("made-up", id, answers, &Faults::default()).unwrap()
 }
 
-/// Each node's answer to a trace query for such a message.
+/// Each node's report on a message that spread as described for [`trace`].
 pub(crate) fn answers(
     graph: &Graph,
     id: MessageId,
@@ -31,6 +36,7 @@ pub(crate) fn answers(
 ) -> Vec<NodeReport> {
     let origin = id.origin.node.0;
     let distances = measure::distances(graph, origin);
+    // A shortest path from the origin to `node`, found by walking back towards the origin.
     let path = |node: u32| {
         let mut path = vec![node];
         while *path.last().unwrap() != origin {
@@ -58,24 +64,26 @@ pub(crate) fn answers(
     answers.collect()
 }
 
-/// One copy to each neighbour. The copy back to the sender has no payload.
+/// What the node at the end of `path` sent: one copy to each neighbour. The copy back to the node
+/// from which it got the message has no payload (`What::Bare`).
 fn sent(path: &[u32], neighbours: &[u32]) -> Sent {
     let from = path.iter().rev().nth(1);
     let what = |to| if from == Some(to) { What::Bare } else { What::Text };
     Sent { list: neighbours.iter().map(|to| (NodeId(*to), what(to), 1)).collect(), is_all: true }
 }
 
+/// The record of the message at the node at the end of `path`, which has `links` neighbours.
 fn info(id: MessageId, text: &str, path: &[u32], links: usize) -> MessageInfo {
     let hops = u32::try_from(path.len() - 1).unwrap();
-    // Makes all delivery times distinct.
-    let jitter = u64::from(path[path.len() - 1]) * 97;
-    let after = if hops == 0 { 0 } else { u64::from(hops) * 100_000 + jitter };
+    // An offset of 97 ns per node number makes all delivery times distinct.
+    let jitter_ns = u64::from(path[path.len() - 1]) * 97;
+    let latency_ns = if hops == 0 { 0 } else { u64::from(hops) * 100_000 + jitter_ns };
     let copies = u32::try_from(links).unwrap();
     MessageInfo {
         id,
         payload: text.into(),
         sent_at: Wall(SENT_AT_NS),
-        received_at: Wall(SENT_AT_NS + after),
+        received_at: Wall(SENT_AT_NS + latency_ns),
         unread: true,
         relays: 1,
         hops,

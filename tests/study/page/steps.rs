@@ -1,4 +1,10 @@
-//! What a user does in the interactive page, for the tests of each of its sources.
+//! Scripted user sessions in the interactive page, which shows a running network and lets the user
+//! send messages and inject faults.
+//!
+//! The page has three sources of data, and the tests of each share these sessions: the simulator
+//! behind `open-playground`, the simulator in the offline file, and the live network behind
+//! `open-network`. A *run* is a simulated network's settings and timed actions. The page keeps its
+//! runs in the URL fragment, so that a link reproduces them.
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use serde_json::{Value, json};
@@ -6,8 +12,10 @@ use serde_json::{Value, json};
 use super::browser::{ARROW_LEFT, ARROW_RIGHT, Browser, ENTER};
 use crate::harness::make_directory;
 
+/// A text that would become HTML or a shell command unless the page escapes it.
 const MARKUP: &str = "</script><img src=x onerror=alert(1)> <b>'\"&amp; $(id)";
 
+/// A browser that shows the interactive page.
 pub(crate) struct Page {
     pub(crate) browser: Browser,
     url: String,
@@ -42,6 +50,7 @@ impl Page {
             .eval(&format!("return document.querySelector({}).textContent", json!(selector)))
     }
 
+    /// Waits until the text of the first element that matches `selector` contains `part`.
     #[track_caller]
     pub(crate) fn until_text(&self, selector: &str, part: &str) {
         let (selector, part) = (json!(selector), json!(part));
@@ -49,12 +58,14 @@ impl Page {
             .until(&format!("document.querySelector({selector})?.textContent.includes({part})"));
     }
 
+    /// Waits until exactly `count` elements match `selector`.
     #[track_caller]
     fn until_count(&self, selector: &str, count: usize) {
         self.browser
             .until(&format!("document.querySelectorAll({}).length === {count}", json!(selector)));
     }
 
+    /// Selects a node, and sends a message from it.
     fn send(&self, node: u32, text: &str) {
         self.browser.fill("#selection", &node.to_string());
         self.until_text("#send", &format!("node {node}"));
@@ -62,7 +73,7 @@ impl Page {
         self.click("#send");
     }
 
-    /// Pauses at a time in milliseconds.
+    /// Pauses the simulation at `time`, in milliseconds.
     fn seek(&self, time: u32) {
         self.browser.eval(&format!(
             "const seek = document.getElementById('seek'); seek.value = seek.max = {time}; \
@@ -71,6 +82,7 @@ impl Page {
         self.until_text("#time", &format!("{:.3}", f64::from(time) / 1e3));
     }
 
+    /// Whether node `a` is drawn left of node `b`.
     fn is_left_of(&self, a: u32, b: u32) -> bool {
         let x = |node| {
             format!("document.querySelector('[data-node=\"{node}\"]').getBoundingClientRect().x")
@@ -82,6 +94,7 @@ impl Page {
         self.browser.eval("return location.hash").as_str().unwrap().into()
     }
 
+    /// Asserts that the page logged nothing to the console, and fetched nothing from elsewhere.
     pub(crate) fn finish(self) {
         assert_eq!(self.browser.console_messages(), [""; 0]);
         let is_foreign = |url: &String| !url.starts_with(&self.url) && !url.starts_with("data:");
@@ -89,11 +102,12 @@ impl Page {
     }
 }
 
-fn link(runs: &Value) -> String {
+/// The URL fragment that makes the page load these runs.
+fn fragment_for(runs: &Value) -> String {
     format!("#v1.{}", BASE64_URL_SAFE_NO_PAD.encode(runs.to_string()))
 }
 
-/// What every source can do, on a ring of six nodes.
+/// The session that works with every source. The page must show a ring of six nodes.
 pub(crate) fn sends_crashes_partitions_and_heals(page: &Page) {
     page.until_count(".node.up", 6);
     page.click("#events summary");
@@ -116,6 +130,8 @@ pub(crate) fn sends_crashes_partitions_and_heals(page: &Page) {
     page.until_text(".coverage", "100 %, 5 of 5");
     page.until_count(".node.has", 5);
 
+    // The second message must appear as plain text, be quoted in the equivalent shell command, and
+    // create no HTML elements.
     for selector in ["#message", "#details"] {
         page.until_text(selector, MARKUP);
     }
@@ -126,17 +142,20 @@ pub(crate) fn sends_crashes_partitions_and_heals(page: &Page) {
     page.until_count("img, b", 0);
 }
 
+/// Runs the common session on a simulated ring, at a higher playback speed.
 fn plays_the_basics(page: &Page) {
-    page.go(&link(&json!([{ "topology": "circular", "nodes": 6 }])));
+    page.go(&fragment_for(&json!([{ "topology": "circular", "nodes": 6 }])));
     page.click("#speed");
     page.browser.click_on("#speed [value='4']");
     sends_crashes_partitions_and_heals(page);
 }
 
+/// Rewinds a run and drops a datagram, which *forks* the run: its later actions are discarded. The
+/// browser's history must restore the original run, and the new URL must restore the fork.
 fn rewinds_forks_and_shares(page: &Page) {
     let send = json!({ "at-ms": 1000, "do": "send", "node": 1, "text": "fig" });
     let kill = json!({ "at-ms": 5000, "do": "kill", "nodes": [1] });
-    page.go(&link(
+    page.go(&fragment_for(
         &json!([{ "topology": "line", "nodes": 4, "repair": false, "actions": [send, kill] }]),
     ));
     page.seek(6_000);
@@ -147,7 +166,7 @@ fn rewinds_forks_and_shares(page: &Page) {
     page.until_text("#time", "1.150");
     page.until_count(".node.has", 2);
 
-    // The log and the diagram select the datagram to drop.
+    // Clicking a row of the log selects its datagram. Drop the copy from node 2 to node 3.
     page.click("#events summary");
     page.until_text("#log", "2 sends 3 a copy");
     page.browser.eval("[...document.querySelectorAll('#log button')].find((row) => row.textContent.includes('2 sends 3')).click()");
@@ -155,6 +174,7 @@ fn rewinds_forks_and_shares(page: &Page) {
     let before = page.fragment();
     page.click("#drop");
     page.browser.until(&format!("location.hash !== '{before}'"));
+    // In the fork, the message stops at node 2, and node 1 is never killed.
     let shows_the_fork = || {
         page.seek(6_000);
         page.until_text(".coverage", "2 of 4");
@@ -172,6 +192,7 @@ fn rewinds_forks_and_shares(page: &Page) {
     // A second pane gets the same actions, except for the dropped datagram.
     page.click("#compare");
     page.until_text(".pane + .pane .coverage", "4 of 4");
+    // Select node 2 with the keyboard. Pausing it must affect both panes.
     page.browser.eval("document.querySelector('[data-node=\"1\"]').focus()");
     page.browser.press(if page.is_left_of(1, 2) { ARROW_RIGHT } else { ARROW_LEFT });
     page.browser.press(ENTER);
@@ -180,10 +201,13 @@ fn rewinds_forks_and_shares(page: &Page) {
     page.until_count(".node.paused[data-node='2']", 2);
 }
 
+/// Creates a network in the settings dialog, cuts a link, changes the strategy, and saves the run
+/// as an experiment file.
 fn builds_changes_and_saves_a_network(page: &Page) {
     page.go("");
     page.click("#new");
     page.browser.click_on("#set-topology :nth-child(2)");
+    // 300 nodes exceed the limit, so the dialog stays open for a second attempt.
     page.browser.fill("#set-nodes", "300");
     page.click("#settings-start");
     page.browser.fill("#set-nodes", &format!("3{ENTER}"));
@@ -201,16 +225,18 @@ fn builds_changes_and_saves_a_network(page: &Page) {
     page.until_text(".coverage", "2 of 3");
     page.until_count(".link.cut:not([d=''])", 1);
 
+    // Intercept the download, and keep the file's text in `window.saved`.
     page.browser.eval("URL.createObjectURL = (blob) => { blob.text().then((text) => { window.saved = text; }); return 'data:,'; }");
     page.click(".save");
     page.browser.until("window.saved?.includes('loss-percent = 100')");
 }
 
+/// After an invalid link, the page must give the reason and show the default network of 16 nodes.
 fn refuses_bad_links(page: &Page) {
     let markup = json!([{ "topology": MARKUP }]);
     for (fragment, reason) in [
-        (link(&json!([{ "nodes": 1_000_000 }])), "256"),
-        (link(&markup), "topology"),
+        (fragment_for(&json!([{ "nodes": 1_000_000 }])), "256"),
+        (fragment_for(&markup), "topology"),
         ("#v1.W3s".into(), "incomplete"),
         ("#v2.x".into(), "later release"),
     ] {
@@ -221,21 +247,23 @@ fn refuses_bad_links(page: &Page) {
     }
 }
 
+/// A story is a guided scenario in which the user predicts the result by choosing an answer.
 fn finishes_each_story(page: &Page) {
-    // The choice that the story's text explains, and one of its figures.
+    // For each story: the position of the right answer, and a value that the result must mention.
     let stories = [(3, "1.6 s"), (2, "100 %"), (2, "8 of 16"), (2, "100 %"), (3, "23 for 24")];
     page.click("#stories");
     page.browser.click_on("#stories [value='0']");
-    for (index, (choice, figure)) in stories.into_iter().enumerate() {
+    for (index, (choice, expected_value)) in stories.into_iter().enumerate() {
         page.click(&format!("#story-choices :nth-child({choice}):enabled"));
         page.click("#story-skip");
-        page.until_text("#story-result", figure);
+        page.until_text("#story-result", expected_value);
         let result = page.text("#story-result");
         assert!(result.as_str().unwrap().starts_with("Right."), "{result}");
         page.click(if index + 1 < stories.len() { "#story-next" } else { "#story-close" });
     }
 }
 
+/// Runs every session that needs a simulator, in the playground at `url`.
 pub(crate) fn plays_everything(url: &str) {
     let page = Page::open(url);
     plays_the_basics(&page);

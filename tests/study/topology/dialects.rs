@@ -1,4 +1,9 @@
 //! Edge lists in the dialects written by libraries, data sets, spreadsheets and people.
+//!
+//! A dialect is one way to write an edge list: its separator, quoting, header and encoding. The
+//! reader must detect it. Besides the graph, it returns `changes` (what it merged or dropped, as
+//! `Told` values) and `warnings` (signs that it may have misread the file). Expected links are
+//! written as `a-b`, separated by spaces.
 
 use gossip_sim::topology::file::{
     Ambiguity, Count, ImportError, Told, Unread as ReadError, Warning,
@@ -6,7 +11,7 @@ use gossip_sim::topology::file::{
 
 use super::imported::{gzip, import_error, latencies, links, read, utf16};
 
-/// A triangle with a tail.
+/// The links that most files here describe: the triangle 5, 6, 7, with node 9 attached to node 7.
 const KITE: &str = "5-6 5-7 6-7 7-9";
 
 /// Asserts that each file gives the `expected` links, without changes or warnings.
@@ -96,6 +101,7 @@ fn titles_and_comments_are_skipped() {
 
 #[test]
 fn names_may_resemble_keywords() {
+    // These node names look like the start of another format, like a header or like other syntax.
     assert_read(&["comment reply\nreply paragraph\n"], "comment-reply reply-paragraph");
     assert_read(&["graph theory {}\ntheory proof {}\n"], "graph-theory theory-proof");
     assert_read(&["node1,node2\nnode2,node3\n"], "node1-node2 node2-node3");
@@ -114,16 +120,17 @@ fn weights_are_not_mistaken_for_nodes() {
 #[test]
 fn encodings_and_gzip_change_nothing() {
     let text = "Genève\tZürich\nZürich\tБерн\n";
-    let marked = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+    let with_bom_and_crlf = format!("\u{feff}{}", text.replace('\n', "\r\n"));
     let (first, second) = text.as_bytes().split_at(9);
     let files = [
         text.replace('\n', "\r").into_bytes(),
-        utf16(&marked, u16::to_le_bytes),
-        utf16(&marked, u16::to_be_bytes),
+        utf16(&with_bom_and_crlf, u16::to_le_bytes),
+        utf16(&with_bom_and_crlf, u16::to_be_bytes),
         utf16(text, u16::to_le_bytes),
         gzip(&utf16(text, u16::to_be_bytes)),
+        // Two concatenated gzip streams, split in the middle of a character.
         [gzip(first), gzip(second)].concat(),
-        marked.into_bytes(),
+        with_bom_and_crlf.into_bytes(),
     ];
     assert_read(&files, "Genève-Zürich Zürich-Берн");
     assert!(matches!(import_error(&gzip(text.as_bytes())[..20]), ImportError::Gzip(_)));
@@ -156,6 +163,7 @@ fn reads_properties_from_columns_and_attributes() {
     }
 }
 
+/// A latency without a unit is read as milliseconds, with a warning.
 #[test]
 fn bare_times_are_milliseconds() {
     for file in ["a b latency=2.5", "from,to,latency\na,b,2.5", "graph { a -- b [latency=2.5] }"] {
@@ -175,6 +183,7 @@ fn short_weighted_lists_are_not_matrices() {
     assert_eq!((imported.changes, imported.warnings), (vec![Told::Parallel(Count(1))], vec![]));
 }
 
+/// A column or attribute that looks like a link property, but is not applied, causes a warning.
 #[test]
 fn unapplied_properties_warn() {
     for file in [
@@ -197,13 +206,17 @@ fn likely_typos_warn() {
         ("Bern,Zug\nZug,bern.\n", Warning::SimilarIds("bern.".into(), "Bern".into())),
         ("1 2\n2 １\n", Warning::SimilarIds("１".into(), "1".into())),
         ("1 2\n2 3\n3 4\n4 5\n5 l\n", Warning::OddId("l".into())),
+        // The first row could also mean "4 nodes, 3 links".
         ("4 3\n1 2\n1 3\n2 4\n", Warning::CountsRow("4 3".into())),
     ] {
         assert_eq!(read(file).warnings, [warning], "{file}");
     }
+    // The composed and decomposed forms of `ö` name the same node, without a warning.
     assert_read(&["Köln,Bonn\nKo\u{308}ln,Ulm\n"], "Köln-Bonn Köln-Ulm");
 }
 
+/// Links are undirected. Metadata that calls them directed causes a warning, whereas arrows or a
+/// `Directed graph` comment cause an error. `Count` is the number of directed links.
 #[test]
 fn direction_is_never_dropped_silently() {
     for file in [
@@ -230,6 +243,7 @@ fn bipartite_sides_are_numbered_separately() {
     );
 }
 
+/// Each file could be misread as an edge list. The error must name the format that it resembles.
 #[test]
 fn lookalike_formats_are_rejected_by_name() {
     for (file, name) in [
@@ -260,6 +274,7 @@ fn lookalike_formats_are_rejected_by_name() {
     }
 }
 
+/// In each file, a name or a number contains the separator, so a row has too many columns.
 #[test]
 fn unquoted_separators_are_rejected() {
     for file in [
@@ -269,9 +284,9 @@ fn unquoted_separators_are_rejected() {
         "from,to,latency_ms\n5,6,2,5\n6,7,3,5\n",
     ] {
         let error = import_error(file);
-        let is_named =
+        let blames_extra_columns =
             matches!(error, ImportError::Ambiguous { cause: Ambiguity::ExtraColumns(_), .. });
-        assert!(is_named, "{file}: {error}");
+        assert!(blames_extra_columns, "{file}: {error}");
     }
 }
 
@@ -290,6 +305,8 @@ fn broken_row_reports_its_line() {
     }
 }
 
+/// Two pairs of columns have names that suggest nodes. The first pair must be used, as the second
+/// holds years.
 #[test]
 fn leading_node_columns_take_precedence() {
     let rows = "5,6,2019,2020\n6,7,2020,2021\n7,5,2019,2021\n7,9,2019,2020\n";
@@ -297,18 +314,22 @@ fn leading_node_columns_take_precedence() {
     assert_read(&headers.map(|header| format!("{header}\n{rows}")), KITE);
 }
 
+/// The first column counts the rows, so it could hold either row numbers or nodes.
 #[test]
 fn index_column_is_ambiguous() {
+    // A binary tree, in rows of row number, child and parent.
     let tree: String = (1..15).map(|it| format!("{},{it},{}\n", it - 1, (it - 1) / 2)).collect();
     let error = import_error(tree);
     assert!(
         matches!(error, ImportError::Ambiguous { cause: Ambiguity::RowNumbers, .. }),
         "{error}"
     );
+    // A short weighted path is not ambiguous, although its first column counts up too.
     assert_read(&["0,1,1\n1,2,1\n2,3,1\n"], "0-1 1-2 2-3");
     assert_read(&["1,2,1\n2,3,1\n3,4,1\n"], "1-2 2-3 3-4");
 }
 
+/// The first row could be either a header of column numbers or a link between nodes 0 and 1.
 #[test]
 fn numeric_header_is_ambiguous() {
     let error = import_error("0,1\nann,bob\nbob,cy\ncy,ann\n");

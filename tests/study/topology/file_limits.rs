@@ -46,10 +46,12 @@ fn nesting_is_limited_in_every_format() {
 
 #[test]
 fn gzip_bomb_is_rejected() {
+    // Each repetition expands to 1 MiB, so the file expands to four times the limit.
     let file = gzip(&[b' '; 1 << 20]).repeat(4 * (STREAM_BYTES_MAX >> 20));
     assert_eq!(try_read(file).unwrap_err(), Limit::StreamBytes.into());
 }
 
+/// The limit on a row's size also applies if an unclosed quote makes the row span many lines.
 #[test]
 fn row_limit_spans_lines() {
     for file in ["x".repeat(2 << 20), format!("a,b\nb,c\nc,\"{}", "x\n".repeat(1 << 20))] {
@@ -57,7 +59,8 @@ fn row_limit_spans_lines() {
     }
 }
 
-/// Each of these would take minutes if a search restarted at every repetition.
+/// Each file repeats a character that opens an entity, a bracket or a quote. Parsing would take
+/// minutes if the reader searched for the closing character again at every repetition.
 #[test]
 fn special_characters_parse_in_linear_time() {
     let ampersands = "&".repeat(2_000_000);
@@ -65,6 +68,7 @@ fn special_characters_parse_in_linear_time() {
         format!("graph [ node [ id 1 label \"{ampersands}\" ] ]"),
         format!("graph {{ 1 [label=\"{ampersands}\"] }}"),
     ] {
+        // A label is truncated to 40 characters.
         assert_eq!(read(file).particulars.labels.0, ["&".repeat(40)]);
     }
     for part in ["( ", "(,", " \",", "[ ", "{ "] {

@@ -20,6 +20,7 @@ const AMBIGUOUS: [(&[u8], &str, &str, u64); 8] = [
     (b"0,5,6\n1,6,7\n2,7,5\n3,7,9\n", "columns", "2,3", 4),
     (b"season,home,away\n1999,5,6\n1999,6,7\n", "columns", "home,away", 3),
     (b"5 pp 6\n6 pp 7\n", "columns", "1,3", 3),
+    // Two Russian names in Windows-1251.
     (b"\xd3\xf4\xe0;\xca\xe5\xec\xfc\n", "encoding", "windows-1251", 2),
     (b"0 1 1\n1 0 1\n1 1 0\n", "columns", "1,2", 2),
     (LIGHTNING, "columns", "node1_pub,node2_pub", 3),
@@ -37,6 +38,7 @@ fn ambiguity_error_names_an_option() {
     }
 }
 
+/// The experiment reads a file of two rows twice: with the first row as a link, and as a header.
 #[test]
 fn experiments_have_the_same_options() {
     let lab = Lab::new();

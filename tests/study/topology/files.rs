@@ -1,5 +1,8 @@
 //! Topology files, with node processes and in the simulator: the CLI summarizes the parsed file,
 //! and a message reaches every node. The samples are in `tests/topologies`.
+//!
+//! The parser's result has `particulars`, which hold the file's name, node labels and link
+//! properties. `--largest-piece` keeps only the largest connected component.
 
 use std::path::Path;
 
@@ -69,9 +72,9 @@ fn files_run_on_processes() {
         assert_eq!((&json["node_count"], &json["link_count"]), (&nodes.into(), &links.into()));
         assert_eq!(json["topology"]["file"], name);
         let id = lab.ok("send-message 2 apple");
-        let all =
+        let has_full_coverage =
             |json: &serde_json::Value| json["traces"][0]["figures"]["coverage"]["value"] == 1.0;
-        lab.until(&format!("trace-message {}", id.trim()), all);
+        lab.until(&format!("trace-message {}", id.trim()), has_full_coverage);
         lab.ok("stop-network");
     }
 }
@@ -98,6 +101,7 @@ fn labels_appear_in_every_output() {
     assert_eq!((&again["node_count"], &again["graph"]["link_count"]), (&6.into(), &7.into()));
 }
 
+/// The file describes the line 1-2-3, with a latency of 40 ms on each link.
 #[test]
 fn link_latency_survives_heal_and_pause() {
     let lab = Lab::new();
@@ -105,26 +109,28 @@ fn link_latency_survives_heal_and_pause() {
     let shown = lab.ok("show-network");
     let is_listed = |line: &str| line.contains("2 links") && line.contains("latency");
     assert!(shown.lines().any(is_listed), "{shown}");
-    let took = |node: u32, messages: usize| {
-        let json = lab.until_messages(node, messages);
-        json["messages"][messages - 1]["latency_us"].as_u64().unwrap()
+    // Waits for a node's Nth message, counted from 1, and returns that message's latency.
+    let latency_us = |node: u32, message_number: usize| {
+        let json = lab.until_messages(node, message_number);
+        json["messages"][message_number - 1]["latency_us"].as_u64().unwrap()
     };
     lab.ok("send-message 1 apple");
-    assert!(took(2, 1) >= 40_000 && took(3, 1) >= 80_000);
+    assert!(latency_us(2, 1) >= 40_000 && latency_us(3, 1) >= 80_000);
     lab.ok("inject-faults --loss 1%");
     lab.ok("heal-network");
     lab.ok("send-message 1 pear");
-    assert!(took(2, 2) >= 40_000, "healing faults must keep the link's latency");
+    assert!(latency_us(2, 2) >= 40_000, "healing faults must keep the link's latency");
     lab.ok("pause-node 1");
     lab.ok("resume-node 1");
     lab.ok("send-message 1 fig");
-    assert!(took(2, 3) >= 40_000);
+    assert!(latency_us(2, 3) >= 40_000);
 }
 
 #[test]
 fn bandwidth_applies_on_both_backends() {
     let lab = Lab::new();
-    // A byte takes 0.1 ms.
+    // At 80 kbit/s, a byte takes 0.1 ms. The simulated message has a few dozen bytes, and the real
+    // one at least 1,000.
     std::fs::write(lab.directory().join("narrow"), "1 2 bandwidth=80kbit\n").unwrap();
     let simulated = lab.json("simulate file:narrow")["everywhere_after_us"].as_u64().unwrap();
     assert!((4_000..20_000).contains(&simulated), "{simulated}");
@@ -170,10 +176,11 @@ fn reads_topology_from_stdin() {
 }
 
 /// Tests of the parser itself. In its result, `told` lists notices about what was changed or
-/// ignored, and `particulars` holds the file's name, node labels and link properties.
+/// ignored.
 mod reading {
     use super::*;
 
+    /// Reads a file even if it is directed or disconnected.
     fn read_leniently(text: &str) -> Network {
         let options = ReadOptions { undirected: true, largest_piece: true };
         read(text, "x", options).unwrap()
@@ -190,6 +197,7 @@ mod reading {
         }
     }
 
+    /// Numeric ids are numbered in ascending order, and names in order of appearance.
     #[test]
     fn ids_determine_node_order() {
         let numbered = read_leniently("10 0\n0 7\n");
@@ -211,6 +219,8 @@ mod reading {
 
     #[test]
     fn component_sizes_are_reported() {
+        // Twenty separate pairs of nodes. The link `0 2` below joins two of them, which leaves 19
+        // components.
         let text: String = (0..20).map(|pair| format!("{} {}\n", 2 * pair, 2 * pair + 1)).collect();
         let refused = read(&(text + "0 2\n"), "x", ReadOptions::default()).unwrap_err();
         assert!(matches!(&refused, ReadError::Pieces(sizes) if sizes.len() == 19));

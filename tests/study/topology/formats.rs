@@ -1,9 +1,13 @@
 //! DOT, GML, XML and JSON topology files, and the formats that are refused.
+//!
+//! Expected links are written as `a-b`, separated by spaces, and latencies are in microseconds.
 
 use gossip_sim::topology::file::{Count, FileFormat, ImportError, Unread as ReadError, Warning};
 
 use super::imported::{import_error, latencies, links, read};
 
+/// A `GraphML` document with these `<key>` declarations, and an undirected graph with these
+/// contents.
 fn graphml(keys: &str, graph: &str) -> String {
     format!("<graphml>{keys}<graph edgedefault='undirected'>{graph}</graph></graphml>")
 }
@@ -29,6 +33,8 @@ fn full_dot_grammar_is_accepted() {
     }
 }
 
+/// An `edge [...]` default applies to the later links of its own graph or subgraph, even if the
+/// subgraph is reopened. Link 1-2 precedes every default, so it has no latency.
 #[test]
 fn dot_edge_defaults_are_scoped() {
     let file = "graph { 1 -- 2; edge [latency=\"1 ms\"]; 2 -- 3
@@ -50,6 +56,8 @@ fn graphml_defaults_fill_missing_values() {
     assert_eq!(imported.warnings, []);
 }
 
+/// Graph editors store a group of nodes as a node, here `g`. It is dropped with a warning, unless
+/// it has a link of its own.
 #[test]
 fn unlinked_groups_are_not_nodes() {
     let group = "<node id='g'><graph><node id='x'/><node id='y'/></graph></node>
@@ -63,6 +71,7 @@ fn unlinked_groups_are_not_nodes() {
     assert_eq!(links(&read(linked)), "g-x x-y");
 }
 
+/// A `DOCTYPE` is ignored, so using an entity that it declares is a syntax error.
 #[test]
 fn doctype_entities_are_not_expanded() {
     let file = |doctype: &str, id: &str| {
@@ -80,10 +89,12 @@ fn doctype_entities_are_not_expanded() {
 #[test]
 fn xml_declares_its_encoding() {
     let start = b"<?xml version='1.0' encoding='windows-1251'?><graphml><graph>";
+    // The bytes are `Уфа` in Windows-1251.
     let file = [&start[..], b"<edge source='\xd3\xf4\xe0' target='y'/></graph></graphml>"].concat();
     assert_eq!(links(&read(file)), "Уфа-y");
 }
 
+/// Every file describes the same graph: one link from x to y, with a latency of 3 ms.
 #[test]
 fn reads_gexf_xgmml_and_json() {
     let gexf =
@@ -118,6 +129,8 @@ fn reads_gexf_xgmml_and_json() {
     }
 }
 
+/// Links are undirected. The first list of files must be rejected for having a directed link, and
+/// the second must be read with a warning.
 #[test]
 fn direction_is_rejected_or_reported() {
     for file in [
@@ -158,6 +171,7 @@ fn suspicious_declarations_warn() {
     ] {
         assert_eq!(read(file).warnings, [warning], "{file}");
     }
+    // Each of these has a property that looks relevant, but is not applied to any link.
     for file in [
         "graph [ node [ id 4 bandwidth \"1 Mbit\" ] ]",
         "graph { latency=\"1 ms\"; x -- y }",
@@ -170,6 +184,7 @@ fn suspicious_declarations_warn() {
     }
 }
 
+/// Every file has its error on line 2.
 #[test]
 fn syntax_errors_report_format_and_line() {
     for (file, expected) in [
@@ -188,9 +203,9 @@ fn syntax_errors_report_format_and_line() {
         ("{\"links\": [\n}", FileFormat::NodeLinkJson),
     ] {
         let error = import_error(file);
-        let is_located =
+        let has_format_and_line =
             matches!(error, ImportError::Syntax { format, line: 2, .. } if format == expected);
-        assert!(is_located, "{file}: {error}");
+        assert!(has_format_and_line, "{file}: {error}");
     }
 }
 
@@ -224,7 +239,8 @@ fn other_formats_are_rejected_by_name() {
         (b"\x7fELF\x02\x01\x01\0\0\x03", "binary"),
     ] {
         let error = import_error(file);
-        let is_named = matches!(&error, ImportError::Unsupported(format) if format.contains(name));
-        assert!(is_named, "{name}: {error}");
+        let names_format =
+            matches!(&error, ImportError::Unsupported(format) if format.contains(name));
+        assert!(names_format, "{name}: {error}");
     }
 }

@@ -6,6 +6,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use gossip_sim::topology::file::{ImportError, ImportOptions, Imported, import};
 
+/// Imports a file's contents with the default options.
 pub(super) fn try_read(file: impl AsRef<[u8]>) -> Result<Imported, ImportError> {
     import(file.as_ref(), "file", &ImportOptions::default())
 }
@@ -39,7 +40,12 @@ pub(super) fn links(imported: &Imported) -> String {
 
 /// The latencies in microseconds of the links that have one.
 pub(super) fn latencies(imported: &Imported) -> Vec<u128> {
-    imported.particulars.links.iter().filter_map(|link| Some(link.1.latency?.as_micros())).collect()
+    imported
+        .particulars
+        .links
+        .iter()
+        .filter_map(|(_, properties)| Some(properties.latency?.as_micros()))
+        .collect()
 }
 
 pub(super) fn gzip(bytes: &[u8]) -> Vec<u8> {

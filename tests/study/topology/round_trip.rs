@@ -1,4 +1,8 @@
 //! Writes random graphs in random formats and dialects, and reads the same graphs back.
+//!
+//! A dialect is one way to write a format, such as a table's separator, quoting and header. Each
+//! seed determines both the graph and the dialect, so a failure can be reproduced from the seed
+//! that it prints.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -12,12 +16,13 @@ use super::imported::{gzip, name, utf16};
 
 const SEEDS: u64 = 1_500;
 
-/// The latency in tenths of a millisecond, by the sorted names of a link's ends.
+/// Maps the sorted names of a link's two nodes to its latency, if it has one, in tenths of a
+/// millisecond.
 type Links = BTreeMap<[String; 2], Option<u32>>;
 
 #[test]
 fn random_graphs_survive_random_dialects() {
-    let mut ambiguous = 0;
+    let mut ambiguous_count = 0;
     for seed in 0..SEEDS {
         let mut writer = Writer::new(seed);
         let (text, explicit_options) = writer.text();
@@ -26,31 +31,38 @@ fn random_graphs_survive_random_dialects() {
         // A table without a header may be refused as ambiguous, but never misread. If it is
         // refused, the options must resolve the ambiguity.
         if let (Err(ImportError::Ambiguous { .. }), Some(options)) = (&result, &explicit_options) {
-            ambiguous += 1;
+            ambiguous_count += 1;
             result = import(&file, "file", options);
         }
         let imported = result.unwrap_or_else(|error| panic!("seed {seed}: {error}\n{text}"));
         assert_eq!(links(&imported), writer.expected(), "seed {seed}\n{text}");
+        // Only one warning is allowed: by chance, the first link of a list may look like a row that
+        // states the numbers of nodes and links.
         let is_coincidence = |it: &Warning| matches!(it, Warning::CountsRow(_));
         assert!(imported.warnings.iter().all(is_coincidence), "seed {seed}\n{text}");
     }
-    assert!(ambiguous < SEEDS / 100, "{ambiguous} files were refused as ambiguous");
+    assert!(ambiguous_count < SEEDS / 100, "{ambiguous_count} files were refused as ambiguous");
 }
 
-fn sorted(mut ends: [String; 2]) -> [String; 2] {
+fn sorted_ends(mut ends: [String; 2]) -> [String; 2] {
     ends.sort();
     ends
 }
 
+/// The links that were read, in the same form as [`Writer::expected`].
 fn links(imported: &Imported) -> Links {
     let properties: BTreeMap<_, _> = imported.particulars.links.iter().copied().collect();
-    let link = |(a, b): (u32, u32)| {
+    let link_entry = |(a, b): (u32, u32)| {
         let latency = properties.get(&(a, b)).and_then(|properties| properties.latency);
         let tenths = latency.map(|latency| (latency.as_secs_f64() * 1e4).round() as u32);
-        (sorted([a, b].map(|node| name(imported, node))), tenths)
+        (sorted_ends([a, b].map(|node| name(imported, node))), tenths)
     };
     let graph = &imported.graph;
-    graph.raw_edges().iter().map(|it| link((graph[it.source()], graph[it.target()]))).collect()
+    graph
+        .raw_edges()
+        .iter()
+        .map(|it| link_entry((graph[it.source()], graph[it.target()])))
+        .collect()
 }
 
 /// A random graph, and an RNG that chooses how to write it.
@@ -62,14 +74,16 @@ struct Writer {
 }
 
 impl Writer {
-    /// A random tree with some more links, in random order.
+    /// Generates a random tree with some extra links. Half of the graphs list their links in random
+    /// order.
     fn new(seed: u64) -> Self {
         let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
         let nodes = rng.random_range(3..30);
         // Patterns for node names, in which `#` stands for the node's number.
         let patterns = ["#", "#", "n#", "node#", "Zürich #", "Town #, TX", "a;#|b", "\"R&D\" <#>"];
-        let (pattern, first) = (patterns.choose(&mut rng).unwrap(), rng.random_range(0..3));
-        let name = |node: usize| pattern.replace('#', &(first + node).to_string());
+        let (pattern, first_number) = (patterns.choose(&mut rng).unwrap(), rng.random_range(0..3));
+        let name = |node: usize| pattern.replace('#', &(first_number + node).to_string());
+        // Linking each node to a random earlier one gives a tree, so the graph is connected.
         let mut pairs: Vec<_> = (1..nodes).map(|node| (rng.random_range(0..node), node)).collect();
         for _ in 0..rng.random_range(0..nodes) {
             let high = rng.random_range(1..nodes);
@@ -80,17 +94,19 @@ impl Writer {
         if rng.random_bool(0.5) {
             pairs.shuffle(&mut rng);
         }
-        let latency_rate = *[0.0, 0.5, 1.0].choose(&mut rng).unwrap();
+        let latency_probability = *[0.0, 0.5, 1.0].choose(&mut rng).unwrap();
+        // Give each link a random direction and, possibly, a latency.
         let link = |(a, b)| {
-            let latency = rng.random_bool(latency_rate).then(|| rng.random_range(1..2_000));
+            let latency = rng.random_bool(latency_probability).then(|| rng.random_range(1..2_000));
             if rng.random_bool(0.5) { (a, b, latency) } else { (b, a, latency) }
         };
         let links = pairs.into_iter().map(link).collect();
         Self { names: (0..nodes).map(name).collect(), links, rng }
     }
 
+    /// The links that reading the file must give.
     fn expected(&self) -> Links {
-        let ends = |a: usize, b: usize| sorted([a, b].map(|node| self.names[node].clone()));
+        let ends = |a: usize, b: usize| sorted_ends([a, b].map(|node| self.names[node].clone()));
         self.links.iter().map(|(a, b, latency)| (ends(*a, *b), *latency)).collect()
     }
 
@@ -122,18 +138,23 @@ impl Writer {
         }
     }
 
+    /// Writes the graph as an edge list, one link per row. Returns the same as [`Self::text`].
     fn table(&mut self) -> (String, Option<ImportOptions>) {
-        let has_quotes = self.names[0].contains('"');
-        let separator = self.pick(&[",", ";", "\t", "|", " "][..5 - usize::from(has_quotes)]);
-        let (quotes_all, has_header) = (self.rng.random_bool(0.3), self.rng.random_bool(0.6));
-        let point = if separator == "," { "." } else { self.pick(&[".", ","]) };
-        let row = |cells: &[String]| {
-            let cell = |cell: &String| match quotes_all
-                || cell.contains(separator)
-                || cell.contains('"')
-            {
+        let names_have_quotes = self.names[0].contains('"');
+        // The last separator, a space, is left out if the names contain quotes.
+        let separator =
+            self.pick(&[",", ";", "\t", "|", " "][..5 - usize::from(names_have_quotes)]);
+        let (quotes_every_cell, has_header) =
+            (self.rng.random_bool(0.3), self.rng.random_bool(0.6));
+        let decimal_mark = if separator == "," { "." } else { self.pick(&[".", ","]) };
+        let format_row = |cells: &[String]| {
+            let needs_quotes =
+                |cell: &str| quotes_every_cell || cell.contains(separator) || cell.contains('"');
+            let cell = |cell: &String| match needs_quotes(cell) {
+                // A dictionary of attributes is never quoted.
                 _ if cell.starts_with('{') => cell.clone(),
                 true => format!("\"{}\"", cell.replace('"', "\"\"")),
+                // Between spaces, an empty cell would be invisible.
                 false if cell.is_empty() && separator == " " => "NA".into(),
                 false => cell.clone(),
             };
@@ -147,18 +168,22 @@ impl Writer {
         ]);
         let mut columns = vec![source, target];
         columns.extend(self.rng.random_bool(0.5).then_some("weight"));
+        // The file may start with a comment and, if it has a header, with a title.
         let mut text = self.pick(&["", "", "# made by a test, \"today\n", "\n% 1;2\n"]).to_owned();
         if has_header {
             columns.push("latency_ms");
             columns.extend(self.rng.random_bool(0.5).then_some("id"));
             columns.shuffle(&mut self.rng);
             text += self.pick(&["", "", "Backbone\n", "Our network; draft, not final\n\n"]);
-            text += &row(&columns.iter().map(ToString::to_string).collect::<Vec<_>>());
+            text += &format_row(&columns.iter().map(ToString::to_string).collect::<Vec<_>>());
         }
-        let has_dictionary = !columns.contains(&"weight") && self.rng.random_bool(0.5);
+        // Without a header, no column can be named `latency_ms`. The latency is then an attribute
+        // at the end of the row: either in a Python dictionary, or as `latency=VALUE`.
+        let uses_dictionary = !columns.contains(&"weight") && self.rng.random_bool(0.5);
         for (index, (a, b, latency)) in self.links.clone().into_iter().enumerate() {
-            let millis = latency.map(|tenths| format!("{}{point}{}", tenths / 10, tenths % 10));
-            let weight = self.pick(&["1", "2", "7", "0.5", "12.25"]).replace('.', point);
+            let millis =
+                latency.map(|tenths| format!("{}{decimal_mark}{}", tenths / 10, tenths % 10));
+            let weight = self.pick(&["1", "2", "7", "0.5", "12.25"]).replace('.', decimal_mark);
             let cell = |column: &&str| match *column {
                 "id" => index.to_string(),
                 "weight" => weight.clone(),
@@ -166,11 +191,12 @@ impl Writer {
                 column => self.names[if column == source { a } else { b }].clone(),
             };
             let mut cells: Vec<String> = columns.iter().map(cell).collect();
-            cells.extend(millis.filter(|_| !has_header).map(|millis| match has_dictionary {
+            cells.extend(millis.filter(|_| !has_header).map(|millis| match uses_dictionary {
                 true => format!("{{'color': 'a, b', 'latency': '{millis} ms'}}"),
                 false => format!("latency={millis}ms"),
             }));
-            text += &row(&cells);
+            text += &format_row(&cells);
+            // Occasionally, add a comment or a row of empty cells, which the reader must skip.
             match self.rng.random_range(0..30) {
                 0 => text += "# a comment\n",
                 1 => text += &(separator.repeat(2) + "\n"),
@@ -183,7 +209,9 @@ impl Writer {
         (text, (!has_header).then_some(options))
     }
 
-    /// Writes a line for each node and link. `link` gets the latency as text, or an empty string.
+    /// Writes a line for each node and then for each link. `node` formats a node from its index and
+    /// name. `link` formats a link from the indices of its nodes and its latency, which is an empty
+    /// string if the link has none.
     fn lines(
         &self,
         node: impl Fn(usize, &str) -> String,
@@ -201,13 +229,13 @@ impl Writer {
     }
 
     fn dot(&mut self) -> String {
-        let (end, port) = (self.pick(&["", ";", " // x"]), self.pick(&["", ":p:n"]));
+        let (line_end, port) = (self.pick(&["", ";", " // x"]), self.pick(&["", ":p:n"]));
         let (open, close) = self.pick(&[("", ""), ("{", "}"), ("subgraph {", "}")]);
         let id = |node: usize| format!("\"{}\"", self.names[node].replace('"', "\\\""));
         let link = |a, b, latency: &str| {
-            format!("{}{port} -- {open}{}{close} [latency=\"{latency}\"]{end}", id(a), id(b))
+            format!("{}{port} -- {open}{}{close} [latency=\"{latency}\"]{line_end}", id(a), id(b))
         };
-        let body = self.lines(|node, _| id(node) + end, link);
+        let body = self.lines(|node, _| id(node) + line_end, link);
         format!("{} {{\n{body}}}\n", self.pick(&["graph", "strict graph G", "/* x */ Graph \"a\""]))
     }
 
@@ -245,6 +273,7 @@ impl Writer {
     }
 }
 
+/// Escapes a name with XML entities, which GML uses too.
 fn escape(name: &str) -> String {
     name.replace('&', "&amp;").replace('"', "&quot;").replace('<', "&#60;")
 }

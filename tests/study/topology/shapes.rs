@@ -1,5 +1,8 @@
 //! Generated topologies: structure, errors, reproducibility, and their Graphviz pictures. The
 //! generators' internals have unit tests beside the code.
+//!
+//! `build` returns a graph and a list of `Adapted` notices, which say how it departed from the
+//! request, such as by lowering the degree.
 
 mod pictures;
 
@@ -12,10 +15,12 @@ use gossip::picture;
 use gossip_sim::topology::kind::ALL;
 use gossip_sim::topology::{Adapted, Error, Graph, Kind, build, measure, neighbours, sample};
 
+/// A random graph in which every node has `degree` links.
 fn random(degree: u32) -> Kind {
     Kind::Random { degree: Some(degree) }
 }
 
+/// The default topology: a random graph of degree 3, adjusted if the number of nodes requires it.
 const DEFAULT: Kind = Kind::Random { degree: None };
 
 /// Builds a graph, and checks it with [`assert_valid`].
@@ -25,23 +30,26 @@ fn built(kind: Kind, nodes: u32, seed: u64) -> Graph {
     graph
 }
 
-/// The eccentricity of node 1, or `None` if the graph is disconnected.
+/// The eccentricity of node 1, which is its distance to the farthest node, or `None` if the graph
+/// is disconnected.
 fn eccentricity(graph: &Graph) -> Option<u32> {
-    measure::distances(graph, 1).into_iter().try_fold(0, |most, hops| Some(most.max(hops?)))
+    measure::distances(graph, 1).into_iter().try_fold(0, |farthest, hops| Some(farthest.max(hops?)))
 }
 
-/// Asserts that the nodes are numbered from 1, and that the graph is simple and connected.
+/// Asserts that the nodes are numbered from 1, and that the graph is connected and has no
+/// self-loops or duplicate links.
 fn assert_valid(graph: &Graph, nodes: u32, case: &str) {
     let numbers: Vec<u32> = graph.node_weights().copied().collect();
     assert_eq!(numbers, (1..=nodes).collect::<Vec<u32>>(), "{case}: numbers");
     let links = links(graph);
     assert!(links.iter().all(|(a, b)| a < b), "{case}: a node is linked to itself");
     assert!(links.is_sorted_by(|a, b| a < b), "{case}: two nodes are linked twice");
-    let ends: usize = (1..=nodes).map(|node| neighbours(graph, node).len()).sum();
-    assert_eq!(ends, 2 * links.len(), "{case}: the sum of degrees");
+    let degree_sum: usize = (1..=nodes).map(|node| neighbours(graph, node).len()).sum();
+    assert_eq!(degree_sum, 2 * links.len(), "{case}: the sum of degrees");
     assert!(eccentricity(graph).is_some(), "{case}: not connected");
 }
 
+/// The node numbers at the ends of each link, in the order in which the graph stores the links.
 fn links(graph: &Graph) -> Vec<(u32, u32)> {
     let ends = graph.edge_indices().map(|link| graph.edge_endpoints(link).unwrap());
     ends.map(|(a, b)| (graph[a], graph[b])).collect()
@@ -70,7 +78,9 @@ mod structure {
     fn random_graphs_are_regular_and_connected() {
         // Every possible degree with up to 14 nodes, and a selection of larger graphs.
         let small = (2..=14).flat_map(|nodes| (1..nodes).map(move |degree| (nodes, degree)));
-        let possible = small.filter(|(n, d)| n * d % 2 == 0 && (*d > 1 || *n == 2));
+        // The sum of degrees must be even, and degree 1 can connect only two nodes.
+        let possible =
+            small.filter(|(nodes, degree)| nodes * degree % 2 == 0 && (*degree > 1 || *nodes == 2));
         let large = [(64, 2), (64, 3), (64, 31), (64, 32), (64, 62), (64, 63), (65, 32), (65, 34)]
             .into_iter()
             .chain([(200, 5), (200, 17), (200, 100), (1000, 2), (1000, 3), (1000, 5)]);
@@ -116,27 +126,29 @@ mod structure {
 
     #[test]
     fn every_small_cubic_graph_occurs() {
-        // There are 70 labelled graphs: 60 prisms and 10 complete bipartite graphs.
+        // A cubic graph has degree 3. There are 70 on six numbered nodes: 60 prisms and 10 complete
+        // bipartite graphs.
         let seen: BTreeSet<_> = (0..3000).map(|seed| links(&built(random(3), 6, seed))).collect();
         assert_eq!(seen.len(), 70);
     }
 
     #[test]
     fn default_degree_adapts_to_size() {
-        let adapted = |nodes| {
+        let degrees_and_notices = |nodes| {
             let (graph, adapted) = build(DEFAULT, nodes, 9).unwrap();
             assert_valid(&graph, nodes, "default");
             let mut degrees = degrees(&graph);
             degrees.sort_unstable();
             (degrees, adapted)
         };
-        assert_eq!(adapted(1), (vec![0], vec![Adapted::Degree { degree: 0 }]));
-        assert_eq!(adapted(2), (vec![1; 2], vec![Adapted::Degree { degree: 1 }]));
-        assert_eq!(adapted(3), (vec![2; 3], vec![Adapted::Degree { degree: 2 }]));
-        assert_eq!(adapted(4), (vec![3; 4], vec![]));
-        assert_eq!(adapted(16), (vec![3; 16], vec![]));
+        assert_eq!(degrees_and_notices(1), (vec![0], vec![Adapted::Degree { degree: 0 }]));
+        assert_eq!(degrees_and_notices(2), (vec![1; 2], vec![Adapted::Degree { degree: 1 }]));
+        assert_eq!(degrees_and_notices(3), (vec![2; 3], vec![Adapted::Degree { degree: 2 }]));
+        assert_eq!(degrees_and_notices(4), (vec![3; 4], vec![]));
+        assert_eq!(degrees_and_notices(16), (vec![3; 16], vec![]));
     }
 
+    /// An odd number of nodes cannot all have degree 3, so one node gets a fourth link.
     #[test]
     fn odd_size_reports_extra_link() {
         let mut nodes_with_extra_link = BTreeSet::new();
@@ -157,7 +169,8 @@ mod structure {
         );
     }
 
-    /// `built` asserts that each graph is simple and connected.
+    /// For each size, a topology must either give a valid graph, which `built` checks, or be
+    /// refused because of that size. Each topology must support at least five of the sizes.
     #[test]
     fn every_kind_and_size_is_valid() {
         for entry in &ALL {
@@ -166,8 +179,9 @@ mod structure {
             let supported = sizes.filter(|nodes| match build(kind, *nodes, 1) {
                 Ok(_) => (0..5).all(|seed| built(kind, *nodes, seed).node_count() > 0),
                 Err(error) => {
-                    let is_size = matches!(error, Error::NoGrid { .. } | Error::TooFew { .. });
-                    assert!(is_size, "{kind}, {nodes} nodes: {error}");
+                    let is_size_error =
+                        matches!(error, Error::NoGrid { .. } | Error::TooFew { .. });
+                    assert!(is_size_error, "{kind}, {nodes} nodes: {error}");
                     false
                 }
             });
@@ -175,6 +189,8 @@ mod structure {
         }
     }
 
+    /// A disconnected random graph is generated again, which `DrawnAnew` reports. After 1,000
+    /// attempts, `build` fails with `Apart`.
     #[test]
     fn retries_are_reported() {
         // Each node is isolated with probability (1 - 0.1)^29 = 5 %, so most first draws are
@@ -196,8 +212,9 @@ mod structure {
         let grid = links(&built(Kind::Grid { dimensions: 2 }, 36, 1));
         let imperfect = links(&built(Kind::ImperfectGrid { dimensions: 2 }, 36, 1));
         assert!(grid.iter().all(|link| imperfect.contains(link)));
-        let more = imperfect.len() - grid.len();
-        assert!((18..=20).contains(&more), "{more}");
+        // About one extra link for each pair of nodes.
+        let extra_links = imperfect.len() - grid.len();
+        assert!((18..=20).contains(&extra_links), "{extra_links}");
     }
 
     #[test]
@@ -209,6 +226,7 @@ mod structure {
             let graph = built(Kind::POWERLAW, 1000, seed);
             let mut degrees = degrees(&graph);
             degrees.sort_unstable();
+            // The first 4 nodes have 6 links among them, and each of the other 996 adds 3.
             assert_eq!(links(&graph).len(), 3 * 1000 - 6);
             assert!(degrees[0] == 3 && degrees[500] <= 5, "seed {seed}: most nodes have few");
             assert!(degrees[999] >= 50, "seed {seed}: the largest hub has {}", degrees[999]);
@@ -290,18 +308,21 @@ fn docs_describe_every_topology() {
     let rows: Vec<&str> = document.lines().filter(is_topology).collect();
     assert_eq!(rows.len(), ALL.len(), "{rows:?}");
     for entry in &ALL {
+        // The topology's name follows the three characters that start the row, and ends at its
+        // parameters or at the closing backtick.
         let is_its_row = |row: &&&str| row[3..].split(['[', '`', ':']).next() == Some(entry.name);
         let row = rows.iter().find(is_its_row).expect(entry.name);
         let about = entry.about.replace("; retried until connected", "");
         assert!(row.contains(&about), "{row} does not say: {about}");
         for parameter in entry.parameters {
-            let (least, most) = parameter.range;
+            let (min, max) = parameter.range;
             let range = match parameter.default {
-                Some(_) => format!("{} {least} to {most}", parameter.name),
-                None if parameter.is_whole => format!("{} from {least}", parameter.name),
-                None => format!("{} up to {most}", parameter.name),
+                Some(_) => format!("{} {min} to {max}", parameter.name),
+                None if parameter.is_whole => format!("{} from {min}", parameter.name),
+                None => format!("{} up to {max}", parameter.name),
             };
             let default = parameter.default_text();
+            // The row needs to state only the default value, without the remark that may follow it.
             let default = default.split([',']).next().unwrap().split(" for ").next().unwrap();
             assert!(row.contains(&range) && row.contains(default), "{row}: {range}, {default}");
         }
@@ -328,6 +349,7 @@ mod errors {
         assert_eq!(error(Kind::POWERLAW, 3), powerlaw);
         let odd = Kind::SmallWorld { nearest: 3, rewired: 0.1 };
         assert_eq!(error(odd, 16), Error::OddNearest { nearest: 3 });
+        // The nearest sizes that do form a grid, each with its side lengths.
         let near = vec![(30, vec![5, 6]), (32, vec![4, 8])];
         let grid = Kind::Grid { dimensions: 2 };
         assert_eq!(error(grid, 31), Error::NoGrid { kind: grid, nodes: 31, near });
@@ -369,6 +391,8 @@ mod errors {
     }
 }
 
+/// `sample(nodes, node, count, seed)` chooses `count` random nodes other than `node`, which that
+/// node uses as its contacts.
 mod samples {
     use super::*;
 
@@ -376,9 +400,9 @@ mod samples {
     fn samples_are_distinct_other_nodes() {
         for node in 1..=100 {
             let drawn = sample(100, node, 16, 3);
-            let different: BTreeSet<u32> = drawn.iter().copied().collect();
-            assert_eq!(different.len(), 16);
-            assert!(different.iter().all(|other| (1..=100).contains(other) && *other != node));
+            let distinct: BTreeSet<u32> = drawn.iter().copied().collect();
+            assert_eq!(distinct.len(), 16);
+            assert!(distinct.iter().all(|other| (1..=100).contains(other) && *other != node));
             assert_eq!(drawn, sample(100, node, 16, 3), "same arguments, same sample");
             assert_ne!(drawn, sample(100, node, 16, 4), "another seed, another sample");
         }
@@ -396,12 +420,12 @@ mod samples {
     fn samples_are_uniformly_distributed() {
         // 1,000 nodes draw 16 each: every node is drawn 16 times on average, with a standard
         // deviation of 4.
-        let mut times = [0; 1000];
+        let mut draw_counts = [0; 1000];
         for node in 1..=1000 {
             for other in sample(1000, node, 16, 5) {
-                times[other as usize - 1] += 1;
+                draw_counts[other as usize - 1] += 1;
             }
         }
-        assert!(times.iter().all(|times| (2..=40).contains(times)), "{times:?}");
+        assert!(draw_counts.iter().all(|count| (2..=40).contains(count)), "{draw_counts:?}");
     }
 }

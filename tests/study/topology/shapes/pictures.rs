@@ -30,10 +30,13 @@ fn graphviz_layout(dot: &str) -> (Vec<PlacedNode>, Vec<(u32, u32)>) {
     (nodes, links)
 }
 
+/// The picture of a graph, as DOT text.
 fn dot(graph: &Graph, kind: Kind, title: &str) -> String {
     picture::dot::to_dot(&picture::topology(graph, &kind.into(), title))
 }
 
+/// Runs Graphviz on DOT text with a format flag such as `-Tsvg`, and returns its output. Fails on
+/// any warning.
 fn graphviz(format: &str, dot: &str) -> String {
     let mut child = Command::new("dot")
         .arg(format)
@@ -57,6 +60,7 @@ fn distance(a: (f64, f64), b: (f64, f64)) -> f64 {
     (a.0 - b.0).hypot(a.1 - b.1)
 }
 
+/// Asserts that Graphviz draws every node and link of a topology, and that no two nodes overlap.
 fn assert_drawn_without_overlap(kind: Kind, nodes: u32) {
     let graph = built(kind, nodes, 7);
     let (drawn, drawn_links) = graphviz_layout(&dot(&graph, kind, "default"));
@@ -92,7 +96,8 @@ fn medium_graphs_have_no_overlap() {
 
 #[test]
 fn large_graphs_have_no_overlap() {
-    // One size on each side of the limit for routing links around nodes.
+    // Links are routed around nodes only up to a certain size of graph. Test one size below that
+    // limit and one above it.
     assert_drawn_without_overlap(Kind::POWERLAW, 256);
     assert_drawn_without_overlap(Kind::POWERLAW, 401);
 }
@@ -104,19 +109,22 @@ fn ring_is_drawn_as_a_circle() {
         let (drawn, drawn_links) = graphviz_layout(&dot(&ring, Kind::Circular, "default"));
         assert_eq!(drawn_links, links(&ring));
         let count = f64::from(nodes);
-        let sum = drawn.iter().fold((0.0, 0.0), |s, n| (s.0 + n.position.0, s.1 + n.position.1));
+        let sum = drawn
+            .iter()
+            .fold((0.0, 0.0), |(x, y), node| (x + node.position.0, y + node.position.1));
         let centre = (sum.0 / count, sum.1 / count);
         let radius = distance(drawn[0].position, centre);
-        let step = distance(drawn[0].position, drawn[1].position);
-        // Graphviz prints five significant digits, so distances far from the origin are imprecise.
+        let spacing = distance(drawn[0].position, drawn[1].position);
+        // All nodes must be equally far from the centre, and evenly spaced. The tolerances allow
+        // for Graphviz printing coordinates with only five significant digits.
         for (node, next) in drawn.iter().zip(drawn.iter().cycle().skip(1)) {
             assert!((distance(node.position, centre) / radius - 1.0).abs() < 0.01, "{nodes} nodes");
             assert!(
-                (distance(node.position, next.position) / step - 1.0).abs() < 0.05,
+                (distance(node.position, next.position) / spacing - 1.0).abs() < 0.05,
                 "{nodes} nodes"
             );
         }
-        assert!(step > drawn[0].diameter_inches, "{nodes} nodes: neighbours overlap");
+        assert!(spacing > drawn[0].diameter_inches, "{nodes} nodes: neighbours overlap");
         assert!(drawn[0].position.1 - centre.1 > 0.99 * radius, "node 1 is at the top");
         assert!(drawn[1].position.0 > drawn[0].position.0, "the numbers go clockwise");
     }
