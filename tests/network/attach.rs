@@ -1,4 +1,9 @@
 //! `attach-node`, with a node that is embedded in the test's own process.
+//!
+//! `attach-node` records a node that another program runs, so that other commands can reach it. A
+//! client authenticates to a node's control port with a *token*, which is derived from the key. Any
+//! process can take over the port of a stopped node, so the token must not be sent to a listener
+//! that may not be the node.
 
 use std::fs::File;
 use std::io;
@@ -17,7 +22,8 @@ fn embed(lab: &Lab, number: u32) -> Handle {
     let key = read_keys(lab.directory().join("my.key")).unwrap();
     let addr = ([127, 0, 0, 1], lab.ports_origin() + 1).into();
     let mut node = None;
-    // Retry: a child that another test is spawning holds the previous node's socket until `exec`.
+    // The port may still be in use: a child process that another test is spawning inherits the
+    // previous node's socket, and holds it until `exec`.
     wait_until("the port to be free", TEST_TIMEOUT, || {
         let builder = Builder::new(key.clone()).number(NodeId(number)).listen(addr).control_port();
         node = Some(builder.spawn().map_err(|error| error.to_string())?);
@@ -38,7 +44,7 @@ fn listen(port: u16) -> TcpListener {
 
 /// Rejects a pending connection's handshake as release 0.1.1 does, and returns the client's first
 /// frame. Returns `None` if no connection is pending.
-fn refuse(listener: &TcpListener) -> Option<Hello> {
+fn refuse_handshake(listener: &TcpListener) -> Option<Hello> {
     let (mut stream, _) = listener.accept().ok()?;
     stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
     let hello = frame::read(&mut stream).unwrap();
@@ -94,6 +100,8 @@ fn inspects_embedded_node_across_restarts() {
     node.send("cache", "still running").unwrap();
 }
 
+/// The node stops and an impostor takes its port. `attach-node` keeps reconnecting, but must not
+/// reveal the token, and must attach again once a real node is back.
 #[test]
 fn token_is_not_sent_to_another_listener_on_the_port() {
     let lab = Lab::new();
@@ -108,7 +116,7 @@ fn token_is_not_sent_to_another_listener_on_the_port() {
 
     let (listener, mut hellos) = (listen(port), Vec::new());
     wait_until("three connections", TEST_TIMEOUT, || {
-        hellos.extend(refuse(&listener));
+        hellos.extend(refuse_handshake(&listener));
         if hellos.len() < 3 { Err(format!("{} so far", hellos.len())) } else { Ok(()) }
     });
     assert!(hellos.iter().all(|hello| hello.token != token));
@@ -120,6 +128,7 @@ fn token_is_not_sent_to_another_listener_on_the_port() {
     finish(child).ok("attach-node");
 }
 
+/// The same must hold for a command that starts while the stopped node is still recorded.
 #[test]
 fn new_command_withholds_token_from_the_next_listener() {
     let lab = Lab::new();
@@ -129,7 +138,8 @@ fn new_command_withholds_token_from_the_next_listener() {
     let mut attached = Lines::of(child.stdout.take().unwrap());
     attached.next("the node to be attached");
     let token = Token::of(&lab.record().key);
-    // The lock keeps the node in the record after it has stopped.
+    // Hold the state directory's lock, so that `attach-node` cannot remove the stopped node's
+    // record.
     let lock = File::open(lab.network_dir("default").join("lock")).unwrap();
     lock.lock().unwrap();
     node.shutdown().unwrap();
@@ -138,7 +148,7 @@ fn new_command_withholds_token_from_the_next_listener() {
     let (listener, mut hellos) = (listen(port), Vec::new());
     let mut command = lab.command("send-message 7 apple").spawn().unwrap();
     wait_for("the command to exit", || {
-        hellos.extend(refuse(&listener));
+        hellos.extend(refuse_handshake(&listener));
         command.try_wait().unwrap().is_some()
     });
     assert_eq!(finish(command).code, Some(1));
@@ -148,6 +158,7 @@ fn new_command_withholds_token_from_the_next_listener() {
     finish(child);
 }
 
+/// Attaching through a proxy fails. The error must say that the port is forwarded.
 #[test]
 fn explains_a_forwarded_port() {
     let lab = Lab::new();

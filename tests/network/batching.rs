@@ -13,6 +13,7 @@ fn datagrams(lab: &Lab, node: usize) -> u64 {
 #[test]
 fn batches_share_datagrams_and_flush() {
     let lab = Lab::new();
+    // `GOSSIP_BATCH` is the environment variable for `--batch`.
     let args = format!("start-network line -n 3 --ports-origin {}", lab.ports_origin());
     finish(lab.command(&args).env("GOSSIP_BATCH", "1s").spawn().unwrap()).ok(&args);
     // `--batch` must also apply to a restarted node.

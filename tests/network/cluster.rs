@@ -2,6 +2,9 @@
 //!
 //! Each node has its own state directory, so that the nodes are remote to each other. A command
 //! learns about remote nodes by a survey: a query that the local node sends to all members.
+//!
+//! In the JSON, a report is `complete` only if its survey was, and `unanswered` lists the members
+//! that did not reply. In a command, `local` names the only node in the state directory.
 
 use std::fs;
 use std::process::{Child, Stdio};
@@ -31,12 +34,13 @@ pub(crate) struct Host {
 }
 
 impl Host {
-    /// Starts a node that joins through the first node of `seed_lab`, and uses its key. Without a
-    /// `seed_lab`, the node is its own seed.
+    /// Like [`Host::start_with`], without further options.
     fn start(lab: Lab, seed_lab: Option<&Lab>, number: u32, name: &str) -> Self {
         Self::start_with(lab, seed_lab, number, name, "")
     }
 
+    /// Starts a node that joins through the first node of `seed_lab`, and uses its key. Without a
+    /// `seed_lab`, the node is its own seed. `options` are further arguments of `run-node`.
     pub(crate) fn start_with(
         lab: Lab,
         seed_lab: Option<&Lab>,
@@ -54,11 +58,12 @@ impl Host {
         Self { lab, node }
     }
 
-    pub(crate) fn signal(&self, what: Signal) {
-        signal(self.node.id().try_into().unwrap(), what);
+    pub(crate) fn signal(&self, kind: Signal) {
+        signal(self.node.id().try_into().unwrap(), kind);
     }
 
-    /// Polls the member list until it satisfies `condition`, even if it is incomplete.
+    /// Polls `list-members` until its output satisfies `condition`, and returns that output. The
+    /// list may be incomplete, in which case the command must exit with 1.
     #[track_caller]
     pub(crate) fn until_members(&self, condition: impl Fn(&Value) -> bool) -> Value {
         let mut list = Value::Null;
@@ -124,16 +129,17 @@ fn reports_state_known_only_to_remote_nodes() {
     near.until_members(|list| {
         list["complete"] == true && field_of_each(&list["members"], "node")[1] == 2
     });
-    let slow = &near.lab.json(&format!("status {LONG_TIMEOUT}"))["networks"][0]["slow_peers"];
-    assert_eq!((&slow["skipping"], &slow["unknown_at"]), (&json!([2]), &json!([])));
+    // `status` must know that node 2 runs with `--slow-peers skip`, and lack no node's report.
+    let slow_peers = &near.lab.json(&format!("status {LONG_TIMEOUT}"))["networks"][0]["slow_peers"];
+    assert_eq!((&slow_peers["skipping"], &slow_peers["unknown_at"]), (&json!([2]), &json!([])));
 
-    // The payload is too large for a survey reply.
+    // The payload is too large for a survey reply, but the trace must still give its size.
     binary_file(&far.lab, "sent", 1 << 20);
     let id = far.lab.ok("send-message local --file sent");
     let reply = near.lab.json(&format!("trace-message {id} {LONG_TIMEOUT}"));
     assert_eq!(reply["cluster"]["complete"], true);
     assert_eq!(reply["traces"][0]["payload_bytes"], 1 << 20);
-    // The short form of the id.
+    // `2.1` is the id without its incarnation.
     assert_eq!(far.lab.json("get-messages local --id 2.1")["messages"][0]["id"], id.trim());
 }
 
@@ -153,6 +159,7 @@ fn every_command_sees_all_five_members() {
         assert_eq!(member["version"], env!("CARGO_PKG_VERSION"));
     }
 
+    // Waiting, summaries and peer lists cover the remote nodes too.
     let id = send(&hosts[4], "banana");
     let awaited = lab.json(&format!("wait-message {id} {LONG_TIMEOUT}"));
     assert_eq!((&awaited["have"], &awaited["coverage"]), (&json!(5), &json!(1.0)));
@@ -175,6 +182,7 @@ fn every_command_sees_all_five_members() {
     assert_eq!((&peers["node"], &peers["unreached"]), (&json!(NUMBERS[4]), &json!([])));
     assert_eq!(peers["peers"].as_array().unwrap().len(), 4);
 
+    // Pictures and traces do too, and show every member's name.
     let drawn = lab.json(&format!("plot-network overlay.dot {LONG_TIMEOUT}"));
     assert_eq!(field_of_each(&drawn["nodes"], "node"), json!(NUMBERS));
     let options = format!("--expect-coverage 100% --dot tree.dot --html page.html {LONG_TIMEOUT}");
@@ -195,17 +203,21 @@ fn every_command_sees_all_five_members() {
         assert!(NAMES.iter().all(|name| text.contains(name)), "{text}");
     }
 
+    // The latency of a remote node's message includes the offset between two clocks, and is marked
+    // as uncorrected. At the origin, it is not marked.
     assert_eq!(lab.json("get-messages local")["messages"][0]["latency_uncorrected"], true);
     let own = hosts[4].lab.json("get-messages local");
     assert_eq!(own["messages"][0].get("latency_uncorrected"), None);
 }
 
+/// Both other members are paused. The first node has its own message, but must not take that for
+/// success: every command must fail, and name a member that did not answer.
 #[test]
 fn isolated_node_reports_failure() {
     let hosts = cluster(&NAMES[..3]);
     hosts[1..].iter().for_each(|host| host.signal(Signal::STOP));
     let (lab, id) = (&hosts[0].lab, send(&hosts[0], "apple"));
-    let check = || {
+    let assert_commands_fail = || {
         for line in [
             format!("wait-message {id}"),
             format!("wait-message {id} --coverage 10%"),
@@ -217,16 +229,17 @@ fn isolated_node_reports_failure() {
             assert_fails_mentioning_node(&lab.run(&format!("{line} {SHORT_TIMEOUT}")), NUMBERS[1]);
         }
     };
-    // Both before and after the node has given up on its neighbours.
-    check();
+    // Check both before and after the node has declared its neighbours dead.
+    assert_commands_fail();
     let states = json!(["alive", "dead", "dead"]);
     hosts[0].until_members(|list| field_of_each(&list["members"], "state") == states);
-    check();
+    assert_commands_fail();
 
     hosts[1..].iter().for_each(|host| host.signal(Signal::CONT));
     assert_eq!(lab.json(&format!("wait-message {id} {LONG_TIMEOUT}"))["have"], 3);
 }
 
+/// The node's seed never starts. The node is then `cut_off`, and cannot know a message's coverage.
 #[test]
 fn unjoined_node_has_partial_view() {
     let (lab, absent) = (Lab::new(), Lab::new());
@@ -268,7 +281,8 @@ fn reports_paused_and_killed_members() {
     }
     let trace = &lab.json(&format!("trace-message {id} {SHORT_TIMEOUT}"))["traces"][0];
     assert_eq!(trace["clocks"]["corrected"], false, "its origin was killed");
-    // The two nodes lack this message, whether or not they have been declared dead by now.
+    // The paused and the killed node lack this new message, whether or not they have been declared
+    // dead by now.
     let id = send(&hosts[0], "banana");
     assert_fails_mentioning_node(
         &lab.run(&format!("wait-message {id} {SHORT_TIMEOUT}")),
@@ -289,7 +303,8 @@ fn reports_paused_and_killed_members() {
 fn dead_member_counts_as_not_reached() {
     let hosts = cluster(&NAMES[..3]);
     let lab = &hosts[0].lab;
-    // Wait until the node that will die has sent its name and its links to a neighbour.
+    // The third node will be killed. Wait until a neighbour knows its name and its links, so that
+    // surveys can still report them afterwards.
     let token = Token::of(&lab.record().key);
     let addr = ([127, 0, 0, 1], lab.ports_origin() + 1).into();
     wait_for("a neighbour to learn the third node's name and links", || {
@@ -298,8 +313,8 @@ fn dead_member_counts_as_not_reached() {
         survey.members.into_iter().filter_map(|member| member.answer).any(|answer| {
             let QueryResult::PeerNames(names) = answer.result else { return false };
             let has_links = |it: &PeerInfo| it.node.0 == NUMBERS[2] && !it.neighbours.is_empty();
-            names.iter().any(|(_, name)| name == NAMES[2])
-                && answer.info.peers.iter().any(has_links)
+            let knows_name = names.iter().any(|(_, name)| name == NAMES[2]);
+            knows_name && answer.info.peers.iter().any(has_links)
         })
     });
     let from_victim = send(&hosts[2], "pear");
@@ -325,7 +340,8 @@ fn dead_member_counts_as_not_reached() {
 #[test]
 fn names_select_local_nodes() {
     // The second node's name, `gossip-node-7`, is also a valid way to write the first node's
-    // number.
+    // number. The number takes precedence. Two nodes share a name, and the last name has a control
+    // character, which output must escape.
     let hosts = cluster(&["alpha", "gossip-node-7", "twin", "twin", "a\u{202e}b"]);
     let lab = &hosts[0].lab;
     for node in ["alpha", "local", "7", "gossip-node-7"] {
@@ -357,7 +373,8 @@ fn names_select_local_nodes() {
     ] {
         assert!(other.fails(line).contains("not on this host"), "{line}");
     }
-    // The exact value is unknown, because it also depends on nodes on other hosts.
+    // An aggregation finds the other host's value. Its `exact` result is unknown, because the
+    // command cannot read the values on other hosts directly.
     lab.ok("set-value local 42");
     let aggregated = other.json("aggregate-network max");
     assert_eq!((aggregated["answer"].as_f64(), aggregated["exact"].as_f64()), (Some(42.0), None));

@@ -1,4 +1,8 @@
 //! The commands that inject faults into a running network, heal it and change its topology.
+//!
+//! In the JSON, `unreached` lists the nodes that a command could not contact, and `started_with`
+//! lists the neighbours that commands assigned to a node. Sets of nodes are lists of inclusive
+//! ranges, such as `[[1, 2]]`.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +11,7 @@ use gossip_node::control::{Request, Response};
 use gossip_protocol::{FaultRule, NodeId};
 use serde_json::{Value, json};
 
-/// The live neighbours of each node that is up.
+/// Each node that is up, with its live neighbours, from the output of `show-network`.
 fn links(output: &Value) -> Vec<(u64, BTreeSet<u64>)> {
     let nodes = output["nodes"].as_array().unwrap().iter();
     let up = nodes.filter(|node| node["state"] == "up");
@@ -25,8 +29,8 @@ fn is_ring(output: &Value, nodes: &[u64]) -> bool {
     let count = nodes.len();
     links.len() == count
         && links.iter().enumerate().all(|(index, (node, peers))| {
-            let next = [nodes[(index + 1) % count], nodes[(index + count - 1) % count]];
-            *node == nodes[index] && *peers == BTreeSet::from(next)
+            let adjacent = [nodes[(index + 1) % count], nodes[(index + count - 1) % count]];
+            *node == nodes[index] && *peers == BTreeSet::from(adjacent)
         })
 }
 
@@ -46,6 +50,7 @@ fn node(output: &Value, number: u64) -> &Value {
     nodes.iter().find(|node| node["node"] == number).unwrap()
 }
 
+/// The texts in the output of `get-messages`, in order of arrival.
 fn texts(reply: &Value) -> Vec<&str> {
     let messages = reply["messages"].as_array().unwrap().iter();
     messages.map(|message| message["text"].as_str().unwrap()).collect()
@@ -116,6 +121,7 @@ fn the_smallest_rings_grow() {
     }
 }
 
+/// A restarted node and an added node both fetch the earlier messages, each exactly once.
 #[test]
 fn new_nodes_get_history_once() {
     let lab = Lab::new();
@@ -195,12 +201,14 @@ fn paused_node_resumes() {
     lab.ok("kill-node 3");
 }
 
+/// A node forwards a message before storing it. It must then store it without being woken by
+/// another datagram or a timer.
 #[test]
 fn relay_stores_forwarded_message() {
     let lab = Lab::new();
     lab.start("circular -n 4 --timing ack-timeout-min=60min --timing ack-timeout-max=60min");
-    // Node 2 relays a message before it stores it, and must store it without a further wake-up.
-    // These faults make node 2 the only route to node 3, and keep node 3's copy from waking node 2.
+    // The long timeouts above keep timers from waking node 2. These faults make node 2 the only
+    // route to node 3, and keep node 3's copy from waking node 2.
     lab.ok("inject-faults --from 3 --to 2 --loss 100%");
     lab.ok("inject-faults --from 4 --to 3 --loss 100%");
     for text in ["pear", "plum", "banana"] {
@@ -257,7 +265,8 @@ fn rewiring_loses_no_message() {
         assert_eq!(sorted_texts(&reply), ["before", "during"], "node {node}");
     }
 
-    // The seed determines the links. A node added afterwards no longer joins a ring.
+    // Rewiring randomly and then with the same seed restores the same links. A node added
+    // afterwards no longer joins a ring.
     lab.ok("rewire-network");
     lab.ok(args);
     assert_eq!(links(&lab.until("show-network", has_assigned_peers)), new_links);
@@ -269,20 +278,22 @@ fn rewiring_loses_no_message() {
 fn strategy_change_loses_no_message() {
     let lab = Lab::new();
     lab.start("random 3 -n 8");
-    for (number, strategy) in ["tree", "push:fanout=1", "mesh", "flood"].into_iter().enumerate() {
+    for (index, strategy) in ["tree", "push:fanout=1", "mesh", "flood"].into_iter().enumerate() {
         lab.ok("send-message 1 banana");
         let reply = lab.json(&format!("set-strategy {strategy}"));
         assert_eq!(reply["unreached"], json!([]));
         lab.ok("send-message 2 apple");
-        let output = lab.json("show-network")["spreading"]["strategy"].clone();
-        assert_eq!(output, reply["strategy"]);
-        let sent = 2 * (number + 1);
+        let shown_strategy = lab.json("show-network")["spreading"]["strategy"].clone();
+        assert_eq!(shown_strategy, reply["strategy"]);
+        let sent = 2 * (index + 1);
         for node in 1..=8 {
             assert_eq!(texts(&lab.until_messages(node, sent)).len(), sent);
         }
     }
 }
 
+/// With `--partners everybody`, a node sends to all nodes and not only to its neighbours. That must
+/// also hold for a restarted node (1) and an added node (7).
 #[test]
 fn later_nodes_inherit_partners() {
     let lab = Lab::new();
@@ -292,7 +303,7 @@ fn later_nodes_inherit_partners() {
     lab.ok("add-node");
     for sender in [1, 7] {
         let id = lab.json(&format!("send-message {sender} banana"))["id"].clone();
-        // Node 4 is not a neighbour of either sender.
+        // Node 4 is not a neighbour of either sender, yet it must get a copy directly.
         lab.until("get-messages 4", |reply| {
             let mut messages = reply["messages"].as_array().unwrap().iter();
             let paths = messages.find(|it| it["id"] == id).and_then(|it| it["paths"].as_array());
@@ -339,7 +350,7 @@ fn lists_peers_by_depth() {
             |peer: &Value| (number(&peer["hops"]), number(&peer["node"]), number(&peer["via"]));
         reply["peers"].as_array().unwrap().iter().map(hops_node_via).collect()
     };
-    // Each entry is (hops, node, via).
+    // Each entry has the distance in hops, a node, and the node through which it is reached.
     let within_two_hops = [(1, 2, 1), (1, 6, 1), (2, 3, 2), (2, 5, 6)];
     assert_eq!(list_peers("list-peers 1 --depth 2"), within_two_hops);
     let all = [&within_two_hops[..], &[(3, 4, 3)]].concat();
@@ -408,14 +419,15 @@ fn faults_accumulate() {
     for part in ["1-2", "3-4", "20%", "50ms", "200us"] {
         assert!(injected.contains(part), "{part}: {injected}");
     }
+    // `from` and `to` are older names of `senders` and `receivers`.
     let effect = json!({
         "kind": "effect", "senders": [[1, 2]], "receivers": [[3, 4]], "loss": 0.2, "delay_us": 50_000,
         "from": [[1, 2]], "to": [[3, 4]],
         "jitter_us": 200, "duplicate": 0.0, "reorder": 0.0, "corrupt": 0.0
     });
-    let cut = json!({ "kind": "partition", "groups": [[[1, 1]], [[2, 2], [4, 4]]] });
+    let partition = json!({ "kind": "partition", "groups": [[[1, 1]], [[2, 2], [4, 4]]] });
     let reply = lab.json("partition-network 1 2,4");
-    assert_eq!(reply["faults"], json!([effect, cut]));
+    assert_eq!(reply["faults"], json!([effect, partition]));
     assert_eq!(reply["unreached"], json!([]));
     assert_eq!(lab.json("list-faults")["faults"], reply["faults"]);
     assert_eq!(lab.json("show-network")["faults"], reply["faults"]);

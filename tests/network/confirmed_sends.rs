@@ -1,5 +1,7 @@
 //! `send-message --replicas`, and handover: before a node stops, it passes on the messages that no
 //! other node has yet.
+//!
+//! `--replicas N` makes `send-message` wait until N other nodes have confirmed the message.
 
 use std::fs::{self, File};
 
@@ -53,10 +55,13 @@ fn remove_node_reports_lost_messages() {
     lab.ok("send-message 1 apple");
     lab.ok("send-message 2 pear");
     assert!(lab.fails("remove-node 1").contains("message 1.1"));
-    // The whole network stops, so no node waits to hand over its messages.
+    // Node 2 also has an undelivered message. But the whole network stops, so it does not wait for
+    // a handover, and no node has to be killed (`signalled`).
     assert_eq!(lab.json("stop-network")["signalled"].as_array().unwrap().len(), 0);
 }
 
+/// The node's only peer never starts, so its handover times out. The command that stops the node
+/// must fail and name the lost message, and the node must exit with 1.
 #[test]
 fn failed_handover_fails_stop() {
     let lab = Lab::new();
@@ -67,6 +72,7 @@ fn failed_handover_fails_stop() {
         let id = lab.ok("send-message 1 apple");
         let run = lab.run(stop);
         assert!(run.code == Some(1) && run.stderr.contains(id.trim()), "{run:?}");
+        // The node has already exited, so this only collects its exit code.
         assert_eq!(node.end(Signal::KILL), Some(1));
     }
 }

@@ -1,5 +1,9 @@
 //! Four reports of one message must agree: `trace-message` as text, as JSON and as HTML, and the
 //! nodes' own messages and counters.
+//!
+//! In a trace, `figures` holds the metrics. For each node, `has` says whether it received the
+//! message, `receipt` describes its first copy, and `why` says why it reports none. In counters, a
+//! *rumor* is a copy sent by the strategy, and a *repair* is a copy sent to fill a gap.
 
 use std::fs;
 
@@ -16,9 +20,11 @@ struct Coverage {
 /// delivery is unknown, then asserts that all reports agree.
 #[track_caller]
 fn assert_reports_agree(lab: &Lab, id: &str, coverage: Coverage) {
+    // The reports come from separate commands, so they are comparable only if nothing changed in
+    // between. Collect them until the counters are the same before and after.
     let mut reports = None;
     wait_until("the message to stop spreading", TEST_TIMEOUT, || {
-        let before = copy_counts(&lab.json("show-network"));
+        let counts_before = copy_counts(&lab.json("show-network"));
         let line = format!("trace-message {id}");
         let trace = lab.json(&format!("{line} --html spread.html"))["traces"][0].clone();
         let text = lab.ok(&line);
@@ -29,9 +35,12 @@ fn assert_reports_agree(lab: &Lab, id: &str, coverage: Coverage) {
         if lab.json(&line)["traces"][0]["figures"] != trace["figures"] {
             return Err("the figures still change".into());
         }
-        let covered = &trace["figures"]["coverage"];
-        let covered = ["have", "node_count", "unknown"].map(|name| covered[name].as_u64().unwrap());
-        if covered != [coverage.have, coverage.node_count, 0] || copy_counts(&network) != before {
+        let reported = &trace["figures"]["coverage"];
+        let covered =
+            ["have", "node_count", "unknown"].map(|name| reported[name].as_u64().unwrap());
+        if covered != [coverage.have, coverage.node_count, 0]
+            || copy_counts(&network) != counts_before
+        {
             return Err(format!("{covered:?}: {network}"));
         }
         reports = Some((trace, text, messages, network));
@@ -46,9 +55,9 @@ fn assert_reports_agree(lab: &Lab, id: &str, coverage: Coverage) {
     assert_page_agrees(&trace, &page);
     assert_text_agrees(&trace, &text);
     let (figures, totals) = (&trace["figures"], &network["totals"]["counters"]);
-    let number = |name: &str| totals[name].as_u64().unwrap();
-    assert_eq!(figures["copies"]["value"], number("rumors_sent") + number("repairs_sent"));
-    assert_eq!(figures["bytes"]["value"], number("rumor_bytes_sent") + number("repair_bytes_sent"));
+    let total = |name: &str| totals[name].as_u64().unwrap();
+    assert_eq!(figures["copies"]["value"], total("rumors_sent") + total("repairs_sent"));
+    assert_eq!(figures["bytes"]["value"], total("rumor_bytes_sent") + total("repair_bytes_sent"));
     assert_eq!(figures["repairs"], totals["repairs_sent"]);
 }
 
@@ -114,7 +123,8 @@ fn without_deprecated(document: &Value, current: &Value) -> Value {
     kept.map(|(name, field)| (name.clone(), without_deprecated(field, &current[name]))).collect()
 }
 
-/// Checks the data embedded in the HTML page against the trace.
+/// Checks the data embedded in the HTML page against the trace. The page abbreviates two keys: `n`
+/// is a node's number, and `t` its delivery time.
 #[track_caller]
 fn assert_page_agrees(trace: &Value, page: &str) {
     let (_, data) = page.split_once("<script id=\"data\" type=\"application/json\">").unwrap();
@@ -128,7 +138,8 @@ fn assert_page_agrees(trace: &Value, page: &str) {
         assert_eq!(message["why"][index].is_null(), traced["why"].is_null(), "{traced}");
         let (shown, receipt) = (&message["receipts"][index], &traced["receipt"]);
         if receipt.is_null() {
-            // The node did not report, so the page shows what its relayed copies imply.
+            // The node did not report, so the page shows the delivery that the trace inferred from
+            // other nodes' paths (`passed_on`).
             let inferred = ["t", "hops"].map(|name| &shown[name]);
             assert_eq!(inferred, ["by_us", "hops"].map(|name| &traced["passed_on"][name]));
             continue;
@@ -145,12 +156,13 @@ fn assert_page_agrees(trace: &Value, page: &str) {
 #[track_caller]
 fn assert_text_agrees(trace: &Value, text: &str) {
     let figures = &trace["figures"];
+    // The rest of the table row that starts with `name`.
     let row = |name: &str| {
         let row = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix("  "));
         row.unwrap_or_else(|| panic!("no {name}: {text}")).trim_start().to_owned()
     };
     let times = &figures["time_to_us"];
-    for (name, figure) in [
+    for (name, metric) in [
         ("time to 50 %", &times["p50"]),
         ("time to 90 %", &times["p90"]),
         ("time to 99 %", &times["p99"]),
@@ -163,22 +175,24 @@ fn assert_text_agrees(trace: &Value, text: &str) {
     ] {
         // The columns of a row, in order. `floor` is a lower bound and `theory` a model's
         // prediction. Each `to_` column is the ratio of the value to one of them.
-        let parts = ["value", "floor", "to_floor", "theory", "to_theory", "estimate"];
-        let exact: Vec<f64> = parts.iter().filter_map(|part| figure[part].as_f64()).collect();
+        let columns = ["value", "floor", "to_floor", "theory", "to_theory", "estimate"];
+        let exact: Vec<f64> = columns.iter().filter_map(|part| metric[part].as_f64()).collect();
         let shown = quantities(&row(name));
-        assert_eq!(shown.len(), exact.len(), "{name}: {figure}\n{text}");
+        assert_eq!(shown.len(), exact.len(), "{name}: {metric}\n{text}");
         for ((shown, precision), exact) in shown.iter().zip(exact) {
             assert!((shown - exact).abs() <= *precision, "{name}: {exact}\n{text}");
         }
     }
+    // The coverage row reads like `11 of 12, 91.7 %`. Partial coverage is never rounded up to
+    // 100 %.
     let coverage = &figures["coverage"];
     let counted = format!("{} of {}", coverage["have"], coverage["node_count"]);
-    let rest = match (&coverage["unknown"], coverage["value"].as_f64()) {
+    let suffix = match (&coverage["unknown"], coverage["value"].as_f64()) {
         (unknown, None) => format!(", {unknown} unknown"),
         (_, Some(1.0)) => ", 100 %".into(),
         (_, Some(fraction)) => format!(", {:.1} %", ((fraction * 1e3).round() / 10.0).min(99.9)),
     };
-    assert_eq!(row("coverage"), counted + &rest);
+    assert_eq!(row("coverage"), counted + &suffix);
     // The text groups the nodes that did not report the message under headings, each followed by a
     // count.
     let unreported = || list(&trace["nodes"]).iter().filter(|node| !node["why"].is_null());
@@ -197,11 +211,12 @@ fn assert_text_agrees(trace: &Value, text: &str) {
     }
 }
 
-/// Parses the numbers in a row as (value, precision). Times are in microseconds.
+/// Parses the numbers in a row, such as `1.25 ms  -  3`. Returns each value with its precision,
+/// which is one unit of its last digit. Times are converted to microseconds.
 fn quantities(row: &str) -> Vec<(f64, f64)> {
     let mut quantities: Vec<(f64, f64)> = Vec::new();
     for word in row.split_whitespace().filter(|word| *word != "-") {
-        let unit = match word {
+        let micros_per_unit = match word {
             "µs" => 1.0,
             "ms" => 1e3,
             "s" => 1e6,
@@ -211,8 +226,10 @@ fn quantities(row: &str) -> Vec<(f64, f64)> {
                 continue;
             }
         };
-        let last = quantities.last_mut().unwrap();
-        *last = (last.0 * unit, last.1 * unit);
+        // A unit applies to the number before it.
+        let (value, precision) = quantities.last_mut().unwrap();
+        *value *= micros_per_unit;
+        *precision *= micros_per_unit;
     }
     quantities
 }

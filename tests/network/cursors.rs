@@ -9,6 +9,8 @@ use rustix::process::Signal;
 use crate::follow::{Background, followed, parse, send_numbers, texts};
 use crate::harness::{Lab, wait_for};
 
+/// A follower is killed during a burst. Its cursor may lag behind what it printed, but must never
+/// be ahead. The next follower must continue right after the cursor.
 #[test]
 fn killed_follower_resumes() {
     let lab = Lab::new();
@@ -33,6 +35,8 @@ fn killed_follower_resumes() {
     assert_eq!(lab.ok("follow-messages 2 --cursor cursor --timeout 100ms"), "");
 }
 
+/// The node keeps 1,000 messages, so 1,800 messages on topic `b` evict many of the first 900. The
+/// cursor has already moved past those, so a follower of topic `a` must see no gap.
 #[test]
 fn other_topics_cause_no_gap() {
     let lab = Lab::new();
@@ -71,6 +75,8 @@ fn rejects_unusable_cursor_file() {
     lab.fails("follow-messages 1 --cursor missing/cursor");
 }
 
+/// `--from now` stores its start time in the cursor, so that a resumed follower still skips older
+/// messages. The time is ignored after a reboot, which a different `boot_id` imitates.
 #[test]
 fn cursor_keeps_from_now_start_time_until_reboot() {
     let lab = Lab::new();
@@ -78,7 +84,8 @@ fn cursor_keeps_from_now_start_time_until_reboot() {
     lab.ok("send-message 1 old");
     Background::follow(&lab, "1 --from now --cursor cursor").end(Signal::KILL);
     lab.ok("send-message 1 new");
-    // Without positions, as if the old message had arrived only after the follower was killed.
+    // Remove the cursor's positions, so that only the start time can exclude the old message. This
+    // is as if that message had arrived after the follower was killed.
     let path = lab.directory().join("cursor");
     let mut cursor = parse(&fs::read_to_string(&path).unwrap());
     cursor["positions"] = serde_json::json!([]);

@@ -1,4 +1,6 @@
 //! Nodes with a data directory, and what a stopping node does with messages that only it has.
+//!
+//! All nodes run on the loopback address. A `host` is a small number that selects a node's port.
 
 use std::process::{Child, Stdio};
 
@@ -29,6 +31,7 @@ impl NodeProcess {
         (self.child.wait().unwrap().code(), log)
     }
 
+    /// Sends SIGTERM, and returns the same as [`Self::finish`].
     fn stop(self) -> (Option<i32>, String) {
         signal(self.pid(), Signal::TERM);
         self.finish()
@@ -54,6 +57,7 @@ fn addr(lab: &Lab, host: u16) -> String {
     format!("127.0.0.1:{}", lab.ports_origin() + host)
 }
 
+/// The `run-node` arguments for the node of `host`. `options` may start with a node number.
 fn command_line(lab: &Lab, host: u16, options: &str) -> String {
     format!("run-node --key-file my.key --listen {} {options}", addr(lab, host))
 }

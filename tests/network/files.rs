@@ -1,5 +1,8 @@
 //! Binary and large messages: `send-message --file`, `get-messages --output`, and the commands that
 //! show such messages.
+//!
+//! A `PayloadClient` is a client of a node's control port that can transfer large payloads. The
+//! last argument of its `send` says whether to keep waiting for a busy node.
 
 use std::fs::{self, File};
 use std::net::{SocketAddr, TcpListener};
@@ -46,6 +49,7 @@ fn largest_file_arrives_intact() {
         let shown = lab.ok(args);
         assert!(shown.len() < 10_000 && shown.contains("16777216 bytes"), "{args}: {shown}");
     }
+    // JSON gives the full size, and marks its `text` as not being the whole payload.
     let trace = &lab.json("trace-message 1.1")["traces"][0];
     for reply in [&lab.json("get-messages 2")["messages"][0], trace] {
         assert_eq!(reply["payload_bytes"], MESSAGE_BYTES_MAX);
@@ -82,6 +86,7 @@ fn rejects_unsendable_files_early() {
     lab.start("circular -n 2");
     // This file is sparse, and far too large to read.
     File::create(lab.directory().join("huge")).unwrap().set_len(1 << 40).unwrap();
+    // This one is a byte over the default limit of 4 MiB.
     File::create(lab.directory().join("over")).unwrap().set_len((4 << 20) + 1).unwrap();
     for name in ["huge", "over", "/dev/zero"] {
         let error = lab.fails(&format!("send-message 1 --file {name}"));
@@ -92,6 +97,7 @@ fn rejects_unsendable_files_early() {
         .fails("endless stdin");
 
     File::create(lab.directory().join("empty")).unwrap();
+    // `state` is a directory.
     for name in ["empty", "missing", "state"] {
         assert!(lab.run(&format!("send-message 1 --file {name}")).fails_usage(name).contains(name));
     }
@@ -138,7 +144,8 @@ fn output_protects_files_and_terminals() {
     assert_eq!(read(&lab, "kept"), b"an older and longer file");
     assert_eq!(lab.json("get-messages 1 read")["messages"], Value::Array(Vec::new()));
 
-    // A successful command does both, and writes through a symbolic link.
+    // A successful command replaces the file and marks the message as read. It writes through a
+    // symbolic link.
     symlink("kept", lab.directory().join("link")).unwrap();
     assert_eq!(lab.json("get-messages 1 --id last --output link")["messages"][0]["id"], "1.2");
     assert_eq!(read(&lab, "kept"), payload);
@@ -177,6 +184,8 @@ fn watchers_get_whole_large_text() {
     assert!(matches!(answer, Response::Message(Holding::Held(info, _)) if info.text() == text));
 }
 
+/// A node takes only four large payloads at a time. Twelve concurrent clients must all be served,
+/// even after each has had an oversized payload refused.
 #[test]
 fn queues_clients_beyond_the_limit() {
     let lab = Lab::new();

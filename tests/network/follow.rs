@@ -1,7 +1,8 @@
 //! `follow-messages`: order, stalled consumers, restarts and gaps.
 //!
-//! A gap is a range of messages that a node can no longer get, and reports in their place. Other
-//! test files use the helpers here too.
+//! A gap is a range of messages that a node can no longer get. It is reported in place of those
+//! messages. A message is `replayed` if it is from before the follower subscribed. Other test files
+//! use the helpers here too.
 
 use std::fs::{self, File};
 use std::ops::RangeInclusive;
@@ -44,13 +45,14 @@ impl Background {
         Self::start(lab, &line, "listens")
     }
 
+    /// Starts reading the command's stdout. Can be called only once.
     pub(crate) fn lines(&mut self) -> Lines {
         Lines::of(self.child.stdout.take().unwrap())
     }
 
     /// Sends a signal, and returns the exit code.
-    pub(crate) fn end(self, how: Signal) -> Option<i32> {
-        signal(self.child.id().try_into().unwrap(), how);
+    pub(crate) fn end(self, kind: Signal) -> Option<i32> {
+        signal(self.child.id().try_into().unwrap(), kind);
         finish(self.child).code
     }
 }
@@ -77,6 +79,7 @@ pub(crate) fn send_numbers(lab: &Lab, arguments: &str, numbers: RangeInclusive<u
     parse(&finish(send.stdin(File::open(path).unwrap()).spawn().unwrap()).ok("send-message"))
 }
 
+/// Asserts that the next lines are the messages that [`send_numbers`] sent for `numbers`, in order.
 #[track_caller]
 fn expect_numbers(lines: &mut Lines, numbers: RangeInclusive<u32>) {
     for number in numbers {
@@ -121,6 +124,7 @@ fn filters_topics_and_preserves_bytes() {
     finish(follower.child).ok("a closed pipe");
 }
 
+/// Nothing reads the follower's stdout until the whole burst has been sent.
 #[test]
 fn stalled_consumer_gets_whole_burst() {
     let lab = Lab::new();
@@ -143,6 +147,8 @@ fn burst_stays_ordered_under_loss() {
     assert_eq!(follower.end(Signal::INT), Some(0));
 }
 
+/// The followed node is killed, and restarts on another port with the same name. The follower must
+/// find it again, and print every message exactly once.
 #[test]
 fn follows_node_across_restart() {
     let lab = Lab::new();
@@ -167,6 +173,8 @@ fn follows_node_across_restart() {
     }
 }
 
+/// Each message is sent only after all nodes have the previous one. A restarted node fetches them
+/// from three origins, and must replay them in that order.
 #[test]
 fn replays_in_causal_order() {
     let lab = Lab::new();
@@ -189,6 +197,7 @@ fn reports_gap_after_partition() {
     let [one, two, metrics] = [1, 2, 3].map(|offset| lab.ports_origin() + offset);
     let options = "--limit messages-max=1000 --slow-peers skip --gap-timeout 300ms";
     let mut sender = Background::node(&lab, 1, &format!("1 --peer 2@127.0.0.1:{two} {options}"));
+    // Keep reading the sender's stdout, so that its pipe never fills.
     let _drained = sender.lines();
     let line = format!("2 --peer 1@127.0.0.1:{one} {options} --metrics {metrics} --json");
     let mut receiver = Background::node(&lab, 2, &line);
@@ -241,14 +250,14 @@ fn status_reports_remote_storage() {
     let join = format!("--join 127.0.0.1:{}", near.ports_origin() + 1);
     let mut durable = far.command(&format!("run-node 2 {join} --data-dir data --key-file my.key"));
     durable.args(["--listen", &format!("127.0.0.1:{}", far.ports_origin() + 1)]);
-    let memory = Background::node(&near, 1, &format!("1 {join}"));
+    let in_memory = Background::node(&near, 1, &format!("1 {join}"));
     let durable = Background::of(durable.stdout(Stdio::null()).spawn().unwrap(), "listens");
     wait_for("both nodes to report", || {
         let nodes = &near.json("status")["networks"][0]["delivery"]["nodes"];
         nodes[0]["durable"] == false && nodes[1]["durable"] == true
     });
     assert_eq!(send_numbers(&far, "2", 1..=2_000)["count"], 2_000);
-    for node in [memory, durable] {
+    for node in [in_memory, durable] {
         node.end(Signal::KILL);
     }
 }

@@ -8,6 +8,7 @@ use rustix::process::Signal;
 use crate::follow::{Background, followed, parse, send_numbers, texts};
 use crate::harness::{Lab, finish};
 
+/// Builds a command that follows node 1, with `script` as its handler.
 fn exec(lab: &Lab, arguments: &str, script: &str) -> Command {
     let mut command = lab.command(&format!("follow-messages 1 {arguments} --exec"));
     command.arg(script);

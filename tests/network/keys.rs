@@ -1,4 +1,7 @@
 //! Encryption, cluster labels and key files in networks from `start-network`.
+//!
+//! In `list-members`, each member has a `security` object, whose `fingerprints` identify the keys
+//! in the member's key file, in order.
 
 use std::fs;
 
@@ -69,6 +72,7 @@ fn errors_never_show_keys() {
     lab.run_words(["start-network", "--cluster", "a\nb"]).fails_usage("a label with a line break");
     let key = lab.ok("new-key -");
     let too_many: String = (0..17).map(|number| format!("{number:064}\n")).collect();
+    // The files have a truncated second key, too many keys, and no key.
     for text in [format!("{key}{}", &key[1..]), too_many, "# nothing\n".into()] {
         fs::write(lab.directory().join("my.key"), text).unwrap();
         let error = lab

@@ -1,4 +1,6 @@
 //! Starting and stopping networks and single nodes, without leaking processes or state.
+//!
+//! An incarnation numbers the starts of a node. It is part of every message id, as in `1.1@2`.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -131,6 +133,7 @@ fn nodes_outlive_their_terminal() {
     let lab = Lab::new();
     let words = ["start-network", "circular", "-n", "3", "--ports-origin"];
     let start = lab.command_of(words.into_iter().chain([lab.ports_origin().to_string().as_str()]));
+    // `script` needs the whole command as one string.
     let line: Vec<&str> = once(start.get_program())
         .chain(start.get_args())
         .map(|word| word.to_str().unwrap())
@@ -300,6 +303,8 @@ fn manual_nodes_form_network() {
     assert_eq!(lab.ok("list-networks"), "");
 }
 
+/// The hub listens on `[::]`, so it sees its IPv4 peers at IPv4-mapped IPv6 addresses. It must pass
+/// on plain IPv4 addresses, which the other two nodes can use.
 #[test]
 fn dual_stack_hub_shares_usable_addresses() {
     let lab = Lab::new();
@@ -312,16 +317,16 @@ fn dual_stack_hub_shares_usable_addresses() {
     };
     let hub = format!("--peer 1@127.0.0.1:{}", port(1));
     let nodes = [run(1, "[::]", ""), run(2, "127.0.0.1", &hub), run(3, "127.0.0.1", &hub)];
-    let linked = |reply: &Value, node: u16| {
+    let has_live_peer = |reply: &Value, node: u16| {
         let peers = reply["peers"].as_array().unwrap().iter();
         let addr = format!("127.0.0.1:{}", port(node));
         peers.filter(|peer| peer["state"] == "alive").any(|peer| peer["addr"] == addr)
     };
     wait_for("all nodes to be up", || lab.nodes_up() == 3);
-    lab.until("list-peers 1", |reply| linked(reply, 2) && linked(reply, 3));
+    lab.until("list-peers 1", |reply| has_live_peer(reply, 2) && has_live_peer(reply, 3));
     // The other two know each other's address only through the hub.
     signal_child(&nodes[0], Signal::TERM);
-    lab.until("list-peers 2", |reply| linked(reply, 3));
+    lab.until("list-peers 2", |reply| has_live_peer(reply, 3));
     for node in &nodes[1..] {
         signal_child(node, Signal::TERM);
     }
@@ -355,7 +360,8 @@ fn rapid_restarts_lose_no_message() {
     assert_eq!(finish(first).code, Some(0));
 }
 
-/// The node's neighbours remember a higher incarnation, but must still let it rejoin.
+/// A node's incarnation normally comes from the clock, so it decreases if the clock is set back.
+/// The node's neighbours remember the higher incarnation, but must still let it rejoin.
 #[test]
 fn rejoins_after_clock_rollback() {
     let lab = Lab::new();
@@ -392,6 +398,8 @@ fn rejoins_after_clock_rollback() {
     assert_eq!(finish(first).code, Some(0));
 }
 
+/// A second node with the number 2 contacts node 1. It must exit with an error that gives the
+/// original's address, and must not disturb the original.
 #[test]
 fn duplicate_node_number_exits() {
     let lab = Lab::new();
@@ -471,6 +479,7 @@ fn foreground_stops_on_closed_stdout() {
         format!("start-network circular -n 3 --foreground --ports-origin {}", lab.ports_origin());
     let (reader, writer) = std::io::pipe().unwrap();
     let mut child = lab.command(&line).stdout(writer).spawn().unwrap();
+    // Read one line. The closure then drops the reader, which closes the pipe.
     let first = try_within(TEST_TIMEOUT, || {
         let mut first = String::new();
         BufReader::new(reader).read_line(&mut first).unwrap();

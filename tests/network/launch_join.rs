@@ -1,5 +1,8 @@
 //! `start-network --join`. Each lab stands for a host. The nodes listen on all addresses, so the
 //! tests that start them run in a network namespace.
+//!
+//! With `--join`, a network numbers its nodes consecutively from a random first number, so that it
+//! does not collide with other hosts.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -11,7 +14,8 @@ use gossip_protocol::{MemberInfo, PeerState, Query};
 
 use crate::harness::{Lab, TEST_TIMEOUT, namespace, wait_until};
 
-/// Starts a ring of four that joins the first node of `seed`, and returns its first node number.
+/// Starts a ring of four in `lab` that joins through the first node of `seed`, which may be the
+/// same lab. Returns the ring's lowest node number.
 fn join(lab: &Lab, seed: &Lab, options: &str) -> u32 {
     let key = seed.directory().join("my.key");
     if !key.exists() {
@@ -123,6 +127,8 @@ fn validates_stored_join_settings() {
         let path = lab.network_dir("default").join("join.json");
         let settings = fs::read_to_string(&path).unwrap();
         let newer_version = settings.replace("\"version\":1", "\"version\":2");
+        // The file stores the number before the first node's. Changing it contradicts the network's
+        // record.
         let other_numbers = settings.replace(&(first - 1).to_string(), "100");
         for text in [&settings[..settings.len() / 2], &newer_version, &other_numbers] {
             fs::write(&path, text).unwrap();
@@ -150,6 +156,7 @@ fn rejects_contradictory_options() {
         &seed,
         "--key-file my.key",
         "--key-file my.key --join 127.0.0.1:port",
+        // Too many seeds.
         &format!("{} --key-file my.key", format!("{seed} ").repeat(65)),
         &format!("{seed} --key-file my.key --partners everybody"),
         &format!("{seed} --key-file my.key --overlay fixed"),

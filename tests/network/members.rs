@@ -1,4 +1,6 @@
 //! `follow-members`, `set-tags`, `list-members --tag` and `forget-member`.
+//!
+//! These commands use the member table: each node's list of all members and their tags.
 
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -37,17 +39,20 @@ fn follows_hosts_through_tags_a_crash_and_a_leave() {
     assert_eq!(db.lab.json("set-tags local zone=b --remove list")["tags"], tags);
     let updated = next_about(&mut lines, 2);
     assert_eq!((&updated["event"], &updated["tags"]), (&json!("updated"), &tags));
+    // The total size of a node's tags is limited.
     db.lab.run(&format!("set-tags local large={}", "x".repeat(4_090))).fails_usage("large tags");
     web.until_members(|list| {
         list["complete"] == true
             && list["table_complete"] == true
             && list["members"][1]["tags"] == tags
     });
+    // `--t` must remain an abbreviation of `--timeout`, although `--tag` starts the same way.
     let matching =
         |filter| web.lab.json(&format!("list-members --t 30s {filter}"))["members"].take();
     assert_eq!(field_of_each(&matching("--tag role=db --tag zone=b"), "node"), json!([2]));
     assert_eq!(matching("--tag role=db --tag zone=c"), json!([]));
 
+    // Neither a live member nor an unknown one can be forgotten. A failed member can.
     web.lab.fails("forget-member db --timeout 30s");
     web.lab.fails("forget-member 99 --timeout 30s");
     db.signal(Signal::KILL);
@@ -75,6 +80,8 @@ fn handler_gets_tags_as_text_and_outlives_its_node() {
     assert_eq!(parse(line.split_once('|').unwrap().1)["tags"]["a"], "$(touch injected)");
     assert!(!lab.directory().join("injected").exists());
 
+    // The tag changes while the followed node is down. After the restart, the handler must get the
+    // change as an update, and not as a new member.
     lines.forget();
     lab.ok("kill-node 1");
     lab.ok("set-tags 2 a=later");

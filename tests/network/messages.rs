@@ -1,4 +1,6 @@
 //! Networks of real processes on real sockets: send, get, remove, stop.
+//!
+//! In counters, a *rumor* is one copy of a message on one link.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -16,7 +18,7 @@ fn pid_of(lab: &Lab, node: u32) -> i32 {
     i32::try_from(process.pid).unwrap()
 }
 
-/// The total of a counter over all nodes.
+/// The total of a counter over all nodes, in the output of `show-network`.
 fn total(reply: &Value, counter: &str) -> u64 {
     reply["totals"]["counters"][counter].as_u64().unwrap()
 }
@@ -76,6 +78,7 @@ fn push_cost_matches_fanout() {
             && total(reply, "delivered") > 0
     });
     assert_eq!(total(&reply, "rumors_sent"), 2 * total(&reply, "delivered"));
+    // These two count the messages of repair, which is off.
     assert_eq!(total(&reply, "haves_sent") + total(&reply, "summaries_sent"), 0);
     assert_eq!(
         reply["spreading"],
@@ -102,9 +105,9 @@ fn ring_cost_matches_relay_limit() {
     let shortest = lab.json("get-messages 24 -p");
     let paths: BTreeSet<Vec<u64>> =
         shortest["messages"][0]["paths"].as_array().unwrap().iter().map(nodes_of).collect();
-    let up: Vec<u64> = (8..=24).collect();
-    let down: Vec<u64> = (1..=8).rev().chain((24..=32).rev()).collect();
-    assert_eq!(paths, BTreeSet::from([up, down]), "both ways round");
+    let ascending: Vec<u64> = (8..=24).collect();
+    let descending: Vec<u64> = (1..=8).rev().chain((24..=32).rev()).collect();
+    assert_eq!(paths, BTreeSet::from([ascending, descending]), "both ways round");
 
     // `-pp` shows the longest paths. A shortest one has 17 nodes.
     let longest = lab.json("get-messages 24 -pp");
@@ -294,6 +297,7 @@ fn killed_node_is_down() {
     }
     assert_eq!(lab.json("list-networks")["networks"][0]["up"], 3);
     let reply = lab.json("stop-network");
+    // `gone` lists the nodes that had already exited, and `left` those that could not be stopped.
     assert_eq!((&reply["gone"], &reply["left"]), (&json!([3]), &json!([])));
 }
 
@@ -313,6 +317,7 @@ fn stopped_process_is_paused() {
     signal(pid_of(&lab, 3), Signal::STOP);
     assert_eq!(lab.json("remove-node 3")["killed"], true);
     let reply = lab.json("stop-network");
+    // `signalled` lists the nodes that had to be killed.
     assert_eq!((&reply["signalled"], &reply["left"]), (&json!([2]), &json!([])));
     lab.until_empty();
 }
@@ -330,7 +335,8 @@ fn peers_match_topology() {
         assert_eq!(peer["node"], node, "{peer}");
         assert_eq!(peer["addr"], format!("127.0.0.1:{}", origin + node), "{peer}");
         assert_eq!(peer["state"], "alive", "{peer}");
-        // Nothing was sent yet.
+        // No message was sent yet, so there is no RTT estimate and no spurious probe
+        // (`asked_in_vain`).
         assert_eq!((&peer["ack_time_us"], &peer["asked_in_vain"]), (&json!(null), &json!(0)));
     }
     assert_eq!(reply["peers"].as_array().unwrap().len(), 2);
@@ -359,6 +365,7 @@ fn delivers_despite_garbage() {
     for node in 1..=4 {
         lab.until_messages(node, 1);
     }
+    // `dropped_magic` counts the datagrams that do not start with the protocol's magic bytes.
     let reply = lab.until("show-network", |reply| total(reply, "dropped_magic") >= 4);
     assert_eq!(reply["totals"]["up"], 4);
 }

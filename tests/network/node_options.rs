@@ -11,6 +11,8 @@ fn options_apply_to_restarted_nodes() {
     lab.ok("kill-node 1");
     lab.ok("start-node 1");
     lab.ok("send-message 1 apple");
+    // Both nodes must evict the message because of its age: they know its id, but no longer hold
+    // it.
     lab.until("show-network", |network| {
         let status = |node: usize| &network["nodes"][node]["status"];
         (0..2).all(|node| status(node)["known_messages"] == 1 && status(node)["messages"] == 0)

@@ -88,12 +88,13 @@ fn reports_drawing_errors() {
     let error = lab.fails("plot-network none/x.dot");
     assert!(error.contains("none/x.dot"), "{error}");
 
-    // Without Graphviz.
+    // Hide Graphviz by replacing `PATH`.
     let mut command = lab.command("plot-network x.svg");
     command.env("PATH", lab.directory());
     let error = harness::finish(command.spawn().unwrap()).fails("without Graphviz");
     assert!(error.contains("Graphviz is not installed"), "{error}");
     assert!(!lab.directory().join("x.svg").exists(), "nothing stays behind");
+    // A DOT file can be written even so.
     let mut command = lab.command("plot-network x.dot");
     command.env("PATH", lab.directory());
     harness::finish(command.spawn().unwrap()).ok("DOT needs no Graphviz");

@@ -1,4 +1,8 @@
 //! `send-message --retain`, `get-retained`, and the options of `follow-messages` for both.
+//!
+//! A topic's retained value is the latest message sent to it with `--retain`. It is never evicted,
+//! and `--clear` deletes it. With `--connectivity`, a follower also gets the events `cut_off`, when
+//! it has lost contact with the network, and `caught_up`, when it is up to date.
 
 use std::fs;
 
@@ -8,16 +12,18 @@ use serde_json::Value;
 use crate::follow::{Background, followed, parse, send_numbers, texts};
 use crate::harness::{Lab, Lines, finish};
 
-fn listed(document: &Value) -> Vec<&str> {
+/// The texts of the values in the output of `get-retained`.
+fn listed_texts(document: &Value) -> Vec<&str> {
     texts(document["retained_values"].as_array().unwrap())
 }
 
-/// The next event, with its text if it has one.
-fn next(lines: &mut Lines) -> String {
+/// Reads the next event, and returns its text or, if it has none, its kind.
+fn next_event(lines: &mut Lines) -> String {
     let event = parse(&lines.next("an event"));
     event["text"].as_str().or(event["event"].as_str()).unwrap().to_owned()
 }
 
+/// Retained values outlive both their sender and the eviction of ordinary messages.
 #[test]
 fn new_node_gets_values_that_other_traffic_has_passed() {
     let lab = Lab::new();
@@ -33,11 +39,12 @@ fn new_node_gets_values_that_other_traffic_has_passed() {
     lab.ok("remove-node 1");
     lab.ok("add-node --peers 2");
 
+    // Three topics have a value, in this order: `blob`, `config/colour` and `count`.
     let all = lab.json("get-retained 3 --timeout 60s");
-    assert_eq!(listed(&all)[1..], ["b\x1blue", "300"]);
+    assert_eq!(listed_texts(&all)[1..], ["b\x1blue", "300"]);
     assert_eq!(all["retained_values"][0]["payload_bytes"], 2 << 20);
-    assert_eq!(listed(&lab.json("get-retained 3 --topic-prefix co")).len(), 2);
-    assert_eq!(listed(&lab.json("get-retained 3 --topic co")).len(), 0);
+    assert_eq!(listed_texts(&lab.json("get-retained 3 --topic-prefix co")).len(), 2);
+    assert_eq!(listed_texts(&lab.json("get-retained 3 --topic co")).len(), 0);
     let table = lab.ok("get-retained 3");
     assert!(table.contains("config/colour") && !table.contains('\x1b'), "{table}");
     let values = followed(&lab, "3 --from retained --topic-prefix config/ -n 1 --timeout 60s");
@@ -54,20 +61,22 @@ fn follower_gets_changes_and_connectivity_across_a_restart() {
     let mut follower = Background::follow(&lab, "2 --from retained --connectivity");
     let mut plain = Background::follow(&lab, "2");
     let (mut lines, mut plain_lines) = (follower.lines(), plain.lines());
-    assert_eq!([(); 3].map(|()| next(&mut lines)), ["red", "large", "caught_up"]);
-    assert_eq!([(); 2].map(|()| next(&mut plain_lines)), ["red", "large"]);
+    assert_eq!([(); 3].map(|()| next_event(&mut lines)), ["red", "large", "caught_up"]);
+    assert_eq!([(); 2].map(|()| next_event(&mut plain_lines)), ["red", "large"]);
 
     lab.ok("kill-node 2");
-    assert_eq!(next(&mut lines), "cut_off");
+    assert_eq!(next_event(&mut lines), "cut_off");
     lab.ok("send-message 1 --topic a --retain --clear");
     lab.ok("start-node 2");
-    // The restarted node fetches `red` and `large` again.
-    assert_eq!([(); 2].map(|()| next(&mut lines)), ["cleared", "caught_up"]);
+    // The restarted node fetches `red` and `large` again, but neither follower may print them
+    // twice. Only the follower with `--from retained` is told that topic `a` was cleared.
+    assert_eq!([(); 2].map(|()| next_event(&mut lines)), ["cleared", "caught_up"]);
     lab.ok("send-message 1 --topic a --retain blue");
-    assert_eq!([next(&mut lines), next(&mut plain_lines)], ["blue", "blue"]);
+    assert_eq!([next_event(&mut lines), next_event(&mut plain_lines)], ["blue", "blue"]);
 
     lab.ok("kill-node 1");
-    assert_eq!(next(&mut lines), "cut_off");
+    assert_eq!(next_event(&mut lines), "cut_off");
+    // A node that is cut off still lists its values, but fails because they may be stale.
     let run = lab.run("get-retained 2 --timeout 10ms");
     assert!(run.code == Some(1) && run.stdout.contains("blue"), "{run:?}");
     assert_eq!([follower.end(Signal::INT), plain.end(Signal::INT)], [Some(0); 2]);
@@ -99,6 +108,8 @@ fn refuses_what_it_cannot_do() {
     ] {
         lab.run(line).fails_usage(line);
     }
+    // The number of retained topics is limited to a tenth of `id-ranges-max`, which is one here.
+    // The refused message uses up no id.
     lab.ok("send-message 1 --topic a/1 --retain x");
     assert!(lab.fails("send-message 1 --topic b --retain x").contains("id-ranges-max"));
     assert_eq!(lab.ok("send-message 1 --topic a/2 y"), "1.2\n");

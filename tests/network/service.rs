@@ -106,6 +106,8 @@ fn ignored_signals_stay_ignored() {
     assert_eq!(finish(node).code, Some(0));
 }
 
+/// Node 1 cannot log the death of node 2, because its log file is over the size limit. It must keep
+/// running, and report the dropped lines once the log is writable again.
 #[test]
 fn survives_unwritable_log() {
     let lab = Lab::new();
@@ -114,6 +116,7 @@ fn survives_unwritable_log() {
         .ok("start-network with a file size limit");
     let path = lab.network_dir("default").join("logs/node-1.log");
     let mut log = File::options().append(true).open(&path).unwrap();
+    // The test itself has no such limit, so it can grow the file beyond it.
     log.write_all(&[b'x'; 1 << 17]).unwrap();
     lab.ok("kill-node 2");
     lab.until("list-peers 1", |reply| reply["peers"].to_string().contains("dead"));
@@ -184,14 +187,14 @@ fn bad_configuration_exits_with_2() {
     lab.ok("new-key my.key");
     let origin = lab.ports_origin();
     let line = format!("run-node --listen 127.0.0.1:{}", origin + 1);
-    let many = vec![format!("127.0.0.1:{origin}"); 65].join(",");
+    let too_many_seeds = vec![format!("127.0.0.1:{origin}"); 65].join(",");
     for (variable, value) in [
         ("KEY_FILE", ""),
         ("KEY_FILE", "missing"),
         ("KEY_FILE", "/dev/null"),
         ("NODE", "0"),
         ("JOIN", "127.0.0.1:0"),
-        ("JOIN", &many),
+        ("JOIN", &too_many_seeds),
         ("ADVERTISE", "0.0.0.0:7000"),
         ("NAME", "local"),
         ("NAME", "7"),
@@ -208,6 +211,8 @@ fn bad_configuration_exits_with_2() {
     }
 }
 
+/// As pid 1 of a container, `start-network --foreground` must collect the exit status of a node
+/// that dies, or the node would remain as a zombie.
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn pid_1_reaps_nodes() {
@@ -232,7 +237,8 @@ fn pid_1_reaps_nodes() {
     let node = lab.processes().into_iter().find(is_node).unwrap();
     signal(node, Signal::KILL);
     wait_for("the node to be reaped", || !fs::exists(format!("/proc/{node}")).unwrap());
-    // The command line of `unshare` ends the same way, but starts with no absolute path.
+    // Find the `gossip` process. The command line of `unshare` also ends with `--foreground`, but
+    // does not start with an absolute path.
     let is_pid_1 =
         |pid: &i32| cmdline(*pid).ends_with(b"--foreground\0") && cmdline(*pid).starts_with(b"/");
     let pid_1 = lab.processes().into_iter().find(is_pid_1).unwrap();

@@ -19,7 +19,8 @@ fn files(directory: &Path) -> Vec<(PathBuf, u64, Vec<u8>)> {
     files
 }
 
-/// Runs a shell script in a new pid namespace, like a container that mounts the state directory.
+/// Runs a shell script in a new pid namespace, like a container that mounts the state directory. In
+/// the script, `$0` is the `gossip` program.
 fn in_container(lab: &Lab, script: &str) -> Run {
     let mut unshare = lab.tool("unshare");
     if !geteuid().is_root() {
@@ -30,6 +31,8 @@ fn in_container(lab: &Lab, script: &str) -> Run {
     finish(unshare.args(["sh", "-c", script, program]).spawn().unwrap())
 }
 
+/// The host's pids mean nothing in a container. Commands there must report that the network belongs
+/// elsewhere, and must not change its state.
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn container_leaves_host_networks_alone() {
@@ -53,6 +56,7 @@ fn container_leaves_host_networks_alone() {
     assert_eq!(lab.json("list-networks")["networks"][0]["up"], 3);
 }
 
+/// A symbolic link in the state directory must not redirect writes to unrelated files.
 #[test]
 fn refuses_symbolic_links() {
     let lab = Lab::new();
@@ -83,7 +87,9 @@ fn refuses_symbolic_links() {
     }
 }
 
-/// `scripts/test` skips tests with `needs_root` in their name for other users, and says so.
+/// Files that root creates in a user's state directory must belong to that user.
+///
+/// Unless it runs as root, `scripts/test` skips tests with `needs_root` in their name, and says so.
 #[test]
 fn needs_root_preserves_file_ownership() {
     assert!(geteuid().is_root(), "this test needs root; pass `--skip needs_root` to leave it out");

@@ -1,4 +1,9 @@
 //! `--slow-peers`, and how `status` and `send-message` report a slow peer that blocks senders.
+//!
+//! A peer is slow if it lags so far behind that a node may have to evict messages which the peer
+//! lacks. The policy `wait` then blocks the node's senders, and `skip` does not. In `status`,
+//! `held` lists the nodes that block their senders, `waiting_for` the slow peers, `skipping` the
+//! nodes with the policy `skip`, and `unknown_at` the nodes that did not report.
 
 use rustix::process::Signal;
 use serde_json::json;

@@ -110,6 +110,7 @@ fn sends_single_line_immediately() {
     assert!(run.stderr.contains("end of stdin"), "{}", run.stderr);
 }
 
+/// The command finds that stdout is closed when it prints the second id, and then exits with 0.
 #[test]
 fn closed_stdout_ends_sending() {
     let lab = Lab::new();
@@ -118,6 +119,7 @@ fn closed_stdout_ends_sending() {
     let mut stdin = child.stdin.take().unwrap();
     stdin.write_all(b"apple\n").unwrap();
     let mut stdout = BufReader::new(child.stdout.take().unwrap());
+    // The closure drops `stdout` after one line, which closes the pipe.
     let read = move || stdout.by_ref().lines().next().unwrap().unwrap();
     assert_eq!(try_within(TEST_TIMEOUT, read).as_deref(), Some("1.1"));
     stdin.write_all(b"pear\n").unwrap();
@@ -130,7 +132,8 @@ fn closed_stdout_ends_sending() {
     lab.until_messages(2, 2);
 }
 
-/// The signal most likely arrives during a request to the node.
+/// Under load, the signal most likely arrives during a request to the node. The reported count must
+/// still equal the number of ids printed.
 #[test]
 fn ctrl_c_interrupts_under_load() {
     let lab = Lab::new();
@@ -149,7 +152,7 @@ fn ctrl_c_interrupts_under_load() {
     assert!(run.stderr.contains("end of stdin"), "{}", run.stderr);
 }
 
-/// The command blocks on a full stdout pipe.
+/// Nothing reads stdout, so the command blocks once the pipe is full. Ctrl-C must still end it.
 #[test]
 fn ctrl_c_interrupts_blocked_stdout() {
     let lab = Lab::new();
@@ -157,7 +160,8 @@ fn ctrl_c_interrupts_blocked_stdout() {
     let mut child = spawn_piped(&lab, "send-message 1 -");
     let (stdin, stdout) = (child.stdin.take().unwrap(), child.stdout.take().unwrap());
     let feed = feed_forever(stdin);
-    // The command sends more only after it has printed the ids of the previous messages.
+    // The command sends more only after it has printed the ids of the previous messages. So it is
+    // blocked once the number of accepted messages stops growing.
     let accepted = || lab.json("show-network")["totals"]["counters"]["accepted"].as_u64();
     wait_for("the command to stop sending", || {
         let before = accepted();
@@ -193,6 +197,8 @@ fn reports_unreadable_stdin_and_paused_node() {
     assert!(run.stderr.contains("`gossip resume-node 2`"), "{}", run.stderr);
 }
 
+/// The send window holds only 8 messages, so the sender has to wait, which
+/// `limit_in_flight_held_up` counts.
 #[test]
 fn backpressure_loses_no_message() {
     let lab = Lab::new();
@@ -211,7 +217,8 @@ fn backpressure_loses_no_message() {
     assert_eq!(counter("send_errors"), 0);
 }
 
-/// Suspected neighbours no longer count against the send window.
+/// Both neighbours are paused, so the send window fills. Once they are suspected, they no longer
+/// count against the window, and sending continues.
 #[test]
 fn silent_neighbours_release_sender() {
     let lab = Lab::new();

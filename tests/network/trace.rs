@@ -3,6 +3,10 @@
 //!
 //! In a trace's JSON, `figures` holds the metrics. Each has a measured `value`, and may have a
 //! lower bound (`floor`) and a model's prediction (`theory`).
+//!
+//! For each node, `has` says whether it received the message, `receipt` describes its first copy,
+//! `why` says why it reports none, and `away` lists the periods in which it was not running. Times
+//! are relative to the send, so a negative time is before it.
 
 #[allow(dead_code, reason = "these tests use a part of it")]
 #[path = "../sim/harness.rs"]
@@ -23,6 +27,7 @@ fn complete_trace(lab: &Lab, id: &str) -> Value {
     lab.until(&format!("trace-message {id}"), covered)["traces"][0].clone()
 }
 
+/// Runs `send-message`, and returns the message's id.
 fn send(lab: &Lab, arguments: &str) -> String {
     lab.ok(&format!("send-message {arguments}")).trim().to_owned()
 }
@@ -53,13 +58,16 @@ struct Costs {
     ring_bytes: Option<u64>,
 }
 
-/// Derives the costs from a trace's `figures`.
+/// Derives the costs from a trace's `figures`, and checks its byte count.
 ///
-/// `hops` has the length of every stored path. Each copy stores one path, so the lengths determine
-/// the total bytes, apart from omitted payloads. How many are omitted depends on which copies cross
-/// in flight.
+/// `hops` has the length of every stored path. Each received copy stores one path, and a copy's
+/// size depends on its path, so these lengths give the total bytes if every copy carried the
+/// payload. The real total is lower, because a copy to a node that already has the message omits
+/// the payload. How many do so depends on which copies cross in flight, so the real total cannot be
+/// compared.
 fn costs(kind: Kind, figures: &Value, hops: &[u64]) -> Costs {
     let number = |name: &str, field: &str| figures[name][field].as_u64().unwrap();
+    // The lower bound is one copy of one hop for each node but the origin.
     let (bytes, one_hop_bytes) = (number("bytes", "value"), number("bytes", "floor") / (NODES - 1));
     // Each extra hop adds a node number to the path, and numbers this small take one byte.
     let copy_hops = hops.iter().filter(|hops| **hops > 0);
@@ -88,6 +96,7 @@ fn stored_path_lengths(lab: &Lab, id: &str) -> Vec<u64> {
     (1..=NODES).flat_map(path_lengths).collect()
 }
 
+/// A trace reports the strategy with which the message was sent, even after `set-strategy`.
 #[test]
 fn message_keeps_its_strategy() {
     let lab = Lab::new();
@@ -105,6 +114,7 @@ fn message_keeps_its_strategy() {
     assert!(lab.ok(&format!("trace-message {earlier}")).contains("push-pull"));
 }
 
+/// The same graph and message must have the same [`Costs`] on processes as in the simulator.
 #[test]
 fn costs_match_simulator() {
     for kind in [Kind::Circular, Kind::Random { degree: Some(3) }, Kind::POWERLAW] {
@@ -151,22 +161,25 @@ fn costs_match_simulator() {
     }
 }
 
-/// Checks the same models as `tests/sim/traced.rs`.
+/// The tree strategy on processes must send the frames that `tests/sim/traced.rs` expects of it in
+/// the simulator.
 #[test]
 fn strategy_frames_match_simulator() {
     let lab = Lab::new();
     // The long timeout prevents grafts on a slow machine.
     lab.start("random 4 -n 12 --strategy tree:graft-timeout=60s");
     let links = 12 * 4 / 2;
-    // The tree strategy sends payloads over eager links, and only announcements over the others. A
-    // spanning tree of 12 nodes has 11 links, or 22 eager link ends. The first message floods, and
-    // both ends prune every link outside the tree.
+    // The tree strategy sends payloads (`text`) over its eager links, and only announcements over
+    // the others. A spanning tree of 12 nodes has 11 links, or 22 `eager` link ends. The first
+    // message floods, and both ends prune every link outside the tree. The second message follows
+    // the tree, and is announced from each of the pruned ends.
     let prunes = 2 * (links - 11);
     for (text, expected) in [
         ("apple", json!({ "text": 2 * links - 11, "prune": prunes, "eager": 22 })),
         ("banana", json!({ "text": 11, "announcement": prunes, "eager": 22 })),
     ] {
         let id = send(&lab, &format!("3 {text}"));
+        // Add up the trace's transmissions by kind (`what`).
         let all_sent = |reply: &Value| {
             let mut sums = json!({});
             for sent in reply["traces"][0]["sent"].as_array().unwrap() {
@@ -232,6 +245,7 @@ fn explains_missing_deliveries() {
     let missed = send(&lab, "1 missed");
     // These messages evict `kept`.
     lab.send_many(2, 127);
+    // Builds a condition that exactly these nodes lack the message for this reason.
     let is_missing_at = |why: &'static str, nodes: &'static [u64]| {
         move |reply: &Value| {
             let lacking = lacking(&reply["traces"][0]);
@@ -254,14 +268,15 @@ fn explains_missing_deliveries() {
     }
 }
 
+/// Faults that begin after a message's last delivery must not change its trace.
 #[test]
 fn ignores_later_events() {
     let lab = Lab::new();
     lab.start("circular -n 8");
     let id = send(&lab, "1 early");
     let trace = complete_trace(&lab, &id);
-    // Choose two nodes that relayed it. Which ones did depends on scheduling. Leave out the
-    // origin, and nodes 4 and 5, whose link is inspected below.
+    // Choose two nodes that relayed the message. Which ones did depends on scheduling. Leave out
+    // the origin, and nodes 4 and 5, whose link is inspected below.
     let from = receipts(&trace).into_iter().filter_map(|(_, receipt)| receipt["from"].as_u64());
     let relays: Vec<u64> = from.filter(|node| ![1, 4, 5].contains(node)).collect();
     let [dead, paused] = [relays[0], relays[relays.len() - 1]];
@@ -274,6 +289,7 @@ fn ignores_later_events() {
 
     let trace = |id: &str| lab.json(&format!("trace-message {id}"))["traces"][0].clone();
     let node = |reply: &Value, node: u64| reply["nodes"][node as usize - 1].clone();
+    // When the partition cut the link between nodes 4 and 5.
     let cut_time_us = |reply: &Value| {
         let mut links = reply["links"].as_array().unwrap().iter();
         let link = links.find(|link| link["nodes"] == json!([4, 5])).unwrap();
@@ -349,6 +365,7 @@ fn reports_untraceable_messages() {
     assert!(wrong.stderr.contains("`last` is the newest message"), "{wrong:?}");
 }
 
+/// `2.1` may stand for `2.1@2` as long as only one incarnation of node 2 has sent a first message.
 #[test]
 fn accepts_unambiguous_short_id() {
     let lab = Lab::new();
@@ -377,5 +394,6 @@ fn heading_truncates_long_text() {
     let text = lab.ok(&format!("trace-message {id}"));
     let heading = text.lines().next().unwrap();
     assert!(heading.starts_with(&format!("{id}  {}…", "x".repeat(200))), "{heading}");
+    // The heading says how much of the text was left out.
     assert!(heading.contains("49800"), "{heading}");
 }

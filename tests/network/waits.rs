@@ -39,7 +39,9 @@ fn status_shows_most_recent_message_despite_wrong_clock() {
     let record = lab.record();
     let peers = record.nodes.iter().map(|it| PeerAddr { node: it.node, addr: it.addr });
     let builder = Builder::new(record.key).listen(([127, 0, 0, 1], 0).into()).number(NodeId(9));
-    // The clock of node 9 is a day ahead, so its message has the later time but is sent first.
+    // The clock of node 9 is a day ahead, so its message has the later time although it is sent
+    // first. `status` must still show node 1's message as the last. It must also report that
+    // message stamps are now about a day ahead of the clocks (`stamp_lead_us`).
     let ahead = builder.peers(peers).clock_skew_secs(86_400).spawn().unwrap();
     ahead.send("", "ahead").unwrap();
     lab.until_messages(1, 1);

@@ -21,7 +21,7 @@ struct Watcher {
 }
 
 impl Watcher {
-    /// Returns once the watcher has subscribed.
+    /// Starts `watch-network`, and returns once it has subscribed.
     fn new(lab: &Lab, arguments: &str) -> Self {
         let mut child = lab.command(&format!("watch-network --json {arguments}")).spawn().unwrap();
         let lines = Lines::of(child.stdout.take().unwrap());
@@ -31,7 +31,8 @@ impl Watcher {
         Self { child, lines, stderr }
     }
 
-    /// Returns the first matching event, past or future, because nodes report in any order.
+    /// Returns the first event that matches, and waits for one if necessary. Events that have
+    /// already arrived count too, because nodes report in any order.
     #[track_caller]
     fn until(&mut self, what: &str, matches: impl Fn(&Value) -> bool) -> Value {
         let parse = |line: &str| -> Value { serde_json::from_str(line).unwrap() };
@@ -207,10 +208,12 @@ fn subscribe(lab: &Lab, node: u32) -> Subscription {
     lab.record().connect(NodeId(node)).unwrap().subscribe().unwrap()
 }
 
-/// Enough messages to overflow all buffers between a node and its subscriber.
+/// Enough messages of `TEXT_BYTES` each to overflow all buffers between a node and its subscriber.
 const MESSAGES: u64 = 600;
 const TEXT_BYTES: usize = 50_000;
 
+/// Two watchers stop reading: a direct subscription to node 2, and a suspended `watch-network`. The
+/// nodes must keep delivering, and both watchers must learn that they lost events.
 #[test]
 fn stalled_watcher_reports_lost_events() {
     let lab = Lab::new();
@@ -222,11 +225,12 @@ fn stalled_watcher_reports_lost_events() {
         let request = Request::Send { texts: vec!["x".repeat(TEXT_BYTES)], relays: 1 };
         assert!(matches!(client.ask(&request).unwrap(), Response::Sent { refused: None, .. }));
     }
-    // Meanwhile neither watcher reads.
+    // Node 2 must deliver every message although neither watcher reads.
     lab.until("show-network", |reply| {
         let delivered = &reply["nodes"][1]["status"]["counters"]["delivered"];
         delivered.as_u64() >= Some(MESSAGES)
     });
+    // Now read the subscription, until every delivery is either seen or reported as lost.
     let (mut seen, mut missed) = (0, 0);
     while seen + missed < MESSAGES {
         // On a slow machine, the node may have disconnected the stalled watcher by now.
@@ -266,6 +270,8 @@ fn reports_descriptor_limit() {
 /// More events than are queued for a slow reader.
 const OVERFLOWING_BURST: u64 = 20_000;
 
+/// `run-node` drops events if its stdout is not read, and reports their number in `lost` events.
+/// The printed and the lost events must add up to the number of messages.
 #[test]
 fn run_node_counts_dropped_events() {
     let lab = Lab::new();

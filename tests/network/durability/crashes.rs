@@ -1,4 +1,8 @@
 //! SIGKILL at random moments loses no message whose id was returned.
+//!
+//! Three nodes with data directories are killed and restarted repeatedly, while one thread per node
+//! sends messages and a consumer reads from node 1. In the end, the consumer and every node must
+//! have each message for which a sender got an id.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,13 +18,16 @@ use rustix::process::Signal;
 use super::{NodeProcess, addr, connector, lab, start};
 use crate::harness::{TEST_TIMEOUT, pause, signal, wait_until};
 
+/// How many times nodes are killed and restarted.
 const ROUNDS: u32 = 200;
 const HOSTS: [u16; 3] = [1, 2, 3];
 /// Keeps the total number of messages within the retention limit.
 const MESSAGES_PER_HOST_MAX: usize = 25_000;
 const RELAYS: u8 = 1;
+/// The pause between a thread's attempts to send or to reconnect.
 const RETRY_AFTER: Duration = Duration::from_millis(2);
 
+/// Payloads by message id.
 type Texts = BTreeMap<MessageId, Vec<u8>>;
 
 /// Sends messages until `should_stop` is set, and returns those for which the node returned an id.
@@ -51,7 +58,8 @@ struct Consumer {
 }
 
 impl Consumer {
-    /// Reads until the connection breaks or `is_done`.
+    /// Reads from the cursor onwards, until the connection breaks or `is_done` returns true. Does
+    /// nothing if `client` is `None` or cannot subscribe.
     fn resume(&mut self, client: Option<PayloadClient>, is_done: impl Fn(&Self) -> bool) {
         let start = StartAt::Cursor(self.cursor.clone());
         let Some(Ok(Some(mut follower))) = client.map(|it| it.follow(None, &start)) else { return };
@@ -74,6 +82,7 @@ impl Consumer {
             sent.iter().find(|(id, text)| consumer.received.get(id) != Some(text)).map(|it| *it.0)
         };
         wait_until("every message whose id was returned", TEST_TIMEOUT, || {
+            // Stop reading after 5 s, so that `wait_until` can check its deadline.
             let timeout = crossbeam_channel::after(Duration::from_secs(5));
             self.resume(connect(), |it| first_missing(it).is_none() || timeout.try_recv().is_ok());
             first_missing(self).map_or(Ok(()), |id| Err(format!("{id} is missing")))
@@ -122,7 +131,8 @@ fn random_kills_lose_no_message() {
         (sent, consumer.join().unwrap())
     });
 
-    // Every start of a node is a new origin.
+    // Every start of a node is a new origin, so many origins show that sending overlapped the
+    // kills.
     let mut origins: Vec<_> = sent.keys().map(|id| id.origin).collect();
     origins.dedup();
     println!("{} messages from {} starts", sent.len(), origins.len());

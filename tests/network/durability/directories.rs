@@ -19,6 +19,8 @@ fn snapshot(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 #[test]
 fn restart_restores_state() {
     let lab = lab();
+    // No node number is given, so the node draws one and must remember it. The incarnation is so
+    // high that the next start can exceed it only by reading it from the directory.
     let node = start(&lab, 1, "--data-dir data --incarnation 9000000000000000");
     let number = lab.json("show-network")["nodes"][0]["node"].take();
     lab.ok("send-message local apple");
@@ -36,6 +38,7 @@ fn restart_restores_state() {
     assert!(incarnation.parse::<u64>().unwrap() > 9_000_000_000_000_000, "{id}");
 }
 
+/// The seed is gone when node 3 restarts, so it must rejoin through the peers that it stored.
 #[test]
 fn rejoins_through_former_peers() {
     let lab = lab();
@@ -54,6 +57,7 @@ fn rejoins_through_former_peers() {
     wait_for("node 2 to receive the message", || texts(&lab, "2 all").contains(&"apple".into()));
 }
 
+/// Evicted messages stay evicted, even if the node restarts with a higher limit.
 #[test]
 fn eviction_survives_restart() {
     let lab = lab();
@@ -67,8 +71,9 @@ fn eviction_survives_restart() {
         connector(&lab)(1).unwrap().follow(None, &StartAt::Beginning).unwrap().unwrap();
     let items = follower.read().unwrap().items;
     assert!(matches!(items[0], Item::Gap(gap) if gap.count() == 900), "{:?}", items[0]);
-    // The gap, and the 100 retained messages.
+    // One gap for the evicted messages, and the 100 messages that were kept.
     assert_eq!(items.len(), 101);
+    // The node itself missed nothing, so it counts no gap.
     assert_eq!(connector(&lab)(1).unwrap().delivery_status().unwrap().unwrap().gaps, 0);
 }
 
@@ -97,6 +102,7 @@ fn limit_files(pid: i32, bytes: Option<u64>) {
     panic!("limiting process {pid} to {bytes:?} bytes needs prlimit");
 }
 
+/// On the line 1-2-3, the disk of node 2 fails and later recovers.
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn full_disk_still_relays() {
@@ -121,10 +127,13 @@ fn full_disk_still_relays() {
     drop((middle, outer_nodes));
     let _middle = start(&lab, 2, "2 --data-dir data");
     let mut kept = texts(&lab, "2 all");
+    // The message that discovered the failure may or may not have been stored later.
     kept.retain(|text| text != "unsaved");
     assert_eq!(kept, ["before", "relayed", "after"]);
 }
 
+/// A send can fail after its message was relayed: if no replica confirms it, or if it cannot be
+/// saved. The error must then give the message's id.
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn errors_list_ids_of_relayed_messages() {

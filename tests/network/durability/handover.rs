@@ -13,11 +13,13 @@ fn start_partitioned(lab: &Lab, options: &str) -> (NodeProcess, NodeProcess, Str
     let first = start(lab, 1, &format!("1 --peer 2@{} {options}", addr(lab, 2)));
     lab.ok("send-message 1 shared");
     lab.until_messages(2, 1);
+    // Wait for the acknowledgement, so that node 1 knows that this message is shared.
     lab.until("list-peers 1", |it| it["peers"][0]["in_flight"] == 0);
     lab.ok("partition-network 1 2");
     (first, second, lab.ok("send-message 1 unshared").trim().to_owned())
 }
 
+/// A stopping node refuses new messages, and waits until the partition heals.
 #[test]
 fn hands_over_after_outage() {
     let lab = lab();
@@ -37,9 +39,11 @@ fn failed_handover_exits_with_1() {
     let (first, _second, id) = start_partitioned(&lab, "--handover-timeout 200ms");
     let (code, log) = first.stop();
     assert_eq!(code, Some(1), "{log}");
+    // The log must name the unshared message, 1.2, but not the shared one, 1.1.
     assert!(log.contains(&id) && !log.contains(&id.replacen("1.2", "1.1", 1)), "{log}");
 }
 
+/// A stored message is not lost, so the node exits with 0 and delivers it after its next start.
 #[test]
 fn data_directory_defers_delivery() {
     let lab = lab();
@@ -51,6 +55,8 @@ fn data_directory_defers_delivery() {
     lab.until_messages(2, 2);
 }
 
+/// On the line 1-2-3, node 3 is paused. Node 1 stops successfully, as node 2 has its message. Node
+/// 2 is then the only holder, so its own stop must fail and name that message.
 #[test]
 fn last_holder_reports_unshared_messages_from_other_origins() {
     let lab = lab();

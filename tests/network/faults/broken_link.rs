@@ -12,6 +12,7 @@ use crate::harness::{pause, pause_until, wait_until};
 const NODES: u16 = 8;
 /// The number of links in a random graph of `NODES` nodes and degree 3.
 const LINKS: u64 = NODES as u64 * 3 / 2;
+/// How long each sender streams messages.
 const STREAM_FOR: Duration = Duration::from_secs(5);
 /// The window over which idle traffic is measured: two intervals of the periodic neighbour shuffle.
 /// In a shorter window, the number of shuffles would vary too much.
@@ -47,25 +48,24 @@ fn one_way_break_blocks_no_sender() {
 fn break_a_link(kind: Break) {
     let mut lab = Lab::start("random 3", NODES);
     lab.until_linked();
-    let (end, other) = (1, lab.initial_peers(1)[0]);
-    let third = lab
-        .nodes()
-        .into_iter()
-        .find(|node| ![end, other].contains(node) && !lab.initial_peers(end).contains(node));
-    let (from, to) = (lab.addr(end).port(), lab.addr(other).port());
+    let (near_end, far_end) = (1, lab.initial_peers(1)[0]);
+    let bystander = lab.nodes().into_iter().find(|node| {
+        ![near_end, far_end].contains(node) && !lab.initial_peers(near_end).contains(node)
+    });
+    let (from, to) = (lab.addr(near_end).port(), lab.addr(far_end).port());
     drop_between(from, to);
     if kind == Break::BothWays {
         drop_between(to, from);
     }
-    let streams = [end, other, third.unwrap()].map(|node| stream(&mut lab, node));
+    let streams = [near_end, far_end, bystander.unwrap()].map(|node| stream(&mut lab, node));
     assert!(streams.iter().all(|(_, took)| *took <= STREAM_FOR), "{streams:?}");
-    let sent = streams.iter().map(|(sent, _)| u64::from(*sent)).sum();
-    lab.until_all_hold(sent, Duration::from_secs(10));
+    let sent_count = streams.iter().map(|(sent, _)| u64::from(*sent)).sum();
+    lab.until_all_hold(sent_count, Duration::from_secs(10));
     wait_until("both ends to mark the link as cut", Duration::from_secs(15), || {
         let state = |lab: &mut Lab, a, b| {
             lab.status(a).peers.iter().find(|peer| peer.node.0 == b).map(|peer| peer.state)
         };
-        let states = [(end, other), (other, end)].map(|(a, b)| state(&mut lab, a, b));
+        let states = [(near_end, far_end), (far_end, near_end)].map(|(a, b)| state(&mut lab, a, b));
         if states == [Some(PeerState::Cut); 2] { Ok(()) } else { Err(format!("{states:?}")) }
     });
     until_idle(&mut lab);
@@ -73,8 +73,8 @@ fn break_a_link(kind: Break) {
 }
 
 /// Waits for a window of `IDLE_SECONDS` with at most two datagrams per link and second. The
-/// deadline allows 20 s for the Trickle timers of repair and the probes of the broken link to back
-/// off.
+/// deadline allows another 20 s, because the timers of repair and the probes of the broken link
+/// slow down only gradually.
 fn until_idle(lab: &mut Lab) {
     let mut samples = Vec::new();
     wait_until(
@@ -83,7 +83,8 @@ fn until_idle(lab: &mut Lab) {
         || {
             let (now, sent) = (clock::now().monotonic, lab.counters().datagrams_sent);
             samples.push((now, sent));
-            // Samples are about a second apart, so this one is from the start of the window.
+            // Samples are about a second apart, so the sample `IDLE_SECONDS` back marks the start
+            // of the window. There is no rate until that many samples exist.
             let rate = samples.iter().rev().nth(IDLE_SECONDS).map(|&(then, before)| {
                 (sent - before) as f64 / LINKS as f64 / now.since(then).as_secs_f64()
             });

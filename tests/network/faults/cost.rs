@@ -1,5 +1,8 @@
 //! The traffic and CPU cost of a network without faults: when idle, and under a steady stream of
 //! messages.
+//!
+//! In counters, a *rumor* is a copy of a message, and *control* datagrams are those without one.
+//! Repair sends `haves` and `ranges` (listings of ids), `wants` (requests) and `repairs` (copies).
 
 use std::time::Duration;
 
@@ -9,6 +12,8 @@ use gossip_protocol::Counters;
 use super::lab::Lab;
 use crate::harness::{pause, pause_until, wait_for, wait_until};
 
+/// Even with 10,000 stored messages, an idle network sends only a few small datagrams and uses
+/// hardly any CPU.
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn idle_network_is_quiet() {
@@ -25,7 +30,8 @@ fn idle_network_is_quiet() {
             lab.until_all_hold(u64::from(node) * burst as u64, Duration::from_secs(20));
         }
     }
-    // The Trickle timers of repair take a while to back off, and longer on a busy machine.
+    // The intervals of repair grow gradually once nothing changes (the Trickle algorithm). That
+    // takes longer on a busy machine.
     wait_until("traffic to fall to the idle rate", Duration::from_secs(30), || {
         let (rate, _) = measure_traffic(&mut lab, |_| pause(Duration::from_secs(2)));
         let rate = rate / LINKS;
@@ -33,16 +39,18 @@ fn idle_network_is_quiet() {
     });
     let cpu_time = |lab: &Lab| lab.nodes().iter().map(|node| lab.cpu_time(*node)).sum::<Duration>();
     let mut cores = 0.0;
-    let (rate, bytes) = measure_traffic(&mut lab, |lab| {
+    let (rate, mean_bytes) = measure_traffic(&mut lab, |lab| {
         let before = cpu_time(lab);
         pause(WINDOW);
         cores = (cpu_time(lab) - before).div_duration_f64(WINDOW);
     });
-    let (per_link, percent) = (rate / LINKS, cores / f64::from(NODES) * 100.0);
-    eprintln!("{per_link:.2} datagrams per link and second, {bytes:.1} bytes, {percent:.3} % CPU");
+    let (per_link, cpu_percent) = (rate / LINKS, cores / f64::from(NODES) * 100.0);
+    eprintln!(
+        "{per_link:.2} datagrams per link and second, {mean_bytes:.1} bytes, {cpu_percent:.3} % CPU"
+    );
     assert!(per_link <= 2.0, "{per_link} datagrams per link and second");
-    assert!(bytes < 100.0, "{bytes} bytes per datagram");
-    assert!(percent < 0.5, "{percent} % of a core per node");
+    assert!(mean_bytes < 100.0, "{mean_bytes} bytes per datagram");
+    assert!(cpu_percent < 0.5, "{cpu_percent} % of a core per node");
 }
 
 /// Returns the datagrams per second during `wait`, and their mean size. Reading all counters is
@@ -77,6 +85,7 @@ fn steady_streams_need_no_repair() {
     let mut total = u64::from(NODES);
     lab.until_all_hold(total, Duration::from_secs(5));
     pause(Duration::from_secs(3));
+    // Measure the control traffic of the idle network, as a baseline.
     let before = lab.counters().control_datagrams_sent;
     pause(WINDOW);
     let idle = lab.counters().control_datagrams_sent - before;
@@ -93,11 +102,11 @@ fn steady_streams_need_no_repair() {
         lab.until_all_hold(total, Duration::from_secs(10));
         wait_for("the last copies", || lab.counters().rumors_sent >= total * 2 * LINKS);
         assert_eq!(lab.counters().rumors_sent, total * 2 * LINKS, "copies without loss");
-        let sent =
+        let increase =
             |counter: fn(&Counters) -> u64| counter(&counters_after) - counter(&counters_before);
-        let rumor_datagrams = sent(|c| c.rumor_datagrams_sent);
-        let control = sent(|c| c.control_datagrams_sent);
-        let repair = sent(|c| c.haves_sent + c.wants_sent + c.ranges_sent + c.repairs_sent);
+        let rumor_datagrams = increase(|c| c.rumor_datagrams_sent);
+        let control = increase(|c| c.control_datagrams_sent);
+        let repair = increase(|c| c.haves_sent + c.wants_sent + c.ranges_sent + c.repairs_sent);
         let percent = control.saturating_sub(idle) as f64 / rumor_datagrams as f64 * 100.0;
         eprintln!(
             "{per_second}/s: {rumor_datagrams} rumor datagrams; control {control}, idle {idle}: \

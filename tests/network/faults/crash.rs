@@ -45,9 +45,10 @@ fn kill_and_recover(topology: &str, victims: &[u32]) {
     lab.kill(victims);
     let survivors = lab.nodes();
     let mut ids: Vec<MessageId> = survivors.iter().map(|node| lab.send(*node, "now")).collect();
-    let took = lab.until_all_hold(ids.len() as u64, RECOVERED_WITHIN);
-    let within = DEAD_WITHIN.saturating_sub(took);
-    let detection_time = wait_until("the killed nodes to be declared dead", within, || {
+    let first_delivery_time = lab.until_all_hold(ids.len() as u64, RECOVERED_WITHIN);
+    // The deadline for detection counts from the kill.
+    let time_left = DEAD_WITHIN.saturating_sub(first_delivery_time);
+    let detection_time = wait_until("the killed nodes to be declared dead", time_left, || {
         let unaware = survivors
             .iter()
             .copied()
@@ -68,9 +69,10 @@ fn kill_and_recover(topology: &str, victims: &[u32]) {
         Err(format!("mean degree {degree}, first {initial_degree}; components {components:?}"))
     });
     eprintln!(
-        "{topology}, {} killed: messages sent at once took {took:?}, the dead were declared dead \
-         {detection_time:?} later, messages sent then took {second_delivery_time:?}, all were \
-         linked again {relink_time:?} later; mean degree {:.2}",
+        "{topology}, {} killed: messages sent at once took {first_delivery_time:?}, the dead were \
+         declared dead {detection_time:?} later, messages sent then took \
+         {second_delivery_time:?}, all were linked again {relink_time:?} later; \
+         mean degree {:.2}",
         victims.len(),
         mean_degree(&mut lab),
     );
@@ -106,6 +108,8 @@ fn mean_degree(lab: &mut Lab) -> f64 {
     links as f64 / nodes.len() as f64
 }
 
+/// Node 5 is paused for 30 s, which is long enough to be declared dead. After resuming, it must get
+/// every message that it missed, and its original links.
 #[test]
 fn paused_node_catches_up() {
     let mut lab = Lab::start("circular", 32);

@@ -38,7 +38,7 @@ fn delivers_during_garbage_flood() {
         ids.push(lab.send(node, &format!("meanwhile {second}")));
         pause_until(start + Duration::from_secs(u64::from(second) + 1));
     }
-    let grown: Vec<u64> = lab
+    let growth_bytes: Vec<u64> = lab
         .nodes()
         .iter()
         .zip(&before)
@@ -53,21 +53,26 @@ fn delivers_during_garbage_flood() {
     eprintln!(
         "{datagrams} datagrams and {connections} connections in {seconds} s; delivered {took:?} \
          later, slowest {slowest:?}; grown by up to {} KiB",
-        grown.iter().max().unwrap() / 1024
+        growth_bytes.iter().max().unwrap() / 1024
     );
     assert!(slowest < Duration::from_secs(10), "the slowest message took {slowest:?}");
     assert_eq!(counters.peers_dead, 0, "a node was declared dead");
-    assert!(grown.iter().all(|bytes| *bytes <= GROWTH_BYTES_MAX), "grown by {grown:?} bytes");
+    assert!(
+        growth_bytes.iter().all(|bytes| *bytes <= GROWTH_BYTES_MAX),
+        "grown by {growth_bytes:?} bytes"
+    );
     for node in lab.nodes() {
         assert!(lab.is_running(node), "node {node} died");
     }
 }
 
-/// A well-formed datagram with a message, authenticated with the network's key.
+/// A well-formed datagram with a message, authenticated with the network's key. It is the basis of
+/// the truncated and altered datagrams, and the nodes must reject even the original.
 fn datagram_template(lab: &Lab) -> Vec<u8> {
     let now = clock::now();
     let mut config = Config::new(NodeId(3), gossip_protocol::testing::start(1), lab.key(), 1);
-    // Use another launch id than the running network has, so that its nodes reject the datagram.
+    // The launch id distinguishes the starts of a network. This one differs from the running
+    // network's, so its nodes reject the datagram.
     config.launch = Some([1; 16]);
     config.neighbours = vec![PeerAddr { node: NodeId(4), addr: lab.addr(4) }];
     let mut node = Node::new(&config, now);
@@ -81,7 +86,9 @@ fn datagram_template(lab: &Lab) -> Vec<u8> {
 /// Threads that send garbage until they are stopped.
 struct Garbage {
     stopped: Arc<AtomicBool>,
+    /// The number of UDP datagrams sent so far.
     datagrams: Arc<AtomicU64>,
+    /// The number of TCP connections opened so far.
     connections: Arc<AtomicU64>,
     threads: Vec<JoinHandle<()>>,
 }
@@ -131,6 +138,8 @@ fn flood_udp(addrs: &[SocketAddr], template: &[u8], stopped: &AtomicBool, count:
         for addr in addrs {
             let start = rng.random_range(0..32_768);
             let random = &largest[start..start + rng.random_range(1..1_500)];
+            // In per cent: 1 maximum-size, 19 empty, 20 truncated, 10 with a flipped bit, and 50
+            // random.
             let datagram = match rng.random_range(0..100) {
                 0 => &largest[..],
                 1..20 => &[],

@@ -27,6 +27,7 @@ pub(crate) struct Lab {
     record: Record,
     /// Each node's connection and the time of its last use, or `None` if the node was killed.
     clients: Vec<Option<(Client, Monotonic)>>,
+    /// The lock that all fault tests share. It is held until the network is dropped.
     _lock: File,
 }
 
@@ -120,7 +121,7 @@ impl Lab {
         self.lab.send_many(node, count);
     }
 
-    /// Sends a message from a node. Each node forwards it up to `relays` times.
+    /// Sends a message from a node. Each node sends up to `relays` copies of it on each link.
     #[track_caller]
     pub(crate) fn send_with(&mut self, node: u32, text: &str, relays: u8) -> MessageId {
         let request = Request::Send { texts: vec![text.to_owned()], relays };
@@ -171,7 +172,8 @@ impl Lab {
         }
     }
 
-    /// Waits until every node has the neighbours that it was started with, and no others.
+    /// Waits until every node has the neighbours that it was started with, and no others. Returns
+    /// the time taken.
     #[track_caller]
     pub(crate) fn until_linked(&mut self) -> Duration {
         let nodes = self.nodes();
@@ -195,7 +197,8 @@ impl Lab {
         alive.map(|peer| peer.node.0).collect()
     }
 
-    /// Waits until every node that was not killed holds `count` messages, and returns the time taken.
+    /// Waits until every node that was not killed holds `count` messages, and returns the time
+    /// taken.
     #[track_caller]
     pub(crate) fn until_all_hold(&mut self, count: u64, within: Duration) -> Duration {
         let nodes = self.nodes();
@@ -209,8 +212,8 @@ impl Lab {
         })
     }
 
-    /// Asserts that every node that was not killed holds exactly the messages `ids`, and delivered
-    /// each once. Returns the highest latency.
+    /// Asserts that every node that was not killed holds exactly the messages `ids`, which must be
+    /// sorted, and delivered each once. Returns the highest latency.
     #[track_caller]
     pub(crate) fn assert_all_hold_once(&mut self, ids: &[MessageId]) -> Duration {
         let mut slowest = Duration::ZERO;
@@ -259,6 +262,7 @@ impl Lab {
     /// The CPU time that a node has used.
     pub(crate) fn cpu_time(&self, node: u32) -> Duration {
         let tasks = fs::read_dir(format!("/proc/{}/task", self.pid(node))).unwrap();
+        // The first field of a thread's `schedstat` is its CPU time in nanoseconds.
         let nanoseconds = |task: io::Result<fs::DirEntry>| -> Option<u64> {
             let text = fs::read_to_string(task.ok()?.path().join("schedstat")).ok()?;
             text.split(' ').next()?.parse().ok()

@@ -61,7 +61,8 @@ fn assert_delivers(topology: &str, within: Duration) {
     for (node, n) in nodes.iter().cycle().zip(0..MESSAGES) {
         let send_started = clock::now().monotonic;
         ids.push(lab.send(*node, &format!("message {n}")));
-        // A command wakes the node with a datagram, which may be lost too.
+        // The control port wakes the node's event loop with a datagram, which may be lost too. The
+        // node must still accept the message promptly.
         let took = clock::now().monotonic.since(send_started);
         assert!(took < Duration::from_secs(1), "node {node} took {took:?} to accept a message");
     }

@@ -28,6 +28,7 @@ fn cut_and_heal(topology: &str) {
     pause(Duration::from_secs(17));
     ids.extend((1..=32).map(|node| lab.send(node, "late")));
     pause(Duration::from_secs(1));
+    // Each side has 16 nodes, and each of them sent two messages.
     lab.until_all_hold(32, TEST_TIMEOUT);
     for node in 1..=32 {
         let held = lab.status(node).messages;

@@ -1,4 +1,8 @@
 //! An attacker without the key captures all datagrams and replays them.
+//!
+//! The `Sniffer` captures the datagrams, and the `Eavesdropper` sends them again from its own
+//! address. The nodes must drop the replays, must not take them for signs of life, and must not
+//! answer them with much more data than they received, which would allow an amplification attack.
 
 use std::net::{SocketAddr, UdpSocket};
 use std::os::fd::OwnedFd;
@@ -39,8 +43,8 @@ fn replayed_datagrams_have_no_effect() {
         ids.push(lab.send(1, "apple"));
         lab.until_all_hold(9, Duration::from_secs(5));
         eavesdropper.assert_no_amplification();
-        let expected = dropped(&before) + sniffer.captured.len() as u64;
-        wait_for("the replays to be dropped", || dropped(&lab.counters()) >= expected);
+        let expected = dropped_replays(&before) + sniffer.captured.len() as u64;
+        wait_for("the replays to be dropped", || dropped_replays(&lab.counters()) >= expected);
         ids.extend(replay_killed_node(&mut lab, &mut sniffer, &mut eavesdropper));
         ids.sort_unstable();
         lab.assert_all_hold_once(&ids);
@@ -48,7 +52,8 @@ fn replayed_datagrams_have_no_effect() {
     });
 }
 
-/// Kills node 1 and replays its datagrams, from its address and another. It must be declared dead.
+/// Kills node 1 and replays its datagrams, both from its own address and from another. Its
+/// neighbours must still declare it dead. Returns the ids of the messages sent meanwhile.
 fn replay_killed_node(
     lab: &mut Lab,
     sniffer: &mut Sniffer,
@@ -86,7 +91,7 @@ fn replay_killed_node(
 }
 
 /// The datagrams dropped for an unknown session, a repeated counter or a wrong source address.
-fn dropped(counters: &Counters) -> u64 {
+fn dropped_replays(counters: &Counters) -> u64 {
     counters.dropped_session + counters.dropped_replayed + counters.dropped_elsewhere
 }
 
@@ -115,17 +120,17 @@ impl Sniffer {
     fn read_packets(&mut self) {
         let mut packet = vec![0; 1 << 16];
         while let Ok((length, _)) = recv(&self.socket, &mut packet[..], RecvFlags::DONTWAIT) {
-            self.captured.extend(udp(&packet[..length]));
+            self.captured.extend(parse_udp(&packet[..length]));
         }
     }
 }
 
 /// Parses an IPv4 packet, and returns its UDP datagram if a node sent it.
-fn udp(packet: &[u8]) -> Option<Captured> {
+fn parse_udp(packet: &[u8]) -> Option<Captured> {
     // The first byte holds the IP version and the header length in 32-bit words. Byte 9 is the
     // protocol, which is 17 for UDP.
-    let header = usize::from(packet.first()? & 0xf) * 4;
-    let (ip, udp) = packet.split_at_checked(header)?;
+    let header_bytes = usize::from(packet.first()? & 0xf) * 4;
+    let (ip, udp) = packet.split_at_checked(header_bytes)?;
     let is_udp = packet[0] >> 4 == 4 && *ip.get(9)? == 17;
     let addr = |octets: &[u8], port: &[u8]| {
         let octets = <[u8; 4]>::try_from(octets).ok()?;

@@ -3,6 +3,7 @@
 use crate::harness::hosts::{broadcast, with_hosts};
 use crate::harness::wait_for;
 
+/// A node that listens on all addresses must reply from the address at which it was contacted.
 #[test]
 fn replies_from_contacted_address() {
     with_hosts(|net| {
@@ -12,18 +13,22 @@ fn replies_from_contacted_address() {
             "ip address add 192.0.2.101/24 dev eth0
              ip address add 2001:db8::101/64 dev eth0 nodad preferred_lft 0",
         );
-        for (listen, second) in [
+        for (listen, secondary_addr) in [
             ("0.0.0.0:7000", "192.0.2.101:7000"),
             ("[::]:7000", "192.0.2.101:7000"),
             ("[::]:7000", "[2001:db8::101]:7000"),
         ] {
-            for link in ["--peer 1@", "--join "] {
+            for link_option in ["--peer 1@", "--join "] {
                 let mut nodes = [
                     hosts[0].start(&format!("1 --listen {listen}")),
-                    hosts[1].start(&format!("2 {link}{second}")),
+                    hosts[1].start(&format!("2 {link_option}{secondary_addr}")),
                 ];
                 broadcast(&mut nodes, "banana");
-                assert_eq!(nodes[1].neighbours(), [(1, second.to_owned())], "{listen} {link}");
+                assert_eq!(
+                    nodes[1].neighbours(),
+                    [(1, secondary_addr.to_owned())],
+                    "{listen} {link_option}"
+                );
             }
         }
     });
@@ -75,8 +80,10 @@ fn ipv4_alone_is_enough() {
 fn advertised_address_crosses_port_mapping() {
     with_hosts(|net| {
         let hosts = net.add_many(3);
-        // Host 2 is behind NAT, with port 7100 forwarded to its node. It can initiate traffic only
-        // to host 1, and its source port is then rewritten to 40000.
+        // Host 2 is behind NAT. In the order of the chains: port 7100 is forwarded to its node,
+        // outgoing traffic gets the source port 40000, port 7000 is closed to new traffic, and the
+        // host cannot initiate traffic to host 3. Node 3 can therefore reach it only at the
+        // advertised address.
         hosts[1].shell(
             "nft 'table ip mapping {
                 chain published {

@@ -1,4 +1,8 @@
 //! Encryption and key rotation on eight hosts, under a stream of messages.
+//!
+//! In `list-members`, each member has a `security` object. Its `fingerprints` identify the keys in
+//! the member's key file, in order, and `clear_neighbours` counts the neighbours to which it sends
+//! unencrypted data. `seeds` is a host name that each test resolves to some of its hosts.
 
 use std::fs;
 use std::io::Write;
@@ -20,7 +24,7 @@ const MESSAGES_MAX: usize = 20_000;
 
 /// Runs the closure `during` while a host sends a message every 20 ms. Returns the number of
 /// messages sent.
-fn stream(host: &Host<'_>, during: impl FnOnce()) -> usize {
+fn while_streaming(host: &Host<'_>, during: impl FnOnce()) -> usize {
     let mut command = host.command("send-message local -");
     let mut sender = command.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
     let mut stdin = sender.stdin.take().unwrap();
@@ -47,7 +51,7 @@ fn stream(host: &Host<'_>, during: impl FnOnce()) -> usize {
 /// Waits until `list-members` shows all hosts and every member's `security` object satisfies
 /// `condition`. Returns the first member's object.
 #[track_caller]
-fn until_all(host: &Host<'_>, condition: impl Fn(&Value) -> bool) -> Value {
+fn until_all_members(host: &Host<'_>, condition: impl Fn(&Value) -> bool) -> Value {
     let mut reply = host.until("list-members", |reply| {
         let members = reply["members"].as_array().unwrap();
         members.len() == usize::from(HOSTS) && members.iter().all(|it| condition(&it["security"]))
@@ -66,8 +70,8 @@ fn assert_nothing_lost(nodes: &mut [HostNode<'_>], count: usize) {
     }
 }
 
-/// Replaces a host's key file as Kubernetes updates a mounted Secret: by swapping a symbolic link
-/// to a directory.
+/// Replaces a host's key file as Kubernetes updates a mounted Secret. The file `key` is a link to
+/// `data/key`, and `data` is a link to a directory for this `version`, which is swapped atomically.
 fn install_keys(directory: &Path, host: &Host<'_>, version: usize, text: &str) {
     let secret = directory.join(format!("secret-{}", host.number));
     fs::create_dir_all(secret.join(format!("v{version}"))).unwrap();
@@ -79,6 +83,7 @@ fn install_keys(directory: &Path, host: &Host<'_>, version: usize, text: &str) {
     }
 }
 
+/// Starts an encrypting node with the key file from [`install_keys`], and a data directory.
 fn start_with_secret<'a>(host: &'a Host<'_>) -> HostNode<'a> {
     let line = format!(
         "run-node --join seeds --encrypt --key-file secret-{0}/key --data-dir data-{0}",
@@ -94,32 +99,34 @@ fn key_rotation_loses_nothing() {
         net.resolve("seeds", hosts[..2].iter().map(Host::ipv4));
         let [old, new] = [(); 2].map(|()| net.lab().ok("new-key -"));
         hosts.iter().for_each(|host| install_keys(directory, host, 0, &old));
+        // The extra host starts only after the rotation, and never gets the new key.
         let (latecomer, hosts) = hosts.split_last().unwrap();
         let mut nodes: Vec<_> = hosts.iter().map(start_with_secret).collect();
         let old_fingerprint =
-            until_all(&hosts[0], |it| it["encryption"] == "required")["fingerprints"][0].take();
+            until_all_members(&hosts[0], |it| it["encryption"] == "required")["fingerprints"][0]
+                .take();
         let follow = "follow-messages local --cursor cursor --count 1";
         nodes[0].send("before");
         assert_eq!(hosts[1].json(follow)["text"], "before");
 
-        let count = stream(&hosts[0], || {
+        let count = while_streaming(&hosts[0], || {
             let install = |version, text: &str| {
                 hosts.iter().for_each(|it| install_keys(directory, it, version, text))
             };
             // An invalid file is reported, and the old key stays in use.
             install(1, "not a key\n");
-            until_all(&hosts[0], |it| {
+            until_all_members(&hosts[0], |it| {
                 it["key_error"].is_string() && it["fingerprints"][0] == old_fingerprint
             });
             // Rotate in three steps: add the new key, put it first, and remove the old key.
             install(2, &format!("{old}{new}"));
-            until_all(&hosts[0], |it| {
+            until_all_members(&hosts[0], |it| {
                 it["key_error"].is_null() && it["fingerprints"][1].is_string()
             });
             install(3, &format!("# the new key\r\n{new}\n{old}"));
-            until_all(&hosts[0], |it| it["fingerprints"][1] == old_fingerprint);
+            until_all_members(&hosts[0], |it| it["fingerprints"][1] == old_fingerprint);
             install(4, &new);
-            until_all(&hosts[0], |it| {
+            until_all_members(&hosts[0], |it| {
                 it["fingerprints"][0] != old_fingerprint && it["fingerprints"][1].is_null()
             });
         });
@@ -147,24 +154,29 @@ fn enabling_encryption_host_by_host_loses_nothing() {
         };
         let mut nodes: Vec<_> = (0..hosts.len()).map(|index| start(index, "")).collect();
         let mut count = 0;
-        // In each mode, restart every host in turn while the next one sends.
+        // In the mode `transitional`, a node can talk to both encrypting and unencrypted nodes.
+        // Move the cluster to that mode and then to `required`, by restarting one host at a time
+        // while the next host sends.
         for mode in ["transitional", "required"] {
             for index in 0..hosts.len() {
-                until_all(&hosts[index], Value::is_object);
+                until_all_members(&hosts[index], Value::is_object);
                 assert_nothing_lost(&mut nodes[index..=index], count);
-                count += stream(&hosts[(index + 1) % hosts.len()], || {
+                count += while_streaming(&hosts[(index + 1) % hosts.len()], || {
                     nodes.remove(index).stop();
                     nodes.insert(index, start(index, &format!("--encrypt={mode}")));
                     nodes[index].until_ready();
                 });
             }
-            until_all(&hosts[0], |it| it["encryption"] == mode && it["clear_neighbours"] == 0);
+            until_all_members(&hosts[0], |it| {
+                it["encryption"] == mode && it["clear_neighbours"] == 0
+            });
         }
         assert_nothing_lost(&mut nodes, count);
     });
 }
 
-/// Returns the packets of a cluster that sends short and large messages and lists its members.
+/// Runs a cluster with `option` that sends short and large messages and lists its members. Returns
+/// a capture of its packets. Every payload, topic and node name contains the word `secret`.
 fn capture(net: &Hosts, hosts: &[Host<'_>], option: &str) -> Vec<u8> {
     let mut dumpcap = net.lab().tool("dumpcap");
     let file = format!("capture{option}.pcapng");

@@ -1,4 +1,8 @@
 //! Finding a cluster by name, the resulting overlay, and randomly chosen node numbers.
+//!
+//! `seeds` is a host name that each test resolves to some of its hosts. `check-node` succeeds only
+//! if the node is ready, which means that it has joined. With `--live`, the node need only be
+//! running.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,7 +43,8 @@ fn retries_unresolved_seed() {
         nodes[1].until_message("early");
         nodes[1].until_ready();
 
-        // When the seed dies, the other node is not ready until the name points to its own host.
+        // When the seed dies, the other node has no neighbour and is not ready. It becomes ready
+        // once `seeds` points to its own host, because a sole seed is expected to be alone.
         drop(nodes.remove(0));
         nodes[0].until_logged(&["WARN", "addr=192.0.2.1:7000"]);
         hosts[1].until("check-node --live", |reply| reply["ready"] == false);
@@ -56,7 +61,8 @@ fn until_well_connected(nodes: &[HostNode<'_>]) {
         let links = |node: &HostNode<'_>| node.neighbours().iter().map(|peer| peer.0).collect();
         let graph: BTreeMap<u32, Vec<u32>> =
             nodes.iter().map(|it| (it.number, links(it))).collect();
-        let is_good = |(node, links): (&u32, &Vec<u32>)| {
+        let is_well_connected = |(node, links): (&u32, &Vec<u32>)| {
+            // Collect the nodes within 6 hops.
             let mut reached = BTreeSet::from([*node]);
             for _ in 0..6 {
                 let next = reached.iter().filter_map(|node| graph.get(node)).flatten();
@@ -64,7 +70,7 @@ fn until_well_connected(nodes: &[HostNode<'_>]) {
             }
             (2..=8).contains(&links.len()) && reached.iter().eq(graph.keys())
         };
-        if graph.iter().all(is_good) { Ok(()) } else { Err(format!("{graph:?}")) }
+        if graph.iter().all(is_well_connected) { Ok(()) } else { Err(format!("{graph:?}")) }
     });
 }
 
@@ -81,6 +87,8 @@ fn overlay_outlives_single_seed() {
     });
 }
 
+/// Two nodes draw the same number. When they meet, the younger must draw a new one, and deliver its
+/// earlier message under the new number.
 #[test]
 fn redraws_duplicate_node_number() {
     with_hosts(|net| {
@@ -122,6 +130,7 @@ fn crashed_nodes_leave_no_records() {
         let record = state.load("default").unwrap();
         let numbers: BTreeSet<u32> = record.nodes.iter().map(|node| node.node.0).collect();
         assert_eq!(numbers, BTreeSet::from([first.number, last.number]));
+        // The history of incidents must not grow with every crash either.
         assert!(record.history.troubles.len() <= 2, "{:?}", record.history);
     });
 }

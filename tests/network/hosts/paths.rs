@@ -15,6 +15,7 @@ use crate::harness::wait_for;
 
 const MTU: u32 = 1500;
 
+/// Makes the router drop this percentage of all packets, at random.
 fn lose_packets(net: &Hosts, percent: u8) {
     net.drop_routed(&format!("numgen random mod 100 < {percent}"));
 }
@@ -75,6 +76,8 @@ fn message_larger_than_queue_arrives() {
     });
 }
 
+/// The message takes over 7 s to cross the link, and heartbeats may queue behind it. Neither node
+/// may declare the other dead.
 #[test]
 fn deep_queue_causes_no_false_death() {
     with_hosts(|net| {
@@ -90,6 +93,8 @@ fn deep_queue_causes_no_false_death() {
     });
 }
 
+/// When its socket's send buffer is full, a node must keep running instead of blocking in the
+/// kernel.
 #[test]
 fn narrow_interface_never_blocks_node() {
     with_hosts(|net| {
@@ -113,6 +118,8 @@ fn narrow_interface_never_blocks_node() {
     });
 }
 
+/// The sender keeps only 100 of its 130 messages, and the RTT exceeds 2 s. It must not evict a
+/// message that it still has to retransmit.
 #[test]
 fn long_lossy_path_loses_nothing() {
     with_hosts(|net| {
@@ -144,6 +151,7 @@ fn slow_host_delays_no_other() {
         let delivered = mesh.status(5).counters.delivered;
         assert!(delivered < 2_400, "the slow host already has {delivered}");
 
+        // The slow host keeps making progress. Then widen its link, so that the test ends quickly.
         mesh.until_delivered(5, delivered as usize + 100);
         net.shell("tc qdisc change dev port5 root tbf rate 100mbit burst 30000 limit 1000000");
         (2..=5).for_each(|node| mesh.until_texts(node));
@@ -180,6 +188,7 @@ fn short_message_overtakes_large() {
         mesh.until(2, "the first chunks", |status| status.counters.bytes_received > 10_000);
         mesh.send_texts(Texts { count: 1, bytes_each: 10 });
         mesh.until_texts(2);
+        // The large message did not make the short one wait for the send window.
         assert_eq!(mesh.status(1).counters.limit_in_flight_held_up, 0);
     });
 }

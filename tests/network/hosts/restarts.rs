@@ -3,13 +3,15 @@
 use crate::harness::hosts::{Host, HostNode, broadcast, with_hosts};
 use crate::harness::wait_for;
 
-/// The arguments of a host's node, given the seed hosts.
+/// A function that builds the `run-node` arguments for a host, given that host and the seed hosts.
 type Arguments = fn(&Host<'_>, &[Host<'_>]) -> String;
 
+/// Finds the seeds through the host name `seeds`.
 fn by_join(_: &Host<'_>, _: &[Host<'_>]) -> String {
     "--join seeds".into()
 }
 
+/// Names each seed as a fixed peer.
 fn by_peer(host: &Host<'_>, seeds: &[Host<'_>]) -> String {
     let others = seeds.iter().filter(|seed| seed.number != host.number);
     let peers = others.map(|seed| format!(" --peer {}@{}:7000", seed.number, seed.ipv4()));
@@ -42,6 +44,7 @@ fn restart_seeds(Cluster { node_count, seed_count, arguments }: Cluster) {
         }
         nodes.splice(..0, seeds.iter().map(|it| it.start(&arguments(it, seeds))));
         broadcast(&mut nodes, "from-a-seed");
+        // `broadcast` sends from the first node, which is now not a seed.
         nodes.reverse();
         broadcast(&mut nodes, "to-the-seeds");
     });
@@ -75,7 +78,8 @@ fn rolling_restart_on_new_addresses() {
         net.resolve("seeds", hosts[..3].iter().map(Host::ipv4));
         let mut nodes: Vec<_> = (0..3).map(start).collect();
         broadcast(&mut nodes, "before");
-        // Nodes 1 to 3 move to hosts 4 to 6, one at a time. The name follows the running nodes.
+        // Nodes 1 to 3 move to hosts 4 to 6, one at a time. The name `seeds` always resolves to the
+        // three hosts that are in use.
         for index in 3..6 {
             nodes.remove(0).stop();
             net.resolve("seeds", hosts[index - 2..=index].iter().map(Host::ipv4));

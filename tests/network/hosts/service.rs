@@ -38,6 +38,8 @@ fn logs_send_errors_once() {
     });
 }
 
+/// Every option can come from the environment. A flag overrides its variable, and an empty variable
+/// is ignored.
 #[test]
 fn runs_from_environment_without_home() {
     with_hosts(|net| {

@@ -20,6 +20,7 @@ pub(super) struct Texts {
     pub(super) bytes_each: usize,
 }
 
+/// The running nodes, and the texts that node 1 is sending to the others.
 pub(super) struct Mesh<'a> {
     net: &'a Hosts,
     nodes: Vec<HostNode<'a>>,
