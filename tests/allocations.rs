@@ -1,5 +1,6 @@
-//! Heap allocations on the receive path. A duplicate copy needs none, and a new message at most
-//! two. Nodes with many links exceed that by a few per cent, because the store also grows.
+//! Heap allocations on the receive path. A duplicate copy of a message needs none, and the first
+//! copy at most two. Nodes with many links exceed that by a few per cent, because the node's
+//! message store also grows.
 //!
 //! Messages are flooded through a small complete graph, and one node is measured. The store grows
 //! in ever larger steps, so its allocations are averaged over many messages.
@@ -27,13 +28,15 @@ fn addr(node: u32) -> SocketAddr {
     ([127, 0, 0, 1], 7_000 + u16::try_from(node).unwrap()).into()
 }
 
-/// All nodes, and the datagrams in flight between them.
+/// All nodes, and the datagrams in flight between them. Node N is at index N - 1.
 struct Network {
     nodes: Vec<Node>,
     outputs: Vec<Outputs>,
     /// The sender, receiver and bytes of each datagram.
     in_flight: VecDeque<(u32, u32, Vec<u8>)>,
+    /// The simulated time.
     now_ns: u64,
+    /// How many copies of a message each node sends on each link.
     relays: u8,
 }
 
@@ -84,7 +87,8 @@ impl Network {
         self.outputs[from as usize - 1].clear();
     }
 
-    /// Floods one message, and adds to `allocations`.
+    /// Sends one message from the origin, and delivers datagrams until none is left. Adds the
+    /// measured node's allocations to `allocations`.
     fn flood(&mut self, allocations: &mut Allocations) {
         self.now_ns += 10_000;
         let now = now(self.now_ns);
@@ -92,23 +96,23 @@ impl Network {
         origin.send_anyway(now, b"banana", self.relays).unwrap();
         origin.flush(&mut self.outputs[ORIGIN as usize - 1]);
         self.collect(ORIGIN);
-        let mut is_new = true;
+        let mut is_first_copy = true;
         while let Some((from, to, bytes)) = self.in_flight.pop_front() {
             let node = &mut self.nodes[to as usize - 1];
             let out = &mut self.outputs[to as usize - 1];
-            let copies = node.rumors_received();
-            let info = measure(|| {
+            let copies_before = node.rumors_received();
+            let measured = measure(|| {
                 node.receive_alone(now, addr(from), &bytes, out, &mut |_| ());
                 node.flush(out);
             });
             if to == MEASURED {
-                allocations.copies += node.rumors_received() - copies;
-                if is_new {
-                    allocations.new += info.count_total;
+                allocations.copies += node.rumors_received() - copies_before;
+                if is_first_copy {
+                    allocations.new += measured.count_total;
                 } else {
-                    allocations.duplicates += info.count_total;
+                    allocations.duplicates += measured.count_total;
                 }
-                is_new = false;
+                is_first_copy = false;
             }
             self.collect(to);
         }
@@ -130,7 +134,7 @@ fn now(nanos: u64) -> Now {
 struct Case {
     /// The degree of each node.
     links: u32,
-    /// How often a node forwards a message (R).
+    /// How many copies of a message each node sends on each link. The output calls this R.
     relays: u8,
     /// The numbers of stored messages at which a measurement starts.
     store_sizes: [u64; 2],
@@ -140,8 +144,8 @@ struct Case {
 
 /// Counts allocations over 1,000 messages at each store size.
 ///
-/// The first 1,000 messages are not measured: they set up congestion control, whose timestamps and
-/// echoes would be counted as allocations for duplicates.
+/// The first 1,000 messages are not measured. During them, the nodes exchange timestamps to set up
+/// congestion control, and the allocations for those would be attributed to duplicates.
 fn assert_allocations(Case { links, relays, store_sizes, new_max }: Case) {
     let mut network = Network::new(links + 1, relays, Encryption::Off);
     for store_size in store_sizes {
@@ -166,7 +170,8 @@ fn few_links_rarely_allocate() {
     assert_allocations(Case { links: 3, relays: 1, store_sizes: [1_000, 10_000], new_max: 100 });
 }
 
-/// Either the paths or the per-link counts outgrow their inline storage.
+/// With more relays, a message's paths outgrow their inline storage. With more links, its counts of
+/// copies per link do. Either takes one allocation per message.
 #[test]
 fn more_relays_or_links_allocate_once() {
     assert_allocations(Case { links: 3, relays: 3, store_sizes: [1_000, 4_000], new_max: 1_100 });

@@ -21,6 +21,7 @@ fn listen_errors_name_the_address() {
     let run = |ip: &str| lab.fails(&format!("run-node 1 --listen {ip}:{port} --key-file my.key"));
     // This address is reserved for documentation, so no machine has it.
     assert_mentions(&run("192.0.2.1"), &["address 192.0.2.1", "`ip address`"]);
+    // The control port is the TCP port with the same number, and is always on 127.0.0.1.
     let _tcp = TcpListener::bind(("127.0.0.1", port)).unwrap();
     let tcp_port = format!("TCP port {port}");
     assert_mentions(
@@ -99,6 +100,7 @@ fn new_node_takes_next_free_port() {
         TcpListener::bind(("127.0.0.1", origin + 4)).unwrap(),
     );
     let addr = |port: u16| json!(format!("127.0.0.1:{}", origin + port));
+    // The ports at offsets 3 and 4 are taken, so node 3 gets offset 5.
     let added = lab.json("add-node");
     assert_eq!((&added["node"], &added["addr"]), (&json!(3), &addr(5)));
     // A node keeps its port while it is down.

@@ -19,6 +19,7 @@ fn busy_default_ports_are_skipped() {
             "{run:?}"
         );
         assert!(run.stderr.contains("7101") && run.stderr.contains("7103"), "{run:?}");
+        // Port 7002 is taken, so the network moved to the next block of 100 ports.
         assert_eq!(lab.json("list-networks")["networks"][0]["ports"], json!([7101, 7103]));
         assert_eq!(lab.json("start-network -n 2 --network two")["ports"], json!([7201, 7202]));
         // Explicit ports are never replaced.
@@ -62,7 +63,8 @@ fn commands_accept_several_nodes() {
     let resumed = per_node(&lab.json("resume-node 1-3"), "resumed");
     assert_eq!(resumed, json!([[1, false], [2, false], [3, true]]));
     assert_eq!(lab.json("remove-node 8")["removed"], true);
-    // If one node cannot be killed, the others still are. If one is unknown, none is killed.
+    // Node 8 was removed and cannot be killed, but the others still are. In contrast, a list with
+    // an unknown node, such as 9, kills none.
     let run = lab.run("kill-node 7-8,6");
     let reported = ["node 6", "node 7", "node 8"].map(|node| run.stdout.contains(node));
     assert_eq!((run.code, reported), (Some(1), [true, true, false]), "{run:?}");

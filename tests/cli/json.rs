@@ -1,4 +1,7 @@
 //! Checks each command's `--json` output against its schema, with an independent validator.
+//!
+//! The schema's `anyOf` has one alternative per document type. That alternative's `title` names the
+//! commands that print the type.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -83,12 +86,12 @@ impl Printed {
 
 /// Runs `SESSION` and the long-running commands, and returns every document that they print.
 fn session(lab: &Lab) -> Vec<Printed> {
-    let read = |line: &str| serde_json::from_str::<Value>(line).unwrap();
+    let parse = |line: &str| serde_json::from_str::<Value>(line).unwrap();
     fs::write(lab.directory().join("study.toml"), STUDY).unwrap();
-    let mut all = vec![Printed::new(
+    let mut printed = vec![Printed::new(
         "NetworkStarted",
         "start-network",
-        read(&lab.start("circular -n 5 --json")),
+        parse(&lab.start("circular -n 5 --json")),
     )];
     let mut watch = lab.command("watch-network --json").spawn().unwrap();
     let mut stderr = Lines::of(watch.stderr.take().unwrap());
@@ -96,19 +99,22 @@ fn session(lab: &Lab) -> Vec<Printed> {
     for command in ["open-network", "open-playground"] {
         let mut server = lab.command(&format!("{command} --no-browser --json")).spawn().unwrap();
         let opened = Lines::of(server.stdout.take().unwrap()).next("the page's address");
-        all.push(Printed::new("PageOpened", command, read(&opened)));
+        printed.push(Printed::new("PageOpened", command, parse(&opened)));
         signal(server.id().try_into().unwrap(), Signal::INT);
         finish(server).ok(command);
     }
     for (name, line) in SESSION.lines().filter_map(|line| line.trim().split_once(' ')) {
         let json = lab.json(line);
         fs::write(lab.directory().join(name), json.to_string()).unwrap();
-        all.push(Printed::new(name, line.split(' ').next().unwrap(), json));
+        printed.push(Printed::new(name, line.split(' ').next().unwrap(), json));
     }
-    all.extend(
-        finish(watch).stdout.lines().map(|line| Printed::new("Event", "watch-network", read(line))),
+    printed.extend(
+        finish(watch)
+            .stdout
+            .lines()
+            .map(|line| Printed::new("Event", "watch-network", parse(line))),
     );
-    all.push(Printed::new("Failure", "any", read(&lab.run("get-messages 1 --json").stderr)));
+    printed.push(Printed::new("Failure", "any", parse(&lab.run("get-messages 1 --json").stderr)));
 
     // `SESSION` has stopped its network. The remaining documents come from a single `run-node`.
     let port = lab.ports_origin() + 1;
@@ -116,38 +122,39 @@ fn session(lab: &Lab) -> Vec<Printed> {
     let mut node = lab.command(&line).spawn().unwrap();
     Lines::of(node.stderr.take().unwrap()).next("the node to listen");
     lab.ok("send-message 1 pear");
-    all.push(Printed::new("NetworkShown", "show-network", lab.json("show-network")));
-    all.push(Printed::new("MemberList", "list-members", lab.json("list-members")));
-    all.push(Printed::new("NodeChanged", "set-tags", lab.json("set-tags 1 role=db")));
+    printed.push(Printed::new("NetworkShown", "show-network", lab.json("show-network")));
+    printed.push(Printed::new("MemberList", "list-members", lab.json("list-members")));
+    printed.push(Printed::new("NodeChanged", "set-tags", lab.json("set-tags 1 role=db")));
     let mut follow = lab.command("follow-members 1 --json").spawn().unwrap();
     let mut events = Lines::of(follow.stdout.take().unwrap());
     let line = format!("run-node 2 --listen 127.0.0.1:{} --peer 1@127.0.0.1:{port}", port + 1);
-    let other = lab.command(&format!("{line} --key-file my.key")).spawn().unwrap();
-    let joined = events.until("node 2 to join", |line| read(line)["node"] == 2);
-    all.push(Printed::new("MemberEvent", "follow-members", read(&joined)));
-    signal(other.id().try_into().unwrap(), Signal::INT);
-    events.until("node 2 to leave", |line| read(line)["event"] == "left");
-    finish(other).ok("run-node");
-    all.push(Printed::new("NodeChanged", "forget-member", lab.json("forget-member 2")));
+    let second_node = lab.command(&format!("{line} --key-file my.key")).spawn().unwrap();
+    let joined = events.until("node 2 to join", |line| parse(line)["node"] == 2);
+    printed.push(Printed::new("MemberEvent", "follow-members", parse(&joined)));
+    signal(second_node.id().try_into().unwrap(), Signal::INT);
+    events.until("node 2 to leave", |line| parse(line)["event"] == "left");
+    finish(second_node).ok("run-node");
+    printed.push(Printed::new("NodeChanged", "forget-member", lab.json("forget-member 2")));
     signal(follow.id().try_into().unwrap(), Signal::INT);
     finish(follow).ok("follow-members");
     let line = format!("attach-node {port} --key-file my.key --network app --json");
     let mut attach = lab.command(&line).spawn().unwrap();
     let attached = Lines::of(attach.stdout.take().unwrap()).next("the node to be attached");
-    all.push(Printed::new("NodeAttached", "attach-node", read(&attached)));
+    printed.push(Printed::new("NodeAttached", "attach-node", parse(&attached)));
     lab.ok("stop-network --network app");
     finish(attach).ok("attach-node");
     signal(node.id().try_into().unwrap(), Signal::INT);
-    all.extend(
-        finish(node).stdout.lines().map(|line| Printed::new("Event", "run-node", read(line))),
+    printed.extend(
+        finish(node).stdout.lines().map(|line| Printed::new("Event", "run-node", parse(line))),
     );
-    all
+    printed
 }
 
 #[test]
 fn every_command_matches_its_schema() {
     let (lab, schema) = (Lab::new(), json_schema());
     let (printed, documents) = (session(&lab), schema["anyOf"].as_array().unwrap());
+    // The session must cover every command and every document type.
     for command in commands(&lab).iter().filter(|command| *command != "completions") {
         assert!(printed.iter().any(|one| one.command == command), "{command} is not covered");
     }
@@ -162,9 +169,9 @@ fn every_command_matches_its_schema() {
     };
     // Validate all documents in one run, as an array whose Nth item must match the Nth schema.
     let items: Vec<&Value> = printed.iter().map(schema_of).collect();
-    let list =
+    let combined_schema =
         json!({ "$schema": schema["$schema"], "prefixItems": items, "$defs": schema["$defs"] });
-    fs::write(lab.directory().join("schema"), list.to_string()).unwrap();
+    fs::write(lab.directory().join("schema"), combined_schema.to_string()).unwrap();
     let validate = |json: &Value| {
         fs::write(lab.directory().join("output"), json.to_string()).unwrap();
         finish(lab.tool("jsonschema").args(["-i", "output", "schema"]).spawn().unwrap())

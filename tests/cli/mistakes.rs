@@ -61,7 +61,8 @@ fn mistakes_get_advice() {
         let error = lab.run_words(words).fails_usage(&line);
         let next = error.lines().last().unwrap();
         assert!(next.contains(advice), "{line}: {error}");
-        // The same error as JSON.
+        // With `--json`, the same advice must be in the field `next`. The flag goes before the
+        // first long option, or first if there is none.
         let index = words.iter().position(|word| word.starts_with("--")).unwrap_or(0);
         let run = lab.run_words([&words[..index], &["--json"], &words[index..]].concat());
         let document: Value = serde_json::from_str(&run.stderr).unwrap();

@@ -104,8 +104,9 @@ fn full_disk_leaves_no_partial_file() {
     let lab = Lab::new();
     lab.start("circular -n 6");
     lab.ok("send-message 1 apple");
-    // The 8 kB file system is too small for a page, and is later filled completely. Exit codes 3 to
-    // 6 identify the step that had the wrong result.
+    // The 8 kB file system is too small for an HTML page, but holds a DOT file. After it is filled
+    // completely, even small files must fail. No failure may change `old.html` or leave a file
+    // behind. Exit codes 3 to 6 identify the step that had the wrong result.
     let script = "set -e; mkdir full; mount -t tmpfs -o size=8k none full; cd full
         echo an old page > old.html
         for page in old new; do
@@ -122,6 +123,9 @@ fn full_disk_leaves_no_partial_file() {
     assert_eq!(run.stderr.matches(full).count(), 4, "{}", run.stderr);
 }
 
+/// With a read-only state directory, `stop-network` must still stop the nodes, and then fail
+/// because it cannot remove their record. Exit codes 3 to 5 identify a command that wrongly
+/// succeeded.
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn stops_network_with_read_only_state() {
@@ -152,6 +156,7 @@ fn newlines_in_file_names_are_escaped() {
     assert!(error.contains("none/\\nerror: x"), "{error}");
 }
 
+/// Opening a FIFO would block forever, so commands must refuse one in place of a state file.
 #[test]
 fn non_regular_lock_fails_immediately() {
     let lab = Lab::new();
@@ -198,14 +203,14 @@ fn corrupt_state_advice_finds_the_nodes() {
     let intact = fs::read_to_string(&path).unwrap();
     fs::write(&path, &intact[..20]).unwrap();
     let error = lab.fails("stop-network");
-    // The advice quotes a pattern. It must match the end of each node's command line, in which
-    // `/proc` terminates every argument with a NUL.
+    // The advice quotes a pattern for finding the nodes' processes. It must match the end of each
+    // node's command line, in which `/proc` terminates every argument with a NUL.
     let pattern = error.split('\'').nth(1).unwrap();
     assert_eq!(pattern, "run-node --launched --network default$");
-    let wanted: String = pattern.trim_end_matches('$').replace(' ', "\0") + "\0";
+    let expected_suffix: String = pattern.trim_end_matches('$').replace(' ', "\0") + "\0";
     let found = lab.processes().into_iter().filter(|pid| {
         let line = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-        line.ends_with(wanted.as_bytes())
+        line.ends_with(expected_suffix.as_bytes())
     });
     assert_eq!(found.count(), 2, "{error}");
     assert!(error.contains(&format!("`rm -r {}`", path.parent().unwrap().display())), "{error}");

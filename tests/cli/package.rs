@@ -41,7 +41,8 @@ fn packages_install_run_and_uninstall() {
         files(&packages).into_iter().find(has_suffix).unwrap()
     };
 
-    // An empty root. It has no C library either, so dependencies are not checked.
+    // Install the Debian package into an empty root, run it, and remove it again. That root has no
+    // C library, so dependencies are not checked.
     let root = lab.directory().join("root");
     fs::create_dir_all(root.join("var/lib/dpkg/info")).unwrap();
     fs::create_dir_all(root.join("var/lib/dpkg/updates")).unwrap();
@@ -66,6 +67,7 @@ fn packages_install_run_and_uninstall() {
     run(&format!("{dpkg} --purge gossip-network"));
     assert_eq!(files(&root.join("usr")), Vec::<PathBuf>::new());
 
+    // Do the same with the archive.
     let unpacked = lab.directory().join("unpacked");
     fs::create_dir(&unpacked).unwrap();
     run(&format!("tar -C {} -xzf {}", unpacked.display(), package(".tar.gz").display()));

@@ -31,6 +31,7 @@ fn completion_works_in_real_shells() {
     lab.ok("send-message 3 apple");
     lab.ok("wait-message last");
     for shell in ["bash --rcfile ./bash -i", "zsh -i", "fish -N -i -C 'source ./fish'"] {
+        // The tabs must complete this to `trace-message 3.1 --network ring --expect-coverage 10%`.
         let seen = type_into_shell(&lab, shell, "gossip trace-m\t3\t --netw\tr\t --expect-c\t10%");
         assert!(seen.contains("infection tree"), "{shell}: {seen}");
         // Of the nodes whose number starts with 1, only node 11 is down, so `1` completes to `11`.

@@ -235,7 +235,7 @@ fn write_state(lab: &Lab, text: &str) {
     fs::write(directory.join("network.json"), text).unwrap();
 }
 
-/// The record of a network whose only node is `process`.
+/// The record of a network whose only node is `process`, listening on `port`.
 fn record_of(process: ProcessId, port: u16) -> Record {
     Record {
         history: Default::default(),
@@ -247,6 +247,7 @@ fn record_of(process: ProcessId, port: u16) -> Record {
         key: Key([7; 32]),
         ports_origin: port - 1,
         started_at: 0,
+        // The boot and pid namespace in which the recorded pid is valid.
         place: host_context(),
         host: "farm".into(),
         settings: Settings::default(),
@@ -316,6 +317,7 @@ fn non_regular_state_fails_immediately() {
     assert_refused_then_remove("a symbolic link");
 }
 
+/// `stop-network` must not signal a process that merely has the pid of a recorded node.
 #[test]
 fn reused_pid_is_never_signalled() {
     let lab = Lab::new();
@@ -341,6 +343,7 @@ fn reused_pid_is_never_signalled() {
 #[test]
 fn stale_state_is_removed() {
     let lab = Lab::new();
+    // The process is killed at the end of this block, so the record refers to a dead node.
     let process = {
         let bystander = UnrelatedProcess::new();
         ProcessId::of(bystander.pid()).unwrap()
@@ -351,7 +354,8 @@ fn stale_state_is_removed() {
     assert!(!lab.network_dir("default").exists());
 }
 
-/// Runs `test` against a fake node. `serve` handles the node's control port.
+/// Runs `test` against a fake node: an unrelated process that is recorded as node 1, and a thread
+/// in which `serve` handles the node's control port.
 fn with_control_port(serve: impl FnOnce(TcpListener) + Send + 'static, test: impl FnOnce(&Lab)) {
     let lab = Lab::new();
     let bystander = UnrelatedProcess::new();
@@ -448,6 +452,8 @@ fn no_colours_without_a_terminal() {
     assert!(!lab.run("get-messages").stderr.contains('\x1b'));
 }
 
+/// `--launched` is how `start-network` runs a node. Such a node reads its configuration from stdin,
+/// which is empty here, and reports to its launcher on stdout.
 #[test]
 fn launched_node_needs_its_configuration() {
     let lab = Lab::new();

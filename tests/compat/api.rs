@@ -5,13 +5,16 @@
 
 #![allow(dead_code, reason = "only type-checked")]
 
-/// Wraps a type so that no coercion applies to it.
+/// Stands for exactly the type `T`. Assigning to a `Type<T>` allows no coercion or subtyping,
+/// because a function that both takes and returns `T` is invariant in it.
 struct Type<T>(fn(T) -> T);
 
+/// The exact type of a value.
 fn type_of<T>(_: &T) -> Type<T> {
     any()
 }
 
+/// A stand-in for a value of any type.
 fn any<T>() -> T {
     unreachable!("only type-checked")
 }
@@ -24,6 +27,7 @@ macro_rules! fields {
         })*
     };
     ($path:path { $($field:tt: $type:ty),* }) => {
+        // A pattern without `..` fails to compile if there is any other field.
         if let $path { $($field: _),* } = any() {}
         fields!($path { $($field: $type),* } ..);
     };

@@ -18,10 +18,9 @@ fn reads_format_1() {
         fs::write(lab.directory().join("cursor"), cursor).unwrap();
         lab.json("follow-messages 1 --topic fruit --cursor cursor --from now -n 1")["text"].clone()
     };
-    // The cursor's timestamps show that it is from an earlier network with the same message ids, so
-    // reading starts from the beginning.
+    // The cursor's timestamps are older than this network's messages. That shows that it is from an
+    // earlier network with the same message ids, so reading starts from the beginning.
     assert_eq!(first_after(FORMAT_1), "apple");
-    // Move the hexadecimal timestamps into the future. Reading then resumes at the cursor's
-    // positions.
+    // Move the hexadecimal timestamps into the future. Reading then resumes after message 1.2.
     assert_eq!(first_after(&FORMAT_1.replace(r#""stamp_time":"1"#, r#""stamp_time":"f"#)), "plum");
 }

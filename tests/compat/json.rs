@@ -1,4 +1,9 @@
 //! The JSON fields of release d697a66 keep their values.
+//!
+//! The program prints each of these fields under its old name, often beside a newer one. For
+//! example, `unsettled` is now `in_flight`, `settle_time_us` is `ack_time_us`, `no_rooms_sent` is
+//! `back_pressure_sent`, `pieces` is `components`, `doubted` is `suspected`, and `lacks` is `why`.
+//! A link's ends are `u` and `v`, and `figures` holds a trace's metrics.
 
 use std::fs::{self, File};
 
@@ -11,7 +16,7 @@ fn column(list: &Value, key: &str) -> Value {
     list.as_array().unwrap().iter().map(|item| item.get(key).unwrap().clone()).collect()
 }
 
-/// The values of an object's `keys`, which are separated by spaces.
+/// An array with the values of an object's `keys`, which are separated by spaces.
 fn pick(object: &Value, keys: &str) -> Value {
     keys.split(' ').map(|key| object.get(key).expect(key).clone()).collect()
 }
@@ -25,6 +30,7 @@ fn ring_with_message() -> Lab {
     lab
 }
 
+/// The trace of message 1.1.
 fn trace(lab: &Lab) -> Value {
     lab.json("trace-message 1.1")["traces"][0].take()
 }
@@ -113,6 +119,8 @@ fn trace_keeps_node_counts() {
     );
 }
 
+/// The origin restarts behind a partition, so it no longer has its message. The old field `lacks`
+/// has no value `restarted`, and says `cut_off` instead.
 #[test]
 fn trace_reports_restarted_node_as_cut_off() {
     let lab = ring_with_message();

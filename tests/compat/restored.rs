@@ -66,7 +66,8 @@ fn accepts_fault_to_self() {
 }
 
 /// Starts four nodes and replaces their state with a record that d697a66 wrote. The record has
-/// another key, so the nodes refuse control requests, as old nodes do.
+/// another key, so the nodes refuse control requests, as old nodes do. Returns the record's path
+/// and contents.
 fn start_old_network(lab: &Lab) -> (PathBuf, Value) {
     lab.start("circular -n 4");
     let mut record: Value =
@@ -77,6 +78,7 @@ fn start_old_network(lab: &Lab) -> (PathBuf, Value) {
         record["nodes"][index]["process"] = json!(node.process);
         record["nodes"][index]["addr"] = json!(node.addr);
     }
+    // That release named the directory after the network alone, without a suffix for the host.
     let directory = lab.network_dir("default").with_file_name("default");
     fs::rename(lab.network_dir("default"), &directory).unwrap();
     let file = directory.join("network.json");
@@ -89,6 +91,7 @@ fn start_old_network(lab: &Lab) -> (PathBuf, Value) {
 fn lists_and_stops_old_network() {
     let lab = Lab::new();
     let (file, mut record) = start_old_network(&lab);
+    // Each way in which that release stored a topology, and the kind that must be listed for it.
     for (stored, kind) in [
         (json!("powerlaw"), json!("powerlaw")),
         (json!("circular"), json!("circular")),
@@ -147,6 +150,8 @@ fn reports_version_mismatch_once() {
     for peer in [&peers[0], &peers[0], &peers[0], &peers[1]] {
         peer.send_to(&datagram, lab.record().nodes[0].addr).unwrap();
     }
+    // How often the node's log mentions a peer. The second peer sent last, so once it is reported,
+    // all three datagrams of the first have been handled.
     let reports = |peer: &UdpSocket| {
         let log = fs::read_to_string(lab.network_dir("default").join("logs/node-1.log")).unwrap();
         log.matches(&peer.local_addr().unwrap().to_string()).count()

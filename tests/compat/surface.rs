@@ -3,6 +3,9 @@
 //!
 //! The surface is the part of the program that scripts can depend on. A release's record is its
 //! `surface.json`. A break is an incompatible change to the surface.
+//!
+//! To check a release, the tests run its recorded script with this build, and compare the output
+//! with the recorded output.
 
 mod fields;
 mod record;
@@ -96,10 +99,13 @@ fn release_directory(commit: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compat/releases").join(commit)
 }
 
+/// Reads the record of a release.
 fn load(commit: &str) -> Surface {
     Surface::read(&release_directory(commit))
 }
 
+/// Asserts that the incompatible changes `found` are exactly those `expected`, which must be
+/// sorted.
 #[track_caller]
 fn assert_breaks_eq(mut found: Vec<String>, expected: &[&str]) {
     found.sort();
@@ -117,6 +123,7 @@ impl Surface {
         serde_json::from_slice(&fs::read(directory.join("surface.json")).unwrap()).unwrap()
     }
 
+    /// The error for each recorded flag that this build rejects.
     fn rejected_flags(&self) -> Vec<String> {
         let lab = Lab::new();
         // The parser stops at `--help`, after checking everything before it.
@@ -126,6 +133,7 @@ impl Surface {
         lines.filter_map(|line| rejection(&lab, &line)).collect()
     }
 
+    /// The error for each recorded `--limit` or `--timing` that this build rejects.
     fn rejected_settings(&self) -> Vec<String> {
         let rejected = |setting| {
             let lab = Lab::new();
@@ -138,10 +146,12 @@ impl Surface {
 }
 
 impl Output {
-    /// Lists what `now` has removed or changed. Additions are compatible.
+    /// Lists what the output of this build, `now`, has removed or changed. Additions are
+    /// compatible.
     fn breaking_changes(&self, now: &Self) -> Vec<String> {
         let mut found = Vec::new();
         for (step, &was) in &self.exits {
+            // The prefix `! ` marks a step that may fail.
             let (line, code) = (step.trim_start_matches("! "), now.exits[step]);
             if code != was {
                 found.push(format!("{line}: exit code {code}, was {was}"));
@@ -164,6 +174,7 @@ impl Output {
 fn open_stored_files(release: &Path) {
     let (lab, script) = (Lab::new(), Surface::read(release).script);
     for (files, line) in STORED {
+        // A release has these files only if a step of its script wrote them.
         if script.iter().any(|step| step.ends_with(files[0])) {
             let mut copy = lab.tool("cp");
             copy.arg("-r").args(files.iter().map(|file| release.join(file))).arg(".");

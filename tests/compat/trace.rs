@@ -17,6 +17,7 @@ fn fixture(name: &str) -> Value {
     serde_json::from_slice(&fs::read(folder.join(format!("{name}.json"))).unwrap()).unwrap()
 }
 
+/// Writes the file that `REPLAY` reads.
 fn store(lab: &Lab, text: impl ToString) {
     fs::write(lab.directory().join("trace.json"), text.to_string()).unwrap();
 }
@@ -46,6 +47,7 @@ fn replay_floods_recorded_links() {
     }
 }
 
+/// Replacing a part of the trace with a value of the wrong type must give a usage error.
 #[test]
 fn rejects_wrong_types() {
     let (lab, mut rng) = (Lab::new(), Xoshiro256PlusPlus::seed_from_u64(1));

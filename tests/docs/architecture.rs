@@ -16,7 +16,7 @@ const PROTOCOL: &str = "protocol/src";
 /// The source directories of the three libraries and the program.
 const CRATES: [&str; 4] = [PROTOCOL, "node/src", "sim/src", "src"];
 
-/// Code whose output depends on its input alone.
+/// The paths of the pure code.
 const PURE: [&str; 4] = [PROTOCOL, "sim/src", "src/picture", "src/picture.rs"];
 
 /// The protocol's dependencies. None reads a clock, opens a socket or starts a thread.
@@ -153,6 +153,7 @@ fn sources(directory: &str) -> Vec<Source> {
     found
 }
 
+/// All Rust files of the libraries and the program.
 fn code_sources() -> Vec<Source> {
     CRATES.into_iter().flat_map(sources).collect()
 }
@@ -196,6 +197,8 @@ fn pure_modules_never_iterate_hash_maps() {
     let mut found = Vec::new();
     for source in code_sources().iter().filter(|source| source.is_pure()) {
         let code = source.code();
+        // Find the names of hash maps and sets: the last word before the `:` or `=` in each line
+        // that mentions such a type.
         let declared =
             code.lines().filter(|line| line.contains("HashMap") || line.contains("HashSet"));
         let names: BTreeSet<&str> = declared
@@ -213,7 +216,8 @@ fn pure_modules_never_iterate_hash_maps() {
     assert_none("iteration over hash maps or sets", &found);
 }
 
-/// Checks each `crate::` path in a crate against `layers`. Modules in `top` may use any other.
+/// Checks each `crate::` path in the crate at `directory` against `layers`, which lists each module
+/// with the modules that it may use. Modules in `top` may use any other.
 #[track_caller]
 fn assert_layers(directory: &str, layers: &[(&str, &[&str])], top: &[&str]) {
     let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
@@ -225,6 +229,8 @@ fn assert_layers(directory: &str, layers: &[(&str, &[&str])], top: &[&str]) {
         };
         seen.insert(*name);
         let code = source.code();
+        // The loop below reads only the first name after `crate::`, so it would miss a grouped
+        // import.
         assert!(!code.contains("crate::{"), "{}: one `use` per module", source.path.display());
         for used in code.split("crate::").skip(1) {
             let target = words(used).next().unwrap_or_default();
@@ -283,6 +289,7 @@ fn libraries_exclude_cli_dependencies() {
 #[test]
 fn program_excludes_testing_feature() {
     let tree = dependency_tree("gossip-network");
+    // Finding the feature `inspect` confirms that features are listed. They end each line.
     assert!(tree.contains("inspect"), "{tree}");
     assert!(!tree.lines().any(|line| line.rsplit(' ').next().unwrap().contains("testing")));
 }
@@ -304,6 +311,7 @@ fn protocol_dependencies_match_allowlist() {
     );
 }
 
+/// Each of these names may appear only in the file that wraps it.
 #[test]
 fn bincode_and_clocks_are_wrapped() {
     let mut found = Vec::new();
@@ -318,7 +326,8 @@ fn bincode_and_clocks_are_wrapped() {
     assert_none("used outside the module that wraps it", &found);
 }
 
-/// A path in `/proc` compiles everywhere, and finds nothing except on Linux.
+/// Code that reads `/proc` or `/sys` compiles everywhere, but works only on Linux. It therefore
+/// belongs in `src/platform`.
 #[test]
 fn only_platform_reads_proc() {
     let found: Vec<String> = code_sources()
@@ -361,6 +370,7 @@ fn no_sleeping_or_ignored_tests() {
         [concat!("thread::", "sleep"), concat!("#[", "ignore"), concat!("park_", "timeout")];
     let mut found = Vec::new();
     for source in code_sources().iter().chain(&sources("tests")) {
+        // Check the unit tests at the end of a source file, or the whole of a file in `tests`.
         let tests = match source.text.split_once("#[cfg(test)]\nmod ") {
             Some((_, tests)) => tests,
             None if source.path.starts_with(root().join("tests")) => &source.text,
@@ -381,6 +391,7 @@ fn no_american_spelling_or_placeholders() {
         let text = source.text.to_lowercase().replace(&format!(".{american}s("), "");
         let unfinished =
             ["todo!", "unimplemented!", "fixme"].iter().any(|word| text.contains(word));
+        // This file has to spell out the placeholders.
         if text.contains(american) || (unfinished && !source.path.ends_with("architecture.rs")) {
             found.push(source.path.display().to_string());
         }
@@ -415,6 +426,7 @@ fn scripts_are_executable_and_documented() {
         }
         names.insert(name);
     }
+    // The README's table must list exactly these scripts.
     let lines = described.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next());
     assert_eq!(lines.map(str::to_owned).collect::<BTreeSet<_>>(), names, "scripts/README.md");
 }

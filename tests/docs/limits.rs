@@ -12,13 +12,16 @@ use crate::harness::Lab;
 
 /// One option of `--limit` or `--timing`.
 struct Setting {
+    /// The name of the Rust field.
     field: String,
     default: String,
+    /// The counter that records how often the limit was hit, if there is one.
     counter: Option<String>,
     description: String,
 }
 
 impl Setting {
+    /// The option's name on the command line.
     fn name(&self) -> String {
         self.field.replace('_', "-")
     }
@@ -37,8 +40,9 @@ fn format_value(value: &Value) -> String {
     }
 }
 
-/// Reads the fields of `T` from its schema. Each doc comment must end with the actual default and,
-/// optionally, an existing counter.
+/// Reads the fields of `T` from its schema. Each field's doc comment must end with
+/// `Default: VALUE.`, stating the actual default, optionally followed by `Counter:` and the name of
+/// an existing counter.
 fn settings<T: Default + JsonSchema + Serialize>() -> Vec<Setting> {
     let (schema, defaults) = (schema_for!(T).to_value(), json!(T::default()));
     let setting = |(field, default): (&String, &Value)| {
@@ -62,6 +66,7 @@ fn settings<T: Default + JsonSchema + Serialize>() -> Vec<Setting> {
 /// The smallest value of a limit that a single node accepts, with all others at their defaults.
 fn minimum(field: &str) -> u64 {
     let mut limits = json!(Limits::default());
+    // Try the value 1. If that is too small, the error gives the minimum.
     limits[field] = json!(1);
     match serde_json::from_value::<Limits>(limits).unwrap().validate() {
         Ok(()) => 1,

@@ -1,4 +1,5 @@
-//! The `--metrics` endpoint: series, probes and misbehaving clients.
+//! The `--metrics` HTTP endpoint: its Prometheus series, the `/health` and `/ready` probes, and
+//! misbehaving clients. One test generates the table in `docs/metrics.md`.
 
 use std::fs::{self, File};
 use std::io::{Read, Write};
@@ -18,7 +19,7 @@ fn get(port: u16, path: &str) -> (u16, String) {
     answer.map(|it| (it.status_code, it.as_str().unwrap().to_owned())).unwrap_or_default()
 }
 
-/// Starts a network, and returns node 1's metrics port.
+/// Starts a ring, and returns node 1's metrics port. The other nodes have the following ports.
 fn start(lab: &Lab, nodes: u32) -> u16 {
     let origin = lab.ports_origin() + 40;
     let output = lab.start(&format!("circular -n {nodes} --metrics {origin}"));
@@ -34,6 +35,7 @@ fn serves_metrics_that_pass_promtool() {
     for line in ["send-message 1 apple", "add-node", "wait-message last --timeout 60s"] {
         lab.ok(line);
     }
+    // The added node, number 4, serves metrics too.
     assert!(get(port + 3, "/metrics").1.contains("\ngossip_delivered_total{node=\"4\"} 1\n"));
     assert_eq!(lab.json("show-network")["nodes"][0]["metrics_addr"], format!("127.0.0.1:{port}"));
     assert!(TcpStream::connect(("127.0.0.2", port)).is_err(), "it must listen on 127.0.0.1 only");
@@ -50,6 +52,7 @@ fn serves_metrics_that_pass_promtool() {
     assert_eq!((run.code, run.stderr.trim()), (Some(0), ""), "scripts/test installs promtool");
 }
 
+/// Each statistic must appear in `show-network` and at the endpoint. Only counters have a total.
 #[test]
 fn exports_every_statistic() {
     let lab = Lab::new();
@@ -84,39 +87,42 @@ fn series_are_up_to_date() {
 fn readiness_needs_a_neighbour() {
     let lab = Lab::new();
     lab.ok("new-key my.key");
-    let [one, two, port] = [1, 2, 3].map(|offset| lab.ports_origin() + offset);
+    let [one, two, metrics_port] = [1, 2, 3].map(|offset| lab.ports_origin() + offset);
     let run =
         |line: String| lab.command(&format!("run-node {line} --key-file my.key")).spawn().unwrap();
-    let first =
-        run(format!("1 --listen 127.0.0.1:{one} --peer 2@127.0.0.1:{two} --metrics {port}"));
-    wait_for("node 1 to be healthy", || get(port, "/health").0 == 200);
-    assert_eq!(get(port, "/ready"), (503, "no neighbour is alive\n".into()));
-    let taken = finish(run(format!("2 --listen 127.0.0.1:{two} --metrics {port}")));
+    let first = run(format!(
+        "1 --listen 127.0.0.1:{one} --peer 2@127.0.0.1:{two} --metrics {metrics_port}"
+    ));
+    wait_for("node 1 to be healthy", || get(metrics_port, "/health").0 == 200);
+    assert_eq!(get(metrics_port, "/ready"), (503, "no neighbour is alive\n".into()));
+    let taken = finish(run(format!("2 --listen 127.0.0.1:{two} --metrics {metrics_port}")));
     assert!(taken.fails("a port that is taken").contains("node 2 cannot serve metrics"));
     let second = run(format!("2 --listen 127.0.0.1:{two}"));
-    wait_for("node 1 to be ready", || get(port, "/ready").0 == 200);
+    wait_for("node 1 to be ready", || get(metrics_port, "/ready").0 == 200);
     for node in [first, second] {
         signal(node.id().try_into().unwrap(), Signal::INT);
         finish(node).ok("run-node");
     }
 }
 
+/// A node whose seed is not running is not ready. A node that is its own only seed is ready at
+/// once.
 #[test]
 fn only_a_sole_seed_is_ready_without_neighbours() {
     let lab = Lab::new();
     lab.ok("new-key my.key");
-    let [one, two, port] = [1, 2, 3].map(|offset| lab.ports_origin() + offset);
+    let [one, two, metrics_port] = [1, 2, 3].map(|offset| lab.ports_origin() + offset);
     let run = |line: String| {
         let line = format!("run-node {line} --join 127.0.0.1:{one} --key-file my.key");
         lab.command(&line).spawn().unwrap()
     };
-    let joiner = run(format!("2 --listen 127.0.0.1:{two} --metrics {port}"));
-    wait_for("the joiner to be healthy", || get(port, "/health").0 == 200);
-    assert_eq!(get(port, "/ready").0, 503);
+    let joiner = run(format!("2 --listen 127.0.0.1:{two} --metrics {metrics_port}"));
+    wait_for("the joiner to be healthy", || get(metrics_port, "/health").0 == 200);
+    assert_eq!(get(metrics_port, "/ready").0, 503);
     signal(joiner.id().try_into().unwrap(), Signal::INT);
     finish(joiner).ok("run-node");
-    let seed = run(format!("1 --listen 127.0.0.1:{one} --metrics {port}"));
-    wait_for("the seed to be ready", || get(port, "/ready").0 == 200);
+    let seed = run(format!("1 --listen 127.0.0.1:{one} --metrics {metrics_port}"));
+    wait_for("the seed to be ready", || get(metrics_port, "/ready").0 == 200);
     signal(seed.id().try_into().unwrap(), Signal::INT);
     finish(seed).ok("run-node");
 }
@@ -155,6 +161,7 @@ fn unusable_address_starts_no_node() {
     let run = |addr: &str| {
         lab.run(&format!("start-network circular -n 3 --ports-origin {origin} --metrics {addr}"))
     };
+    // Occupy the metrics port that node 2 would get.
     let _taken = TcpListener::bind(("127.0.0.1", origin + 42)).unwrap();
     assert!(
         run(&(origin + 40).to_string())

@@ -2,8 +2,8 @@
 //!
 //! A transcript is a block fenced as `console`. Its commands run in order and must print the lines
 //! shown. Values that vary between runs are ignored: seeds, times, pids, and the nodes on a path
-//! (but not its hop count). A line `...` matches any number of lines. The test's ports are
-//! renumbered to start at 7000.
+//! (but not its hop count). A line `...` matches any number of lines. Each test has its own ports,
+//! so they are renumbered in the output to start at 7000, as in the documents.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -61,7 +61,8 @@ fn steps(document: &str) -> Vec<Step> {
 /// Runs a command line on the lab's ports, and returns its stdout and stderr, interleaved.
 fn run(lab: &Lab, line: &str) -> Vec<String> {
     let origin = lab.ports_origin();
-    // `hush` is the example program of the custom strategy tutorial.
+    // `hush` is the example program of the custom strategy tutorial, and has the same commands.
+    // Treat it as `gossip` here, and substitute its path once the ports have been added.
     let (line, is_hush) = match line.strip_prefix("hush ") {
         Some(arguments) => (format!("gossip {arguments}"), true),
         None => (line.to_owned(), false),
@@ -88,26 +89,26 @@ fn run(lab: &Lab, line: &str) -> Vec<String> {
 
 /// Whether a command is a simulation with a fixed seed, whose output is the same in every run.
 fn is_seeded(command: &str) -> bool {
-    command.contains("--seed")
-        && [
-            "gossip simulate",
-            "gossip compare-strategies",
-            "hush simulate",
-            "hush compare-strategies",
-        ]
-        .iter()
-        .any(|it| command.contains(it))
+    let simulations = [
+        "gossip simulate",
+        "gossip compare-strategies",
+        "hush simulate",
+        "hush compare-strategies",
+    ];
+    command.contains("--seed") && simulations.iter().any(|it| command.contains(it))
 }
 
 /// Renumbers the lab's ports to start at 7000. The same digits within a longer number are kept.
 fn with_ports_from_7000(text: &str, origin: u16) -> String {
-    let runs = text.as_bytes().chunk_by(|a, b| a.is_ascii_digit() == b.is_ascii_digit());
-    let renumber = |run: &[u8]| {
-        let run = std::str::from_utf8(run).unwrap();
-        let offset = run.parse::<u16>().ok().and_then(|port| port.checked_sub(origin));
-        offset.filter(|it| *it < 64).map_or(run.to_owned(), |it| (7000 + it).to_string())
+    // Split the text into alternating chunks of digits and of other characters. A number counts as
+    // a port if it is less than 64 above `origin`.
+    let chunks = text.as_bytes().chunk_by(|a, b| a.is_ascii_digit() == b.is_ascii_digit());
+    let renumber = |chunk: &[u8]| {
+        let chunk = std::str::from_utf8(chunk).unwrap();
+        let offset = chunk.parse::<u16>().ok().and_then(|port| port.checked_sub(origin));
+        offset.filter(|it| *it < 64).map_or(chunk.to_owned(), |it| (7000 + it).to_string())
     };
-    runs.map(renumber).collect()
+    chunks.map(renumber).collect()
 }
 
 #[test]
@@ -116,18 +117,20 @@ fn only_whole_port_numbers_are_replaced() {
     assert_eq!(shown, "127.0.0.1:7044 ➜ 288446 bytes, 128801");
 }
 
-/// Masks the values in a line that vary between runs. A seeded simulation has none.
+/// Masks the values in a line that vary between runs, mostly by replacing them with `#`. A seeded
+/// simulation has no such values.
 fn normalise(line: &str, is_seeded: bool) -> String {
     if is_seeded {
         return line.trim_end().to_owned();
     }
-    let digits = |word: &str| !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_digit());
+    let is_number = |word: &str| !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_digit());
     if line.contains('➜') && !line.contains('{') {
-        // Keep only the hop count: which of two paths is faster depends on scheduling.
+        // The line shows a path. Keep only its last column, the hop count, because scheduling
+        // decides which of two paths is faster.
         return line.rsplit("  ").next().unwrap_or_default().to_owned();
     }
     if ["  with payload ", "relative message redundancy "].iter().any(|row| line.starts_with(row)) {
-        // These values depend on which copies cross in flight.
+        // Keep only the row's label, because its values depend on which copies cross in flight.
         return line.split("  ").next().unwrap_or_default().to_owned();
     }
     if line.starts_with('{') {
@@ -136,11 +139,14 @@ fn normalise(line: &str, is_seeded: bool) -> String {
     let mut words: Vec<String> = Vec::new();
     for word in line.split_whitespace() {
         let previous = words.last().map_or("", String::as_str);
-        let plain = word.trim_end_matches(',');
-        let is_seed = previous == "seed" && digits(plain);
-        let is_pid = previous.starts_with("127.0.0.1:") && digits(word);
+        let without_comma = word.trim_end_matches(',');
+        let is_seed = previous == "seed" && is_number(without_comma);
+        // In tables, a pid follows the node's address.
+        let is_pid = previous.starts_with("127.0.0.1:") && is_number(word);
         let is_latency = word.starts_with('+') && word[1..].parse::<f64>().is_ok();
+        // The number before the unit has already been masked.
         let is_latency_unit = previous == "#" && ["µs", "ms", "s"].contains(&word);
+        // Such as `2026-07-31`, `14:03:22` or `+00:00`, but not an address.
         let is_date_or_time = word.len() > 5
             && word.contains([':', '-'])
             && !word.contains(char::is_alphabetic)
@@ -152,6 +158,7 @@ fn normalise(line: &str, is_seeded: bool) -> String {
     words.join(" ")
 }
 
+/// Replaces the values of the fields that vary between runs with `#`, at any depth.
 fn normalise_json(mut value: serde_json::Value) -> serde_json::Value {
     match &mut value {
         serde_json::Value::Object(fields) => {
@@ -205,7 +212,8 @@ fn await_all_copies(lab: &Lab) {
 /// `sleep`, or a reader who types it would see different output.
 const DELAYED_EFFECT: [&str; 2] = ["heal-network", "kill-node"];
 
-/// Runs a document's transcripts, which must have at least `commands_min` commands.
+/// Runs a document's transcripts. They must have at least `commands_min` commands, so that the test
+/// cannot pass by finding none.
 #[track_caller]
 fn check_transcripts(document: &str, commands_min: usize) {
     let lab = Lab::new();
@@ -243,7 +251,8 @@ fn check_transcripts(document: &str, commands_min: usize) {
                 output.join("\n"),
             );
         }
-        // A successful send prints one line, its id. Under faults, some copies may never arrive.
+        // After a successful send, which prints only its id, wait for the message to spread. Do not
+        // wait under faults, because some copies may then never arrive.
         let faults = || lab.json("list-faults")["faults"].as_array().unwrap().len();
         if command.contains("send-message") && output.len() == 1 && faults() == 0 {
             await_all_copies(&lab);
@@ -369,6 +378,7 @@ fn mentioned_paths_exist() {
     ];
     for document in documents() {
         let text = read(&document);
+        // Every second part between backticks is a code span.
         let spans = text.split('`').skip(1).step_by(2).filter(|span| !span.contains(' '));
         for path in spans.filter(|span| directories.iter().any(|it| span.starts_with(it))) {
             assert!(root().join(path).exists(), "{document} mentions the missing path {path}");
@@ -376,6 +386,7 @@ fn mentioned_paths_exist() {
     }
 }
 
+/// The README must link to every page in `docs`, and some document must use every other file there.
 #[test]
 fn no_orphaned_pages_or_images() {
     let index = targets(&read("README.md"));
@@ -393,7 +404,7 @@ fn no_orphaned_pages_or_images() {
     }
 }
 
-/// Checks the blocks that `scripts/pictures` inserts.
+/// `scripts/pictures` inserts sample output between two HTML comments. Each sample must be there.
 #[test]
 fn generated_samples_are_present() {
     for (document, name) in [("docs/tour.md", "trace"), ("docs/wireshark.md", "dissected")] {

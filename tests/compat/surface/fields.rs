@@ -11,11 +11,12 @@ use serde_json::{Value, json};
 pub(super) struct Fields(BTreeMap<String, String>);
 
 impl Fields {
+    /// Records the paths and types in a document.
     pub(super) fn add(&mut self, document: &Value) {
         self.visit("$", document);
     }
 
-    /// Lists the paths that `now` lacks, or has with a new type.
+    /// Describes each recorded path that `now` lacks, or has with a new type.
     pub(super) fn breaking_changes(&self, now: &Self) -> impl Iterator<Item = String> {
         self.0.iter().filter_map(|(path, old_types)| {
             if let Some(types) = now.0.get(path) {
@@ -26,7 +27,9 @@ impl Fields {
                 let new_type = types.split_whitespace().find(|name| !old_types.contains(name))?;
                 return Some(format!("{path} is {new_type}, was {old_types}"));
             }
-            // Report only the topmost missing path. Nothing is known below a null.
+            // The path is missing. Report it only if its parent still has a type. Otherwise the
+            // parent is either missing too, and is reported instead, or is null or an item of an
+            // empty array, which says nothing about its fields.
             let parent = path.strip_suffix("[]").or_else(|| Some(path.rsplit_once('.')?.0))?;
             let parent_has_type = now.0.get(parent).is_some_and(|types| !types.is_empty());
             parent_has_type.then(|| format!("{path} is missing"))
@@ -42,8 +45,9 @@ impl Fields {
         });
     }
 
+    /// Records the type of `value` at `path`, and recursively the types of its contents.
     fn visit(&mut self, path: &str, value: &Value) {
-        let name = match value {
+        let type_name = match value {
             Value::Null => "",
             Value::Bool(_) => "boolean",
             Value::Number(_) => "number",
@@ -59,15 +63,17 @@ impl Fields {
                 "object"
             }
         };
-        merge_types(self.0.entry(path.to_owned()).or_default(), name);
+        merge_types(self.0.entry(path.to_owned()).or_default(), type_name);
     }
 }
 
+/// Adds the types in `more` to `types`. Both are lists separated by spaces.
 fn merge_types(types: &mut String, more: &str) {
     let all: BTreeSet<_> = types.split_whitespace().chain(more.split_whitespace()).collect();
     *types = Vec::from_iter(all).join(" ");
 }
 
+/// The breaking changes from one document to another.
 fn compare(was: Value, now: Value) -> Vec<String> {
     let (mut old, mut new) = (Fields::default(), Fields::default());
     old.add(&was);

@@ -1,4 +1,7 @@
 //! Records the surface and stored files of this build, for the next release.
+//!
+//! The surface is the part of the program that scripts can depend on. Commands, flags and settings
+//! are read from the help, and everything else from the output of `script.txt`.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -42,6 +45,7 @@ fn this_build_can_be_recorded() {
     }
 }
 
+/// Runs the script `runs` times, and writes `surface.json` and the stored files to `directory`.
 fn record(lab: &Lab, directory: &Path, runs: usize) {
     let is_step = |line: &&str| !line.is_empty() && !line.starts_with('#');
     let script: Vec<_> =
@@ -53,7 +57,8 @@ fn record(lab: &Lab, directory: &Path, runs: usize) {
     for _ in 1..runs {
         intersect(&mut output, &script::run(&Lab::new(), &script));
     }
-    // A later release may give a meaning to what is a usage error today.
+    // Do not record usage errors (exit code 2), because a later release may give those command
+    // lines a meaning. The exception is the step that is meant to stay invalid.
     output.exits.retain(|step, code| *code != 2 || step.contains("--no-such-option"));
 
     let surface = Surface { commands: commands(lab), settings: settings(lab), script, output };
@@ -77,15 +82,17 @@ fn intersect(output: &mut Output, other: &Output) {
 }
 
 /// Splits an indented table row of the help into its name and the rest.
-fn row(line: &str) -> Option<(&str, &str)> {
+fn table_row(line: &str) -> Option<(&str, &str)> {
     let (name, rest) = line.strip_prefix("  ")?.split_once("  ")?;
     let is_name = name.starts_with(char::is_lowercase) && !name.contains(' ');
     is_name.then_some((name, rest.trim_start()))
 }
 
+/// Maps each command in the help to its flags.
 fn commands(lab: &Lab) -> BTreeMap<String, Vec<String>> {
     let help = lab.ok("--help");
-    let names = help.lines().filter_map(row).map(|(name, _)| name).filter(|name| *name != "help");
+    let names =
+        help.lines().filter_map(table_row).map(|(name, _)| name).filter(|name| *name != "help");
     let mut values = BTreeMap::new();
     names.map(|name| (name.to_owned(), flags(lab, name, &mut values))).collect()
 }
@@ -93,9 +100,10 @@ fn commands(lab: &Lab) -> BTreeMap<String, Vec<String>> {
 /// Lists a command's flags. `values` caches the value that each flag accepted in an earlier
 /// command, which is tried first.
 fn flags(lab: &Lab, command: &str, values: &mut BTreeMap<String, &str>) -> Vec<String> {
-    let flag = |line: &str| {
+    let parse_flag = |line: &str| {
         let (indent, rest) = line.split_once("--")?;
-        // Only an option's own line counts: `--name` follows an indent or a short flag (`-n, `).
+        // Skip lines that merely mention a flag. On the flag's own line, `--name` follows either an
+        // indent or a short flag such as `  -n, `.
         if !matches!(indent.as_bytes(), b"  " | b"      " | [b' ', b' ', b'-', _, b',', b' ']) {
             return None;
         }
@@ -112,16 +120,17 @@ fn flags(lab: &Lab, command: &str, values: &mut BTreeMap<String, &str>) -> Vec<S
         values.insert(name.to_owned(), value);
         Some(format!("--{name}={value}"))
     };
-    lab.ok(&format!("{command} --help")).lines().filter_map(flag).collect()
+    lab.ok(&format!("{command} --help")).lines().filter_map(parse_flag).collect()
 }
 
 /// Lists each limit and timing with its default, as in `--limit NAME=VALUE`.
 fn settings(lab: &Lab) -> Vec<String> {
-    let (mut found, mut section) = (Vec::new(), None);
+    let (mut found, mut section_flag) = (Vec::new(), None);
     for line in lab.ok("help limits").lines() {
+        // A heading such as `(--limit NAME=VALUE)` says which flag the rows below it belong to.
         let is_heading = |flag: &&str| line.contains(&format!("({flag} NAME"));
-        section = ["--limit", "--timing"].into_iter().find(is_heading).or(section);
-        if let (Some(flag), Some((name, rest))) = (section, row(line))
+        section_flag = ["--limit", "--timing"].into_iter().find(is_heading).or(section_flag);
+        if let (Some(flag), Some((name, rest))) = (section_flag, table_row(line))
             && rest.starts_with(char::is_numeric)
         {
             found.push(format!("{flag} {name}={}", rest.split(' ').next().unwrap()));

@@ -1,4 +1,5 @@
-//! Runs the steps of a record and collects their output. `script.txt` explains the syntax.
+//! Runs the script of a release's record, and collects its exit codes, JSON fields, CSV columns and
+//! metric names. `script.txt` explains the syntax of a step.
 
 use std::fs::{self, File};
 use std::process::Child;
@@ -18,6 +19,7 @@ figure = "coverage"
 at-least = "90%"
 "#;
 
+/// Runs the steps in order, and returns what they produced.
 pub(super) fn run(lab: &Lab, steps: &[String]) -> Output {
     fs::write(lab.directory().join("study.toml"), STUDY).unwrap();
     fs::write(lab.directory().join("stdin"), "one\ntwo\n").unwrap();
@@ -54,6 +56,8 @@ fn expand_ports(step: &str, origin: u16) -> String {
     format!("{before}{}{}", origin + offset.parse::<u16>().unwrap(), expand_ports(after, origin))
 }
 
+/// Runs a step of the form `COMMAND` or `COMMAND > FILE` with `--json`. Adds the fields that it
+/// printed to `output`, and returns its exit code.
 fn run_command(lab: &Lab, line: &str, output: &mut Output) -> i32 {
     let (line, file) = line.split_once(" > ").unwrap_or((line, "stdout"));
     let stdin = File::open(lab.directory().join("stdin")).unwrap();
@@ -73,6 +77,7 @@ fn command_name(line: &str) -> String {
     line.split(' ').next().unwrap().to_owned()
 }
 
+/// The lines of `text` that are JSON.
 fn documents(text: &str) -> impl Iterator<Item = Value> {
     text.lines().filter_map(|line| serde_json::from_str(line).ok())
 }
@@ -119,6 +124,7 @@ impl Stream {
         stream
     }
 
+    /// Waits until the command has printed an event of this kind.
     fn wait_for(&mut self, kind: &str) {
         self.lines.until(kind, |line| documents(line).any(|event| event["event"] == kind));
     }

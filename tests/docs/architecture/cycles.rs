@@ -8,6 +8,7 @@ use super::{CRATES, Source, assert_none, root, sources};
 fn expand_use_tree(tree: &str) -> Vec<String> {
     let Some((before, rest)) = tree.split_once('{') else { return vec![tree.trim().to_owned()] };
     let inner = rest.rsplit_once('}').map_or(rest, |(inner, _)| inner);
+    // Split at the commas that are not within nested braces.
     let mut depth = 0;
     let parts = inner.split(|c: char| {
         depth += i32::from(c == '{') - i32::from(c == '}');
@@ -17,19 +18,20 @@ fn expand_use_tree(tree: &str) -> Vec<String> {
     parts.flat_map(expand_use_tree).map(|path| format!("{}{path}", before.trim())).collect()
 }
 
-/// The module of a file in a source directory, such as `network::state`.
+/// The segments of a file's module path, such as `["network", "state"]`.
 fn module_path(source: &Source, directory: &str) -> Vec<String> {
     let relative = source.path.strip_prefix(root().join(directory)).unwrap().with_extension("");
     relative.iter().map(|part| part.to_str().unwrap().to_owned()).collect()
 }
 
-/// Resolves a `use` path in module `own` to the module of a file. An external path gives `own`.
-fn resolve(own: &[String], path: &str, modules: &BTreeSet<Vec<String>>) -> Vec<String> {
+/// Finds the module that a `use` path in the module `importer` refers to. `modules` lists the
+/// modules that have a file. A path into another crate resolves to `importer` itself.
+fn resolve(importer: &[String], path: &str, modules: &BTreeSet<Vec<String>>) -> Vec<String> {
     let segments: Vec<&str> = path.split("::").collect();
     let super_count = segments.iter().take_while(|segment| **segment == "super").count();
     let mut target = match segments.first() {
         Some(&"crate") => Vec::new(),
-        _ => own[..own.len() - super_count].to_vec(),
+        _ => importer[..importer.len() - super_count].to_vec(),
     };
     target.extend(
         segments
@@ -37,13 +39,14 @@ fn resolve(own: &[String], path: &str, modules: &BTreeSet<Vec<String>>) -> Vec<S
             .filter(|segment| !["crate", "super"].contains(segment))
             .map(|segment| (*segment).to_owned()),
     );
+    // Drop the trailing segments that name items or inline modules.
     while !target.is_empty() && !modules.contains(&target) {
         target.pop();
     }
     target
 }
 
-/// A module may use its ancestors, which hold shared definitions.
+/// Imports of a module's own ancestors do not count, because those hold shared definitions.
 #[test]
 fn no_import_cycles() {
     CRATES.into_iter().for_each(assert_no_cycles);
@@ -53,15 +56,16 @@ fn assert_no_cycles(directory: &str) {
     let module_path = |source| module_path(source, directory);
     let files = sources(directory);
     let modules: BTreeSet<Vec<String>> = files.iter().map(module_path).collect();
+    // Maps each module to the modules that it imports.
     let mut uses: BTreeMap<Vec<String>, BTreeSet<Vec<String>>> = BTreeMap::new();
     for file in &files {
-        let own = module_path(file);
+        let importer = module_path(file);
         let code = file.code();
         let trees = code.split(';').filter_map(|part| Some(part.rsplit_once("use ")?.1));
         for path in trees.flat_map(expand_use_tree) {
-            let target = resolve(&own, &path, &modules);
-            if !own.starts_with(&target) {
-                uses.entry(own.clone()).or_default().insert(target);
+            let target = resolve(&importer, &path, &modules);
+            if !importer.starts_with(&target) {
+                uses.entry(importer.clone()).or_default().insert(target);
             }
         }
     }
@@ -69,12 +73,12 @@ fn assert_no_cycles(directory: &str) {
     // remain. Any files left at the end are in a cycle or connect two cycles.
     let mut remaining = uses;
     loop {
-        let used: BTreeSet<Vec<String>> = remaining.values().flatten().cloned().collect();
-        let all: BTreeSet<Vec<String>> = remaining.keys().cloned().collect();
+        let imported: BTreeSet<Vec<String>> = remaining.values().flatten().cloned().collect();
+        let candidates: BTreeSet<Vec<String>> = remaining.keys().cloned().collect();
         remaining.retain(|file, uses| {
-            used.contains(file) && uses.iter().any(|module| all.contains(module))
+            imported.contains(file) && uses.iter().any(|module| candidates.contains(module))
         });
-        if remaining.len() == all.len() {
+        if remaining.len() == candidates.len() {
             break;
         }
     }
