@@ -302,7 +302,14 @@ impl Broadcast {
     }
 
     /// Handles the checksum of a peer's ids.
-    pub(crate) fn on_summary(&mut self, fx: &mut Effects, from: Sender, summary: &Summary) {
+    /// Handles a summary. `is_from_shuffle` is whether it came with a shuffle and no heartbeat.
+    pub(crate) fn on_summary(
+        &mut self,
+        fx: &mut Effects,
+        from: Sender,
+        summary: &Summary,
+        is_from_shuffle: bool,
+    ) {
         // While a sender is unlisted (see `forgetting`), anti-entropy may agree to ignore a
         // difference that includes its stored messages. If the sender is listed again, compare its
         // ids anew.
@@ -314,8 +321,12 @@ impl Broadcast {
         if let Some(before) = anti_entropy.on_summary(&mut cx, from.node, summary) {
             self.on_equal_summary(fx, from, before);
         }
-        self.history.on_comparison(fx.now);
-        self.catch_up_by_summary(fx, from.node, summary);
+        // A shuffle partner lists ids as recent for longer, so its summary does not show what this
+        // node has missed. It may also be a neighbour that has dropped its end of the link.
+        if !is_from_shuffle && self.links.to(from.node).is_some() {
+            self.history.on_comparison(fx.now);
+            self.catch_up_by_summary(fx, from.node, summary);
+        }
     }
 
     /// Handles one page of a peer's listing of its ids.

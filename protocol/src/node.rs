@@ -262,6 +262,8 @@ impl Node {
     fn on_frames(&mut self, from: NodeId, frames: &[Frame<'_>], is_newest: bool) {
         // A wave that comes with other frames may be this node's own, repeated with an answer.
         let are_forwarded_waves = self.fx.config.spreading.repair && frames.iter().all(is_wave);
+        let is_shuffle = frames.iter().any(|frame| matches!(frame, Frame::Shuffle { .. }))
+            && !frames.iter().any(|frame| matches!(frame, Frame::Beat(_)));
         let (mut rest, mut rumors) = (frames, Run::new());
         while let [frame, ..] = rest {
             let Some(sender) = self.membership.sender(from) else { return };
@@ -271,7 +273,7 @@ impl Node {
                 self.broadcast.on_rumors(&mut self.fx, sender, &rumors);
             } else if is_newest || !frame.proves_liveness() {
                 // A reordered datagram may be a delayed replay, so it does not prove liveness.
-                self.on_frame(sender, frame, frames);
+                self.on_frame(sender, frame, frames, is_shuffle);
                 if are_forwarded_waves {
                     let is_for_large = !matches!(frame, Frame::BackPressure(_));
                     self.broadcast.on_wave_forwarded(&self.fx, from, is_for_large);
@@ -283,8 +285,15 @@ impl Node {
         }
     }
 
-    /// Dispatches one of a datagram's `frames` to its handler.
-    fn on_frame(&mut self, sender: Sender, frame: &Frame<'_>, frames: &[Frame<'_>]) {
+    /// Dispatches one of a datagram's `frames` to its handler. `is_shuffle` is whether they include
+    /// a shuffle and no heartbeat.
+    fn on_frame(
+        &mut self,
+        sender: Sender,
+        frame: &Frame<'_>,
+        frames: &[Frame<'_>],
+        is_shuffle: bool,
+    ) {
         let from = sender.node;
         let Self { fx, membership, broadcast, .. } = &mut *self;
         if frame.is_repair() && !fx.config.spreading.repair {
@@ -305,7 +314,7 @@ impl Node {
                 membership.on_echo(from);
                 broadcast.on_echo(fx, sender, *stamp);
             }
-            Frame::Summary(summary) => broadcast.on_summary(fx, sender, summary),
+            Frame::Summary(summary) => broadcast.on_summary(fx, sender, summary, is_shuffle),
             Frame::Ranges(ranges) => broadcast.on_ranges(fx, sender, ranges),
             Frame::Offer(offer) => broadcast.on_offer(fx, sender, offer),
             Frame::BackPressure(theirs) => broadcast.on_back_pressure(fx, from, *theirs),

@@ -533,7 +533,7 @@ fn recent_window(fx: &Effects, links: &Links, strategy: &Instance) -> Duration {
 
 /// Returns how long a message may take to reach a node that is not a neighbour. A shuffle partner
 /// can be on the far side of a ring, where fetching a message that is on its way only adds traffic.
-/// After a loss the result is zero, because the message may not be on its way at all.
+/// If this node has seen a loss, the result is zero: the message may not be on its way at all.
 fn detour_time(fx: &Effects, links: &Links) -> Duration {
     let rtt = fx.sessions.overall_rtt().smoothed().filter(|_| !links.has_recent_loss());
     (rtt.unwrap_or_default() / 2 * DETOUR_HOPS).min(DETOUR_TIME_MAX)
