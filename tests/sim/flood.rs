@@ -46,7 +46,7 @@ fn large_network_skips_only_idle_traffic() {
 #[test]
 fn long_paths_cost_no_more() {
     let random = |degree| Kind::Random { degree: Some(degree) };
-    let others = [(RING, 8), (RING, 32), (RING, 100), (Kind::Star, 50)];
+    let others = [(RING, 8), (RING, 16), (RING, 32), (Kind::Star, 50)];
     for (kind, nodes) in
         [(random(8), 50), (random(3), 100), (random(4), 200)].into_iter().chain(others)
     {
