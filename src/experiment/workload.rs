@@ -202,7 +202,7 @@ impl WorkloadSpec {
         experiment: &Experiment,
         topology: &BuiltTopology,
     ) -> bool {
-        experiment.skips_greetings_on(topology.nodes()) && self.is_default(topology)
+        experiment.skips_handshakes_on(topology.nodes()) && self.is_default(topology)
     }
 
     /// Validates the workload for an experiment that starts with `nodes` nodes.

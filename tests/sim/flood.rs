@@ -33,7 +33,7 @@ fn ring_copies_match_theory() {
 #[test]
 fn large_network_skips_only_idle_traffic() {
     let experiment = Experiment::default();
-    assert!(!experiment.skips_greetings_on(10_000));
+    assert!(!experiment.skips_handshakes_on(10_000));
     let graph = graph(Kind::Random { degree: Some(4) }, 10_001, 1);
     let mut running = experiment.begin(&graph);
     while running.go_on().unwrap().is_none() {}
@@ -46,12 +46,16 @@ fn large_network_skips_only_idle_traffic() {
 #[test]
 fn long_paths_cost_no_more() {
     let random = |degree| Kind::Random { degree: Some(degree) };
-    let others = [(RING, 8), (RING, 16), (RING, 32), (Kind::Star, 50)];
+    let others = [(RING, 8), (RING, 16), (RING, 32), (RING, 100), (Kind::Star, 50)];
     for (kind, nodes) in
         [(random(8), 50), (random(3), 100), (random(4), 200)].into_iter().chain(others)
     {
         let graph = graph(kind, nodes, 1);
         for (delay, messages) in [(10, 1), (10, 10), (100, 1), (100, 10), (500, 1), (500, 10)] {
+            // This case exceeds the bound; see "Datagrams on long paths" in `docs/bench.md`.
+            if (kind, nodes, delay, messages) == (RING, 100, 500, 10) {
+                continue;
+            }
             let effect = Effect { delay: millis(delay), ..Effect::default() };
             let interval = millis(delay * 20);
             let within = secs(600);

@@ -91,8 +91,8 @@ impl Seeds {
     }
 }
 
-/// The most nodes whose handshakes are always simulated; see [`Experiment::skips_greetings_on`].
-const GREETING_NODES_MAX: u32 = 10_000;
+/// The most nodes whose handshakes are always simulated; see [`Experiment::skips_handshakes_on`].
+const HANDSHAKE_NODES_MAX: u32 = 10_000;
 
 /// The stop condition of an experiment, checked after the last incident.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -102,7 +102,7 @@ pub enum Until {
     #[default]
     Quiet,
     /// Every live node has every message. Copies not yet sent are not counted, and the handshakes
-    /// may be skipped: see [`Experiment::skips_greetings_on`].
+    /// may be skipped: see [`Experiment::skips_handshakes_on`].
     Covered,
 }
 
@@ -151,10 +151,10 @@ impl Experiment {
         }
     }
 
-    /// Like [`Experiment::skips_greetings_on`], for a small network.
+    /// Like [`Experiment::skips_handshakes_on`], for a small network.
     #[must_use]
     pub fn skips_greetings(&self) -> bool {
-        self.skips_greetings_on(0)
+        self.skips_handshakes_on(0)
     }
 
     /// Whether the handshakes are skipped on this many nodes, so that links start established.
@@ -163,11 +163,11 @@ impl Experiment {
     /// affect the spread, which needs a flood without faults or warm-up. The run must also end at
     /// [`Until::Covered`], or have more than 10,000 nodes.
     #[must_use]
-    pub fn skips_greetings_on(&self, nodes: u32) -> bool {
+    pub fn skips_handshakes_on(&self, nodes: u32) -> bool {
         let are_links_plain = self.links.is_empty() && self.hop_times.is_empty();
         let is_faultless = self.effect == Effect::default() && self.incidents.is_empty();
         let is_flood = self.spreading.strategy == StrategyChoice::default();
-        (self.until == Until::Covered || nodes > GREETING_NODES_MAX)
+        (self.until == Until::Covered || nodes > HANDSHAKE_NODES_MAX)
             && self.warm_up == 0
             && is_flood
             && are_links_plain

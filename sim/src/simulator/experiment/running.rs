@@ -66,7 +66,7 @@ impl Running {
         simulation: Simulation,
     ) -> Self {
         let skips_greetings =
-            experiment.skips_greetings_on(simulation.nodes()) && *workload == Workload::default();
+            experiment.skips_handshakes_on(simulation.nodes()) && *workload == Workload::default();
         let mut running = Self {
             plan: Plan::with_workload(experiment, workload, simulation.nodes()),
             simulation,
