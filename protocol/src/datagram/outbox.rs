@@ -1,11 +1,24 @@
-//! Outgoing frames, buffered until the next flush.
+//! Outgoing frames, buffered in the [`Outbox`] until a flush turns them into [`Outputs`].
 //!
-//! A frame for several receivers is encoded and stored once. Frames to one receiver keep their
-//! order. Receivers that get the first copy of a message are served before those whose copy is only
-//! an acknowledgement. `sessions::packing` turns the frames into datagrams.
+//! A frame goes through these steps:
 //!
-//! A *run* is a series of copies that share one hop path and are encoded together. A *control
-//! frame* is any frame that is queued with [`Outbox::send`], as opposed to the copies of messages.
+//! 1. **Encode.** An `encode` method appends the frame to the outbox's buffer, and returns an
+//!    [`Encoded`] handle to its bytes.
+//! 2. **Queue.** A `put` method pairs the handle with a receiver, as an [`Item`]. A frame for
+//!    several receivers is thus encoded and stored once.
+//! 3. **Batch**, if batching is on. During a flush, `batches` takes all items, holds those that may
+//!    wait, and hands back the others along with those that have waited long enough.
+//! 4. **Pack.** [`Outbox::drain`] passes each receiver's frames, in order, to `sessions::packing`,
+//!    which writes the datagrams to [`Outputs`].
+//!
+//! [`Outbox::send`] does steps 1 and 2 at once. The frames that it queues are *control frames*, and
+//! only they count towards [`CONTROL_BYTES_MAX`].
+//!
+//! A *copy*, or [`Rumor`], is a frame that carries a broadcast message and its *path*, the nodes
+//! that it has passed through. A *first copy* goes to a receiver that is not known to have the
+//! message; to any other receiver, a copy is only an acknowledgement. A *run* is a series of copies
+//! with the same path that share one [`Encoded`]. A [`TransferFrame`] is an extension frame for a
+//! message that is sent in chunks or has an annotation.
 
 use std::cmp::Ordering;
 use std::net::SocketAddr;
@@ -104,15 +117,17 @@ pub(super) enum Batching {
     Flush,
 }
 
-/// The position of an encoded frame in the outbox's buffer, and the properties needed to pack it.
+/// A handle to a frame or a run in the outbox's buffer, with the properties needed to pack it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Encoded {
     start: usize,
     end: usize,
     /// Whether the frame belongs to a message's data: a copy, or a transfer frame.
     pub(super) rumor: bool,
-    /// Whether the frame is a [`Frame::Summary`].
+    /// Whether the frame is a [`Frame::Summary`]. If the receiver has no session yet, packing
+    /// schedules a new summary instead of keeping this one.
     pub(super) summary: bool,
+    /// The class of traffic under which the frame is counted.
     pub(super) purpose: Purpose,
     batching: Batching,
     /// Whether the bytes are a run of several frames, which may be split across datagrams.
@@ -144,21 +159,20 @@ impl Encoded {
         &buffer[self.start..self.end]
     }
 
-    /// Removes and returns the leading frames that fit in `room` bytes. `is_empty` says that the
-    /// datagram being filled has no frame yet. In that case the first frame is returned even if it
-    /// does not fit.
+    /// Removes and returns the leading frames that fit in `room` bytes. An empty datagram takes
+    /// the first frame even if it does not fit.
     pub(super) fn take_front<'a>(
         &mut self,
         buffer: &'a [u8],
         room: usize,
-        is_empty: bool,
+        is_datagram_empty: bool,
     ) -> &'a [u8] {
         let bytes = self.bytes(buffer);
         let length = if bytes.len() <= room {
             bytes.len()
         } else if self.is_run {
-            frame::leading_frames_len(bytes, room, is_empty)
-        } else if is_empty {
+            frame::leading_frames_len(bytes, room, is_datagram_empty)
+        } else if is_datagram_empty {
             bytes.len()
         } else {
             0
@@ -171,8 +185,8 @@ impl Encoded {
     pub(super) fn take_first(&mut self, buffer: &[u8]) -> Option<Self> {
         let start = self.start;
         // An empty datagram without room takes exactly one frame.
-        let (room, is_empty) = (0, true);
-        let frame = self.take_front(buffer, room, is_empty);
+        let (room, is_datagram_empty) = (0, true);
+        let frame = self.take_front(buffer, room, is_datagram_empty);
         (!frame.is_empty()).then_some(Self { start, end: self.start, is_run: false, ..*self })
     }
 }
@@ -185,8 +199,8 @@ pub(super) struct Item {
     /// goes to the address of the receiver's session.
     explicit_addr: Option<SocketAddr>,
     pub(super) frame: Encoded,
-    /// Whether the frame is a message that the receiver is not known to have.
-    is_first: bool,
+    /// Whether the frame is a first copy, whose receiver [`Outbox::drain`] serves early.
+    is_first_copy: bool,
 }
 
 impl Item {
@@ -195,7 +209,7 @@ impl Item {
     }
 
     /// Orders items by [`Item::receiver`], without copying the addresses.
-    fn by_receiver(&self, other: &Self) -> Ordering {
+    fn cmp_receiver(&self, other: &Self) -> Ordering {
         self.to.cmp(&other.to).then_with(|| self.explicit_addr.cmp(&other.explicit_addr))
     }
 
@@ -208,13 +222,14 @@ impl Item {
 /// All frames since the last flush.
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
+    /// The encoded frames, back to back. An [`Encoded`] is a range of this buffer.
     bytes: Vec<u8>,
     items: Vec<Item>,
     /// Bytes of control frames since the last flush.
     control_bytes: usize,
     /// Reusable buffers for encoding a copy's path and an extension's body.
-    scratch: Vec<u8>,
-    body: Vec<u8>,
+    path_scratch: Vec<u8>,
+    body_scratch: Vec<u8>,
 }
 
 impl Outbox {
@@ -223,7 +238,7 @@ impl Outbox {
         self.items.is_empty()
     }
 
-    /// Discards frames that were encoded but never queued.
+    /// Discards frames that were encoded but never queued. The queue must be empty.
     pub(crate) fn cleared(mut self) -> Self {
         self.bytes.clear();
         self
@@ -233,8 +248,8 @@ impl Outbox {
     pub(crate) fn encode(&mut self, frame: &Frame<'_>) -> Encoded {
         let start = self.bytes.len();
         frame.encode_into(&mut self.bytes);
-        let (rumor, summary) =
-            (matches!(frame, Frame::Rumor(_)), matches!(frame, Frame::Summary(_)));
+        let rumor = matches!(frame, Frame::Rumor(_));
+        let summary = matches!(frame, Frame::Summary(_));
         let batching = match frame {
             Frame::Rumor(_) | Frame::Got(_) | Frame::Signal { .. } => Batching::Wait,
             Frame::Extension { kind: CUSTOM_SIGNAL, .. } => Batching::Wait,
@@ -250,7 +265,7 @@ impl Outbox {
 
     /// Encodes a run of rumors for relaying: increments their hop count and appends this node to
     /// their path. Calls `on_frame` with the length of each frame. Returns the frames, and the
-    /// number of them whose path was truncated.
+    /// number of them whose path was truncated: all or none. Panics if `run` is empty.
     pub(crate) fn encode_onward<'a>(
         &mut self,
         run: impl IntoIterator<Item = Rumor<'a>>,
@@ -259,8 +274,10 @@ impl Outbox {
     ) -> (Encoded, u64) {
         let mut run = run.into_iter();
         let first = run.next().expect("a run has a message");
-        // Take the buffer, because `encode` borrows the outbox.
-        let mut path = std::mem::take(&mut self.scratch);
+
+        // The first rumor determines the path and hop count of the whole run. Take the scratch
+        // buffer, because `encode` borrows the outbox.
+        let mut path = std::mem::take(&mut self.path_scratch);
         path.clear();
         path.extend_from_slice(first.path);
         path::push(&mut path, config.node);
@@ -270,6 +287,8 @@ impl Outbox {
         let path_bytes_max = UDP_PAYLOAD_BYTES_MAX.saturating_sub(other_bytes);
         let was_cut = path::cut(&mut path, config.limits.path_nodes_max, path_bytes_max);
         let hops = first.hops.saturating_add(1);
+
+        // Encode the first rumor, then extend its handle over each rumor that is appended.
         let first = Rumor { hops, path: &path, ..first };
         let mut frames = match first.annotation {
             [] => self.encode(&Frame::Rumor(first)),
@@ -283,9 +302,11 @@ impl Outbox {
                 _ => _ = self.encode_transfer(&TransferFrame::Annotated(rumor)),
             }
             on_frame(self.bytes.len() - frames.end);
-            (frames.end, frames.is_run, count) = (self.bytes.len(), true, count + 1);
+            frames.end = self.bytes.len();
+            frames.is_run = true;
+            count += 1;
         }
-        self.scratch = path;
+        self.path_scratch = path;
         (frames, if was_cut { count } else { 0 })
     }
 
@@ -306,34 +327,36 @@ impl Outbox {
         (self.encode_transfer(&TransferFrame::Copy { rumor, manifest }), was_cut)
     }
 
-    /// Encodes a frame that carries a message or a part of one.
+    /// Like [`Outbox::encode`], for a transfer frame.
     pub(crate) fn encode_transfer(&mut self, frame: &TransferFrame<'_>) -> Encoded {
         let start = self.bytes.len();
-        self.body.clear();
-        let kind = frame.encode_into(&mut self.body);
+        self.body_scratch.clear();
+        let kind = frame.encode_into(&mut self.body_scratch);
         // This writes the same bytes as `Frame::Extension`, but faster: serde would write the body
         // byte by byte.
-        codec::encode_into(&(frame::EXTENSION, kind, self.body.len()), &mut self.bytes);
-        self.bytes.extend_from_slice(&self.body);
-        let has_payload = matches!(frame, TransferFrame::Chunk(_) | TransferFrame::Annotated(_));
-        let purpose = if has_payload { Purpose::Payload } else { Purpose::Signal };
-        let is_short = matches!(frame, TransferFrame::Annotated(_));
-        let batching = if is_short { Batching::Wait } else { Batching::Flush };
+        codec::encode_into(&(frame::EXTENSION, kind, self.body_scratch.len()), &mut self.bytes);
+        self.bytes.extend_from_slice(&self.body_scratch);
+        let (purpose, batching) = match frame {
+            // A short message, batched like any other copy.
+            TransferFrame::Annotated(_) => (Purpose::Payload, Batching::Wait),
+            TransferFrame::Chunk(_) => (Purpose::Payload, Batching::Flush),
+            _ => (Purpose::Signal, Batching::Flush),
+        };
         let end = self.bytes.len();
         Encoded { start, end, rumor: true, summary: false, purpose, batching, is_run: false }
     }
 
     /// Queues an encoded frame for one receiver.
     pub(crate) fn put(&mut self, to: NodeId, frame: Encoded) {
-        self.items.push(Item { to, explicit_addr: None, frame, is_first: false });
+        self.items.push(Item { to, explicit_addr: None, frame, is_first_copy: false });
     }
 
-    /// Queues an encoded message for one receiver that is not known to have it.
+    /// Like [`Outbox::put`], for a first copy. The frame still goes at the end of the queue.
     pub(crate) fn put_first(&mut self, to: NodeId, frame: Encoded) {
-        self.items.push(Item { to, explicit_addr: None, frame, is_first: true });
+        self.items.push(Item { to, explicit_addr: None, frame, is_first_copy: true });
     }
 
-    /// Queues already encoded frames for one receiver, ahead of all other frames. `rumor` says
+    /// Queues the frames that waited for a handshake, ahead of all other frames. `rumor` says
     /// whether they include a copy of a message.
     pub(crate) fn put_ahead(&mut self, to: NodeId, frames: &[u8], rumor: bool, purpose: Purpose) {
         let start = self.bytes.len();
@@ -341,7 +364,7 @@ impl Outbox {
         let end = self.bytes.len();
         let (summary, batching) = (false, Batching::Flush);
         let frame = Encoded { start, end, rumor, summary, purpose, batching, is_run: false };
-        self.items.insert(0, Item { to, explicit_addr: None, frame, is_first: rumor });
+        self.items.insert(0, Item { to, explicit_addr: None, frame, is_first_copy: rumor });
     }
 
     /// Queues a control frame, for `explicit_addr` if given. Frames beyond
@@ -371,12 +394,12 @@ impl Outbox {
         }
         let frame = self.encode(frame).with_purpose(purpose);
         self.control_bytes += frame.len();
-        self.items.push(Item { to, explicit_addr, frame, is_first: false });
+        self.items.push(Item { to, explicit_addr, frame, is_first_copy: false });
     }
 
     /// Takes all items, grouped by receiver and otherwise in order. Their bytes stay here.
     pub(super) fn take_items(&mut self) -> Vec<Item> {
-        self.items.sort_by(Item::by_receiver);
+        self.items.sort_by(Item::cmp_receiver);
         std::mem::take(&mut self.items)
     }
 
@@ -407,13 +430,12 @@ impl Outbox {
         mut send: impl FnMut(PeerAddr, &[Item], &[u8]),
     ) {
         // The sort is stable: frames to one receiver keep their order.
-        self.items.sort_by(Item::by_receiver);
-        // Serve first the receivers that are waiting for a message. For the others, a copy is only
-        // an acknowledgement.
-        for first_copies in [true, false] {
-            let receivers = self.items.chunk_by(|a, b| a.by_receiver(b).is_eq());
-            let has_first_copy = |items: &[Item]| items.iter().any(|item| item.is_first);
-            for items in receivers.filter(|items| has_first_copy(items) == first_copies) {
+        self.items.sort_by(Item::cmp_receiver);
+        // Two passes: receivers of a first copy are waiting for it, so they go before the others.
+        let has_first_copy = |items: &[Item]| items.iter().any(|item| item.is_first_copy);
+        for is_first_pass in [true, false] {
+            let per_receiver = self.items.chunk_by(|a, b| a.cmp_receiver(b).is_eq());
+            for items in per_receiver.filter(|items| has_first_copy(items) == is_first_pass) {
                 let node = items[0].to;
                 let Some(addr) = items[0].explicit_addr.or_else(|| addr_of(node)) else { continue };
                 send(PeerAddr { node, addr }, items, &self.bytes);

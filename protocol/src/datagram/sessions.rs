@@ -567,7 +567,8 @@ impl Sessions {
     }
 
     /// Queues a hello. `known` is the peer's latest known incarnation, or 0. `elsewhere` is the
-    /// address of another active node with the peer's number, if there is one.
+    /// address of another active node with the peer's number, if there is one. In a hello to this
+    /// node's own number, `known` is instead this node's uptime in milliseconds.
     pub(crate) fn queue_hello(
         &mut self,
         config: &Config,

@@ -207,12 +207,12 @@ impl MemberTable {
         let peer = self.peers.entry(from).or_default();
         let repeated = peer.last_pull.filter(|last| last.difference == difference);
         let wait = repeated.map_or(PULL_INTERVAL_MIN, |last| last.backoff);
-        if fx.now < self.next_pull
-            || peer.last_pull.is_some_and(|last| fx.now.since(last.sent_at) < wait)
-        {
+        let is_paused = fx.now < self.next_pull;
+        let is_backing_off = peer.last_pull.is_some_and(|last| fx.now.since(last.sent_at) < wait);
+        if is_paused || is_backing_off {
             return;
         }
-        let backoff = repeated.map_or(wait, |_| (wait * 2).min(PULL_INTERVAL_MAX));
+        let backoff = if repeated.is_some() { (wait * 2).min(PULL_INTERVAL_MAX) } else { wait };
         peer.last_pull = Some(Pull { sent_at: fx.now, difference, backoff });
         self.pause_pulls(fx, from);
         send(fx, from, &TableFrame::Digest(self.records.digest()));

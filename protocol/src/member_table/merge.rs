@@ -77,6 +77,7 @@ impl MemberTable {
                 if node == from && is_new_run && record.is_alive() {
                     self.forget_earlier_runs(fx, &record);
                 }
+                // The record describes this node before it restarted under a new number.
                 if is_new_run && is_earlier_run(&record, self.own()) {
                     let status = Status::Forgotten(self.table_time.millis());
                     return self.store(fx, Record { status, ..record });
@@ -127,6 +128,7 @@ impl MemberTable {
 
     /// Declares a live member failed.
     pub(super) fn declare_failed(&mut self, fx: &mut Effects, node: NodeId, evidence: Evidence) {
+        // The verdict carries the table time at which its grace period ends.
         let at = self.table_time.millis().saturating_add(evidence.grace(fx).as_millis() as u64);
         self.set_status(fx, node, Status::Failed(at));
     }

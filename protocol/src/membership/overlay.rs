@@ -1,16 +1,36 @@
 //! The overlay: adding and dropping links, and healing around nodes that die or leave.
 //!
-//! A link exists while both ends send each other heartbeats ([`Frame::Beat`]). Each node sends its
-//! neighbours an ordered list of its links. When the node dies or leaves, those neighbours connect
-//! in a chain in that order, which needs no negotiation and closes a ring again. Every neighbour
-//! loses one link. The two ends of the list gain one and the others gain two, so the nodes with the
-//! most links go at the ends. If the list has no live node, new links come from the random sample.
+//! # Links
 //!
-//! A *stand-in* is a neighbour that was linked to replace a lost one. A *configured* link is one
-//! that the node started with, or was given by `link` or `rewire`.
+//! A link exists while both ends send each other heartbeats ([`Frame::Beat`]). A node requests one
+//! by sending the first heartbeat ([`Membership::join`]). The peer accepts with a heartbeat of its
+//! own. [`Frame::Unlink`] refuses or drops a link, which leaves the peer a *contact*: known, but
+//! not a neighbour. A peer counts as *linked* from the request on, even before it answers.
 //!
-//! A node has a link *to spare* if it is above its target degree. It announces this with the spare
-//! flag of its neighbour list.
+//! A *configured* link is one that the node started with, or was given by `link` or `rewire`. The
+//! *target degree* is the number of those, or the number of random links that `cluster` aims for if
+//! that is larger. A node above its target degree has a link *to spare*.
+//!
+//! # Healing
+//!
+//! Each node sends its neighbours an ordered list of its links. When the node dies or leaves, those
+//! neighbours connect in a chain in that order: the list `[A, B, C]` yields the links A-B and B-C.
+//! This needs no negotiation and closes a ring again. Every neighbour loses one link. The two ends
+//! of the list gain one and the others gain two, so the nodes with the most links go at the ends.
+//!
+//! A neighbour gained in this way is a *stand-in* for the lost one. It is dropped when the lost one
+//! returns, if the node then has a link to spare.
+//!
+//! # Maintenance
+//!
+//! Before each round, `heartbeats` calls:
+//!
+//! 1. [`Membership::retire_links`], which drops the links that `rewire` has replaced.
+//! 2. [`Membership::find_links`], which adds links if there are too few, as when a lost neighbour's
+//!    list had no live node. It draws on the *sample*, the random nodes that `sample` maintains.
+//! 3. [`Membership::drop_redundant_link`], which drops a link that both ends can spare.
+//!
+//! After a change of links, [`Membership::reset_trickle`] makes rounds more frequent for a while.
 
 use super::Membership;
 use super::peer_list::PeerList;
@@ -33,7 +53,7 @@ pub(super) struct Overlay {
     pub(crate) configured_degree: usize,
     /// The neighbour list that this node advertises.
     list: PeerList,
-    /// The spare flag that is advertised with `list`.
+    /// Whether this node has a link to spare, as advertised with `list`.
     list_spare: bool,
     /// Incremented whenever `list` or `list_spare` changes.
     version: u32,
@@ -42,7 +62,7 @@ pub(super) struct Overlay {
     /// The last neighbour that was sent the list in a round of heartbeats.
     last_list_recipient: Option<NodeId>,
     /// After a rewiring, the old links to drop once the new ones are established.
-    retiring: Vec<NodeId>,
+    links_to_retire: Vec<NodeId>,
     /// False if no neighbour is a stand-in, which saves a scan for each new link.
     may_have_stand_ins: bool,
 }
@@ -67,8 +87,8 @@ impl Membership {
 
     /// Handles a neighbour leaving the network.
     pub(crate) fn on_leave(&mut self, fx: &mut Effects, from: NodeId) {
-        let was = self.peers.get(from).map(|peer| peer.status);
-        if matches!(was, None | Some(PeerStatus::Contact | PeerStatus::Removed)) {
+        let status = self.peers.get(from).map(|peer| peer.status);
+        if matches!(status, None | Some(PeerStatus::Contact | PeerStatus::Removed)) {
             return;
         }
         fx.events.push(Event::PeerLeft { node: from });
@@ -88,6 +108,7 @@ impl Membership {
         self.drop_link(fx, node);
     }
 
+    /// Turns a neighbour into a contact, without notifying it.
     fn drop_link(&mut self, fx: &mut Effects, node: NodeId) {
         // A configured link that is dropped as surplus stays configured, so that it is restored
         // when the extra links go. Otherwise a ring would not regain its original shape.
@@ -126,14 +147,16 @@ impl Membership {
             && self.peers.get(node).is_none_or(|peer| match peer.status {
                 PeerStatus::Lost { .. } | PeerStatus::Removed => false,
                 PeerStatus::Contact => {
-                    !peer.history.unanswered
-                        || peer.history.unlinked_at.is_none_or(|at| fx.now.since(at) >= memory)
+                    let timed_out_recently = peer.history.unanswered
+                        && peer.history.unlinked_at.is_some_and(|at| fx.now.since(at) < memory);
+                    !timed_out_recently
                 }
                 _ => true,
             })
     }
 
-    /// Requests a link to `addr` as a replacement for `lost`.
+    /// Requests a link to `addr` as a replacement for `lost`. If the link replaces no peer, pass
+    /// this node's own number as `lost`.
     pub(super) fn request_stand_in(&mut self, fx: &mut Effects, addr: PeerAddr, lost: NodeId) {
         // A leaving node has already sent `Leave`, so a new neighbour would declare it dead.
         if !fx.config.spreading.healing || self.is_saturated() || self.leaving.is_some() {
@@ -146,9 +169,10 @@ impl Membership {
         let peer = self.peers.ensure(addr, fx.now);
         peer.history.stand_in_for = Some(lost);
         self.overlay.may_have_stand_ins = true;
-        // Callers pass this node's own number as `lost` if the link replaces no peer. Such a link
-        // may join two components, so it is not marked as a random link, which could be dropped.
-        peer.history.is_random = lost != fx.config.node;
+        // `cluster` may drop links that are marked as random. A link that replaces no peer is not
+        // marked, because it may be all that joins two components of the overlay.
+        let replaces_peer = lost != fx.config.node;
+        peer.history.is_random = replaces_peer;
         peer.configured = false;
         let was_silent = peer.history.unanswered || self.sample.lost.contains(addr.node);
         self.join(fx, addr.node, until);
@@ -167,10 +191,10 @@ impl Membership {
         let is_isolated = self.is_isolated();
         let is_considered =
             |peer: &&Peer| is_isolated || !(peer.is_lost() || peer.status == PeerStatus::Removed);
-        let rtt =
+        let longest_rtt =
             self.peers.iter().filter(is_considered).map(|it| rtt_allowance(fx, it.addr.node)).max();
         let round_trips = if fx.sessions.encryption() == Encryption::Off { 2 } else { 3 };
-        fx.now + fx.config.timing.stand_in_timeout + rtt.unwrap_or_default() * round_trips
+        fx.now + fx.config.timing.stand_in_timeout + longest_rtt.unwrap_or_default() * round_trips
     }
 
     /// Requests a link to a peer, with a timeout at `until`.
@@ -190,8 +214,8 @@ impl Membership {
     /// Requests the configured links that were dropped as surplus.
     pub(super) fn restore_configured_links(&mut self, fx: &mut Effects) {
         let until = self.link_request_deadline(fx);
-        let dropped = |peer: &&Peer| peer.configured && peer.status == PeerStatus::Contact;
-        let dropped = self.peers.iter().filter(dropped).map(|peer| peer.addr.node);
+        let is_dropped = |peer: &&Peer| peer.configured && peer.status == PeerStatus::Contact;
+        let dropped = self.peers.iter().filter(is_dropped).map(|peer| peer.addr.node);
         for node in dropped.collect::<Vec<NodeId>>() {
             self.join(fx, node, until);
             self.reset_trickle(fx);
@@ -222,24 +246,31 @@ impl Membership {
             self.restore_configured_links(fx);
         }
         if self.random_links().is_some() {
-            return self.request_links(fx);
+            // `cluster` picks this node's neighbours.
+            self.request_links(fx);
+        } else {
+            self.request_links_from_sample(fx);
         }
-        // A link request is overdue once flow control stops waiting for it. An overdue request
-        // still counts as a link, since the peer may yet answer. But if this node has only overdue
-        // requests, all those peers may be dead, so it counts as having no links.
+    }
+
+    /// Requests links to nodes of the sample, if this node has too few; see [`LINKS_MIN`].
+    fn request_links_from_sample(&mut self, fx: &mut Effects) {
+        // A link request is overdue once `liveness` has stopped flow control from waiting for it.
+        // It still counts as a link, since the peer may yet answer. But if this node has only
+        // overdue requests, all those peers may be dead, so it counts as having no links.
         let is_overdue =
             |peer: &Peer| matches!(peer.status, PeerStatus::Joining { .. }) && !peer.awaited;
-        let is_alone = self.peers.linked().all(is_overdue);
-        let linked = if is_alone { 0 } else { self.peers.linked().count() };
+        let are_all_overdue = self.peers.linked().all(is_overdue);
+        let linked = if are_all_overdue { 0 } else { self.peers.linked().count() };
         let wanted = self.overlay.configured_degree.min(LINKS_MIN);
         if linked >= wanted || self.sample.list.is_empty() {
             return;
         }
-        // Half of the sample may be dead too, so ask twice as many nodes as are missing. The links
-        // are stand-ins for a lost neighbour, if there is one, and are dropped when it returns.
+        // The links stand in for a lost neighbour, if any, and are dropped when it returns.
         let is_gone = |peer: &&Peer| peer.configured && (peer.is_lost() || is_overdue(peer));
         let lost = self.peers.iter().find(is_gone);
         let lost = lost.map_or(fx.config.node, |peer| peer.addr.node);
+        // Half of the sample may be dead too, so ask twice as many nodes as are missing.
         for _ in 0..(wanted - linked) * 2 {
             // Recompute the candidates each time, because the previous pick is now linked.
             let candidates: Vec<PeerAddr> = self
@@ -264,19 +295,17 @@ impl Membership {
     /// spanning tree.
     fn drop_redundant_link(&mut self, fx: &mut Effects) {
         let me = fx.config.node;
-        // Drop a link only above the target degree, and only while all neighbours are alive.
         let is_alive = |peer: &&Peer| peer.link_state() == Some(LinkState::Alive);
         let alive = || self.peers.iter().filter(is_alive);
-        if !fx.config.spreading.healing
-            || alive().count() <= self.target_degree()
-            || self.peers.linked().count() != alive().count()
-        {
+        let has_link_to_spare = || alive().count() > self.target_degree();
+        let are_all_alive = || self.peers.linked().count() == alive().count();
+        if !fx.config.spreading.healing || !has_link_to_spare() || !are_all_alive() {
             return;
         }
-        let is_last_of_triangle = |peer: &&Peer| {
+        let ranks_highest_in_triangle = |peer: &&Peer| {
             let link_rank = rank(me, peer.addr.node);
             alive().any(|third| {
-                // Both other nodes must report the triangle. This link must rank last of the three,
+                // Both other nodes must report the triangle. This link must have the highest rank,
                 // because another node may be dropping a link at the same time.
                 let is_triangle = peer.neighbours.contains(third.addr.node)
                     && third.neighbours.contains(peer.addr.node);
@@ -286,9 +315,10 @@ impl Membership {
             })
         };
         let redundant = alive()
-            // The other end must have a link to spare. Configured links are dropped last.
+            // The other end must have a link to spare, and not be a fixed peer (see `cluster`).
             .filter(|peer| peer.spare && !self.is_fixed(peer.addr.node))
-            .filter(is_last_of_triangle)
+            .filter(ranks_highest_in_triangle)
+            // Configured links are dropped last.
             .max_by_key(|peer| (!peer.configured, rank(me, peer.addr.node)))
             .map(|peer| peer.addr.node);
         if let Some(node) = redundant {
@@ -301,11 +331,11 @@ impl Membership {
         let until = fx.now + fx.config.timing.first_contact_timeout;
         let me = fx.config.node;
         for addr in peers.iter().filter(|peer| peer.node != me && peer.node != NodeId(0)) {
-            let linked = self.peers.get(addr.node).is_some_and(Peer::is_linked);
+            let was_linked = self.peers.get(addr.node).is_some_and(Peer::is_linked);
             let peer = self.peers.ensure(*addr, fx.now);
             peer.configured = true;
             (peer.history.stand_in_for, peer.history.unlinked_at) = (None, None);
-            if linked {
+            if was_linked {
                 self.report_link(addr.node);
             } else {
                 self.overlay.configured_degree += 1;
@@ -320,12 +350,12 @@ impl Membership {
     pub(crate) fn rewire(&mut self, fx: &mut Effects, peers: &[PeerAddr]) {
         let kept = |node: NodeId| peers.iter().any(|peer| peer.node == node);
         // A rewiring replaces one that is not finished yet.
-        self.overlay.retiring.clear();
+        self.overlay.links_to_retire.clear();
         self.retain_fixed(peers);
         for peer in self.peers.iter_mut().filter(|peer| !kept(peer.addr.node)) {
             peer.configured = false;
             if peer.is_linked() {
-                self.overlay.retiring.push(peer.addr.node);
+                self.overlay.links_to_retire.push(peer.addr.node);
             }
             // A lost peer that is no longer configured must not become a neighbour when it returns.
             if peer.is_lost() {
@@ -333,7 +363,8 @@ impl Membership {
                 peer.history.unlinked_at = Some(fx.now);
             }
         }
-        // Stop pushing copies over old links that were never established.
+        // A pending link carries messages only while it is configured. Report the links again, so
+        // that broadcast stops using the old ones that were never established.
         self.peers.nodes().into_iter().for_each(|node| self.report_link(node));
         self.link(fx, peers);
         // `link` counted new links on top of the old ones.
@@ -342,14 +373,14 @@ impl Membership {
 
     /// After a rewiring, drops the old links once the new ones are established.
     fn retire_links(&mut self, fx: &mut Effects) {
-        let waiting = self
+        let has_pending_link = self
             .peers
             .linked()
             .any(|peer| peer.configured && matches!(peer.status, PeerStatus::Joining { .. }));
-        if waiting {
+        if has_pending_link {
             return;
         }
-        for node in std::mem::take(&mut self.overlay.retiring) {
+        for node in std::mem::take(&mut self.overlay.links_to_retire) {
             // The peer may have died, or been configured again, in the meantime.
             if self.peers.get(node).is_some_and(|peer| peer.is_linked() && !peer.configured) {
                 self.unlink(fx, node);

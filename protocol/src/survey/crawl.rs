@@ -63,6 +63,7 @@ pub(super) struct Crawl {
 #[derive(Debug)]
 struct Transfer {
     target: PeerAddr,
+    /// Starts with this node and ends with the target, so a direct route has two entries.
     route: Vec<NodeId>,
     /// The target's neighbours according to a third node, in case the target does not answer.
     neighbours: Vec<PeerAddr>,
@@ -70,7 +71,7 @@ struct Transfer {
     progressed_at: Monotonic,
     /// When the next request is due.
     send_at: Monotonic,
-    /// The number of the snapshot that `received` belongs to. A newer snapshot restarts the
+    /// The version of the target's answer that `received` belongs to. A newer one restarts the
     /// transfer.
     snapshot: u64,
     received: Vec<u8>,

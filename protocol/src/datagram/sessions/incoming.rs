@@ -81,11 +81,12 @@ impl<'a> Incoming<'a, '_> {
         // A superseded session accepts nothing except an awaited key exchange response. That
         // exception is needed if the two ends send in different sessions: the one in which this
         // node sends then looks superseded, because nothing else arrives in it.
-        if is_superseded
-            && !(session.exchange().is_some_and(Exchange::awaits_response)
+        let is_awaited_response = |session: &Session| {
+            session.exchange().is_some_and(Exchange::awaits_response)
                 && !matches!(self.datagram.header, Header::Encrypted { .. })
-                && Step::is_response(self.datagram.frames))
-        {
+                && Step::is_response(self.datagram.frames)
+        };
+        if is_superseded && !is_awaited_response(&*session) {
             return Err(Dropped::Session);
         }
         let (incarnation, heard) = (session.incarnation, session.heard);
@@ -202,7 +203,8 @@ impl<'a> Incoming<'a, '_> {
             .ok_or(Dropped::Tag)
     }
 
-    /// Handles a hello. It may be a replay, so nothing is stored except the reply.
+    /// Handles a hello. It may be a replay, so nothing is stored except the reply. `known` and
+    /// `elsewhere` are what the sender knows about this node; see [`Sessions::queue_hello`].
     pub(super) fn on_hello(
         &mut self,
         sender: Origin,
@@ -245,18 +247,18 @@ impl<'a> Incoming<'a, '_> {
         }
         let entry =
             self.sessions.index_of(sender.node).ok().map(|index| &self.sessions.peers[index]);
-        let known = entry.map_or(0, Entry::incarnation);
+        let latest_incarnation = entry.map_or(0, Entry::incarnation);
         // An active peer keeps its address, so neither a replayed hello nor another node with its
         // number can divert its traffic.
-        let elsewhere = entry.and_then(Entry::last_heard_session).filter(|session| {
+        let active_session = entry.and_then(Entry::last_heard_session).filter(|session| {
             now.since(session.heard) < config.timing.suspect_after && !same_addr(session.addr, from)
         });
-        let elsewhere = elsewhere.map(|session| session.addr);
-        if elsewhere.is_some() || sender.incarnation < known {
+        let active_addr = active_session.map(|session| session.addr);
+        if active_addr.is_some() || sender.incarnation < latest_incarnation {
             // Instead of a welcome, send a hello that names the other address or the later
             // incarnation.
-            self.queue_hello(remote, known, elsewhere);
-            return Err(elsewhere.map_or(Dropped::Stale, |_| Dropped::WrongAddress));
+            self.queue_hello(remote, latest_incarnation, active_addr);
+            return Err(active_addr.map_or(Dropped::Stale, |_| Dropped::WrongAddress));
         }
         if self.may_reply() {
             let responder = handshake::responder_nonce(config, remote, now, initiator);

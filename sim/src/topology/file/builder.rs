@@ -1,7 +1,22 @@
 //! Collects the nodes and links that a format's reader finds, and builds a network from them.
 //!
-//! A node has an *id*, the text that identifies it in the file, and an *index*, counted from 0 in
-//! order of first appearance. [`Builder::finish`] gives each node that it keeps a *number* from 1.
+//! A reader adds nodes and links to a [`Builder`] as it meets them. In formats that list their
+//! nodes, it first *declares* each one. Any other node is added when its id first appears.
+//! [`Builder::finish`] then checks for directed links, drops self-loops, merges duplicate links,
+//! selects the largest connected component and numbers its nodes.
+//!
+//! | A node's | is |
+//! |---|---|
+//! | *id* | the text that identifies it in the file |
+//! | *index* | its position in order of first appearance, from 0 |
+//! | *number* | its identity in the finished network, from 1 |
+//! | *label* | the name shown to the user, by default its id |
+//!
+//! An *attribute* is any named value in the file. A *property* is a link attribute that the network
+//! applies: latency, jitter, packet loss or bandwidth.
+//!
+//! The result comes with two lists for the user. *Changes* ([`Notice`]) say what the import did,
+//! such as merging duplicates. *Warnings* point out what may be a mistake or was ignored.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,7 +36,8 @@ use crate::topology::{Graph, LINKS_MAX, Link, graph, ordered};
 
 /// The maximum number of names in a warning.
 const EXAMPLES_MAX: usize = 5;
-/// The value of [`RawLink::properties`] for a link that has none.
+/// The value of [`RawLink::properties_index`] for a link that has none. It is out of range, so
+/// looking it up gives `None`, and it sorts after every real index.
 const NO_PROPERTIES: u32 = u32::MAX;
 
 /// A graph under construction. Its nodes are referred to by index.
@@ -33,17 +49,17 @@ pub(super) struct Builder {
     invalid_host_bandwidths: usize,
     /// Nodes that contain other nodes.
     groups: BTreeSet<u32>,
-    /// The number of nodes that were declared rather than just named by a link.
-    declared: usize,
+    /// The number of declared nodes. They have the lowest indices.
+    declared_nodes: usize,
     /// The first node that was declared more than once.
-    duplicate_id: Option<u32>,
+    first_redeclared: Option<u32>,
     links: Vec<RawLink>,
     /// Stored separately from `links` because properties are large, and most links have none.
     properties: Vec<Properties>,
-    /// The number of links with [`Direction::Declared`].
-    declared_directed: usize,
-    /// The number of links with [`Direction::Marked`].
-    marked_directed: usize,
+    /// The number of links with [`Direction::Declared`]: the format's syntax makes them directed.
+    directed_by_syntax: usize,
+    /// The number of links with [`Direction::Marked`]: an attribute or comment calls them directed.
+    directed_by_mark: usize,
     /// Descriptions of ignored attributes that resemble link properties, for a warning.
     unapplied: BTreeSet<String>,
     changes: Vec<Notice>,
@@ -54,15 +70,17 @@ pub(super) struct Builder {
 #[derive(Clone, Copy, Debug)]
 struct RawLink {
     ends: Link,
-    /// An index into [`Builder::properties`].
-    properties: u32,
+    /// An index into [`Builder::properties`], or [`NO_PROPERTIES`].
+    properties_index: u32,
 }
 
 /// A finished network.
 pub(super) struct Built {
     pub(super) graph: Graph,
     pub(super) labels: Labels,
+    /// The links that have properties, by the numbers of their ends.
     pub(super) links: Vec<((u32, u32), LinkTraits)>,
+    /// The hosts that have a bandwidth, by node number.
     pub(super) hosts: Vec<(u32, HostBandwidth)>,
     pub(super) changes: Vec<Notice>,
     pub(super) warnings: Vec<Warning>,
@@ -78,11 +96,11 @@ impl Builder {
     pub(super) fn declare(&mut self, id: &str) -> Result<u32, Limit> {
         let index = self.node(id)?;
         // Only declared nodes exist so far, so an unchanged count means that the id is not new.
-        let was_known = self.ids.len() == self.declared;
+        let was_known = self.ids.len() == self.declared_nodes;
         if was_known {
-            self.duplicate_id.get_or_insert(index);
+            self.first_redeclared.get_or_insert(index);
         }
-        self.declared = self.ids.len();
+        self.declared_nodes = self.ids.len();
         Ok(index)
     }
 
@@ -141,6 +159,7 @@ impl Builder {
         }
     }
 
+    /// Adds a warning, unless it is already there.
     pub(super) fn warn(&mut self, warning: Warning) {
         if !self.warnings.contains(&warning) {
             self.warnings.push(warning);
@@ -156,19 +175,20 @@ impl Builder {
         }
     }
 
+    /// Adds a link. Fails if there are too many links, or too many with properties.
     pub(super) fn link(&mut self, ends: Link, link: &LinkAttributes) -> Result<(), ImportError> {
         self.check_room(1)?;
-        let mut properties = NO_PROPERTIES;
+        let mut properties_index = NO_PROPERTIES;
         if link.properties != Properties::default() {
             if self.properties.len() == LINKS_WITH_PROPERTIES_MAX {
                 return Err(Limit::LinksWithProperties.into());
             }
-            properties = self.properties.len() as u32;
+            properties_index = self.properties.len() as u32;
             self.properties.push(link.properties);
         }
-        self.declared_directed += usize::from(link.direction == Direction::Declared);
-        self.marked_directed += usize::from(link.direction == Direction::Marked);
-        self.links.push(RawLink { ends, properties });
+        self.directed_by_syntax += usize::from(link.direction == Direction::Declared);
+        self.directed_by_mark += usize::from(link.direction == Direction::Marked);
+        self.links.push(RawLink { ends, properties_index });
         Ok(())
     }
 
@@ -189,26 +209,17 @@ impl Builder {
     /// Simplifies the graph, checks that it is a usable network, and numbers its nodes.
     pub(super) fn finish(mut self, options: &ImportOptions) -> Result<Built, GraphError> {
         self.check_direction(options.undirected)?;
-        self.warn_of_declarations();
+        self.warn_of_ids_and_attributes();
         let components = self.components();
         self.simplify();
         let kept = self.largest_component(&components, options.largest_piece)?;
         // Without a list of nodes, a mistyped id silently becomes a new node.
-        if self.declared == 0 {
+        if self.declared_nodes == 0 {
             self.warnings.extend(spelling::likely_mistake(&self.ids));
         }
-        let order = self.order(kept);
-        // Maps each old index to its position in `order`; `None` for a dropped node.
-        let mut new_indices = vec![None; self.ids.len()];
-        for (new_index, index) in (0..).zip(&order) {
-            new_indices[*index as usize] = Some(new_index);
-        }
-        // Renumber the links, and drop those of dropped nodes.
-        self.links.retain_mut(|RawLink { ends, .. }| {
-            let renumbered = new_indices[ends.0 as usize].zip(new_indices[ends.1 as usize]);
-            *ends = renumbered.map_or(*ends, ordered);
-            renumbered.is_some()
-        });
+        // The node with index `order[i]` gets the number `i + 1`.
+        let order = self.numbering_order(kept);
+        self.reindex_links(&order);
         let links = self.link_properties();
         let labels = self.labels(&order);
         let hosts = self.hosts(&order);
@@ -216,25 +227,27 @@ impl Builder {
         Ok(Built { graph, labels, links, hosts, changes: self.changes, warnings: self.warnings })
     }
 
-    /// Reports directed links as a change if they are allowed, and otherwise as a warning or error.
+    /// Reports directed links as a change if they are allowed. Otherwise they are an error, or just
+    /// a warning if all are [`Direction::Marked`], which is often only a program's default.
     fn check_direction(&mut self, is_allowed: bool) -> Result<(), GraphError> {
-        match Count(self.declared_directed + self.marked_directed) {
+        match Count(self.directed_by_syntax + self.directed_by_mark) {
             Count(0) => {}
             links if is_allowed => self.changes.push(Notice::Directed(links)),
-            links if self.declared_directed == 0 => self.warn(Warning::Direction(links)),
+            links if self.directed_by_syntax == 0 => self.warn(Warning::Direction(links)),
             links => return Err(GraphError::Directed(links)),
         }
         Ok(())
     }
 
     /// Warns of duplicate ids, undeclared nodes and attributes that were not applied.
-    fn warn_of_declarations(&mut self) {
-        if let Some(index) = self.duplicate_id {
+    fn warn_of_ids_and_attributes(&mut self) {
+        if let Some(index) = self.first_redeclared {
             self.warn(Warning::DuplicateId(excerpt(self.ids.get(index))));
         }
-        let count = self.ids.len() - self.declared;
-        if self.declared > 0 && count > 0 {
-            let ids = self.ids().skip(self.declared).take(EXAMPLES_MAX).map(excerpt).collect();
+        let count = self.ids.len() - self.declared_nodes;
+        if self.declared_nodes > 0 && count > 0 {
+            let ids =
+                self.ids().skip(self.declared_nodes).take(EXAMPLES_MAX).map(excerpt).collect();
             self.warn(Warning::Undeclared { ids, count });
         }
         if !self.unapplied.is_empty() {
@@ -253,45 +266,49 @@ impl Builder {
 
     /// Drops self-loops and merges duplicates. For each property, the first value wins.
     fn simplify(&mut self) {
-        let count = |number: usize| (number > 0).then_some(Count(number));
+        let if_any = |number: usize| (number > 0).then_some(Count(number));
         let before = self.links.len();
         self.links.retain(|link| link.ends.0 != link.ends.1);
-        self.changes.extend(count(before - self.links.len()).map(Notice::Loops));
+        self.changes.extend(if_any(before - self.links.len()).map(Notice::Loops));
+
         let (before, mut conflicts) = (self.links.len(), 0);
         // Sorting by the property index puts the duplicates of a link in file order, except that
         // those without properties come last. So if `later` has properties, `first` has some too.
-        self.links.sort_unstable_by_key(|link| (ordered(link.ends), link.properties));
+        self.links.sort_unstable_by_key(|link| (ordered(link.ends), link.properties_index));
         self.links.dedup_by(|later, first| {
             let is_duplicate = ordered(later.ends) == ordered(first.ends);
-            if is_duplicate && let Some(&other) = self.properties.get(later.properties as usize) {
-                conflicts += usize::from(self.properties[first.properties as usize].fill(&other));
+            if is_duplicate
+                && let Some(&other) = self.properties.get(later.properties_index as usize)
+            {
+                let has_conflict = self.properties[first.properties_index as usize].fill(&other);
+                conflicts += usize::from(has_conflict);
             }
             is_duplicate
         });
-        self.changes.extend(count(before - self.links.len()).map(Notice::Parallel));
-        self.warnings.extend(count(conflicts).map(Warning::ConflictingDuplicates));
+        self.changes.extend(if_any(before - self.links.len()).map(Notice::Parallel));
+        self.warnings.extend(if_any(conflicts).map(Warning::ConflictingDuplicates));
     }
 
     /// Returns the indices of the nodes in the largest component. Fails if there are other
-    /// components, unless `may_drop` is set.
+    /// components, unless `may_drop_others` is set.
     fn largest_component(
         &mut self,
         components: &[u32],
-        may_drop: bool,
+        may_drop_others: bool,
     ) -> Result<Vec<u32>, GraphError> {
         // The size of each component, stored at the index of its representative.
         let mut sizes = vec![0usize; components.len()];
         components.iter().for_each(|component| sizes[*component as usize] += 1);
         // Drop the groups that have no links, each of which is a component of size 1.
-        let mut groups = 0;
+        let mut dropped_groups = 0;
         for group in self.groups.iter().map(|group| *group as usize) {
             if sizes[group] == 1 {
                 sizes[group] = 0;
-                groups += 1;
+                dropped_groups += 1;
             }
         }
-        self.warnings.extend((groups > 0).then_some(Warning::Groups(groups)));
-        let nodes = components.len() - groups;
+        self.warnings.extend((dropped_groups > 0).then_some(Warning::Groups(dropped_groups)));
+        let nodes = components.len() - dropped_groups;
         // Unlike `max_by_key`, this picks the first of several equally large components.
         let largest = (0u32..).zip(&sizes).min_by_key(|(_, size)| Reverse(**size));
         let Some((largest, &largest_size)) = largest.filter(|_| nodes > 0) else {
@@ -300,26 +317,43 @@ impl Builder {
         if largest_size < nodes {
             sizes.retain(|size| *size > 0);
             sizes.sort_unstable_by_key(|size| Reverse(*size));
-            if !may_drop {
+            if !may_drop_others {
                 return Err(GraphError::Pieces(sizes));
             }
             self.changes.push(Notice::Piece { pieces: sizes.len(), taken: largest_size, nodes });
         }
-        Ok((0..).zip(components).filter(|(_, it)| **it == largest).map(|it| it.0).collect())
+        let members = (0u32..).zip(components).filter(|(_, component)| **component == largest);
+        Ok(members.map(|(index, _)| index).collect())
     }
 
     /// Sorts nodes by id if all ids are integers. Otherwise they stay in file order.
-    fn order(&self, mut nodes: Vec<u32>) -> Vec<u32> {
+    fn numbering_order(&self, mut nodes: Vec<u32>) -> Vec<u32> {
         if let Some(values) = self.ids().map(|id| id.parse().ok()).collect::<Option<Vec<u64>>>() {
             nodes.sort_by_key(|node| values[*node as usize]);
         }
         nodes
     }
 
-    /// The valid link properties, by node numbers. Reports those that are invalid.
+    /// Replaces the ends of each link with their positions in `order`, and drops the links of nodes
+    /// that are not in it. Ids, labels and hosts keep their original indices.
+    fn reindex_links(&mut self, order: &[u32]) {
+        let mut positions: Vec<Option<u32>> = vec![None; self.ids.len()];
+        for (position, index) in (0..).zip(order) {
+            positions[*index as usize] = Some(position);
+        }
+        self.links.retain_mut(|link| {
+            let (a, b) = link.ends;
+            let Some(ends) = positions[a as usize].zip(positions[b as usize]) else { return false };
+            link.ends = ordered(ends);
+            true
+        });
+    }
+
+    /// The valid link properties, by node numbers. Reports those that are invalid. Must follow
+    /// [`Self::reindex_links`], after which an end's number is its index plus 1.
     fn link_properties(&mut self) -> Vec<((u32, u32), LinkTraits)> {
-        let given = self.links.iter().filter_map(|RawLink { ends: (a, b), properties }| {
-            Some(((a + 1, b + 1), self.properties.get(*properties as usize)?))
+        let given = self.links.iter().filter_map(|RawLink { ends: (a, b), properties_index }| {
+            Some(((a + 1, b + 1), self.properties.get(*properties_index as usize)?))
         });
         self.changes.extend(link_traits::not_applied(given.clone().map(|link| link.1)));
         let mut links: Vec<_> =
@@ -329,21 +363,21 @@ impl Builder {
         links
     }
 
-    /// The host bandwidths of `nodes`, by node number.
-    fn hosts(&mut self, nodes: &[u32]) -> Vec<(u32, HostBandwidth)> {
+    /// The host bandwidths by node number. `order` is from [`Self::numbering_order`].
+    fn hosts(&mut self, order: &[u32]) -> Vec<(u32, HostBandwidth)> {
         let host_of = |(number, node)| Some((number, *self.hosts.get(node)?));
-        let hosts: Vec<_> = (1..).zip(nodes).filter_map(host_of).collect();
+        let hosts: Vec<_> = (1..).zip(order).filter_map(host_of).collect();
         let invalid = self.invalid_host_bandwidths;
         self.warnings.extend((invalid > 0).then_some(Warning::InvalidHostBandwidths(invalid)));
         self.warnings.extend((!hosts.is_empty()).then_some(Warning::HostBandwidths(hosts.len())));
         hosts
     }
 
-    /// The labels of `nodes`, or none if they would only repeat the node numbers.
-    fn labels(&mut self, nodes: &[u32]) -> Labels {
+    /// The labels of the nodes in `order`, or none if they would only repeat the node numbers.
+    fn labels(&mut self, order: &[u32]) -> Labels {
         let label_of =
             |node: &u32| self.labels.remove(node).unwrap_or_else(|| label(self.ids.get(*node)));
-        let labels: Vec<String> = nodes.iter().map(label_of).collect();
+        let labels: Vec<String> = order.iter().map(label_of).collect();
         let repeats_numbers =
             (1u32..).zip(&labels).all(|(number, label)| *label == number.to_string());
         Labels(if repeats_numbers { Vec::new() } else { labels })

@@ -175,9 +175,9 @@ fn is_named_header(
         && !names::are_all_known(row.cells())
         && below.iter().all(|link| link.width() < row.width());
     // Names that could be node ids are a header only if there are links below them.
-    (!could_be_nodes || links().next().is_some())
-        && !is_sentence
-        && !nodes.any(|node| node == source || node == target || is_numbered_alike(node))
+    let may_be_only_link = could_be_nodes && links().next().is_none();
+    let matches_name = |node: &str| node == source || node == target || is_numbered_alike(node);
+    !may_be_only_link && !is_sentence && !nodes.any(matches_name)
 }
 
 /// Whether `row` has all the column names in the options. `None` if the options name no column.
