@@ -115,12 +115,22 @@ fn interrupted_start_leaves_nothing() {
     let lab = Lab::new();
     let start = format!("start-network circular -n 60 --ports-origin {}", lab.ports_origin());
     for kind in [Signal::INT, Signal::TERM] {
-        let child = lab.command(&start).spawn().unwrap();
-        // Signal the command while it is still starting nodes.
-        wait_for("the first nodes to start", || lab.processes().len() > 3);
-        signal_child(&child, kind);
-        let error = finish(child).fails("an interrupted start");
-        assert!(error.contains("interrupted"), "{error}");
+        wait_for("a signal to arrive during the start", || {
+            let child = lab.command(&start).spawn().unwrap();
+            wait_for("the first nodes to start", || lab.processes().len() > 3);
+            signal_child(&child, kind);
+            let run = finish(child);
+            if run.code == Some(0) {
+                // The signal came too late, so the network must be complete.
+                assert_eq!(lab.nodes_up(), 60);
+                lab.ok("stop-network");
+                lab.until_empty();
+                return false;
+            }
+            let error = run.fails("an interrupted start");
+            assert!(error.contains("interrupted"), "{error}");
+            true
+        });
         assert!(lab.processes().is_empty());
         assert_eq!(lab.ok("list-networks"), "");
     }
