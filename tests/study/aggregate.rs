@@ -58,11 +58,11 @@ fn crash_reports_lost_mass() {
     let lab = Lab::new();
     lab.start("full -n 8");
     lab.ok("set-value 1 8");
-    let pid = lab.json("show-network")["nodes"][7]["pid"].as_i64().unwrap();
+    // The nodes cannot agree while node 7 is cut off, so the aggregation outlasts the crash.
+    lab.ok("partition-network 1-6,8 7");
     let child = start_aggregation(&lab, "aggregate-network average");
-    // Signal the process directly: on a busy machine, starting `kill-node` could take longer than
-    // the aggregation.
-    signal(pid.try_into().unwrap(), Signal::KILL);
+    lab.ok("kill-node 8");
+    lab.ok("heal-network");
     let text = finish(child).ok("seven nodes continue");
     // The output must state the number of survivors, the exact result, the crashed node and the
     // total weight.
