@@ -1,10 +1,12 @@
 //! `send-message N -`: each line of stdin is a message, sent no faster than the network carries.
 
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::process::{Child, ChildStdin, Stdio};
 use std::thread::{self, JoinHandle};
 
 use crate::harness::{Lab, Lines, Run, TEST_TIMEOUT, finish, signal, try_within, wait_for};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::io::ioctl_fionread;
 use rustix::process::Signal;
 use serde_json::json;
 
@@ -157,15 +159,19 @@ fn ctrl_c_interrupts_under_load() {
 fn ctrl_c_interrupts_blocked_stdout() {
     let lab = Lab::new();
     lab.start("circular -n 3");
-    let mut child = spawn_piped(&lab, "send-message 1 -");
-    let (stdin, stdout) = (child.stdin.take().unwrap(), child.stdout.take().unwrap());
-    let feed = feed_forever(stdin);
-    // The command sends more only after it has printed the ids of the previous messages. So it is
-    // blocked once the number of accepted messages stops growing.
-    let accepted = || lab.json("show-network")["totals"]["counters"]["accepted"].as_u64();
-    wait_for("the command to stop sending", || {
-        let before = accepted();
-        before > Some(2_000) && (0..5).all(|_| accepted() == before)
+    let (stdout, writer) = io::pipe().unwrap();
+    let mut command = lab.command("send-message 1 -");
+    command.stdin(Stdio::piped()).stdout(writer.try_clone().unwrap());
+    let mut child = command.spawn().unwrap();
+    let feed = feed_forever(child.stdin.take().unwrap());
+    wait_for("the pipe to fill", || {
+        poll(&mut [PollFd::new(&writer, PollFlags::OUT)], Some(&Timespec::default())) == Ok(0)
+    });
+    // The command is bound to block once it has more ids to print than the full pipe holds.
+    lab.until("show-network", |reply| {
+        let accepted = reply["totals"]["counters"]["accepted"].as_u64().unwrap();
+        let id_bytes: usize = (1..=accepted).map(|number| format!("1.{number}\n").len()).sum();
+        id_bytes as u64 > ioctl_fionread(&stdout).unwrap()
     });
     signal(i32::try_from(child.id()).unwrap(), Signal::INT);
     let run = finish(child);
