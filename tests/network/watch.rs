@@ -6,7 +6,9 @@ use std::process::Child;
 
 use crate::harness::{Lab, Lines, finish, wait_for};
 use gossip_node::control::client::Subscription;
+use gossip_node::control::server::SUBSCRIBER_TIMEOUT;
 use gossip_node::control::{Request, Response};
+use gossip_node::runtime::clock;
 use gossip_protocol::{Event, NodeId};
 use rustix::process::Signal;
 use serde_json::Value;
@@ -220,6 +222,9 @@ fn stalled_watcher_reports_lost_events() {
     lab.start("circular -n 2");
     let (mut stalled_subscription, mut watcher) = (subscribe(&lab, 2), Watcher::new(&lab, ""));
     watcher.signal(Signal::STOP);
+    // On a slow machine, a node may disconnect a stalled watcher, which then gets no count.
+    let stalled_at = clock::now().monotonic;
+    let may_be_disconnected = || clock::now().monotonic.since(stalled_at) >= SUBSCRIBER_TIMEOUT;
     let mut client = lab.record().connect(NodeId(1)).unwrap();
     for _ in 0..MESSAGES {
         let request = Request::Send { texts: vec!["x".repeat(TEXT_BYTES)], relays: 1 };
@@ -233,8 +238,10 @@ fn stalled_watcher_reports_lost_events() {
     // Now read the subscription, until every delivery is either seen or reported as lost.
     let (mut seen, mut missed) = (0, 0);
     while seen + missed < MESSAGES {
-        // On a slow machine, the node may have disconnected the stalled watcher by now.
-        let Ok(response) = stalled_subscription.wait() else { break };
+        let response = match stalled_subscription.wait() {
+            Err(_) if may_be_disconnected() => break,
+            response => response.unwrap(),
+        };
         match response {
             Response::Event { event, lost, .. } => {
                 seen += u64::from(matches!(event, Event::Delivered { .. }));
@@ -249,10 +256,10 @@ fn stalled_watcher_reports_lost_events() {
     // The stopped command reports the loss too.
     watcher.signal(Signal::CONT);
     let lost = watcher.until("`lost`", |event| event["event"] == "lost");
-    assert!(lost["count"].as_u64() > Some(0) || lost["count"].is_null(), "{lost}");
+    assert!(lost["count"].as_u64().map_or_else(may_be_disconnected, |count| count > 0), "{lost}");
     watcher.signal(Signal::INT);
     watcher.expect_success();
-    wait_for("subscriptions to end", || lab.json("show-network")["totals"]["up"] == 2);
+    wait_for("both nodes to respond", || lab.json("show-network")["totals"]["up"] == 2);
 }
 
 #[test]
