@@ -118,8 +118,8 @@ fn with_a_second_node_3(incarnation: u64) -> TestNetwork {
 #[test]
 fn duplicate_number_affects_only_newcomer() {
     // The running node 3 has incarnation 1. The newcomer's is the same, or higher.
-    for incarnation in [0, 1, 1 << 40] {
-        let mut network = with_a_second_node_3(incarnation.max(1));
+    for incarnation in [1, 1 << 40] {
+        let mut network = with_a_second_node_3(incarnation);
         network.run(MS * 5);
         let taken = Event::NumberTaken { addr: addr(3).addr };
         let reports = network.count_events(|node, event| node == 4 && *event == taken);
@@ -127,10 +127,13 @@ fn duplicate_number_affects_only_newcomer() {
         for _ in 0..100 {
             network.run(SECOND / 10);
             network.send(3, "banana");
-            assert_eq!([1, 2].map(|node| network.neighbours(node)), [vec![2, 3], vec![1, 3]]);
+            let neighbours = [1, 2, 3].map(|node| network.neighbours(node));
+            assert_eq!(neighbours, [vec![2, 3], vec![1, 3], vec![1, 2]]);
         }
+        // Messages for node 3 must reach the original, and none the newcomer.
+        network.send(1, "cherry");
         network.run(MS * 10);
-        assert_eq!([1, 2, 3].map(|node| network.stored_count(node)), [100; 3]);
+        assert_eq!([1, 2, 3, 4].map(|node| network.stored_count(node)), [101, 101, 101, 0]);
         for node in [1, 2] {
             let peers = network.node(node).peers();
             assert!(peers.iter().all(|peer| peer.addr == addr(peer.node.0).addr), "{peers:?}");
