@@ -3,7 +3,7 @@
 
 use gossip_protocol::{Effect, PartnerChoice, RoundPhase, Spreading};
 use gossip_sim::simulator::experiment::{Experiment, Outcome, Seeds, Until};
-use gossip_sim::simulator::{Checks, Simulation};
+use gossip_sim::simulator::{Action, Checks, Simulation};
 use gossip_sim::topology::Kind;
 
 use super::harness::{
@@ -51,6 +51,15 @@ fn repair_completes_every_strategy() {
             assert_eq!(simulation.convergence_problem(), None);
         }
     }
+}
+
+/// Regression: the checker applied the flood's limit on copies per link to later strategies.
+#[test]
+fn relay_limit_ends_with_flood() {
+    let mut simulation = network("flood", Repair::On, 16, 1);
+    simulation.act(&Action::SetStrategy("mongering".parse().unwrap()));
+    let ids = send_paced(&mut simulation, 20, millis(20));
+    await_delivery(&mut simulation, &ids, secs(30));
 }
 
 #[test]

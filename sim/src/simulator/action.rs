@@ -332,6 +332,7 @@ impl Simulation {
     /// Sets the strategy of all nodes, including those that start later.
     fn set_strategy(&mut self, strategy: StrategyChoice) {
         Arc::make_mut(&mut self.config.spreading).strategy = strategy;
+        self.checker.on_strategy(strategy);
         for index in 0..self.members.len() {
             self.drive(index, |node, now, _| node.set_strategy(now, strategy));
         }

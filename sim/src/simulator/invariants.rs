@@ -65,6 +65,8 @@ pub(super) struct Sent {
     pub(super) stamp_time: u64,
     /// The maximum number of copies that a node may send on each link.
     relays: u8,
+    /// Whether only the flood has spread it. Other strategies may exceed `relays`.
+    is_only_flooded: bool,
     /// The time of its latest delivery to any member.
     pub(super) last_at: u64,
     /// The first delivery to each member, by member index.
@@ -168,7 +170,7 @@ pub(super) struct Checker {
     /// Whether faults make nodes duplicate or corrupt their datagrams, so that copies cannot be
     /// counted.
     pub(super) nodes_duplicate_or_corrupt: bool,
-    /// Whether the run began with the flood strategy, whose copies per link are limited.
+    /// Whether the current strategy is the flood, whose copies per link are limited.
     is_flood: bool,
     /// Whether any retained message has been sent.
     pub(super) has_values: bool,
@@ -220,6 +222,14 @@ impl Checker {
         }
     }
 
+    /// Records that all nodes change their strategy.
+    pub(super) fn on_strategy(&mut self, strategy: StrategyChoice) {
+        self.is_flood = strategy == StrategyChoice::default();
+        for sent in self.sent.values_mut() {
+            sent.is_only_flooded &= self.is_flood;
+        }
+    }
+
     /// Whether a member requires encryption, and so must not accept clear text.
     pub(super) fn requires_encryption(&self, member: NodeId) -> bool {
         self.secrecy.as_ref().is_some_and(|secrecy| secrecy.requires_encryption(member))
@@ -252,6 +262,7 @@ impl Checker {
             sent_at: member.now(at).wall,
             stamp_time: member.node.as_ref().and_then(|node| node.stamp_time(id)).unwrap_or(0),
             relays,
+            is_only_flooded: self.is_flood,
             last_at: at,
             receipts,
             repaired: 0,
@@ -403,7 +414,7 @@ impl Checker {
             }
             // Repair, and strategies other than the flood, may send a neighbour the same message
             // again.
-            if rumor.repaired || !self.is_flood {
+            if rumor.repaired || !sent.is_only_flooded {
                 return;
             }
             // The count starts again when the sender restarts. Each incarnation of the receiver is
