@@ -41,6 +41,19 @@ fn delivers_despite_heavy_loss() {
     assert_delivers_despite_loss(RING, 0.4, secs(10));
 }
 
+/// Repair starts later for round-based strategies, hence the longer deadline.
+#[test]
+fn strategies_deliver_despite_loss() {
+    for strategy in ["push", "mongering", "push-pull", "tree", "mesh"] {
+        let mut simulation = started_with(RANDOM_3, 32, 1, |options| {
+            options.spreading.strategy = strategy.parse().unwrap();
+        });
+        simulation.set_faults(loss(0.2));
+        let ids = send_paced(&mut simulation, 50, millis(1));
+        await_delivery(&mut simulation, &ids, secs(15));
+    }
+}
+
 #[test]
 fn delivers_soon_after_partition() {
     for (kind, seed) in [(RING, 1), (RING, 2), (RANDOM_3, 1), (RANDOM_3, 2)] {

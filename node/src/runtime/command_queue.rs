@@ -268,3 +268,23 @@ impl Stopper {
         let _ = self.0.submit(Runtime::begin_shutdown);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// No loop takes the command, as if every wake-up datagram were lost.
+    #[test]
+    fn resends_lost_wake_ups() {
+        let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+        socket.set_read_timeout(Some(ANSWER_TIMEOUT)).unwrap();
+        let addr = socket.local_addr().unwrap();
+        let (queue, _commands) = CommandQueue::new(socket.try_clone().unwrap(), addr);
+        let answer = queue.request::<()>(|_, _| {}).unwrap();
+        assert!(matches!(queue.wait(&answer, Duration::from_millis(40)), Err(Unanswered::Busy)));
+        // The first wake-up, and one for each retry interval.
+        for _ in 0..3 {
+            assert_eq!(socket.recv(&mut [0; 1]).unwrap(), 0);
+        }
+    }
+}
