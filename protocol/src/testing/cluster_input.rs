@@ -13,7 +13,9 @@ use crate::datagram::extension::{
     QUERY_BYTES_MAX, ROUTE_NODES_MAX, Request, Response, SIGNAL_DATA_BYTES_MAX, Verdict,
 };
 use crate::datagram::frame::{About, Component, Frame};
+use crate::datagram::members::{Ack, Fingerprint, Part, TableFrame};
 use crate::ids::{MessageId, NodeId, Origin, PeerAddr};
+use crate::members::Tags;
 use crate::report::survey::{MemberInfo, Query, QueryResult};
 use crate::report::{PeerInfo, PeerState};
 use crate::testing::erratic;
@@ -113,6 +115,57 @@ impl Input<'_> {
         };
         let (kind, body) = extension.encode();
         self.put_damaged(kind, body, to);
+    }
+
+    /// Appends a frame of the member table. `now_ms` estimates the table clock of the node under
+    /// test, which ignores the records of a peer that is far behind.
+    pub(super) fn put_table_frame(&mut self, now_ms: u64, to: &mut Vec<u8>) {
+        let table_time = now_ms.wrapping_add(self.skewed_u64());
+        let frame = match self.below(8) {
+            0 => TableFrame::NoTable,
+            1 => TableFrame::Digest(self.several(4, |input| input.skewed_u32().to_le_bytes())),
+            2 => TableFrame::Ack(Ack { batch: self.skewed_u32(), parts: self.byte() }),
+            3 | 4 => TableFrame::Fingerprint(Fingerprint {
+                is_request: self.flag(),
+                is_current: self.flag(),
+                count: self.skewed_u32(),
+                hash: self.skewed_u64(),
+                table_time,
+                receiver_addr: self.flag().then(|| self.peer().addr),
+            }),
+            _ => {
+                let mut bytes = codec::encode(&table_time);
+                bytes.extend(self.several(4, |input| input.member_record(table_time)).concat());
+                // Most batches have a single part.
+                let count = if self.below(4) == 0 { self.below(10) } else { 1 };
+                let (batch, index) = (self.skewed_u32(), self.below(count));
+                TableFrame::Part(Part { batch, index, count, bytes })
+            }
+        };
+        let (kind, body) = frame.encode();
+        self.put_damaged(kind, body, to);
+    }
+
+    /// A record of the member table, encoded field by field because its type is private.
+    fn member_record(&mut self, table_time: u64) -> Vec<u8> {
+        let PeerAddr { node, addr } = self.peer();
+        let (incarnation, version) = (self.skewed_u64(), self.skewed_u64());
+        let status = u32::from(self.below(4));
+        let mut bytes = codec::encode(&(node, incarnation, version, status));
+        // Every status but `Alive` has a time.
+        if status > 0 {
+            codec::encode_into(&table_time.wrapping_add(self.skewed_u64()), &mut bytes);
+        }
+        let details = codec::encode(&(self.flag().then_some("name"), "0.1.2", self.tags()));
+        let is_border = self.flag();
+        codec::encode_into(&(self.flag().then_some(addr), is_border, details), &mut bytes);
+        bytes
+    }
+
+    /// A member's tags, which may be invalid.
+    pub(super) fn tags(&mut self) -> Tags {
+        let tag = self.flag().then(|| ("key".to_owned(), char::from(self.byte()).to_string()));
+        tag.into_iter().collect()
     }
 
     /// Appends an extension frame, sometimes with another kind or a shorter or longer body.

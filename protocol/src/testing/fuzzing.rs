@@ -53,8 +53,8 @@ pub fn datagram(data: &[u8]) {
         assert_eq!(Discovery::open(&discovery.seal(&KEY), [&KEY]), Ok(discovery));
     }
     if let [kind, body @ ..] = data {
-        // `Extension` and `TransferFrame` use kinds below 18.
-        check_extension(NodeId(ME), u32::from(kind % 18), body);
+        // All kinds in use are below 32.
+        check_extension(NodeId(ME), u32::from(kind % 32), body);
     }
     let Some((parsed_header, frames)) = inspect::parse(&sealed) else { return };
     header::write(&parsed_header, &mut encoded);
@@ -185,6 +185,7 @@ struct Harness {
     /// The fault rules that apply to the node's outgoing datagrams.
     faults: Faults,
     now: Now,
+    started_at: Monotonic,
     out: Outputs,
     /// The messages that the node has accepted or delivered.
     delivered: BTreeSet<MessageId>,
@@ -239,6 +240,7 @@ impl Harness {
             Node::new(&config, now)
         };
         node.tell_messages(true);
+        node.keep_member_table(input.flag());
         let (out, delivered) = <(Outputs, BTreeSet<MessageId>)>::default();
         let faults = Faults::new(&config);
         let (peers, recorded) = <(BTreeMap<_, _>, Vec<_>)>::default();
@@ -248,6 +250,7 @@ impl Harness {
             node,
             faults,
             now,
+            started_at: now.monotonic,
             out,
             delivered,
             peers,
@@ -263,7 +266,11 @@ impl Harness {
     fn step(&mut self, input: &mut Input<'_>) {
         match input.byte() {
             0..40 => self.wait(input),
-            40..125 => self.send_frames(input, put_frames),
+            40..115 => self.send_frames(input, put_frames),
+            115..125 => {
+                let now_ms = self.now.monotonic.since(self.started_at).as_millis() as u64;
+                self.send_frames(input, |input, _, to| input.put_table_frame(now_ms, to));
+            }
             125..140 => self.transfer_frame(input),
             140..160 => self.answer(input),
             160..180 => {
@@ -519,8 +526,14 @@ impl Harness {
                 let after = input.flag().then(|| input.skewed_u64());
                 let _ = self.node.messages(&MessageQuery { which, last, after });
             }
-            140..180 => {
+            140..160 => {
                 let _ = self.node.message(input.message());
+            }
+            160..170 => {
+                let _ = self.node.replace_tags(input.tags());
+            }
+            170..180 => {
+                let _ = self.node.forget_member(self.now, input.peer().node);
             }
             180..200 => {
                 let rules = input.several(2, Input::rule);
@@ -654,6 +667,18 @@ mod tests {
     use rand::{Rng, SeedableRng};
 
     use super::*;
+
+    /// Only the input's records have a name and a number other than the node's own.
+    #[test]
+    fn input_reaches_member_table() {
+        assert!((0..200).any(|seed| {
+            let mut data = vec![0; 2_000];
+            Xoshiro256PlusPlus::seed_from_u64(seed).fill_bytes(&mut data);
+            run(&data).1.node.member_table().is_ok_and(|table| {
+                table.members.iter().any(|it| it.node != NodeId(ME) && it.name.is_some())
+            })
+        }));
+    }
 
     /// Guards the fuzzer's coverage: it would also pass if it never got past the first frame of a
     /// transfer.
