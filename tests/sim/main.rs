@@ -228,9 +228,10 @@ fn delivery_hazards_combine() {
 /// - 1798398689994: a node closed an id hole just before a neighbour offered its message.
 /// - 1798400967890: a node took its own pause for an RTT, and waited that much longer for a crashed
 ///   neighbour.
+/// - 1798430853021: the checks expected a node to accept an expired value that it had replaced.
 #[test]
 fn state_hazards_combine() {
-    for seed in [1_798_398_689_994, 1_798_400_967_890] {
+    for seed in [1_798_398_689_994, 1_798_400_967_890, 1_798_430_853_021] {
         run(seed, &gossip_sim::hostile::plan::draw::hazards::ALL[..21]);
     }
 }

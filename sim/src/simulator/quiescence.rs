@@ -58,11 +58,15 @@ impl Simulation {
             let refuses = |node: &Node| {
                 node.is_behind_horizon(id, sent.stamp_time) || node.is_blocked_by_holes(id)
             };
+            // A neighbour that refused a newer value for its size still offers the one before it,
+            // however old. A node with the newer value refuses that as expired.
+            let refused_old_value = |node: &Node| node.knows(id) && self.is_superseded(node, id);
             // A silent member emits no delivery events, and no member delivers a message that is
             // too long for it. In both cases, knowing the id is enough.
             sent.is_received_by(member)
                 || ((member.is_silent || is_too_long) && knows())
                 || member.node.as_deref().is_some_and(refuses)
+                || member.node.as_deref().is_some_and(refused_old_value)
         };
         self.checker.sent.iter().find_map(|(id, sent)| {
             self.alive().filter(|member| !is_satisfied(sent, *id, member)).find_map(|member| {

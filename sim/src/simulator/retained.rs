@@ -119,6 +119,13 @@ impl Simulation {
         let _ = self.send_retained(node, &topic, if action % 4 == 0 { &[] } else { payload });
     }
 
+    /// Whether `id` is a retained message, and `node` has a newer one on its topic.
+    pub(super) fn is_superseded(&self, node: &Node, id: MessageId) -> bool {
+        let sent = &self.checker.sent;
+        let Sent { effect, topic, stamp_time, .. } = &sent[&id];
+        effect.is_some() && current(node, sent).get(topic) > Some(&(*stamp_time, id))
+    }
+
     /// Describes the first retained value that a node lacks, although it has no newer one and a
     /// neighbour has it. In a connected network, `None` means that all nodes have the same values.
     #[doc(hidden)]
