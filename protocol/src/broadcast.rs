@@ -301,7 +301,6 @@ impl Broadcast {
         }
     }
 
-    /// Handles the checksum of a peer's ids.
     /// Handles a summary. `is_from_shuffle` is whether it came with a shuffle and no heartbeat.
     pub(crate) fn on_summary(
         &mut self,

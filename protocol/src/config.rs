@@ -266,10 +266,10 @@ table! {
     /// Maximum size in bytes of a datagram that packs several frames. A single frame may exceed it.
     ///
     /// Larger datagrams need fewer system calls. Packing for other hosts always stops at 1,200
-    /// bytes, because a path may drop IP fragments. At most 65,507; typically 1,200 to 8,192.
+    /// bytes, because a path may drop IP fragments. At most 65,507; typically 1,200 to 32,768.
     ///
-    /// Default: 8,192.
-    packed_datagram_bytes_max = 8_192, at most UDP_PAYLOAD_BYTES_MAX;
+    /// Default: 32,768.
+    packed_datagram_bytes_max = 32_768, at most UDP_PAYLOAD_BYTES_MAX;
     /// Maximum unacknowledged messages to any neighbour that keeps up (the send window). At the
     /// limit, senders wait.
     ///

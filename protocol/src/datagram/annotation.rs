@@ -64,6 +64,9 @@ impl<'a> Annotation<'a> {
     /// Decodes the [`Retain`] field. If it is missing or unknown, the message is an ordinary one.
     #[inline]
     pub(crate) fn retain(bytes: &[u8]) -> Retain {
+        if bytes.is_empty() {
+            return Retain::No;
+        }
         let rest = Annotation::split(bytes).map(|(_, rest)| rest).filter(|rest| !rest.is_empty());
         match rest.map(|rest| split_age(rest).1) {
             Some([1, ..]) => Retain::Value,

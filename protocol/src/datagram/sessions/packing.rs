@@ -213,9 +213,9 @@ mod tests {
     #[test]
     fn remote_datagrams_fit_any_path() {
         for (ip, bytes_max) in [
-            ("127.0.0.1", 8_192),
-            ("::ffff:127.0.0.1", 8_192),
-            ("::1", 8_192),
+            ("127.0.0.1", 32_768),
+            ("::ffff:127.0.0.1", 32_768),
+            ("::1", 32_768),
             ("192.0.2.1", 1_200),
             ("2001:db8::1", 1_200),
         ] {
@@ -224,7 +224,7 @@ mod tests {
                 send(&mut outbox, 2, &Frame::Vouch { node: NodeId(node) });
             }
             // A larger frame goes alone.
-            send(&mut outbox, 2, &Frame::Have(vec![IdRange::one(MessageId::new(1, 1, 1)); 2_000]));
+            send(&mut outbox, 2, &Frame::Have(vec![IdRange::one(MessageId::new(1, 1, 1)); 10_000]));
             let (mut out, mut counters) = (Outputs::default(), Recorded::default());
             let addr = SocketAddr::new(ip.parse().unwrap(), 7_000);
             let mut config = config();

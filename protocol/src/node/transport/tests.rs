@@ -70,6 +70,7 @@ fn early_heartbeats_do_not_end_a_batch() {
 #[test]
 fn a_full_batch_and_a_large_message_do_not_wait() {
     let mut network = batching_pair();
+    network.node(1).fx.config.limits_mut().packed_datagram_bytes_max = 8_192;
     let now = network.now();
     for _ in 0..10 {
         network.node(1).send_anyway(now, &[7; 1_000], 1).unwrap();
