@@ -404,7 +404,8 @@ impl Simulation {
         node.lend_buffers(std::mem::take(&mut self.buffers));
         act(node, now, &mut self.out);
         if let Some(applications) = &mut self.applications {
-            member.leaving |= applications.drive(index, self.at, node, now);
+            let began_to_leave = applications.drive(index, self.at, node, now);
+            member.leaving |= began_to_leave;
         }
         if node.rumors_received() > received_before {
             self.last_arrival_at = Some(self.at);
@@ -416,6 +417,7 @@ impl Simulation {
             node.tick(now);
         }
         self.flush(index, now, sent_before);
+        // The input may have opened the send window for queued messages.
         if !self.feeds.is_empty() {
             self.offer(index);
         }
@@ -456,6 +458,7 @@ impl Simulation {
         if eavesdropper.is_some() {
             Eavesdropper::check(*time, &members[index], members.len() as u32, checker);
         }
+        // Let the simulated subscribers read what this step has delivered.
         if self.applications.is_some() {
             self.run_application(index);
         }
@@ -554,6 +557,7 @@ impl Simulation {
             self.members.len(),
         );
         self.on_accepted(index, id, payload.len());
+        // Choose measured latencies for this message, if there are any, and flush its copies.
         self.network.draw_hop_times();
         self.drive(index, |_, _, _| ());
         Ok(id)

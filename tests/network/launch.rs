@@ -115,7 +115,7 @@ fn interrupted_start_leaves_nothing() {
     let lab = Lab::new();
     let start = format!("start-network circular -n 60 --ports-origin {}", lab.ports_origin());
     for kind in [Signal::INT, Signal::TERM] {
-        wait_for("a signal to arrive during the start", || {
+        let was_interrupted = (0..3).any(|_| {
             let child = lab.command(&start).spawn().unwrap();
             wait_for("the first nodes to start", || lab.processes().len() > 3);
             signal_child(&child, kind);
@@ -131,6 +131,7 @@ fn interrupted_start_leaves_nothing() {
             assert!(error.contains("interrupted"), "{error}");
             true
         });
+        assert!(was_interrupted, "three starts completed despite {kind:?}");
         assert!(lab.processes().is_empty());
         assert_eq!(lab.ok("list-networks"), "");
     }

@@ -222,7 +222,8 @@ impl Runtime {
         }
     }
 
-    /// Replaces the node with one that has a new number. Returns false if that is not allowed.
+    /// Replaces the node with one that has a new number. Returns false if that is not allowed or
+    /// fails, in which case the caller stops the node.
     pub(super) fn redraw_number(&mut self, now: Now) -> bool {
         let may_redraw = |it: &&mut Box<Cluster>| {
             it.settings.redraw_number && it.redraws < REDRAWS_MAX && self.state == State::Running
@@ -236,6 +237,7 @@ impl Runtime {
         config.seed = u64::from_le_bytes(*rest.first_chunk().expect("a hash has 32 bytes"));
         config.start = Start { incarnation: fresh_incarnation(now.wall, 0, nonce), nonce: *nonce };
         config.node = draw_number(config.seed);
+        // The sessions that a launcher provided belong to the old number.
         config.launch = None;
         warn!(before = self.number.0, node = config.node.0, "continuing with a new node number");
 
@@ -252,6 +254,7 @@ impl Runtime {
         let no_messages = std::iter::empty::<(&[u8], bool)>();
         node.restore(now, None, self.node.stored().end, no_messages).expect("a new node is empty");
         node.restore_clock(now, &self.node.save_clock());
+        node.set_value(self.node.status().value);
         node.keep_member_table(true);
         node.set_options(self.node.options().clone());
         node.set_listen_addr(self.socket.local_addr());
@@ -291,7 +294,6 @@ fn resend_untransmitted(now: Now, old: &Node, new: &mut Node) {
     // The node counts a copy as sent even while the copy still waits for a session with its peer.
     // If the node has never had a session, nothing was transmitted, whatever the counts say.
     let had_session = status.counters.sessions_made > 0;
-    new.set_value(status.value);
     let own = own_messages(old, status.node);
     let evicted = status.counters.accepted.saturating_sub(own.len() as u64);
     let (unsent, sent): (Vec<_>, Vec<_>) =
@@ -324,7 +326,8 @@ fn own_evicted_values(node: &Node) -> Vec<MessageInfo> {
         Item::Message(value) if value.id.origin == origin => Some(value.id),
         _ => None,
     });
-    let evicted = ids.filter(|id| node.index_of(*id) < Some(node.stored().start));
+    let log_start = node.stored().start;
+    let evicted = ids.filter(|id| node.index_of(*id).is_none_or(|index| index < log_start));
     evicted.filter_map(|id| node.message(id)).collect()
 }
 

@@ -129,7 +129,8 @@ impl Membership {
         self.overlay.configured_degree.max(self.random_links().unwrap_or(0))
     }
 
-    /// Whether a node that picks random neighbours has reached its maximum degree.
+    /// Whether a node that picks random neighbours has reached its maximum degree. Beyond its
+    /// target, it leaves room for as many incoming links as it picks itself.
     pub(super) fn is_saturated(&self) -> bool {
         self.random_links()
             .is_some_and(|links| self.peers.linked().count() >= self.target_degree() + links)
@@ -156,7 +157,8 @@ impl Membership {
         Some(PeerAddr { node: fx.config.node, addr: self.cluster.as_ref()?.options.advertise? })
     }
 
-    /// Sends the advertised address to a neighbour, which passes it on in its neighbour list.
+    /// Sends the advertised address to a neighbour, which passes it on in its neighbour list. It
+    /// travels as the answer to a shuffle, which every release accepts and does not reply to.
     pub(super) fn advertise_to(&self, fx: &mut Effects, node: NodeId) {
         if let Some(me) = self.advertised(fx) {
             fx.send(node, &Frame::Shuffle { nodes: vec![me], answer: true });
@@ -203,6 +205,8 @@ impl Membership {
 
     /// Handles a seed's answer. Returns false if it matches no pending poll.
     pub(crate) fn on_identity(&mut self, fx: &mut Effects, identity: &Identity) -> bool {
+        // A seed's address may lead to this node. `instance` distinguishes that from another node
+        // with the same number.
         let is_self = identity.instance == seeds::instance(fx);
         let cluster = self.cluster.as_mut();
         let Some(addr) = cluster
@@ -231,6 +235,7 @@ impl Membership {
         if self.wants_links() {
             self.add_to_sample(fx, &contacts, seed.node);
         }
+        // Find first neighbours, merge a split overlay, or offer addresses to a seed that needs links.
         if self.is_isolated() {
             self.start_walk(fx);
         } else if !is_linked && self.is_other_component(&identity.component) {
@@ -248,6 +253,7 @@ impl Membership {
             contacts.iter().filter(|contact| self.is_candidate(fx, contact.node)).collect();
         // Ask two contacts, in case one is dead or saturated.
         for &&contact in candidates.sample(&mut fx.rng, 2).collect::<Vec<_>>() {
+            // The link replaces no lost peer, so it is recorded as standing in for this node.
             self.request_stand_in(fx, contact, fx.config.node);
             self.shuffle_with(fx, contact);
         }

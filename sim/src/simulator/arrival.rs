@@ -45,9 +45,11 @@ impl Simulation {
         let source = self.addresses.of(sender).into();
         let has_eavesdropper = self.eavesdropper.is_some();
         let requires_encryption = self.checker.requires_encryption(self.members[index].id);
+        // Tracked only for an eavesdropper, which checks that no replay is accepted.
         let mut accepted = false;
         let mut clear_text_check = Ok(());
         self.drive(index, |node, now, out| {
+            // Take the same path as the socket loop does for a datagram with no backlog behind it.
             let mut receive =
                 |node: &mut Node| node.receive_alone(now, source, bytes, out, &mut |_| ());
             if has_eavesdropper {
@@ -81,6 +83,7 @@ impl Simulation {
         while self.members[index].life == Life::Up && !self.members[index].buffer.is_empty() {
             let member = &mut self.members[index];
             let batch: Vec<_> = std::iter::from_fn(|| member.unbuffer()).take(DRAIN_MAX).collect();
+            // `accepted` is filled only for an eavesdropper.
             let (mut accepted, addresses) = (Vec::new(), self.addresses);
             let has_eavesdropper = self.eavesdropper.is_some();
             let id = member.id;

@@ -60,7 +60,11 @@ impl Simulation {
             };
             // A neighbour that refused a newer value for its size still offers the one before it,
             // however old. A node with the newer value refuses that as expired.
-            let refused_old_value = |node: &Node| node.knows(id) && self.is_superseded(node, id);
+            let refused_old_value = |node: &Node| {
+                let age = Duration::from_nanos(self.at - sent.at);
+                let is_expired = node.options().retention_age.is_some_and(|max| age > max);
+                is_expired && node.knows(id) && self.is_superseded(node, id)
+            };
             // A silent member emits no delivery events, and no member delivers a message that is
             // too long for it. In both cases, knowing the id is enough.
             sent.is_received_by(member)

@@ -118,7 +118,7 @@ mod tests {
         fn runs_match_single_messages(
             bursts in prop::collection::vec(burst(), 1..6),
             messages_max in prop::sample::select(vec![200, 100_000]),
-            datagram_bytes in prop::sample::select(vec![100, 1_200, 8_192]),
+            datagram_bytes in prop::sample::select(vec![100, 1_200, 8_192, 32_768]),
             lost in prop::option::of(prop::collection::btree_set(0..100, 1..4))
                 .prop_map(Option::unwrap_or_default),
         ) {

@@ -247,7 +247,7 @@ mod tests {
             // Packing leaves room for the longest header, which takes 49 bytes more than this one,
             // and the last few bytes may not hold another frame.
             assert!(
-                have_length > 8_000 && (bytes_max - 60..=bytes_max).contains(&longest),
+                have_length > bytes_max && (bytes_max - 60..=bytes_max).contains(&longest),
                 "{ip}: {longest}"
             );
         }

@@ -52,7 +52,8 @@ pub(super) struct Decoded<'a> {
 /// Decodes a file. Lines of the result end in `\n` or `\r\n`.
 ///
 /// A byte order mark takes precedence over the `given` encoding. Without either, this tries UTF-16,
-/// UTF-8 and the encoding in an XML declaration, and finally guesses windows-1252.
+/// UTF-8 and the encoding in an XML declaration, and finally guesses windows-1252. Invalid UTF-8
+/// falls back in that way even after a byte order mark, and is an error only if UTF-8 was `given`.
 pub(super) fn decode(bytes: &[u8], given: Option<Encoding>) -> Result<Decoded<'_>, ImportError> {
     if bytes.len() > BYTES_MAX {
         return Err(Limit::Bytes.into());
@@ -62,8 +63,8 @@ pub(super) fn decode(bytes: &[u8], given: Option<Encoding>) -> Result<Decoded<'_
     if let Some(format) = binary_format(&bytes) {
         return Err(ImportError::Unsupported(format.into()));
     }
-    let known = encoding_rs::Encoding::for_bom(&bytes).map(|(encoding, _)| encoding);
-    let known = known.or(given.map(|given| given.0)).or_else(|| unmarked_utf16(&bytes));
+    let marked = encoding_rs::Encoding::for_bom(&bytes).map(|(encoding, _)| encoding);
+    let known = marked.or(given.map(|given| given.0)).or_else(|| unmarked_utf16(&bytes));
     let is_utf16 = known.is_some_and(|known| known == UTF_16LE || known == UTF_16BE);
     // Zero bytes indicate binary data, except at the end, where some programs add them as padding.
     let content_len =
@@ -77,10 +78,10 @@ pub(super) fn decode(bytes: &[u8], given: Option<Encoding>) -> Result<Decoded<'_
             Ok(text) => (text, UTF_8, None),
             Err((bytes, offset)) => {
                 let line = line_at(&bytes, offset);
+                if given == Some(Encoding(UTF_8)) {
+                    return Err(ImportError::Encoding { encoding: UTF_8.name(), line });
+                }
                 match declared_in_xml(&bytes) {
-                    _ if given == Some(Encoding(UTF_8)) => {
-                        return Err(ImportError::Encoding { encoding: UTF_8.name(), line });
-                    }
                     Some(declared) => (transcode(&bytes, declared)?.into(), declared, None),
                     None => (decode_with_fallback(&bytes)?.into(), WINDOWS_1252, Some(line)),
                 }
@@ -184,6 +185,7 @@ fn declared_in_xml(bytes: &[u8]) -> Option<&'static encoding_rs::Encoding> {
     let declaration = bytes.strip_prefix(b"<?xml")?.utf8_chunks().next()?.valid();
     let (_, rest) = declaration.split_once("?>")?.0.split_once("encoding")?;
     let Encoding(encoding) = rest.split(['"', '\'']).nth(1)?.parse().ok()?;
+    // The output encoding of UTF-16 is UTF-8, so one comparison excludes both.
     (encoding.output_encoding() != UTF_8).then_some(encoding)
 }
 
