@@ -65,8 +65,8 @@ pub enum SpawnError {
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct Builder {
-    /// Its `node`, `start`, `key` and `seed` are placeholders until `resolve_options` fills them
-    /// in.
+    /// The fields `node`, `start`, `key` and `seed` of this configuration are placeholders until
+    /// `resolve_options` fills them in.
     config: Config,
     keys: Keys,
     key_file: Option<PathBuf>,
@@ -198,13 +198,14 @@ impl Builder {
         Self { number: Some(number), ..self }
     }
 
-    /// Sets the initial node number instead of a random one. It is still replaced if it is taken.
+    /// Sets the number that the node tries first, instead of a random one. Unlike a number set with
+    /// `number`, it is replaced by a random one if it is taken.
     pub fn first_number(self, number: NodeId) -> Self {
         Self { first_number: Some(number), ..self }
     }
 
-    /// Sets the incarnation, which must rise with each restart. The default comes from the
-    /// clock, the data directory and fresh randomness.
+    /// Sets the incarnation, which distinguishes the runs of a node and must rise with each
+    /// restart. The default comes from the clock, the data directory and fresh randomness.
     pub fn incarnation(self, incarnation: Incarnation) -> Self {
         Self { incarnation: Some(incarnation), ..self }
     }
@@ -245,7 +246,8 @@ impl Builder {
         self
     }
 
-    /// Replaces all [`NodeOptions`], including any that the next four methods have set.
+    /// Replaces all [`NodeOptions`], including any that `slow_peers`, `batch`, `gap_timeout` and
+    /// `retention_age` have set.
     pub fn options(self, options: NodeOptions) -> Self {
         Self { options, ..self }
     }
@@ -335,6 +337,7 @@ impl Builder {
         let node =
             self.number.or(self.first_number).unwrap_or_else(|| runtime::draw_number(rng_seed));
         let nonce = random()?;
+        // No stored incarnation is known yet, hence 0. `bind_durable` redoes this if it finds one.
         let start = Start { incarnation: self.incarnation_after(0, &nonce), nonce };
         let config =
             Config { node, start, seed: rng_seed, key: *self.keys.first(), ..self.config.clone() };
@@ -354,11 +357,13 @@ impl Builder {
         Ok((Options { config, faults: Vec::new(), listen, confirm_within: None }, cluster))
     }
 
-    /// Returns the given incarnation, or else a fresh one above `stored`.
+    /// Returns the configured incarnation, or else a fresh one above `stored`, the incarnation in
+    /// the data directory.
     fn incarnation_after(&self, stored: Incarnation, nonce: &[u8; 16]) -> Incarnation {
         self.incarnation.unwrap_or_else(|| fresh_incarnation(self.clock.now().wall, stored, nonce))
     }
 
+    /// Binds the UDP socket and the optional TCP ports, and applies the remaining settings.
     fn bind_ports(
         &self,
         options: &Options,

@@ -10,7 +10,7 @@
 //! disconnects.
 //!
 //! Use [`payloads::PayloadClient`], which makes every request and works with nodes of all releases
-//! since 577b404 (version 0.1.0). It selects the protocol by the version in its `Hello`:
+//! since 0.1.0 (commit 577b404). It selects the protocol by the version in its `Hello`:
 //!
 //! | Version | Requests | Client for this version only |
 //! |---|---|---|
@@ -92,7 +92,7 @@ pub struct StorageFailure {
     /// The cause, which names the directory.
     pub reason: String,
     /// Whether the message was relayed before the write failed. It is then delivered unless the
-    /// nodes that have it crash. Otherwise it was refused.
+    /// nodes that have it crash. If this is false, the message was refused.
     pub was_relayed: bool,
     /// The messages that were relayed, which are a prefix of the request. Sending them again makes
     /// duplicates. A node of release 0.1.1 does not report them.
@@ -107,6 +107,7 @@ impl StorageFailure {
     }
 }
 
+/// The end of a storage failure's error message, which lists the relayed messages, if any.
 fn relayed_text(ids: &[MessageId]) -> String {
     if ids.is_empty() {
         return String::new();

@@ -76,7 +76,8 @@ impl FromStr for Seed {
             return Self::of_addr(crate::addresses::canonical(addr));
         }
         let (name, port) = match text.rsplit_once(':') {
-            // In a URL, `NODE@ADDRESS` or a malformed IPv6 address, the port is not what is wrong.
+            // Report a URL, `NODE@ADDRESS` or a malformed IPv6 address as an invalid host, because
+            // an error about the port would mislead.
             Some((name, _)) if name.contains(['/', '@']) => return Err(ParseSeedError::Host),
             Some((_, port)) if port.contains(['/', ']']) => return Err(ParseSeedError::Host),
             Some((name, port)) => (name, parse_port(port)?),
@@ -108,8 +109,8 @@ fn parse_port(text: &str) -> Result<u16, ParseSeedError> {
     port.ok_or(ParseSeedError::Port)
 }
 
-/// Underscores are allowed, as in Compose's service names. A numeric last label is not: the system
-/// would take `7000` or `10.1` for an IPv4 address.
+/// Whether `name` is a valid host name. Underscores are allowed, as in Docker Compose's service
+/// names. A numeric last label is not: the system would take `7000` or `10.1` for an IPv4 address.
 fn is_host_name(name: &str) -> bool {
     let name = name.strip_suffix('.').unwrap_or(name);
     let is_label = |label: &str| {
@@ -186,6 +187,8 @@ mod tests {
         }
     }
 
+    /// Joins up to seven random fragments of addresses. Every text that parses must survive being
+    /// printed and parsed again, and enough must parse for the test to be meaningful.
     #[test]
     fn parsed_seeds_round_trip() {
         let parts = ["a", "1", "0", ".", ":", "::", "[", "]", "%", "-", "7000", "1.2.3.4", "é"];

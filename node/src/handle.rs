@@ -86,7 +86,10 @@ impl From<Unanswered> for Error {
 /// A running node. Clones share it, and it shuts down when the last one is dropped.
 ///
 /// An id from any of the send methods means that the node has accepted the message, and has synced
-/// it to disk if it has a data directory. An empty topic is that of plain messages.
+/// it to disk if it has a data directory. Pass an empty topic for a message without one.
+///
+/// The *send window* is how many more messages the node may accept now. It closes while too many
+/// are unacknowledged.
 #[derive(Clone, Debug)]
 pub struct Handle(Arc<Shared>);
 
@@ -152,6 +155,7 @@ impl Handle {
     /// stopping.
     pub fn send(&self, topic: &str, payload: impl AsRef<[u8]>) -> Result<MessageId, Error> {
         loop {
+            // Under back-pressure, each attempt blocks for a while and is then refused, so retry.
             match self.send_one(topic, payload.as_ref(), WaitPolicy::RefuseIfHeld) {
                 Err(Error::Refused(Refused::Full)) => {}
                 result => return result,
@@ -208,6 +212,7 @@ impl Handle {
         let (until, wanted) = (clock::monotonic() + timeout, replicas);
         let id = self.send_timeout(topic, payload, timeout)?;
         let left = until.since(clock::monotonic());
+        // If the node stops or does not answer, report the message as unconfirmed, with its id.
         match replicas::wait(&self.0.queue, id, wanted, left).unwrap_or(0) {
             replicas if replicas < wanted => Err(Error::Unconfirmed { id, replicas, wanted }),
             _ => Ok(id),
@@ -279,6 +284,8 @@ impl Handle {
         self.set_retained(topic, &[])
     }
 
+    /// Sets a retained value, or clears it if `payload` is empty. Retries while the send window is
+    /// closed.
     fn set_retained(&self, topic: &str, payload: &[u8]) -> Result<MessageId, Error> {
         loop {
             let submission =
@@ -389,7 +396,7 @@ impl Handle {
         Subscription::of_members(Arc::clone(&self.0.queue), first).map_err(Error::Thread)
     }
 
-    /// Adds or replaces tags of this node, all at once. They last until it stops.
+    /// Adds or replaces tags of this node, all at once. They last until the node stops.
     ///
     /// # Errors
     ///

@@ -70,7 +70,7 @@ impl Server {
         listen(name, listener, on_connection).map(Self)
     }
 
-    /// Returns the address at which it can be reached from this host.
+    /// Returns the address at which the server can be reached from this host.
     #[must_use]
     pub fn addr(&self) -> SocketAddr {
         self.0.addr()
@@ -78,6 +78,7 @@ impl Server {
 }
 
 impl Request {
+    /// Reads and parses the head of a request: its request line and headers.
     fn read(mut stream: TcpStream, limits: Limits) -> io::Result<Self> {
         stream.set_read_timeout(Some(TIMEOUT))?;
         stream.set_write_timeout(Some(TIMEOUT))?;
@@ -173,6 +174,8 @@ fn head(status: &str, headers: &[&str]) -> String {
 mod tests {
     use super::*;
 
+    /// A server that replies with the path and the number of `Host` headers. For `/hold`, it
+    /// instead keeps the connection open until the client closes it.
     fn echo_server(connections_max: usize) -> Server {
         let limits = Limits { connections_max, head_bytes_max: 1_000, stack_bytes: 128 << 10 };
         let echo = |request: Request| {
@@ -198,6 +201,7 @@ mod tests {
     #[test]
     fn malformed_requests_are_served_without_their_headers() {
         let server = echo_server(16);
+        // Only the first is valid. The others lack the version or have a stray space.
         for (request, body) in [
             ("GET /a?b HTTP/1.1\r\nHOST: x\r\n\r\n", "/a 1"),
             ("GET /a\r\n\r\n", "/a 0"),
@@ -206,6 +210,7 @@ mod tests {
         ] {
             assert!(exchange(&server, request).1.ends_with(body), "{request}");
         }
+        // A head above the size limit gets no response.
         assert_eq!(exchange(&server, &format!("GET /{} HTTP/1.1\r\n\r\n", "a".repeat(999))).1, "");
     }
 

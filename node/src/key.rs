@@ -39,6 +39,7 @@ pub(crate) fn is_special(path: &Path) -> bool {
     path.metadata().is_ok_and(|found| !found.is_file())
 }
 
+/// Reads the keys from the result of opening `path`, and adds the path to any error.
 fn read_opened(path: &Path, file: io::Result<File>) -> io::Result<Keys> {
     file.and_then(read_keys_from).map_err(|error| {
         io::Error::new(error.kind(), format!("cannot read the key in {}: {error}", path.display()))
@@ -61,7 +62,8 @@ pub fn read_keys_from(file: impl Read) -> io::Result<Keys> {
     text.parse::<Keys>().map_err(|error| invalid(error.to_string()))
 }
 
-/// Returns random bytes from the operating system, which fills up to 256 in one call.
+/// Returns random bytes from the operating system. `N` must be at most 256, because a longer
+/// `getrandom` call may fill only part of the buffer.
 pub(crate) fn random<const N: usize>() -> io::Result<[u8; N]> {
     let mut bytes = [0; N];
     #[cfg(target_os = "linux")]

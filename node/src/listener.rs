@@ -24,7 +24,8 @@ pub(crate) struct Listening {
     thread: Option<thread::JoinHandle<()>>,
 }
 
-/// Passes each connection to `on_connection` on a new thread. Errors are treated as transient.
+/// Spawns one thread that accepts connections and calls `on_connection` for each. A failed `accept`
+/// is retried.
 pub(crate) fn listen(
     name: &str,
     listener: TcpListener,
@@ -48,7 +49,7 @@ pub(crate) fn listen(
 }
 
 impl Listening {
-    /// Returns the address at which it can be reached from this host.
+    /// Returns the address at which the listener can be reached from this host.
     #[cfg(feature = "metrics")]
     pub(crate) fn addr(&self) -> SocketAddr {
         self.addr

@@ -147,6 +147,7 @@ pub struct Runtime {
     socket: Socket,
     pub(crate) node: Node,
     pub(crate) clock: Clock,
+    /// Detects that the host was suspended.
     sleep: SleepDetector,
     /// The fault injector between the node and the socket.
     pub(crate) faults: Faults,
@@ -156,13 +157,15 @@ pub struct Runtime {
     commands: Commands,
     subscribers: Subscribers,
     readers: Readers,
+    /// The callers that wait for other nodes to confirm a message.
     replica_waits: ReplicaWaits,
+    /// The callers that wait for a change to the member table.
     member_waits: MemberWaits,
     /// Messages waiting for the send window.
     admission: Admission,
     /// Replies to send after the next flush.
     after_flush: Vec<Box<dyn FnOnce() + Send>>,
-    /// The running surveys, and where their results go.
+    /// The running surveys (queries to all members), and where their results go.
     surveys: Vec<(SurveyId, Sender<Option<Survey>>)>,
     cluster: Option<Box<Cluster>>,
     log: EventLog,
@@ -177,8 +180,9 @@ pub struct Runtime {
     /// Whether this iteration relayed a lone message (one with no backlog behind it) to several
     /// peers.
     fanned_out: bool,
-    /// Whether to call [`yield_cpu`] when `fanned_out` is set. Only nodes that a launcher started
-    /// (see [`Options::confirm_within`]) do, because they share a host with their peers.
+    /// Whether to call [`yield_cpu`] when `fanned_out` is set. This is true only for nodes that a
+    /// launcher started (see [`Options::confirm_within`]), because they share a host with their
+    /// peers.
     yields: bool,
     state: State,
     security_state: security::SecurityState,
@@ -230,6 +234,7 @@ impl Runtime {
         Ok(runtime)
     }
 
+    /// Opens the control port, if the `control` feature is on.
     #[cfg_attr(not(feature = "control"), expect(unused_variables, reason = "it has none"))]
     fn open_default_ports(&mut self, config: &Config) -> Result<(), Error> {
         #[cfg(feature = "control")]
@@ -414,6 +419,7 @@ impl Runtime {
         let mut out = Outputs::default();
         let (mut now, mut ended) = (self.clock.now(), Ok(()));
         while self.state != State::Ended {
+            // Message events copy their payloads, so enable them only if there is a subscriber.
             self.node.tell_messages(!self.subscribers.is_empty());
             now = self.receive(now, &mut buffer, &mut out);
             if self.serve_commands() {
@@ -530,8 +536,8 @@ impl Runtime {
         due
     }
 
-    /// Drains pending datagrams, or waits for one until the next deadline. Returns the current
-    /// time.
+    /// Drains pending datagrams, or waits for one until the next deadline. `before` is the caller's
+    /// latest clock reading. Returns the current time.
     ///
     /// A backlog is drained before the next flush, so that the resulting frames share datagrams. A
     /// datagram that the loop had to wait for is relayed immediately.
@@ -590,6 +596,7 @@ impl Runtime {
                         Some(out) => self.on_single_datagram(now, from, bytes, out),
                         None => self.node.receive(now, from, bytes),
                     }
+                    // On a wildcard socket, note the local address, so that replies come from it.
                     if let (Some(local), Some(sources)) = (local, self.socket.sources()) {
                         let in_session = self.node.last_datagram_was_in_session();
                         sources.on_datagram(now.monotonic, from, local, in_session);
@@ -618,7 +625,7 @@ impl Runtime {
             send_errors = socket.send(now.monotonic, out);
         });
         node.count_faults(fault_counts);
-        node.count_socket_errors(send_errors, 0);
+        node.count_socket_errors(send_errors, /* receiving */ 0);
     }
 
     /// Flushes the node, applies injected faults and sends the result.
@@ -627,7 +634,7 @@ impl Runtime {
         let counts = self.faults.treat(now.monotonic, out);
         self.node.count_faults(counts);
         let send_errors = self.socket.send(now.monotonic, out);
-        self.node.count_socket_errors(send_errors, 0);
+        self.node.count_socket_errors(send_errors, /* receiving */ 0);
         if let Some(sources) = self.socket.sources() {
             sources.on_flushed();
         }

@@ -136,6 +136,7 @@ impl DataDir {
         Self::open_checked(path, None, wrap)
     }
 
+    /// The implementation of `open_for`. `wrap` turns the database file into redb's backend.
     fn open_checked(
         path: &Path,
         node: Option<NodeId>,
@@ -155,7 +156,8 @@ impl DataDir {
                     {
                         return Err(ErrorCause::OtherNode(owner.node));
                     }
-                    // The creator may have been killed between its rename and its sync.
+                    // The process that created the database may have been killed after renaming the
+                    // file into place, but before syncing the directory.
                     directory.sync()?;
                     (open_database(device.backend())?, contents)
                 }
@@ -181,6 +183,7 @@ impl DataDir {
     }
 
     fn try_commit(&mut self, batch: &Batch) -> Result<(), ErrorCause> {
+        // Close the database periodically. It is reopened below.
         if self.commits >= COMMITS_PER_OPEN {
             self.database = None;
         }

@@ -26,8 +26,9 @@ use crate::runtime::readers::Reader;
 const ITEMS_MAX: usize = 1_024;
 /// No further batch is fetched while the payloads in the channel exceed this.
 const BYTES_MAX: usize = 4 << 20;
-/// The interval for polling that byte limit doubles from the minimum to the maximum. Polling is
-/// needed because a channel signals only that it has room for an item.
+/// While the channel is above `BYTES_MAX`, the thread polls it at an interval that doubles from the
+/// minimum to the maximum. Polling is needed because a channel signals only that it has room for an
+/// item.
 const PAUSE_MIN: Duration = Duration::from_millis(1);
 const PAUSE_MAX: Duration = Duration::from_millis(64);
 /// How often an idle subscription checks whether it has been dropped.
@@ -81,7 +82,8 @@ impl Subscription<Event> {
     }
 }
 
-/// Sends the events of each page, until the node stops or the subscription is dropped.
+/// Turns each page of changes to the member table into events and sends them, until the node stops
+/// or the subscription is dropped.
 fn forward_members(
     queue: &CommandQueue,
     mut page: Changes,

@@ -24,9 +24,9 @@ fn shutdown_and_drop_release_everything() {
     let directory = TempDir::new();
     let (threads, descriptors) = (count("task"), count("fd"));
     let any_port = ([127, 0, 0, 1], 0).into();
-    let full = builder().data_dir(directory.path()).control_port().metrics(any_port);
+    let with_all_resources = builder().data_dir(directory.path()).control_port().metrics(any_port);
     for is_dropped in [false, true] {
-        let node = full.clone().spawn().unwrap();
+        let node = with_all_resources.clone().spawn().unwrap();
         let subscriptions = ["read", "stalled", "idle"].map(|topic| node.subscribe(topic).unwrap());
         node.send_all("stalled", &numbered(100), &mut Vec::new()).unwrap();
         node.send("read", "x").unwrap();
@@ -35,7 +35,7 @@ fn shutdown_and_drop_release_everything() {
         assert!(scrape_metrics(metrics).starts_with("HTTP/1.1 200"));
 
         // A handle and subscriptions that outlive the node must not keep its ports or its lock.
-        let kept = if is_dropped {
+        let kept_handle = if is_dropped {
             drop(node);
             None
         } else {
@@ -46,10 +46,10 @@ fn shutdown_and_drop_release_everything() {
         drop(subscriptions);
         // A thread stays listed for a moment after it has been joined.
         wait_until("all threads have ended", || count("task") == threads);
-        drop(kept);
+        drop(kept_handle);
     }
 
-    // The thread of a subscription ends with it, even if the node goes on.
+    // Dropping a subscription ends its thread, even if the node keeps running.
     let node = builder().spawn().unwrap();
     drop(node.subscribe("idle").unwrap());
     wait_until("only the node's thread is left", || count("task") == threads + 1);

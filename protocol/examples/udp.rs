@@ -1,4 +1,5 @@
-//! A complete driver over `std::net::UdpSocket`.
+//! A complete driver over `std::net::UdpSocket`: the loop that does a node's I/O and reads its
+//! clocks.
 //!
 //! Three nodes run in three threads on loopback. Node 1 sends a message, and the program exits once
 //! the others have it. Run it with `cargo run -p gossip-network-protocol --example udp`.
@@ -18,7 +19,8 @@ use gossip_protocol::{
 use rand::TryRng;
 use rand::rngs::SysRng;
 
-/// Drives one node until it has the message and all its copies are acknowledged.
+/// Drives one node until it has the message and its neighbours have acknowledged what it sent them.
+/// `message` is `Some` only for the node that broadcasts. Text to print goes to `lines`.
 fn run(config: &Config, socket: &UdpSocket, message: Option<&[u8]>, lines: &Sender<String>) {
     let start = Instant::now();
     let now = || Now {

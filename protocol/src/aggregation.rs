@@ -43,6 +43,7 @@ pub(crate) struct Aggregation {
     participants: BTreeMap<AggregationId, Participant>,
     /// The number of aggregations started at this node.
     started: u32,
+    /// The earliest deadline of any participant.
     due: Due,
 }
 
@@ -119,7 +120,8 @@ impl Aggregation {
         share: &Share,
     ) {
         let is_new = !self.participants.contains_key(&share.id);
-        // A node that was paused past the end of an aggregation must not restart it here.
+        // Join only if the sender still has rounds to run, and never because of a reply. Otherwise
+        // a node that was paused past the end of an aggregation could restart it here.
         let may_join = share.round < share.task.rounds && share.step != Step::Answer;
         if is_new {
             let has_joined = may_join && self.join(fx, peers, share.id, share.task, share.round);
@@ -194,6 +196,8 @@ mod tests {
         }
     }
 
+    /// With a limit of three, two of five starts are refused and counted. An invalid task is
+    /// refused without being counted.
     #[test]
     fn aggregations_are_bounded() {
         let mut network =
@@ -219,9 +223,10 @@ mod tests {
         network.node(1).set_value(f64::MAX);
         let id =
             start(&mut network, AggregationTask { aggregate: Aggregate::Sum, ..COUNT }).unwrap();
-        // Node 1 already holds the largest value, so adding any of these halves would overflow.
+        // Node 1 already holds the largest value, so adding this mass would overflow.
         let mass = Mass { value: f64::MAX, weight: 0.0 };
         let task = AggregationTask { aggregate: Aggregate::Sum, ..COUNT };
+        // Node 2 sends that mass to node 1 nine times, each as if from another round (`given_in`).
         for given_in in 0..9 {
             let half = Share { id, task, round: 9, step: Step::Half, given_in, mass };
             network.feed(1, 2, &[Frame::Share(half)]);

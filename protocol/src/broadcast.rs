@@ -23,6 +23,15 @@
 //! | [`CatchUp`] | Tracks whether the node is up to date after an outage |
 //!
 //! Anti-entropy calls into recovery, and recovery into flow control, never the other way round.
+//!
+//! The handlers below use these terms:
+//!
+//! - A *summary* carries a checksum of the ids that a node knows. If a peer's summary differs, the
+//!   node sends a *listing* of its ids, and the peer answers with an *offer* of those it can add.
+//! - A *shuffle* is membership's exchange of peer addresses with another node, its *partner*.
+//! - A *wave* is a numbered back-pressure request, flooded to make all nodes pause new messages.
+//! - To *expect* an id is to note that its message exists, so that a gap is reported if it never
+//!   arrives.
 
 use anti_entropy::{AntiEntropy, Context};
 use catch_up::CatchUp;
@@ -97,6 +106,7 @@ pub(crate) struct Broadcast {
     own_settled_before: u64,
     pub(crate) history: History,
     catch_up: CatchUp,
+    /// Allocated on first use.
     pub(crate) delivery: Option<Box<Delivery>>,
 }
 
@@ -231,6 +241,7 @@ impl Broadcast {
 
     /// Returns how many more messages of `bytes` this node may originate now.
     pub(crate) fn send_window(&mut self, fx: &Effects, bytes: usize) -> usize {
+        // A large message also waits while a neighbour lags far behind with its acknowledgements.
         if bytes > WHOLE_BYTES_MAX
             && (self.holds_large_messages(fx)
                 || self.flow.has_lag(&fx.config.limits, &mut self.store, &self.links))
@@ -281,6 +292,7 @@ impl Broadcast {
     pub(crate) fn on_want(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
         let unsent =
             self.recovery.on_want(fx, &mut self.store, &mut self.links, &self.transport, from, ids);
+        // Report the age of the requested messages that were evicted, or are old and were not sent.
         self.date_lacking(fx, from.node, ids, &unsent);
     }
 
@@ -296,7 +308,8 @@ impl Broadcast {
         if fx.sessions.rtt(from.node).has_jumped() {
             self.recovery.probes.on_rtt_sample(fx, &self.links, from.link);
         }
-        if self.links.on_echo(from.link, fx.now, stamp, &fx.config.timing) {
+        let had_timed_out = self.links.on_echo(from.link, fx.now, stamp, &fx.config.timing);
+        if had_timed_out {
             self.store.rescan_in_flight();
         }
     }
@@ -309,19 +322,21 @@ impl Broadcast {
         summary: &Summary,
         is_from_shuffle: bool,
     ) {
-        // While a sender is unlisted (see `forgetting`), anti-entropy may agree to ignore a
-        // difference that includes its stored messages. If the sender is listed again, compare its
-        // ids anew.
+        // Anti-entropy leaves the oldest senders out of its listings (see `forgetting`), and may
+        // then accept a difference in their messages as permanent. If such a sender is listed
+        // again, compare its ids anew.
         if let Some(origin) = self.store.origins.take_relisted() {
             let first = MessageId { origin, sequence: 1 };
             self.anti_entropy.compare_again(&mut self.recovery.repair, first);
         }
         let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
-        if let Some(before) = anti_entropy.on_summary(&mut cx, from.node, summary) {
-            self.on_equal_summary(fx, from, before);
+        // If the summary matches, the peer knows all messages that arrived here before this time.
+        if let Some(known_before) = anti_entropy.on_summary(&mut cx, from.node, summary) {
+            self.on_equal_summary(fx, from, known_before);
         }
         // A shuffle partner lists ids as recent for longer, so its summary does not show what this
-        // node has missed. It may also be a neighbour that has dropped its end of the link.
+        // node has missed. The partner may also be a neighbour that has dropped its end of the
+        // link.
         if !is_from_shuffle && self.links.to(from.node).is_some() {
             self.history.on_comparison(fx.now);
             self.catch_up_by_summary(fx, from.node, summary);
@@ -347,14 +362,18 @@ impl Broadcast {
         self.catch_up_by_offer(fx, from.node, offer, listing_began);
     }
 
+    /// Handles back-pressure that applies to all new messages.
     pub(crate) fn on_back_pressure(&mut self, fx: &mut Effects, from: NodeId, frame: BackPressure) {
         self.flow.on_back_pressure(fx, &self.links, from, frame);
     }
 
+    /// Handles a wave that applies only to large messages.
     pub(crate) fn on_large_back_pressure(&mut self, fx: &mut Effects, from: NodeId, wave: u64) {
         self.flow.on_large_back_pressure(fx, &self.links, from, wave);
     }
 
+    /// Notes that `from` has forwarded a wave. `is_for_large` is whether that wave applies only to
+    /// large messages.
     pub(crate) fn on_wave_forwarded(&mut self, fx: &Effects, from: NodeId, is_for_large: bool) {
         let Self { store, links, flow, .. } = self;
         flow.on_wave_forwarded(&fx.config.limits, store, links, from, is_for_large);

@@ -19,6 +19,7 @@ impl Builder {
         let (mut directory, contents) = DataDir::open_for(path, self.number)?;
         let config = &mut options.config;
         let (mut peers, mut stamp_clock) = (Vec::new(), Vec::new());
+        // A directory that has been used before holds the identity from the node's previous run.
         if let Some(bytes) = &contents.identity {
             let stored = Identity::decode(bytes);
             let stored = stored.ok_or_else(|| corrupt("the node's identity is invalid".into()))?;
@@ -49,7 +50,9 @@ impl Builder {
 
         let mut runtime = self.bind_ports(&options, &cluster)?;
         runtime.poll_former_peers();
-        let saved = contents.first..contents.first + contents.messages.len() as u64;
+        // Load the messages, the retained values and the clock that stamps messages. `open_storage`
+        // needs the indexes of the messages and values, to know what is on disk already.
+        let message_indexes = contents.first..contents.first + contents.messages.len() as u64;
         let (now, evicted) = (runtime.clock.now(), contents.evicted.as_deref());
         let restored = runtime.node.restore(now, evicted, contents.first, contents.messages);
         let value_indexes = contents.retained.keys().copied().collect();
@@ -58,7 +61,7 @@ impl Builder {
         runtime.node.restore_clock(now, &identity.clock);
         // The incarnation must be on disk before any message uses it.
         directory.commit(&Batch { identity: Some(identity.encode()), ..Batch::default() })?;
-        let opened = runtime.open_storage(directory, identity, saved, value_indexes);
+        let opened = runtime.open_storage(directory, identity, message_indexes, value_indexes);
         opened.map_err(|error| runtime::Error::Io("start the storage thread", error))?;
         Ok(runtime)
     }

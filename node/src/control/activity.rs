@@ -24,7 +24,8 @@ pub struct Activity {
     pub next: ActivityCursor,
 }
 
-/// How many datagrams a node had sent, and how many messages it had stored.
+/// The point from which the next request continues: how many datagrams the node had sent, and how
+/// many messages it had stored, at its previous answer.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct ActivityCursor {
     pub(crate) datagrams: u64,

@@ -13,9 +13,9 @@ use super::{FRAME_BYTES_MAX, Hello, RESPONSE_BYTES_MAX, Request, Response, Token
 
 /// The delay before reconnecting to a busy node.
 const RETRY_DELAY: Duration = Duration::from_millis(5);
-/// The client gives up after this many connections have been closed before authentication. A node
-/// closes only some connections, during a connection flood, so if all are closed the port probably
-/// belongs to another program.
+/// The client gives up after this many connections have been closed before authentication. Even
+/// during a connection flood, a node closes only some connections. If all are closed, the port
+/// probably belongs to another program.
 const CLOSED_ATTEMPTS_MAX: u32 = 20;
 
 /// A connection to one node. Every request has a timeout.
@@ -46,11 +46,12 @@ impl Subscription {
 
     pub(super) fn read_frame<T: serde::de::DeserializeOwned>(&mut self) -> Result<T, Error> {
         let value = frame::read_up_to(&mut self.stream, RESPONSE_BYTES_MAX);
+        // The stream has no read timeout, so the duration is only a placeholder.
         value.map_err(classify(self.addr, Duration::ZERO))
     }
 }
 
-/// A failed control connection or request. Messages refer to the node as "it".
+/// A failed control connection or request. The error messages refer to the node as "it".
 ///
 /// A request that fails with [`TimedOut`](Self::TimedOut), [`Closed`](Self::Closed),
 /// [`Busy`](Self::Busy) or [`Io`](Self::Io) may still take effect.
@@ -136,6 +137,7 @@ impl Client {
         }
     }
 
+    /// Makes one attempt to connect and authenticate.
     fn handshake(addr: SocketAddr, hello: &Hello, timeout: Duration) -> Result<Self, Error> {
         let open_stream = || {
             let stream = TcpStream::connect_timeout(&addr, timeout)?;
@@ -168,6 +170,8 @@ impl Client {
             Transcript::begin(&self.stream, hello.token).map_err(classify(addr, self.timeout))?;
         self.write(&opening)?;
         let response = self.read_frame()?;
+        // This is how an older node answers. If this port is known to support the handshake, the
+        // answer may instead come from another program that wants the token.
         if response == Response::NotAllowed {
             if !is_proven(addr.port()) {
                 return Ok(false);
@@ -243,7 +247,8 @@ impl Client {
     }
 }
 
-/// Returns a function that converts an I/O or framing error on the connection to `addr`.
+/// Returns a function that converts an I/O or framing error on the connection to `addr`. `timeout`
+/// is used only to describe a timeout error.
 pub(super) fn classify(addr: SocketAddr, timeout: Duration) -> impl Fn(io::Error) -> Error {
     move |error| match error.kind() {
         ErrorKind::ConnectionRefused => Error::Refused(addr),

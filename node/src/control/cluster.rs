@@ -1,7 +1,7 @@
 //! Queries about a node's cluster, over the node's control port.
 //!
 //! The wire format of [`Request`](super::Request) and [`Response`](super::Response) is frozen, so
-//! these queries have their own frames. A client selects them with its own version in the
+//! these queries have their own frames. A client selects them by putting version 12 in its
 //! [`Hello`](super::Hello), which a node of release 0.1.0 (commit 577b404) rejects.
 //!
 //! A *survey* is a query that the node puts to every member of its cluster.
@@ -65,7 +65,7 @@ pub(super) enum ClusterResponse {
 pub struct ClusterClient(Client);
 
 impl ClusterClient {
-    /// Connects like [`Client::connect`]. Returns `None` if the node runs release 577b404, which
+    /// Connects like [`Client::connect`]. Returns `None` if the node runs release 0.1.0, which
     /// has no cluster queries.
     ///
     /// # Errors
@@ -116,7 +116,8 @@ impl ClusterClient {
     }
 }
 
-/// The requests of a connection with this module's [`VERSION`].
+/// The implementation of the cluster queries, shared by `ClusterClient` and `PayloadClient`. The
+/// connection must have been opened with this module's [`VERSION`].
 impl Client {
     pub(super) fn member(&mut self) -> Result<MemberInfo, Error> {
         self.write(&ClusterRequest::Member)?;
@@ -197,6 +198,8 @@ pub(crate) trait ClusterService: Send + Sync + 'static {
 /// Serves requests until the connection closes or sends an invalid frame.
 pub(super) fn serve(stream: &mut TcpStream, service: &dyn ClusterService) -> io::Result<()> {
     loop {
+        // The outer result says whether the node answered, and the inner one whether the response
+        // could be written.
         let answered = match frame::read(stream)? {
             ClusterRequest::Member => service
                 .member()
@@ -249,6 +252,8 @@ mod tests {
     use crate::control::FRAME_BYTES_MAX;
     use crate::runtime::clock;
 
+    /// Of three answers, the first and last each fit in a frame, although not together. Only the
+    /// second, which exceeds a frame by itself, must be left out.
     #[test]
     fn large_survey_omits_only_oversized_answers() {
         let now = clock::now();
@@ -257,13 +262,13 @@ mod tests {
         node.tick(now);
         node.flush(&mut Outputs::default());
         let (_, mut survey) = node.next_survey().unwrap();
-        let sized = |bytes: u32| {
+        let member_of_size = |bytes: u32| {
             let mut member = survey.members[0].clone();
             member.answer.as_mut().unwrap().info.version = "x".repeat(bytes as usize);
             member
         };
         let limit = FRAME_BYTES_MAX;
-        survey.members = [limit * 2 / 3, limit, limit * 2 / 3].map(sized).into();
+        survey.members = [limit * 2 / 3, limit, limit * 2 / 3].map(member_of_size).into();
 
         let mut bytes = Vec::new();
         write_survey(&mut bytes, survey).unwrap();

@@ -27,8 +27,9 @@ use crate::key::random;
 
 /// The version in a [`Hello`] that begins the handshake.
 const VERSION: u32 = 0;
-/// The time and size that the node allows for each [`Hello`].
+/// How long the node waits for each [`Hello`].
 const HELLO_TIMEOUT: Duration = Duration::from_secs(1);
+/// The longest frame that the node accepts before authentication.
 const HELLO_BYTES_MAX: u32 = 256;
 
 /// The key derivation contexts of the tag and the two proofs, which keep them distinct.
@@ -83,6 +84,8 @@ impl Transcript {
         Some(Hello { version, token: self.client_proof(nonce, version) })
     }
 
+    /// Hashes both addresses, the client's nonce and `rest`, with a key derived from the token and
+    /// `context`.
     fn hash(&self, context: &str, rest: &[&[u8]]) -> [u8; 32] {
         let mut hasher = blake3::Hasher::new_keyed(&blake3::derive_key(context, &self.token.0));
         for addr in [self.client, self.node] {
@@ -146,7 +149,7 @@ impl Opening {
     }
 
     /// Completes the authentication. Returns the version that the client wants, or `None` after
-    /// rejecting it.
+    /// rejecting the client.
     pub(super) fn answer(self, stream: &mut TcpStream) -> io::Result<Option<u32>> {
         let transcript = match self {
             Self::Token(version) => return Ok(Some(version)),

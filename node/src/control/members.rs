@@ -1,4 +1,8 @@
-//! The named requests for the member table. Not a stable API.
+//! The control requests for the member table, which are identified by the names below. Not a stable
+//! API.
+//!
+//! On the wire each result is wrapped in `Some`, because the reply to a named request must
+//! implement `Default`. The calls to `flatten` remove that wrapper.
 
 use gossip_protocol::NodeId;
 use gossip_protocol::members::{self, Changes, Cursor, Tags};
@@ -16,7 +20,7 @@ pub type Answer<T> = Option<Result<T, members::Error>>;
 /// Errors are those of [`Client::ask`](super::client::Client::ask).
 #[doc(hidden)]
 impl PayloadClient {
-    /// Returns the next page of changes, or an empty one after a second.
+    /// Returns the next page of changes, or an empty page if nothing changes within a second.
     pub fn member_changes(&mut self, since: Cursor) -> Result<Answer<Changes>, Error> {
         Ok(self.ask_named(MEMBER_CHANGES, &since)?.flatten())
     }

@@ -70,7 +70,8 @@ pub struct FollowOptions {
     pub since: Option<Duration>,
     /// Whether the topic is a prefix.
     pub is_prefix: bool,
-    /// Whether a `Named` response with the batch's connectivity precedes a batch that has one.
+    /// Whether to report when the node is cut off or has caught up. Each report is sent as a
+    /// `Named` response just before its batch.
     pub reports_connectivity: bool,
     /// Whether the subscription is to the retained values.
     pub(crate) is_retained: bool,
@@ -84,7 +85,8 @@ pub struct Excerpt {
     pub response: Response,
     /// The whole length of each payload in it, in order.
     pub payload_bytes: Vec<u64>,
-    /// In an event stream: a gap that the node found, and when. The response then has no event.
+    /// In an event stream: a gap (a range of lost messages), and when the node found it. The
+    /// response then has no event.
     pub gap: Option<(Wall, Gap)>,
 }
 
@@ -148,13 +150,13 @@ pub(super) enum PayloadRequest {
     SendTexts { texts: Vec<String>, relays: u8, topic: Topic },
     /// Answered with `Delivery`.
     Delivery,
-    /// Answered with `Replicas`, once there are enough or after the timeout.
+    /// Answered with `Replicas`, once `wanted` other nodes hold the message or after the timeout.
     Replicas { id: MessageId, wanted: u64, timeout: Duration },
     /// Adds positions to the cursor for `Follow`. Answered with `Proceed`.
     Seek(Vec<Position>),
     /// Begins a subscription after the cursor, or now. Answered with `Proceed`.
     Follow { topic: Option<Topic>, from_now: bool },
-    /// Answered with `Batch`.
+    /// Fetches the subscription's next items. Answered with `Batch`.
     Read,
     /// Answered with `Security`.
     Security,
@@ -169,6 +171,7 @@ pub(super) enum PayloadRequest {
 pub(crate) enum PayloadResponse {
     Excerpt(Excerpt),
     Transport(Box<TransportStatus>),
+    /// The request is accepted, and the client may take its next step.
     Proceed,
     Refused(Refused),
     /// New messages are blocked by back-pressure from a slow peer.
@@ -178,6 +181,7 @@ pub(crate) enum PayloadResponse {
     Payload {
         bytes: u64,
     },
+    /// The node does not have the requested message.
     NotRetained,
     /// Other large payloads are in transit. The client repeats its request.
     Wait,
@@ -190,6 +194,7 @@ pub(crate) enum PayloadResponse {
     },
     StorageFailed(StorageFailure),
     Delivery(DeliveryStatus),
+    /// How many other nodes are known to hold the message.
     Replicas(u64),
     Batch(Batch),
     Security(SecurityStatus),

@@ -173,6 +173,7 @@ fn serve_authenticated(
     services: &Services,
     authenticated: &Weak<()>,
 ) -> io::Result<()> {
+    // The version selects at most one of these. With neither, only the basic protocol is left.
     let cluster = services.cluster.as_ref().filter(|_| version == cluster::VERSION);
     let payloads = services.payloads.as_ref().filter(|_| version == super::payloads::VERSION);
     if version != VERSION && cluster.is_none() && payloads.is_none() {
@@ -194,7 +195,7 @@ fn serve_authenticated(
     }
 }
 
-/// Serves protocol 11 until the connection closes or sends an invalid frame.
+/// Serves the basic protocol (version 11) until the connection closes or sends an invalid frame.
 fn serve(stream: &mut TcpStream, services: &Services) -> io::Result<()> {
     let mut write = {
         let mut stream = &*stream;
@@ -208,7 +209,8 @@ fn serve(stream: &mut TcpStream, services: &Services) -> io::Result<()> {
             return Ok(());
         }
         let answer = match (&services.payloads, &request) {
-            // These responses may contain large payloads, which need a permit.
+            // These responses may contain large payloads, so they need a permit, which limits how
+            // many such payloads are in memory. It is held until the response is written.
             (Some(service), Request::Messages(_) | Request::Message(_)) => {
                 payloads::answer_whole(service.as_ref(), request)
             }
@@ -312,12 +314,12 @@ mod tests {
         stream.write_all(&100u32.to_le_bytes()).unwrap();
         stream.set_read_timeout(Some(Duration::from_millis(50))).unwrap();
         // Send one byte at a time. The server must disconnect before the last.
-        let cut_off = (0..100).any(|_| {
+        let was_disconnected = (0..100).any(|_| {
             let sent = stream.write_all(b"x");
             let answered = stream.read(&mut [0; 1]);
             sent.is_err() || !answered.is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
         });
-        assert!(cut_off);
+        assert!(was_disconnected);
     }
 
     #[test]
@@ -347,6 +349,8 @@ mod tests {
         });
     }
 
+    /// Two threads keep opening connections that never authenticate. A client with the token must
+    /// still be served every time.
     #[test]
     fn connection_flood_locks_no_client_out() {
         let (_guard, addr, token) = start();

@@ -15,8 +15,9 @@ use tracing::{debug, info, warn};
 use super::{Seed, Target, is_unicast};
 use crate::addresses::canonical;
 
-/// The time between lookups after a failure, and after a success.
+/// The time between lookups after a failure.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// The time between lookups after a success.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(3);
 /// A lasting failure is logged once in this many lookups.
 const FAILURES_PER_WARNING: u64 = 60;
@@ -51,6 +52,7 @@ impl Resolver {
         Self::start_with(seeds, local, lookup, report)
     }
 
+    /// Like `start`, with a `lookup` function that tests can replace.
     fn start_with(
         seeds: &[Seed],
         local: SocketAddr,
@@ -115,6 +117,7 @@ fn resolve_repeatedly(
                     info!(seed = name, addresses = addrs.len(), "resolved a seed name");
                     debug!(seed = name, ?addrs, "the addresses of a seed name");
                 }
+                // If the report fails, `known` stays as it is, so the next lookup reports again.
                 if addrs != known && report(addrs.clone()) {
                     known = addrs;
                 }
@@ -174,6 +177,8 @@ mod tests {
         assert!(usable(addrs(&["[::1]:1"]), "0.0.0.0:2".parse().unwrap()).is_err());
     }
 
+    /// There are three seeds: a name whose lookup never returns, a name whose results the test
+    /// supplies, and an IP address.
     #[test]
     fn lookups_are_independent_and_failures_keep_addresses() {
         let (_release, hang) = bounded::<()>(0);

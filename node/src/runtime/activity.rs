@@ -12,7 +12,7 @@ use gossip_protocol::{Monotonic, Node, Now, Outputs, Wall};
 
 use crate::control::activity::{Activity, ActivityCursor};
 
-/// The frames that may be described in each `BUDGET_PERIOD`.
+/// How many frames (the protocol units in a datagram) may be described in each `BUDGET_PERIOD`.
 const FRAME_BUDGET: usize = 512;
 const BUDGET_PERIOD: Duration = Duration::from_millis(100);
 /// Recording stops after this many budget periods without a request. The periods are counted
@@ -63,6 +63,7 @@ impl Recorder {
         let datagrams: Vec<_> = new.map(|(_, at, datagram)| (*at, datagram.clone())).collect();
         let (arrivals, messages) = node.arrivals(from.messages, ARRIVALS_MAX);
         Activity {
+            // Whatever happened after the cursor but is not listed counts as missed.
             missed_datagrams: self
                 .sent
                 .saturating_sub(from.datagrams.saturating_add(datagrams.len() as u64)),

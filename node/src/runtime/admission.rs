@@ -109,10 +109,10 @@ struct QueuedRequest {
 impl QueuedRequest {
     /// Submits as many messages as the send window allows, and at least one. Returns any refusal.
     fn accept(&mut self, now: Now, node: &mut Node) -> Option<Refused> {
-        let mut is_first = true;
+        let mut is_first_iteration = true;
         while let Some(payload) = self.submission.first() {
             let Submission { payloads, topic, relays, retain, .. } = &self.submission;
-            let is_first = std::mem::take(&mut is_first);
+            let is_first = std::mem::take(&mut is_first_iteration);
             // On success, `sent` is the first id and the number of messages accepted.
             let sent = if let Some(errors) = retain {
                 if !is_first && node.send_window_for(now, payload.len()) == 0 {
@@ -130,6 +130,7 @@ impl QueuedRequest {
                     }
                 }
             } else if is_first {
+                // The first message bypasses the send window.
                 node.send_anyway_on(now, topic, payload, *relays).map(|id| (id, 1))
             } else {
                 // Offer the following payloads too, so that the node can accept several at once.
@@ -173,11 +174,13 @@ impl QueuedRequest {
 #[derive(Default)]
 pub(super) struct Admission {
     waiting: VecDeque<QueuedRequest>,
+    /// The replies that the loop has yet to send, each with its channel.
     pub(super) done: Vec<(Sender<Admitted>, Admitted)>,
     /// Whether replies wait for the disk.
     pub(super) is_durable: bool,
     /// The data directory's error. While it is set, all requests fail.
     pub(super) storage_error: Option<String>,
+    /// Whether the shutdown has begun. All requests are then refused.
     pub(super) is_leaving: bool,
 }
 
@@ -442,6 +445,8 @@ mod tests {
         assert_eq!(admission.deadline(), None);
     }
 
+    /// Three requests time out while senders are held. The current client is refused. Of the old
+    /// clients, the one with a large text gets an empty reply, and the other has one text accepted.
     #[test]
     fn back_pressure_admits_only_short_texts_of_old_clients() {
         let (mut node, mut admission) = (node(), Admission::default());
@@ -459,6 +464,7 @@ mod tests {
         assert_eq!((accepted(&large), accepted(&short)), (Some(0), Some(1)));
     }
 
+    /// The empty text is refused, so "pear" before it is accepted and "plum" after it is not.
     #[test]
     fn invalid_text_ends_its_request() {
         let (mut node, mut admission) = (node(), Admission::default());
@@ -490,6 +496,7 @@ mod tests {
         assert_eq!(accepted(&answer), Some(WINDOW_TEXTS_MAX));
     }
 
+    /// The message limit allows four messages, but the first already exceeds the limit of one byte.
     #[test]
     fn byte_limit_narrows_the_window() {
         let (mut node, mut admission) =

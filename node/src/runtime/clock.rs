@@ -72,6 +72,7 @@ impl SleepDetector {
         self.check_with(now, uptime_lead)
     }
 
+    /// Like `check`, with a source of the uptime lead that tests can replace.
     fn check_with(&mut self, now: Now, uptime_lead: impl FnOnce() -> i128) -> Option<Duration> {
         if wall_lead(now).abs_diff(self.wall_lead) <= self.threshold.as_nanos() {
             return None;
@@ -90,7 +91,8 @@ fn wall_lead(now: Now) -> i128 {
     i128::from(now.wall.0) - i128::from(now.monotonic.0)
 }
 
-/// The uptime is read first, so that a delay between the readings does not look like sleep.
+/// Returns the uptime minus the monotonic clock, in nanoseconds. The uptime is read first, so that
+/// a delay between the readings does not look like sleep.
 fn uptime_lead() -> i128 {
     i128::try_from(uptime().as_nanos()).unwrap_or(i128::MAX) - i128::from(monotonic().0)
 }
@@ -110,6 +112,8 @@ mod tests {
             let now = Now { monotonic: Monotonic(0), wall: Wall((stepped + slept) * SECOND) };
             detector.check_with(now, || (slept * SECOND).into()).map(|it| it.as_secs())
         };
+        // In order: nothing happens, the clock is set forward, the host sleeps for 90 s, nothing
+        // more happens, and the clock is set back after a sleep below the threshold.
         let seen = [check(0, 0), check(50, 0), check(50, 90), check(50, 90), check(0, 91)];
         assert_eq!(seen, [None, None, Some(90), None, None]);
     }

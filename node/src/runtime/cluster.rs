@@ -235,9 +235,10 @@ impl Runtime {
         let random = blake3::derive_key("gossip-network 2026 redraw v1", &config.start.nonce);
         let (nonce, rest) = random.split_first_chunk().expect("a hash has 32 bytes");
         config.seed = u64::from_le_bytes(*rest.first_chunk().expect("a hash has 32 bytes"));
+        // The new number has no earlier incarnation to exceed, hence 0.
         config.start = Start { incarnation: fresh_incarnation(now.wall, 0, nonce), nonce: *nonce };
         config.node = draw_number(config.seed);
-        // The sessions that a launcher provided belong to the old number.
+        // Any sessions that the launching process set up in advance belong to the old number.
         config.launch = None;
         warn!(before = self.number.0, node = config.node.0, "continuing with a new node number");
 
@@ -279,7 +280,7 @@ impl Runtime {
             let _ = watcher.try_send(self.number);
         }
         for (_, reply) in self.surveys.drain(..) {
-            // The client tries again.
+            // The old node's surveys cannot finish. `None` means "busy", so the client can retry.
             let _ = reply.try_send(None);
         }
         self.update_seeds();
@@ -331,7 +332,8 @@ fn own_evicted_values(node: &Node) -> Vec<MessageInfo> {
     evicted.filter_map(|id| node.message(id)).collect()
 }
 
-/// The stored messages that `node` itself accepted, in order.
+/// The stored messages that `node` itself accepted under `number`, in order, preceded by its
+/// evicted retained values.
 fn own_messages(node: &Node, number: NodeId) -> Vec<MessageInfo> {
     let (mut own, mut after) = (own_evicted_values(node), None);
     loop {
@@ -406,6 +408,8 @@ mod tests {
         ClusterClient::connect(node.addr, &Token::of(&KEY), TEST_TIMEOUT).unwrap().unwrap()
     }
 
+    /// Nodes 2 and 3 join through node 1. A survey from node 3 must eventually list all three, and
+    /// a client of the basic control protocol must be served too.
     #[test]
     fn member_serves_surveys_and_old_clients() {
         let seed = run(&config(1), None);
@@ -424,6 +428,8 @@ mod tests {
         assert!(matches!(older.ask(&Request::Peers), Ok(Response::Peers(_))));
     }
 
+    /// One `PayloadClient` alternates between cluster queries and other requests, for which it has
+    /// to switch protocol versions.
     #[test]
     fn one_client_makes_requests_of_every_protocol() {
         let seed = run(&config(1), None);

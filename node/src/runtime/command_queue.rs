@@ -46,6 +46,8 @@ pub(crate) struct CommandQueue {
     /// Holds the node after the loop has stopped, so that subscriptions can finish reading. The
     /// channel acts as a lock: a reader takes the node and puts it back.
     stopped_node: (Sender<Box<Node>>, Receiver<Box<Node>>),
+    /// Whether the loop has left its node in `stopped_node`. An empty channel does not show this,
+    /// because a reader may have taken the node.
     has_stopped_node: AtomicBool,
 }
 
@@ -67,6 +69,8 @@ pub(super) struct Commands {
 }
 
 impl CommandQueue {
+    /// Creates both sides of the queue. `socket` is a clone of the node's socket, and `addr` is the
+    /// address at which that socket reaches itself.
     pub(super) fn new(socket: UdpSocket, addr: SocketAddr) -> (Arc<Self>, Commands) {
         let (commands, receiver) = bounded(COMMANDS_MAX);
         let socket = Arc::new(socket);
@@ -209,7 +213,8 @@ impl CommandQueue {
         })
     }
 
-    /// Starts a survey. The reply is `None` if the node is busy.
+    /// Starts a survey, which puts `query` to every member. The reply is `None` if the node is
+    /// busy.
     pub(crate) fn start_survey(
         &self,
         query: Query,

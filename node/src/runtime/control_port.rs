@@ -2,7 +2,11 @@
 //!
 //! [`ControlPort`] implements the service traits of [`crate::control::server`]. Its methods run on
 //! the connections' threads, and queue commands that run the [`Runtime`] methods below on the
-//! socket loop. See [`crate::control::payloads`] for excerpts, permits and named requests.
+//! socket loop.
+//!
+//! An *excerpt* is a response whose large payloads are truncated. To hold a whole large payload, a
+//! connection needs one of a few *permits*. A *named request* is identified by a string. See
+//! [`crate::control::payloads`] for details.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
@@ -37,8 +41,9 @@ use crate::retained;
 const SEND_REQUEST_TEXTS_MAX: usize = 1_024;
 /// The interval between keep-alives on an idle subscription.
 const KEEP_ALIVE: Duration = Duration::from_secs(5);
-/// The approximate size of a batch of events, and of one event without its payload.
+/// The approximate size limit of a batch of events.
 const BATCH_BYTES_MAX: usize = 64 << 10;
+/// The estimated size of an event without its payload.
 const EVENT_BYTES: usize = 64;
 /// How long to accumulate events between batches.
 const BATCH_PAUSE: Duration = Duration::from_millis(100);
@@ -106,6 +111,8 @@ impl Runtime {
 
     /// Handles a named request, whose arguments are in `fields`. Returns `None` if it is unknown.
     fn answer_named(&mut self, name: &str, fields: &Fields) -> Option<Fields> {
+        // The client can decode only types that implement `Default`, so others are wrapped in
+        // `Some`.
         Some(match name {
             ACTIVITY => {
                 let recorder = self.recorder.get_or_insert_with(|| Recorder::new(&self.node));
@@ -167,6 +174,7 @@ impl Runtime {
             Request::Rewire(peers) => self.node.rewire(now, &peers),
             Request::SetStrategy(strategy) => {
                 self.node.set_strategy(now, strategy);
+                // Keep the strategy in case the node is rebuilt after a number collision.
                 if let Some(cluster) = &mut self.cluster {
                     Arc::make_mut(&mut cluster.config.spreading).strategy = strategy;
                 }
@@ -259,7 +267,7 @@ impl Service for ControlPort {
                 }
                 let permit = self.downloads.take(ANSWER_TIMEOUT);
                 responses.push(self.with_whole_payload(excerpt.response, permit.as_ref()));
-                // Send it while the permit is held.
+                // Send the large payload while the permit is held.
                 send(&std::mem::take(&mut responses))?;
             }
             send(&responses)
@@ -360,6 +368,7 @@ impl PayloadService for ControlPort {
         }
         lower_priority();
         loop {
+            // If there is no event in time, send `Done` as a keep-alive.
             let mut batch = match events.wait_queued(KEEP_ALIVE) {
                 Ok(queued) => vec![to_excerpt(queued)],
                 Err(RecvTimeoutError::Timeout) => vec![Excerpt::of(Response::Done)],

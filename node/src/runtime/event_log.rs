@@ -10,6 +10,7 @@ use tracing::{Level, enabled, info, warn};
 pub(super) struct EventLog {
     /// The peers' addresses at the last event, because the node forgets a dropped peer at once.
     addrs: BTreeMap<NodeId, SocketAddr>,
+    /// Whether the node was ready at the last check; `None` before the first.
     was_ready: Option<bool>,
 }
 
@@ -18,6 +19,7 @@ impl EventLog {
     pub(super) fn on_events(&mut self, node: &Node, events: &[Event]) {
         let is_message =
             |event: &Event| matches!(event, Event::Accepted { .. } | Event::Delivered { .. });
+        // Avoid listing the peers if nothing would be logged. Message events never are.
         if events.iter().all(is_message) || !enabled!(Level::WARN) {
             return;
         }
@@ -42,24 +44,25 @@ impl EventLog {
 }
 
 fn log(event: &Event, addr_of: &dyn Fn(NodeId) -> Option<SocketAddr>) {
-    macro_rules! of_peer {
+    // Logs at `$level`, with the peer's number and address as fields.
+    macro_rules! log_peer {
         ($level:ident, $node:ident, $($rest:tt)*) => {
             $level!(peer = $node.0, addr = addr_of($node).map(tracing::field::display), $($rest)*)
         };
     }
     match *event {
         Event::Accepted { .. } | Event::Delivered { .. } => {}
-        Event::PeerAlive { node } => of_peer!(info, node, "a neighbour is alive"),
-        Event::PeerSuspected { node } => of_peer!(info, node, "a neighbour is silent"),
-        Event::PeerDead { node } => of_peer!(warn, node, "declared a neighbour dead"),
-        Event::PeerLeft { node } => of_peer!(info, node, "a neighbour left"),
-        Event::LinkMade { node } => of_peer!(info, node, "adding a link"),
-        Event::LinkDropped { node } => of_peer!(info, node, "dropped a link"),
+        Event::PeerAlive { node } => log_peer!(info, node, "a neighbour is alive"),
+        Event::PeerSuspected { node } => log_peer!(info, node, "a neighbour is silent"),
+        Event::PeerDead { node } => log_peer!(warn, node, "declared a neighbour dead"),
+        Event::PeerLeft { node } => log_peer!(info, node, "a neighbour left"),
+        Event::LinkMade { node } => log_peer!(info, node, "adding a link"),
+        Event::LinkDropped { node } => log_peer!(info, node, "dropped a link"),
         Event::LinkBroken { node } => {
-            of_peer!(warn, node, "dropped the link to a peer that is alive but unreachable");
+            log_peer!(warn, node, "dropped the link to a peer that is alive but unreachable");
         }
         Event::MessageStuck { id, node } => {
-            of_peer!(warn, node, %id, "cannot deliver a message; retrying with backoff");
+            log_peer!(warn, node, %id, "cannot deliver a message; retrying with backoff");
         }
         Event::LimitHit { ref limit } => warn!(%limit, "reached a limit"),
         Event::IncarnationRaised { before, known, now } => warn!(

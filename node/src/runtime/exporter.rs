@@ -21,11 +21,13 @@ const LIMITS: Limits =
 const OK: &str = "200 OK";
 const UNAVAILABLE: &str = "503 Service Unavailable";
 
-/// The endpoints, which close when this is dropped. They are kept in a channel because
-/// [`Runtime::serve_metrics`] takes `&self`, and that signature is public API.
+/// The running HTTP servers, which stop when this is dropped.
 #[derive(Debug)]
 pub(super) struct Exporters {
+    /// Owns the servers, and is never read. It is a channel instead of a `Vec` because the public
+    /// [`Runtime::serve_metrics`] has to add to it through `&self`.
     listening: (Sender<Server>, Receiver<Server>),
+    /// The address of the first server that was started.
     first_addr: OnceLock<SocketAddr>,
 }
 
@@ -73,12 +75,14 @@ impl Exporter {
         request.respond(code, &["Content-Type: text/plain; version=0.0.4; charset=utf-8"], &body)
     }
 
+    /// Returns the HTTP status and the body for one of the three known paths.
     fn answer(&self, path: &str) -> (&'static str, String) {
         let answer = match path {
             "/metrics" => {
                 let read = self.queue.call(|runtime| (runtime.number, runtime.node.statistics()));
                 read.map(|(node, statistics)| (OK, metrics::text(node, &statistics)))
             }
+            // `/health` requires only that the socket loop answers.
             _ => self.queue.call(|runtime| runtime.node.is_ready()).map(|is_ready| match path {
                 "/ready" if !is_ready => (UNAVAILABLE, "no neighbour is alive\n".into()),
                 _ => (OK, "ok\n".into()),

@@ -10,7 +10,7 @@
 //! Messages are numbered by their *index*, which rises by one for each message that the node
 //! stores. The store and the disk each hold a contiguous range of indexes. *Pruning* deletes from
 //! the disk the messages that the store has evicted. A *read mark* records that a message has been
-//! shown to a user.
+//! shown to a user. A *sender* is a local client that waits for its messages to be saved.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
@@ -41,8 +41,8 @@ const LAZY_INTERVAL: Duration = Duration::from_millis(100);
 /// The interval for retrying a failed write, deleting a few evicted messages, and checking for
 /// changed neighbours.
 const SLOW_INTERVAL: Duration = Duration::from_secs(1);
-/// Pruning does not wait for [`SLOW_INTERVAL`] once the evicted messages on disk exceed the number
-/// of stored messages divided by this.
+/// Pruning does not wait for [`SLOW_INTERVAL`] once the disk holds more than one evicted message
+/// for this many stored ones.
 const PRUNE_DIVISOR: u64 = 8;
 /// The maximum messages and bytes per transaction. They are limited because the loop relays nothing
 /// while it copies a batch.
@@ -64,6 +64,7 @@ pub(super) struct Journal {
     worker: JoinHandle<()>,
     /// The indexes of the messages on disk.
     saved: Range<u64>,
+    /// The retained values that are saved separately from those messages.
     values: SavedValues,
     /// The transaction in progress.
     writing: Option<Transaction>,
@@ -245,7 +246,8 @@ impl Journal {
         self.replies.front().map_or(until, |reply| reply.until.min(until))
     }
 
-    /// Returns when the next transaction is due.
+    /// Returns when the next transaction is due, or `None` if one is in progress or there is
+    /// nothing to write.
     fn next_write(&self, node: &Node) -> Option<Monotonic> {
         let stored = node.stored();
         let backlog = stored.end - self.saved.end;
@@ -314,6 +316,7 @@ impl Journal {
         }
     }
 
+    /// Ends the transaction in progress. If it failed, its changes count as unsaved again.
     fn on_written(&mut self, result: Result<(), String>) {
         let Some(Transaction { saved, marks }) = self.writing.take() else { return };
         self.values.on_written(result.is_err());
@@ -403,6 +406,7 @@ impl Journal {
             let due = self.cap_at_reply_timeout(until);
             match self.results.recv_timeout(due.since(clock::monotonic())) {
                 Ok(result) => self.on_written(result.map_err(|error| describe(&error))),
+                // Only a sender has timed out. Fail its reply, and keep waiting for the write.
                 Err(_) if due < until => self.send_replies(due),
                 Err(_) => {
                     self.on_stalled();

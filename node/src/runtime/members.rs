@@ -17,7 +17,8 @@ use crate::control::Unanswered;
 /// whether its consumer still exists.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Returns the next page of changes, or an empty one after a second.
+/// Returns the next page of changes, or an empty page if nothing changes within a second. The outer
+/// error means that the socket loop did not answer, and the inner one comes from the table.
 pub(crate) fn changes(
     queue: &CommandQueue,
     cursor: Cursor,
@@ -44,6 +45,7 @@ impl Runtime {
     }
 }
 
+/// A reader's request for the changes after `cursor`, which times out at `until`.
 #[derive(Debug)]
 struct Wait {
     cursor: Cursor,
@@ -63,9 +65,9 @@ impl MemberWaits {
     /// Answers and removes the readers that have changes to read or have timed out.
     pub(super) fn serve(&mut self, now: Now, node: &Node) {
         self.0.retain(|wait| {
-            let timed_out =
+            let empty_if_timed_out =
                 || (wait.until <= now.monotonic).then(|| Ok(Changes::none(wait.cursor)));
-            let answer = node.member_changes(wait.cursor).transpose().or_else(timed_out);
+            let answer = node.member_changes(wait.cursor).transpose().or_else(empty_if_timed_out);
             let Some(answer) = answer else { return true };
             // The reader may have given up.
             let _ = wait.reply.try_send(answer);

@@ -44,6 +44,7 @@ mod tests {
 
     #[test]
     fn exports_every_statistic() {
+        // Give each statistic a different value, so that a mix-up is detected.
         let statistics: Statistics = Statistics::declared().map(|it| it.name()).zip(1..).collect();
         let text = text(NodeId(7), &statistics);
         for (statistic, value) in statistics.iter() {

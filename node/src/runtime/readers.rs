@@ -23,14 +23,16 @@ pub(super) const END_OF_TIME: Now = Now { monotonic: Monotonic(u64::MAX), wall: 
 #[derive(Debug)]
 pub struct Reader {
     queue: Arc<CommandQueue>,
-    /// `None` while it is lent to the loop. It stays there after a read times out, so that no batch
-    /// is lost.
+    /// `None` while the subscription is lent to the loop. The loan continues after a read times
+    /// out, so that no batch is lost.
     subscription: Option<Subscription>,
     /// For [`StartAt::Now`], the initial batch, which carries the starting position.
     start: Option<Batch>,
     /// For [`StartAt::Retained`], the values returned so far, used to filter out stale ones.
     seen: Option<SeenValues>,
+    /// Set by `report_connectivity`, and applied to the subscription when it is next lent.
     reports_connectivity: bool,
+    /// With `returned`, the channel on which the loop returns the subscription and its batch.
     return_to: Sender<(Subscription, RawBatch)>,
     returned: Receiver<(Subscription, RawBatch)>,
     /// The loop holds a weak reference to this, to detect that the reader has been dropped.
@@ -40,7 +42,7 @@ pub struct Reader {
 /// A batch whose items may be encoded; see [`Node::read_encoded`].
 #[derive(Debug, Default)]
 pub(crate) struct RawBatch {
-    /// If this is not empty, the batch has no items of its own.
+    /// The items in wire format. If there are any, `batch.items` is empty.
     pub(crate) encoded_items: Vec<u8>,
     pub(crate) batch: Batch,
 }
@@ -88,7 +90,7 @@ impl Reader {
         since: Option<Duration>,
     ) -> Result<Self, Unanswered> {
         let seen = (start == StartAt::Retained).then(SeenValues::default);
-        let (subscription, start) = queue.call(move |runtime| {
+        let (subscription, first_batch) = queue.call(move |runtime| {
             let is_from_now = start == StartAt::Now;
             let mut subscription = runtime.node.subscribe(topic, start);
             // The uptime is read second, so that a delay between the two readings moves the cutoff
@@ -98,14 +100,14 @@ impl Reader {
                 subscription.skip_older_than(now, uptime.saturating_sub(since));
             }
             let read = || runtime.node.read(now, &mut subscription);
-            let start = is_from_now.then(read);
-            (Some(subscription), start)
+            let first_batch = is_from_now.then(read);
+            (Some(subscription), first_batch)
         })?;
         let (return_to, returned) = bounded(1);
         Ok(Self {
             queue: Arc::clone(queue),
             subscription,
-            start,
+            start: first_batch,
             seen,
             reports_connectivity: false,
             return_to,

@@ -39,6 +39,7 @@ pub(crate) fn wait(
         if count < wanted && !left().is_zero() {
             // Leave time for the survey to end even if a member is dead.
             let timeout = (step * SURVEY_STEPS).min(left() / 2);
+            // Only a member that holds the message can report the length of its payload.
             let answer = queue.start_survey(Query::PayloadBytes(id), timeout)?;
             if let Ok(Some(survey)) = queue.wait(&answer, left()) {
                 count = count.max(holders(&survey, id));
@@ -51,7 +52,7 @@ pub(crate) fn wait(
     }
 }
 
-/// Counts the members other than its origin that hold the message.
+/// Counts the members that hold the message, apart from the one that sent it.
 fn holders(survey: &Survey, id: MessageId) -> usize {
     let others = survey.members.iter().filter(|member| member.node != id.origin.node);
     let answers = others.filter_map(|member| member.answer.as_ref());
@@ -76,6 +77,7 @@ impl ReplicaWaits {
         self.0.iter().map(|wait| wait.until).min()
     }
 
+    /// Answers and removes the callers that have enough replicas or have timed out.
     pub(super) fn serve(&mut self, now: Now, node: &mut Node) {
         self.0.retain(|wait| {
             let count = node.replicas(now, wait.id, wait.wanted);

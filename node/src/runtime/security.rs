@@ -21,7 +21,8 @@ const RELOAD_INTERVAL: Duration = Duration::from_millis(500);
 /// erases the deeper stack frames itself.
 const SEED_STACK_BYTES: usize = 8 << 10;
 
-/// The security settings, kept so that a replacement node gets the same ones.
+/// The security settings, kept so that they can be applied again if the node is rebuilt after a
+/// number collision.
 #[derive(Debug, Default)]
 pub(super) struct SecurityState {
     security: Security,
@@ -126,6 +127,8 @@ fn reload(
     queue: &Weak<CommandQueue>,
     stopped: &Receiver<Infallible>,
 ) {
+    // Both hold keys or a read error: `applied` is what the node was last given, and `last_read` is
+    // what the previous poll found.
     let (mut applied, mut last_read) = (keys.map(Ok), None);
     while stopped.recv_timeout(RELOAD_INTERVAL) == Err(RecvTimeoutError::Timeout) {
         let read = reread_keys(path).map_err(|error| error.to_string());

@@ -84,11 +84,12 @@ mod tests {
         assert_eq!(errors.admit(start, to(0), Errno::PERM), Some(0));
         assert_eq!(errors.admit(start, to(0), Errno::PERM), None);
         assert_eq!(errors.admit(start, to(0), Errno::NETUNREACH), Some(1));
+        // Two pairs have been logged already, and count towards the limit.
         let logged = (1..=100).filter_map(|port| errors.admit(start, to(port), Errno::PERM));
         assert_eq!(logged.count(), PAIRS_MAX - 2);
         let later = errors.admit(start + INTERVAL, to(0), Errno::PERM);
         // Of the 100 failures above, all but `PAIRS_MAX - 2` were suppressed.
-        assert_eq!(later, Some(102 - PAIRS_MAX as u64));
+        assert_eq!(later, Some(100 - (PAIRS_MAX as u64 - 2)));
     }
 
     #[test]

@@ -102,16 +102,17 @@ impl Runtime {
 
     /// Saves what is left, and reports the messages that may be lost.
     pub(super) fn finish(&mut self) -> Result<(), ShutdownError> {
+        // This is `None` if the node has no data directory.
         let saved = self.close_storage();
-        let mut lost = std::mem::take(&mut self.unshared);
-        lost.sort_unstable();
+        let mut unshared = std::mem::take(&mut self.unshared);
+        unshared.sort_unstable();
         match saved {
-            Some(Ok(())) if !lost.is_empty() => {
-                let messages = format_ids(&lost);
+            Some(Ok(())) if !unshared.is_empty() => {
+                let messages = format_ids(&unshared);
                 tracing::warn!("no other node has confirmed {messages}; kept for the next start");
                 Ok(())
             }
-            _ if !lost.is_empty() => Err(ShutdownError::Undelivered(lost)),
+            _ if !unshared.is_empty() => Err(ShutdownError::Undelivered(unshared)),
             saved => saved.unwrap_or(Ok(())).map_err(ShutdownError::Storage),
         }
     }

@@ -61,8 +61,8 @@ pub(super) struct Arrival {
 }
 
 impl Socket {
-    /// Binds `addr`. `[::]` includes IPv4, whatever the system's default. See [`Sources::new`] for
-    /// `fresh_for`.
+    /// Binds `addr`. `[::]` includes IPv4, whatever the system's default. `fresh_for` is how long a
+    /// datagram in a session pins the local address for replies to its peer; see [`Sources::new`].
     pub(super) fn bind(addr: SocketAddr, fresh_for: Duration) -> io::Result<Self> {
         let socket = socket2::Socket::new(Domain::for_address(addr), Type::DGRAM, None)?;
         let is_wildcard = addr.ip().is_unspecified();
@@ -230,7 +230,9 @@ mod tests {
 
     #[test]
     fn refused_buffer_size_is_halved() {
-        for (limit, expected) in [(usize::MAX, Some(4 << 20)), (3 << 19, Some(1 << 20)), (0, None)]
+        // The system refuses sizes above `limit`. At 1.5 MiB, the request is halved twice.
+        for (limit, expected) in
+            [(usize::MAX, Some(4 << 20)), (1_536 << 10, Some(1 << 20)), (0, None)]
         {
             let mut granted = None;
             request_buffer(4 << 20, |bytes| {
@@ -241,13 +243,15 @@ mod tests {
         }
     }
 
+    /// The source is `ipi_spec_dst` (192.0.2.1), unless that is zero, as on macOS. It is then
+    /// `ipi_addr` (192.0.2.2).
     #[test]
     fn source_falls_back_to_header_destination() {
-        let address = |last| in_addr { s_addr: u32::from_ne_bytes([192, 0, 2, last]) };
-        for (ipi_spec_dst, last) in [(address(1), 1), (in_addr { s_addr: 0 }, 2)] {
+        let address = |last_octet| in_addr { s_addr: u32::from_ne_bytes([192, 0, 2, last_octet]) };
+        for (ipi_spec_dst, last_octet) in [(address(1), 1), (in_addr { s_addr: 0 }, 2)] {
             let info = in_pktinfo { ipi_ifindex: 1, ipi_spec_dst, ipi_addr: address(2) };
             let source = source_of(ControlMessageOwned::Ipv4PacketInfo(info)).unwrap();
-            assert_eq!(source.ip, IpAddr::from([192, 0, 2, last]));
+            assert_eq!(source.ip, IpAddr::from([192, 0, 2, last_octet]));
         }
     }
 }

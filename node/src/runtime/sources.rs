@@ -16,7 +16,8 @@ use gossip_protocol::Monotonic;
 
 /// The most peers remembered. At the limit, the one heard from longest ago is forgotten.
 const PEERS_MAX: usize = 4_096;
-/// After this silence the system chooses again, in case the routes have changed.
+/// Once a peer has been silent for this long, the system chooses the source address again, in case
+/// the routes have changed.
 const EXPIRE_AFTER: Duration = Duration::from_secs(30);
 
 /// A local address, in the socket's own family.
@@ -34,6 +35,7 @@ pub(super) struct Sources {
     /// The sender and the local address of each datagram outside a session since the last flush.
     /// The list stays short, because the loop flushes after each batch of received datagrams.
     unproven: Vec<(SocketAddr, Source)>,
+    /// How long a proven source takes precedence over an unproven one.
     fresh_for: Duration,
 }
 

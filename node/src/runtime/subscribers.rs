@@ -41,10 +41,11 @@ pub(super) struct Queued {
     /// The length of the event's payload before any truncation.
     #[cfg_attr(not(feature = "control"), allow(dead_code, reason = "for the control port"))]
     pub(super) full_bytes: usize,
+    /// A range of messages that the node has missed. If set, the notification has no event.
     pub(super) gap: Option<Gap>,
 }
 
-/// One subscriber.
+/// The socket loop's end of one subscription.
 #[derive(Debug)]
 pub(super) struct Subscriber {
     channel: Sender<Queued>,
@@ -182,6 +183,7 @@ impl Subscriber {
         let notification = Told { at, event, lost: self.lost };
         let bytes = notification.payload_bytes();
         let queued_bytes = &self.queued_bytes[size_class(bytes)];
+        // `fetch_add` returns the previous total, so the payload that crosses the limit still fits.
         let has_room =
             queued_bytes.fetch_add(bytes, Ordering::Relaxed) <= BYTES_MAX[size_class(bytes)];
         let queued = Queued { notification, full_bytes, gap };
@@ -354,6 +356,8 @@ mod tests {
         }
     }
 
+    /// Two messages of the maximum size are followed by an event without a payload. All three must
+    /// be queued, whether the subscriber gets whole or truncated payloads.
     #[test]
     fn the_largest_messages_displace_no_other_event() {
         let mut subscribers = Subscribers::default();
@@ -372,6 +376,8 @@ mod tests {
         }
     }
 
+    /// The consumer pauses for an hour with one event queued. `finish` must end that pause, and
+    /// return only after the consumer has handled the event.
     #[test]
     fn shutdown_wakes_subscriber_and_waits_for_it() {
         let mut subscribers = Subscribers::default();
@@ -395,6 +401,7 @@ mod tests {
         });
     }
 
+    /// The consumer neither reads nor disconnects, so `finish` must give up after `DRAIN_TIMEOUT`.
     #[test]
     fn hung_subscriber_does_not_block_shutdown() {
         let mut subscribers = Subscribers::default();

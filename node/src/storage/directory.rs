@@ -47,6 +47,7 @@ impl Directory {
     pub(super) fn lock(path: &Path) -> Result<Self, ErrorCause> {
         match DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(path) {
             Err(error) if error.kind() == ErrorKind::AlreadyExists => {
+                // The path exists, but is not a directory.
                 return Err(ErrorCause::Foreign);
             }
             result => result?,
@@ -63,13 +64,15 @@ impl Directory {
         &self.path
     }
 
-    /// Classifies the directory by its entries, the format version first.
+    /// Classifies the directory by its entries. A newer format is reported before any other
+    /// problem.
     pub(super) fn inspect(&self) -> Result<State, ErrorCause> {
         let (mut version, mut has_database, mut has_draft, mut has_others) =
             (None, false, false, false);
         for entry in fs::read_dir(&self.path)? {
             let entry = entry?;
             match entry.file_name().to_str() {
+                // The root of a freshly formatted volume has this entry, and still counts as empty.
                 Some("lost+found") => {}
                 Some(DATABASE) if entry.path().is_file() => has_database = true,
                 // Require a regular file: a draft is overwritten, which would destroy a symbolic
@@ -94,7 +97,7 @@ impl Directory {
         }
     }
 
-    /// Whether the database's header has the checksum that only this module writes.
+    /// Whether the database's header has the checksum that only this crate writes.
     fn database_is_ours(&self) -> io::Result<bool> {
         let mut start = [0; header::SEALED_BYTES];
         match File::open(self.path.join(DATABASE))?.read_exact_at(&mut start, 0) {

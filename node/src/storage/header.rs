@@ -91,8 +91,9 @@ impl Header {
 
     /// The length of the file in pages according to the header, including the header's own page.
     fn pages(&self) -> u128 {
-        let field =
-            |index: usize| u128::from(u32::from_le_bytes([0, 1, 2, 3].map(|i| self.0[index + i])));
+        let field = |offset: usize| {
+            u128::from(u32::from_le_bytes([0, 1, 2, 3].map(|i| self.0[offset + i])))
+        };
         let region_pages = |data_pages| match data_pages {
             0 => 0,
             _ => field(REGION_HEADER_PAGES_OFFSET) + data_pages,

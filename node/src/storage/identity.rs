@@ -11,7 +11,8 @@ pub(crate) struct Identity {
     pub(crate) node: NodeId,
     pub(crate) incarnation: Incarnation,
     pub(crate) peers: Vec<PeerAddr>,
-    /// The result of `Node::save_clock`. Release 0.1.1 ignores it and writes none.
+    /// The state of the clock that stamps messages, from `Node::save_clock`. Release 0.1.1 ignores
+    /// it and writes none.
     pub(crate) clock: Vec<u8>,
 }
 
@@ -24,6 +25,7 @@ impl Identity {
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         let ((node, incarnation, peers), used) = codec::decode_prefix(bytes).ok()?;
+        // A record from release 0.1.1 ends before the clock.
         let clock =
             codec::decode_prefix(&bytes[used..]).map(|(clock, _)| clock).unwrap_or_default();
         Some(Self { node, incarnation, peers, clock })

@@ -1,4 +1,4 @@
-//! The encoding of table rows: a checksum on each, and several messages in one.
+//! The encoding of table rows: each row has a checksum, and may hold several messages.
 //!
 //! redb's checksums are verified only at startup. If a page is damaged later, redb may copy its
 //! rows to a new page under a valid checksum, so each row carries its own checksum. A row is a
@@ -48,7 +48,8 @@ fn checksum(key: u64, body: &[u8]) -> [u8; blake3::KEY_LEN] {
     blake3::keyed_hash(&hash_key, body).into()
 }
 
-/// Moves as many messages as fit, and at least one, from the front of `messages` into a body.
+/// Moves as many messages as fit, and at least one, from the front of `messages` into a body. Each
+/// is preceded by its length, a little-endian `u32`.
 pub(super) fn pack(messages: &mut &[impl AsRef<[u8]>]) -> Result<Vec<u8>, ErrorCause> {
     let (mut count, mut bytes) = (0, 0);
     for message in *messages {
@@ -100,9 +101,11 @@ mod tests {
     fn a_large_message_has_a_row_of_its_own() {
         let messages = [b"a".to_vec(), Vec::new(), vec![1; PACKED_BYTES_MAX], b"b".to_vec()];
         let mut rest = messages.as_slice();
+        // The first row has the two short messages, of lengths 1 and 0.
         assert_eq!(pack(&mut rest).unwrap(), b"\x01\0\0\0a\0\0\0\0");
         assert_eq!(unpack(&pack(&mut rest).unwrap()).unwrap(), [&messages[2]]);
         assert_eq!(rest, [b"b"]);
+        // This body announces two bytes, but has only one.
         assert!(unpack(b"\x02\0\0\0a").is_err());
     }
 }

@@ -6,9 +6,11 @@
 //! | `messages` | the index after the row's last message | messages, each after its `u32` length |
 //! | `marks` | index / 1024 | a bitmap of read marks |
 //! | `retained` | index | a retained value. The table is created with its first row |
+//! An *index* numbers the messages in the order in which they were stored. A *read mark* records
+//! that a message has been shown to a user.
 //!
-//! Pruning deletes only whole rows. A partly pruned row stays, and its messages below the first
-//! index in `meta` are ignored when loading.
+//! *Pruning* deletes the messages below an index, but only in whole rows. A partly pruned row
+//! stays, and its messages below the first index in `meta` are ignored when loading.
 
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::ops::{Bound, Range, RangeBounds};
@@ -24,6 +26,7 @@ const MESSAGES: TableDefinition<u64, &[u8]> = TableDefinition::new("messages");
 const MARKS: TableDefinition<u64, &[u8]> = TableDefinition::new("marks");
 const RETAINED: TableDefinition<u64, &[u8]> = TableDefinition::new("retained");
 
+// The keys of the `meta` table.
 const BOUNDS_KEY: u64 = 0;
 const IDENTITY_KEY: u64 = 1;
 const EVICTED_KEY: u64 = 2;
@@ -54,6 +57,7 @@ pub(super) fn load(transaction: &ReadTransaction) -> Result<Contents, ErrorCause
         let pruned = end.checked_sub(next).and_then(|kept| (packed.len() as u64).checked_sub(kept));
         let pruned =
             pruned.filter(|&count| count == 0 || messages.is_empty()).ok_or_else(not_contiguous)?;
+        // Each message starts as unread. The read marks are filled in below.
         messages.extend(packed[pruned as usize..].iter().map(|bytes| (bytes.to_vec(), false)));
         next = end;
     }
@@ -130,6 +134,7 @@ impl Log<'_> {
     fn prune(&mut self, below: u64) -> Result<(), ErrorCause> {
         let first = self.bounds.start.max(below);
         self.bounds = first..self.bounds.end.max(first);
+        // The range is inclusive, because a row's key is the index after its last message.
         remove(&mut self.messages, ..=first)?;
         remove(&mut self.marks, ..first / MARKS_PER_ROW)
     }
@@ -186,6 +191,7 @@ impl Log<'_> {
         row::put(&mut self.marks, key, bitmap.to_vec())
     }
 
+    /// Marks these messages as read. Indexes that are not stored are ignored.
     fn mark(&mut self, indexes: &[u64]) -> Result<(), ErrorCause> {
         let mut changed = BTreeMap::new();
         for &index in indexes.iter().filter(|index| self.bounds.contains(index)) {

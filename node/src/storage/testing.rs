@@ -66,7 +66,7 @@ pub(crate) struct Disk(Arc<DiskState>);
 
 #[derive(Debug, Default)]
 struct DiskState {
-    /// The error of every operation after the allowed number is used up; 0 for a healthy disk.
+    /// The error with which operations fail once `operations_left` is zero; 0 for a healthy disk.
     errno: AtomicI32,
     operations_left: AtomicU32,
     syncs: AtomicU32,
@@ -123,6 +123,7 @@ impl Disk {
         self.0.bytes_read.swap(0, Relaxed)
     }
 
+    /// Counts one write, resize or sync, and returns the injected error if it is due.
     fn on_operation(&self) -> io::Result<()> {
         match (self.0.errno.load(Relaxed), self.operations_left()) {
             (0, _) => {}
@@ -178,6 +179,7 @@ impl StorageBackend for FaultyFile {
 }
 
 impl Contents {
+    /// The index after the last message.
     pub(super) fn end(&self) -> u64 {
         self.first + self.messages.len() as u64
     }
@@ -191,6 +193,8 @@ impl Contents {
             self.evicted = Some(evicted.clone());
         }
         if !batch.messages.is_empty() {
+            // The batch replaces everything from its first index on. Those of its messages whose
+            // indexes have been pruned are skipped.
             self.messages.truncate(batch.first.saturating_sub(self.first) as usize);
             let pruned = self.first.saturating_sub(batch.first) as usize;
             self.messages.extend(batch.messages.iter().skip(pruned).map(|m| (m.clone(), false)));
@@ -201,7 +205,8 @@ impl Contents {
         }
         for &index in &batch.read {
             if (self.first..self.end()).contains(&index) {
-                self.messages[(index - self.first) as usize].1 = true;
+                let (_, is_read) = &mut self.messages[(index - self.first) as usize];
+                *is_read = true;
             }
         }
     }

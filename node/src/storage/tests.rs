@@ -181,6 +181,7 @@ fn refuses_foreign_files() {
         let result = open_copy(&foreign);
         assert!(matches!(result, Err(StorageError::Foreign { .. })), "{:?}", foreign.keys());
     }
+    // A path that is a file instead of a directory is refused too.
     assert!(matches!(DataDir::open(&path), Err(StorageError::Foreign { .. })));
     assert!(fs::read(&path).unwrap() == redb);
 }
@@ -287,6 +288,7 @@ fn creation_survives_a_kill_at_any_step() {
         assert_eq!(dir.open().unwrap().1, Contents::default());
         assert!(dir.files().keys().eq([MARKER, DATABASE]));
     }
+    // A kill after the marker was added, but before the draft database was renamed.
     let before_rename = TempDir::with(&files(&[(MARKER, b""), (DRAFT_DATABASE, b"partial")]));
     assert_eq!(before_rename.open().unwrap().1, Contents::default());
     assert!(before_rename.files().keys().eq([MARKER, DATABASE]));
@@ -301,6 +303,7 @@ fn recovery_and_closing_survive_a_kill_at_any_step() {
             disk.fail_after(operations, Errno::IO);
             drop(disk.open(&dir.0));
             assert!(dir.open().unwrap().1 == contents, "after {operations} operations");
+            // Stop once opening and closing finish before the fault, so every step is covered.
             if disk.operations_left() > 0 {
                 break;
             }
@@ -349,6 +352,7 @@ fn failed_commit_is_atomic_and_retryable() {
         drop(data);
         assert!(dir.open().unwrap().1 == after, "after {operations} operations");
     }
+    // At least one commit must have failed only after its batch had reached the disk.
     assert!(stored_despite_failure);
 }
 
@@ -365,6 +369,7 @@ fn a_retry_on_a_full_disk_does_not_scan_the_file() {
         assert!(matches!(data.commit(&batch), Err(StorageError::Full { .. })));
         disk.take_bytes_read();
         assert!(matches!(data.commit(&batch), Err(StorageError::Full { .. })));
+        // Checking for free space reads at most one byte.
         assert!(disk.take_bytes_read() <= 1);
     }
 }
@@ -410,6 +415,8 @@ fn closing_after_a_failed_commit_writes_nothing() {
     assert!(open_copy(&dir.files()).unwrap() == contents);
 }
 
+/// The first commit reaches `COMMITS_PER_OPEN`, so the second reopens the database. Whichever of
+/// its disk operations fails, the second commit must be atomic and succeed when retried.
 #[test]
 fn periodic_reopening_survives_a_failure_at_any_step() {
     for operations in 0.. {

@@ -8,9 +8,10 @@ use gossip_node::{Builder, Handle, Item, NodeId, StartAt, Subscription};
 use crate::harness::*;
 
 const NODES: u32 = 10;
-/// How many messages a node retains: far fewer than are written, so that partitions and restarts
+/// How many messages a node stores: far fewer than are written, so that partitions and restarts
 /// cause gaps.
-const RETAINED: usize = 160;
+const MESSAGES_MAX: usize = 160;
+/// The fraction of its outgoing datagrams that each node drops.
 const LOSS: f64 = 0.1;
 
 /// A node, with the map that it builds from the changes to its retained values.
@@ -28,7 +29,7 @@ impl Member {
             .number(NodeId(number))
             .links(4)
             .clock_skew_secs([0, 3_600, -3_600][number as usize % 3])
-            .limits(retaining(RETAINED))
+            .limits(retaining(MESSAGES_MAX))
             .gap_timeout(SHORT_WAIT)
             .handover_timeout(Duration::ZERO)
             .spawn()
@@ -64,7 +65,7 @@ fn converge<'a>(members: &mut [Member], keys: &[&'a str]) -> BTreeMap<&'a str, S
     values(&members[0])
 }
 
-/// Sets a key and waits until all `members` have that value.
+/// Sets a key at `members[writer]`, and waits until all `members` have that value.
 #[track_caller]
 fn set_everywhere(members: &mut [Member], writer: usize, key: &str, value: &str) {
     members[writer].set(key, value);
@@ -106,7 +107,7 @@ fn maps_converge_under_faults() {
     std::thread::scope(|scope| {
         for Member { node, .. } in &members {
             scope.spawn(move || {
-                node.send_all("noise", &numbered(RETAINED + 1), &mut Vec::new()).unwrap();
+                node.send_all("noise", &numbered(MESSAGES_MAX + 1), &mut Vec::new()).unwrap();
             });
         }
     });
@@ -126,6 +127,7 @@ fn maps_converge_under_faults() {
         members[index] = start(number);
     }
     let keys = [&keys[..], &["while 2 is down", "while 3 is down", "while 7 is down"]].concat();
+    // The last writer of "causal" was the member at index 9.
     assert_eq!(converge(&mut members, &keys)["causal"], "9");
     wait_until("node 2 finds other messages evicted", || {
         members[1].node.delivery_status().unwrap().gaps > 0

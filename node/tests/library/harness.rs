@@ -24,7 +24,8 @@ pub(crate) fn retaining(messages_max: usize) -> Limits {
     Limits { messages_max, ..Limits::default() }
 }
 
-/// Starts two nodes, and waits until they are neighbours.
+/// Starts one node from `first` and a default node that joins it, and waits until they are
+/// neighbours.
 pub(crate) fn pair(first: Builder) -> [Handle; 2] {
     let first = first.spawn().unwrap();
     let second = builder().join([first.local_addr()]).spawn().unwrap();
@@ -51,8 +52,8 @@ pub(crate) fn neighbours(node: &Handle) -> usize {
     node.info().unwrap().peers.iter().filter(|peer| peer.state == PeerState::Alive).count()
 }
 
-/// A rule that drops this fraction of the datagrams to the nodes in the ranges `to`, or to all
-/// nodes if `to` is empty.
+/// A rule that drops this fraction of the datagrams to the nodes whose numbers are in the inclusive
+/// ranges `to`, or to all nodes if `to` is empty.
 pub(crate) fn loss(loss: f64, to: &[(u32, u32)]) -> FaultRule {
     FaultRule { from: Vec::new(), to: to.to_vec(), effect: Effect { loss, ..Effect::default() } }
 }

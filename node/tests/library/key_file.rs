@@ -7,6 +7,8 @@ use gossip_node::Key;
 
 use crate::harness::{TempDir, builder, wait_until};
 
+/// The key file is missing at first, and is later replaced by a named pipe, on which a read would
+/// block. Each time, the node must report an error and then load the next valid file.
 #[test]
 fn reloads_key_after_file_was_missing_or_a_pipe() {
     let directory = TempDir::new();
@@ -14,6 +16,7 @@ fn reloads_key_after_file_was_missing_or_a_pipe() {
     let [path, next] = ["my.key", "next"].map(|name| directory.path().join(name));
     let node = builder().watch_key_file(&path).spawn().unwrap();
     let status = || node.security_status().unwrap();
+    // Atomically installs a key that repeats `byte`, and waits until the node uses it.
     let replace_with_key = |byte: u8| {
         fs::write(&next, format!("{byte:02x}").repeat(32)).unwrap();
         fs::rename(&next, &path).unwrap();

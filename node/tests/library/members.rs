@@ -25,6 +25,8 @@ fn number(node: &Handle) -> NodeId {
     node.info().unwrap().node
 }
 
+/// The first node watches the second join, change its tags and leave. It can forget the second node
+/// only after that node has left.
 #[test]
 fn follows_a_member_from_join_to_forgetting() {
     let first = builder().spawn().unwrap();
@@ -83,8 +85,9 @@ fn invalid_tags_change_nothing() {
 fn table_can_be_turned_off() {
     let mut options = NodeOptions::default();
     options.member_table = Some(false);
-    let [without, with] = pair(builder().options(options));
-    assert!(matches!(without.follow_members(), Err(Error::Members(members::Error::Off))));
-    let table = with.member_table().unwrap();
+    let [without_table, with_table] = pair(builder().options(options));
+    assert!(matches!(without_table.follow_members(), Err(Error::Members(members::Error::Off))));
+    // The node that has a table lists only itself, and knows that the list is incomplete.
+    let table = with_table.member_table().unwrap();
     assert_eq!((table.members.len(), table.is_complete), (1, false));
 }

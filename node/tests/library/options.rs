@@ -19,6 +19,7 @@ fn invalid_options_have_typed_errors() {
     assert!(matches!(error(builder().name("two\nlines")), SpawnError::Cluster(_)));
 
     let node = builder().spawn().unwrap();
+    // One seed more than the limit of 64.
     let seeds = error(builder().join([node.local_addr(); 65]));
     assert!(matches!(seeds, SpawnError::Runtime(_)));
 }
@@ -32,6 +33,7 @@ fn rejects_busy_port_or_directory() {
 
     let error = builder().listen(node.local_addr()).data_dir(free.path()).spawn().unwrap_err();
     assert!(matches!(error, SpawnError::Runtime(runtime::Error::PortTaken(_))), "{error}");
+    // The failed start has not left its directory locked.
     builder().data_dir(free.path()).spawn().unwrap();
 }
 
@@ -61,6 +63,7 @@ fn lists_members_other_than_the_seed() {
     });
 }
 
+/// A message expires before the node restarts. A new subscription must then report it as a gap.
 #[test]
 fn eviction_survives_restart() {
     let directory = TempDir::new();
@@ -120,8 +123,9 @@ fn restored_backup_reuses_no_id() {
     assert_ne!(ids[0], ids[1]);
 }
 
-/// A node learns a stamp clock that is a day ahead from a peer that has no messages left. After a
-/// restart on its own, the node must still have that clock.
+/// The stamp clock gives messages their order, and nodes adopt it from each other. A node learns
+/// one that is a day ahead from a peer that has no messages left. After a restart on its own, the
+/// node must still have that clock.
 #[test]
 fn stamp_clock_survives_restart_without_messages() {
     let ahead = builder().clock_skew_secs(86_400).retention_age(SHORT_WAIT).spawn().unwrap();

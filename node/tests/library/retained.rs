@@ -27,6 +27,8 @@ fn next_change(reader: &mut Reader) -> (Vec<Vec<u8>>, Connectivity) {
     (payloads, change.unwrap())
 }
 
+/// Two nodes with data directories hold retained values whose messages have been evicted. After a
+/// restart, each must still have the latest values, and a node that joins must receive them.
 #[test]
 fn values_outlast_eviction_and_a_restart_of_all_nodes() {
     let directories = [TempDir::new(), TempDir::new()];
@@ -82,13 +84,14 @@ fn subscription_yields_values_then_changes() {
     node.clear_retained("a/2").unwrap();
     node.send("a/1", "ordinary").unwrap();
     let changes = node.subscribe_prefix("a/", StartAt::Retained).unwrap();
+    // Only the current value comes first: no replaced or cleared value, and no ordinary message.
     let value = next_message(&changes);
     assert_eq!((value.topic.as_str(), &value.payload[..]), ("a/1", &b"new"[..]));
     node.clear_retained("a/1").unwrap();
     let cleared = next_message(&changes);
     assert_eq!((cleared.topic.as_str(), cleared.payload.len()), ("a/1", 0));
 
-    // An ordinary subscription gets every value, and no clearing.
+    // An ordinary subscription gets every value that was set, but not the messages that clear one.
     node.send("a/3", "last").unwrap();
     let all = node.subscribe_prefix("a/", StartAt::Beginning).unwrap();
     for expected in ["old", "gone", "new", "ordinary", "last"] {
@@ -109,6 +112,8 @@ fn sender_refuses_invalid_and_excess_values() {
     assert_eq!(node.status().unwrap().counters.accepted, 2);
 }
 
+/// The reader's node is cut off while its only neighbour sends a message. When the link recovers,
+/// the reader must get that message before it gets `CaughtUp`.
 #[test]
 fn reader_is_caught_up_after_the_missed_messages() {
     let nodes = line(2);

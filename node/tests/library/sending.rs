@@ -121,7 +121,7 @@ fn all_payload_sizes_keep_topic() {
     let (nodes, topic) = (line(3), "t".repeat(255));
     let subscription = nodes[2].subscribe(&topic).unwrap();
     // Sizes around two limits: 1,200 bytes for a datagram to another host, and 60,000 bytes for a
-    // message in release 577b404.
+    // message in release 0.1.0.
     for bytes in [1, 1_200, 1_201, 60_000, 60_001, Limits::default().message_bytes_max()] {
         let payload: Vec<u8> = (0..bytes).map(|index| (index % 251) as u8).collect();
         let id = nodes[0].send_confirmed(&topic, &payload, 1, TIMEOUT).unwrap();
@@ -131,7 +131,8 @@ fn all_payload_sizes_keep_topic() {
     }
 }
 
-/// On a line of four nodes, the first waits for its neighbour, and then for all three other nodes.
+/// On a line of four nodes, the first sends one message that its neighbour must confirm, and then
+/// one that all three other nodes must confirm.
 #[test]
 fn confirmation_counts_distant_nodes() {
     let nodes = line(4);
@@ -146,9 +147,11 @@ fn confirmation_counts_distant_nodes() {
 #[test]
 fn unconfirmed_message_keeps_spreading() {
     let [node, peer] = pair(builder());
+    // There is only one other node, so two confirmations are impossible.
     let error = node.send_confirmed("t", "x", 2, Duration::from_secs(2)).unwrap_err();
     assert!(matches!(error, Error::Unconfirmed { replicas: 1, wanted: 2, .. }), "{error}");
 
+    // A message that times out while the node drops all its datagrams still arrives afterwards.
     mute(&node);
     let Err(Error::Unconfirmed { id, replicas: 0, wanted: 1 }) =
         node.send_confirmed("late", "x", 1, SHORT_WAIT)

@@ -7,6 +7,8 @@ use gossip_node::{Error, Item, Refused, ShutdownError, StartAt};
 
 use crate::harness::*;
 
+/// Whether the node is shut down or dropped, a subscription and a reader that have not been read
+/// yet must yield all its messages, and then end.
 #[test]
 fn subscriptions_drain_before_ending() {
     for is_dropped in [false, true] {
@@ -30,9 +32,12 @@ fn subscriptions_drain_before_ending() {
     }
 }
 
+/// Three threads block: on the node's end, on a silent topic, and on a confirmation that no peer
+/// can give. A shutdown through another handle must wake all three.
 #[test]
 fn stops_clones_and_wakes_waiters() {
     let node = builder().spawn().unwrap();
+    // Dropping a handle that is not the last one must leave the node running.
     drop(node.clone());
     let (clone, mut idle) = (node.clone(), node.subscribe("idle").unwrap());
     thread::scope(|scope| {
@@ -51,6 +56,8 @@ fn stops_clones_and_wakes_waiters() {
     assert_eq!(clone.shutdown(), Ok(()));
 }
 
+/// The node accepts a message and begins to stop while its only link is down. The shutdown must
+/// wait for the link to recover, and pass the message to the peer.
 #[test]
 fn hands_over_after_outage() {
     let [node, peer] = pair(builder().handover_timeout(TIMEOUT));
@@ -91,6 +98,8 @@ fn reports_undelivered_messages() {
     assert_eq!(node.wait(), undelivered);
 }
 
+/// The message cannot reach the peer before the shutdown, which still succeeds because the message
+/// is on disk. The restarted node must deliver it.
 #[test]
 fn undelivered_message_is_sent_after_restart() {
     let directory = TempDir::new();

@@ -10,7 +10,8 @@ use crate::harness::*;
 const OFFER: SignalKind = SignalKind::custom(0);
 const ACCEPT: SignalKind = SignalKind::custom(1);
 
-/// Sends a message only to those who accept an offer of it.
+/// The publisher signals `OFFER` to each neighbour, and sends the message to those that reply with
+/// `ACCEPT`. Receivers do not relay it.
 #[derive(Debug)]
 struct Offering;
 
@@ -34,6 +35,7 @@ impl Strategy for Offering {
 #[test]
 fn registered_strategy_delivers() {
     let strategy = strategy::register(Factory::new("offering", "a test", |_| Offering)).unwrap();
+    // Repair is off, so that only the strategy can deliver the message.
     let spreading = Spreading { strategy, repair: false, ..Spreading::default() };
     let first = builder().spreading(spreading).spawn().unwrap();
     let second = builder().spreading(spreading).join([first.local_addr()]).spawn().unwrap();

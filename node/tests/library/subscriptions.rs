@@ -82,6 +82,8 @@ fn count_missed(subscription: &Subscription, mut ids: &[MessageId]) -> usize {
     missed
 }
 
+/// The subscription is not read while far more messages arrive than its channel holds. It misses
+/// none, because its node still stores them all.
 #[test]
 fn stalled_subscriber_gets_retained_messages() {
     let [node, peer] = pair(builder());
@@ -116,6 +118,7 @@ fn stalled_subscriber_has_bounded_buffer() {
     assert_eq!(count_missed(&stalled, &ids), 0);
 }
 
+/// The sender keeps only the last 1,000 of 3,000 messages, so a node that joins later misses 2,000.
 #[test]
 fn late_joiner_reports_gap() {
     let (node, mut ids) = (builder().limits(retaining(1_000)).spawn().unwrap(), Vec::new());
@@ -141,6 +144,8 @@ fn read_to(reader: &mut Reader, cursor: &mut Cursor, last: MessageId) -> Vec<Mes
     ids
 }
 
+/// A consumer saves its cursor after handling one message and skipping 90 on another topic. After a
+/// restart, that cursor must yield exactly the messages that were sent since.
 #[test]
 fn cursor_resumes_after_restart() {
     let directory = TempDir::new();

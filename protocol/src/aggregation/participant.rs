@@ -15,7 +15,8 @@
 //!
 //! A node that dies therefore takes only its own mass with it. A half is counted twice only if the
 //! partner accepts it and the sender also reclaims it. The partner accepts it only during the first
-//! half of the attempts, so the replies to the remaining thirty or so would all have to be lost.
+//! four of the eight rounds, so the replies to the remaining thirty or so would all have to be
+//! lost.
 //!
 //! For the minimum and maximum, mass is not split: both sides keep the more extreme value.
 //!
@@ -32,7 +33,8 @@ use crate::report::{Aggregate, AggregationId, AggregationInfo, AggregationTask, 
 use crate::time::Monotonic;
 use crate::time::timers::between;
 
-/// The number of times a half is sent within [`AggregationTask::answered_within`].
+/// The number of times a half is sent within the reply timeout,
+/// [`AggregationTask::answered_within`].
 const ATTEMPTS_MAX: u32 = 64;
 /// The number of rounds for which a reply is cached, which is longer than any sender retransmits.
 const REPLY_CACHE_ROUNDS: u32 = 16;
@@ -135,6 +137,7 @@ impl Participant {
         self.history.resize(round as usize + 1, self.mass);
         (self.round, self.began) = (round, began);
         self.replies.retain(|(_, given_in), _| *given_in + REPLY_CACHE_ROUNDS > round);
+        // Push-pull sends at a random time within the round, and push-sum at its start.
         let wait = match self.task.mixing {
             Mixing::PushPull => between(&mut fx.rng, Duration::ZERO, self.task.round()),
             Mixing::PushSum => Duration::ZERO,
@@ -149,7 +152,7 @@ impl Participant {
         }
     }
 
-    /// Stops initiating exchanges. The node still replies to others.
+    /// Stops initiating exchanges. The node still replies to other nodes.
     pub(super) fn end(&mut self) {
         self.rounds = self.rounds.min(self.round);
         self.send_at = None;

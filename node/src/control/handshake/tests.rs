@@ -11,7 +11,8 @@ const TOKEN: Token = Token([1; 32]);
 const OTHER: Token = Token([2; 32]);
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Listens on a port where no other test of this process has had a node.
+/// Listens on a port where no other test of this process has completed a handshake. The client
+/// remembers such ports, and would refuse to fall back to sending its token there.
 pub(in crate::control) fn listener() -> TcpListener {
     let mut listeners = std::iter::repeat_with(|| TcpListener::bind("127.0.0.1:0").unwrap());
     listeners.find(|it| !is_proven(it.local_addr().unwrap().port())).unwrap()
@@ -81,6 +82,8 @@ fn wrong_key_causes_no_fallback() {
     assert!(matches!(result, Err(Error::NotAllowed(_))), "{result:?}");
 }
 
+/// An old client skips the handshake and sends its token directly, here for protocol 13. Only the
+/// right token is accepted.
 #[test]
 fn serves_old_clients() {
     let listener = listener();
@@ -167,6 +170,7 @@ fn hashes_match_docs() {
     };
     assert_eq!(transcript.opening().0[..], [&[5; 16], &hash("opening", &[])[..16]].concat());
     assert_eq!(transcript.node_proof(&[6; 16]), hash("node", &[6; 16]));
+    // The client's proof covers the node's nonce and the little-endian protocol version.
     let rest = [&[6; 16][..], &[13, 0, 0, 0]].concat();
     assert_eq!(transcript.client_proof(&[6; 16], 13).0, hash("client", &rest));
 }

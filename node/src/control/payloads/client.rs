@@ -2,13 +2,14 @@
 //!
 //! The client adapts to the node's release:
 //!
-//! - Release 0.1.0, identified below by its commit 577b404, has only protocol 11. The client uses
+//! - Release 0.1.0 (commit 577b404) has only protocol 11. The client uses
 //!   plain [`Request`]s, and returns `None` or [`SendError::Unsupported`] for anything else.
 //! - Release 0.1.1 has protocols 12 and 13, but closes the connection on a named request. The
 //!   client reconnects and treats the request as unknown.
 //! - Later releases answer named requests, or reply that they do not know the name.
-//!
-//! See the [parent module](super) for excerpts, large payloads and named requests.
+//! A *named request* is identified by a string, so that releases can add requests. A payload is
+//! *large* above 64 KiB, and an *excerpt* is a response whose payloads are cut to that length; see
+//! the [parent module](super). Senders are *held* while a slow peer causes back-pressure.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr};
@@ -43,7 +44,7 @@ const STEP_TIMEOUT_MIN: Duration = Duration::from_secs(5);
 /// the disk.
 const SEND_TIMEOUT_MIN: Duration = Duration::from_secs(SEND_TIMEOUT.as_secs() + 1);
 /// How long a download is retried. Within this time the node disconnects any client that has
-/// stalled in a download, which frees its permit.
+/// stalled in a download, which makes room for another download.
 const DOWNLOAD_WAIT_MAX: Duration = Duration::from_secs(30);
 /// The most positions of a cursor in one request.
 const POSITIONS_MAX: usize = 16_384;
@@ -180,9 +181,9 @@ impl PayloadClient {
         Ok(self.ask_named::<Option<Connectivity>>(CONNECTIVITY, &())?.flatten())
     }
 
-    /// Broadcasts short texts in order. Returns the ids of those that the node accepted, which are
-    /// a prefix, and why it refused the next one, if it did. Resend the rest if there is no refusal
-    /// or it is [`Refused::Full`].
+    /// Broadcasts short texts in order, with at most `relays` copies of each per link. The node may
+    /// accept only the first few. Returns their ids and, if the next text was refused, the reason.
+    /// Resend the rest if there is no refusal or it is [`Refused::Full`].
     ///
     /// A node with a data directory syncs once per call, and takes up to 16,384 texts in one. The
     /// texts must fit [`FRAME_BYTES_MAX`](control::FRAME_BYTES_MAX) together.
@@ -226,7 +227,7 @@ impl PayloadClient {
     }
 
     /// Waits until `wanted` other nodes hold a message, or for `timeout`. Returns the number of
-    /// known holders, or `None` if the node runs release 577b404, which does not report it.
+    /// known holders, or `None` if the node runs release 0.1.0, which does not report it.
     ///
     /// # Errors
     ///
@@ -254,7 +255,7 @@ impl PayloadClient {
         }
     }
 
-    /// Returns the node's gaps and the state of its storage, or `None` if it runs release 577b404.
+    /// Returns the node's gaps and the state of its storage, or `None` if it runs release 0.1.0.
     ///
     /// # Errors
     ///
@@ -269,7 +270,7 @@ impl PayloadClient {
         }
     }
 
-    /// Returns the node's key fingerprints and encryption, or `None` if it runs release 577b404.
+    /// Returns the node's key fingerprints and encryption, or `None` if it runs release 0.1.0.
     ///
     /// # Errors
     ///
@@ -285,7 +286,7 @@ impl PayloadClient {
     }
 
     /// Subscribes to one topic, or to all if `topic` is `None`. Returns `None` if the node runs
-    /// release 577b404, or if `start` is [`StartAt::Retained`] and the node does not support that.
+    /// release 0.1.0, or if `start` is [`StartAt::Retained`] and the node does not support that.
     ///
     /// # Errors
     ///
@@ -331,7 +332,8 @@ impl PayloadClient {
     /// payload above the node's limit is refused before it is transferred.
     ///
     /// This waits for as long as senders are held for a slow peer, and while the node is taking
-    /// four other large payloads. `keep_waiting` is called every one or two seconds meanwhile.
+    /// four other large payloads. `keep_waiting` is called every one or two seconds meanwhile, and
+    /// cancels the send by returning `false`.
     ///
     /// # Errors
     ///
@@ -459,7 +461,7 @@ impl PayloadClient {
     }
 
     /// Returns the datagrams that the node has sent, by purpose, or `None` if it runs release
-    /// 577b404, which does not count them.
+    /// 0.1.0, which does not count them.
     ///
     /// # Errors
     ///
@@ -494,7 +496,7 @@ impl PayloadClient {
         if let Some(statistics) = self.ask_named("statistics", &())? {
             return Ok(statistics);
         }
-        // An older node has no such request, so assemble them from its separate reports.
+        // An older node has no such request, so assemble the statistics from its separate reports.
         let Response::Status(status) = self.ask(Request::Status)?.response else {
             return Err(self.unexpected_response());
         };
@@ -529,7 +531,7 @@ impl PayloadClient {
         Ok(self.ask_named::<Option<Stamp>>("highest-stamp", &())?.flatten())
     }
 
-    /// Returns the node's description of itself, or `None` if it runs release 577b404.
+    /// Returns the node's description of itself, or `None` if it runs release 0.1.0.
     ///
     /// # Errors
     ///
@@ -542,7 +544,7 @@ impl PayloadClient {
     }
 
     /// Like [`ClusterClient::survey`](cluster::ClusterClient::survey). Returns `None` if the node
-    /// runs release 577b404.
+    /// runs release 0.1.0.
     ///
     /// # Errors
     ///
@@ -690,6 +692,7 @@ mod tests {
         Later,
     }
 
+    /// A node that has accepted one message.
     fn node() -> Node {
         let now = clock::now();
         let mut node = Node::new(&Config::new(NodeId(1), start(1), KEY, 1), now);
@@ -697,6 +700,7 @@ mod tests {
         node
     }
 
+    /// Serves one connection as `release` would, with only the requests that statistics need.
     fn serve(release: Release, node: &Node, mut stream: TcpStream) -> io::Result<()> {
         let hello: Hello = frame::read(&mut stream)?;
         if hello.token != Token::of(&KEY) {
@@ -752,6 +756,7 @@ mod tests {
         for (release, connections) in [(Release::V0_1_1, 2), (Release::Later, 1)] {
             let statistics = statistics_of(release, connections).unwrap();
             assert_eq!(statistics.get("accepted"), Some(1));
+            // One statistic each from the transport, traffic, delivery and security reports.
             for name in ["chunk_bytes_sent", "traffic_idle_bytes", "gaps", "key_exchanges"] {
                 assert_eq!(statistics.get(name), Some(0), "{name}");
             }
@@ -760,6 +765,7 @@ mod tests {
 
     #[test]
     fn omits_statistics_that_577b404_lacks() {
+        // The first connection is rejected for its protocol version, so the client needs a second.
         let statistics = statistics_of(Release::V0_1_0, 2).unwrap();
         let values = ["accepted", "retained_messages", "gaps"].map(|name| statistics.get(name));
         assert_eq!(values, [Some(1), Some(1), None]);

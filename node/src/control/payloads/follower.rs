@@ -23,7 +23,8 @@ impl Follower {
         self.0.write(&PayloadRequest::Read)?;
         match self.read_frame()? {
             PayloadResponse::Batch(batch) => Ok(batch),
-            // A batch's connectivity, if it has one, comes in a separate frame before the batch.
+            // A change of connectivity (the node is cut off or has caught up) is not part of a
+            // batch's encoding, so it comes in a separate frame before the batch.
             PayloadResponse::Named(Some(fields)) => match (self.read_frame()?, fields.decode()) {
                 (PayloadResponse::Batch(mut batch), Some(connectivity)) => {
                     batch.connectivity = connectivity;

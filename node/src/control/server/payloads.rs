@@ -1,6 +1,10 @@
 //! The node's side of control protocol 13, which
-//! [`PayloadClient`](crate::control::payloads::PayloadClient) speaks. See
-//! [`crate::control::payloads`] for excerpts, permits and named requests.
+//! [`PayloadClient`](crate::control::payloads::PayloadClient) speaks. In the terms of
+//! [`crate::control::payloads`]:
+//!
+//! - A payload above 64 KiB is *large*. A connection needs one of a few *permits* to hold one.
+//! - An *excerpt* is a response whose large payloads are truncated.
+//! - A *named request* is identified by a string, so that releases can add requests.
 
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
@@ -32,13 +36,14 @@ const FOLLOWER_TIMEOUT: Duration = Duration::from_secs(3_600);
 /// inner one that the disk failed. On success it has the accepted ids, and why the next message was
 /// refused, if it was.
 pub(crate) type Sent = Result<Admitted, RetainError>;
-/// Returns a subscription's next batch, which is empty after a short wait.
+/// Returns a subscription's next batch, which is empty if nothing arrives within a short time.
 pub(crate) type ReadBatch<'a> = Box<dyn FnMut() -> Result<RawBatch, Unanswered> + 'a>;
 
 /// How the messages of a request are sent.
 #[derive(Clone, Debug)]
 pub(crate) struct SendOptions {
     pub(crate) topic: Topic,
+    /// The maximum copies of each message that a node may send per link.
     pub(crate) relays: u8,
     /// Whether the messages set retained values.
     pub(crate) retains: bool,
@@ -69,7 +74,7 @@ pub(crate) trait PayloadService: Service {
     /// Fails if the node accepts no payload of this length.
     fn check(&self, bytes: u64) -> Result<(), Refused>;
 
-    /// Submits a message. [`Refused::Full`] means that senders are held for a slow peer.
+    /// Submits a message. [`Refused::Full`] means that a slow peer is causing back-pressure.
     fn send(&self, upload: Arc<Upload>, options: SendOptions) -> Result<Sent, Unanswered>;
 
     /// Like [`PayloadService::send`], for as many of `texts` as the send window allows.

@@ -17,7 +17,7 @@ struct Fixture {
 }
 
 impl Fixture {
-    /// Returns a fixture whose disk syncs hang until the returned `Sender` is dropped.
+    /// Returns a fixture whose next disk sync hangs until the returned `Sender` is dropped.
     fn hanging() -> (Self, Sender<()>) {
         let (directory, disk) = (TempDir::new(), Disk::default());
         let (data, _) = disk.open(&directory.0).unwrap();
@@ -162,6 +162,8 @@ fn stall_is_reported_without_a_sender() {
     assert!(fixture.now.monotonic <= Monotonic(0) + Duration::from_secs(10));
 }
 
+/// `close` reads the real clock, by which the write that began at simulated time 0 has long
+/// stalled. Both the close and the waiting sender must fail.
 #[test]
 fn close_times_out_on_stalled_write() {
     let (mut fixture, _hang) = Fixture::hanging();
@@ -189,6 +191,8 @@ fn close_continues_after_sender_times_out() {
     });
 }
 
+/// Only the sync that closes the database hangs, and the deadline has passed. The close still
+/// succeeds, because the message is already saved.
 #[test]
 fn close_times_out_if_database_hangs() {
     let (mut fixture, hang) = Fixture::hanging();
@@ -211,17 +215,20 @@ fn crash_with_a_backlog_keeps_a_value() {
     fixture.node = Node::new(&config, now);
     let Fixture { journal, node, .. } = &mut fixture;
     node.send_retained(now, &topic, b"red", 1).unwrap();
+    // These fill the store, which evicts "red", and are twice as much as one transaction takes.
     for _ in 0..16 {
         node.send_anyway(now, &vec![0; BATCH_BYTES / 8], 1).unwrap();
     }
     node.send_retained(now, &topic, b"blue", 1).unwrap();
     journal.start_write(now.monotonic, node);
     fixture.await_result();
+    // Simulate the crash: stop the worker without `close`, which would save the rest.
     let Fixture { journal: Journal { batches, worker, .. }, node, _directory, .. } = fixture;
     drop(batches);
     worker.join().unwrap();
 
     let (_, saved) = DataDir::open(&_directory.0).unwrap();
+    // The log on disk has been pruned, and ends before "blue".
     assert!(saved.first > 0 && saved.first + (saved.messages.len() as u64) < node.stored().end);
     config.start = start(2);
     let mut node = Node::new(&config, now);

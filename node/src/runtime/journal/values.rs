@@ -1,8 +1,8 @@
 //! Decides which retained values a transaction saves in their own table.
 //!
-//! The *log* is the contiguous range of messages on disk. A retained value must survive a restart
-//! even if its message is outside that range, so such values are rows of a separate table, keyed by
-//! the message's index.
+//! The *log* is the contiguous range of messages on disk. A *retained value* is the current value
+//! of a topic. It must survive a restart even if its message is outside that range, so such values
+//! are rows of a separate table, keyed by the message's index.
 //!
 //! Pruning deletes old messages from the log and records their ids as evicted. The same transaction
 //! must therefore save every value outside the log. That includes a value that is too new to be in
@@ -25,7 +25,8 @@ pub(super) struct SavedValues {
 }
 
 impl SavedValues {
-    /// `first` is the index at which the log on disk begins.
+    /// `rows` are the indexes found in the table at startup, and `first` is the index at which the
+    /// log on disk begins.
     pub(super) fn new(mut rows: BTreeSet<u64>, first: u64) -> Self {
         // A row from `first` on was saved before the log had reached its index. Its value has
         // another index after a restart, so the row is out of date.
