@@ -10,7 +10,7 @@
 //! messages.
 //!
 //! A comparison may find nothing to fetch, because one side knows ids whose messages are evicted
-//! everywhere. That difference is remembered as agreed. Checksums are additive, so the difference
+//! everywhere. That difference is remembered as *agreed*. Checksums are additive, so the difference
 //! stays the same however many messages both sides receive afterwards, and it causes no further
 //! listing.
 //!
@@ -46,7 +46,7 @@ use crate::time::Monotonic;
 /// such lists, and fits a datagram even if every number in it takes its full length (28 bytes).
 const RANGES_PER_FRAME_MAX: usize = 1_000;
 /// The most bytes of a list of ranges sent to another host. With 80 bytes reserved for two
-/// checksums and the page bounds, a frame with two lists fits one packet on any path, so
+/// checksums and the page bounds, a frame with two lists fits one packet on any network path, so
 /// anti-entropy works even if fragments are dropped.
 const REMOTE_LIST_BYTES_MAX: usize = (FRAME_BYTES_MAX - 80) / 2;
 /// The maximum number of known ids examined for the recent list of a summary.
@@ -228,9 +228,9 @@ impl AntiEntropy {
         let mut peers: Vec<_> = to.iter().map(|node| (class(*node), *node)).collect();
         peers.sort_by_key(|(class, _)| *class);
         for peers in peers.chunk_by(|(a, _), (b, _)| a == b) {
-            let ((list_bytes_max, _), first) = peers[0];
+            let ((list_bytes_max, _), peer) = peers[0];
             // A summary alone has one list, where a listing has two.
-            let summary = Frame::Summary(self.summary(cx, first, list_bytes_max.saturating_mul(2)));
+            let summary = Frame::Summary(self.summary(cx, peer, list_bytes_max.saturating_mul(2)));
             if is_periodic {
                 let summary = cx.fx.outbox.encode(&summary);
                 peers.iter().for_each(|(_, node)| cx.fx.outbox.put(*node, summary));
@@ -317,6 +317,7 @@ impl AntiEntropy {
             cx.forget_skipped(from);
             self.list_ranges(cx, from, START, None, Some(cx.fx.now));
         } else if let Some(first) = cx.take_resume_point(from) {
+            // The difference is agreed, but it includes a skipped id that can now be fetched.
             self.list_ranges(cx, from, first, None, None);
         }
         // Even if the difference is agreed, the peer may still be fetching a large message, so no
@@ -383,6 +384,7 @@ impl AntiEntropy {
                 listed.insert_range(range.origin, range.first, last);
             }
         }
+        // So do the messages that cannot be sent to this peer, so that they are not offered.
         for range in cx.withheld_from(from).iter().flat_map(|withheld| withheld.ids().iter()) {
             listed.insert_range(range.origin, range.first, range.first + range.more);
         }
@@ -407,9 +409,10 @@ impl AntiEntropy {
         gone.truncate(set::count_fitting(&gone, list_bytes_max));
         // The `gone` ranges are sent in a `Lacks` frame, which is not retransmitted, so do not
         // agree on the difference if there are any. This node then sends its own listing, which
-        // names the same ids and is repeated until it is answered.
-        let may_agree =
-            gone.is_empty() && maybe_forgotten.is_empty() && evicted_in(theirs).is_some();
+        // names the same ids and is repeated until it is answered. Nor may it agree while offers of
+        // possibly forgotten senders await that listing, or while the peer is still fetching.
+        let is_peer_fetching = || evicted_in(theirs).is_none();
+        let may_agree = gone.is_empty() && maybe_forgotten.is_empty() && !is_peer_fetching();
         if wanting || !held.is_empty() {
             self.on_difference(cx, from, wanting);
         } else if is_only_page(&theirs.page) && may_agree {
@@ -435,6 +438,8 @@ impl AntiEntropy {
         let is_answered = |listing: &mut Listing| listing.first == offer.page.first;
         let peer = self.comparisons.get_mut(&from);
         if let Some(listing) = peer.and_then(|peer| peer.listing.take_if(is_answered)) {
+            // The first page determines the difference to agree on, and later pages carry it
+            // forward. A missing message on any page rules out an agreement.
             let difference = match listing.first {
                 _ if is_either_missing => None,
                 START => Some(self.difference(cx, from, &offer.summary).0),
@@ -518,7 +523,8 @@ pub(super) fn evicted_in(listing: &Ranges) -> Option<&[IdRange]> {
 /// Returns how long a message may be in transit before its absence counts as a difference.
 fn recent_window(fx: &Effects, links: &Links, strategy: &Instance) -> Duration {
     // On a large ring with slow links, a message takes seconds to reach everyone and as long to
-    // come back. After a loss, that estimate is unreliable.
+    // come back. So allow for the measured acknowledgement time, unless a recent loss has made it
+    // unreliable.
     let ack_time = links.ack_time.timeout(Duration::ZERO).unwrap_or_default();
     let ack_time = if links.has_recent_loss() { Duration::ZERO } else { ack_time };
     // A summary that crosses a copy arrives one RTT after the copy left.
@@ -616,6 +622,8 @@ mod tests {
         assert_eq!(network.node(3).status().missing, 0);
     }
 
+    /// The nodes send 500 messages a second without loss. Summaries cross the messages in transit,
+    /// but never differ.
     #[test]
     fn ignores_messages_in_transit() {
         let mut network = TestNetwork::ring(6);

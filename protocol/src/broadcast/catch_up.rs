@@ -39,6 +39,7 @@ enum State {
 impl CatchUp {
     /// Begins a new catch-up in `state`. `is_suspended` is whether a suspension is the cause.
     fn restart(&mut self, fx: &Effects, state: State, is_suspended: bool) {
+        // An earlier suspension still counts until its `settled_at` has passed.
         let was_suspended = is_suspended || (self.was_suspended && fx.now < self.settled_at);
         let settled_at = fx.now + fx.config.timing.recent_window * 2;
         *self = Self { state, since: fx.now, settled_at, was_suspended };
@@ -68,6 +69,7 @@ impl Broadcast {
                 self.catch_up.restart(fx, State::Comparing, is_suspended);
             }
         } else if self.is_live_neighbour(node) && self.links.alive().all(|it| it.node == node) {
+            // `node` was the only live neighbour.
             self.catch_up.state = State::Isolated;
         }
     }
@@ -85,17 +87,19 @@ impl Broadcast {
         self.catch_up.restart(fx, state, is_suspended);
     }
 
-    /// Ends the catch-up once nothing is missing. Compares again if a message was given up or
-    /// skipped, because it then no longer counts as missing.
+    /// Ends the catch-up once nothing is missing. Compares again if repair has given up on a
+    /// message, or has skipped one because the store is at its limit on id ranges. Such a message
+    /// has not arrived, but no longer counts as missing.
     pub(super) fn check_fetched(&mut self, fx: &Effects) {
         let has_given_up = std::mem::take(&mut self.recovery.repair.has_given_up);
-        let needs_range = || {
+        let has_skipped = || {
             let mut sources = self.recovery.repair.sources.iter();
             sources.any(|(node, source)| source.needs_range() && self.is_live_neighbour(*node))
         };
         match self.catch_up.state {
+            // A listing in progress may already have passed that message, so require a new one.
             State::Comparing if has_given_up => self.catch_up.since = fx.now,
-            State::Fetching if has_given_up || needs_range() => {
+            State::Fetching if has_given_up || has_skipped() => {
                 (self.catch_up.state, self.catch_up.since) = (State::Comparing, fx.now);
             }
             State::Fetching if self.missing() == 0 => self.catch_up.state = State::Done,

@@ -69,7 +69,8 @@ impl ChunkSet {
         })
     }
 
-    /// Ranges that cover the set and fit one frame. The last may include chunks outside the set.
+    /// Ranges that cover the set and fit one frame. If the set needs more ranges than fit, the last
+    /// range is extended over all the rest, and so includes chunks outside the set.
     pub(super) fn ranges(&self) -> Vec<ChunkRange> {
         let mut ranges: Vec<ChunkRange> = Vec::new();
         for index in (0..self.total).filter(|index| self.contains(*index)) {
@@ -94,6 +95,8 @@ mod tests {
     use super::*;
 
     proptest! {
+        /// Applies the same insertions and removals to a `ChunkSet` and a `BTreeSet`, including
+        /// indices beyond the end of the message.
         #[test]
         fn matches_set_model(
             total in 1..700u32,
@@ -109,6 +112,7 @@ mod tests {
             }
             prop_assert_eq!(set.len() as usize, model.len());
             prop_assert_eq!(set.first_without(None), model.first().copied());
+            // The ranges cover the whole set, and nothing else unless the frame is full.
             let ranges = set.ranges();
             let covered = ChunkSet::of(total, &ranges);
             prop_assert_eq!(set.first_without(Some(&covered)), None);

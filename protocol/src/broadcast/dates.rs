@@ -1,22 +1,24 @@
 //! Sends peers the age of evicted messages.
 //!
 //! A *date* is the send time and age of one message. All earlier messages of the same sender are at
-//! least as old. A peer that learns of evicted messages reports a gap. With their date, it can
-//! leave that gap out of a subscription that began after they were sent. Dates are not
-//! retransmitted, because a lost one costs only an unnecessary gap.
+//! least as old. A peer that learns of evicted messages reports a *gap*: a range of messages that
+//! it no longer waits for. With their date, the peer can leave that gap out of a subscription that
+//! began after they were sent. Dates are not retransmitted, because a lost one costs only an
+//! unnecessary gap.
 //!
 //! Not every release understands dates, so they wait until a *capability probe* has revealed the
 //! peer's features. A neighbour is sent a capability probe at once. A non-neighbour is not probed,
 //! so that membership's periodic exchanges with non-neighbours stay cheap. If the non-neighbour has
 //! found a new gap, it sends a probe first, and this node then probes it in return.
 //!
-//! Every id that gap detection awaits needs a source for its date:
+//! An id is *awaited* if its message is missing but not yet part of a gap. Where its date comes
+//! from depends on how this node learnt of the id:
 //!
 //! | The id was named by | The date comes with |
 //! |---|---|
 //! | A copy, even one that is refused or dropped | That copy |
 //! | A peer that cannot supply the message | The dates that follow its listing or refusal |
-//! | A peer that holds the message | The answer to a request, which is sent even without room |
+//! | A peer that holds the message | The copy that repair or `request_dates` requests |
 //! | A later id of its sender | The date of that id, for which a subscription waits |
 
 use std::time::Duration;

@@ -74,7 +74,7 @@ impl Broadcast {
     pub(crate) fn gap_timeout(&self, fx: &Effects) -> Duration {
         let options = self.delivery.as_ref().map(|it| it.options).unwrap_or_default();
         // Use the highest RTT of any neighbour. The overall RTT alone is too low for a far
-        // neighbour, because samples of a near one pull it down.
+        // neighbour, because samples of a near one pull the average down.
         let rtts = self.links.alive().take(GAP_NEIGHBOURS_MAX).map(|it| fx.sessions.rtt(it.node));
         let rtts = rtts.chain([fx.sessions.overall_rtt()]).filter_map(|rtt| rtt.smoothed());
         let rtt = rtts.max().unwrap_or_default();
@@ -82,7 +82,8 @@ impl Broadcast {
         timeout.saturating_add(self.strategy.max_delay())
     }
 
-    /// Notes that a message exists, and with it all earlier ones of its sender.
+    /// Notes that a message exists, and with it all earlier ones of its sender. Those that are
+    /// missing are then *awaited*, until they arrive or the gap timeout ends.
     pub(super) fn expect(&mut self, fx: &Effects, id: MessageId) {
         if Gaps::has_unknown_up_to(&self.store, id) {
             let gaps = &mut self.delivery.get_or_insert_default().gaps;
@@ -102,8 +103,8 @@ impl Broadcast {
     /// of messages that will not arrive: those that a peer reports as evicted, and those for which
     /// no id range is left.
     ///
-    /// An offer of an unknown sender that repair had no room for is not awaited. A later listing of
-    /// anti-entropy repeats the offer, possibly after the gap timeout.
+    /// If the sender is unknown and repair had no room to record the offer, its ids are not
+    /// awaited. Anti-entropy repeats the offer later, but the gap timeout might end before that.
     pub(super) fn expect_offered(&mut self, fx: &mut Effects, from: NodeId, ranges: &[IdRange]) {
         let limit = fx.config.limits.id_ranges_max;
         let is_at_limit = self.store.is_at_range_limit(fx.me(), limit);
@@ -118,8 +119,8 @@ impl Broadcast {
         self.request_dates(fx, from, ranges);
     }
 
-    /// Notes a message that was dropped because no id range is left for it. It becomes a gap unless
-    /// there is room for another copy in time.
+    /// Notes a message that was dropped because the store is at its limit on id ranges. It becomes
+    /// a gap unless another copy can be stored before the gap timeout.
     pub(super) fn expect_dropped(&mut self, fx: &Effects, rumor: &Rumor<'_>) {
         self.expect(fx, rumor.id);
         if let Some(delivery) = &mut self.delivery {
@@ -166,7 +167,8 @@ impl Broadcast {
         is_expired
     }
 
-    /// Starts or continues the catch-up if a comparison has found messages.
+    /// Starts or continues the initial catch-up (`history`) if anti-entropy has found missing
+    /// messages while the node is starting up.
     pub(super) fn check_history(&mut self, fx: &Effects) {
         if self.history.on_comparison(fx.now) && self.missing() > 0 {
             self.history.is_fetching = true;
@@ -269,8 +271,9 @@ impl Broadcast {
             }
             LinkChange::Down(node) | LinkChange::Gone(node) => {
                 let Some(record) = self.links.to(node) else { return };
-                // A peer that never joined is lost only if there was a session with it. Otherwise
-                // it may not exist.
+                // A neighbour that is gone counts as lost if messages were being retained for it.
+                // Any other, such as one that never joined, counts only if there was a session with
+                // it, because otherwise it may not exist.
                 let exists_and_is_not_yet_lost = || {
                     let mut lost = self.delivery.iter().flat_map(|it| &it.lost);
                     fx.sessions.incarnation_of(node).is_some() && lost.all(|it| it.node != node)
@@ -380,8 +383,9 @@ impl Broadcast {
         first: u64,
         messages: impl IntoIterator<Item = (M, bool)>,
     ) -> Result<(), RestoreError> {
-        let floor = self.store.restore_evicted(fx.now, evicted, first)?;
-        self.stamps.observe(fx.now, floor.saturating_sub(1));
+        let lowest_next_stamp = self.store.restore_evicted(fx.now, evicted, first)?;
+        // Subtract one, because `observe` makes later stamps strictly higher.
+        self.stamps.observe(fx.now, lowest_next_stamp.saturating_sub(1));
         for (bytes, is_read) in messages {
             let stamp =
                 self.store.restore_message(fx.config.node, fx.now, bytes.as_ref(), is_read)?;
@@ -406,6 +410,7 @@ impl Broadcast {
             self.stamps.observe(fx.now, stamp.time);
             self.expect(fx, stamp.id);
         }
+        // Values may have been appended to the log, so move the end of its restored part.
         self.store.restored.0 = self.store.messages.end;
         self.recovery.on_restored(&self.store);
         self.evict(fx);

@@ -2,8 +2,8 @@
 //!
 //! The first source is the first peer that announces a message, which may still be receiving it.
 //! These choices form a tree in which chunks are relayed as they arrive. A node changes its source
-//! only to a peer that has the whole message, so no cycle can form. It changes if the source is
-//! gone, or if another source may be much faster.
+//! only to a peer that has the whole message, so no cycle can form. It does so if the current
+//! source is gone, or if another source may be much faster.
 //!
 //! The sender retransmits lost chunks (see `transport`), so a request is repeated only if it may
 //! have been lost or forgotten.
@@ -43,12 +43,13 @@ const PERIOD_MIN: Duration = Duration::from_millis(125);
 const SOURCES_TRIED_MAX: usize = 4;
 /// A confirmed request is repeated after this time without a chunk.
 const REFRESH_AFTER: Duration = Duration::from_secs(4);
-/// A download is abandoned after this time without a chunk from its source. It is abandoned sooner
-/// if others wait for its memory and no peer has the whole message.
+/// A download is abandoned after this time without a chunk from its source.
 const ABANDON_AFTER: Duration = Duration::from_secs(30);
+/// Replaces `ABANDON_AFTER` if other downloads wait for memory and no source is complete.
 const DISPLACED_AFTER: Duration = Duration::from_secs(2);
-/// How often a download is announced again once a later message of its sender has overtaken it. The
-/// announcement advances one hop per interval, and must reach a node within its gap timeout.
+/// The interval between *reminders*: announcements of a download that a later message of its sender
+/// has overtaken. A node that knew only the later message would give up on this one after its gap
+/// timeout. A reminder advances one hop per interval, and must arrive before then.
 const REMINDER_INTERVAL: Duration = Duration::from_millis(250);
 /// The resolution of the timer.
 const GRANULARITY: Duration = Duration::from_millis(2);
@@ -197,7 +198,8 @@ impl Downloads {
             used.bytes += manifest.length as usize;
         }
         let sources: Vec<NodeId> = download.sources.iter().map(|source| source.node).collect();
-        // This node has not announced the message yet, so no source is fetching it from here.
+        // This node has not announced the message yet, so no source is fetching it from here. Even
+        // an incomplete source therefore cannot form a cycle.
         if let Some(source) = self.fastest_source(id, None).or(sources.first().copied()) {
             self.request(fx, links, id, source);
         }
@@ -240,6 +242,7 @@ impl Downloads {
         complete.map(|source| source.node).max_by_key(|node| self.rate(*node))
     }
 
+    /// Returns a peer's bytes per second, or `u64::MAX` if it was never measured.
     fn rate(&self, node: NodeId) -> u64 {
         self.peers.get(&node).and_then(|peer| peer.rate).unwrap_or(u64::MAX)
     }

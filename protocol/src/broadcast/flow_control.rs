@@ -37,7 +37,7 @@ pub(crate) struct FlowControl {
 
 impl FlowControl {
     /// Returns how many more messages this node may originate now. `last_sent` is its latest
-    /// message, and `is_short` is whether the next message is short.
+    /// message, and `is_short` is whether the next payload is within `short_text_bytes_max`.
     pub(super) fn available(
         &mut self,
         fx: &Effects,
@@ -85,7 +85,7 @@ impl FlowControl {
         [&self.back_pressure].into_iter().chain(self.large.as_deref())
     }
 
-    /// Repeats the active waves along with an acknowledgement.
+    /// Sends the active waves again to a peer that is being sent an acknowledgement.
     pub(super) fn repeat(&self, fx: &mut Effects, to: NodeId) {
         self.states().for_each(|state| state.repeat(fx, to));
     }
@@ -102,7 +102,9 @@ impl FlowControl {
         }
     }
 
-    /// Returns the neighbours that senders have to wait for. Scans the backlog.
+    /// Returns the neighbours that senders have to wait for. Scans the backlog from its oldest
+    /// message until the rest is too short to be a lag, and collects the neighbours that have not
+    /// acknowledged a scanned message.
     pub(crate) fn waiting_for(&self, limits: &Limits, store: &Store, links: &Links) -> Vec<NodeId> {
         let mut links: Vec<&LinkRecord> = links.iter().filter(|it| it.is_retained_for()).collect();
         let (mut nodes, mut backlog) = (Vec::new(), store.maybe_in_flight());
@@ -309,6 +311,8 @@ mod tests {
         panic!("{left:?} messages wait for the send window");
     }
 
+    /// Eight nodes each send 300 messages of 5 KB under loss, but retain only 1 or 2 MiB. Every
+    /// node gets every message, and none is evicted *early*, that is, while still in flight.
     #[test]
     fn burst_survives_loss_and_small_retention() {
         for (seed, lost_in_four, bytes_max) in
@@ -329,6 +333,8 @@ mod tests {
         }
     }
 
+    /// The nodes retain only 50 messages, so their windows must be small enough that all 800 reach
+    /// every node before they are evicted.
     #[test]
     fn window_scales_with_retention() {
         for lost_in_four in [1, 2] {
@@ -453,6 +459,8 @@ mod tests {
         matches!(frame, Frame::Rumor(rumor) if rumor.payload == b"bad")
     }
 
+    /// Each message alone exceeds the bytes of the initial window. The window is open again by the
+    /// time of the next one.
     #[test]
     fn window_reopens_after_large_message() {
         let mut network = TestNetwork::with(2, &[(1, 2)], |config| {
@@ -521,6 +529,7 @@ mod tests {
         }
     }
 
+    /// Node 1 retains 32 messages and sends 34 at once, so two are evicted while still in flight.
     #[test]
     fn early_eviction_closes_window() {
         let ring = [(1, 2), (2, 3), (3, 1)];
@@ -575,6 +584,9 @@ mod tests {
         assert_eq!(network.node(1).send_window(now), 8);
     }
 
+    /// Node 2 is never heard from, so its link stays joining. Messages are in flight on that link
+    /// until it is dropped. The first message does not use up the window, because the first poll,
+    /// which follows it, starts a new window.
     #[test]
     fn joining_neighbour_counts_as_in_flight() {
         let mut network = TestNetwork::with(2, &[(1, 2)], |_| {});

@@ -1,10 +1,11 @@
 //! Forgets the oldest senders, so that restarts never fill the table of known ids.
 //!
 //! A *sender* is one incarnation of a node. A node cannot tell a forgotten id from one that it has
-//! missed, and has to report both as a gap. Senders are therefore removed in two stages, a tenth of
-//! them at a time. At three quarters of `id_ranges_max`, the oldest are *unlisted*: anti-entropy no
-//! longer tells peers about them. At the limit they are *forgotten*, and by then no peer with the
-//! same limit mentions them. Senders are ordered by stamp, on which all nodes agree.
+//! missed, and has to report both as a *gap*, a range of lost messages. Senders are therefore
+//! removed in two stages, a tenth of them at a time. At three quarters of `id_ranges_max`, the
+//! oldest are *unlisted*: anti-entropy no longer tells peers about them. At the limit they are
+//! *forgotten*, and by then no peer with the same limit mentions them. Senders are ordered by the
+//! highest *stamp* (logical send time) of their messages, on which all nodes agree.
 //!
 //! Both stages leave one sender of the batch visible, but without its messages. A peer or
 //! subscriber that missed the batch then gets a gap for that sender, and so learns of the loss.
@@ -105,8 +106,9 @@ impl Broadcast {
     /// Forgets some of the oldest of `senders`, which are sorted by stamp. Returns whether any was
     /// forgotten.
     fn forget_oldest(&mut self, fx: &mut Effects, senders: &[SenderInfo]) -> bool {
-        // Two more than the step, because two of the chosen senders stay known; see below.
-        let count = self.step_size() + 2;
+        // This many of the chosen senders are not forgotten; see the calls of `pop` below.
+        const KEPT_KNOWN: usize = 2;
+        let count = self.step_size() + KEPT_KNOWN;
         // The highest incarnations are forgotten last. Incarnations come from the wall clock, and
         // the horizon (`store::horizon`) covers the whole range of forgotten ones. Forgetting an
         // incarnation from a clock that was ahead would extend the horizon over all senders that
@@ -120,16 +122,17 @@ impl Broadcast {
         let finished = low.chain(high).filter(|sender| self.is_finished(fx, sender.origin));
         // A sender's messages are evicted before it is forgotten, and eviction is in arrival order.
         // Choosing a sender whose old message arrived late would therefore evict all other messages
-        // too. So take twice as many candidates as needed, and choose those that arrived first.
+        // too. So take about twice as many candidates as needed, and choose those that arrived
+        // first.
         //
         // Senders that the horizon already covers, and that are known only because their messages
         // were refused again, are chosen before all others. Otherwise a peer that offers many
         // forgotten senders would displace the senders that this node still lists.
-        let mut oldest: Vec<SenderInfo> = finished.take(2 * count - 2).copied().collect();
+        let mut oldest: Vec<SenderInfo> = finished.take(2 * count - KEPT_KNOWN).copied().collect();
         oldest.sort_by_cached_key(|it| (!self.store.is_covered_by_horizon(it), it.recency));
         oldest.truncate(count);
         oldest.sort_unstable_by_key(|sender| sender.recency);
-        if oldest.len() <= 2 {
+        if oldest.len() <= KEPT_KNOWN {
             return false;
         }
         self.store.expire_senders(&oldest);
@@ -146,10 +149,10 @@ impl Broadcast {
         // loop comes before the store forgets the senders, because forgetting moves the horizon.
         for sender in &oldest {
             gaps.forget(sender.origin);
-            if sender.listing == Listing::None
+            let is_refused_sender = sender.listing == Listing::None
                 && self.store.origins.was_too_old(sender.origin)
-                && self.store.is_behind_horizon(sender.origin, sender.stamp)
-            {
+                && self.store.is_behind_horizon(sender.origin, sender.stamp);
+            if is_refused_sender {
                 gaps.keep_refused(
                     &self.store,
                     sender.origin,

@@ -24,7 +24,8 @@ pub(super) enum Form {
     Bare,
     /// The payload and the annotation, if there is one.
     Whole,
-    /// The payload without its annotation. The receiver uses the stamp as the send time.
+    /// The payload without its annotation. The receiver takes the *stamp*, which is the send time
+    /// plus the clock lead, for the send time.
     Plain,
     /// A copy with a manifest, for the peer to fetch the chunks.
     Manifest,
@@ -33,7 +34,9 @@ pub(super) enum Form {
 }
 
 impl Form {
-    /// Returns the form if the message can go in one frame without asking for the peer's features.
+    /// Returns `Whole` or `Plain` if the message can go in one frame. Returns `None` if it needs
+    /// chunks, if the form depends on features that are not known yet, or if it has a topic that
+    /// the peer cannot receive.
     pub(super) fn unchunked(fx: &Effects, to: NodeId, rumor: &Rumor<'_>) -> Option<Self> {
         Self::unchunked_if(fx, to, rumor, fx.pushes_payloads)
     }

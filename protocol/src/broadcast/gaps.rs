@@ -22,9 +22,10 @@ use crate::time::Monotonic;
 const TIMEOUTS_MAX: u8 = 60;
 /// The maximum number of gap reports queued for the driver. Older ones are dropped but counted.
 const REPORTS_MAX: usize = 1_024;
-/// The minimum capacity for awaited senders, however low the node's own limit is. A peer with the
-/// default limit can list this many at once. None of them may be dropped, because the peer does not
-/// list them again once anti-entropy has agreed on the difference.
+/// The table has room for this many senders with awaited messages, however low the node's own
+/// `id_ranges_max` is. A peer with the default limit can name this many in one anti-entropy
+/// comparison. None of them may be dropped, because the peer does not name them again once the
+/// comparison has found nothing to fetch.
 const AWAITED_ROOM_MIN: usize = 100_000;
 /// The pause after a search of a full table that found few senders to drop.
 const SEARCH_PAUSE: Duration = Duration::from_millis(500);
@@ -80,6 +81,10 @@ fn unknown(store: &Store, origin: Origin, after: u64, last: u64) -> impl Iterato
     range.into_iter().flat_map(|range| store.known().missing_in(range))
 }
 
+fn is_unknown_sender(store: &Store, origin: Origin) -> bool {
+    store.origins.listing(origin).is_none()
+}
+
 impl Gaps {
     /// Returns whether any id up to `id` is unknown.
     pub(super) fn has_unknown_up_to(store: &Store, id: MessageId) -> bool {
@@ -101,7 +106,7 @@ impl Gaps {
             self.senders.len() >= senders_max && !self.senders.contains_key(&id.origin);
         let is_still_full = needs_room && !self.drop_oldest(store, now);
         if is_still_full
-            && store.origins.listing(id.origin).is_none()
+            && is_unknown_sender(store, id.origin)
             && self.senders.len() >= AWAITED_ROOM_MIN
         {
             return self.give_up_at_once(store, id);
@@ -119,7 +124,7 @@ impl Gaps {
     fn give_up_at_once(&mut self, store: &Store, id: MessageId) {
         // Remove the previous overflow sender, after reporting what was still awaited of it.
         let previous = self.overflow.replace(id.origin);
-        if let Some(origin) = previous.filter(|it| store.origins.listing(*it).is_none()) {
+        if let Some(origin) = previous.filter(|it| is_unknown_sender(store, *it)) {
             let (given_up, highest) = (self.given_up(origin), self.highest(origin));
             if given_up < highest {
                 self.report(Gap::new(origin, given_up + 1, highest));
@@ -139,7 +144,7 @@ impl Gaps {
         }
         let finished = self.senders.iter().filter(|(origin, sender)| {
             sender.timed_up_to == 0
-                && store.origins.listing(**origin).is_none()
+                && is_unknown_sender(store, **origin)
                 && self.overflow != Some(**origin)
         });
         let mut oldest: Vec<_> =
@@ -274,12 +279,13 @@ impl Gaps {
     }
 
     /// Frees id ranges once holes take half of them, by marking the older half of each sender's
-    /// given-up holes as known. Retained values make this necessary: each version that is fetched
-    /// between evicted messages leaves a hole, and the sender of a value may never be forgotten,
-    /// which would free its ranges.
+    /// given-up holes as known. Normally the store frees ranges by forgetting a sender. But it must
+    /// not forget the sender of a *retained value*, the latest message of a topic that outlasts
+    /// eviction, and each such value that is fetched between evicted messages leaves a hole.
     ///
     /// Only holes that were already given up at the previous run count, so each is at least
-    /// [`HOLE_AGE_MIN`] old. The checksum stays the same, so agreed differences remain valid.
+    /// [`HOLE_AGE_MIN`] old. The store's checksum stays the same, so anti-entropy sees no new
+    /// difference.
     pub(super) fn close_old_holes(
         &mut self,
         now: Monotonic,
@@ -298,6 +304,7 @@ impl Gaps {
             if holes <= ranges_max / 2 {
                 continue;
             }
+            // The ids from 1 to `closable + 1`, to include the known id after the last hole.
             let closable_ids = IdRange { origin, first: 1, more: closable.min(u64::MAX - 1) };
             let awaited_from = first_awaited(closable_ids).unwrap_or(u64::MAX);
             let ranges = store

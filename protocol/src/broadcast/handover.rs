@@ -39,7 +39,8 @@ const RANGES_MAX: usize = 1_024;
 const JOINING_WAIT_MIN: Duration = Duration::from_millis(500);
 const JOINING_ROUND_TRIPS: u32 = 8;
 
-/// What acknowledgements and summaries have shown about the messages of the peer on one link.
+/// What is needed to work out which messages a peer has: the link under which its acknowledgements
+/// are recorded, and what its anti-entropy summaries have shown.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Evidence {
     pub(super) node: NodeId,
@@ -250,7 +251,8 @@ impl Handover {
         }
     }
 
-    /// Returns whether waiting longer would help no neighbour and save no message.
+    /// Returns whether waiting longer would help no neighbour and save no message. `state_of`
+    /// returns a peer's state according to membership.
     pub(super) fn is_done(
         &self,
         now: Monotonic,
@@ -293,9 +295,9 @@ impl Handover {
         self.unshared(store).chain(unkept)
     }
 
-    /// Returns the messages to hand over that are still on offer. Those of unlisted senders (see
-    /// `forgetting`) count as evicted: a peer may have forgotten them, and would report them as a
-    /// gap.
+    /// Returns the messages to hand over that are still on offer. Those of senders that this node
+    /// is about to forget (see `forgetting`) count as evicted: a peer may have forgotten them, and
+    /// would report them as a gap.
     fn covered<'a>(&'a self, store: &'a Store) -> impl Iterator<Item = IdRange> {
         self.covered.ids().iter().flat_map(|range| store.origins.offered().common_with(range))
     }
@@ -320,9 +322,9 @@ impl Handover {
 
 /// Returns whether a neighbour that was once lost is still treated as dead in this state.
 ///
-/// The peer stops counting as lost only if it has left, is alive behind a cut link, or is unknown
-/// to membership. A joining or suspected peer may be a dead one that this node tries to rejoin
-/// because it is isolated. A live peer stays lost until its new link is confirmed.
+/// The peer stops counting as lost only if it has left, is alive but its link was cut, or is
+/// unknown to membership. A joining or suspected peer may be a dead one that this node tries to
+/// rejoin because it is isolated. A live peer stays lost until its new link is confirmed.
 fn is_still_lost(state: Option<PeerState>) -> bool {
     state.is_some_and(|state| !matches!(state, PeerState::Cut | PeerState::Removed))
 }

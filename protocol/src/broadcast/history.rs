@@ -1,4 +1,8 @@
 //! Tracks the catch-up after a node starts, so that subscriptions can yield it in stamp order.
+//!
+//! In the *catch-up*, anti-entropy compares ids with peers, and the node fetches the messages that
+//! it has missed. They arrive in any order. A *stamp* is the logical send time that orders messages
+//! in the same way on all nodes.
 
 use std::time::Duration;
 
@@ -16,7 +20,7 @@ pub(crate) struct History {
     startup_until: Option<Monotonic>,
     /// Whether messages of the catch-up are still missing.
     pub(super) is_fetching: bool,
-    /// The index after the last message of the catch-up.
+    /// The store's index after the last message of the catch-up.
     end: u64,
 }
 

@@ -2,7 +2,8 @@
 //!
 //! A message is *in flight* on a link from when its copy is sent or queued until the neighbour
 //! acknowledges it. If that takes too long, the neighbour is *probed*: asked whether it has the
-//! message. A *virtual link* leads to a node that is not a neighbour, and has no record here.
+//! message. A *virtual link* leads to a node that is not a neighbour, and has no record here. The
+//! *batch time* is how long outgoing frames may wait to share a datagram.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -101,7 +102,8 @@ impl Links {
         }
         // A new link to the same node starts with nothing in flight.
         self.down(link.node);
-        // Most nodes get all their links at once and keep them.
+        // Grow by an eighth instead of doubling, because most nodes get all their links at once and
+        // keep them.
         if self.list.len() == self.list.capacity() {
             self.list.reserve_exact(1 + self.list.len() / 8);
         }
@@ -224,6 +226,8 @@ impl Links {
         if !self.is_window_nearly_full {
             return timeout;
         }
+        // A sender is about to be blocked, so ask as soon as the link counts as slow and the
+        // neighbour could have answered.
         timeout.min(in_flight::quick_timeout(rtt, timing).max(SLOW_AFTER))
     }
 
@@ -275,7 +279,8 @@ impl Links {
         }
     }
 
-    /// Records an echoed timestamp. Returns whether the link had timed out.
+    /// Records an echoed timestamp. The echo proves that the link works. Returns whether the link
+    /// had timed out before.
     pub(crate) fn on_echo(
         &mut self,
         id: LinkId,
@@ -364,7 +369,8 @@ impl Links {
 
     /// Returns the links that can carry copies, in id order up to `newest`.
     pub(crate) fn partners_up_to(&self, newest: LinkId) -> impl Iterator<Item = LinkId> {
-        // Directory links exist from the start, so `newest` excludes them only if it is `NONE`.
+        // Virtual links exist from the start, so `newest` excludes them only if it is `NONE`, which
+        // means that no link may carry a copy.
         let has_partners = self.directory.is_empty() || newest != LinkId::NONE;
         let newest = if self.directory.is_empty() { newest } else { LinkId(u32::MAX) };
         let count = if has_partners { self.count() } else { 0 };
@@ -390,7 +396,8 @@ impl Partners for Links {
         if self.directory.is_empty() {
             return self.list[index].link.id;
         }
-        // Directory link ids decrease as node numbers increase. Skip this node's own entry.
+        // Virtual link ids decrease as node numbers increase, so read the directory backwards. Skip
+        // this node's own entry.
         let from_end = self.count() - 1 - index;
         let is_after_own = self.own_index.is_some_and(|own| own <= from_end);
         LinkId::virtual_to(self.directory[from_end + usize::from(is_after_own)].node)

@@ -1,7 +1,7 @@
 //! Finds out which peers store a message, for confirmed sends.
 //!
-//! Ordinary acknowledgements may be implicit or late, and a repair gets none. So the neighbours
-//! are probed until they answer.
+//! Ordinary acknowledgements may be implicit or late, and a retransmitted copy gets none. So the
+//! neighbours are *probed*, asked whether they have the message, until they answer.
 //!
 //! A message is *watched* while the driver, the code that runs the node, waits for its
 //! confirmation. A *holder* is another node that is known to store the message.
@@ -87,8 +87,8 @@ impl Receipts {
             let Some(sequence) = range.last() else { continue };
             let last = MessageId { origin: range.origin, sequence };
             for (id, watch) in self.watched.range_mut(range.first_id()..=last) {
-                // A peer without receipts also acknowledges a message that it refuses as too large,
-                // so its acknowledgement proves only that it stores a short message.
+                // A peer without the `RECEIPTS` feature also acknowledges a message that it refuses
+                // as too large, so its acknowledgement proves only that it stores a short message.
                 let is_short =
                     store.get(*id).is_some_and(|it| it.payload().len() <= WHOLE_BYTES_MAX);
                 if (acks_only_stored || is_short) && watch.holders.len() < watch.wanted {
@@ -108,6 +108,7 @@ impl Receipts {
             return true;
         }
         self.watched.retain(|_, watch| watch.until > fx.now);
+        // Raised below to the highest RTT of a probed neighbour, so that each has time to answer.
         let mut interval = self.interval;
         // With repair off, no neighbour is probed.
         for link in links.alive().filter(|_| fx.config.spreading.repair).collect::<Vec<_>>() {

@@ -78,8 +78,10 @@ impl Recovery {
         if !awaits_ack {
             slots.clone().for_each(|slot| acks.queue_upstream(store, links, Slot(slot)));
         }
-        // A flood among neighbours skips no link. Any other strategy may.
-        if acks.are_implicit && fx.config.directory.is_empty() {
+        // A flood among neighbours skips no link. Any other strategy may, and so may a flood to the
+        // nodes of a directory. `passed_over` probes the neighbours that were skipped.
+        let floods_neighbours = acks.are_implicit && fx.config.directory.is_empty();
+        if floods_neighbours {
             passed_over.offer_all(fx, store, links, probes, flow, Slot(slots.start));
         } else {
             passed_over.offer_if_many(fx, store, links, probes, flow);
@@ -113,7 +115,8 @@ impl Recovery {
         flow.evict(fx, store, links);
         let (known, limits) = (store.known(), &fx.config.limits);
         // The answer names the known messages, even evicted and refused ones, which would not be
-        // accepted again. It also names those for which no id range is left.
+        // accepted again. It also names those that the store would refuse because it is at its
+        // limit on id ranges.
         let would_be_refused =
             |part: &IdRange| store.would_exceed_range_limit(part.first_id(), fx.me(), limits);
         let got = ranges.iter().flat_map(|range| {
@@ -145,11 +148,13 @@ impl Recovery {
         answer: (AckLevel, &[IdRange]),
     ) {
         let was_probed = probes::on_answer(fx, store, links, from);
+        // The answer proves that the link works. If it had timed out, restart flow control's scan
+        // for unacknowledged messages.
         if links.health_mut(from.link).is_some_and(|health| health.on_round_trip(fx.now)) {
             store.rescan_in_flight();
         }
         let in_flight_before = links.in_flight;
-        let any_in_flight =
+        let arrived_without_repair =
             self.acks.on_ack(fx.now, store, links, &mut self.probes, from.link, answer);
         // Recording acknowledgements can grow the store.
         flow.evict(fx, store, links);
@@ -157,7 +162,9 @@ impl Recovery {
             links.on_progress(from.link, fx.now);
         }
         // The probe was spurious if the peer had a message without needing a repair.
-        if let Some(health) = links.health_mut(from.link).filter(|_| was_probed && any_in_flight) {
+        if let Some(health) =
+            links.health_mut(from.link).filter(|_| was_probed && arrived_without_repair)
+        {
             health.spurious_probes += 1;
             fx.counters.haves_in_vain += 1;
         }

@@ -1,7 +1,8 @@
 //! The relay path: from an incoming copy or a new payload to the outgoing copies.
 //!
 //! In a flood, no timer or round delays this path. Recovery's bookkeeping happens after the copies
-//! are in the outbox. Each step handles a [`run`] of messages, which is often only one.
+//! are in the outbox. Each step handles a [`run`]: consecutive messages of one sender that take the
+//! same links. A run is often only one message.
 //!
 //! A message's *relay limit* (`relays`) is the most copies that a flood sends on one link. A *bare*
 //! copy has no payload. A node that is *catching up* is fetching many old messages, and does not
@@ -51,8 +52,8 @@ const OWN_RUN_DIVISOR: u64 = 1_024;
 pub(crate) type SendNow<'a> = &'a mut dyn FnMut(&mut Effects);
 
 impl Broadcast {
-    /// Accepts a message for all nodes, and as many of `more` as form a run with it; see
-    /// [`Node::send`](crate::Node::send).
+    /// Broadcasts `payload`, and as many of the payloads in `more` as form a run with it. Returns
+    /// the ids of the accepted messages; see [`Node::send`](crate::Node::send).
     pub(crate) fn send(
         &mut self,
         fx: &mut Effects,
@@ -206,7 +207,8 @@ impl Broadcast {
         count
     }
 
-    /// Relays and delivers the new messages at the start of a run. Returns how many it has handled.
+    /// Relays and delivers the new messages at the start of a run. `link` is the link under which
+    /// the copies of `from` are counted. Returns how many it has handled.
     fn on_new(
         &mut self,
         fx: &mut Effects,
@@ -442,9 +444,11 @@ impl Broadcast {
         let stats = if output.subject.is_empty() {
             SendStats::none(run.len())
         } else {
+            // Rebuild the run with the stored payloads. It ends early if they are too large for a
+            // run, or if their annotations differ.
             let mut with_payloads = Run::new();
             for (rumor, record) in run.iter().zip(store.messages.iter_from(slot)) {
-                // Take the payload from the first copy too, because this one may have none.
+                // The duplicate may be bare, so take the content from the first copy.
                 let Rumor { payload, sent_at, annotation, .. } = record.first_copy();
                 let next = Rumor { payload, sent_at, annotation, ..*rumor };
                 if with_payloads
@@ -615,7 +619,7 @@ mod tests {
     }
 
     /// Of the 32 links, 15 carry the payload to a node that lacks it. On the other 17, two payloads
-    /// may cross.
+    /// may cross. That makes 15 to 15 + 2 · 17 = 49 payloads.
     #[test]
     fn return_copies_omit_payload() {
         // A ring of 16 with chords that span five nodes, so each node has four links.
@@ -730,6 +734,8 @@ mod tests {
         assert_eq!(network.send(1, "x").sequence, 1);
     }
 
+    /// A payload of 60,000 bytes and a path of 5 KB arrive at node 2. It shortens the path, and the
+    /// message still reaches node 1.
     #[test]
     fn largest_payload_truncates_longest_path() {
         let mut network = TestNetwork::ring(3);

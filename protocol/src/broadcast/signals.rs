@@ -31,8 +31,8 @@ pub(super) struct Signals {
     queued: Vec<(NodeId, SignalKind, About)>,
     /// Allocated with the first signal.
     sender: Option<Box<SignalSender>>,
-    /// The bytes of copies of stored messages since the last flush: in response to signals, and on
-    /// the strategy's own initiative.
+    /// The bytes of stored messages that the strategy has sent since the last flush: in response to
+    /// signals, and on its own initiative. Each count has a limit per flush.
     pub(super) response_bytes: u64,
     pub(super) initiative_bytes: u64,
 }
@@ -59,7 +59,7 @@ impl Signals {
         self.sender.get_or_insert_default().send(fx, strategy, to, about, data);
     }
 
-    /// Sends the queued signals and resets the budgets.
+    /// Sends the queued signals and resets `response_bytes` and `initiative_bytes`.
     pub(super) fn flush(&mut self, fx: &mut Effects, strategy: &dyn Strategy) {
         (self.response_bytes, self.initiative_bytes) = (0, 0);
         if let Some(sender) = &mut self.sender {
@@ -81,7 +81,8 @@ impl Signals {
         self.queued.clear();
     }
 
-    /// Drops the queued custom signals, which would otherwise get the next strategy's tag.
+    /// Drops the queued custom signals, which would otherwise be sent as signals of the new
+    /// strategy.
     pub(super) fn on_strategy_changed(&mut self) {
         self.queued.retain(|(_, kind, _)| matches!(kind.0, Kind::Standard(_)));
     }
@@ -130,6 +131,7 @@ impl SignalSender {
             }
             Kind::Custom(number) => {
                 let Some(tag) = fx.config.spreading.strategy.tag() else { return };
+                // A poll that names no message counts as idle traffic in the statistics.
                 let is_idle = about.is_empty() && strategy.polls_when_idle();
                 let purpose = if is_idle { Purpose::Idle } else { Purpose::Signal };
                 // A trace may show a custom signal only as one of these four kinds. Any other kind
@@ -145,6 +147,7 @@ impl SignalSender {
         }
     }
 
+    /// Adds a signal to the history. `what` is how traces show it, or `None` if they omit it.
     fn record(&mut self, now: Monotonic, to: NodeId, what: Option<What>, about: &[About]) {
         let Some(what) = what else { return };
         self.history.extend(about.iter().map(|about| (now, about.id, to, what)));

@@ -89,6 +89,7 @@ mod tests {
         // A lead of two seconds, which loses one second in every 1,024.
         clock.observe(at(0).monotonic, 2 * SECOND);
         assert_eq!(clock.next(at(1_024)), 1_025 * SECOND);
+        // The remaining lead of 47 ms is below `LEAD_MIN`, so the wall clock is used.
         assert_eq!(clock.next(at(2_000)), 2_000 * SECOND);
     }
 

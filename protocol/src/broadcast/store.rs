@@ -2,8 +2,9 @@
 //!
 //! Messages are retained in arrival order, up to a limit on their number and one on their bytes.
 //! Beyond these, the oldest are evicted. Their ids stay known, so that they are neither delivered
-//! again nor counted as missing, until their sender is forgotten. Only retained values (`values`)
-//! outlast eviction. The store knows nothing about neighbours or timeouts.
+//! again nor counted as missing, until their sender is forgotten. Only the *retained value* of each
+//! topic (`values`) outlasts eviction, and is then called *kept*. The store knows nothing about
+//! neighbours or timeouts.
 //!
 //! A *known* id is one that the node has seen, and a *held* id is one whose message is stored. The
 //! messages are in the *log*, where each has an index in arrival order, its [`Slot`]. A message is
@@ -54,6 +55,7 @@ const SPARE_PERIOD_MESSAGES: u64 = 1_024;
 pub(crate) struct Store {
     pub(crate) messages: Log,
     pub(crate) origins: Origins,
+    /// A summary of the forgotten senders.
     horizon: Option<Box<Horizon>>,
     large: Option<Box<Large>>,
     values: Option<Box<Values>>,
@@ -99,7 +101,8 @@ impl Store {
     }
 
     /// Returns whether adding this unknown id would exceed the limit on id ranges. That happens
-    /// only if no sender can be forgotten, as when a member skips numbers.
+    /// only if no sender can be forgotten, as when a few senders fill all ranges by skipping
+    /// sequence numbers.
     pub(crate) fn would_exceed_range_limit(
         &self,
         id: MessageId,
@@ -113,9 +116,11 @@ impl Store {
     /// is reserved until this node has sent its first message, because the node cannot refuse its
     /// own message.
     pub(crate) fn is_at_range_limit(&self, me: Origin, limit: usize) -> bool {
-        match limit.saturating_sub(self.known().ranges()) {
+        let has_sent = || self.origins.listing(me).is_some();
+        let free_ranges = limit.saturating_sub(self.known().ranges());
+        match free_ranges {
             0 => true,
-            1 => limit > 1 && self.origins.listing(me).is_none(),
+            1 => limit > 1 && !has_sent(),
             _ => false,
         }
     }
@@ -575,6 +580,7 @@ mod tests {
         assert_eq!(since(&mut store, 103), (2, store.bytes as u64));
         let (messages, bytes) = since(&mut store, 104);
         assert_eq!((messages, bytes), (1, store.bytes as u64 / 2));
+        // Message 7 is evicted, so the scan finds nothing in flight.
         assert_eq!(since(&mut store, 7), (0, 0));
     }
 

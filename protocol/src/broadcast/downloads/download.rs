@@ -1,4 +1,7 @@
 //! One large message that is being fetched: its sources, its copies and its chunks.
+//!
+//! The payload arrives in *chunks*. A *copy* carries everything else: the id, the path, and the
+//! *annotation* with the topic and age. The *manifest* is the length and hash of the payload.
 
 use std::borrow::Cow;
 
@@ -49,11 +52,13 @@ pub(super) struct Source {
 pub(in crate::broadcast) struct PendingCopy {
     pub(in crate::broadcast) from: Sender,
     arrived: Monotonic,
+    /// The fixed-size fields of the copy. Its slices are empty; the next two fields own that data.
     fields: Rumor<'static>,
     path: Box<[u8]>,
     annotation: Box<[u8]>,
 }
 
+/// The buffer for the whole payload, and the chunks that have yet to be written to it.
 #[derive(Debug)]
 pub(super) struct Body {
     pub(super) payload: Vec<u8>,
@@ -88,8 +93,8 @@ impl PendingCopy {
         }
     }
 
-    /// Returns the annotation with the wait for the payload added to the age. The store counts only
-    /// from the end of the download, which can take minutes.
+    /// Returns the annotation, with its age increased by the time since this copy arrived. A
+    /// download can take minutes, and the store adds only the time after the download has ended.
     pub(in crate::broadcast) fn annotation_at(&self, now: Monotonic) -> Cow<'_, [u8]> {
         let age = Annotation::age(&self.annotation).saturating_add(now.since(self.arrived));
         Annotation::aged(&self.annotation, age)

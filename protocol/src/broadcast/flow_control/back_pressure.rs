@@ -5,7 +5,8 @@
 //! waves, and a node obeys and forwards only a wave that is newer than all it has seen. No request
 //! therefore circulates forever, and simultaneous requests merge.
 //!
-//! A lag that is due to large messages holds only large messages. Its waves are numbered separately.
+//! If the lag is due to large messages, only large messages are paused. The waves of that pause are
+//! numbered separately.
 
 use std::time::Duration;
 
@@ -82,13 +83,13 @@ impl BackPressureState {
         self.set_timer(now);
     }
 
-    /// Leaves out of the next wave a slow neighbour that has forwarded one, and so gets its waves
-    /// from another node.
+    /// Omits `node` from the next wave. Call this when a slow neighbour has forwarded a wave, which
+    /// shows that another node supplies it with waves.
     ///
     /// Waves bypass congestion control. Twenty a second from each neighbour can fill a narrow link,
     /// so that the slow peer never catches up and the waves never end. The slow peer forwards each
-    /// wave to all neighbours but the one that supplied it. That supplier is therefore never told
-    /// to skip it, and keeps sending. If the supplier stops, the other neighbours resume.
+    /// wave to all neighbours but the one that supplied it. That supplier therefore never skips the
+    /// slow peer. If the supplier stops, the other neighbours resume.
     pub(super) fn skip_once(&mut self, node: NodeId) {
         if !self.skipped.contains(&node) {
             self.skipped.push(node);
@@ -167,6 +168,8 @@ mod tests {
         node.broadcast.flow.start_wave(&mut node.fx, &node.broadcast.links, wave, None);
     }
 
+    /// Three waves, 60 ms apart, each extend the pause of node 1. Its next deadline must be no
+    /// later than the end of the extended pause.
     #[test]
     fn extended_pause_wakes_driver() {
         let mut network = TestNetwork::ring(3);

@@ -34,6 +34,7 @@ struct Sample {
 impl LoadMeter {
     /// Returns the highest load among the links that keep up, or else the lowest of all.
     pub(super) fn measure(&mut self, now: Monotonic, links: &Links) -> Load {
+        // Drop the samples of links that have gone down.
         if self.0.len() > links.len() {
             self.0.retain(|sample| links.get(sample.link).is_some());
         }

@@ -15,7 +15,9 @@
 //! second.
 //!
 //! The *backlog* is the stored messages from the oldest one that a neighbour has not acknowledged.
-//! To *renew* the window is to start counting its messages from zero again.
+//! To *renew* the window is to start counting its messages from zero again. A *short* message has a
+//! payload of at most `short_text_bytes_max`, and `is_short` says whether the next message to be
+//! sent is one.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -139,7 +141,8 @@ impl SendWindow {
         self.renew(limits, fx.now, store, (load, timeout), (backlog, is_short));
         // An empty link takes any message, however large.
         let takes_bytes = load.bytes == 0 || load.bytes < bytes_max(limits);
-        // On a long or narrow path, congestion control sets the pace and only retention is a limit.
+        // If all links are slow (high latency or low bandwidth), congestion control sets the rate,
+        // so only retention limits the messages in flight.
         let link_max = if load.is_slow {
             window_max(limits).max(limits.messages_max / IN_FLIGHT_DIVISOR)
         } else {
@@ -183,8 +186,9 @@ impl SendWindow {
         self.capacity(limits).messages
     }
 
-    /// Doubles the window once nearly all of it is acknowledged. If that takes too long, renews it
-    /// at the same size, so that undeliverable messages do not block later ones.
+    /// Doubles the window once nearly all of it is acknowledged. If that takes longer than
+    /// `timeout`, renews it at the same size, so that undeliverable messages do not block later
+    /// ones.
     fn renew(
         &mut self,
         limits: &Limits,
@@ -210,7 +214,9 @@ impl SendWindow {
             || (is_exhausted
                 && only_large_are_left(limits, store, backlog.first..awaited.end, messages))
         {
-            // Use half the lag threshold, since the other nodes may double their windows as well.
+            // Double only if the messages since the start of `awaited` are within half the lag
+            // threshold, since the other nodes may double their windows as well. The bytes of large
+            // messages do not count against a short one.
             let counted = if is_short {
                 store.without_large(store.extend_to_newest(awaited))
             } else {

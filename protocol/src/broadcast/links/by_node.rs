@@ -46,6 +46,8 @@ mod tests {
     use crate::ids::link::LinkState;
 
     proptest! {
+        /// Adds, replaces and removes links at random. With 59 nodes, the list can grow beyond
+        /// `SCANNED_MAX`, so both the scan and the index are used.
         #[test]
         fn finds_latest_link(changes in prop::collection::vec((1..60u32, 0..4), 0..300)) {
             let (mut links, mut expected) = (Links::default(), BTreeMap::new());

@@ -1,4 +1,7 @@
 //! Per-link copy counts of a message, used by strategies, acknowledgements and the store.
+//!
+//! A *copy* is one transmission of a message over one link. The message's *relay limit* (`relays`)
+//! is the most copies that a flood sends on each link.
 
 use smallvec::SmallVec;
 
@@ -26,8 +29,8 @@ pub(crate) enum Ack {
     /// Awaited because the message was *offered*: the peer was probed for it without getting a
     /// copy.
     Offered,
-    /// Not awaited, because the copy was dropped while the peer was unreachable, or the message
-    /// has left the log.
+    /// Not awaited, because the copy was dropped while the peer was unreachable, or the message has
+    /// left the store's log and remains only as the retained value of its topic.
     Dropped,
     /// Not awaited: the peer has the message or cannot receive it.
     Settled,
@@ -97,8 +100,8 @@ impl Copies {
     /// Returns the counts for a link, creating its entry if necessary.
     pub(crate) fn on(&mut self, link: LinkId) -> &mut LinkCopies {
         let index = self.search(link).unwrap_or_else(|index| {
-            let none = LinkCopies { link, sent: 0, sent_bare: 0, received: 0, ack: Ack::Open };
-            self.links.insert(index, none);
+            let empty = LinkCopies { link, sent: 0, sent_bare: 0, received: 0, ack: Ack::Open };
+            self.links.insert(index, empty);
             index
         });
         &mut self.links[index]

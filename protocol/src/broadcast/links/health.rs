@@ -7,6 +7,9 @@
 //! - It is lossy: most probes go unanswered.
 //! - It is silent: there has been no such proof for `suspect_after`. Every probe carries a
 //!   timestamp, and from half that time on, timestamps are also sent alone as pings.
+//!
+//! A *probe* asks the neighbour whether it has messages that it has not acknowledged. The neighbour
+//! returns each timestamp in an *echo*.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -173,6 +176,7 @@ impl LinkHealth {
         if self.timed_out {
             return Duration::ZERO;
         }
+        // Ping earlier by as much as the RTT exceeds the cap on an echo's age.
         let excess = rtt.latest().unwrap_or_default().saturating_sub(echo_age_max(timing));
         default_ping_after(timing).saturating_sub(excess)
     }

@@ -26,11 +26,11 @@ const INITIAL_PROBE_DIVISOR: u32 = 32;
 const DETOUR_RTTS: u32 = 4;
 const UNKNOWN_DETOUR_RTTS: u32 = 16;
 
-/// A sample is capped at this multiple of the current timeout, which counts as at least
-/// `OUTLIER_TIMEOUT_MIN`. Otherwise one pause of a node would delay detection of the next few dozen
-/// losses.
+/// A sample of the acknowledgement time is capped at this multiple of the current timeout: the
+/// smoothed time plus a margin of at least `OUTLIER_MARGIN_MIN`. Otherwise one pause of a node
+/// would delay detection of the next few dozen losses.
 const OUTLIER_TIMEOUTS: u32 = 4;
-const OUTLIER_TIMEOUT_MIN: Duration = Duration::from_millis(10);
+const OUTLIER_MARGIN_MIN: Duration = Duration::from_millis(10);
 
 /// The cap on an acknowledgement time that was measured after a probe; it gives a timeout of 1.5 s.
 /// Without it the estimate would grow without bound on a ring with a broken link, where every
@@ -52,7 +52,8 @@ pub(super) fn quick_timeout(rtt: RoundTrip, timing: &Timing) -> Duration {
 struct TimedMessage {
     slot: Slot,
     since: Monotonic,
-    /// Whether it was probed for, so that the answer may have overtaken the acknowledgement.
+    /// Whether it was probed for, in which case the answer to the probe may arrive before the
+    /// ordinary acknowledgement would have.
     was_probed: bool,
 }
 
@@ -63,7 +64,8 @@ pub(crate) struct InFlight {
     /// path: on a ring, all the way round.
     pub(crate) ack_time: RoundTrip,
     timed: Option<TimedMessage>,
-    /// The largest sample in the current period, and when the period ends.
+    /// The largest sample in the current period, and when the period ends. A period lasts one
+    /// smoothed acknowledgement time.
     slowest: Duration,
     period_end: Monotonic,
     pub(crate) health: Option<Box<LinkHealth>>,
@@ -119,8 +121,8 @@ impl InFlight {
             // The first heartbeats are still measuring the RTT.
             return measured.map_or(timing.ack_timeout_max, |it| it.min(timing.ack_timeout_max));
         };
-        let is_timed = self.ack_time.smoothed().is_some();
-        let detour = rtt * if is_timed { DETOUR_RTTS } else { UNKNOWN_DETOUR_RTTS };
+        let has_sample = self.ack_time.smoothed().is_some();
+        let detour = rtt * if has_sample { DETOUR_RTTS } else { UNKNOWN_DETOUR_RTTS };
         let timeout = measured.unwrap_or(timing.ack_timeout_initial.max(timeout_min)).max(detour);
         let detour_max = rtt * if is_urgent { DETOUR_RTTS } else { UNKNOWN_DETOUR_RTTS };
         timeout.min(timing.ack_timeout_max.max(detour_max))
@@ -135,7 +137,7 @@ impl InFlight {
         }
         let sample_max = self
             .ack_time
-            .timeout(OUTLIER_TIMEOUT_MIN)
+            .timeout(OUTLIER_MARGIN_MIN)
             .map_or(Duration::MAX, |timeout| timeout * OUTLIER_TIMEOUTS);
         let slowest = std::mem::take(&mut self.slowest).min(sample_max);
         self.ack_time.measure(slowest);

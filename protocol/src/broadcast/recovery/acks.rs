@@ -73,14 +73,15 @@ impl Acks {
         if !self.are_implicit {
             return;
         }
-        // A joining neighbour counts, because a first message can overtake the heartbeats.
+        // A joining neighbour counts, because its first message can arrive before the heartbeat
+        // that shows it to be alive.
         let unsuspected_node = |link| {
             let link = links.get(link)?.link;
             (link.state != LinkState::Suspected).then_some(link.node)
         };
-        let waits = store
+        let is_waiting = store
             .update_at(slot, |record| record.awaits_ack(|link| unsuspected_node(link).is_some()));
-        let Some(record) = store.at(slot).filter(|_| waits == Some(false)) else { return };
+        let Some(record) = store.at(slot).filter(|_| is_waiting == Some(false)) else { return };
         let upstream =
             record.copies.iter().filter(|copies| copies.received > 0 && copies.sent == 0);
         self.queued.extend(
@@ -129,12 +130,12 @@ impl Acks {
         let ids: Vec<MessageId> =
             ranges.iter().flat_map(|range| held.known_in(*range)).take(IDS_PER_FRAME_MAX).collect();
         let is_up = links.get(link).is_some();
-        let mut any_in_flight = false;
+        let mut any_without_repair = false;
         for id in ids {
-            any_in_flight |= self.sample_rtt(now, store, links, link, id);
+            any_without_repair |= self.sample_rtt(now, store, links, link, id);
             self.settle(store, links, probes, link, Settled::Answered { ack_level, is_up }, id);
         }
-        any_in_flight
+        any_without_repair
     }
 
     /// Takes an RTT sample from an acknowledgement. Returns `false` if the message was not in
@@ -177,6 +178,8 @@ impl Acks {
             Settled::GivenUp => (AckLevel::None, true),
         };
         let Lookup::Held(slot) = store.find(id) else {
+            // The message is not in the log, so it is not in flight. It may still be stored as the
+            // retained value of its topic.
             if let Some(record) = store.kept_mut(id) {
                 record.ack_level = record.ack_level.max(ack_level);
             }
@@ -276,6 +279,7 @@ mod tests {
         assert_eq!(in_flight(&mut network), 0);
     }
 
+    /// On the line 1–2–3, node 3 has crashed. Node 2 acknowledges to node 1 without waiting for it.
     #[test]
     fn suspected_leaf_does_not_delay_acks() {
         let mut network = TestNetwork::with_links(3, &LINE[..2]);
@@ -322,6 +326,8 @@ mod tests {
     }
 
     /// Fetched messages have no per-link state yet, so acknowledgements make their records grow.
+    /// The hub's store is exactly at its byte limit when four neighbours acknowledge 100 such
+    /// messages, and must stay within the limit.
     #[test]
     fn acks_respect_byte_limit() {
         let mut network = TestNetwork::with_links(5, &STAR);

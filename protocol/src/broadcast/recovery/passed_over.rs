@@ -1,9 +1,10 @@
 //! Offers messages to the neighbours that the strategy skipped or has not reached yet.
 //!
 //! Nothing is in flight to those neighbours, so nothing would slow a sender down, and messages
-//! would be evicted before a summary shows that they are missing. Once enough newer messages have
-//! arrived, each neighbour that is not known to have a message is therefore probed for it. Such a
-//! probe is an *offer*. From then on the message is in flight and counts for flow control.
+//! would be evicted before anti-entropy shows that they are missing. Once enough newer messages
+//! have arrived, each neighbour that is not known to have a message is therefore probed for it.
+//! Such a probe is an *offer*. From then on the message is in flight and counts for flow control.
+//! In this file, the *backlog* is the stored messages that have not been offered yet.
 
 use super::probes::Probes;
 use crate::broadcast::flow_control::FlowControl;
@@ -33,7 +34,8 @@ impl PassedOver {
         self.not_offered = store.next();
     }
 
-    /// Offers all messages before `new`. A flood skips no link, but an earlier strategy may have.
+    /// Offers all messages before `new`, the first of those just flooded. Flooded messages need no
+    /// offer, because a flood skips no link, but older ones may have been sent by another strategy.
     pub(super) fn offer_all(
         &mut self,
         fx: &mut Effects,
@@ -98,6 +100,7 @@ impl PassedOver {
                 probes.send_offer(fx, store, links, link, ids, bytes);
             }
         }
+        // Flow control may already have passed these messages as acknowledged.
         store.rescan_in_flight_from(backlog);
         flow.check_lag(fx, store, links);
     }

@@ -4,9 +4,10 @@
 //! message, so a spurious timeout never retransmits a payload. It is unrelated to the
 //! [`Frame::Probe`] of membership's failure detector.
 //!
-//! No probe is sent if the neighbour's summary has already shown that it has the message. This
-//! matters on a large ring, where the acknowledging copy travels all the way round and can take
-//! longer than any RTT-based timeout. A heartbeat with a summary then arrives first.
+//! No probe is sent if the neighbour's *summary*, the checksum of its known ids, has already shown
+//! that it has the message. This matters on a large ring, where the acknowledging copy travels all
+//! the way round and can take longer than any RTT-based timeout. A heartbeat with a summary then
+//! arrives first.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -169,9 +170,9 @@ impl Probes {
             self.settle_known(fx, store, links, link.id);
             let first_sent = oldest_unprobed(store, links, link.id);
             let last_probe = links.health_mut(link.id).map(|health| health.last_probe);
-            let pause =
+            let pause_end =
                 last_probe.map(|at| at + CONGESTED_INTERVAL).filter(|until| *until > fx.now);
-            if let Some(until) = pause.filter(|_| is_congested(link.node)) {
+            if let Some(until) = pause_end.filter(|_| is_congested(link.node)) {
                 self.timer.at(until);
             } else {
                 let ids = self.take_overdue(fx, store, links, link);
@@ -238,6 +239,7 @@ impl Probes {
     ) {
         let record = links.get_mut(link.id).filter(|record| record.in_flight.messages > 0);
         let Some(in_flight) = record.map(|record| &mut record.in_flight) else { return };
+        // `None` becomes time zero, which does not count as progress, so the silence continues.
         let (timing, first_sent) = (&fx.config.timing, first_sent.unwrap_or_default());
         let rtt = fx.sessions.likely_rtt(link.node);
         let ping_at = first_sent + in_flight.ping_after(rtt, timing);
@@ -315,6 +317,7 @@ pub(super) fn on_answer(fx: &Effects, store: &mut Store, links: &mut Links, from
     let Some(health) = links.health_mut(from.link) else { return false };
     let was_probed = health.is_probe_outstanding();
     if health.on_answer(fx.sessions.rtt(from.node)) {
+        // The link is responsive again, so restart flow control's scan for unacknowledged messages.
         store.rescan_in_flight();
     }
     was_probed

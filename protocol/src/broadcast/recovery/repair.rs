@@ -285,8 +285,9 @@ impl Repair {
         fx.counters.repairs_received += u64::from(rumor.repaired);
         // A copy from another path says nothing about the requested peer.
         let is_answer = rumor.repaired && from == wanted.asked;
-        // A message from behind the horizon was probably received before and then forgotten. It is
-        // fetched again from each peer that holds it, so it does not count as missing.
+        // A message from behind the horizon (the store's summary of forgotten senders) was probably
+        // received before and then forgotten. It is fetched again from each peer that holds it, so
+        // it does not count as missing.
         let was_missing = !store.is_behind_horizon(rumor.id.origin, rumor.stamp());
         self.repaired_by_non_neighbour |= is_answer && was_missing && links.get(link).is_none();
         if let Some(peer) = self.sources.get_mut(&wanted.asked) {
@@ -294,8 +295,8 @@ impl Repair {
             peer.asked = peer.asked.saturating_sub(1);
         }
         // A large message is fetched separately, so its arrival says nothing about other requests.
-        let is_timed = is_answer && rumor.payload.len() <= CHUNK_BYTES;
-        if let Some(peer) = self.sources.get_mut(&wanted.asked).filter(|_| is_timed) {
+        let is_short_answer = is_answer && rumor.payload.len() <= CHUNK_BYTES;
+        if let Some(peer) = self.sources.get_mut(&wanted.asked).filter(|_| is_short_answer) {
             peer.replied_at = fx.now;
             let was_requested_once = wanted.first_requested == wanted.last_requested;
             // Replies arrive in request order, so earlier requests are presumed lost. Retry them
@@ -442,10 +443,10 @@ impl Repair {
                 if wanted.asked == from {
                     (wanted.asked, wanted.retry_at) = (NO_SOURCE, fx.now);
                     peer.asked = peer.asked.saturating_sub(1);
-                    // Record the id as skipped only for a possibly forgotten sender, because only
-                    // for those does anti-entropy agree on a difference without waiting for the
-                    // fetch. For other senders, a stream of declined requests for messages in
-                    // transit would keep listings going.
+                    // For a possibly forgotten sender, anti-entropy stops comparing without waiting
+                    // for the fetch, so it finds the id again only if that is recorded as skipped.
+                    // Other ids are not recorded, because a stream of declined requests for
+                    // messages in transit would then keep anti-entropy comparing.
                     if store.may_have_forgotten(id.origin) {
                         peer.skip(*id, Obstacle::Transient);
                     }
@@ -510,7 +511,8 @@ mod tests {
         matches!(frame, Frame::Lacks(_))
     }
 
-    /// Lost requests and replies must not delay later retries.
+    /// Node 2 loses most incoming datagrams for a minute. Its failed requests must not delay later
+    /// retries: it has all messages within five seconds after the loss ends.
     #[test]
     fn recovers_quickly_after_heavy_loss() {
         for (seed, lost) in [(1, 0.8), (2, 0.9), (3, 0.95)] {
@@ -617,6 +619,7 @@ mod tests {
         assert!((7_000..9_000).contains(&acknowledged), "once round the ring: {acknowledged} µs");
     }
 
+    /// Nodes 2 and 3 both offer a message that neither has, and their refusals are lost.
     #[test]
     fn requests_one_source_at_a_time() {
         let mut network = TestNetwork::with_links(3, &[(1, 2), (1, 3)]);
@@ -683,6 +686,7 @@ mod tests {
         }
         network.run(SECOND * 10);
         assert_eq!((1..=4).map(|node| network.stored_count(node)).collect::<Vec<_>>(), vec![30; 4]);
+        // Each of the three receivers delivers each of the 30 messages once.
         assert_eq!(network.count_events(|_, event| matches!(event, Event::Delivered { .. })), 90);
     }
 }

@@ -154,12 +154,14 @@ impl Replies {
                     let rumor = Rumor { annotation, ..record.first_copy() };
                     let may_send = channel.may_send(fx.now);
                     let form = may_send.then(|| Form::for_channel(fx, channel, &rumor, is_repair));
+                    // Wait if the congestion window is full or the peer's features are unknown.
                     let Some(form) = form.flatten() else { return true };
                     let was_repaired_before = record.repairs_sent > 0;
                     if form == Form::Unsupported {
                         fx.send(*to, &Frame::Lacks(vec![IdRange::one(id)]));
                         failures.push((*to, id, Failure::Unsupported));
                     } else if let Some(frame) = transmit::encode(fx, store, slot, form, is_repair) {
+                        // The record is in the log, or else kept as the retained value of a topic.
                         let count_repair = |it: &mut Record| {
                             it.repairs_sent = it.repairs_sent.saturating_add(1);
                         };
@@ -208,8 +210,8 @@ fn fate_of_copy(
         record.copies.get(peer.link).filter(|copies| copies.sent > 0 || copies.received > 0)?;
     let (age, rtt) = (fx.now.since(record.copied), fx.sessions.likely_rtt(peer.node));
     // The peer has sent a copy, so it had the message. Either that copy overtook the peer's
-    // request, or the peer has since forgotten the sender and needs the message's stamp to refuse
-    // it.
+    // request, or the peer has since forgotten the sender and needs another copy, whose stamp shows
+    // that the message is old and must be refused.
     if copies.received > 0 {
         let crossing_time =
             (rtt.latest().unwrap_or_default() * 2).max(fx.config.timing.recent_window);
@@ -233,6 +235,8 @@ fn may_arrive_otherwise(
 ) -> bool {
     let Propagation { store, links, transport, is_flooding } = propagation;
     let Some(record) = store.get(id) else { return false };
+    // The message has already been exchanged with this peer or offered to it, so it was not
+    // skipped.
     if record.copies.get(links.counting_link(peer)).is_some() {
         return false;
     }

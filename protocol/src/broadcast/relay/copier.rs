@@ -1,5 +1,6 @@
-//! Sends the copies of a [run](super::run), a batch of consecutive messages: encodes it once,
-//! queues it for each link, and counts it.
+//! Sends the copies of a [run](super::run), a batch of consecutive messages. The run is encoded
+//! once, and its frames are shared by all links. A *copy* is one transmission of a message over one
+//! link, and a *signal* is a control message of the strategy.
 
 use smallvec::{SmallVec, smallvec};
 
@@ -149,6 +150,8 @@ impl<'a> Copier<'a> {
             // A queued copy counts as bare until its payload is sent.
             on_link.sent_bare = on_link.sent_bare.saturating_add(u8::from(is_bare || !is_sent));
             if !is_sent {
+                // Count only the copies that congestion control holds up, and not those that need
+                // chunks or wait for the peer's features.
                 let waits_for_window = is_bare || Form::unchunked(fx, to, &run[0]).is_some();
                 if waits_for_window {
                     fx.transport_counters().copies_queued += run.len() as u64;

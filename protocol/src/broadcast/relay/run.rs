@@ -19,7 +19,7 @@ pub(crate) const RUN_MAX: usize = 64;
 pub(crate) type Run<'a> = SmallVec<[Rumor<'a>; RUN_MAX]>;
 
 /// Returns whether `next` may follow `last` in a run. Both must fit one packet on any path, so that
-/// they take the same form on every link.
+/// neither has to be split into chunks on any link.
 #[inline]
 pub(in crate::broadcast) fn continues(last: &Rumor<'_>, next: &Rumor<'_>, limits: &Limits) -> bool {
     let is_small = |rumor: &Rumor<'_>| {

@@ -1,7 +1,9 @@
-//! Custom signals, which are sent only to peers that support them.
+//! Custom signals: the control messages that a strategy defines for itself. They are sent only to
+//! peers that support them.
 //!
-//! A signal for a peer whose features are unknown waits for the reply to a capability probe. Signals
-//! may be lost anyway, so there is no timer: the next signal for that peer repeats the probe.
+//! A signal for a peer whose features are unknown waits for the reply to a *capability probe*,
+//! which asks for them. Signals may be lost anyway, so there is no timer: the next signal for that
+//! peer repeats the probe.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

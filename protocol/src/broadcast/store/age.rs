@@ -16,14 +16,16 @@ impl Store {
     /// Returns the age of a stored message.
     pub(crate) fn age(&self, slot: Slot, now: Monotonic) -> Option<Duration> {
         let record = self.at(slot)?;
-        // Only the wall clock spans a restart.
+        // For a message restored from disk, `arrived` is the time of the restore. The time before
+        // that comes from the wall clock, because only that clock spans a restart.
         let (restored_end, restored_at) = self.restored;
         let before_restart = (slot.0 < restored_end).then(|| restored_at.since(record.received_at));
         let held = now.since(record.arrived) + before_restart.unwrap_or_default();
         Some(record.first_copy().age().saturating_add(held))
     }
 
-    /// Returns the annotation for a copy of a stored message that is sent at `now`.
+    /// Returns the annotation (the metadata sent with a copy) of a stored message, with the age
+    /// that the message has at `now`.
     pub(crate) fn annotation_at(&self, slot: Slot, now: Monotonic) -> Cow<'_, [u8]> {
         let stored = self.at(slot).map_or(&[][..], |record| record.first_copy().annotation);
         Annotation::aged(stored, self.age(slot, now).unwrap_or_default())

@@ -18,7 +18,8 @@ pub(crate) struct Date {
     moment: Moment,
 }
 
-/// An instant on this node's monotonic clock, which may precede that clock's epoch.
+/// An instant on this node's monotonic clock, in nanoseconds. It is negative if it precedes that
+/// clock's epoch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Moment(i64);
 

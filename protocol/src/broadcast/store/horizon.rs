@@ -1,7 +1,7 @@
 //! The horizon: a fixed-size summary of the senders that a node has forgotten. A message *behind*
 //! the horizon may have been delivered before, so it is refused.
 //!
-//! Forgotten ids stay in the store's checksum, so summaries still match those of peers that
+//! Forgotten ids stay in the store's checksum, so it still matches the checksums of peers that
 //! remember them.
 //!
 //! A *sender* is one incarnation of a node, and incarnations come from the wall clock at its start.
@@ -48,7 +48,9 @@ impl Store {
         self.horizon.as_ref().is_some_and(|it| it.spans(origin) && stamp <= it.stamp)
     }
 
-    /// Returns whether a sender may have been forgotten, judging by its incarnation alone.
+    /// Returns whether a sender may have been forgotten, judging by its incarnation and not by a
+    /// stamp. A sender whose messages anti-entropy currently offers (`Listing::Full`) counts as
+    /// remembered.
     pub(crate) fn may_have_forgotten(&self, origin: Origin) -> bool {
         self.horizon.as_ref().is_some_and(|horizon| horizon.spans(origin))
             && self.origins.listing(origin) != Some(Listing::Full)
@@ -63,6 +65,7 @@ impl Store {
     /// Marks a message from behind the horizon as known. The checksum does not change, because it
     /// usually includes the id already.
     pub(super) fn refuse_forgotten(&mut self, id: MessageId, stamp: u64) {
+        // A forgotten sender becomes known again, but anti-entropy does not tell peers about it.
         let listing = self.origins.listing(id.origin).unwrap_or(Listing::None);
         self.origins.insert_known(id);
         self.origins.on_arrival(id.origin, stamp, listing);

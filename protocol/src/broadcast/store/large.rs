@@ -51,6 +51,7 @@ impl Store {
     /// Returns the manifest of a stored message: the length and hash of its payload. It is cached
     /// if the payload exceeds one chunk.
     pub(crate) fn manifest(&mut self, slot: Slot) -> Option<Manifest> {
+        // The lookup of `Store::at`, written out so that `self.large` can be borrowed mutably.
         let kept = || self.values.as_ref()?.kept.get(&slot.0);
         let record = self.messages.get(slot).or_else(kept)?;
         if record.payload().len() <= CHUNK_BYTES {
@@ -77,6 +78,8 @@ impl Store {
     /// Adds a newly stored message to `offsets` if it is large, and to `legacy_incompatible` if
     /// release 577b404 cannot receive it.
     pub(super) fn track_large_or_incompatible(&mut self, slot: Slot, rumor: &Rumor<'_>) {
+        // `offsets` covers only the log. A retained value restored from disk may have an older
+        // slot.
         if rumor.payload.len() > WHOLE_BYTES_MAX && slot.0 >= self.messages.first {
             let large = self.large.get_or_insert_default();
             large.offsets.push_back((slot.0, large.bytes));

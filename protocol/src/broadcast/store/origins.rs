@@ -6,8 +6,9 @@
 //! cause cache misses.
 //!
 //! An *origin*, or *sender*, is one incarnation of a node. A *slot* is a message's position in the
-//! store's log. A retained value is *kept* if it has left the log but is still stored. The
-//! *horizon* summarises the senders that the store has forgotten; see `horizon`.
+//! store's log. A *stamp* is a message's logical send time. The retained value of a topic is *kept*
+//! if it has left the log but is still stored. The *horizon* summarises the senders that the store
+//! has forgotten; see `horizon`.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -191,11 +192,12 @@ impl Origins {
         self.origins.get(origin).is_some_and(|entry| entry.was_too_old)
     }
 
-    /// Notes a new gap of a sender, which counts as an arrival. Subscriptions can only now read the
-    /// messages after the gap, so the sender must not be forgotten as if they had been read long
-    /// ago.
+    /// Notes a new *gap* of a sender: missing messages that are no longer awaited. It raises the
+    /// sender's recency as an arrival does. Subscriptions can only now read the messages after the
+    /// gap, so the sender must not be forgotten as if they had been read long ago.
     pub(crate) fn on_gap(&mut self, origin: Origin) {
         if let Some(listing) = self.listing(origin) {
+            // A stamp of 0 leaves the sender's highest stamp unchanged.
             self.on_arrival(origin, 0, listing);
         }
     }
@@ -206,6 +208,7 @@ impl Origins {
     }
 
     pub(super) fn remove(&mut self, origin: Origin) {
+        // Empty the entry first, so that its ranges are subtracted from the counts.
         self.change(origin, |entry| *entry = OriginIndex::default());
         self.origins.remove(origin);
     }
@@ -222,8 +225,9 @@ impl Origins {
             .map_or(Lookup::Gone, |index| Lookup::Held(Slot(entry.slots[index].1)))
     }
 
-    /// Records new messages that are stored from `slot` on. Insertion, like eviction, moves at most
-    /// half of the list, so the retention limit bounds the cost of out-of-order sequence numbers.
+    /// Records new messages that are stored from `slot` on, and whose highest stamp is `stamp`.
+    /// Insertion, like eviction, moves at most half of the origin's list of slots, so the retention
+    /// limit bounds the cost of out-of-order sequence numbers.
     pub(crate) fn insert_stored(&mut self, ids: IdRange, slot: Slot, stamp: u64) {
         self.recency += 1;
         let (recency, IdRange { origin, first, more }) = (self.recency, ids);

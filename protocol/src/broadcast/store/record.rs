@@ -3,6 +3,11 @@
 //! The payload and the paths share one buffer with some spare capacity. The buffer is inline if
 //! they are short, as most are. A new message therefore needs at most one allocation, and its
 //! duplicates usually none.
+//!
+//! A *copy* is one transmission of the message over a link, and its *path* is the nodes that it has
+//! passed through. A *repair* is a copy that a peer has requested. The *annotation* is the
+//! message's metadata, such as its topic and age. The message is *in flight* on a link until the
+//! peer acknowledges it.
 
 use smallvec::SmallVec;
 
@@ -25,13 +30,13 @@ pub(crate) struct Record {
     pub(crate) sent_at: Wall,
     pub(crate) received_at: Wall,
     pub(crate) arrived: Monotonic,
-    /// When the message last went in flight on any link, by a first copy or an offer.
+    /// When the message last went in flight on any link, by a first copy or by an offer of its id.
     pub(crate) copied: Monotonic,
     pub(crate) copies: Copies,
     /// The newest link that may get a copy, or `NONE` once every link has reached the relay limit.
-    /// Initially it is the newest link at arrival. Later links learn of the message from summaries;
-    /// otherwise a late duplicate would be relayed again over a link that was dropped and
-    /// re-established.
+    /// Initially it is the newest link at arrival. Later links learn of the message through
+    /// anti-entropy; otherwise a late duplicate would be relayed again over a link that was dropped
+    /// and re-established.
     pub(crate) newest_link: LinkId,
     /// How many leading entries of `copies` are no longer awaited; see [`Record::awaits_ack`].
     settled: u32,
@@ -42,6 +47,7 @@ pub(crate) struct Record {
     pub(crate) bytes_sent: u64,
     /// The relay limit: the most copies that a node sends on each link.
     pub(crate) relays: u8,
+    /// Whether the first copy was marked as repaired.
     pub(crate) repaired: bool,
     pub(crate) read: bool,
     pub(crate) ack_level: AckLevel,
@@ -232,7 +238,8 @@ impl Record {
     /// the scan position is not awaited.
     pub(crate) fn awaits_ack(&mut self, is_awaited: impl Fn(LinkId) -> bool) -> bool {
         let rest = self.copies.iter().skip(self.settled as usize);
-        // A queued copy may take long, and must not delay the nodes upstream.
+        // A queued copy may take long, and must not delay this node's acknowledgement to the nodes
+        // that sent it the message.
         let is_settled = |copies: &&LinkCopies| {
             !copies.is_in_flight() || copies.ack == Ack::Queued || !is_awaited(copies.link)
         };

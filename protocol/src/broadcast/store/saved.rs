@@ -1,6 +1,10 @@
 //! The encoding of the store's contents for a driver that keeps them on disk.
 //!
 //! These bytes outlive releases. Append fields to the end of a tuple, and change none.
+//!
+//! A *stamp* is a message's logical send time. A *retained value* is the current message of a
+//! topic, which stays stored after it has left the log. The *floor* of the retained values is the
+//! highest stamp of one that was dropped for lack of room.
 
 use std::time::Duration;
 
@@ -37,7 +41,8 @@ type Evicted = (u64, Checksum, Vec<IdRange>);
 /// What follows [`Evicted`] since release 0.1.2: the horizon, which summarises the forgotten
 /// senders, and one [`SavedSender`] for each range.
 type Senders = (Horizon, Vec<SavedSender>);
-/// The highest stamp, and the sequence number, send time and age in milliseconds of a [`Date`].
+/// A sender's highest stamp, followed by the [`Date`] of its last evicted message: sequence number,
+/// send time, and age in milliseconds.
 type SavedSender = (u64, u64, Wall, u64);
 
 impl Store {
@@ -74,8 +79,8 @@ impl Store {
         bytes
     }
 
-    /// Sets the evicted ids of an empty store, and the index of its next message. Returns the saved
-    /// lower bound for new stamps.
+    /// Sets the evicted ids of an empty store, and makes `first` the index of its next message.
+    /// Returns the saved lower bound for new stamps.
     pub(crate) fn restore_evicted(
         &mut self,
         now: Monotonic,
@@ -142,9 +147,12 @@ impl Store {
             return Ok(stamp);
         }
         if !self.is_new_value(rumor) {
+            // The value has been superseded or is not above the floor, so only its id is
+            // remembered.
             self.refuse_copy(now, rumor);
         } else if index >= self.messages.first || self.at(slot).is_some() {
-            // The value was saved ahead of the log, so its old slot cannot be used. Append it.
+            // The value reached the disk before the log did, so its old slot may belong to another
+            // message. Append it.
             self.insert(&arrival, SentCopies::default());
         } else {
             // The value had already left the log. Keep it under its old slot.
@@ -190,7 +198,7 @@ fn decode_message(me: NodeId, now: Monotonic, bytes: &[u8]) -> Option<Arrival<'_
     let is_relayed = || path::check(rumor.path).is_some_and(|path| rumor.is_valid(path.last));
     let has_valid_id = IdRange::one(rumor.id).last().is_some();
     let is_valid = length > 0 && has_valid_id && rumor.path.len() <= u16::MAX.into();
-    // No link gets a copy: peers learn of it from summaries.
+    // With `LinkId::NONE`, no link gets a copy. Peers learn of the message through anti-entropy.
     (is_valid && (is_own || is_relayed())).then_some(Arrival {
         rumor,
         received_at,

@@ -1,4 +1,5 @@
-//! Retained values: for each topic, the retained message with the highest stamp.
+//! Retained values: for each topic, the message with the highest stamp (logical send time) among
+//! those that were sent to be retained.
 //!
 //! Such a message enters the log like any other. When its turn to be evicted comes, it is *kept*
 //! instead. It then leaves the log, no longer counts against the log's limits, and is no longer
@@ -26,8 +27,9 @@ use crate::report::statistics::Recorded;
 
 /// The most payload bytes of all values that a sender allows.
 const BYTES_MAX: usize = 16 << 20;
-/// A sender allows one topic for this many id ranges. Each topic may take a range for ever, and
-/// even with the overdraft, most ranges must remain for other senders.
+/// A sender's limit on topics is `id_ranges_max` divided by this. Each value may occupy one of the
+/// store's id ranges for ever, and even with the overdraft, most ranges must remain for other
+/// senders.
 const RANGES_PER_TOPIC: usize = 10;
 /// A receiver allows this multiple of a sender's limits.
 const OVERDRAFT: usize = 4;
@@ -100,6 +102,7 @@ impl Store {
         };
         let stamp_to_beat =
             |it: &Values| it.by_topic.get(topic).map(|value| value.stamp).or(it.floor);
+        // `None` is less than any stamp.
         self.values.as_deref().and_then(stamp_to_beat) < Some(stamp_of(rumor))
     }
 

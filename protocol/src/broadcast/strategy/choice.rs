@@ -11,8 +11,9 @@ use crate::config::{PARAMETERS_MAX, RoundPhase, StrategyChoice};
 use crate::datagram::extension::StrategyTag;
 use crate::ids::link::LinkId;
 
-/// The index that marks a strategy that this program lacks. The first parameter value then holds
-/// the index under which the registry keeps its specification text.
+/// The value of `StrategyChoice::strategy`, normally an index into the registry, that marks a
+/// strategy that this program lacks. `values[0]` then holds the index under which the registry
+/// keeps the specification text.
 const UNAVAILABLE: u8 = u8::MAX;
 /// The maximum length of an unavailable strategy's specification. Every valid specification is
 /// shorter.
@@ -183,6 +184,8 @@ impl StrategyChoice {
     fn reconciled(self) -> Self {
         let Some(entry) = self.entry() else { return self };
         let mut settings = Settings::reading(&entry.parameters, self.values, RoundPhase::default());
+        // The factory clamps the values as it reads them. The strategy that it builds is not
+        // needed.
         (entry.factory.build)(&mut settings);
         Self { values: settings.values, ..self }
     }

@@ -183,7 +183,7 @@ pub struct Message<'a> {
     age: Duration,
     copies: &'a Copies,
     peers: &'a dyn Peers,
-    /// The newest link when the message arrived.
+    /// The newest link when the message arrived, or `LinkId::NONE` if no link is pending.
     newest: LinkId,
 }
 
@@ -287,6 +287,7 @@ pub(crate) struct Output {
     pub(crate) frames: Vec<(LinkId, SignalKind, Vec<About>, Vec<u8>)>,
     /// How many actions were beyond a limit.
     pub(crate) dropped: u64,
+    /// How many actions were accepted.
     requested: usize,
 }
 
@@ -299,7 +300,7 @@ impl Output {
     /// Removes repeated copy actions, so that each message is sent at most once on each link.
     #[inline]
     pub(crate) fn remove_repeats(&mut self) {
-        // Most strategies walk the links in order.
+        // Most strategies walk the links in ascending order, which rules out repeats without a set.
         if self.subject.len() > 1
             && !self.subject.iter().filter_map(Action::copied_on).is_sorted_by(|a, b| a < b)
         {

@@ -2,7 +2,7 @@
 //!
 //! Duplicates are relayed too, on every other link that has carried fewer than `relays` copies.
 //! With a limit of R, no link carries more than R copies in each direction, for a total of 2·|E|·R
-//! if every node has at least two links.
+//! on |E| links if every node has at least two links.
 
 use super::{Context, CopyKind, Factory, LinkId, Message, MessageId, Strategy};
 
@@ -93,6 +93,7 @@ mod tests {
             [(3, 0.05), (3, 0.1), (3, 0.2), (3, 0.3), (4, 0.1), (4, 0.2), (4, 0.3)]
         {
             let missed = |h: f64| lost + (1.0 - lost) * h;
+            // Solve for `h` by fixed-point iteration.
             let h = (0..1_000).fold(0.0, |h, _| missed(h).powi(degree - 1));
             let expected = 1.0 - missed(h).powi(degree);
             let run = |seed| {

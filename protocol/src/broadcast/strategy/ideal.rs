@@ -79,7 +79,8 @@ enum Input {
     Deadline,
 }
 
-/// The network. Nodes are indexed from 0, and times are in nanoseconds.
+/// The network. Nodes are indexed from 0, and the node at index i has `NodeId(i + 1)`. Times are in
+/// nanoseconds.
 pub(super) struct IdealNetwork {
     nodes: Vec<IdealNode>,
     rng: Xoshiro256PlusPlus,
@@ -106,6 +107,7 @@ pub(super) struct Outcome {
 }
 
 impl IdealNetwork {
+    /// Creates a network from adjacency lists, in which all nodes begin their rounds together.
     pub(super) fn new(strategy: &str, neighbours: &[Vec<u32>], seed: u64) -> Self {
         Self::with(strategy, neighbours, RoundPhase::Aligned, seed)
     }
@@ -158,7 +160,8 @@ impl IdealNetwork {
         }
     }
 
-    /// Sends a message in the middle of a round, and runs until it stops spreading.
+    /// Sends a message in the middle of a round, and runs until it stops spreading. `relays` is its
+    /// limit on copies per link.
     pub(super) fn spread(&mut self, origin: u32, relays: u8) -> Outcome {
         let began = self.now / ROUND * ROUND + ROUND / 2;
         while self.step(began) {}

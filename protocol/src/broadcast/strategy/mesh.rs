@@ -8,8 +8,9 @@
 //! - `large`: how large payloads travel. `auto` leaves it to the node, `push` sends them whole on
 //!   every mesh link, and `idontwant` skips the links that have declined (specification 1.2).
 //!
-//! A node requests announced messages that it lacks. Coverage is probabilistic; docs/strategies.md
-//! lists the differences from the specification.
+//! To *graft* a link is to add it to the mesh, and to *prune* it is to remove it. An *announcement*
+//! names messages by id, and a node requests those that it lacks. Coverage is probabilistic;
+//! docs/strategies.md lists the differences from the specification.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -103,7 +104,7 @@ impl Mesh {
 
     fn relay(&mut self, cx: &mut Context<'_>, message: &Message<'_>, from: Option<LinkId>) {
         let id = message.id();
-        // A message may come before the first heartbeat.
+        // Build the mesh now if it has no link, as when a message comes before the first heartbeat.
         if !cx.links().any(|link| self.members.contains(&link)) {
             for link in self.graft(cx) {
                 cx.signal(link, SignalKind::GRAFT, id);
@@ -268,6 +269,8 @@ mod tests {
         assert!((0.57..0.62).contains(&coverage), "{coverage}");
     }
 
+    /// On a ring, every link is in the mesh. The origin sends two copies, and each of the other 29
+    /// nodes sends one.
     #[test]
     fn low_degree_behaves_like_flood() {
         let ring: Vec<Vec<u32>> = (0..30).map(|n| vec![(n + 29) % 30, (n + 1) % 30]).collect();

@@ -10,9 +10,10 @@
 //! - `digest`: with `yes`, a pull lists recently seen messages, which are then not sent.
 //! - `round`: the round length. Allow a few RTTs.
 //!
-//! With aligned rounds this follows the paper: a node acts on what it knew at the start of the
-//! round, and a useful round resets the count. Otherwise a partner answers from its current state
-//! and useful rounds leave the count unchanged. The *residue* s, the fraction of nodes never
+//! A round is *useful* if the message was new to a partner. If rounds are *aligned*, so that all
+//! nodes begin them together, this follows the paper: a node acts on what it knew at the start of
+//! the round, and a useful round resets the count. Otherwise a partner answers from its current
+//! state and useful rounds leave the count unchanged. The *residue* s, the fraction of nodes never
 //! reached, then solves `s = e^(−(k+1)(1−s))`.
 
 use std::collections::BTreeMap;
@@ -30,6 +31,7 @@ pub(super) fn factory() -> Factory {
         "rumor mongering: contact a node each round until a stop rule applies (Demers et al. 1987)";
     Factory::new("mongering", summary, |settings| {
         let ms = Duration::from_millis;
+        // Each mode maps to whether the node pushes and whether it pulls.
         let modes = [("push", (true, false)), ("pull", (false, true)), ("push-pull", (true, true))];
         let (pushes, pulls) = settings.choice("mode", modes);
         // A pulling node starts its rounds even without a message.
@@ -171,6 +173,7 @@ impl Strategy for Mongering {
 
     fn on_signal(&mut self, cx: &mut Context<'_>, from: LinkId, signal: &Signal<'_>) {
         if signal.kind() == SignalKind::CALL {
+            // A call is a partner's pull, and carries its digest.
             return self.send(cx, from, signal.about());
         }
         for id in signal.ids() {
@@ -233,8 +236,9 @@ mod tests {
         1.0 - outcome.reached as f64 / NODES
     }
 
-    /// Checks a mean against an independent three-digit value. A random error exceeds four standard
-    /// errors once in 15,000 trials, and the seeds are fixed.
+    /// Checks a mean against an independent three-digit value. The tolerance is 0.5% for its
+    /// rounding, plus four standard errors. A random error exceeds four standard errors once in
+    /// 15,000 trials, and the seeds are fixed.
     fn assert_near(what: &str, (mean, error): (f64, f64), expected: f64) {
         println!("{what}: {mean:.5} ± {error:.5}, expected {expected}");
         let tolerance = 4.0 * error + expected * 0.005;
@@ -272,6 +276,7 @@ mod tests {
     fn unaligned_residue_matches_equation() {
         for k in 1..=3 {
             let strategy = format!("mongering:k={k}");
+            // Solve the equation in the module documentation by fixed-point iteration.
             let expected = (0..1_000).fold(0.1, |s: f64, _| (-f64::from(k + 1) * (1.0 - s)).exp());
             let outcomes = outcomes(&strategy, 1_000, RoundPhase::Random, 60);
             assert_near(&strategy, mean(&outcomes, residue), expected);

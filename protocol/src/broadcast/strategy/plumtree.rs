@@ -121,6 +121,7 @@ impl PlumTree {
         if self.trees.len() >= TREES_MAX && !self.trees.contains_key(&root) {
             self.trees.pop_first();
         }
+        // With `Roots::Separate`, the shared tree is never pruned, so its clone starts as a flood.
         self.trees.entry(root).or_insert_with(|| self.shared.clone())
     }
 
@@ -294,8 +295,8 @@ mod tests {
 
     const NODES: u32 = 1_000;
 
-    /// Returns the relative message redundancy, m / (n − 1) − 1, of ten messages after a warm-up of
-    /// twenty.
+    /// Returns the mean relative message redundancy of ten messages after a warm-up of twenty. For
+    /// m copies among n nodes it is m / (n − 1) − 1, which is 0 if there are no duplicates.
     fn redundancy(strategy: &str, one_sender: bool) -> f64 {
         let mut network = IdealNetwork::new(strategy, &regular(NODES, 6, 1), 1);
         let mut rng = Xoshiro256PlusPlus::seed_from_u64(2);

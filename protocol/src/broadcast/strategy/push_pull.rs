@@ -10,6 +10,9 @@
 //! A message's count starts at 1 and increases after a round in which most partners had an equal or
 //! higher count. A node enters the final rounds when its count exceeds the maximum, or when it
 //! meets a node that has entered or finished them.
+//!
+//! A contact is a `CALL` signal and its `ANSWER`, each of which lists the counts of its sender's
+//! messages. Rounds are *aligned* if all nodes begin them together.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -26,12 +26,13 @@ pub(crate) struct Source {
     pub(crate) offers: IdSet,
     /// The number of outstanding requests.
     pub(crate) asked: usize,
-    /// When the latest request that the peer has answered was sent.
+    /// The send time of the newest request that the peer has answered.
     pub(crate) answered: Monotonic,
     /// When its latest reply arrived.
     pub(crate) replied_at: Monotonic,
-    /// For each [`Obstacle`], the lowest id that was skipped because of it. Anti-entropy may have
-    /// agreed on a difference that includes the id, and then resumes its listing there.
+    /// For each [`Obstacle`], the lowest id that was *skipped* (not fetched) because of it. Once
+    /// the obstacle is gone, anti-entropy compares ids with the peer again from this one on, even
+    /// if it had concluded that there was nothing to fetch.
     skipped: [Option<MessageId>; Obstacle::ALL.len()],
 }
 

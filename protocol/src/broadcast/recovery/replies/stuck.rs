@@ -39,7 +39,8 @@ impl StuckMessages {
         now.since(sent.last) >= wait.min(STUCK_WAIT_MAX)
     }
 
-    /// Forgets a peer. After a restart it requests messages again that did get through.
+    /// Forgets a peer. A restarted peer requests messages that it had already received, and those
+    /// requests must not count as failures.
     pub(super) fn forget(&mut self, node: NodeId) {
         self.0.retain(|(to, _), _| *to != node);
     }

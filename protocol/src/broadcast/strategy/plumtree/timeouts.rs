@@ -1,9 +1,11 @@
 //! Plumtree's graft timeouts, and the RTT estimate that they follow by default.
 //!
-//! The strategy times its own exchanges, which costs no traffic and works with repair off: a copy
-//! until the prune that it causes, and a graft until the copy that it requests. Only lazy links
-//! carry announcements, and a link becomes lazy when two copies cross on it. So a node normally has
-//! a sample before it needs a timeout.
+//! A *prune* answers a duplicate and makes its link *lazy*, which takes it out of the tree. A
+//! *graft* requests an announced message and puts the link back. The strategy times these
+//! exchanges, which costs no traffic and works with repair off: a copy until the prune that it
+//! causes, and a graft until the copy that it requests. Only lazy links carry announcements, and a
+//! link becomes lazy when two copies cross on it. So a node normally has a sample before it needs a
+//! timeout.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -153,11 +155,14 @@ mod tests {
     fn timeouts_follow_rtt_unless_fixed() {
         assert_eq!(after_a_prune(AUTO, AUTO, 200), [MS * 800, MS * 400]);
         assert_eq!(after_a_prune(AUTO, AUTO, 2), [FIRST_MIN, RETRY_MIN]);
+        // A sample above `SAMPLE_MAX` is ignored.
         assert_eq!(after_a_prune(AUTO, AUTO, 60_000), [FIRST_MIN, RETRY_MIN]);
         assert_eq!(after_a_prune(Some(MS * 30), AUTO, 200), [MS * 30, MS * 400]);
         assert_eq!(after_a_prune(AUTO, Some(MS * 7), 200), [MS * 800, MS * 7]);
     }
 
+    /// Only the first graft is timed, and only the copy on its link ends the sample. The RTT is
+    /// therefore 300 ms, and the timeout four times that.
     #[test]
     fn graft_sample_needs_same_link() {
         let mut timeouts = GraftTimeouts::new(AUTO, AUTO);
