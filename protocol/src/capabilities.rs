@@ -1,9 +1,10 @@
 //! Which peers understand extension frames.
 //!
 //! A node of release 0.1.0 (577b404) drops any datagram that has an unknown frame. Before a node
-//! sends an extension, it therefore asks the peer with a *capability probe*. This is a frame that
-//! every release knows but that has no other use: a probe on behalf of the sender itself. An old
-//! node sends the usual answer, and a newer one sends [`Extension::Capabilities`].
+//! sends an extension, it therefore asks the peer with a *capability probe*. This is a liveness
+//! probe whose `on_behalf_of` field names the sender itself. Every release can decode it, and it
+//! has no other use, because that field normally names a third node. An old node sends the usual
+//! answer to a probe, and a newer one sends [`Extension::Capabilities`].
 //!
 //! Either reply holds until the peer restarts, and is stored with its session. Nodes that were
 //! launched together (see `datagram::sessions`) run the same program, and need not ask.

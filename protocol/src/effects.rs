@@ -2,6 +2,10 @@
 //! counters, the RNG, the time and the configuration. Other modules pass it around as `fx`.
 //!
 //! The `send` methods only queue frames. [`Effects::flush`] packs them into datagrams.
+//!
+//! A *rumor*, or *copy*, is a frame that carries a message, and a *run* is a series of rumors with
+//! the same path. The frames that the `send` methods queue are *control frames*, whose bytes per
+//! flush are limited. The *driver* is the code that connects the node to a network.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -32,8 +36,8 @@ pub(crate) mod payload_pool;
 /// The size of a frame that lists ids, such as [`Frame::Have`], without the ids: the frame type and
 /// the count.
 const IDS_OVERHEAD_BYTES: usize = 4;
-/// The size of a receipt without its ids: the frame type, the extension kind, the length, the
-/// verdict and the count.
+/// The size of a receipt (`Extension::Receipt`) without its ids: the frame type, the extension
+/// kind, the length, the verdict and the count.
 const RECEIPT_OVERHEAD_BYTES: usize = 9;
 
 /// A heartbeat may wait in a batch for the suspicion timeout divided by this.
@@ -150,6 +154,7 @@ impl Effects {
 
     /// Returns the frame that asks a peer for its features; see `capabilities`.
     pub(crate) fn capability_probe(&self) -> Frame<'static> {
+        // Naming this node itself marks the probe as a capability probe. The address is a filler.
         let addr = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
         Frame::Probe { on_behalf_of: Some(PeerAddr { node: self.config.node, addr }) }
     }
@@ -193,6 +198,7 @@ impl Effects {
     /// Returns whether a peer supports copies with an annotation, or `None` if its features are not
     /// known yet.
     pub(crate) fn takes_annotations(&self, to: NodeId) -> Option<bool> {
+        // One feature bit covers both chunks and annotations.
         self.sessions.supports(to, CHUNKS)
     }
 
@@ -323,7 +329,8 @@ impl Effects {
     /// [`Event::NumberTaken`].
     pub(crate) fn contest_own_number(&mut self, addr: SocketAddr) {
         let Self { config, now, sessions, counters, .. } = self;
-        let (rival, age) = (PeerAddr { node: config.node, addr }, sessions.age_in_millis(*now));
-        sessions.queue_hello(config, *now, rival, age, None, counters);
+        let rival = PeerAddr { node: config.node, addr };
+        let uptime_ms = sessions.age_in_millis(*now);
+        sessions.queue_hello(config, *now, rival, uptime_ms, None, counters);
     }
 }

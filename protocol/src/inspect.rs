@@ -2,6 +2,10 @@
 //!
 //! The protocol itself does not use this module. It is public only because the simulator is a
 //! separate crate, and it is not part of the stable API.
+//!
+//! A *rumor*, or *copy*, is one transmission of a message over a link. A message's *order stamp* is
+//! the timestamp by which all nodes order it. A *gap* is the report to subscribers that a message
+//! is lost, which a node makes after waiting for the *gap timeout*.
 
 use std::fmt::Write as _;
 use std::net::SocketAddr;

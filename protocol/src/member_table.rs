@@ -17,7 +17,9 @@
 //! reconnects after it was cut off alone and declared the other members failed.
 //!
 //! A table is *current* if the node believes it to be up to date. A *border* member is one that has
-//! a neighbour that keeps no table. A *run* is one start of a member's process.
+//! a neighbour that keeps no table. A *run* is one start of a member's process. Readers see a
+//! verdict only after a *grace period*, in which the member can override it. In a *roll call*, a
+//! node probes its *successor*, the next live member in order of number.
 //!
 //! | File | Responsibility |
 //! |---|---|
@@ -69,6 +71,8 @@ const AWAY_MAX: Duration = Duration::from_secs(60);
 const SETTLING_TIME: Duration = Duration::from_secs(10);
 /// A leaving node stops waiting for a peer's acknowledgement after this many timeouts.
 const LEAVE_TIMEOUTS_MAX: u32 = 3;
+/// For `Records::insert`: readers see the record at once, without a grace period.
+const NO_GRACE: bool = false;
 
 /// The member table of one node.
 #[derive(Debug)]
@@ -148,10 +152,12 @@ impl MemberTable {
         let name = cluster.and_then(|it| it.name.clone());
         let details =
             Details { name, version: env!("CARGO_PKG_VERSION").into(), tags: Tags::new() };
+        // The epoch identifies this table in readers' cursors, so it must differ from that of any
+        // earlier table of this node.
         let epoch = mix(mix(me.incarnation) ^ fx.now.0);
         let mut records = Records::new(epoch);
         let own = Record::new(me.node, me.incarnation, &details);
-        records.insert(Record { addr: advertised, ..own }, false);
+        records.insert(Record { addr: advertised, ..own }, NO_GRACE);
         let mut due = Due::default();
         due.at(fx.now);
         Self {
@@ -282,6 +288,7 @@ impl MemberTable {
             Linkage::Alone => self.is_current = true,
             Linkage::CutOff => self.mark_not_current(),
         }
+        // Members may be missing beyond a border, or if the table is full.
         self.records.cursor.is_complete =
             self.is_current && !self.records.has_border() && self.records.len() < MEMBERS_MAX;
         let settling_time = if self.is_current { SETTLING_TIME } else { AWAY_MAX };
@@ -305,7 +312,7 @@ impl MemberTable {
         change(&mut own);
         if own != *self.own() {
             own.version = own.version.max(self.own().version.saturating_add(1));
-            self.records.insert(own, false);
+            self.records.insert(own, NO_GRACE);
             self.push(self.me);
         }
     }
@@ -356,7 +363,7 @@ impl MemberTable {
     fn discard(&mut self, fx: &Effects) {
         let own = self.own().clone();
         self.records = Records::new(self.records.cursor.epoch.wrapping_add(1));
-        self.records.insert(own, false);
+        self.records.insert(own, NO_GRACE);
         self.graces.clear();
         self.peers.values_mut().for_each(Peer::on_table_discarded);
         self.mark_not_current();

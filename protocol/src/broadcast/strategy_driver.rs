@@ -1,5 +1,9 @@
 //! Runs the strategy outside the relay path, on its timer and on signals from peers, and executes
 //! the actions that it returns.
+//!
+//! The *relay path* (`relay`) handles each *copy*, or transmission, of a message as it arrives. A
+//! *signal* is a control message between strategies, such as a request for a message. A strategy's
+//! *actions* are the copies and signals that it wants sent.
 
 use std::collections::BTreeMap;
 
@@ -20,8 +24,9 @@ use crate::report::{Sent, What};
 /// With repair off, the budget for responses to signals is this many times larger.
 const BUDGET_FACTOR_WITHOUT_REPAIR: usize = 16;
 
-/// Why a strategy sends copies of stored messages. Each cause has a budget of bytes per flush, plus
-/// one message, so that neither a peer nor a faulty strategy can make this node send without bound.
+/// Why a strategy sends copies of stored messages. Each cause has a budget of bytes per flush, so
+/// that neither a peer nor a faulty strategy can make this node send without bound. The budget is
+/// checked before each message, so the copies of the last message may exceed it.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Cause {
     /// In response to a peer's signal.
@@ -46,7 +51,8 @@ impl Peers for Links {
     }
 }
 
-/// Creates the context for one call of the strategy.
+/// Creates the context for one call of the strategy. `subject` is the message that the call is
+/// about, if any.
 pub(super) fn context<'a>(
     fx: &'a mut Effects,
     (links, store): (&'a Links, &'a Store),
@@ -84,7 +90,7 @@ impl Broadcast {
     }
 
     fn pass_signal(&mut self, fx: &mut Effects, from: Sender, signal: &Signal<'_>) {
-        // The sender may not know yet that its link is down.
+        // Ignore a signal on a link that is down. Its sender may not know of that yet.
         let link = self.links.counting_link(from);
         if self.links.has(link) {
             self.run_strategy(fx, Cause::Response, |it, cx| it.on_signal(cx, link, signal));
@@ -122,17 +128,20 @@ impl Broadcast {
     /// executes itself.
     pub(super) fn execute(&mut self, fx: &mut Effects, cause: Cause, output: &mut Output) {
         fx.counters.limit_control_dropped += output.dropped;
-        for of_message in output.stored.chunk_by(|(a, _), (b, _)| a == b) {
+        // Send the copies, one message at a time, until the budget is spent.
+        for message_actions in output.stored.chunk_by(|(a, _), (b, _)| a == b) {
             let (spent, budget) = self.budget(fx, cause);
             if *spent > budget as u64 {
                 fx.counters.limit_repair_replies_cut += 1;
                 break;
             }
             let before = fx.counters.rumor_bytes_sent;
-            self.send_copies(fx, of_message);
+            self.send_copies(fx, message_actions);
             let (spent, _) = self.budget(fx, cause);
             *spent += fx.counters.rumor_bytes_sent - before;
         }
+        // Signals do not count towards the budget. Those about a single message are queued, and
+        // those in `output.frames` get a frame of their own.
         for &(id, action) in &output.stored {
             if let Action::Signal(link, kind, value) = action
                 && let Some(to) = self.links.node(link)
@@ -162,7 +171,7 @@ impl Broadcast {
         }
     }
 
-    /// Sends copies of a stored message.
+    /// Sends the copies among `actions`, which must all be about the same stored message.
     fn send_copies(&mut self, fx: &mut Effects, actions: &[(MessageId, Action)]) {
         let Some((id, _)) = actions.first() else { return };
         let copies = actions.iter().map(|(_, it)| *it).filter(|it| matches!(it, Action::Copy(_)));
@@ -192,7 +201,8 @@ impl Broadcast {
     }
 
     /// Returns what the strategy sent about a stored message, and to whom, for a trace. The result
-    /// also lists the message's eager links, and `is_all` says whether it is complete.
+    /// also lists the *eager* links, which form the message's tree or mesh. Its `is_all` field says
+    /// whether the list is complete.
     pub(crate) fn sent(&self, id: MessageId) -> Sent {
         let Some(record) = self.store.get(id) else { return Sent::default() };
         let mut sent: BTreeMap<(NodeId, What), u32> = BTreeMap::new();
@@ -203,6 +213,7 @@ impl Broadcast {
                 is_all = false;
                 continue;
             };
+            // `Text` counts the copies with the payload, and `Bare` those without.
             let bare = u32::from(copies.sent_bare);
             sent.insert((to, What::Text), u32::from(copies.sent) - bare);
             sent.insert((to, What::Bare), bare);
@@ -247,9 +258,11 @@ mod tests {
             id
         });
         let (one, three) = (NodeId(1), NodeId(3));
-        // The copies of nodes 2 and 3 cross, so their link is pruned.
+        // The nodes form a triangle. Nodes 2 and 3 both get the first message from node 1 and relay
+        // it to each other. Node 2 thus gets a duplicate, and prunes its link to node 3.
         let expected = [(one, What::Eager, 1), (three, What::Text, 1), (three, What::Prune, 1)];
         assert_eq!(sent(&mut network, 2, first), Sent { list: expected.into(), is_all: true });
+        // On the pruned link, the second message is only announced.
         let expected = [(one, What::Eager, 1), (three, What::Announcement, 1)];
         assert_eq!(sent(&mut network, 2, second), Sent { list: expected.into(), is_all: true });
 

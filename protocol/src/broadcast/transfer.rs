@@ -7,6 +7,9 @@
 //! A peer reveals a large message with a *manifest*, the length and hash of the payload. The
 //! manifest comes with a copy if the peer has the whole message, and alone in an *announcement* if
 //! the peer is still fetching it. `downloads` then fetches the payload in *chunks*.
+//!
+//! A *copy* is one transmission of a message over a link, and the *relay path* (`relay`) is the
+//! code that stores and forwards copies.
 
 use super::Broadcast;
 use super::chunk_set::ChunkSet;
@@ -88,22 +91,27 @@ impl Broadcast {
         match copy {
             // A copy of a known message is an ordinary duplicate.
             Some(copy) if self.store.knows(id) => return self.on_rumor(fx, from, copy, None),
+            // The message is refused, so repair stops waiting for it and requests other messages.
             Some(copy) if !self.may_keep(fx, from, copy, manifest.length as usize) => {
                 self.recovery.repair.cancel(id);
                 self.recovery.repair.request(fx, &self.store, &self.links, from.node);
                 return;
             }
+            // Ignore the announcement of a message that this node would not fetch.
             None if is_oversize || self.store.knows(id) => return,
             _ => {}
         }
         let downloads = self.downloads.get_or_insert_default();
-        if downloads.on_manifest(fx, &self.links, from, (id, manifest), copy) && copy.is_some() {
+        let is_accepted = downloads.on_manifest(fx, &self.links, from, (id, manifest), copy);
+        if is_accepted && copy.is_some() {
             self.release_orphans();
             self.store.set_arriving(id, true);
+            // After an announcement, all chunks may have arrived before this copy.
             self.deliver_if_complete(fx, id);
         }
     }
 
+    /// Accepts or refuses a peer's request for chunks, and counts a new request in the statistics.
     fn on_fetch(&mut self, fx: &mut Effects, from: Sender, id: MessageId, ranges: &[ChunkRange]) {
         // A fetch of no chunks is a cancellation.
         if ranges.is_empty() {
@@ -165,6 +173,7 @@ impl Broadcast {
         }
     }
 
+    /// If the download is complete, passes the copies that waited for it to the relay path.
     fn deliver_if_complete(&mut self, fx: &mut Effects, id: MessageId) {
         let complete = self.downloads.as_mut().and_then(|it| it.take_complete(fx, &self.links, id));
         let Some(mut download) = complete else { return };

@@ -1,5 +1,7 @@
 //! Sends stored messages as the congestion window allows: queued copies and repairs.
 //!
+//! A *copy* is one transmission of a message over a link. Its *form* says whether it carries the
+//! payload, only the payload's length and hash (a *manifest*), or neither (a *bare* copy).
 //! Consecutive messages of one sender are sent together as a *run*; see `relay::run`.
 
 use std::borrow::Cow;
@@ -25,7 +27,8 @@ const LATE_AFTER: Duration = Duration::from_secs(1);
 /// A payload of up to this size costs less than announcing and requesting it.
 const ANNOUNCED_ABOVE_BYTES: usize = 64;
 
-/// Encodes the first copy of a stored message for relaying, and counts the bytes for it.
+/// Encodes a stored message for relaying, with the path of the first copy that this node received.
+/// Adds the frame's size to the bytes sent for the message.
 pub(super) fn encode(
     fx: &mut Effects,
     store: &mut Store,
@@ -73,23 +76,27 @@ impl Broadcast {
         channel: &mut Channel,
         copy: Queued,
     ) -> Option<usize> {
+        const DROP_FIRST: Option<usize> = Some(1);
+
         let (Lookup::Held(slot), Some(to)) = (self.store.find(copy.id), self.links.node(copy.link))
         else {
-            return Some(1);
+            return DROP_FIRST;
         };
-        let Some(record) = self.store.at(slot) else { return Some(1) };
-        let Some(&on_link) = record.copies.get(copy.link) else { return Some(1) };
+        let Some(record) = self.store.at(slot) else { return DROP_FIRST };
+        let Some(&on_link) = record.copies.get(copy.link) else { return DROP_FIRST };
         let repair = fx.config.spreading.repair;
-        let is_awaited = repair && copy.link.virtual_peer().is_none();
-        let is_late = is_awaited && fx.now.since(copy.since) > LATE_AFTER;
+        // Copies are acknowledged only with repair on, and only on real links. A *virtual* link
+        // leads to a node that need not be a neighbour.
+        let expects_ack = repair && copy.link.virtual_peer().is_none();
+        let is_late = expects_ack && fx.now.since(copy.since) > LATE_AFTER;
         // A late copy is still worth sending only if it is the first on its link.
         if is_late && on_link.ack != Ack::Queued {
-            return Some(1);
+            return DROP_FIRST;
         }
         // With repair off, drop a copy for a peer that is not responding. Delivering it when the
         // peer returns would amount to a repair.
         if !repair && fx.sessions.is_wait_futile(&fx.config, fx.now, to, copy.since) {
-            return Some(1);
+            return DROP_FIRST;
         }
         if !channel.may_send(fx.now) {
             return None;
@@ -103,10 +110,11 @@ impl Broadcast {
             Form::for_channel(fx, channel, &rumor, is_repair)
         };
         let form = match form {
+            // The form depends on the peer's features, so wait until they are known.
             None => return None,
             Some(Form::Unsupported) => {
                 self.recovery.on_unsupported(&mut self.store, &mut self.links, to, copy.id);
-                return Some(1);
+                return DROP_FIRST;
             }
             Some(Form::Whole | Form::Plain)
                 if is_late && rumor.payload.len() > ANNOUNCED_ABOVE_BYTES =>
@@ -123,25 +131,29 @@ impl Broadcast {
         if may_start_run && self.strategy.takes_runs {
             self.gather_queued(fx, channel, (slot, &on_link), &mut run);
         }
+        // Encode the run, or else the single copy, and send it.
         let (count, mut lengths) = (run.len().max(1), SmallVec::<[usize; RUN_MAX]>::new());
         let frames = (count > 1).then(|| {
             fx.encode_onward(run.iter().map(|rumor| form.of(rumor)), |length| lengths.push(length))
         });
         drop(run);
         let frames = frames.or_else(|| encode(fx, &mut self.store, slot, form, is_repair));
-        let Some(frames) = frames else { return Some(1) };
+        let Some(frames) = frames else { return DROP_FIRST };
         fx.outbox.put_first(to, frames);
         channel.on_sent(fx.now, frames.len());
         fx.counters.rumors_sent += count as u64;
         fx.counters.rumor_bytes_sent += frames.len() as u64;
         fx.counters.rumor_payloads_sent += if form.has_payload() { count as u64 } else { 0 };
 
+        // Update each message's record. If this was its first copy on the link, the wait for the
+        // acknowledgement starts now.
         let (is_first, slots) = (on_link.ack == Ack::Queued, slot.0..slot.0 + count as u64);
         for (index, slot) in slots.clone().enumerate() {
             self.store.update_at(Slot(slot), |record| {
                 // `lengths` is empty for a single frame, whose bytes `encode` has counted.
                 record.bytes_sent += lengths.get(index).map_or(0, |length| *length as u64);
                 let on_link = record.copies.on(copy.link);
+                // A queued copy counts as bare until its payload is sent.
                 on_link.sent_bare = on_link.sent_bare.saturating_sub(form.has_payload().into());
                 if is_first {
                     (on_link.ack, record.copied) = (Ack::Open, fx.now);

@@ -7,8 +7,10 @@
 //!
 //! A node that sends little keeps no state here and sends no extra frames.
 //!
-//! A *short message* is sent whole in one frame, and a large one in *chunks*. A *capability probe*
-//! asks a peer which protocol extensions it supports, such as chunks.
+//! A *copy* is one transmission of a message to a peer, and a *repair* is a copy that the peer has
+//! requested because it missed the message. A *short message* is sent whole in one frame, and a
+//! large one in *chunks*. A *capability probe* asks a peer which protocol extensions it supports,
+//! such as chunks.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -71,7 +73,7 @@ pub(crate) struct Transport {
 pub(super) struct Queued {
     pub(super) id: MessageId,
     pub(super) link: LinkId,
-    /// Whether the peer is known to have the payload.
+    /// Whether to leave out the payload, because the peer is known to have it.
     pub(super) is_bare: bool,
     pub(super) since: Monotonic,
 }
@@ -90,9 +92,10 @@ pub(super) struct Channel {
     /// time of the next capability probe.
     probing: Option<(Monotonic, Monotonic)>,
     used_at: Monotonic,
-    /// The deadline from the last flush. Flushes skip this channel until `skip_until`, which any
-    /// state change resets, because a busy node has many channels and most inputs affect only one.
+    /// The channel's next deadline, as computed when it was last flushed.
     deadline: Option<Monotonic>,
+    /// Flushes skip the channel until this time, because a busy node has many channels and most
+    /// inputs affect only one. Any change to the channel resets it to 0.
     skip_until: Monotonic,
 }
 
@@ -219,6 +222,8 @@ impl Transport {
         }
     }
 
+    /// Handles the echo of a timestamp, which shows that the short messages sent before the
+    /// timestamp have left the network.
     pub(super) fn on_echo(&mut self, fx: &Effects, from: NodeId, stamp: u32) {
         if let Some(channel) = self.get_mut(from) {
             channel.flight.on_echo(fx.now, stamp, fx.sessions.rtt(from));
@@ -323,6 +328,8 @@ impl Channel {
         supports
     }
 
+    /// Sends the acknowledgement, chunks and probes that are due, and sets `timer` to the channel's
+    /// next deadline.
     fn flush(
         &mut self,
         fx: &mut Effects,
@@ -345,7 +352,8 @@ impl Channel {
         });
         if !uploads.is_empty() {
             self.used_at = fx.now;
-            if uploads.send(fx, *node, flight, payloads) {
+            let has_blocked_chunks = uploads.send(fx, *node, flight, payloads);
+            if has_blocked_chunks {
                 is_blocked = true;
                 flight.close_batch_if_due(fx, *node, is_blocked);
             }

@@ -26,7 +26,8 @@ const ANNOTATED_AGE_MIN: Duration = Duration::from_secs(1);
 /// would mistake it for a new value.
 pub(crate) const MARKER_TOPIC: &str = "$cleared";
 
-/// What a message does to the retained value of a topic. The numbers are its encoding.
+/// What a message does to the *retained value* of a topic, which nodes keep even when they evict
+/// other messages. The numbers are its encoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Retain {
     No = 0,
@@ -68,7 +69,8 @@ impl<'a> Annotation<'a> {
             return Retain::No;
         }
         let rest = Annotation::split(bytes).map(|(_, rest)| rest).filter(|rest| !rest.is_empty());
-        match rest.map(|rest| split_age(rest).1) {
+        let after_age = rest.map(|rest| split_age(rest).1);
+        match after_age {
             Some([1, ..]) => Retain::Value,
             Some([2, ..]) => Retain::Marker,
             _ => Retain::No,

@@ -4,6 +4,9 @@
 //! the known fields are skipped, so later releases can add to the protocol. Nodes of 577b404 drop a
 //! whole datagram that contains an extension, so extensions go only to peers that support them; see
 //! `capabilities`.
+//!
+//! Requests and responses belong to a *survey*, in which one node sends a query to every member.
+//! Each travels along a *route* of nodes, and a long answer comes back in *pages*.
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};

@@ -22,8 +22,9 @@ use crate::ids::{MessageId, NodeId, Origin, PeerAddr};
 use crate::report::{AggregationId, AggregationTask, Mass, MessageInfo};
 use crate::time::Wall;
 
-/// The maximum size of a datagram with one rumor, excluding payload and path: header, tag, frame
-/// kind (1), id (23), time (9), relays and flag (2), hops (5) and lengths (10).
+/// The maximum size of a datagram with one rumor, excluding payload and path. Beside the header and
+/// the tag, it has 50 bytes of fields: frame kind (1), id (23), time (9), relays and flag (2), hops
+/// (5) and lengths (10).
 pub(crate) const RUMOR_OVERHEAD_BYTES_MAX: usize = HEADER_BYTES_MAX + TAG_BYTES + 50;
 
 /// The maximum size of a rumor frame's fields (50 bytes, as above), plus the relaying node's number
@@ -239,7 +240,7 @@ pub(crate) enum Frame<'a> {
     Extension { kind: u32, body: &'a [u8] },
 }
 
-/// The sender's known ids from `page.first` on, as many as fit in one frame.
+/// A *listing*: the sender's known ids from `page.first` on, as many as fit in one frame.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Ranges {
     /// The sender's current summary.

@@ -418,6 +418,8 @@ mod tests {
                 0 => Header::Hello {
                     sender,
                     receiver: NodeId(receiver),
+                    // A hello has no counter or session, so those random values fill its own
+                    // fields.
                     known: counter,
                     elsewhere: (session[0] > 99).then(|| (session, 7000).into()),
                     initiator: nonces.initiator,
@@ -457,6 +459,7 @@ mod tests {
             assert_eq!(reason(&other), why, "{value} at {index}");
         }
         assert_eq!(reason(&sealed(&session, &[])), Dropped::Malformed, "no frames");
+        // `good` has one byte of frames, and the rest is its header and tag.
         let frame_bytes_max = DATAGRAM_BYTES_MAX - good.len() + 1;
         assert!(read(&sealed(&session, &vec![9; frame_bytes_max])).is_ok());
         assert_eq!(reason(&sealed(&session, &vec![9; frame_bytes_max + 1])), Dropped::Malformed);

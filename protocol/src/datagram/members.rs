@@ -1,4 +1,5 @@
-//! The extension frames of the member table.
+//! The extension frames of the member table, which holds one *record* for each member of the
+//! cluster and is replicated on every node.
 //!
 //! Two nodes compare their tables by [`Fingerprint`]. If those differ, one node sends a [`Digest`],
 //! which hashes its records in *buckets*, and the other replies with the records of the buckets
@@ -52,7 +53,7 @@ pub(crate) struct Fingerprint {
     pub(crate) count: u32,
     /// The XOR of the hashes of all records.
     pub(crate) hash: u64,
-    /// The sender's table clock, in milliseconds.
+    /// The time since the cluster began according to the sender, in milliseconds.
     pub(crate) table_time: u64,
     /// The address at which the sender sees the receiver, if they have a session.
     pub(crate) receiver_addr: Option<SocketAddr>,

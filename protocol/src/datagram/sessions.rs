@@ -13,7 +13,7 @@
 //! | Peer last heard in the session | What is sent |
 //! |---|---|
 //! | Within `suspect_after` | Frames |
-//! | Within four times that, or 8 s | Frames and a hello: it may have moved or lost the session |
+//! | Within 4 × that, at least 8 s | Frames and a hello: it may have moved or lost the session |
 //! | Longer ago, or never | A hello; the frames are queued (`waiting`) |
 //!
 //! If both ends send a hello at once, the handshakes *cross* and create two sessions. Each end
@@ -107,12 +107,12 @@ pub(crate) struct Sessions {
     /// The earliest time for the next hello that checks whether another node uses this node's
     /// number.
     next_own_number_probe: Monotonic,
-    /// Peers with a new session that are owed a summary. Summaries are regenerated instead of
-    /// queued, because they would be stale.
+    /// Peers with a new session that are owed a *summary*, the digest of the message ids that this
+    /// node knows. Summaries are regenerated instead of queued, because they would be stale.
     pub(crate) summaries_owed: Vec<NodeId>,
     /// The RTT estimate over all peers.
     overall_rtt: RoundTrip,
-    /// When this node's last pause ended.
+    /// When this node's process last resumed after being suspended or stalled.
     resumed_at: Monotonic,
 }
 
@@ -141,8 +141,8 @@ struct HandshakeState {
     /// The earliest time for the next hello to an unverified source address.
     next_address_probe: Monotonic,
     waiting: Waiting,
-    /// In transitional mode, the frames that opened the session in clear text. They are sent again
-    /// if the peer turns out to require encryption.
+    /// With `Encryption::Transitional`, the frames that opened the session in clear text. They are
+    /// sent again if the peer turns out to require encryption.
     sent_clear: Option<Box<Waiting>>,
     /// Since when the peer's frames have been refused for being in clear text.
     clear_since: Option<Monotonic>,
@@ -513,7 +513,8 @@ impl Sessions {
             self.flush_steps(config, out, counters);
         }
         for (to, bytes) in std::mem::take(&mut self.replies) {
-            outbox::count(false, bytes.len(), counters);
+            let has_rumors = false;
+            outbox::count(has_rumors, bytes.len(), counters);
             out.push(to, &bytes);
             out.observe_handshake();
         }

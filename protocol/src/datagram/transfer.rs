@@ -161,6 +161,7 @@ impl<'a> TransferFrame<'a> {
             COPY => {
                 let ((rumor, manifest), used): ((Rumor<'_>, _), _) =
                     codec::decode_prefix(body).ok()?;
+                // A copy without an annotation ends after the manifest.
                 let annotation = if used < body.len() { prefix(&body[used..])? } else { &[][..] };
                 Some(Self::Copy { rumor: rumor.annotated(annotation)?, manifest })
             }
@@ -303,6 +304,7 @@ mod tests {
             let frames = [
                 TransferFrame::Copy { rumor, manifest },
                 TransferFrame::Announce { id, manifest },
+                // The annotation encodes a clock lead of 0 and the one-byte topic "t".
                 TransferFrame::Annotated(Rumor { payload: b"x", annotation: b"\0\x01t", ..rumor }),
                 TransferFrame::Fetch { id, chunks },
                 TransferFrame::FetchReply { id, accepted: rng.random() },
@@ -384,6 +386,7 @@ mod tests {
         for frame in [
             TransferFrame::Copy { rumor: largest_rumor(&too_long), manifest: valid },
             TransferFrame::Copy { rumor: Rumor { payload: b"x", ..rumor }, manifest: valid },
+            // This path ends at the cut marker instead of the sender.
             TransferFrame::Copy { rumor: Rumor { path: &path[..6], ..rumor }, manifest: valid },
             TransferFrame::Copy { rumor, manifest: manifest(0) },
             TransferFrame::Copy { rumor, manifest: manifest(MESSAGE_BYTES_MAX + 1) },

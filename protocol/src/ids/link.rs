@@ -13,8 +13,9 @@ impl LinkId {
     /// Sorts before all links, whose ids start at 1.
     pub(crate) const NONE: Self = Self(0);
 
-    /// The virtual link to a node in the directory, which lists the nodes that a strategy may send
-    /// to although they are not neighbours. It always exists, and has no failure detection.
+    /// Returns the *virtual link* to a node, over which a strategy can send to it although it is
+    /// not a neighbour. Each node in `Config::directory` has one. A virtual link always exists, and
+    /// has no failure detection.
     pub(crate) fn virtual_to(node: NodeId) -> Self {
         Self(u32::MAX - node.0)
     }

@@ -1,8 +1,8 @@
 //! Sets of message ids stored as ranges, and their checksums.
 //!
-//! Sequence numbers are consecutive, so a complete set has one range per origin. Nodes compare sets
-//! by [`Checksum`], a count and a fingerprint. Both are sums over the ids, so they are independent
-//! of order and can be subtracted.
+//! An *origin* is one incarnation of a sending node. Its sequence numbers are consecutive, so a
+//! complete set has one range per origin. Nodes compare sets by [`Checksum`], a count and a
+//! fingerprint. Both are sums over the ids, so they are independent of order and can be subtracted.
 
 use serde::{Deserialize, Serialize};
 
@@ -435,6 +435,8 @@ mod tests {
         }
     }
 
+    /// The map has 1,000 origins, of which only the first has ids. A query that ends at the second
+    /// origin must visit only those two.
     #[test]
     fn between_skips_later_origins() {
         thread_local!(static ORIGINS_VISITED: Cell<u32> = const { Cell::new(0) });

@@ -45,9 +45,11 @@ const BUILT_IN: [fn() -> Factory; 6] = [
     mesh::factory,
 ];
 
+/// The built-in strategies, each initialised on first use, followed by the registered ones.
 static ENTRIES: [OnceLock<Entry>; BUILT_IN.len() + STRATEGIES_MAX] =
     [const { OnceLock::new() }; BUILT_IN.len() + STRATEGIES_MAX];
-/// The specifications of strategies that this program lacks; see [`StrategyChoice::from_stored`].
+/// The specifications (`NAME:KEY=VALUE,…`) of strategies that stored data names but this program
+/// lacks. They are kept so that they can still be displayed; see [`StrategyChoice::from_stored`].
 static UNAVAILABLE: [OnceLock<Box<str>>; UNAVAILABLE_MAX] =
     [const { OnceLock::new() }; UNAVAILABLE_MAX];
 
@@ -242,7 +244,8 @@ pub(super) fn is_name(name: &str) -> bool {
         && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'))
 }
 
-/// Hashes a name to a fixed-size tag, so that the name's length does not affect measured traffic.
+/// Hashes a name to the *tag* that identifies the strategy on the wire. A tag has a fixed size, so
+/// that the name's length does not affect measured traffic.
 fn tag_of(name: &str) -> StrategyTag {
     let [a, b, c, d, ..] = *blake3::hash(name.as_bytes()).as_bytes();
     [a, b, c, d]
@@ -256,6 +259,7 @@ pub(super) fn is_built_in(index: u8) -> bool {
     usize::from(index) < BUILT_IN.len()
 }
 
+/// Returns the strategy at `index`, or `None` if that slot is free or out of range.
 pub(super) fn entry(index: u8) -> Option<&'static Entry> {
     let slot = ENTRIES.get(usize::from(index))?;
     let Some(factory) = BUILT_IN.get(usize::from(index)) else { return slot.get() };
@@ -268,6 +272,7 @@ pub(super) fn entries() -> impl Iterator<Item = (u8, &'static Entry)> {
 
 /// Keeps the text of an unavailable strategy. Returns its index, or `None` if there is no room.
 pub(super) fn keep_unavailable(text: &str) -> Option<u32> {
+    // The search stops at the slot that already has this text, or fills the first free one.
     let index = UNAVAILABLE.iter().position(|slot| **slot.get_or_init(|| text.into()) == *text)?;
     index.try_into().ok()
 }

@@ -17,6 +17,7 @@ pub struct Rounds {
     phase: RoundPhase,
     /// The start of any one round, which fixes this node's phase if rounds are not aligned.
     began: Option<Monotonic>,
+    /// The start of the scheduled round, if there is one.
     next: Option<Monotonic>,
 }
 
@@ -68,8 +69,9 @@ impl Rounds {
     /// Schedules the round after the one that has just begun.
     pub fn repeat(&mut self, cx: &mut Context<'_>) {
         let elapsed = self.elapsed(cx);
-        // The timer may fire while the wall clock is still in the last sixteenth of the previous
-        // round. The imminent boundary then belongs to the current round, so skip it.
+        // The timer runs on the monotonic clock, so it may fire just before the wall clock reaches
+        // the start of the round. If a round starts within a sixteenth of its length, it is taken
+        // to be the one for which the timer fired, and the round after it is scheduled.
         let is_early = elapsed * 16 > self.length * 15;
         let left = self.length - elapsed + if is_early { self.length } else { Duration::ZERO };
         self.next = Some(cx.now().monotonic + left);
@@ -77,13 +79,15 @@ impl Rounds {
 
     /// Returns the time since the current round began.
     pub fn elapsed(&mut self, cx: &mut Context<'_>) -> Duration {
-        let (now, nanos) = (cx.now(), u64::try_from(self.length.as_nanos()).unwrap_or(u64::MAX));
+        let now = cx.now();
+        let length_ns = u64::try_from(self.length.as_nanos()).unwrap_or(u64::MAX);
         Duration::from_nanos(match self.phase {
             // The same for all nodes whose clocks agree.
-            RoundPhase::Aligned => now.wall.0 % nanos,
+            RoundPhase::Aligned => now.wall.0 % length_ns,
             RoundPhase::Random => {
+                // The first call draws this node's phase, and later calls reuse it.
                 let began = || now.monotonic - cx.rng().duration_below(self.length);
-                (now.monotonic.0 - self.began.get_or_insert_with(began).0) % nanos
+                (now.monotonic.0 - self.began.get_or_insert_with(began).0) % length_ns
             }
         })
     }

@@ -29,18 +29,22 @@ use crate::time::duration::parse_duration;
 #[derive(Debug)]
 pub struct Settings<'a> {
     mode: Mode<'a>,
+    /// The value of each parameter, in the order of declaration and encoded as `Values` describes.
     pub(super) values: [u32; PARAMETERS_MAX],
     phase: RoundPhase,
 }
 
 #[derive(Debug)]
 enum Mode<'a> {
+    /// On registration: each read appends its parameter to this list, and returns the default.
     Declaring(&'a mut Vec<Parameter>),
+    /// After registration: each read finds its parameter in this list, and returns the value.
     Reading(&'a [Parameter]),
 }
 
 impl<'a> Settings<'a> {
-    /// Returns defaults, and appends each parameter that is read to `declared`.
+    /// Creates settings that yield the defaults, and append each parameter that is read to
+    /// `declared`.
     pub(super) fn declaring(declared: &'a mut Vec<Parameter>) -> Self {
         let values = [0; PARAMETERS_MAX];
         Self { mode: Mode::Declaring(declared), values, phase: RoundPhase::default() }

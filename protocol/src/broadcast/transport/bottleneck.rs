@@ -9,8 +9,10 @@ use crate::time::Monotonic;
 
 /// 20 Mbit/s.
 const BYTES_PER_SECOND: f64 = 2_500_000.0;
+/// The link drops a packet that would wait longer than this.
 const QUEUE_MAX: Duration = Duration::from_millis(100);
 const SEGMENT_BYTES: usize = 1_500;
+/// The time step of the simulation.
 const STEP: Duration = Duration::from_micros(500);
 
 struct Packet {
@@ -45,7 +47,8 @@ enum Algorithm {
     Cubic(Cubic),
 }
 
-/// RFC 9438, section 4, with fast convergence. Windows are in segments.
+/// RFC 9438, section 4, with fast convergence. The variables have the RFC's names, and windows are
+/// in segments.
 #[derive(Default)]
 struct Cubic {
     window: f64,
@@ -63,6 +66,7 @@ impl Cubic {
     fn on_packet(&mut self, now: Monotonic, packet: &Packet) {
         let window = self.window;
         match self.reduced_at {
+            // A packet sent before the last reduction says nothing about the current window.
             Some(at) if packet.sent.at < at => {}
             _ if packet.is_lost => {
                 let is_yielding = window < self.w_max;
@@ -124,7 +128,8 @@ impl Flow {
         let is_due = |packet: &&Packet| packet.due <= now;
         let is_ack = |packet: &Packet| packet.asks_for_ack && !packet.is_lost;
         let last = self.flight.iter().take_while(is_due).position(is_ack);
-        // If every request was lost, a probe gets the answer.
+        // If every packet that asked for an acknowledgement was lost, a real sender would time out
+        // and probe. Model that by reporting all packets after a timeout, without an RTT sample.
         let is_silent = self.flight.back().is_some_and(|packet| packet.due + QUEUE_MAX <= now);
         let Some(last) = last.or(is_silent.then(|| self.flight.len() - 1)) else { return };
         if !is_silent && let Algorithm::Gossip(controller) = &mut self.sender {
@@ -152,6 +157,7 @@ impl Flow {
             let (bytes, window, packets_per_ack) = match &self.sender {
                 Algorithm::Gossip(it) if it.paced_until(now).is_some() => return,
                 Algorithm::Gossip(it) => {
+                    // As in `flight`: an acknowledgement per quarter window or per 16 packets.
                     (PACKET_BYTES, it.window(), (it.window() / 4).div_ceil(PACKET_BYTES).min(16))
                 }
                 Algorithm::Cubic(it) => (SEGMENT_BYTES, it.window as usize * SEGMENT_BYTES, 2),
@@ -205,7 +211,8 @@ fn mean(values: &[f64]) -> f64 {
 #[test]
 fn shares_link_with_cubic() {
     for rtt_ms in [0, 20] {
-        // The second flow starts at several points of CUBIC's cycle and of the check period.
+        // The second flow starts at several points of CUBIC's cycle, and of the 5 s period in which
+        // our controller measures the RTT again; see `delay`.
         for start_ms in (2_000..9_000).step_by(1_400) {
             for (ours_ms, cubic_ms) in [(0, start_ms), (start_ms, 0)] {
                 let mut flows = [Flow::gossip(ours_ms..60_000), Flow::cubic(cubic_ms..60_000)];

@@ -30,7 +30,8 @@ const LONG_PATH_TARGET_MAX: Duration = Duration::from_millis(50);
 const JITTER_ALLOWANCE_MAX: Duration = Duration::from_millis(40);
 /// What competition adds to the target, because the other flows' queue grows until it overflows.
 const COMPETITION_ALLOWANCE: Duration = Duration::from_millis(100);
-/// Competition needs a baseline of at least this, and ends at once at an RTT below `TARGET_MAX`.
+/// The sender competes only if the baseline is at least this. It stops competing as soon as an RTT
+/// sample is below `TARGET_MAX`.
 const COMPETITION_FROM: Duration = Duration::from_millis(20);
 /// Checks happen at multiples of this on the clock, so that a node's flows to all its peers drain
 /// together and do not mistake each other for TCP.
@@ -50,6 +51,7 @@ const SAMPLES: usize = 4;
 pub(super) struct Delay {
     /// On loopback, delay is mostly due to CPU scheduling, so the target is `TARGET_MAX`.
     is_loopback: bool,
+    /// The baseline RTT; `None` before the first sample.
     base: Option<Duration>,
     latest: Duration,
     /// The smoothed difference between consecutive samples.
@@ -63,7 +65,7 @@ pub(super) struct Delay {
     initial_base: Option<Duration>,
     /// The range of RTTs at the last check, or before that at the first rebase.
     checked_rtts: Range<Duration>,
-    /// In competition, the time of the next check.
+    /// The time of the next check. It is `Some` exactly while the sender competes.
     check_at: Option<Monotonic>,
 }
 

@@ -3,7 +3,7 @@
 //! Chunk frames have packet numbers and are acknowledged individually. Copies of short messages
 //! have none, so that they stay small and every release understands them. They are counted in
 //! batches, each followed by a timestamp whose echo shows that the batch has left the network.
-//! Recovery, not this module, retransmits those.
+//! Lost copies are retransmitted by `recovery`, not by this module.
 //!
 //! A *ping* is a packet without chunks. A *probe* asks a silent peer for an answer, with a ping or
 //! with a timestamp. A packet is *skipped* if a later one was acknowledged first.
@@ -27,7 +27,8 @@ const ACK_INTERVAL_MAX: usize = 16 * PACKET_BYTES;
 const ACK_DELAY: Duration = Duration::from_millis(2);
 /// The least time that a skipped packet is given to arrive.
 const REORDERING_MIN: Duration = Duration::from_millis(1);
-/// Silence for this long, and for four probe timeouts, is an outage.
+/// Silence is an *outage*, which resets the window, once it has lasted longer than both this time
+/// and four probe timeouts.
 const OUTAGE_AFTER: Duration = Duration::from_secs(1);
 /// An outage also takes at least this many unanswered probes.
 const OUTAGE_PROBES: u8 = 3;
@@ -135,6 +136,8 @@ impl Flight {
         self.silent_since.map_or(Duration::ZERO, |since| now.since(since))
     }
 
+    /// Notes that `bytes` were just sent and await an answer, and describes them for the
+    /// controller.
     fn sent_now(&mut self, now: Monotonic, bytes: usize) -> Sent {
         self.active_at = now;
         self.silent_since.get_or_insert(now);
@@ -144,6 +147,8 @@ impl Flight {
 
     /// Counts a copy of a short message, which is in the outbox.
     pub(super) fn on_short_sent(&mut self, now: Monotonic, bytes: usize) {
+        // A batch that is still open after `LIGHT_PERIOD` is forgotten, so that light traffic never
+        // adds up to a batch that needs a timestamp.
         if self.open_batch_bytes == 0 || now.since(self.open_batch_since) > LIGHT_PERIOD {
             (self.open_batch_bytes, self.open_batch_since) = (0, now);
         }
@@ -181,6 +186,7 @@ impl Flight {
     /// Handles the echo of any timestamp. The batch that ended with that timestamp has arrived.
     /// Earlier batches, whose own echo is missing, count as lost.
     pub(super) fn on_echo(&mut self, now: Monotonic, stamp: u32, rtt: RoundTrip) {
+        // Timestamps wrap around, so compare their ages instead of their values.
         let age = round_trip::since_timestamp(now, stamp);
         let age_of = |sent: &Sent| round_trip::since_timestamp(now, round_trip::timestamp(sent.at));
         while let Some(&sent) = self.batches.front().filter(|sent| age_of(sent) >= age) {
@@ -247,6 +253,7 @@ impl Flight {
         mut on_acked: impl FnMut(Chunks),
     ) {
         let now = fx.now;
+        // Ignore the acknowledgement of a packet that was never sent.
         if ack.largest >= self.next_packet {
             return;
         }
@@ -304,8 +311,9 @@ impl Flight {
         }
     }
 
-    /// Asks a silent peer for an answer if that is due, and returns the next deadline. A probe
-    /// carries no data, so a spurious timeout retransmits nothing.
+    /// Sends a probe if one is due, and returns the next deadline. A probe carries no data, so a
+    /// spurious timeout retransmits nothing. `is_blocked` says whether anything waits for the
+    /// window or the pacer. `initial_timeout` gives the probe timeout until the RTT is known.
     pub(super) fn poll(
         &mut self,
         fx: &mut Effects,

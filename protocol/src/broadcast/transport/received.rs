@@ -18,6 +18,7 @@ impl Received {
         self.is_ack_due |= ack_now || packet.checked_sub(ack.largest) != Some(1);
         if packet > ack.largest {
             let step = packet - ack.largest;
+            // The lowest `step - 1` bits stand for the packets between the old and the new largest.
             let skipped = !shift_left(u128::MAX, step - 1);
             *ack = PacketAck { largest: packet, missing: shift_left(ack.missing, step) | skipped };
         } else if packet < ack.largest {

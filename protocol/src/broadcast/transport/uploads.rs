@@ -1,4 +1,7 @@
 //! The chunks that one peer has requested and not yet acknowledged.
+//!
+//! A large message's payload is split into *chunks*. An *upload* is the peer's request for chunks
+//! of one message. This node may serve it while it is still fetching that message itself.
 
 use std::time::Duration;
 
@@ -96,7 +99,8 @@ impl Uploads {
         }
     }
 
-    /// Sends as many chunks as `flight` allows. Returns whether more may be ready.
+    /// Sends as many chunks as `flight` allows. Returns whether a chunk that is ready has to wait
+    /// for the congestion window or the pacer.
     pub(super) fn send(
         &mut self,
         fx: &mut Effects,
@@ -108,10 +112,12 @@ impl Uploads {
         self.0.retain_mut(|upload| {
             while !is_blocked && !upload.unsent.is_empty() {
                 let Some(available) = payloads.get(upload.id) else {
+                    // This node no longer has the payload, so it ends the upload.
                     let refusal = TransferFrame::FetchReply { id: upload.id, accepted: false };
                     fx.send_transfer(to, &refusal);
                     return false;
                 };
+                // If none of the unsent chunks has arrived here yet, go on to the next upload.
                 let Some(first) = upload.unsent.first_without(available.missing) else { break };
                 is_blocked = !flight.may_send_chunks(fx.now);
                 if !is_blocked {
@@ -147,6 +153,8 @@ impl Upload {
         if bytes.is_empty() {
             return 0;
         }
+        // `None` if this is the upload's last frame, and otherwise whether another chunk can follow
+        // at once.
         let more_is_ready =
             (!self.unsent.is_empty()).then(|| self.unsent.first_without(missing).is_some());
         let chunks = (self.id, ChunkRange { first, count });

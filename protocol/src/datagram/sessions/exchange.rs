@@ -80,6 +80,7 @@ impl Step {
 
     /// Whether encoded frames begin with a response.
     pub(super) fn is_response(frames: &[u8]) -> bool {
+        // An extension frame starts with two varints: the frame kind and the extension kind.
         let first = codec::decode_prefix(frames).map(|(frame, _)| frame);
         first.is_ok_and(|kinds: (u32, u32)| kinds == (EXTENSION_FRAME, RESPONSE))
     }
@@ -388,12 +389,14 @@ mod tests {
         // A first sample of 1 s gives a timeout of 3 s.
         ours.rtt.measure(Duration::from_secs(1));
         theirs.rtt = ours.rtt;
+        // Rekeying is due after the default `rekey_after` of 120 s.
         let initiation = ours.poll(120);
         assert!(theirs.on_step(120, initiation).is_some());
         // The initiator does not repeat itself, and the responder starts no exchange of its own.
         assert_eq!((ours.poll(122), theirs.poll(122)), (None, None));
         assert_eq!(ours.poll(123), initiation);
-        // An inflated estimate must not use up the time until the keys expire.
+        // An inflated estimate must not use up the time until the keys expire, so the timeout is
+        // capped at `REKEY_TIMEOUT_MAX`, which is 5 s.
         ours.rtt.measure(Duration::from_secs(60));
         assert_eq!((ours.poll(127), ours.poll(128)), (None, initiation));
     }

@@ -1,5 +1,8 @@
 //! Stateless handshake nonces, and the derivation of session keys from them.
 //!
+//! A handshake consists of the initiator's *hello* and the responder's *welcome*, each with a nonce
+//! of its sender. The *start nonce* is the random value that a node gets each time it starts.
+//!
 //! A nonce is a keyed hash of this node's start nonce, the peer, its address and the current
 //! *epoch*, a period of four seconds. A node can therefore verify its own nonces without a table
 //! that an attacker could fill, and a returned nonce proves that the peer is now at that address.

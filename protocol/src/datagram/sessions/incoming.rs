@@ -49,13 +49,13 @@ impl<'a> Incoming<'a, '_> {
         &mut self,
         index: usize,
         id: SessionId,
-        nonce: (KeyId, u64),
+        key_and_counter: (KeyId, u64),
         plaintext: &'a mut Vec<u8>,
     ) -> Result<Option<Datagram<'a>>, Dropped> {
         let (now, from, datagram) = (self.now, self.from, self.datagram);
         let could_encrypt = self.sessions.can_encrypt(index);
         let authenticate = |session: &mut Session| {
-            session.authenticate_encrypted(now, from, nonce, &datagram, plaintext)
+            session.authenticate_encrypted(now, from, key_and_counter, &datagram, plaintext)
         };
         let (sender, (receipt, completes_exchange)) =
             self.validate_in_session(index, id, authenticate)?;
@@ -64,6 +64,7 @@ impl<'a> Incoming<'a, '_> {
         }
         let has_first_keys = self.sessions.release_if_newly_encrypted(index, now, could_encrypt);
         let datagram = self.decode_frames(sender, receipt, plaintext)?;
+        // Like a completed handshake, the first key exchange is reported even without frames.
         Ok((has_first_keys || !datagram.frames.is_empty()).then_some(datagram))
     }
 
@@ -203,8 +204,9 @@ impl<'a> Incoming<'a, '_> {
             .ok_or(Dropped::Tag)
     }
 
-    /// Handles a hello. It may be a replay, so nothing is stored except the reply. `known` and
-    /// `elsewhere` are what the sender knows about this node; see [`Sessions::queue_hello`].
+    /// Handles a hello. It may be a replay, so nothing is stored except the reply. `known` is the
+    /// latest incarnation of this node that the sender knows, and `elsewhere` is the address at
+    /// which the sender sees another node with this node's number; see [`Sessions::queue_hello`].
     pub(super) fn on_hello(
         &mut self,
         sender: Origin,
@@ -220,6 +222,7 @@ impl<'a> Incoming<'a, '_> {
         let key = self.sessions.keys(config).find(|(_, key)| self.datagram.is_tagged(&key.0));
         let key = Wiped(*key.ok_or(Dropped::Key)?.1);
         let remote = PeerAddr { node: sender.node, addr: from };
+        // A hello with this node's own nonce is one that it has sent to itself.
         if sender.node == config.node
             && handshake::verify_hello(config, remote, now, initiator).is_some()
         {
@@ -322,7 +325,8 @@ impl<'a> Incoming<'a, '_> {
         Ok(Some(Datagram { sender, incarnation, is_newest: true, frames: Frames::new() }))
     }
 
-    /// With repair off, takes the age of a returned nonce as a peer's first RTT sample.
+    /// Takes the age of a returned nonce as a peer's first RTT sample. That works only with repair
+    /// off, because only then does a nonce encode its creation time; see `handshake`.
     fn on_nonce_returned(&mut self, peer: NodeId, age: Duration) {
         if !self.config.spreading.repair && self.sessions.rtt(peer).smoothed().is_none() {
             self.sessions.on_rtt_sample(self.now, peer, age);

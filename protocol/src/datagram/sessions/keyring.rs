@@ -1,4 +1,8 @@
 //! A node's network keys, bound to its cluster label, and its source of ephemeral secrets.
+//!
+//! A *network key* is a secret that all nodes share, and a node has several during a key rotation.
+//! *Binding* mixes the cluster's label into a key, so that nodes with different labels cannot
+//! authenticate each other even if they have the same key.
 
 use zeroize::{Zeroize, Zeroizing};
 

@@ -3,6 +3,8 @@
 //! The `snow` crate, which implements Noise, does not zero its secrets. Its state, including the
 //! chaining key, is therefore kept only on the stack, which the caller erases after each step of a
 //! handshake. Whatever `snow` keeps on the heap is in types from this file, which zero themselves.
+//!
+//! A `Wiped` is a 32-byte `Key` that is zeroed on drop, so `.0.0` is its bytes.
 
 use chacha20poly1305::{AeadInOut, ChaCha20Poly1305, KeyInit, Nonce};
 use snow::params::{CipherChoice, DHChoice, HashChoice};
@@ -175,7 +177,8 @@ impl Cipher for ChaChaPoly {
     fn set(&mut self, key: &[u8; 32]) {
         #[cfg(test)]
         tests::record(key);
-        self.0.0.0 = *key;
+        let Self(Wiped(Key(bytes))) = self;
+        *bytes = *key;
     }
 
     fn encrypt(&self, counter: u64, associated: &[u8], plaintext: &[u8], out: &mut [u8]) -> usize {

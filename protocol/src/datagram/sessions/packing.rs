@@ -37,9 +37,11 @@ impl Packing<'_> {
     /// Packs the frames for one receiver.
     fn pack_for(&mut self, to: PeerAddr, items: &[Item], buffer: &[u8]) {
         let Self { config, now, sessions, out, counters, traffic } = self;
-        let Some(session) = sessions.ready(config, *now, to, counters) else {
+        let Some(peer_index) = sessions.ready(config, *now, to, counters) else {
             for item in items {
                 if item.frame.summary {
+                    // A summary of the known ids would go stale in the queue, so a new one is made
+                    // once the session exists.
                     sessions.schedule_summary(to.node);
                 } else {
                     // Queue the copies of a run (several frames encoded together) one by one,
@@ -60,7 +62,7 @@ impl Packing<'_> {
             let (mut has_rumors, mut purpose) = (false, Purpose::default());
             // Take the observer out of `out`, which `seal` borrows.
             let (mut observer, mut described) = (out.observer.take(), None);
-            let length = sessions.seal(session, config, out, |datagram| {
+            let length = sessions.seal(peer_index, config, out, |datagram| {
                 let mut used = 0;
                 while let Some(frame) = frames.peek_mut() {
                     let is_empty = used == 0;
@@ -69,8 +71,8 @@ impl Packing<'_> {
                         datagram.extend_from_slice(bytes);
                         used += bytes.len();
                         has_rumors |= frame.rumor;
-                        // A datagram counts under the first of its frames' purposes in the enum's
-                        // order.
+                        // The statistics count a datagram under one purpose: the first of payload,
+                        // repair, signal and idle that any of its frames has.
                         purpose = purpose.min(frame.purpose);
                     }
                     // Whatever did not fit begins the next datagram.
@@ -198,6 +200,8 @@ mod tests {
         }
     }
 
+    /// `put_first` marks a frame as the first copy of a message for its receiver. Such receivers,
+    /// here nodes 4 and 5, are served before the others.
     #[test]
     fn first_copies_precede_acknowledgements() {
         let mut outbox = Outbox::default();

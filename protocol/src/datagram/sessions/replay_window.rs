@@ -250,6 +250,8 @@ mod tests {
         assert!(!arrives(&mut window, 195, now), "overtaken 4 s ago");
     }
 
+    /// Counter 90 is overtaken at 910 ms, and the peer falls silent at 1 s. The gap is still open a
+    /// second after it appeared, but expires within 4 s although nothing else arrives.
     #[test]
     fn floor_rises_during_silence() {
         for silent in [3_999, 3_600_000] {

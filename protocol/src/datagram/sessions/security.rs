@@ -1,7 +1,10 @@
 //! Encryption and key rotation in the session layer: when to exchange keys, which frames must wait
 //! or be refused, and which sessions end when a network key is removed.
 //!
-//! In this file, `index` is the position of a peer's entry in the session table.
+//! A key exchange has three *steps*: initiation, response and confirmation; see `exchange`. In
+//! *transitional* mode, a node sends clear text until an exchange completes. In this file, `index`
+//! is the position of a peer's entry in the session table, which holds up to two sessions per peer:
+//! the newest and the previous one.
 
 use std::time::Duration;
 
@@ -160,6 +163,7 @@ impl Sessions {
             (&mut self.peers[index], self.keyring.as_deref_mut().ok_or(Dropped::Session)?);
         let could_encrypt = entry.can_encrypt();
         let Some(step) = step else {
+            // These are ordinary frames in clear text, and this node requires encryption.
             ring.dropped_clear += 1;
             let since = *entry.handshake_state().clear_since.get_or_insert(now);
             // Start a key exchange: a peer in transitional mode stops sending clear text once it
@@ -168,6 +172,7 @@ impl Sessions {
             let is_persistent = !could_encrypt && now.since(since) >= CLEAR_REPORTED_AFTER;
             return Err(Dropped::Clear { is_persistent });
         };
+        // The peer requires encryption, so it has dropped what this node sent in clear text.
         if !could_encrypt && matches!(step, Step::Initiation { is_required: true, .. }) {
             entry.on_clear_text_refused(now);
         }
@@ -175,6 +180,7 @@ impl Sessions {
         if let Some(step) = session.on_step(now, step, ring) {
             self.steps.push(Unsent { to: entry.node, session: id, step });
         }
+        // Like a completed handshake, the first key exchange is reported as an empty datagram.
         datagram.frames.clear();
         Ok(self.release_if_newly_encrypted(index, now, could_encrypt).then_some(datagram))
     }
@@ -215,11 +221,13 @@ impl Sessions {
                 Some((kind, body)) => session.seal_clear(config, &mut out.bytes, |datagram| {
                     codec::encode_into(&Frame::Extension { kind, body: &body }, datagram);
                 }),
-                // A confirmation is unnecessary if frames in this flush have already used the keys.
+                // Only a confirmation has no frame. It is an empty encrypted datagram, and is
+                // unnecessary if frames in this flush have already used the keys.
                 None if !session.owes_confirmation() => continue,
                 None => session.seal(config, &mut out.bytes, |_| ()),
             }
-            outbox::count(false, out.bytes.len() - start, counters);
+            let has_rumors = false;
+            outbox::count(has_rumors, out.bytes.len() - start, counters);
             out.datagrams.push((PeerAddr { node: to, addr: session.addr }, start..out.bytes.len()));
             out.observe_handshake();
         }

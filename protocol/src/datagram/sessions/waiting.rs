@@ -1,10 +1,11 @@
 //! Frames that wait until there is a session to send them in: about one datagram's worth for each
 //! peer.
 //!
-//! With repair off, *frames about messages* (all but [`Purpose::Idle`]) wait only as long as one
-//! handshake takes. Sending them to a peer that returns seconds later would amount to a repair.
-//! That time is derived from the RTT, which the handshake itself measures, so a distant peer is not
-//! mistaken for one that was down.
+//! *Repair* is the recovery of lost messages. With repair off, *frames about messages* (all but
+//! [`Purpose::Idle`]) wait only as long as one handshake takes, because sending them to a peer that
+//! returns seconds later would amount to a repair. The time for a handshake is derived from the
+//! RTT, which the handshake itself measures, so a distant peer is not mistaken for one that was
+//! down.
 
 use std::time::Duration;
 
@@ -32,9 +33,10 @@ pub(super) struct Waiting {
     pub(super) frames: Vec<u8>,
     /// Whether any of the frames is a rumor, which is a copy of a message.
     pub(super) rumors: bool,
-    /// The purpose of the datagram that they will form.
+    /// The class of traffic under which their datagram will be counted.
     pub(super) purpose: Purpose,
-    /// Whether the peer is also owed a summary, which is generated when the frames are sent.
+    /// Whether the peer is also owed a summary of the known message ids, which is generated when
+    /// the frames are sent.
     pub(super) summary: bool,
     /// When the first frame was queued.
     since: Monotonic,
@@ -139,7 +141,8 @@ impl Sessions {
         let unreachable_until = match entry.last_heard_session() {
             Some(session) if now.since(session.heard) < config.timing.suspect_after => {
                 // The peer is reachable now. If this is the only session with its incarnation, it
-                // was unreachable until the session was created. A second session shows no outage.
+                // was unreachable until the session was created. If there is an earlier session,
+                // nothing indicates an outage, so none of the wait counts.
                 if entry.previous.is_none() { session.created_at } else { since }
             }
             _ => now,
