@@ -3,7 +3,9 @@
 //! A datagram is authenticated by its session and reported to membership as a sign of life. Each
 //! frame then goes to one `on_<frame>` handler; the `match` in `Node::on_frame` lists them all.
 //! Broadcast learns of link changes before the next frame is handled, and every peer that gets a
-//! heartbeat also gets a summary.
+//! heartbeat also gets a *summary*: a digest of the message ids that this node knows.
+//!
+//! A *rumor* is one copy of a message.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -59,6 +61,7 @@ mod transport;
 /// documentation](crate) for an example.
 #[derive(Debug)]
 pub struct Node {
+    /// What all layers share: the time, configuration, sessions, counters and pending output.
     pub(crate) fx: Effects,
     pub(crate) membership: Membership,
     pub(crate) broadcast: Broadcast,
@@ -207,7 +210,8 @@ impl Node {
         if self.fx.counters.datagrams_late > late_before {
             self.broadcast.on_reordering();
         }
-        // The session proves that this incarnation of the sender is alive at this address.
+        // The session proves that this incarnation of the sender is alive at this address. Only the
+        // session's newest datagram counts, because an older one may have been withheld.
         let sender = datagram.sender;
         if datagram.is_newest
             && !self.membership.on_heard(&mut self.fx, sender, datagram.incarnation)
@@ -229,7 +233,8 @@ impl Node {
         }
         let summaries_owed = std::mem::take(&mut self.fx.sessions.summaries_owed);
         if !summaries_owed.is_empty() {
-            // These had to wait for a session. Like periodic ones, they bypass the control limit.
+            // These summaries had to wait for a session. Like periodic ones, they are exempt from
+            // the limit on control bytes.
             let is_periodic = true;
             self.broadcast.send_summaries(&mut self.fx, &summaries_owed, is_periodic);
         }
@@ -258,9 +263,11 @@ impl Node {
     }
 
     /// Handles the frames of a datagram. Consecutive message copies are passed to broadcast as one
-    /// run.
+    /// run. `is_newest` is false if a later datagram of the session has already arrived.
     fn on_frames(&mut self, from: NodeId, frames: &[Frame<'_>], is_newest: bool) {
-        // A wave that comes with other frames may be this node's own, repeated with an answer.
+        // A wave is a back-pressure request that spreads from node to node. It counts as forwarded
+        // by the peer only if the datagram holds nothing but waves. Otherwise it may be this node's
+        // own wave, which the peer repeats with an answer.
         let are_forwarded_waves = self.fx.config.spreading.repair && frames.iter().all(is_wave);
         let is_shuffle = frames.iter().any(|frame| matches!(frame, Frame::Shuffle { .. }))
             && !frames.iter().any(|frame| matches!(frame, Frame::Beat(_)));
@@ -366,7 +373,8 @@ impl Node {
     }
 
     /// Reports that the host was suspended for `slept`, which monotonic time does not include. Call
-    /// it before any later datagram, from which the member table would learn of that time too.
+    /// it before passing any later datagram. The member table would otherwise count that time
+    /// twice: once from a peer's clock, and once from this call.
     #[doc(hidden)]
     pub fn on_host_resumed(&mut self, now: Now, slept: Duration) {
         self.fx.set_time(now);
@@ -458,6 +466,7 @@ impl Node {
         self.flush_member_table();
         let Self { fx, membership, broadcast, .. } = self;
         broadcast.flush(fx);
+        // Report the peers whose release is too old for something that broadcast had to send.
         if let Some((node, has_topic)) = broadcast.recovery.too_old.take()
             && let Some(addr) = fx.sessions.addr_of(node)
         {

@@ -69,7 +69,7 @@ pub struct Batch {
     /// A position with sequence number 0 removes a sender that the node has forgotten.
     pub skipped: Vec<Position>,
     /// The state after `items`, if it has changed and the subscription
-    /// [asked for it](Subscription::report_connectivity). It is not serialized.
+    /// [asked for it](Subscription::report_connectivity). It is not serialised.
     #[serde(skip)]
     pub connectivity: Option<Connectivity>,
 }
@@ -314,6 +314,7 @@ impl Subscription {
         for Position { id, .. } in unknown.into_iter().take(count - senders_max) {
             self.cursor.remove(id.origin);
             self.unverified.remove(&id.origin);
+            // Sequence number 0 makes the consumer remove the sender from its own cursor too.
             self.skipped.set(Position::new(MessageId { sequence: 0, ..id }, None));
         }
         self.pruned_to = self.cursor.positions().len();
@@ -424,6 +425,8 @@ impl Subscription {
         }
         let Some(Position { id, stamp_time: Some(time) }) = self.cursor.get(origin) else { return };
         let Some(more) = id.sequence.checked_sub(1) else { return };
+        // The oldest stored message among numbers 1 to `id.sequence`. A range's `more` is the
+        // number of ids after its first.
         let oldest = store.held().common_with(IdRange { origin, first: 1, more }).next();
         if let Some(record) = oldest.and_then(|range| store.get(range.first_id())) {
             self.unverified.remove(&origin);
@@ -501,6 +504,8 @@ impl Subscription {
 
     /// Whether `topic` passes the subscription's filter.
     fn matches(&self, topic: &str) -> bool {
+        // What follows the subscribed topic in `topic`. Without a filter, every topic is an exact
+        // match.
         let rest = self.topic.as_ref().map_or(Some(""), |it| topic.strip_prefix(it.as_str()));
         rest.is_some_and(|rest| self.is_prefix || rest.is_empty())
     }

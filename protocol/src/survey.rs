@@ -39,6 +39,7 @@ pub(crate) type Body = (MemberInfo, QueryResult);
 /// A node's survey state: its own surveys, and those that it forwards or answers.
 #[derive(Debug, Default)]
 pub(crate) struct Surveys {
+    /// Holds back each request until its next hop is known to support queries.
     pub(crate) capabilities: Capabilities,
     responder: Responder,
     crawls: Vec<Crawl>,

@@ -9,7 +9,11 @@
 //! are *contacts*: peers that are not neighbours. This announces a joining node before it has a
 //! link, and carries records past nodes that keep no table.
 //!
-//! The parent module defines *current*, *away* and *border*.
+//! A table is *current* if its node believes it to be up to date. A peer is *stale* if its table
+//! clock (the time since the cluster began) is over a minute behind, because it was *away*:
+//! suspended. A *verdict* is another node's claim that a member has departed, which the member
+//! *overrides* if it is alive. The table has a *border* if some member has a neighbour that keeps
+//! no table.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -142,8 +146,9 @@ impl MemberTable {
     fn on_fingerprint(&mut self, fx: &mut Effects, from: NodeId, theirs: Fingerprint) {
         let is_peer_stale = !self.on_peer_clock(fx, theirs.table_time);
         if self.has_isolated_verdicts && theirs.is_current && !is_peer_stale {
-            // The rest of the cluster kept running, so this node's verdicts are wrong. If it kept
-            // them, they would spread to every node, and so would an override from every member.
+            // This node declared members failed while it had no live neighbour, but the rest of the
+            // cluster kept running, so those verdicts are wrong. If it kept them, they would spread
+            // to every node, and so would an override from every member.
             self.discard(fx);
         }
         let (their_count, own_count) = (theirs.count as usize, self.records.len());
@@ -230,12 +235,14 @@ impl MemberTable {
             return;
         }
         if bytes.len() > BATCH_BYTES_MAX / 2 && !self.is_current {
-            // A large batch means that the table is still being fetched, so postpone both the next
-            // pull and the end of settling.
+            // A large batch means that the table is still being fetched. Postpone the next pull,
+            // and restart the settling period, in which readers keep the members that the table
+            // lacks.
             self.pause_pulls(fx, from.node);
             self.settling_since = self.settling_since.map(|_| fx.now);
         }
         for mut record in records {
+            // A loopback address in a record means the sender's host, so translate it.
             let (node, reporter) = (record.node, Some(from.addr));
             record.addr =
                 record.addr.map(|addr| PeerAddr { node, addr }.reported_by(reporter).addr);

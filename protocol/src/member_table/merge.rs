@@ -5,7 +5,9 @@
 //! version of its record. This is SWIM's suspicion. It matters most when a partition heals, because
 //! each side then learns that the other has declared it failed.
 //!
-//! A record is *shown* once readers see it. A *run* is one start of a member's process.
+//! A record is *shown* once readers (the applications that use the table) see it. A *run* is one
+//! start of a member's process. Of two records of a member, the one with the higher *rank* wins.
+//! *Table time* is the time since the cluster began.
 
 use std::cmp::Ordering;
 use std::time::Duration;
@@ -41,7 +43,8 @@ pub(super) struct Grace {
 pub(super) enum Evidence {
     /// A neighbour of the member has just declared it dead.
     Strong,
-    /// The member missed a roll call, or the verdict is old.
+    /// The member did not answer the probes of a roll call (see `roll_call`), or the verdict is
+    /// old.
     Weak,
 }
 
@@ -228,6 +231,7 @@ impl MemberTable {
             Status::Failed(at) => match Duration::from_millis(at.saturating_sub(table_time)) {
                 // Readers already see the member as departed.
                 _ if is_known && !is_shown_alive => None,
+                // Enough of the verdict's own grace period remains.
                 remaining if remaining >= timing.suspect_after / 4 => Some((remaining, false)),
                 // The verdict came late, so the member may not have seen it yet.
                 _ => is_shown_alive.then(|| (Evidence::Weak.grace(fx), true)),

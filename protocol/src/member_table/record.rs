@@ -1,6 +1,8 @@
 //! The record that nodes exchange about one member, and which of two such records wins.
 //!
-//! The parent module defines *verdict*, *run* and *table clock*.
+//! A *verdict* is another node's claim that the member has failed, has left or is forgotten. A
+//! *run* is one start of the member's process. The *table clock* is the time since the cluster
+//! began, which the nodes keep in step.
 
 use std::cmp::Reverse;
 use std::net::SocketAddr;

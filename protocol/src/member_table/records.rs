@@ -3,6 +3,9 @@
 //! Readers are *shown* a departed member as alive until its grace period ends; see `merge`. Each
 //! change to an entry gets the next *revision* number, so a reader can ask for the entries that
 //! changed after the revision in its cursor.
+//!
+//! Peers compare tables by the *fingerprint*, which is the count and hash of all records. They
+//! locate a difference by the *digest*, which has one hash for each bucket of records.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -58,6 +61,7 @@ impl Entry {
 }
 
 impl Records {
+    /// Creates an empty table. `epoch` distinguishes its cursors from those of other tables.
     pub(super) fn new(epoch: u64) -> Self {
         Self { cursor: Cursor { epoch, ..Cursor::default() }, ..Self::default() }
     }
@@ -100,15 +104,15 @@ impl Records {
     /// Adds or replaces a record. With `is_in_grace`, readers see the member as alive until
     /// [`Records::end_grace`].
     pub(super) fn insert(&mut self, record: Record, is_in_grace: bool) {
-        let is_border = |record: &Record| usize::from(record.is_border && record.is_alive());
+        let border_count = |record: &Record| usize::from(record.is_border && record.is_alive());
         self.hash ^= record.hash();
-        self.borders += is_border(&record);
+        self.borders += border_count(&record);
         self.next_expiry = self.next_expiry.into_iter().chain(record.expires_at()).min();
         self.cursor.revision += 1;
         let entry = Entry { record, is_in_grace, changed_in_revision: self.cursor.revision };
         if let Some(replaced) = self.entries.insert(entry.record.node, entry) {
             self.hash ^= replaced.record.hash();
-            self.borders -= is_border(&replaced.record);
+            self.borders -= border_count(&replaced.record);
         }
     }
 

@@ -7,8 +7,11 @@
 //! If the successor does not answer, the node declares it failed and starts another *round* for the
 //! next 8 members, then for the next 64, and so on. Each round probes at most 8 members, and the
 //! roll call ends at the first member that answers. Even a node that is cut off alone thus covers
-//! the whole table in a few rounds. A live member that not even a neighbour can probe, for example
-//! behind NAT, overrides the verdict within its grace period.
+//! the whole table in a few rounds.
+//!
+//! Declaring a member failed attaches a *verdict* to its record. Readers are still *shown* the
+//! member as alive for a grace period. A live member that not even a neighbour can probe, for
+//! example behind NAT, overrides the verdict within that period.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -135,6 +138,7 @@ impl MemberTable {
         // has since joined or overridden its verdict.
         let is_obsolete = self.successors().next().is_none_or(|it| !round.probed.contains(&it));
         if silent.is_empty() || is_obsolete {
+            // A wider round starts only after the successor has failed to answer.
             let was_silent = round.width > 1;
             return self.end_roll_call(fx, was_silent);
         }
@@ -148,6 +152,8 @@ impl MemberTable {
             self.roll_call.round = Some(round);
             return;
         }
+        // Without a live neighbour, this node may be the one that is cut off, so the verdicts below
+        // are suspect.
         self.has_isolated_verdicts |=
             self.peers.values().all(|it| it.link != Some(LinkState::Alive));
         if round.width == 1 {
@@ -155,7 +161,9 @@ impl MemberTable {
         }
         silent.iter().for_each(|node| self.declare_failed(fx, *node, Evidence::Weak));
         if silent.len() < round.probed.len() {
-            return self.end_roll_call(fx, true);
+            // The successor was silent, but a later member answered.
+            let was_silent = true;
+            return self.end_roll_call(fx, was_silent);
         }
         // No probed member answered, so the rest of the round's width is declared failed without a
         // probe. That is unsafe if some nodes keep no table: the verdict might not reach a live
@@ -173,7 +181,8 @@ impl MemberTable {
     fn probe(&self, fx: &mut Effects, node: NodeId, attempt: u32) {
         let Some(&Record { addr: Some(addr), .. }) = self.records.get(node) else { return };
         let target = PeerAddr { node, addr };
-        let (kind, body) = self.fingerprint(fx, node, true).encode();
+        let is_request = true;
+        let (kind, body) = self.fingerprint(fx, node, is_request).encode();
         fx.send_to(target, &Frame::Extension { kind, body: &body });
         // Also probe through a neighbour, but only if all nodes keep a table. The neighbour's vouch
         // shows that the node is running, not that it still keeps a table. If it has restarted

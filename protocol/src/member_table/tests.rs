@@ -33,7 +33,8 @@ impl Fixture {
 
     fn advance(&mut self, time: Duration) {
         self.fx.set_time(Now { monotonic: self.fx.now + time, wall: Wall(0) });
-        self.table.tick(&mut self.fx, false);
+        let has_membership_ticked = false;
+        self.table.tick(&mut self.fx, has_membership_ticked);
         self.table.flush(&mut self.fx, Linkage::Alone);
     }
 
@@ -65,6 +66,7 @@ fn tag_limits() {
         |count| (0..count).map(|it| (format!("{it:016}"), String::new())).collect::<Tags>();
     assert_eq!(validate_tags(&make_tags(TAGS_MAX + 1)), Err(Error::TagsTooLarge));
 
+    // A record with the longest name and the most tags is still within the size limit.
     let name = Some("n".repeat(ClusterOptions::NAME_BYTES_MAX));
     let largest = Details { name, version: "0.1.2".into(), tags: make_tags(TAGS_MAX) };
     assert!(Record::new(ME, u64::MAX, &largest).is_valid());
@@ -104,7 +106,8 @@ fn earlier_run_under_another_number_is_forgotten() {
     let mut fixture = Fixture::new();
     fixture.table.set_initial_addr(addr(1).unwrap());
     // Node 7 has this node's address, and node 8 has that of node 2, which sends the records. Both
-    // are earlier runs, so both are forgotten.
+    // are taken for earlier runs of those processes, so both are forgotten. Node 9 has an address
+    // of its own, and stays.
     [record_at(7, 1), record_at(8, 2), record_at(9, 3), record_at(2, 2)]
         .into_iter()
         .for_each(|it| fixture.feed(it));
@@ -112,6 +115,8 @@ fn earlier_run_under_another_number_is_forgotten() {
     assert_eq!(Vec::from_iter(members.iter().map(|it| it.node.0)), [1, 2, 9]);
 }
 
+/// A peer claims that this node has failed or is forgotten. The node must answer with a live record
+/// that outranks the claim.
 #[test]
 fn owner_overrides_a_verdict() {
     let mut fixture = Fixture::new();
@@ -135,7 +140,9 @@ fn frame() -> impl Strategy<Value = TableFrame> {
             record(node, version, all[status], &tag)
         },
     );
-    let batch = (number(), records, prop::option::of((0..40_usize, any::<u8>())), 0..3_u32);
+    // The index and the new value of the corrupted byte, if any.
+    let damage = prop::option::of((0..40_usize, any::<u8>()));
+    let batch = (number(), records, damage, 0..3_u32);
     let part = batch.prop_map(|(table_time, record, damage, batch)| {
         let mut bytes = codec::encode(&(table_time, record));
         damage.and_then(|(at, byte)| bytes.get_mut(at).map(|it| *it = byte));

@@ -156,6 +156,7 @@ impl Incoming {
     /// Stores a part. Returns the bytes of the whole batch if this was its last missing part.
     pub(super) fn on_part(&mut self, part: Part) -> Option<Vec<u8>> {
         self.owes_ack = true;
+        // Start a new batch. The default `received` has a batch number too, but no parts.
         if part.batch != self.received.batch || self.received.parts == 0 {
             self.received = Ack { batch: part.batch, parts: 0 };
             self.parts = vec![Vec::new(); part.count.into()];

@@ -9,7 +9,7 @@
 //! the seeds do not become hubs. All of this uses frames that release 0.1.0 (577b404) understands.
 //!
 //! A *fixed* peer is a configured neighbour whose link is never pruned, and is restored when the
-//! peer restarts.
+//! peer restarts. A *component* is a connected part of the overlay.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -235,7 +235,8 @@ impl Membership {
         if self.wants_links() {
             self.add_to_sample(fx, &contacts, seed.node);
         }
-        // Find first neighbours, merge a split overlay, or offer addresses to a seed that needs links.
+        // Find first neighbours, merge a split overlay, or offer addresses to a seed that needs
+        // links.
         if self.is_isolated() {
             self.start_walk(fx);
         } else if !is_linked && self.is_other_component(&identity.component) {
@@ -253,7 +254,8 @@ impl Membership {
             contacts.iter().filter(|contact| self.is_candidate(fx, contact.node)).collect();
         // Ask two contacts, in case one is dead or saturated.
         for &&contact in candidates.sample(&mut fx.rng, 2).collect::<Vec<_>>() {
-            // The link replaces no lost peer, so it is recorded as standing in for this node.
+            // A stand-in is a link that replaces a lost peer. This link replaces none, which is
+            // expressed by passing this node's own number.
             self.request_stand_in(fx, contact, fx.config.node);
             self.shuffle_with(fx, contact);
         }

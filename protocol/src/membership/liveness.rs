@@ -498,6 +498,8 @@ mod tests {
         assert_eq!((network.neighbours(1), network.neighbours(3)), (vec![3], vec![1, 2]));
     }
 
+    /// Node 1 is paused for 30 s, and the ring closes around it. On resuming, it must not blame its
+    /// neighbours for the silence, and the original ring must return.
     #[test]
     fn resumed_node_suspects_no_peers() {
         let mut network = TestNetwork::ring(4);
@@ -598,13 +600,16 @@ mod tests {
         network.addresses[1] = ([127, 0, 0, 2], network.addresses[1].port()).into();
         let incarnation = 2;
         network.start(2, incarnation, &[1]);
-        // Node 1 sends its welcomes to the old address until that has been silent for two seconds.
+        // Node 1 sends its handshake replies to the old address until that has been silent for two
+        // seconds.
         network.run(SECOND * 3);
         network.send(1, "banana");
         network.run(SECOND);
         assert_eq!(network.stored_count(2), 1);
     }
 
+    /// Node 2 starts late. Node 1 declares it dead only after the timeout, and still links to it
+    /// afterwards.
     #[test]
     fn waits_for_late_neighbour() {
         let mut network = TestNetwork::with_links(2, &[(1, 2)]);

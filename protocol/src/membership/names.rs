@@ -29,6 +29,7 @@ impl Membership {
         }
         let alive = self.peers.iter().filter(|peer| peer.status == PeerStatus::Alive);
         for peer in alive.filter(|peer| peer.answered_name().is_none()) {
+            // `None` means that the peer has not reported its features yet, so ask for those first.
             match fx.sessions.supports(peer.addr.node, QUERIES) {
                 Some(true) => {
                     let route = vec![fx.config.node, peer.addr.node];

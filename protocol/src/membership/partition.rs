@@ -271,6 +271,7 @@ impl Membership {
             self.partition.suspected_split = None;
             let (peer, me) = (self.peers.get(from).map(|peer| peer.addr), fx.config.node);
             if let Some(peer) = peer {
+                // Passing this node's own number says that the link replaces no lost peer.
                 self.request_stand_in(fx, peer, me);
             }
         }

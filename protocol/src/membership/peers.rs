@@ -4,7 +4,8 @@
 //! `overlay` which are linked.
 //!
 //! A link is *confirmed* while there is evidence that the peer hears this node. A *stand-in* is a
-//! link that replaces a lost neighbour. The parent module defines *configured* and *contact*.
+//! link that replaces a lost neighbour. A *configured* link is one that the node started with, or
+//! was given by `link` or `rewire`. A *contact* is a known peer that is not a neighbour.
 
 use std::net::SocketAddr;
 
@@ -92,7 +93,8 @@ pub(crate) struct Peer {
 /// Why the link to a peer was made, or how it ended.
 #[derive(Debug, Default)]
 pub(crate) struct LinkHistory {
-    /// The peer that this link replaces, if it is a stand-in.
+    /// The peer that this link replaces, if it is a stand-in. This node's own number marks a link
+    /// that heals the overlay without replacing a particular peer.
     pub(crate) stand_in_for: Option<NodeId>,
     /// When the link was dropped, or the request for it timed out.
     pub(crate) unlinked_at: Option<Monotonic>,

@@ -9,6 +9,8 @@
 //! Nodes on the other side of a long partition drop out too. Nodes that did not answer are
 //! therefore remembered as *lost*, and retried every few minutes, or with every shuffle if this
 //! node has no live neighbour.
+//!
+//! A shuffle partner that is not a neighbour stays in the peer table for a while, as a *contact*.
 
 use super::Membership;
 use super::peer_list::PeerList;
@@ -308,14 +310,15 @@ mod tests {
 
     #[test]
     fn shuffles_drop_only_dead_nodes() {
-        let sample = |config: &mut crate::Config| {
+        // Each node starts with a sample of eight others, spread around the ring.
+        let configure = |config: &mut crate::Config| {
             let me = config.node.0;
             config.sample = (1..=8).map(|step| addr((me + step * 3) % 30 + 1)).collect();
             config.sample.retain(|peer| peer.node != config.node);
             config.limits_mut().sample_max = 8;
         };
         let links: Vec<(u32, u32)> = (1..=30).map(|n| (n, n % 30 + 1)).collect();
-        let mut network = TestNetwork::with(30, &links, sample);
+        let mut network = TestNetwork::with(30, &links, configure);
         network.run(Duration::from_secs(10));
         // After 50 shuffle intervals, no sample has the dead node, and each live node is in some
         // sample.

@@ -80,7 +80,7 @@ impl Seeds {
     }
 
     /// Whether this node is a seed that started too recently for a running cluster to have polled
-    /// it.
+    /// it. `age` is the node's uptime.
     pub(super) fn may_be_unpolled(&self, age: Duration) -> bool {
         // The margin covers the jitter of the other nodes' poll interval.
         self.list.iter().any(|seed| seed.is_self) && age < INTERVAL * 3 / 2

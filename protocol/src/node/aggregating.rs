@@ -54,7 +54,7 @@ impl Node {
         self.aggregation.progress(id)
     }
 
-    /// Handles a peer's share of an aggregation's mass.
+    /// Handles a share: the part of its value and weight that a peer passes on in an aggregation.
     pub(super) fn on_share(&mut self, from: NodeId, share: &Share) {
         let Some(peer) = self.membership.peers.get(from) else { return };
         let from = Origin { node: from, incarnation: peer.incarnation };

@@ -47,7 +47,9 @@ pub(super) struct Clocks {
 
 #[derive(Debug, Default)]
 struct PeerClock {
+    /// The link to which this state belongs. A new link starts afresh.
     link: LinkId,
+    /// When to send the next clock request.
     due: Monotonic,
     sample: Option<Sample>,
 }
@@ -105,6 +107,7 @@ impl Node {
     /// gauges.
     pub(super) fn compare_clocks(&mut self) {
         let lead = self.broadcast.stamps.lead(self.fx.now());
+        // Nodes that were launched together usually share a clock, so they do not count.
         let is_in_cluster = self.membership.cluster.is_some() && self.fx.config.launch.is_none();
         if self.clocks.is_none() && lead.is_none() && !is_in_cluster {
             return;
@@ -177,7 +180,7 @@ impl Node {
             clocks.jumped_at = fx.now;
             clocks.peers.values_mut().for_each(|peer| peer.due = fx.now);
         }
-        let count = clocks.peers.len();
+        let peer_count = clocks.peers.len();
         if !reading.is_reply {
             send_reading(fx, broadcast, from, Some(reading.asked_at));
         } else if let Some(peer) = clocks.peers.get_mut(&from.node)
@@ -188,8 +191,9 @@ impl Node {
             if asked_at >= clocks.jumped_at {
                 // Stagger each peer's second request over the interval, so that later ones do not
                 // coincide. Link ids are mostly consecutive.
-                let rank = 1 + peer.link.0 as usize % count;
-                let fraction = if previous.is_none() { rank as f64 / count as f64 } else { 1.0 };
+                let rank = 1 + peer.link.0 as usize % peer_count;
+                let fraction =
+                    if previous.is_none() { rank as f64 / peer_count as f64 } else { 1.0 };
                 peer.due = fx.now + INTERVAL.mul_f64(fraction);
             }
         }
@@ -215,7 +219,7 @@ impl Clocks {
     }
 }
 
-/// Sends a request, or the reply to the one that was sent at `asked_at`.
+/// Sends a request if `asked_at` is `None`, and otherwise the reply to the request of that time.
 fn send_reading(
     fx: &mut Effects,
     broadcast: &Broadcast,
@@ -252,6 +256,7 @@ mod tests {
             .map(|(node, sample)| (NodeId(node), PeerClock { sample, ..PeerClock::default() }));
         let mut clocks = Clocks { peers: peers.into(), ..Clocks::default() };
         assert_eq!(clocks.offset_from_majority(now, |_| true), 0);
+        // Node 1 is a majority if the others cannot reply. So are two replies out of three.
         assert_eq!(clocks.offset_from_majority(now, |node| node == NodeId(1)), -5_000);
         clocks.peers.get_mut(&NodeId(2)).unwrap().sample = sample;
         assert_eq!(clocks.offset_from_majority(now, |_| true), -5_000);

@@ -1,4 +1,7 @@
 //! The node's interface for clusters: seeds, readiness and surveys.
+//!
+//! It also dispatches *extensions*: frames that not every release understands. A node learns which
+//! of these *features* a peer supports by sending it a *capability probe*.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -90,6 +93,7 @@ impl Node {
         self.surveys.as_mut()?.take_finished()
     }
 
+    /// Builds this node's answer to a survey.
     fn answer(&self, query: Query) -> Body {
         let result = match query {
             Query::Members => QueryResult::Members,
@@ -119,6 +123,8 @@ impl Node {
         (self.member_info(), result)
     }
 
+    /// Handles a datagram that needs no session: a poll of this node as a seed (`Discover`), or a
+    /// seed's answer (`Identity`).
     pub(super) fn on_discovery(&mut self, from: SocketAddr, bytes: &[u8]) {
         match Discovery::open(bytes, self.fx.sessions.keys(&self.fx.config).map(|(_, key)| key)) {
             Ok(Discovery::Discover(discover)) => {
@@ -169,8 +175,10 @@ impl Node {
         }
     }
 
+    /// Records a peer's feature bits, and sends what was waiting for them.
     fn on_features(&mut self, from: NodeId, features: u64) {
-        // Several probes may be answered, and one request for the clock is enough.
+        // The peer may answer several probes. Compare clocks and tables only after the first
+        // answer. All features are reported together, so `CLOCKS` stands for any of them.
         let was_unknown = self.fx.sessions.supports(from, CLOCKS).is_none();
         self.fx.sessions.set_features(from, features);
         if was_unknown {
@@ -209,6 +217,7 @@ impl Node {
                 }
             }
             Extension::Dates(dates) => self.broadcast.on_dates(&self.fx, &dates),
+            // Membership asks for a neighbour's name under a reserved survey id.
             Extension::Response(Response { envelope, outcome })
                 if envelope.survey == NAME_SURVEY =>
             {

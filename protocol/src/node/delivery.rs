@@ -12,8 +12,8 @@ use crate::subscription::{Batch, StartAt, Subscription};
 use crate::time::Now;
 
 impl Node {
-    /// Like [`Node::send`], with a topic. Peers of release 577b404 get only messages with the empty
-    /// topic.
+    /// Like [`Node::send`], with a topic. Peers of release 0.1.0 (577b404) get only messages with
+    /// the empty topic.
     ///
     /// # Errors
     ///
@@ -28,8 +28,9 @@ impl Node {
         self.send_run(now, topic, (payload, &[]), relays).map(|(id, _)| id)
     }
 
-    /// Like [`Node::send_on`], and also accepts a prefix of `more` if that is cheaper than sending
-    /// them one by one. Returns the first of the consecutive ids, and their number.
+    /// Like [`Node::send_on`], and also accepts the first few payloads of `more` if that is cheaper
+    /// than sending them one by one. Returns the id of `payload` and the number of messages
+    /// accepted, whose ids are consecutive.
     #[doc(hidden)]
     pub fn send_run(
         &mut self,
@@ -43,6 +44,7 @@ impl Node {
         self.check(payload, relays)?;
         // `payload` takes one slot of the window, and the rest is room for `more`.
         let Some(room) = self.broadcast.send_window(&self.fx, payload.len()).checked_sub(1) else {
+            // Count only the first refusal of a series.
             if self.broadcast.flow.window.on_refused() {
                 self.count_held_up();
             }
@@ -51,6 +53,7 @@ impl Node {
         let more = &more[..room.min(more.len())];
         let label = (topic.as_str(), Retain::No);
         let ids = self.broadcast.send(&mut self.fx, label, (payload, more), relays);
+        // `ids.more` is the number of ids after the first.
         Ok((ids.first_id(), ids.more as usize + 1))
     }
 
@@ -144,8 +147,8 @@ impl Node {
     /// Returns how many other nodes are known to hold a message. Also probes the neighbours for two
     /// more seconds, or until `wanted` nodes hold it. Call it again after each input.
     ///
-    /// It counts neighbours that store it and nodes that the message has passed. To count
-    /// further nodes, [survey](Node::survey) them with [`Query::PayloadBytes`](crate::Query).
+    /// The count covers neighbours that store the message and nodes that it has passed through. To
+    /// count further nodes, [survey](Node::survey) them with [`Query::PayloadBytes`](crate::Query).
     pub fn replicas(&mut self, now: Now, id: MessageId, wanted: usize) -> usize {
         self.fx.set_time(now);
         self.broadcast.count_replicas(&self.fx, id, wanted)
@@ -188,6 +191,8 @@ impl Node {
         })
     }
 
+    /// False if repair is off, or if the node is meant to be alone and has no current or former
+    /// neighbour.
     fn needs_handover(&self) -> bool {
         let is_alone =
             self.is_ready() && self.membership.peers.iter().all(|it| it.state().is_none());
@@ -198,6 +203,8 @@ impl Node {
         self.membership.peers.get(node)?.state()
     }
 
+    /// Handles a peer's report that it has refused these messages, keeps them, or stores them but
+    /// is stopping.
     pub(super) fn on_receipt(&mut self, from: NodeId, verdict: Verdict, ids: &[IdRange]) {
         let is_leaving = self.is_leaving();
         if let Some(from) = self.membership.sender(from).filter(|_| self.fx.config.spreading.repair)

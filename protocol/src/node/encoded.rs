@@ -1,4 +1,4 @@
-//! The encoding of a batch's items for the control port.
+//! The encoding of a subscription's batches for the control port, through which clients read them.
 //!
 //! The bytes are the same as with the derived `Serialize`. Writing them straight from the store
 //! saves the node an allocation per message, and reading them by hand takes a fraction of the time.
@@ -118,7 +118,10 @@ mod tests {
     proptest! {
         #[test]
         fn encoding_matches_serde(
+            // The sender, topic and length of each message.
             messages in prop::collection::vec((1..=2u32, "[tü]{0,2}", 1..300usize), 1..40),
+            // One corrupted byte. Small values are tags and flags, and those above 250 begin a
+            // multi-byte integer.
             (at, byte) in (any::<usize>(), prop_oneof![0u8..3, 250u8..]),
         ) {
             let mut network =

@@ -106,6 +106,8 @@ impl Node {
         }
     }
 
+    /// Passes a link change to the table, and also the neighbour's departure if it has died or
+    /// left.
     pub(super) fn report_link_to_table(&mut self, change: LinkChange) {
         let Some(table) = &mut self.member_table else { return };
         table.on_link_change(change);
@@ -113,7 +115,8 @@ impl Node {
             && let Some(peer) = self.membership.peers.get(node)
             && (has_died(peer) || peer.status == PeerStatus::Removed)
         {
-            table.on_neighbour_departed(&mut self.fx, (node, peer.incarnation), !is_dead(peer));
+            let has_left = !is_dead(peer);
+            table.on_neighbour_departed(&mut self.fx, (node, peer.incarnation), has_left);
         }
     }
 
@@ -123,6 +126,7 @@ impl Node {
         if !has_membership_ticked {
             return;
         }
+        // Forget the dead peers whose records expired everywhere while this node was suspended.
         for peer in self.membership.peers.iter().filter(|peer| is_dead(peer)) {
             if peer.last_heard.is_some_and(|at| table.has_expired_meanwhile(peer.addr.node, at)) {
                 table.forgotten.push(peer.addr.node);
@@ -132,6 +136,7 @@ impl Node {
         addrs.for_each(|addr| self.report_once.on_no_member_table(addr));
     }
 
+    /// Removes forgotten members from membership's peers, and flushes the table.
     #[inline]
     pub(super) fn flush_member_table(&mut self) {
         let Some(table) = self.member_table.as_mut().filter(|it| it.needs_flush()) else { return };
@@ -152,7 +157,8 @@ impl Node {
     }
 }
 
-/// False if the peer has been heard since, as when its link is gone because it has restarted.
+/// Whether the peer was declared dead and has not been heard since. A dead peer that restarts also
+/// has its link reported as gone, which must not count as another death.
 fn has_died(peer: &Peer) -> bool {
     matches!(peer.status, PeerStatus::Lost { dead: true, since, .. } if peer.last_heard <= Some(since))
 }

@@ -25,7 +25,9 @@ impl Node {
         }
         self.broadcast.flow.slow_peers = options.slow_peers;
         self.fx.is_relaying = options.relaying;
+        // `None` leaves the table on or off, as it is.
         options.member_table.inspect(|is_on| self.keep_member_table(*is_on));
+        // Default options are not stored, to keep simulated nodes small.
         self.options = (options != NodeOptions::DEFAULT).then(|| Box::new(options));
     }
 

@@ -37,8 +37,11 @@ impl Node {
         self.broadcast.store.save_evicted(self.fx.now, self.broadcast.stamps.floor)
     }
 
-    /// Fills the store of a new node. `evicted` was saved when the stored messages began at `first`,
-    /// and `messages` are those from `first` on, each with whether it was marked as read.
+    /// Fills the store of a new node.
+    ///
+    /// `evicted` is the result of `save_evicted`, and `first` is the index of the oldest stored
+    /// message at the time of that call. `messages` are the saved messages from that index on, each
+    /// with whether it was marked as read.
     ///
     /// The node must have a higher incarnation than before: it may have relayed messages that were
     /// never saved, and must not reuse their ids.

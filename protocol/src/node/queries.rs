@@ -18,8 +18,8 @@ impl Node {
         self.broadcast.store.page(query, self.fx.config.node)
     }
 
-    /// Returns the last `count_max` of the messages stored from index `from` on, and the next
-    /// index. Not a stable API.
+    /// Returns the messages stored from index `from` on, limited to the newest `count_max`, and the
+    /// index to pass as `from` next time. Not a stable API.
     #[doc(hidden)]
     #[must_use]
     pub fn arrivals(&self, from: u64, count_max: u64) -> (Vec<Arrival>, u64) {
@@ -94,12 +94,14 @@ impl Node {
         self.membership.peers.iter().filter_map(info).collect()
     }
 
-    /// Returns whether datagrams were lost recently, congestion control is pacing, or a batch waits.
+    /// Returns whether datagrams were lost recently, congestion control is pacing, or batched
+    /// messages are waiting to be sent.
     ///
     /// If so, [`Node::deadline`] is about one RTT away, and a precise timer speeds up recovery.
     #[must_use]
     pub fn sees_losses(&self) -> bool {
-        self.broadcast.links.watched > 0
+        let has_recent_loss = self.broadcast.links.watched > 0;
+        has_recent_loss
             || self.broadcast.transport.deadline().is_some()
             || self.fx.batch_deadline().is_some()
     }

@@ -1,4 +1,5 @@
-//! The node's interface for retained values.
+//! The node's interface for retained values: one message per topic that every node keeps until a
+//! later one replaces it.
 
 use super::Node;
 use crate::datagram::annotation::{MARKER_TOPIC, Retain};
@@ -29,6 +30,8 @@ impl Node {
         let topic = topic.as_str();
         self.broadcast.store.check_value(topic, payload.len(), &self.fx.config.limits)?;
         Ok(match payload {
+            // A message cannot be empty, so a value is cleared by a marker: a message on a reserved
+            // topic, whose payload names the topic to clear.
             [] => self.send_as(now, (MARKER_TOPIC, Retain::Marker), topic.as_bytes(), relays)?,
             _ => self.send_as(now, (topic, Retain::Value), payload, relays)?,
         })
@@ -46,14 +49,17 @@ impl Node {
         slots.filter_map(move |slot| Some(to_message(store.at(slot)?, replayed)))
     }
 
-    /// Sends a message that `old` stores again, with the same topic and effect on retained values.
-    /// Not a stable API.
+    /// Takes message `id` from the store of the node `old`, and sends it as a new message of this
+    /// node, with the same topic and effect on retained values. Returns `Refused::Empty` if `old`
+    /// does not store it. Not a stable API.
     #[doc(hidden)]
     pub fn resend(&mut self, now: Now, old: &Self, id: MessageId) -> Result<MessageId, Refused> {
         let rumor = old.broadcast.store.get(id).ok_or(Refused::Empty)?.first_copy();
         self.send_as(now, (rumor.topic(), rumor.retain()), rumor.payload, rumor.relays)
     }
 
+    /// Sends a message regardless of the send window. `label` is its topic and its effect on
+    /// retained values.
     pub(super) fn send_as(
         &mut self,
         now: Now,

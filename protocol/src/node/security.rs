@@ -24,6 +24,7 @@ impl Node {
     ) -> Result<(), SecurityError> {
         security.validate()?;
         let Effects { config, sessions, .. } = &mut self.fx;
+        // `scrubbed` zeroes the stack afterwards, so the key derivation leaves no secret there.
         let ring = scrubbed::<DERIVATION_STACK_BYTES, _>(|| {
             let entropy = keyring::seed_entropy(&mut entropy, &config.start.nonce);
             Box::new(Keyring::new(security, &config.key, entropy))
@@ -46,7 +47,8 @@ impl Node {
         let has_configured_key = ring.has(configured_key_serial);
         let Effects { config, sessions, counters, .. } = &mut self.fx;
         if has_configured_key && !keys.iter().any(|key| *key == config.key) {
-            // From here on, the configured key only serves to make the node's nonces unpredictable.
+            // The key that the node started with is being removed. Replace it with its hash, which
+            // only serves to make the node's nonces unpredictable.
             keyring::retire(&mut config.key);
             config.launch = None;
         }
@@ -58,6 +60,7 @@ impl Node {
         self.keyring().key_error = Some(error);
     }
 
+    /// Returns the keyring. If `secure` was never called, creates one without encryption.
     fn keyring(&mut self) -> &mut Keyring {
         let Effects { config, sessions, .. } = &mut self.fx;
         sessions.keyring.get_or_insert_with(|| {

@@ -1,4 +1,7 @@
 //! Aggregation requests and results. The algorithm is in `aggregation`.
+//!
+//! Each node holds a *mass*: a value and a weight. Nodes exchange mass in rounds, until value /
+//! weight is the same everywhere. The *starter* is the node that began the aggregation.
 
 use std::time::Duration;
 

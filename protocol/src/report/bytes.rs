@@ -2,13 +2,14 @@
 
 use serde::de::{Deserializer, SeqAccess, Visitor};
 
-/// Serializes a byte slice in one call. In bincode and JSON the result is the same as
+/// Serialises a byte slice in one call. In bincode and JSON the result is the same as
 /// with serde's default, which writes each byte separately.
 pub(crate) fn as_bytes<S: serde::Serializer>(bytes: &[u8], to: S) -> Result<S::Ok, S::Error> {
     to.serialize_bytes(bytes)
 }
 
-/// Deserializes what [`as_bytes`] wrote in one call, or a sequence in a format without byte strings.
+/// Deserialises what [`as_bytes`] wrote. Also accepts a sequence of numbers, which is how formats
+/// without byte strings, such as JSON, represent it.
 pub(crate) fn from_bytes<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<u8>, D::Error> {
     struct Bytes;
 

@@ -1,7 +1,7 @@
 //! Conditions that an operator should know about.
 //!
-//! Release 577b404 is the release that has no extension frames, named by its commit. A *stamp* is
-//! the timestamp by which all nodes order messages.
+//! Release 577b404 is version 0.1.0, named by its commit. A *stamp* is the timestamp by which all
+//! nodes order messages.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -110,6 +110,7 @@ pub enum Notice {
     },
 }
 
+/// Each text is a sentence without its subject, which is the reporting node.
 impl fmt::Display for Notice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

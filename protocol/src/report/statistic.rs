@@ -75,7 +75,8 @@ macro_rules! with_statistics {
     };
 }
 
-/// Defines a table of statistics that are computed from a report.
+/// Defines a table of statistics that are computed from a report. Every entry is `Some`, so that
+/// the table has the same type as those of `with_statistics!`.
 macro_rules! derived_statistics {
     (
         $table:ident($report:ident: $type:ty) {

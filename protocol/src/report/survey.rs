@@ -13,8 +13,8 @@ use super::{Holding, PeerInfo, Status};
 use crate::ids::{Incarnation, MessageId, NodeId};
 
 // Nodes of different releases exchange `Query`, `QueryResult` and `MemberInfo`, so their encoding
-// must stay compatible. Add variants only at the end of the enums, and add new member data after
-// the `QueryResult` of an answer.
+// must stay compatible. Add variants only at the end of the enums. An answer is encoded as
+// `MemberInfo` followed by `QueryResult`, so new member data must go after both.
 
 /// What a survey asks each member for, in addition to its [`MemberInfo`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

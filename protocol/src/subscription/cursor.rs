@@ -36,8 +36,8 @@ impl Position {
     }
 }
 
-/// One [`Position`] per sender. It refers to no node, so it stays valid across restarts and at any
-/// node of the network. The default cursor is before all messages.
+/// One [`Position`] per sender. It does not depend on the node that was read, so it stays valid
+/// across restarts and at any node of the network. The default cursor is before all messages.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Vec<Position>", into = "Vec<Position>")]
 pub struct Cursor(BTreeMap<Origin, Position>);
@@ -73,7 +73,7 @@ impl Cursor {
 }
 
 impl Extend<Position> for Cursor {
-    /// Replaces the positions of these senders.
+    /// Replaces the positions of these senders. Sequence number 0 removes the sender's position.
     fn extend<T: IntoIterator<Item = Position>>(&mut self, positions: T) {
         for position in positions {
             match position.id.sequence {

@@ -83,6 +83,7 @@ struct Transfer {
 }
 
 impl Crawl {
+    /// Starts a crawl from `own`, this node's answer, which names the first members to ask.
     pub(super) fn new(now: Monotonic, id: u64, query: Query, timeout: Duration, own: Body) -> Self {
         let (me, timeout) = (own.0.node, timeout.max(TIMEOUT_MIN));
         let member = Member { node: me, addr: None, state: MemberState::Alive, answer: None };
@@ -100,7 +101,8 @@ impl Crawl {
             bytes: 0,
             truncated: false,
         };
-        crawl.on_answer(&[me], own, (Duration::ZERO, 0));
+        let (rtt, clock_offset_ns) = (Duration::ZERO, 0);
+        crawl.on_answer(&[me], own, (rtt, clock_offset_ns));
         crawl
     }
 
@@ -110,7 +112,8 @@ impl Crawl {
     }
 
     pub(super) fn finish(mut self) -> Survey {
-        // A neighbour may have missed the `Leave` that another one received.
+        // Omit the silent members that any node saw leave. A neighbour that missed the `Leave`
+        // still lists such a member.
         let has_left = |node: &NodeId| self.latest.get(node).is_some_and(|(_, left)| *left);
         self.members.retain(|node, member| member.answer.is_some() || !has_left(node));
         Survey { members: self.members.into_values().collect(), truncated: self.truncated }
@@ -174,6 +177,8 @@ impl Crawl {
             offset: transfer.received.len() as u32,
             query: self.query.clone(),
         };
+        // An error means that the first hop does not support queries. Unless that hop is the
+        // target, a later direct request may still succeed.
         match capabilities.send(fx, first_hop, QUERIES, Extension::Request(request)) {
             Err(_) if first_hop == transfer.target => Err(MemberState::Unsupported),
             _ => Ok(()),
@@ -276,7 +281,8 @@ impl Crawl {
             let target = PeerAddr { node: peer.node, addr: peer.addr }.reported_by(reporter_addr);
             if peer.node == self.me && peer.state == PeerState::Alive {
                 let own = self.members.get_mut(&self.me).expect("the surveying node is a member");
-                // Prefer an address that other hosts can use.
+                // This node learns its own address from its neighbours. Prefer one that other hosts
+                // can use.
                 own.addr = own.addr.filter(|addr| !addr.ip().is_loopback()).or(Some(peer.addr));
             }
             let known = self.members.get(&peer.node).map(|member| member.state);

@@ -36,6 +36,7 @@ fn rolling_restarts_do_not_renew_age() {
             assert_eq!(age_secs(&mut network, node, id), incarnation * 4);
         }
         network.run(SECOND * 3);
+        // The message is now 19 s old, so both nodes have evicted it.
         assert_eq!([1, 2].map(|node| network.stored_count(node)), [0, 0]);
     }
 }
@@ -44,7 +45,8 @@ fn rolling_restarts_do_not_renew_age() {
 fn slow_download_counts_towards_age() {
     let mut network = TestNetwork::with_links(3, &[(1, 2), (2, 3)]);
     // The download takes at least five seconds. Node 3 gets its copy only after that.
-    network.narrow_paths.insert((1, 2), NarrowPath::new(100, SECOND / 2, 0.0));
+    let (bytes_per_ms, queue_max, loss) = (100, SECOND / 2, 0.0);
+    network.narrow_paths.insert((1, 2), NarrowPath::new(bytes_per_ms, queue_max, loss));
     let id = network.send(1, &"x".repeat(500_000));
     network.run(SECOND * 30);
     assert_eq!([1, 2, 3].map(|node| age_secs(&mut network, node, id)), [30; 3]);
@@ -55,7 +57,9 @@ fn expired_message_arrives_as_gap() {
     let mut network = TestNetwork::with_links(2, &[(1, 2)]);
     let old = network.send(1, "old");
     network.run(SECOND * 20);
-    network.start(2, 2, &[1]);
+    // Node 2 restarts with an empty store, so it fetches the message by repair.
+    let incarnation = 2;
+    network.start(2, incarnation, &[1]);
     retain_for(&mut network, 2, 10);
     // Store a young message first. Eviction is in order of arrival, so if the old message were
     // stored behind this one, it would outlive the retention age.
@@ -73,7 +77,9 @@ fn saved_message_keeps_its_age() {
     let mut network = TestNetwork::with_links(2, &[(1, 2)]);
     let id = network.send(1, "old");
     network.run(SECOND * 10);
-    network.start(2, 2, &[1]);
+    // Node 2 restarts with an empty store, so it fetches the message by repair.
+    let incarnation = 2;
+    network.start(2, incarnation, &[1]);
     for (incarnation, age) in [(3, 20), (4, 30)] {
         network.run(SECOND * 5);
         let saved = network.node(2).save_message(0).unwrap();
@@ -81,7 +87,8 @@ fn saved_message_keeps_its_age() {
         network.run(SECOND * 5);
         network.start(2, incarnation, &[]);
         let now = network.now();
-        network.node(2).restore(now, None, 0, [(saved, UNREAD)]).unwrap();
+        let (evicted, first_index) = (None, 0);
+        network.node(2).restore(now, evicted, first_index, [(saved, UNREAD)]).unwrap();
         assert_eq!(age_secs(&mut network, 2, id), age);
     }
 }
@@ -92,6 +99,7 @@ fn wall_clock_step_expires_nothing() {
     retain_for(&mut network, 1, 10);
     let id = network.send(1, "young");
     let monotonic = network.now + SECOND;
+    // One second passes, but the wall clock jumps ahead by decades.
     network.node(1).tick(Now { monotonic, wall: Wall(1 << 60) });
     assert!(network.node(1).holds(id));
 }

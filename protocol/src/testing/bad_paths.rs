@@ -1,6 +1,7 @@
 //! Tests that repair uses the full capacity of a lossy path without exceeding it.
 //!
 //! A *narrow path* has limited bandwidth and a queue that drops packets when it is full.
+//! `NarrowPath::new` takes the bytes per millisecond, the longest queueing delay and the loss rate.
 
 use std::cell::Cell;
 use std::net::SocketAddr;
@@ -32,7 +33,8 @@ fn with_late_joiner(messages: usize, bytes: usize) -> TestNetwork {
         network.send(1, &"x".repeat(bytes));
     }
     network.run(SECOND);
-    network.start(2, 2, &[1]);
+    let incarnation = 2;
+    network.start(2, incarnation, &[1]);
     network
 }
 
@@ -63,8 +65,8 @@ fn send_until_refused(network: &mut TestNetwork, payload: &[u8]) {
     }
 }
 
-/// Regression: replies kept their full rate while the path dropped most of them. Long messages cost
-/// twelve times their size, and a third were still missing after a minute.
+/// Repair replies must slow down to the path's rate. At their full rate the path drops most of
+/// them, so long messages cost many times their size and take over a minute to arrive.
 #[test]
 fn repair_matches_path_capacity() {
     let ms = Duration::from_millis;
@@ -92,8 +94,8 @@ fn repair_matches_path_capacity() {
     }
 }
 
-/// Regression: the queue grew to two seconds. A longer queue meant more arrivals per RTT, which led
-/// to more requests.
+/// The path can queue ten seconds of traffic, which repair must not fill. The risk is a feedback
+/// loop: a longer queue means more arrivals per RTT, which leads to more requests.
 #[test]
 fn repair_keeps_deep_queue_short() {
     for (messages, bytes) in [(5_000, 1_000), (500, 10_000)] {
@@ -174,7 +176,8 @@ fn stuck_message_backs_off_without_blocking() {
     let mut network = TestNetwork::ring(3);
     network.run(SECOND * 3);
     for node in [1, 3] {
-        network.node(node).fx.sessions.set_features(crate::NodeId(2), 0);
+        let no_features = 0;
+        network.node(node).fx.sessions.set_features(crate::NodeId(2), no_features);
     }
     let long_copies = Rc::new(Cell::new(0));
     let counter = Rc::clone(&long_copies);
@@ -200,13 +203,14 @@ fn stuck_message_backs_off_without_blocking() {
         }
         sent_per_minute.push(long_copies.get() - before);
     }
-    // Of 24,000 attempts.
+    // Nearly all of the 24,000 attempts to send must succeed.
     assert!(accepted > 23_500, "{accepted}: the stuck message blocks others");
     // The counts cover both neighbours of node 2, since both have the stuck message.
     assert!(sent_per_minute[0] <= 32, "{sent_per_minute:?}");
     assert!(sent_per_minute[1..].iter().all(|sent| (2..=4).contains(sent)), "{sent_per_minute:?}");
-    let is_stuck_event = |(node, event): &(u32, Event)| {
-        *node != 2
+    // Nodes 1 and 3 each report the stuck message once.
+    let is_stuck_event = |(reporter, event): &(u32, Event)| {
+        *reporter != 2
             && matches!(event, Event::MessageStuck { id, node } if (*id, node.0) == (stuck, 2))
     };
     assert_eq!(network.events.iter().filter(|event| is_stuck_event(event)).count(), 2);
@@ -262,8 +266,8 @@ fn deep_queue_causes_no_suspicion() {
     }
 }
 
-/// A *policed* path has no queue, and drops whatever exceeds its rate. Regression: probes and their
-/// answers were so frequent that they used the path's whole capacity.
+/// A *policed* path has no queue, and drops whatever exceeds its rate. Probes for unacknowledged
+/// messages, and their answers, must not use up its capacity.
 #[test]
 fn probes_leave_room_on_policed_path() {
     let mut network = TestNetwork::with_links(2, &[(1, 2)]);

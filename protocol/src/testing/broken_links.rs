@@ -86,6 +86,8 @@ fn one_way_failure_blocks_briefly() {
     check_broken_link(TestNetwork::with_links(4, &COMPLETE_4), Failure::OneWay, 2);
 }
 
+/// Node 5 sends, and is at neither end of the broken link. The stores are small, so a backlog on
+/// that link would soon block node 5 through back-pressure.
 #[test]
 fn broken_link_spares_distant_senders() {
     let links = [&COMPLETE_4[..], &[(3, 5), (4, 5)]].concat();

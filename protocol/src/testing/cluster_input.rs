@@ -2,6 +2,9 @@
 //!
 //! A survey asks every member a query. Its requests and responses are forwarded along a *route*,
 //! which their *envelope* lists, and a long answer is split into *pages*.
+//!
+//! Each choice consumes fuzzer input. `below(n)` yields a number below `n`, `several(n, ..)` up to
+//! `n` items, and `skewed_*` a number that is usually small and sometimes extreme.
 
 use std::net::{Ipv4Addr, SocketAddr};
 
@@ -90,7 +93,8 @@ impl Input<'_> {
         Dated { id, age_ms: self.skewed_u64(), sent_at: Wall(self.skewed_u64()) }
     }
 
-    /// Appends an extension frame for the node under test, which runs the surveys with these ids.
+    /// Appends an extension frame from `sender`. `surveys` are the ids of the surveys that the node
+    /// under test is running.
     pub(super) fn put_extension(&mut self, sender: NodeId, surveys: &[u64], to: &mut Vec<u8>) {
         let extension = match self.below(11) {
             10 => Extension::Clock(ClockReading {

@@ -75,6 +75,8 @@ impl Strategy for Script {
     }
 
     fn max_delay(&self) -> Duration {
+        // A script that keeps its timer running claims the most extreme delay, which the node must
+        // tolerate.
         if self.deadline.is_some() { Duration::MAX } else { Duration::ZERO }
     }
 
@@ -185,6 +187,7 @@ fn signals_are_scoped_to_strategy() {
     network.node(1).set_strategy(now, other);
     network.run(SECOND);
     assert_eq!(network.stored_count(2), 0);
+    // Both nodes now run the same strategy, so a new message arrives.
     network.send(1, "damson");
     network.run(SECOND);
     assert_eq!(network.stored_count(2), 1);
@@ -204,7 +207,9 @@ fn unknown_strategy_is_reported_once() {
 #[test]
 fn old_peer_gets_no_custom_signals() {
     let mut network = line(2, registered("too-new", OFFERING), Repair::On);
-    network.node(1).fx.sessions.set_features(NodeId(2), 0);
+    // Node 1 takes node 2 for an old release, so the messages arrive only through repair.
+    let no_features = 0;
+    network.node(1).fx.sessions.set_features(NodeId(2), no_features);
     network.filter = Box::new(|from, _, frames| {
         assert!(from == 2 || !frames.iter().any(|it| matches!(it, Frame::Extension { .. })));
         true
@@ -226,12 +231,14 @@ fn signal_waits_for_capabilities() {
     let offering = registered("probing", OFFERING);
     let mut network = line(2, offering, Repair::Off);
     network.kill(2);
-    network.start(2, 2, &[1]);
+    let incarnation = 2;
+    network.start(2, incarnation, &[1]);
     let now = network.now();
     network.node(2).set_strategy(now, offering);
     network.latency = Duration::from_millis(150);
     network.run(5 * SECOND);
-    assert_eq!(network.node(1).fx.sessions.supports(NodeId(2), u8::MAX), None);
+    let any_feature = u8::MAX;
+    assert_eq!(network.node(1).fx.sessions.supports(NodeId(2), any_feature), None);
     network.send(1, "banana");
     network.run(2 * SECOND);
     assert_eq!((network.stored_count(2), network.count(|it| it.rumors_sent)), (1, 1));
@@ -302,8 +309,8 @@ fn excess_actions_are_dropped() {
     assert_eq!(network.neighbours(1), [2]);
 }
 
-/// One strategy always sets its deadline in the past, and the other one nanosecond ahead. Each
-/// sends a signal whenever its timer fires, so the signals count the calls.
+/// One strategy always sets its deadline in the past, and the other sets it a nanosecond ahead.
+/// Each sends a signal whenever its timer fires, so the signals count the calls.
 #[test]
 fn timer_is_rate_limited() {
     fn call(cx: &mut Context<'_>) -> Monotonic {
@@ -355,6 +362,7 @@ fn typed_parameters_round_trip() {
 fn invalid_factory_is_not_registered() {
     use RegisterError as E;
     const MS: Duration = Duration::from_millis(1);
+    /// Returns the error from registering a strategy whose parameters `read` declares.
     fn refused<T: 'static>(name: &'static str, read: fn(&mut Settings<'_>) -> T) -> E {
         let build = move |settings: &mut Settings<'_>| {
             read(settings);

@@ -90,6 +90,7 @@ fn transitional_node_bridges_both_modes() {
     let sent = stream(&mut network, SECOND);
     network.run(SECOND);
     assert!((1..=4).all(|node| network.stored_count(node) == sent));
+    // Only the link between nodes 1 and 2 carries clear text.
     assert!(is_readable(&network, 2, "banana") && !is_readable(&network, 4, "banana"));
     assert_eq!(
         [1, 2, 3, 4].map(|node| network.node(node).security_status().clear_neighbours),

@@ -7,7 +7,10 @@
 //! Known ids are stored as ranges, and each sender takes at least one. Unlisting begins at three
 //! quarters of `id_ranges_max`, and forgetting at the limit. A *listing* (`Ranges`) tells a peer
 //! which ids a node knows. A missing message is *awaited* in the *gap table* until it arrives or is
-//! reported as a gap.
+//! reported as a gap. A *hole* is a run of missing ids, which splits a sender's range in two. A
+//! *stamp* is the time by which all nodes order messages.
+//!
+//! `MessageId::new` takes the node, the incarnation and the sequence number.
 
 use std::time::Duration;
 
@@ -221,6 +224,8 @@ fn delivered_senders_leave_no_gap() {
     assert!(network.node(1).fx.counters.senders_forgotten > 18);
 }
 
+/// Sender 5 is forgotten, so a new copy of its message is refused and reported as a gap. A node
+/// that is restored from the saved state must do the same.
 #[test]
 fn message_behind_horizon_is_a_gap_even_after_restore() {
     let mut network = line(&[20]);
@@ -304,7 +309,8 @@ fn missing_forgotten_senders_causes_a_gap() {
     let mut stalled = network.node(1).subscribe(None, StartAt::Beginning);
     network.kill(2);
     churn(&mut network, 1..=90);
-    network.start(2, 2, &[1]);
+    let incarnation = 2;
+    network.start(2, incarnation, &[1]);
     network.run(SECOND * 15);
     assert!(network.stored_count(2) < 90 && gaps(&mut network, 2) > 0);
     churn(&mut network, 91..=200);
@@ -392,13 +398,15 @@ fn full_gap_table_reports_at_once() {
     let ids: Vec<MessageId> = (1..=100_003).map(id).collect();
     ids[..100_000].chunks(1_000).for_each(|ids| report_missing(&mut network, ids));
     assert_eq!(gaps(&mut network, 1), 0);
-    // Three more senders follow. The second id has the same sender as the first, so it is awaited
-    // until the next sender displaces that sender from the table.
+    // Three more senders follow, and each one's first message is reported at once. Only the latest
+    // of them stays in the table, as one extra entry. `beyond[1]` is a second message of that extra
+    // sender, so it is awaited until the next sender takes over the entry.
     let beyond =
         [ids[100_000], MessageId { sequence: 2, ..ids[100_000] }, ids[100_001], ids[100_002]];
     beyond.iter().for_each(|id| report_missing(&mut network, &[*id]));
     let reported: Vec<_> = std::iter::from_fn(|| network.node(1).next_gap()).collect();
     assert_eq!(reported.iter().map(|gap| gap.last).collect::<Vec<_>>(), beyond);
+    // A subscription sees only the gap of the sender that now has the extra entry.
     let items = network.read(1, StartAt::Beginning);
     assert!(matches!(&items[..], [Item::Gap(gap)] if gap.contains(beyond[3])), "{items:?}");
     let senders = network.node(1).broadcast.delivery.as_ref().unwrap().gaps.origins().count();

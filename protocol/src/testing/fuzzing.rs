@@ -198,6 +198,7 @@ struct Harness {
     polls: Vec<[u8; 16]>,
     /// The node's unfinished surveys by id, each with the time by which it must end.
     surveys: BTreeMap<u64, Monotonic>,
+    /// The peers' side of the transfers of large messages.
     transfers: TransferPeers,
     /// The number of bytes that the node received since the last check.
     received_bytes: usize,
@@ -668,7 +669,8 @@ mod tests {
 
     use super::*;
 
-    /// Only the input's records have a name and a number other than the node's own.
+    /// Guards the fuzzer's coverage: some input must get a record into the member table. A named
+    /// member other than the node itself can only have come from the input.
     #[test]
     fn input_reaches_member_table() {
         assert!((0..200).any(|seed| {
@@ -680,8 +682,8 @@ mod tests {
         }));
     }
 
-    /// Guards the fuzzer's coverage: it would also pass if it never got past the first frame of a
-    /// transfer.
+    /// Guards the fuzzer's coverage: the `node` target would pass even if no input got past the
+    /// first frame of a transfer.
     #[test]
     fn input_reaches_every_transfer_stage() {
         let (mut totals, mut reassembled) = (BTreeMap::new(), 0);

@@ -22,6 +22,7 @@ impl Membership {
     pub(super) fn check_lost(&mut self, fx: &mut Effects, node: NodeId) {
         let Some(peer) = self.peers.get(node) else { return };
         let PeerStatus::Lost { dead, since, probed } = peer.status else { return };
+        // A configured neighbour stays in the table even if another node now has its address.
         if !peer.configured && self.is_replaced(peer) {
             self.forget(node);
             return;
@@ -44,6 +45,7 @@ impl Membership {
         let probing_time = timing.dead_probe_interval_min.saturating_mul(probes);
         let dead_after = timing.dead_probe_interval_max.saturating_add(probing_time);
         if dead && last_seen >= probed {
+            // The peer was heard or vouched for since the last probe, so only its link is broken.
             self.mark_link_cut(fx, node);
         } else if !dead && fx.now.since(last_seen) > dead_after {
             self.declare_dead(fx, node);

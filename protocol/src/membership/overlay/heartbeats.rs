@@ -48,7 +48,7 @@ impl Overlay {
     }
 
     /// Whether a peer needs the neighbour list. The list is resent until the peer acknowledges this
-    /// version.
+    /// version. A peer that has never been heard from (incarnation 0) gets no list.
     fn needs_list(&self, peer: &Peer) -> bool {
         peer.seen_version != self.version && peer.incarnation > 0
     }
@@ -119,6 +119,7 @@ impl Membership {
             }
             let rtt = fx.sessions.rtt(node);
             let needs_rtt = peer.rtt_schedule.on_heartbeat(fx, node, is_loopback);
+            // A peer reports all its features at once, so any one shows whether they are known.
             let needs_features = !is_loopback && fx.sessions.supports(node, CHUNKS).is_none();
             if needs_rtt {
                 fx.send_timestamp(node);

@@ -1,4 +1,6 @@
 //! Tests of batching, free riders, pushed payloads and shared payloads.
+//!
+//! A *free rider* is a node that receives messages but does not relay them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,11 +41,13 @@ fn batched_messages_share_datagram_and_ack() {
     assert_eq!(network.node(2).traffic().for_messages().datagrams, 1);
 }
 
+/// All datagrams are lost, so node 1 probes with `Have` frames for the missing acknowledgement. The
+/// first probe allows for 100 ms of batching at each end. Later ones follow without that delay.
 #[test]
 fn only_the_first_probe_waits_for_batches() {
     let mut network = batching_pair();
     network.filter = Box::new(|_, _, _| false);
-    // After a loss, the probe timeout is about one RTT.
+    // Pretend that there was a recent loss, which shortens the probe timeout to about one RTT.
     network.node(1).broadcast.links.watched = u8::MAX;
     network.send(1, "banana");
     network.run(190 * MS);
@@ -150,6 +154,8 @@ fn free_rider_supplies_only_its_own_messages() {
     }
 }
 
+/// Once node 1 is dead, only the free rider could supply its message. Repair traffic must end
+/// instead of repeating for ever.
 #[test]
 fn node_behind_free_rider_stops_requesting() {
     let mut network = with_free_rider(3, &[(1, 2), (2, 3)], "flood");
@@ -163,6 +169,8 @@ fn node_behind_free_rider_stops_requesting() {
     assert_eq!(network.node(2).status().counters.repairs_sent, 0);
 }
 
+/// Two nodes that use the same `Buffers` in turn store a payload in one allocation, and report the
+/// same message as nodes that share nothing.
 #[test]
 fn shared_buffers_deduplicate_payloads() {
     let (mut network, text) = (TestNetwork::with_links(2, &[(1, 2)]), "x".repeat(1_000));
@@ -182,6 +190,8 @@ fn shared_buffers_deduplicate_payloads() {
     assert_eq!(network.node(2).message(id), alone.node(2).message(id));
 }
 
+/// With `large=push`, a long payload is sent whole, in a datagram that needs IP fragmentation.
+/// Chunks are used only if the path drops such datagrams.
 #[test]
 fn pushed_payload_is_repaired_in_chunks_if_fragments_are_dropped() {
     for (drops_fragments, chunk_bytes) in [(false, 0), (true, 50_000)] {

@@ -57,8 +57,8 @@ fn delivery_times(network: &mut TestNetwork, loss: f64, messages: u32) -> Vec<u1
     times
 }
 
-/// Regression: delivery took 50 to 400 ms, because no node probed for a message before 20 to 60 ms
-/// had passed, however short the RTT.
+/// The probe timeout must follow the RTT, which is 2 ms here. A fixed timeout of tens of
+/// milliseconds would exceed these bounds on the delivery time.
 #[test]
 fn losses_cost_a_few_rtts() {
     // Without loss all nodes have a message after 8 ms.
@@ -79,8 +79,8 @@ fn lossless_path_needs_few_probes() {
     assert_eq!(network.count(|c| c.repairs_sent + c.datagrams_lost), 0);
 }
 
-/// Regression: each new probe also covered the messages probed half an RTT earlier, and resent
-/// their payloads. So 394 of 400 messages were probed twice.
+/// One datagram of a steady stream is lost. A new probe must not also cover the messages probed
+/// half an RTT earlier, or nearly every later message would be probed twice and resent.
 #[test]
 fn single_loss_causes_few_retransmissions() {
     let mut network = TestNetwork::ring(8);
@@ -131,6 +131,7 @@ fn probe_timeout_follows_rising_rtt() {
 fn probes_to_silent_peer_are_bounded() {
     let mut network = TestNetwork::ring(3);
     network.run(MS * 1_000);
+    // Begin with some losses, which make the nodes use their short probe timeout.
     delivery_times(&mut network, 0.2, 20);
     let before = network.sent.len();
     // Node 2 receives everything, but its own datagrams are dropped.

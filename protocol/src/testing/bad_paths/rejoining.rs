@@ -33,8 +33,8 @@ fn empty_sample_still_heals_overlay() {
     }
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
 /// What happens to indirect probes, in which a node asks another to probe a peer for it.
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum IndirectProbes {
     Delivered,
     Dropped,
@@ -54,6 +54,8 @@ fn with_cut_link(nodes: u32, indirect_probes: IndirectProbes) -> TestNetwork {
     network
 }
 
+/// Without indirect probes, nodes 1 and 2 declare each other dead. Once those probes get through,
+/// each learns that the other is alive.
 #[test]
 fn dead_peer_becomes_cut_when_others_hear_it() {
     let mut network = with_cut_link(4, IndirectProbes::Dropped);

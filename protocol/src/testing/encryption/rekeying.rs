@@ -19,12 +19,14 @@ fn key_ids(network: &TestNetwork, from: u32) -> Vec<[u8; 2]> {
     ids
 }
 
-/// Simultaneous hellos create two sessions, and each end sends its data in a different one. An end
-/// must keep rekeying its session, although the peer sends only key exchange messages in it.
+/// Simultaneous hellos (handshake requests) create two sessions, and each end sends its data in a
+/// different one. An end must keep rekeying its session, although the peer sends only key exchange
+/// messages in it.
 #[test]
 fn rekeys_after_simultaneous_hellos() {
     let mut network = line(&[Encryption::Required; 2]);
     stream(&mut network, SECOND * 22);
+    // Both ends count both sessions. In 22 s, each end uses its first key and four replacements.
     assert_eq!(network.count(|c| c.sessions_made), 4);
     assert!((1..=2).all(|node| key_ids(&network, node).len() >= 5));
     assert_eq!(network.count(|c| c.dropped_session), 0);
@@ -95,7 +97,7 @@ fn key_exchange_validates_address() {
     assert!(network.node(2).last_datagram_was_in_session());
 }
 
-/// Delivery takes five datagrams: the hello, the welcome, both messages of the key exchange, and
+/// Delivery takes five datagrams of 1 ms each: two for the handshake, two for the key exchange, and
 /// the message.
 #[test]
 fn encryption_adds_one_round_trip() {

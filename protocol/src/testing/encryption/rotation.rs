@@ -1,4 +1,7 @@
 //! Tests of key rotation: key lists that differ between nodes, or change just after a handshake.
+//!
+//! Every node starts with `KEY`. A node uses the first key of its list, and accepts all of them.
+//! `MODES` runs a test with and without encryption.
 
 use super::*;
 use crate::datagram::discovery::{Discover, Discovery};
@@ -12,6 +15,7 @@ fn key_removal_right_after_handshake() {
     for mode in MODES {
         let mut network = line(&[mode; 2]);
         let mut sent = stream(&mut network, SECOND / 10);
+        // Each node has opened one session, and both ends count it.
         assert_eq!(network.count(|c| c.sessions_made), 4);
         set_keys(&mut network, 2, &[NEW_KEY, KEY]);
         set_keys(&mut network, 1, &[NEW_KEY]);
@@ -58,6 +62,8 @@ fn seed_answers_with_same_key() {
     }
 }
 
+/// Nodes that were launched together derive their first session without a handshake, so a message
+/// arrives after 1 ms. That session must not work if their cluster labels differ.
 #[test]
 fn nodes_launched_together_need_matching_labels() {
     for (label, held) in [("a", 1), ("b", 0)] {

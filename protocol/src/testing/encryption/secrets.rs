@@ -5,6 +5,8 @@ use super::*;
 use crate::datagram::header;
 use crate::datagram::sessions::noise::OPERATIONS;
 
+/// An outsider replays the datagrams of two nodes, both unchanged and sealed with a wrong key.
+/// `OPERATIONS`, the count of scalar multiplications, must not rise.
 #[test]
 fn outsiders_cause_no_public_key_work() {
     for mode in [Encryption::Transitional, Encryption::Required] {
@@ -36,7 +38,8 @@ fn outsiders_cause_no_public_key_work() {
 
         // After a restart, the node has no session yet, and the same recording has no effect.
         network.kill(1);
-        network.start(2, 2, &[]);
+        let incarnation = 2;
+        network.start(2, incarnation, &[]);
         secure(&mut network, 2, mode, None);
         for (from, _, bytes) in recorded.iter().filter(|(_, to, _)| *to == 2) {
             network.inject(2, *from, bytes);
@@ -58,6 +61,7 @@ fn debug_output_contains_no_key() {
         let node = network.node(1);
         shown += &format!("{node:?} {:?}", node.security_status());
     }
+    // Check that the output covers the keyring and a key exchange, where a key could leak.
     assert!(shown.contains("Keyring") && shown.contains("handshakes: 1"));
     let is_key = |list: &str| {
         list.split(", ").count() == 32 && list.split(", ").all(|byte| byte.parse::<u8>().is_ok())
