@@ -1,7 +1,8 @@
 //! Monotonic and wall-clock time.
 //!
-//! [`Monotonic`] drives every timer. [`Wall`] may jump, so it is used only for timestamps and
-//! aligned rounds. This crate reads neither clock: the driver passes a [`Now`] with each input.
+//! [`Monotonic`] drives every timer. [`Wall`] may jump, so it is used only for timestamps and for
+//! *aligned* gossip rounds, which begin simultaneously on all nodes. This crate reads neither
+//! clock: the driver passes a [`Now`] with each input.
 
 use std::ops::{Add, Sub};
 use std::time::Duration;

@@ -185,11 +185,13 @@ pub struct Simulation {
     held_up: Duration,
     /// The members that ran under another member's node number, each with that number.
     numbers_taken: Vec<(NodeId, NodeId)>,
-    /// The launch ID shared by the nodes that start at time zero.
+    /// The launch ID shared by the nodes that start at time zero. It gives them sessions without a
+    /// handshake.
     launch: [u8; 16],
     /// The event log, if enabled.
     trace: Option<Vec<String>>,
     rng: Xoshiro256PlusPlus,
+    /// `Options::drain_after`, in nanoseconds.
     drain_after: u64,
     /// When a node last sent anything but idle traffic.
     last_activity_at: u64,
@@ -212,11 +214,13 @@ pub struct Simulation {
     /// Scratch buffers shared by all nodes. Each node borrows them until its next flush.
     buffers: Buffers,
     out: Outputs,
+    /// What all nodes are started with, if they form a cluster.
     cluster: Option<cluster::Cluster>,
     /// The security settings by node number. Nodes that use the defaults have no entry.
     security: BTreeMap<u32, security::Settings>,
+    /// A simulated reader of each node's member table, which is the node's list of all nodes.
     table_readers: BTreeMap<NodeId, member_tables::TableReader>,
-    /// Whether nodes get new tags at each start.
+    /// Whether a node publishes different tags to the member tables at each start.
     tags_each_start: bool,
 }
 
@@ -385,6 +389,7 @@ impl Simulation {
         if member.life != Life::Up || member.timer_at != self.at {
             return;
         }
+        // `u64::MAX` means that no timer is armed.
         member.timer_at = u64::MAX;
         self.checker.on_tick(self.at, member);
         log_event(&mut self.trace, self.at, || format!("{} ticks", member.id));
@@ -435,8 +440,8 @@ impl Simulation {
             self.last_activity_at = *time;
         }
         *buffers = node.take_buffers();
-        // A leaving node exits once it has left and its fault injector holds no delayed datagrams,
-        // or its deadline for leaving has passed.
+        // A node that has left stays until its fault injector has sent all delayed datagrams, but
+        // not beyond its deadline for leaving.
         let has_left = member.leaving && node.has_left(now);
         let is_overdue = node.leaves_by().is_some_and(|by| by <= now.monotonic);
         let has_delayed_datagrams = member.apply_faults(now, out);

@@ -3,7 +3,10 @@
 //!
 //! A *replica* is another node that is known to store a message. A *receipt* is a frame in which a
 //! peer says that it keeps or has refused a message, or that it is stopping too. Release 0.1.1 has
-//! no receipts. A node *holds* senders when it pauses them for a neighbour that lags behind.
+//! no receipts. A *probe* asks a peer whether it has certain messages.
+//!
+//! The last tests cover back-pressure: while a neighbour lags behind, a node *holds* new messages
+//! by asking their senders to pause.
 
 use std::time::Duration;
 
@@ -53,10 +56,12 @@ fn leave(network: &mut TestNetwork, node: u32) {
 /// Returns how many other nodes the origin knows to hold a message, after a second of probing.
 fn replicas(network: &mut TestNetwork, id: MessageId) -> usize {
     let (now, origin) = (network.now(), id.origin.node.0);
-    network.node(origin).replicas(now, id, 2);
+    // The first call starts the probing, which ends early if this many replicas are found.
+    let wanted = 2;
+    network.node(origin).replicas(now, id, wanted);
     network.run(SECOND);
     let now = network.now();
-    network.node(origin).replicas(now, id, 2)
+    network.node(origin).replicas(now, id, wanted)
 }
 
 /// Two linked nodes, of which node 2 refuses messages above 100 bytes.
@@ -128,6 +133,7 @@ fn refused_message_has_no_holder() {
     }
 }
 
+/// Node 2 stores only one message, so the second evicts the first.
 #[test]
 fn evicted_message_does_not_count_as_replica() {
     let mut network = TestNetwork::with(2, &[(1, 2)], |config| {
@@ -141,6 +147,8 @@ fn evicted_message_does_not_count_as_replica() {
     assert_eq!(ids.map(|id| replicas(&mut network, id)), [0, 1]);
 }
 
+/// Node 2 links to node 1 after the message was sent, fetches it, and leaves. Node 1 then has
+/// nothing to hand over.
 #[test]
 fn fetched_message_counts_as_shared() {
     let mut network = TestNetwork::with_links(2, &[]);
@@ -263,6 +271,8 @@ fn old_peer_gets_no_receipts() {
     assert_eq!(outcome(&mut network, 1), COMPLETE);
 }
 
+/// Node 2's acknowledgement takes the place of a receipt. The handover is incomplete only because
+/// node 3 still lacks the message.
 #[test]
 fn message_acked_by_old_peer_is_not_at_risk() {
     let (mut network, _) = with_slow_node();

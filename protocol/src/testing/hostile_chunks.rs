@@ -240,6 +240,8 @@ fn oversized_messages_reserve_nothing() {
     attack.assert_a_new_message_arrives();
 }
 
+/// The hostile member sends random manifests and chunks for 20 ids, including chunks whose index is
+/// about to overflow. Payloads that become complete must fail the hash check.
 #[test]
 fn contradictory_chunks_deliver_nothing() {
     let mut attack = Attack::new();
@@ -296,6 +298,8 @@ fn announced_payload_is_not_delivered() {
     attack.assert_recovers();
 }
 
+/// While the target fetches a message from the honest node, the hostile member sends false versions
+/// of all its 1,024 chunks. None may become part of the payload.
 #[test]
 fn unsolicited_chunks_are_ignored() {
     let mut attack = Attack::new();
@@ -338,6 +342,8 @@ fn forged_copy_only_delays_message() {
     attack.assert_arrives(id, FORGOTTEN_AFTER);
 }
 
+/// The hostile member repeatedly requests all chunks of 300 messages. The target must send it at
+/// most two congestion windows of data, and keep serving the honest nodes.
 #[test]
 fn hostile_fetches_spare_other_peers() {
     let mut attack = Attack::new();

@@ -9,8 +9,8 @@ use crate::ids::link::SCANNED;
 /// Starts a star whose hub sends a message and then gets each leaf's first heartbeat. Returns the
 /// number of entries of peer and link tables that were scanned, divided by the number of leaves.
 ///
-/// `lead` is how far the hub's stamps are ahead of its wall clock. If it is not zero, the hub also
-/// compares clocks with each leaf.
+/// `lead` is how far the timestamps that the hub gives its messages are ahead of its wall clock. If
+/// it is not zero, the hub also compares clocks with each leaf.
 fn scanned_per_leaf(leaves: u32, lead: Duration) -> usize {
     let links: Vec<(u32, u32)> = (2..=leaves + 1).map(|leaf| (1, leaf)).collect();
     SCANNED.set(0);

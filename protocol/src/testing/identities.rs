@@ -60,6 +60,7 @@ fn lower_incarnation_is_raised_at_once() {
     assert_eq!(late, MessageId::new(3, now, 1));
     network.run(SECOND * 20);
     for id in [early, late] {
+        // Node 3 does not deliver its own messages, even those of its former incarnation.
         assert_eq!([1, 2, 3].map(|node| deliveries(&network, node, id)), [1, 1, 0]);
     }
     assert_eq!(
@@ -204,6 +205,7 @@ fn ring_recovers_from_node_with_wrong_number() {
     network.start(6, 2, &[5, 7]);
     network.run(SECOND * 60);
     for node in 1..=12u32 {
+        // The previous and the next node in the ring.
         let mut expected = [(node + 10) % 12 + 1, node % 12 + 1];
         expected.sort_unstable();
         let peers = network.node(node).peers();
@@ -230,8 +232,9 @@ fn real_owner_of_number_is_found() {
     }
 }
 
-/// A node checks whether another node has its number. An attacker reflects that check back to it,
-/// from any address.
+/// The original node 3 is killed, and the newcomer sends a datagram to its address to check whether
+/// the number is still in use. An attacker reflects that datagram, from various addresses. The
+/// newcomer must not take it for a sign of another node 3.
 #[test]
 fn reflected_number_check_is_ignored() {
     let mut network = with_a_second_node_3(1 << 40);

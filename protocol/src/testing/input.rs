@@ -161,6 +161,7 @@ impl<'a> Input<'a> {
         all[usize::from(self.below(9))]
     }
 
+    /// An interval of ids, as compared in one step of anti-entropy.
     pub(super) fn page(&mut self) -> Page {
         Page { first: self.message(), end: self.flag().then(|| self.message()) }
     }
@@ -183,6 +184,7 @@ impl<'a> Input<'a> {
         }
     }
 
+    /// The parameters of an aggregation, which may be invalid.
     pub(super) fn task(&mut self) -> AggregationTask {
         use Aggregate::{Average, Count, Max, Min, Sum};
         AggregationTask {
@@ -194,8 +196,8 @@ impl<'a> Input<'a> {
         }
     }
 
-    /// An aggregation frame. Its mass is large enough for sums to overflow, and sometimes not
-    /// finite.
+    /// An aggregation frame. Its `mass`, the value and weight that it passes on, is large enough
+    /// for sums to overflow, and sometimes not finite.
     fn share(&mut self) -> Share {
         let id = AggregationId { starter: self.message().origin, number: self.below(3).into() };
         let steps = [Step::Start, Step::Half, Step::Answer];

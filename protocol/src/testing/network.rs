@@ -252,6 +252,7 @@ impl TestNetwork {
             else {
                 break;
             };
+            // A timer may be overdue, for example after a pause, but an arrival may not.
             assert!(next >= self.now || tick == Some(next), "time went backwards");
             self.now = self.now.max(next);
             let now = self.now();
@@ -287,13 +288,15 @@ impl TestNetwork {
                 if let Some(recorded) = &mut self.recorded {
                     recorded.push((number, to, bytes.to_vec()));
                 }
+                // A discovery datagram has no frames to show to the filter.
                 let is_discovery = discovery::matches(bytes);
                 let frames = if is_discovery {
                     Default::default()
                 } else {
                     inspect::parse(bytes).unwrap().1
                 };
-                let frames: Vec<_> = frames.into_iter().map(|it| without_age(number, it)).collect();
+                let frames: Vec<_> =
+                    frames.into_iter().map(|it| aged_copy_as_rumor(number, it)).collect();
                 // Datagrams to an address that is no longer in use are dropped too.
                 if !(self.filter)(number, to, &frames) || receiver.is_none() {
                     continue;
@@ -356,7 +359,7 @@ impl TestNetwork {
 
 /// Turns a copy that is annotated with an age into a rumor. A message gets that annotation as it
 /// grows older, and then travels in an extension frame, which a filter for rumors would miss.
-fn without_age(sender: u32, frame: Frame<'_>) -> Frame<'_> {
+fn aged_copy_as_rumor(sender: u32, frame: Frame<'_>) -> Frame<'_> {
     let Frame::Extension { kind, body } = frame else { return frame };
     match TransferFrame::decode(NodeId(sender), kind, body) {
         Some(TransferFrame::Annotated(rumor)) if !rumor.age().is_zero() => Frame::Rumor(rumor),

@@ -1,8 +1,8 @@
 //! Tests of large and annotated messages with an *old* peer: one that has no extensions, like
 //! release 577b404.
 //!
-//! Such a peer cannot receive chunks or annotations. It therefore gets no message above 60,000
-//! bytes and no message with a topic.
+//! Such a peer cannot receive chunks, or *annotations*: the optional fields of a message, such as
+//! its topic. The peer therefore gets no message above 60,000 bytes and no message with a topic.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -93,8 +93,9 @@ fn messages(network: &mut TestNetwork, node: u32) -> Vec<Message> {
     network.read(node, StartAt::Beginning).into_iter().map(message).collect()
 }
 
-/// A message's *lead* is how far its stamp is ahead of its send time, and travels in an annotation.
-/// An old relay drops the annotation, but all nodes must still agree on the stamp.
+/// A message's *stamp* is the logical time that orders it. Its *lead* is how far the stamp is ahead
+/// of its send time, and travels in an annotation. An old relay drops the annotation, but all nodes
+/// must still agree on the stamp.
 #[test]
 fn stamp_lead_survives_old_relay() {
     let line = TestNetwork::with(3, &[(1, 2), (2, 3)], |config| {

@@ -128,21 +128,20 @@ fn summary_replies_are_bounded() {
     network.run(SECOND);
     // Give node 1 messages of 300 origins, so that a list of its ids is long.
     for origin in 100..400u32 {
+        let mut path = Vec::new();
+        path::push(&mut path, NodeId(origin));
+        path::push(&mut path, NodeId(2));
         let rumor = Rumor {
             id: MessageId::new(origin, 1, 1),
             sent_at: Wall(1),
             relays: 1,
             repaired: false,
             hops: 2,
-            // A placeholder: the real path is encoded below.
-            path: &[251, 0, 0],
+            path: &path,
             payload: b"x",
             annotation: &[],
         };
-        let mut path = Vec::new();
-        path::push(&mut path, NodeId(origin));
-        path::push(&mut path, NodeId(2));
-        network.feed(1, 2, &[Frame::Rumor(Rumor { path: &path, ..rumor })]);
+        network.feed(1, 2, &[Frame::Rumor(rumor)]);
     }
     network.run(SECOND * 5);
     network.sent.clear();
@@ -196,6 +195,7 @@ fn resumed_node_respects_neighbour_limit() {
     }
 }
 
+/// A path that was truncated before is one node too long, and is truncated again.
 #[test]
 fn truncated_path_stays_well_formed() {
     let mut path = Vec::new();
@@ -207,7 +207,8 @@ fn truncated_path_stays_well_formed() {
     for n in 1..=5u32 {
         path::push(&mut path, NodeId(n));
     }
-    assert!(path::cut(&mut path, 1024, 60_000));
+    let (nodes_max, bytes_max) = (1024, 60_000);
+    assert!(path::cut(&mut path, nodes_max, bytes_max));
     assert!(path::check(&path).is_some());
 }
 
@@ -362,8 +363,9 @@ fn a_listing_fits_a_datagram() {
     assert!(largest <= UDP_PAYLOAD_BYTES_MAX, "{largest}");
 }
 
-/// Node 2 offers messages that no node has. Once node 1 abandons them, it leaves catch-up mode, so
-/// it relays the next message that it fetches to node 3.
+/// Node 2 offers messages that no node has. That puts node 1 in *catch-up*, in which it does not
+/// relay what it fetches. Once it abandons those messages, it must relay the next one that it
+/// fetches to node 3.
 #[test]
 fn relaying_resumes_after_abandoned_catch_up() {
     let mut network = TestNetwork::with_links(3, &[(1, 2), (1, 3)]);
@@ -374,6 +376,7 @@ fn relaying_resumes_after_abandoned_catch_up() {
     network.run(SECOND * 60);
     assert_eq!(network.node(1).status().missing, 0, "given up");
     network.filter = Box::new(|from, to, frames| {
+        // Drop the flooded copy, so that node 1 has to fetch the message.
         let floods = frames.iter().any(|f| matches!(f, Frame::Rumor(r) if !r.repaired));
         !(from == 2 && to == 1 && floods)
     });
@@ -453,7 +456,8 @@ fn link_id_is_never_reused() {
     assert_eq!(network.node(1).in_flight(), 0);
 }
 
-/// Regression: a neighbour was probed for earlier messages only a second after its first answer.
+/// Regression: after a late neighbour first answered, a second passed before the node asked whether
+/// it had the earlier messages.
 #[test]
 fn late_neighbour_is_probed_at_once() {
     let mut network = TestNetwork::with_links(2, &[(1, 2)]);

@@ -91,12 +91,13 @@ fn replays_do_not_keep_dead_node_alive() {
     }
 }
 
-/// The replay of a datagram that was lost is accepted once, as a late datagram, but only within
-/// four seconds.
+/// The replay of a lost datagram is accepted once, as a late arrival, but only within four seconds.
+/// Such replays can therefore delay failure detection by at most eight half seconds.
 #[test]
 fn replays_of_lost_datagrams_barely_delay_failure_detection() {
     for mode in MODES {
-        let [baseline, with_replays] = [false, true].map(|replays| steps_until_dead(mode, replays));
+        let [baseline, with_replays] =
+            [false, true].map(|replays| half_seconds_until_dead(mode, replays));
         let delay = with_replays - baseline;
         assert!(delay <= 8, "{delay} half seconds later");
     }
@@ -129,7 +130,7 @@ fn reordered_answer_clears_no_suspicion() {
 
 /// The number of half seconds until node 2 declares the killed node 3 dead, with or without replays
 /// of the datagrams that it missed.
-fn steps_until_dead(mode: Encryption, replays: bool) -> usize {
+fn half_seconds_until_dead(mode: Encryption, replays: bool) -> usize {
     let mut network = TestNetwork::ring(3).secured(mode);
     network.recorded = Some(Vec::new());
     // Lose every second datagram from node 3 to node 2.
@@ -139,6 +140,7 @@ fn steps_until_dead(mode: Encryption, replays: bool) -> usize {
         (from, to) != (3, 2) || turn % 2 == 0
     });
     network.run(SECOND * 10);
+    // Deliver the newest datagram, so that all lost ones are gaps in the replay window.
     let last = recording(&network, 3, 2).pop().unwrap();
     network.inject(2, 3, &last);
     network.kill(3);
@@ -241,6 +243,7 @@ fn replays_do_not_suppress_hellos() {
                 }
                 network.run(MS * 100);
             }
+            // Hellos have no frames.
             let to_node = recording(&network, 1, 2);
             to_node.iter().filter(|bytes| !has_frames(bytes)).count()
         };
@@ -250,6 +253,7 @@ fn replays_do_not_suppress_hellos() {
     }
 }
 
+/// Node 1 drops its link to node 3 and later restores it. Then every datagram is replayed.
 /// Regression: a replayed `Unlink` dropped all of its sender's links.
 #[test]
 fn replayed_unlink_is_ignored() {

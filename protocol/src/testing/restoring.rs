@@ -1,4 +1,7 @@
 //! Tests of restoring a node from saved state that is intact or damaged.
+//!
+//! A *stamp* is the logical time that orders a message. A *gap* is what a subscription yields in
+//! place of messages that the node cannot deliver.
 
 use std::time::Duration;
 
@@ -55,7 +58,8 @@ fn pair_with_history() -> TestNetwork {
 }
 
 /// A restored node must yield the same items, and stamp new messages above the highest earlier
-/// stamp. The first index is the real one, or a very large one.
+/// stamp. It is restored once with the real index of its first message, 2, and once with a very
+/// large one.
 #[test]
 fn restore_preserves_items_and_clock() {
     for first in [2, 1 << 40] {

@@ -1,9 +1,10 @@
 //! Tests of retained values and of connectivity events.
 //!
-//! A topic's *value* is its retained message with the highest stamp. A *marker* is the message that
-//! clears a value. Ordinary messages are evicted from the *log*, oldest first, while a value stays
-//! stored after it has left the log. The tests send "noise" to push values out of the log. A sender
-//! allows 16 MiB of values and one topic per ten id ranges; a receiver allows four times as much.
+//! A topic's *value* is its retained message with the highest *stamp*, or logical time. A *marker*
+//! is the message that clears a value. Ordinary messages are evicted from the *log*, oldest first,
+//! while a value stays stored after it has left the log. The tests send "noise" to push values out
+//! of the log. A sender allows 16 MiB of values and `id_ranges_max / 10` topics; a receiver allows
+//! four times as much.
 //!
 //! A node is *cut off* while it may be missing messages. It is *caught up* once it has compared ids
 //! with a neighbour and fetched what it lacked. In that comparison, a *summary* is a checksum of a
@@ -44,7 +45,8 @@ fn values(network: &mut TestNetwork, node: u32) -> BTreeMap<String, Vec<u8>> {
     network.node(node).retained("", None).map(|it| (it.topic.to_string(), it.payload)).collect()
 }
 
-/// Feeds node 1 a copy with this stamp time, as if `SOURCE` had relayed it.
+/// Feeds node 1 a copy with this stamp time, as if `SOURCE` had relayed it. A marker is sent on
+/// `MARKER_TOPIC`, and its payload names the topic that it clears.
 fn feed(
     network: &mut TestNetwork,
     id: MessageId,

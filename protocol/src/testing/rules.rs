@@ -7,8 +7,8 @@
 //! itself. Times are in milliseconds. The expected values follow from the default `Timing` and
 //! `Limits`, and from the constants of the module that implements the rule.
 //!
-//! Of the frames, `Have` announces or probes for ids, `Got` acknowledges them, `Want` requests
-//! them, and `Lacks` says that the sender cannot supply them.
+//! Four frames name message ids: `Have` announces messages or asks whether they arrived, `Got`
+//! acknowledges them, `Want` requests them, and `Lacks` says that the sender cannot supply them.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -198,7 +198,7 @@ fn neighbour_list_with_spare(nodes: &[u32]) -> Frame<'static> {
     Frame::Neighbours(Neighbours { version: 1, spare: true, list })
 }
 
-/// The summary of a node that knows one message.
+/// The anti-entropy summary, a checksum of known ids, of a node that knows only this message.
 fn summary_of(sequence: u64) -> Summary {
     Summary { checksum: Checksum::of(id(sequence)), recent: Vec::new() }
 }

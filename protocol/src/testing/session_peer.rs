@@ -30,6 +30,8 @@ impl SessionPeer {
     /// Returns a hello datagram, which requests a session.
     pub(crate) fn hello(&mut self, now: Monotonic, to: PeerAddr) -> Vec<u8> {
         let (mut counters, mut out) = (Recorded::default(), Outputs::default());
+        // This peer knows no incarnation of the receiver, and no other node with the receiver's
+        // number.
         let (known_incarnation, elsewhere) = (0, None);
         self.sessions.queue_hello(
             &self.config,

@@ -1,5 +1,9 @@
 //! Tests of where subscriptions begin, what they skip, and how long they wait for a missing
 //! message.
+//!
+//! A subscription yields messages, and *gaps* in place of messages that it cannot deliver. A
+//! *cursor* records a reader's *position* in each sender's messages. A batch also lists the
+//! positions that it `skipped`, so that the reader can move its cursor past them.
 
 use std::time::Duration;
 
@@ -131,6 +135,8 @@ fn gap_timeout_follows_farthest_neighbour() {
     assert!(node.gap_timeout() > SECOND * 15, "eight RTTs of node 3: {:?}", node.gap_timeout());
 }
 
+/// A message is sent just after the wall clock has stepped back by more than the retention age. It
+/// must not be evicted as too old.
 #[test]
 fn clock_step_back_expires_nothing() {
     let mut network = pair(100);
@@ -163,6 +169,8 @@ fn read_with_late_network(network: &mut TestNetwork) -> Vec<String> {
     describe(&items)
 }
 
+/// Node 2 fetches 500 older messages after it has subscribed. The subscription must skip them,
+/// whether their send time is far in the past or far in the future.
 #[test]
 fn start_now_skips_late_history_whatever_its_clock() {
     for wall in [Wall(1), Wall(1 << 60)] {
@@ -204,6 +212,8 @@ fn start_now_skips_earlier_gaps() {
     }
 }
 
+/// Node 1 holds only one message, so it evicts "a" while node 2 is unreachable. That message was
+/// sent after node 2 subscribed, so the subscription must yield a gap for it.
 #[test]
 fn start_now_reports_later_gaps() {
     let mut network = pair(1);

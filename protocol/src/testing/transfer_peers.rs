@@ -32,7 +32,8 @@ const REMOTE_BYTES_MAX: usize = 1_200;
 
 /// A frame from the node under test that a peer would answer.
 enum Prompt {
-    /// Asks which extensions the peer supports. An old peer returns this address in its answer.
+    /// Asks which extensions the peer supports. A peer without extensions returns this address in
+    /// its answer.
     CapabilityProbe(PeerAddr),
     /// A timestamp to echo.
     Timestamp(u32),

@@ -4,7 +4,7 @@
 //! `value − exact · weight` rather than `estimate − exact`, because the convergence rates in
 //! [`theory`](super::theory) use that definition.
 
-/// The value and the weight that a node holds.
+/// The value and the weight that a node holds. A node with weight 0 has no estimate yet.
 pub type Held = (f64, f64);
 
 /// A snapshot of all nodes' estimates.

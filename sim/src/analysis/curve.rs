@@ -120,6 +120,8 @@ mod tests {
     use crate::simulator::experiment::Experiment;
     use crate::topology::{self, Kind};
 
+    /// The curve must never exceed the true coverage, and must stay within 0.05 of it, which is the
+    /// largest distance between two recorded levels.
     #[test]
     fn curve_is_tight_lower_bound() {
         let lossy = Experiment {
@@ -157,6 +159,7 @@ mod tests {
         let (fast, slow) = (run(Duration::from_millis(1)), run(Duration::from_millis(100)));
         let scale = Scale::of(&[vec![&fast], vec![&slow]]);
         assert!(scale.is_log);
+        // The fast run takes 50 ms, a hundredth of the slow one, but must still get many samples.
         let early = scale.moments.iter().filter(|after| **after < Duration::from_millis(50));
         assert!((20..80).contains(&early.count()), "{:?}", scale.moments);
     }

@@ -249,7 +249,8 @@ mod tests {
 
     #[test]
     fn flooded_ring_metrics() {
-        // 32 nodes, 32 links, R copies each way. The two directions meet opposite the origin.
+        // 32 nodes, 32 links, `relays` copies each way. The two directions meet opposite the
+        // origin.
         let hops = || (1..16).chain(1..=16);
         let ring = spread(32, hops());
         assert_eq!(ring.last_delivery_hop(), 16);

@@ -12,7 +12,9 @@ use super::accounting::Accounting;
 use super::metrics::{Cost, Message};
 use super::misses::Cause;
 use super::statistics::{Estimate, Interval, Method, Proportion, quantile};
-use super::summary::{Account as RunResults, FIGURES, Figure, Measured, Unit, figure, place};
+use super::summary::{
+    Account as RunResults, FIGURES, Figure, Measured, Unit, figure, place as index_of,
+};
 
 /// Computes a metric; `None` if it is unknown or undefined.
 type Formula = fn(&RunResults, &Accounting) -> Option<f64>;
@@ -146,8 +148,9 @@ impl RunMetrics {
     pub fn of(results: RunResults, accounting: &Accounting, spreading: &Spreading) -> Self {
         let added = ADDED.map(|(_, formula)| formula(&results, accounting));
         let mut measured = Measured::of(results, spreading);
+        // Coverage is defined by the surviving nodes, so it is unknown if all went down.
         if accounting.is_extinct {
-            for index in ["coverage", "residue"].into_iter().filter_map(place) {
+            for index in ["coverage", "residue"].into_iter().filter_map(index_of) {
                 measured.values[index] = None;
             }
         }
@@ -166,7 +169,7 @@ impl RunMetrics {
     /// Returns the named metric, or `None` if it is unknown or undefined for this run.
     #[must_use]
     pub fn value(&self, name: &str) -> Option<f64> {
-        match place(name) {
+        match index_of(name) {
             Some(index) => self.measured.values[index],
             None => self.added[ADDED.iter().position(|(figure, _)| figure.name == name)?],
         }

@@ -4,6 +4,9 @@
 //! reports of node processes. A [`Figure`] defines one metric, and [`Measured`] holds the values of
 //! the basic metrics for one run. [`run_metrics`](super::run_metrics) adds costs per message and
 //! confidence intervals.
+//!
+//! The *residue* is the fraction of nodes that a message missed. A message is *atomic* if it
+//! reached every node. The *load* is the number of copies that the busiest node sent.
 
 use std::time::Duration;
 
@@ -231,7 +234,8 @@ mod tests {
             ("copies_per_node", 2.0),
             ("repairs", 0.0),
             ("load", 2.0),
-            // Opposite the origin, two more copies carry the payload.
+            // Each message takes 31 payloads for its 31 deliveries, and two redundant ones where
+            // the two directions meet.
             ("relative_message_redundancy", 66.0 / 62.0 - 1.0),
         ] {
             assert_eq!(measured.value(name), Some(expected), "{name}");

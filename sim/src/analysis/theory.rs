@@ -52,6 +52,8 @@ pub struct Shape {
 #[must_use]
 pub fn laws(experiment: &Experiment, shape: &Shape) -> Vec<Law> {
     let effect = &experiment.effect;
+    // All models assume a run that continues until spreading ends, on identical links, with no
+    // scheduled events and without duplication or corruption.
     let is_modelled = experiment.until == Until::Quiet
         && experiment.incidents.is_empty()
         && experiment.links.is_empty()
@@ -365,9 +367,11 @@ mod tests {
             let spread = Experiment::default().run(&graph).unwrap().spread;
             for (time, bound) in coverage_bound(&Experiment::default(), &shape).unwrap() {
                 let coverage = spread.coverage_after(time);
+                // A ring attains the bound exactly.
                 assert!(coverage == bound || (degree > 2 && coverage < bound), "{kind}, {time:?}");
             }
         }
+        // One extra link makes the graph irregular.
         assert_eq!(
             coverage_bound(&Experiment::default(), &Shape { links: 1_501, ..RANDOM_3 }),
             None

@@ -148,6 +148,7 @@ impl Trace {
             let is_cut = |holder: &NodeId| faults.cut(reply.node.0, holder.0);
             let lacks = receipt.is_none().then(|| {
                 let is_reachable = holder_distances[index].is_some();
+                // A fault between this node and a holder counts even if they have no link now.
                 let is_reachable_without_faults =
                     reachable_without_cuts[index] || holders.iter().any(is_cut);
                 why_lacking(reply, is_reachable, is_reachable_without_faults)
@@ -192,6 +193,7 @@ impl Trace {
             origin,
             sent_at,
             relays,
+            // The defaults, until `spread_by` records the actual settings.
             strategy: Some(StrategyChoice::default()),
             repair: Some(true),
             sent_known: sent_known && figures.all_told,
@@ -383,6 +385,7 @@ mod tests {
     fn infers_delivery_from_first_copies() {
         let trace = two_nodes_down(Past::default());
         let three = trace.node(NodeId(3)).unwrap();
+        // Node 3 must have had the message by the time that node 4 got it, after three hops.
         let passed_on = PassedOn { by_us: Some(300.5), from: Some(NodeId(2)), hops: 2 };
         assert_eq!((three.has, three.passed_on), (Has::Yes, Some(passed_on)));
         let five = trace.node(NodeId(5)).unwrap();
@@ -436,6 +439,8 @@ mod tests {
         assert_eq!(lacks(Some(Spreading { repair: false, ..Spreading::default() })), Lacks::Missed);
     }
 
+    /// In a ring of eight, a partition separates the origin from its neighbours, nodes 2 and 8.
+    /// Nodes 3 to 7 are in neither group, but count as cut off too.
     #[test]
     fn nodes_behind_partition_are_cut_off() {
         let lacking_node =
@@ -450,7 +455,7 @@ mod tests {
     #[test]
     fn reports_fault_periods() {
         let sent_at = two_nodes_down(Past::default()).sent_at.0;
-        // `period` takes nanoseconds from 1 ms before the message was sent.
+        // `period` takes nanoseconds on a clock that reads 1,000,000 when the message is sent.
         let period = |from: u64, until: Option<u64>| Period {
             from: Wall(sent_at - 1_000_000 + from),
             until: until.map(|until| Wall(sent_at - 1_000_000 + until)),

@@ -201,7 +201,7 @@ impl Plan {
     }
 
     /// Waits until all nodes have all messages: the overlay is connected, and no node lacks a
-    /// message that a neighbour has.
+    /// message that a neighbour has. Returns the time that this took.
     fn await_delivery(
         simulation: &mut Simulation,
         within: Duration,
@@ -214,7 +214,8 @@ impl Plan {
         })
     }
 
-    /// Waits until the network is at rest and stays at rest.
+    /// Waits until the network is at rest and stays at rest. Returns the time until that rest
+    /// began.
     fn await_quiescence(
         simulation: &mut Simulation,
         within: Duration,
@@ -228,7 +229,7 @@ impl Plan {
                 return Err(format!("{unrest}, {within:?} after the last fault").into());
             }
             let at_rest = simulation.elapsed();
-            // A node that was being waited for may still turn out to be dead.
+            // The rest may not last: a neighbour that has not answered yet may be declared dead.
             simulation.run_for(QUIET_FOR)?;
             match simulation.unrest() {
                 None => return Ok(at_rest - began),
@@ -269,7 +270,7 @@ impl Plan {
     /// dead peers.
     fn check_quiet(&self, simulation: &Simulation, datagrams: u64) -> Result<(), String> {
         let living = simulation.living();
-        let links: usize = living.iter().map(|node| simulation.links(*node)).sum();
+        let link_ends: usize = living.iter().map(|node| simulation.links(*node)).sum();
         // A strategy that polls when idle does so ten times a second, and each poll is answered.
         let poll_rate = if self.options.spreading.strategy.calls_at_rest() { 20.0 } else { 0.0 };
         // Each node shuffles every seven seconds on average, on either side of the exchange, and a
@@ -280,7 +281,8 @@ impl Plan {
         // summary of its messages. The three take a datagram each if they do not fit into one.
         let is_packed = self.options.limits.packed_datagram_bytes_max >= 128;
         let datagrams_per_heartbeat = if is_packed { 1.0 } else { 3.0 };
-        let limit = (links as f64 * IDLE_DATAGRAMS_PER_END + node_rate) * datagrams_per_heartbeat;
+        let limit =
+            (link_ends as f64 * IDLE_DATAGRAMS_PER_END + node_rate) * datagrams_per_heartbeat;
         let rate = datagrams as f64 / QUIET_FOR.as_secs_f64();
         if rate > limit {
             return Err(format!(

@@ -46,7 +46,7 @@ fn bend(positions: &[Position], diameters: &[f64], (a, b): (usize, usize)) -> f6
     let (dx, dy) = (to.0 - from.0, to.1 - from.1);
     let length = dx.hypot(dy);
     let bend_max = BEND_MAX.min(BEND_FRACTION_MAX * length);
-    let near = |(node, position): (usize, &Position)| {
+    let as_obstacle = |(node, position): (usize, &Position)| {
         let (x, y) = (position.0 - from.0, position.1 - from.1);
         // The node's position in the link's coordinate system.
         let (along, aside) = ((x * dx + y * dy) / length, (y * dx - x * dy) / length);
@@ -55,7 +55,7 @@ fn bend(positions: &[Position], diameters: &[f64], (a, b): (usize, usize)) -> f6
             (-radius..length + radius).contains(&along) && aside.abs() < bend_max + radius;
         (is_near && node != a && node != b).then_some((along, aside, radius))
     };
-    let near: Vec<Obstacle> = positions.iter().enumerate().filter_map(near).collect();
+    let near: Vec<Obstacle> = positions.iter().enumerate().filter_map(as_obstacle).collect();
     let (mut best_bend, mut best_clearance) = (0.0, clearance(&near, length, 0.0));
     let offsets = (1..).map(|step| f64::from(step) * STEP).take_while(|bend| *bend <= bend_max);
     for bend in offsets.flat_map(|bend| [bend, -bend]) {
@@ -133,6 +133,7 @@ mod tests {
             let bends = bends(&positions, &[1.0; 32], &links);
             assert_eq!(count_overlaps(&positions, &links, &bends), 0, "seed {seed}");
         }
+        // Without bends, these layouts have many overlaps, so the test is not vacuous.
         assert!(straight > 20, "{straight}");
     }
 

@@ -23,7 +23,7 @@ pub type Position = (f64, f64);
 /// paired with a random sample of the others.
 const PAIRS_MAX: usize = 1_000_000;
 
-/// How often each pair is moved.
+/// The number of rounds, each of which moves every pair once.
 const ROUNDS: i32 = 40;
 
 /// The step size of the last round. The step size of the first round is large enough to move even
@@ -48,7 +48,7 @@ pub(super) fn ring(count: usize) -> Vec<Position> {
         return vec![(0.0, 0.0); count];
     }
     let step = 2.0 * PI / count as f64;
-    // Neighbours are one chord apart; large rings use a smaller gap.
+    // Choose the radius so that the chord between neighbours is one diameter plus `gap`.
     let gap = if count <= 64 { 0.75 } else { 0.35 };
     let radius = ((1.0 + gap) / (2.0 * (step / 2.0).sin())).max(2.5);
     let position = |index| {
@@ -205,6 +205,7 @@ fn push(positions: &mut [Position], a: usize, b: usize, wanted: f64) -> bool {
     if length > wanted - 1e-3 {
         return false;
     }
+    // The unit vector from `b` to `a`. Coincident nodes are separated horizontally.
     let (x, y) = if length > 1e-9 { (x / length, y / length) } else { (1.0, 0.0) };
     let half = (wanted - length) / 2.0;
     positions[a] = (positions[a].0 + half * x, positions[a].1 + half * y);

@@ -123,7 +123,8 @@ struct PlacedNode {
 }
 
 impl Event {
-    /// The event for a datagram that left at `at`. `latency` stands in for the delay of a lost one.
+    /// The event for a datagram that left at `at`. Only a simulated datagram has a `number`, by
+    /// which the user can drop it. A lost datagram is shown as if its delay were `latency`.
     #[must_use]
     pub fn datagram(
         at: Duration,
@@ -147,7 +148,7 @@ impl Event {
         let Arrival { id, excerpt, bytes, hops, path, repaired, .. } = arrival;
         let mut text = String::from_utf8_lossy(&excerpt).into_owned();
         if bytes > excerpt.len() as u64 {
-            // The cut may have split a character.
+            // The excerpt may end in the middle of a character.
             text = text.trim_end_matches(char::REPLACEMENT_CHARACTER).to_owned() + "…";
         }
         let (id, sent) = (id.to_string(), micros(sent));

@@ -10,8 +10,10 @@ const SETTLE_MS: u32 = 60_000;
 
 /// Returns the TOML text.
 pub(super) fn text(run: &Run) -> Result<String, Error> {
+    // Building the graph validates the run.
     run.graph()?;
-    let (Some(last), 1..) = (run.actions.last(), script::message_count(&run.actions)) else {
+    let has_messages = script::message_count(&run.actions) > 0;
+    let Some(last) = run.actions.last().filter(|_| has_messages) else {
         return Err(Error::Invalid("send a message first; an experiment measures them".into()));
     };
     let mut keys = vec![

@@ -1,4 +1,6 @@
 //! Simulates a run, and reports each change as an event.
+//!
+//! Times of type `u64` are microseconds since the start of the run, unless their name has a unit.
 
 use std::time::Duration;
 
@@ -113,7 +115,8 @@ impl Playback {
         Ok(reached)
     }
 
-    /// Reports what happened in one step of the simulation.
+    /// Reports what happened in one step of the simulation: `active` has the nodes that ran, and
+    /// `departures` the datagrams that they sent.
     fn report(&mut self, Tap { active, departures, is_action }: Tap) {
         self.report_actions();
         if is_action {
@@ -134,6 +137,7 @@ impl Playback {
             let all = self.run.all_nodes();
             let mut report = |change| self.events.push(Event::new(step.at(), change));
             report(Change::Command { command: step.operation.command(&all) });
+            // Only the operations that change the faults reach the report after the `match`.
             match &step.operation {
                 Operation::Degrade(it) => self.faults.push(Fault::Effect(it.rule())),
                 Operation::Partition { nodes } => {
@@ -167,6 +171,7 @@ impl Playback {
                 let change = Change::Node { node: NodeId(node), state };
                 self.events.push(Event::new(self.simulation.elapsed(), change));
             }
+            // A node restarts with an empty store and new links, which must be reported afresh.
             if state == NodeState::Down {
                 *reported = Reported { state: Some(state), ..Reported::default() };
             }

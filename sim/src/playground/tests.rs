@@ -40,6 +40,7 @@ fn eventful_run() -> Value {
         { "at-ms": 2600, "do": "start", "nodes": [2] },
         { "at-ms": 2600, "do": "resume", "nodes": [3] },
     ] });
+    // A drop must name a datagram that is in flight, so take the last one sent before it.
     let recent = events(&mut Playground::default(), &run, Some(2_599), 2_650);
     let number = &of_kind(&recent, "datagram").next_back().unwrap()["number"];
     let drop = json!({ "at-ms": 2651, "do": "drop", "datagram": number });
@@ -120,23 +121,29 @@ fn invalid_runs_are_refused() {
     for run in [
         json!({ "nodes": NODES_MAX + 1 }),
         json!({ "nodes": 0 }),
+        // Too many links.
         json!({ "topology": "full", "nodes": 65 }),
         json!({ "topology": "file:/etc/hosts" }),
         json!({ "delay-ms": 0 }),
         json!({ "seed": "-1" }),
         json!({ "strategy": "shout" }),
         json!({ "colour": "red" }),
+        // Too many actions, actions out of order, and an action after the time limit.
         json!({ "actions": vec![json!({ "at-ms": 1, "do": "heal" }); 501] }),
         json!({ "actions": [{ "at-ms": 2, "do": "heal" }, { "at-ms": 1, "do": "heal" }] }),
         acting(json!({ "at-ms": 600_001, "do": "heal" })),
         acting(json!({ "at-ms": 1, "do": "heal", "node": 1 })),
+        // A run has 16 nodes by default, and lists of nodes must be ascending.
         acting(json!({ "at-ms": 1, "do": "kill", "nodes": [17] })),
         acting(json!({ "at-ms": 1, "do": "kill", "nodes": [2, 1] })),
         acting(json!({ "at-ms": 1, "do": "send", "node": 0, "text": "fig" })),
         acting(json!({ "at-ms": 1, "do": "send", "node": 1, "text": "x".repeat(1_001) })),
         acting(json!({ "at-ms": 1, "do": "degrade", "loss-percent": 101 })),
+        // A partition with no node on the other side.
         acting(json!({ "at-ms": 1, "do": "partition", "nodes": (1..=16).collect::<Vec<_>>() })),
+        // A text that cannot be an argument of the equivalent command.
         acting(json!({ "at-ms": 1, "do": "send", "node": 1, "text": "-" })),
+        // Too many faults at once.
         json!({ "actions": vec![json!({ "at-ms": 1, "do": "partition", "nodes": [1] }); 65] }),
         json!({ "actions": [
             { "at-ms": 1, "do": "pause", "nodes": [1] },

@@ -127,6 +127,7 @@ impl Simulation {
         log_event(&mut self.trace, self.at, || format!("{action:?}"));
         match action {
             Action::Send { node, text, relays } => {
+                // Some applications set retained values instead of sending ordinary messages.
                 if self.life(*node) == Life::Up && self.retains(*node) {
                     self.send_as_value(*node, &sized(text, self.payload_bytes));
                 } else if self.life(*node) == Life::Up {
@@ -281,6 +282,7 @@ impl Simulation {
         let member = &mut self.members[node as usize - 1];
         if member.life == Life::Up {
             member.life = Life::Paused;
+            // Disarm the timer.
             member.timer_at = u64::MAX;
         }
     }
@@ -298,7 +300,7 @@ impl Simulation {
     }
 
     /// Makes a node leave gracefully. If its application has a hand-over timeout, the node first
-    /// hands its unshared messages over to its peers.
+    /// passes on the messages that its peers may lack.
     pub fn leave(&mut self, node: u32) {
         let index = node as usize - 1;
         if self.members[index].life == Life::Up && !self.hand_over(index) {
@@ -399,6 +401,7 @@ impl Simulation {
         for member in self.members.iter_mut().filter(|member| member.node.is_some()) {
             member.set_faults(&self.config, rules);
         }
+        // A new delay invalidates the measured RTTs, so make the nodes measure them again.
         if rules.iter().any(|rule| !rule.effect.delay.is_zero()) {
             for node in 1..=self.nodes() {
                 self.ask(node, Node::on_paths_changed);
@@ -435,13 +438,15 @@ impl Simulation {
         self.inject((from.map_or(sender, index_of), to.map_or(receiver, index_of), bytes));
     }
 
-    /// Sends a datagram as the eavesdropper.
+    /// Sends a datagram as the eavesdropper. `from` and `to` are indices, not node numbers.
     ///
     /// # Panics
     ///
     /// If [`Simulation::listen`] has not been called.
     pub fn inject(&mut self, (from, to, bytes): Recorded) {
         let eavesdropper = self.eavesdropper.as_mut().expect("`listen` was called");
+        // Count the bytes sent from the eavesdropper's own addresses, whose indices follow those of
+        // the members, so that the replies can be checked for amplification.
         if from >= self.members.len() as u32 {
             eavesdropper.on_send(from, bytes.len());
         }

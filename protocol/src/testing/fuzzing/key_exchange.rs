@@ -18,6 +18,7 @@ use crate::report::Event;
 use crate::testing::input::{Input, addr};
 use crate::time::{Monotonic, Now, Wall};
 
+/// The network keys before and after a rotation.
 const KEYS: [Key; 2] = [Key([7; 32]), Key([8; 32])];
 const PAYLOAD: &[u8] = b"a secret payload";
 /// The most datagrams that are kept in flight, and the most that are recorded for replays.
@@ -120,6 +121,7 @@ impl Pair {
             143..170 => _ = self.ends[index].node.send_anyway(self.now, PAYLOAD, 1),
             170..210 => self.replay(input),
             210..245 => self.forge(input),
+            // Give a node the key list of any stage of a rotation.
             245..253 => {
                 let [old, new] = KEYS;
                 let lists = [&[old][..], &[old, new], &[new, old], &[new]];
@@ -251,6 +253,7 @@ impl Pair {
         while !(0..2).all(|index| self.ends[1 - index].delivered.contains(&sent[index])) {
             assert!(self.now.monotonic < end, "the link does not recover");
             self.wait(Duration::from_millis(100));
+            // Each delivery may cause a reply, so deliver several times.
             (0..8).for_each(|_| self.deliver_all());
         }
     }
@@ -279,7 +282,8 @@ mod tests {
 
     use super::*;
 
-    /// Regression: a message waited for a capability probe whose backoff had grown without limit.
+    /// Regression: with the input from this seed, a message waited for the probe that asks which
+    /// extensions the peer supports. The backoff of that probe had grown without limit.
     #[test]
     fn link_recovers_after_long_outage() {
         let mut rng = Xoshiro256PlusPlus::seed_from_u64(997);

@@ -5,6 +5,9 @@
 //! an `Offer` of the messages that it holds beyond those. If that finds nothing to fetch, the node
 //! remembers the difference as an *agreement*, and sends no further listing for the same
 //! difference.
+//!
+//! A node that is short of id ranges *forgets* old senders. It can then no longer tell which of
+//! their messages it has had.
 
 use super::*;
 use crate::broadcast::store::{Listing, SenderInfo};
@@ -43,7 +46,8 @@ fn forget_a_sender(fixture: &mut Fixture) {
 }
 
 /// How many ids the node's summary lists as recent. Recent messages may still be in transit, so
-/// they are listed individually instead of being part of the checksum.
+/// they are listed individually instead of being part of the checksum. A link request makes the
+/// node send its summary.
 fn recent_count(fixture: &mut Fixture) -> u64 {
     let listed =
         |(_, frame)| if let Frame::Summary(summary) = frame { summary.recent } else { vec![] };
@@ -220,6 +224,8 @@ fn agreement_ends_if_an_offered_message_never_arrives() {
     assert!(sends_listing(&mut fixture, summary_of(1)));
 }
 
+/// Node 2 announces a message, but dies before it can supply it. No other peer has the message, so
+/// node 1 must report it as a *gap*: a message that it will not deliver.
 #[test]
 fn probed_message_is_a_gap_if_its_holder_leaves() {
     let mut network = TestNetwork::with_links(3, &[(1, 2), (1, 3)]);
@@ -230,6 +236,8 @@ fn probed_message_is_a_gap_if_its_holder_leaves() {
     assert!(network.node(1).next_gap().is_some_and(|gap| gap.contains(id(1))));
 }
 
+/// The node holds 1,100 separate ranges: the even numbers. The first page of its listing ends at
+/// the 1,001st, message 2,002.
 #[test]
 fn a_page_has_a_thousand_ranges() {
     let mut fixture = Fixture::new(&[2]);

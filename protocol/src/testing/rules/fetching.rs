@@ -5,7 +5,7 @@
 
 use super::*;
 
-/// Has peer `from` offer message `number` and then send it. Returns whether the node relays it.
+/// Makes peer `from` offer message `number` and then send it. Returns whether the node relays it.
 fn relays_fetched(fixture: &mut Fixture, from: u32, number: u64) -> bool {
     fixture.receive(from, offer(ids(number..=number)));
     !receivers!(fixture.receive_repair(from, number, "banana"), Frame::Rumor(_)).is_empty()
@@ -64,8 +64,9 @@ fn repeated_offer_resends_request_only_after_an_rtt() {
         );
     }
     assert_eq!(wanted(fixture.wait(101)), [(3, 1)], "then another peer is asked");
-    // A probe (`Have`) for a message that has not arrived indicates a loss, so the request is
-    // repeated after only a millisecond. Each row: the time to wait, and the requests sent.
+    // A peer sends `Have` to ask whether its copy arrived. If the copy has not, it was probably
+    // lost, so the request is repeated after only a millisecond. Each row: the time to wait, and
+    // the requests sent.
     for (after, asked) in [(0, 1), (0, 0), (1, 1)] {
         fixture.wait(after);
         assert_eq!(wanted(fixture.receive(2, Frame::Have(ids(2..=2)))).len(), asked);

@@ -10,9 +10,12 @@ use super::*;
 use crate::Refused;
 use crate::datagram::frame::BackPressure;
 
-/// A node that retains 2 MiB, so a link may have 1/16 of that, 128 KiB, in flight. The window's
-/// bytes are in proportion to its messages: with `in_flight_max` at 256, the initial 8 messages
-/// correspond to 4 KiB.
+/// The length of a message whose size does not matter.
+const SHORT_BYTES: usize = 6;
+
+/// A node that retains 2 MiB, so a link may have 1/16 of that, 128 KiB, in flight. A window below
+/// `in_flight_max` messages allows proportionally fewer bytes: with a maximum of 256, the initial
+/// window of 8 allows 4 KiB.
 fn retaining_2_mib(in_flight_max: usize) -> Fixture {
     let mut fixture = Fixture::with(&[2], |config| {
         let limits = config.limits_mut();
@@ -43,7 +46,7 @@ fn send(fixture: &mut Fixture, bytes: usize) -> Frame<'static> {
 }
 
 /// A message of 5,000 bytes exceeds the initial 4 KiB and is never acknowledged. The window closes,
-/// which is counted once for three refusals, and opens again after a second.
+/// and opens again after a second. The three sends that are refused meanwhile count as one hold-up.
 #[test]
 fn long_message_closes_window_briefly() {
     let mut fixture = retaining_2_mib(256);
@@ -75,7 +78,7 @@ fn window_doubles_when_half_acknowledged() {
 fn window_does_not_grow_under_relay_load() {
     let mut fixture = Fixture::with(&[2], |config| config.limits_mut().messages_max = 256);
     poll_window(&mut fixture);
-    let acks = [6; 4].map(|bytes| send(&mut fixture, bytes));
+    let acks = [SHORT_BYTES; 4].map(|bytes| send(&mut fixture, bytes));
     poll_window(&mut fixture);
     (1..=35).for_each(|number| drop(fixture.receive_copy(2, number, "banana")));
     fixture.network.feed(1, 2, &acks);
@@ -96,7 +99,7 @@ fn largest_window_counts_only_bytes() {
 #[test]
 fn lagging_neighbour_triggers_back_pressure() {
     let mut fixture = retaining_2_mib(256);
-    send(&mut fixture, 6);
+    send(&mut fixture, SHORT_BYTES);
     // Back-pressure starts at a lag of a quarter of the 2 MiB, which the eleventh message exceeds.
     let sends_back_pressure = |number: &u64| {
         let sent = fixture.receive_copy(2, *number, &"x".repeat(50_000));
@@ -105,6 +108,8 @@ fn lagging_neighbour_triggers_back_pressure() {
     assert_eq!((1..20).find(sends_back_pressure), Some(11));
 }
 
+/// Node 2 has never answered. It lacks eight messages, half of what the node retains, but that must
+/// not count as lag.
 #[test]
 fn joining_neighbour_causes_no_back_pressure() {
     let mut fixture = Fixture::before_join(&[2], |config| config.limits_mut().messages_max = 16);
@@ -139,7 +144,7 @@ fn back_pressure_halves_window_and_propagates() {
 fn slow_neighbour_that_forwards_a_wave_is_spared_the_next() {
     let mut fixture = Fixture::with(&[2, 3, 4], |config| config.limits_mut().messages_max = 16);
     // Node 3 keeps up, and node 2 does not.
-    let acks = [6; 8].map(|bytes| send(&mut fixture, bytes));
+    let acks = [SHORT_BYTES; 8].map(|bytes| send(&mut fixture, bytes));
     fixture.network.feed(1, 3, &acks);
     let request = |wave| Frame::BackPressure(BackPressure { wave });
     let forwarded_to = |fixture: &mut Fixture, wave| {
@@ -174,7 +179,7 @@ fn full_links_admit_one_message() {
         poll_window(fixture).room
     };
     assert_eq!([room_after(&mut fixture, 10), room_after(&mut fixture, 1)], [0, 1]);
-    let acks = [send(&mut fixture, 6)];
+    let acks = [send(&mut fixture, SHORT_BYTES)];
     assert_eq!(room_after(&mut fixture, 15), 0);
     fixture.network.feed(1, 2, &acks);
     fixture.network.feed(1, 3, &acks);
@@ -199,7 +204,7 @@ fn link_byte_limit_is_exact() {
 #[test]
 fn window_grows_despite_one_straggler() {
     let mut fixture = retaining_2_mib(256);
-    let acks = [6; 4].map(|bytes| send(&mut fixture, bytes));
+    let acks = [SHORT_BYTES; 4].map(|bytes| send(&mut fixture, bytes));
     poll_window(&mut fixture);
     fixture.network.feed(1, 2, &acks[1..]);
     assert_eq!(poll_window(&mut fixture).size, 16);
@@ -211,7 +216,7 @@ fn with_slow_probes() -> Fixture {
     let mut fixture =
         Fixture::with(&[2], |config| config.timing_mut().ack_timeout_initial = MS * 2_000);
     fixture.learn_round_trip(2, 1);
-    send(&mut fixture, 6);
+    send(&mut fixture, SHORT_BYTES);
     fixture
 }
 
@@ -228,7 +233,7 @@ fn silent_link_is_pinged_then_skipped() {
     // The link stays skipped: neither having nothing in flight nor sending a new message shows that
     // it works.
     fixture.receive(2, Frame::Have(vec![IdRange::one(MessageId::new(1, 1, 1))]));
-    send(&mut fixture, 6);
+    send(&mut fixture, SHORT_BYTES);
     assert_eq!(receivers!(fixture.wait(1_900), Frame::Timestamp(_)), [2; 2], "one a second");
     assert_eq!(fixture.node().in_flight(), 0);
     fixture.learn_round_trip(2, 1);
@@ -236,7 +241,8 @@ fn silent_link_is_pinged_then_skipped() {
 }
 
 /// An echo shows that the link worked when the ping was sent, so the next ping and the timeout are
-/// measured from then.
+/// measured from then: 1 s and 2 s later. For the timeout, an echo counts as at most 500 ms old, so
+/// that a slow neighbour that answers does not time out.
 #[test]
 fn echo_counts_from_its_send_time() {
     // Each row: the echo's RTT, the time until the next ping, and the time until the link times
@@ -262,7 +268,7 @@ fn distant_neighbour_is_pinged_early() {
     fixture.wait(2_000);
     // Two samples are needed, or membership measures the RTT again with each heartbeat.
     (0..2).for_each(|_| fixture.learn_round_trip(2, 1_200));
-    send(&mut fixture, 6);
+    send(&mut fixture, SHORT_BYTES);
     assert_eq!(receivers!(fixture.wait(301), Frame::Timestamp(_)), [2]);
 }
 
@@ -347,8 +353,7 @@ fn returned_copy_extends_link_timeout() {
     assert_eq!(fixture.node().in_flight(), 1);
 }
 
-/// A *wave* is one back-pressure request. It blocks short messages for 100 ms, and large ones for a
-/// second.
+/// A wave blocks short messages for 100 ms, and large ones for a second.
 #[test]
 fn large_message_stays_blocked_between_waves() {
     let mut fixture = Fixture::new(&[2]);
@@ -358,7 +363,7 @@ fn large_message_stays_blocked_between_waves() {
         fixture.wait(after);
         let now = fixture.network.now();
         assert_eq!(
-            [6, 60_001].map(|bytes| fixture.node().send_window_for(now, bytes) > 0),
+            [SHORT_BYTES, 60_001].map(|bytes| fixture.node().send_window_for(now, bytes) > 0),
             is_open
         );
     }

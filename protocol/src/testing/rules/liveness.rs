@@ -22,6 +22,7 @@ fn suspect_is_probed_twelve_times() {
     let (mut fixture, sent) = silent_for(4_500);
     assert_eq!(receivers!(sent, Frame::Probe { .. }), [2; 12]);
     assert_eq!(receivers!(sent, Frame::ProbeFor { .. }), [4, 3].repeat(6));
+    // Only heartbeats to node 2 say that their receiver was last heard two or more seconds ago.
     let heartbeats = receivers!(sent, Frame::Beat(Heartbeat { heard: Some(2_000..), .. }));
     assert!(
         (10..=12).contains(&heartbeats.len()),
@@ -50,7 +51,8 @@ fn deaf_neighbour_needs_confirmation() {
     assert_eq!(fixture.receive(2, heartbeat(Some(2_000))), [(2, PROBE), (4, indirect)]);
     assert_eq!(fixture.counters().probes_sent, 2);
     fixture.wait(100);
-    // Node 2 last heard node 1 200 ms ago, which is before the link became unconfirmed.
+    // Node 2 last heard node 1 200 ms ago, which is before it reported being deaf, so this
+    // heartbeat does not show that the link has recovered.
     fixture.receive(2, heartbeat(Some(200)));
     fixture.wait(1_900);
     assert_eq!(fixture.state(2), Some(Suspected));
@@ -87,6 +89,8 @@ fn dead_peer_returns_after_confirmation() {
     assert_eq!((fixture.state(2), fixture.counters().peers_returned), (Some(Alive), 1));
 }
 
+/// A message to the suspected node 2 stays in flight when the suspicion is cleared, but not when
+/// node 2 turns out to have restarted.
 #[test]
 fn only_restart_clears_in_flight() {
     let (mut fixture, _) = silent_for(2_100);

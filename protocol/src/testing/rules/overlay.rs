@@ -23,6 +23,7 @@ fn leave(fixture: &mut Fixture, node: u32, its_neighbours: &[u32]) -> Sent {
 fn new_neighbour_gets_list_until_acknowledged() {
     let mut fixture = Fixture::new(&[2]);
     let sent = fixture.receive(3, heartbeat(Some(0)));
+    // The third frame names the connected component of the overlay.
     let [
         (3, Frame::Beat(Heartbeat { version, .. })),
         (3, Frame::Neighbours(_)),
@@ -152,6 +153,8 @@ fn needed_stand_in_is_kept() {
     assert_eq!(fixture.network.neighbours(1), [2, 5]);
 }
 
+/// A link in a triangle is redundant. Of its two links in the same triangle, the node must be
+/// willing to drop at most one, whatever the numbers of the other two nodes.
 #[test]
 fn triangle_drops_at_most_one_link() {
     // The node under test is linked to `spare` and `third`. Peer `spare` has a link to spare, and

@@ -2,8 +2,8 @@
 
 use super::*;
 
-/// In both cases, the strategy sends no copy back to node 2 that could serve as an acknowledgement.
-/// The node sends a `Got` instead, but only if repair is on.
+/// Neither a tree nor the flood of a node with one neighbour sends a copy back to node 2 that could
+/// serve as an acknowledgement. The node sends a `Got` instead, but only if repair is on.
 #[test]
 fn id_acknowledgements_require_repair() {
     for (strategy, neighbours) in [("tree", &[2, 3][..]), ("flood", &[2])] {
@@ -54,6 +54,8 @@ fn exceeded_limits_are_counted() {
     assert_eq!(counters.limit_paths_dropped, 1, "the fifth path of message 1");
 }
 
+/// A copy is never relayed back to its sender, so node 2 gets copies only once nodes 3 and 4 have
+/// sent theirs.
 #[test]
 fn incoming_link_is_served_last() {
     let mut fixture = Fixture::new(&[2, 3, 4]);
@@ -94,6 +96,7 @@ fn only_unchunked_peers_get_whole_payload() {
     assert_eq!(receivers!(sent, Frame::Extension { kind: 3, .. }), [3]);
     assert_eq!(receivers!(sent, Frame::Got(_)), [2], "the sender does not wait for a transfer");
     assert_eq!(payload_lengths(sent), [(3, None), (4, Some(6)), (2, None)]);
+    // A duplicate from node 3 is relayed to node 2, which has the payload and gets a bare copy.
     assert_eq!(payload_lengths(fixture.receive_copy(3, 1, "banana")), [(2, Some(0))]);
     assert_eq!(payload_lengths(fixture.receive_copy(2, 2, "apple")), [(3, Some(5)), (4, Some(5))]);
 }
@@ -116,6 +119,8 @@ fn first_message_uses_shared_tree() {
     }
 }
 
+/// Node 1 sends eight messages before it has exchanged any datagram with node 2. Repair is off, so
+/// only the messages that node 1 has queued can arrive.
 #[test]
 fn first_messages_of_burst_wait_for_session() {
     let mut network = crate::testing::network::TestNetwork::with(2, &[(1, 2)], |config| {

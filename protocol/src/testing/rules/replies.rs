@@ -10,6 +10,8 @@ fn answers(fixture: &mut Fixture, from: u32) -> bool {
     receivers!(fixture.receive(from, Frame::Want(ids(1..=1))), Frame::Rumor(_)) == [from]
 }
 
+/// The node relays a message to node 3, which requests it anyway. The *probe timeout* is how long
+/// the node waits for an acknowledgement before it asks node 3 whether a copy arrived.
 #[test]
 fn copy_is_lost_after_two_rtts() {
     let mut fixture = Fixture::new(&[2, 3]);

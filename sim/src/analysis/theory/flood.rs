@@ -3,8 +3,9 @@
 use std::collections::VecDeque;
 
 /// The number of copies that a lossless flood from `origin` sends, with at most `relays` copies per
-/// link and direction. Exact even with leaves and bridges; 2·|E|·R if the minimum degree is at
-/// least 2.
+/// link and direction. A node relays each copy that it receives on all its other links. For E links
+/// and R = `relays`, the result is 2·E·R if every node has at least two links. It is also exact for
+/// graphs with leaves and bridges.
 ///
 /// Arrival order does not matter: the number of copies sent on a link is a monotonic function of
 /// the numbers received on the other links, so every order reaches the same fixed point.

@@ -270,6 +270,7 @@ fn coverage(nodes: &[TraceNode], origin: NodeId, overlay: &Overlay) -> Coverage 
     let unknown = count(|node| node.has == Has::Unknown);
     let missed = count(|node| node.has == Has::No && node.state.lives());
     let is_known = |node| overlay.place(node).is_some();
+    // A link to a node that was not queried shows that the network has further nodes.
     let all_known = overlay.links.iter().all(|link| is_known(link.u) && is_known(link.v));
     // The origin had the message even if it is not in the local record.
     let is_origin_remote = nodes.iter().all(|node| node.node != origin);
@@ -349,16 +350,16 @@ fn times(spread: &Spread, distances: &[u32], hop_latencies: &[f64]) -> Times {
         let value = micros(spread.time_to(fraction)?);
         let index = (rank(spread.nodes, fraction) as usize).saturating_sub(1);
         let distance = distances.get(index).copied().map(f64::from);
-        let times_distance =
+        let time_at_latency =
             |hop: Option<f64>| distance.zip(hop).map(|(distance, hop)| distance * hop);
         // The shortest latency gives a lower bound only if the latency of every hop is known: there
         // must be one for each node reached, except the origin.
         let shortest =
             hop_latencies.first().filter(|_| hop_latencies.len() + 1 == distances.len()).copied();
         // Rounding must not push the bound above the measured value.
-        let floor = times_distance(shortest).map(|floor| floor.min(value));
+        let floor = time_at_latency(shortest).map(|floor| floor.min(value));
         Some(Figure {
-            estimate: times_distance(nearest_rank(hop_latencies, 0.5).copied()),
+            estimate: time_at_latency(nearest_rank(hop_latencies, 0.5).copied()),
             ..Figure::of(value).floor(floor)
         })
     };
@@ -380,6 +381,7 @@ fn curve(spread: &Spread) -> Vec<Point> {
 
 /// Serialises whole numbers as integers.
 fn serialise_number<S: Serializer>(value: &f64, to: S) -> Result<S::Ok, S::Error> {
+    // Below 10¹⁵, an `f64` represents every integer exactly.
     if value.fract() == 0.0 && value.abs() < 1e15 {
         to.serialize_i64(*value as i64)
     } else {
@@ -450,8 +452,8 @@ mod tests {
         for node in &mut nodes[4..] {
             node.holding = Some(Holding::Unknown);
         }
-        for (node, copies) in [(0, 2), (1, 2), (2, 2), (3, 1)] {
-            let Some(Holding::Held(info, _)) = &mut nodes[node].holding else { unreachable!() };
+        for (index, copies) in [(0, 2), (1, 2), (2, 2), (3, 1)] {
+            let Some(Holding::Held(info, _)) = &mut nodes[index].holding else { unreachable!() };
             (info.copies_sent, info.texts_sent) = (copies, copies);
         }
         let cut = vec![vec![vec![(1, 4)], vec![(5, 8)]]];

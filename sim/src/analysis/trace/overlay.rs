@@ -1,4 +1,6 @@
 //! The current overlay graph, assembled from the neighbour lists of its nodes.
+//!
+//! A *planned* link is one of the configured topology, as opposed to one that the nodes created.
 
 use std::collections::{BTreeMap, BTreeSet};
 

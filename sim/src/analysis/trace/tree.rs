@@ -1,10 +1,16 @@
 //! The infection tree: which node delivered the first copy to which.
+//!
+//! The tree is built from *paths*, which list the nodes that a copy passed through. A long path is
+//! *truncated*: `None` replaces nodes in its middle.
 
 use std::collections::BTreeMap;
 
 use gossip_protocol::{NodeId, PathInfo};
 
 use super::{PassedOn, Receipt, TraceNode};
+
+/// The index of the origin among the branches.
+const ROOT: usize = 0;
 
 /// One node in the tree.
 #[derive(Clone, Debug, PartialEq)]
@@ -62,7 +68,7 @@ impl Tree {
         // For each branch, the time by which it had the message. The origin had it at once.
         let mut by_us: Vec<f64> =
             self.branches.iter().map(|branch| branch.after_us.unwrap_or(f64::INFINITY)).collect();
-        by_us[0] = 0.0;
+        by_us[ROOT] = 0.0;
         let mut passed_on = BTreeMap::new();
         // Reverse order visits children before their parents, so times propagate upwards.
         for (index, branch) in self.branches.iter().enumerate().rev() {
@@ -127,7 +133,7 @@ struct TreeBuilder {
 impl TreeBuilder {
     fn new(origin: NodeId) -> Self {
         let root = Branch::inferred(origin, 0);
-        let inferred = BTreeMap::from([((origin, 0), 0)]);
+        let inferred = BTreeMap::from([((origin, 0), ROOT)]);
         Self { branches: vec![root], reported: BTreeMap::new(), inferred }
     }
 
@@ -142,8 +148,8 @@ impl TreeBuilder {
     /// Adds a node and any missing ancestors. Must be called in order of arrival.
     fn add(&mut self, node: NodeId, receipt: &Receipt) {
         if receipt.hops == 0 {
-            self.branches[0].after_us = Some(receipt.after_us);
-            self.reported.insert(node, 0);
+            self.branches[ROOT].after_us = Some(receipt.after_us);
+            self.reported.insert(node, ROOT);
             return;
         }
         let ancestors = receipt.path.split_last().map_or(&[][..], |(_, ancestors)| ancestors);
@@ -158,7 +164,7 @@ impl TreeBuilder {
     /// needed. `ancestors` is the node's path without the node itself. If the path is truncated,
     /// the part after the gap is attached to the origin.
     fn parent(&mut self, ancestors: &[Option<NodeId>], hops: u32) -> usize {
-        let Some((Some(node), rest)) = ancestors.split_last() else { return 0 };
+        let Some((Some(node), rest)) = ancestors.split_last() else { return ROOT };
         let parent_hops = hops.saturating_sub(1);
         // A parent's own report counts only if it is nearer to the origin than the child. Otherwise
         // the parent is reporting a later copy.
@@ -167,7 +173,7 @@ impl TreeBuilder {
             return *index;
         }
         if parent_hops == 0 {
-            return 0;
+            return ROOT;
         }
         let parent = self.parent(rest, parent_hops);
         let index = self.attach(Branch::inferred(*node, parent_hops), parent);

@@ -17,7 +17,7 @@ use crate::topology::{self, Graph, Kind};
 
 pub mod hazards;
 
-/// A plan that is being drawn.
+/// A plan that is being drawn. Most fields become the fields of `Plan` with the same names.
 pub(super) struct PlanBuilder {
     rng: Xoshiro256PlusPlus,
     nodes: u32,
@@ -227,20 +227,20 @@ impl PlanBuilder {
         self.schedule(at, Action::Faults(rules));
     }
 
-    /// Draws link faults. Each kind is enabled with probability 0.5. The argument of `fraction` is
-    /// its maximum: a probability, or a time in seconds.
+    /// Draws link faults. Each kind is enabled with probability 0.5. Delay and jitter are drawn in
+    /// seconds, and the rest are probabilities.
     fn effect(&mut self) -> Effect {
-        let mut fraction = |max: f64| {
+        let mut zero_or_up_to = |max: f64| {
             let on = self.rng.random_bool(0.5);
             if on { self.rng.random_range(0.0..max) } else { 0.0 }
         };
         Effect {
-            loss: fraction(0.5),
-            delay: Duration::from_secs_f64(fraction(0.05)),
-            jitter: Duration::from_secs_f64(fraction(0.05)),
-            duplicate: fraction(0.3),
-            reorder: fraction(0.3),
-            corrupt: fraction(0.05),
+            loss: zero_or_up_to(0.5),
+            delay: Duration::from_secs_f64(zero_or_up_to(0.05)),
+            jitter: Duration::from_secs_f64(zero_or_up_to(0.05)),
+            duplicate: zero_or_up_to(0.3),
+            reorder: zero_or_up_to(0.3),
+            corrupt: zero_or_up_to(0.05),
             bandwidth: None,
         }
     }
@@ -289,6 +289,7 @@ impl PlanBuilder {
         (self.nodes as usize / 2).saturating_sub(down)
     }
 
+    /// Whether a node is up after the actions drawn so far. Late joiners never count as up.
     fn is_up(&self, node: u32) -> bool {
         self.up[node as usize - 1] && !self.late.contains(&node)
     }
@@ -356,7 +357,8 @@ impl PlanBuilder {
         }
         for _ in 0..self.rng.random_range(5..=200) {
             let at = self.time();
-            // Choose among the very latest datagrams, all recent ones, or also the older sample.
+            // The eavesdropper keeps the recent datagrams and a sample of older ones. `back` counts
+            // from the newest, and reaches the very latest, all recent ones, or the sample too.
             let back_limit = [8, 256, 512][self.below(3)];
             let back = self.rng.random_range(0..back_limit);
             // The source is the original one, a node, or one of the eavesdropper's addresses.

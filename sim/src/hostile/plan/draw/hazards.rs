@@ -5,6 +5,9 @@
 //!
 //! To *draw* a value is to choose it at random. An expression such as `[a, a, b][builder.below(3)]`
 //! draws one of the listed values, and a repeated value is more likely.
+//!
+//! `Action::Run` starts a node under a given number. Unlike `Action::Start`, it takes the
+//! incarnation, which orders the starts of a node, from the wall clock.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,7 @@
 //! The hazards that vary the applications on the nodes.
+//!
+//! A *hazard* is an optional part of a random scenario, and to *draw* a value is to choose it at
+//! random. In `[a, a, b][builder.below(3)]`, the repeated value is more likely.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,6 +23,7 @@ pub(super) fn draw_subscribers(builder: &mut PlanBuilder) {
     for index in 0..builder.applications.len() {
         let filter = builder.rng.random_bool(0.3).then(|| topic(builder));
         let stalled = if builder.rng.random_bool(0.3) {
+            // In half of the draws the range is reversed, and so empty.
             builder.time()..builder.time()
         } else {
             Duration::ZERO..Duration::ZERO
@@ -30,7 +34,9 @@ pub(super) fn draw_subscribers(builder: &mut PlanBuilder) {
     }
 }
 
-/// Draws topics, durable nodes, confirmed sends, hand-overs, the gap timeout and retention by age.
+/// Draws for each application its topic, how often it saves its state, how many other nodes must
+/// confirm a send, and how long it may hand over messages before it leaves. Sometimes also draws
+/// how long all nodes wait for a missing message, and the age at which they evict messages.
 pub(super) fn draw(builder: &mut PlanBuilder) {
     let durable_fraction = [0.0, 0.5, 1.0][builder.below(3)];
     for index in 0..builder.applications.len() {

@@ -1,4 +1,7 @@
 //! The hazards that step a node's wall clock, or restore its disk from an old backup.
+//!
+//! A *hazard* is an optional part of a random scenario. An *incarnation* numbers one start of a
+//! node. `Action::Run` derives it from the wall clock and from the incarnation saved on disk.
 
 use std::time::Duration;
 

@@ -1,4 +1,7 @@
 //! The hazard that draws encryption modes, a cluster label and a key rotation.
+//!
+//! A *hazard* is an optional part of a random scenario, and to *draw* a value is to choose it at
+//! random.
 
 use std::time::Duration;
 
@@ -56,7 +59,8 @@ pub fn rotation(rng: &mut Xoshiro256PlusPlus, nodes: u32) -> Vec<(u32, Keys)> {
 /// Adds security options to a plan, and possibly a key rotation.
 pub(super) fn draw(builder: &mut PlanBuilder) {
     builder.security = security(&mut builder.rng, builder.nodes);
-    // Without the `encryption` feature, only the keys change.
+    // Options that enable encryption are invalid without the `encryption` feature. The plan then
+    // keeps the default options, and only rotates keys.
     if builder.security.iter().any(|security| security.validate().is_err()) {
         builder.security.clear();
     }

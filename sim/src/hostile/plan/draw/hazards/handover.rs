@@ -1,8 +1,9 @@
 //! The hazards that test replicas and the handover: nodes with different limits, and several nodes
 //! that stop gracefully at once.
 //!
-//! A *replica* is a copy of a message that another node has confirmed. In a *handover*, a node that
-//! is about to leave first passes on the messages that its peers lack.
+//! A *hazard* is an optional part of a random scenario. A *replica* is a copy of a message that
+//! another node has confirmed. In a *handover*, a node that is about to leave first passes on the
+//! messages that its peers lack.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -59,14 +60,15 @@ pub(super) fn drain(builder: &mut PlanBuilder) {
     }
     let bytes = [20, 20, 70_000][builder.below(3)];
     send_confirmed(builder, at, leaving[0], bytes);
-    let spread_ms = [1, 50, 3_000][builder.below(3)];
+    let stagger_ms = [1, 50, 3_000][builder.below(3)];
     for &node in leaving {
         let timeout = Duration::from_millis([300, 2_000][builder.below(2)]);
         builder.applications[node as usize - 1].hand_over_timeout = timeout;
-        let leaves_at = at + Duration::from_millis(100 + builder.rng.random_range(0..spread_ms));
+        let leaves_at = at + Duration::from_millis(100 + builder.rng.random_range(0..stagger_ms));
         builder.schedule(leaves_at, Action::Leave(node));
         let back_at =
             leaves_at + timeout + Duration::from_millis(builder.rng.random_range(0..5_000));
+        // `Start` is ignored while the node runs, so kill it in case it has not exited yet.
         builder.schedule(back_at, Action::Crash(node));
         builder.schedule(back_at, Action::Start(node));
     }

@@ -1,4 +1,7 @@
 //! The hazard that runs a plan on simulated hosts, and the extra time that such a plan may take.
+//!
+//! A *plan* is a random scenario, and a *hazard* an optional part of it. To *draw* a value is to
+//! choose it at random.
 
 use std::time::Duration;
 
@@ -27,6 +30,7 @@ pub(super) fn draw(builder: &mut PlanBuilder) {
     if builder.rng.random_bool(0.7) {
         hosts.host = host(builder, [2_000_000, 20_000_000, 1_000_000_000]);
     }
+    // Up to two hosts are slower than the rest.
     for _ in 0..builder.below(3) {
         let mut slow = host(builder, [128_000, 256_000, 1_000_000]);
         slow.delay = Duration::from_millis([0, 0, 50, 300][builder.below(4)]);
@@ -47,7 +51,7 @@ pub(super) fn draw(builder: &mut PlanBuilder) {
     }
 }
 
-/// Draws a host whose uplink, downlink or both are limited to one of `rates`.
+/// Draws a host whose uplink, downlink or both are limited to one of `rates`, in bits per second.
 fn host(builder: &mut PlanBuilder, rates: [u64; 3]) -> Host {
     let rate = rates[builder.below(3)];
     let queue_ms = [5, 50, 250, 2_000][builder.below(4)];
@@ -80,6 +84,7 @@ pub(in crate::hostile) fn allowance(plan: &Plan) -> Duration {
     let shapers = all_hosts().flat_map(|host| [host.uplink, host.downlink]).flatten();
     let slowest_rate = shapers.map(|shaper| shaper.bits_per_second).min().unwrap_or(u64::MAX);
     let delay = all_hosts().map(|host| host.delay).max().unwrap_or_default();
+    // Each direction has the network's latency and the delays of both hosts.
     let rtt = (plan.options.latency + delay * 2) * 2;
     // No path has more hops than there are nodes.
     let hops_max = plan.options.neighbours.len() as u32;
