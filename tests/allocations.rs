@@ -23,9 +23,11 @@ use gossip_protocol::{
 const MEASURED: u32 = 1;
 /// The origin of all messages.
 const ORIGIN: u32 = 2;
+/// Node N has this port plus N.
+const BASE_PORT: u16 = 7_000;
 
 fn addr(node: u32) -> SocketAddr {
-    ([127, 0, 0, 1], 7_000 + u16::try_from(node).unwrap()).into()
+    ([127, 0, 0, 1], BASE_PORT + u16::try_from(node).unwrap()).into()
 }
 
 /// All nodes, and the datagrams in flight between them. Node N is at index N - 1.
@@ -52,9 +54,10 @@ struct Allocations {
 impl Network {
     fn new(nodes: u32, relays: u8, encryption: Encryption) -> Self {
         let node = |number| {
+            let incarnation = 1;
             let mut config = Config::new(
                 NodeId(number),
-                gossip_protocol::testing::start(1),
+                gossip_protocol::testing::start(incarnation),
                 Key([7; 32]),
                 number.into(),
             );
@@ -64,7 +67,8 @@ impl Network {
             let mut node = Node::new(&config, now(1));
             let mut security = Security::default();
             security.encryption = encryption;
-            node.secure(&security, [number as u8; 32]).unwrap();
+            let entropy = [number as u8; 32];
+            node.secure(&security, entropy).unwrap();
             // Disable message events, because each one copies the payload.
             node.tell_messages(false);
             node
@@ -81,7 +85,7 @@ impl Network {
     /// Moves a node's outgoing datagrams into the network.
     fn collect(&mut self, from: u32) {
         for (to, bytes) in self.outputs[from as usize - 1].datagrams() {
-            let to = u32::from(to.port()) - 7_000;
+            let to = u32::from(to.port()) - u32::from(BASE_PORT);
             self.in_flight.push_back((from, to, bytes.to_vec()));
         }
         self.outputs[from as usize - 1].clear();
@@ -170,8 +174,8 @@ fn few_links_rarely_allocate() {
     assert_allocations(Case { links: 3, relays: 1, store_sizes: [1_000, 10_000], new_max: 100 });
 }
 
-/// With more relays, a message's paths outgrow their inline storage. With more links, its counts of
-/// copies per link do. Either takes one allocation per message.
+/// More relays make a message's list of paths outgrow its inline storage. More links do the same to
+/// its counts of copies per link. Either takes one allocation per message.
 #[test]
 fn more_relays_or_links_allocate_once() {
     assert_allocations(Case { links: 3, relays: 3, store_sizes: [1_000, 4_000], new_max: 1_100 });

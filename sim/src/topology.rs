@@ -54,6 +54,7 @@ impl Bounds {
     /// Fills in missing bounds with defaults that suit a network of `nodes` nodes.
     #[must_use]
     pub fn given(min: Option<u32>, max: Option<u32>, nodes: u32) -> Self {
+        // The default minimum is lowered to fit `max` and the number of other nodes, but not to 0.
         let min_ceiling = max.unwrap_or(u32::MAX).min(nodes.saturating_sub(1)).max(1);
         let min = min.unwrap_or(DEGREE_MIN_DEFAULT.min(min_ceiling));
         Self { min, max: max.unwrap_or(min.saturating_add(DEGREE_RANGE_DEFAULT)) }
@@ -218,6 +219,7 @@ pub fn build(kind: Kind, nodes: u32, seed: u64) -> Result<(Graph, Vec<Adapted>),
         let links = with_default_degree(nodes, &mut rng, &mut adapted);
         return Ok((graph(nodes, links), adapted));
     }
+    // `for_nodes` fills in every missing parameter, so no `unwrap_or` below uses its fallback.
     let mut generate = || match kind.for_nodes(nodes) {
         Kind::Random { degree } => {
             regular::links(nodes, degree.unwrap_or(DEGREE_DEFAULT), None, &mut rng)

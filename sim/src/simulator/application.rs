@@ -3,13 +3,16 @@
 //! Each application also checks the delivery guarantees from its own point of view, after every
 //! step of its node.
 //!
-//! - A *member* is the simulated machine that a node runs on.
+//! - A *member* is the simulated machine that a node runs on. Its `number` equals its `id`, unless
+//!   the scenario runs it under another node's number. It then neither saves nor restores messages.
 //! - A *replica* is a copy of a message that another node has confirmed storing.
 //! - In a *handover*, a node that is about to leave first passes on the messages that its peers
 //!   lack.
 //! - A *late* subscription starts during the run, and asks only for messages sent from then on.
 //! - An *audit* runs the checks that are too expensive for every step.
 //! - A node *offers* a message if anti-entropy advertises the message to the node's peers.
+//! - A *gap* tells a subscriber that some of a sender's messages will not be delivered.
+//! - Times of type `u64` are virtual nanoseconds since the start of the simulation.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -82,9 +85,9 @@ pub(super) struct Running {
     /// The final replica count of each message that has left `unconfirmed`. The next step checks
     /// these counts and removes them.
     replica_counts: Vec<(MessageId, usize)>,
-    /// When the hand-over times out, if one is in progress.
+    /// When the handover times out, if one is in progress.
     leaves_by: Option<u64>,
-    /// The data needed to check the hand-over when it ends.
+    /// The data needed to check the handover when it ends.
     drain: Option<Drain>,
     /// The peers that have been alive since the node started.
     peers_seen: BTreeSet<NodeId>,
@@ -117,7 +120,7 @@ impl Applications {
         &mut self.running[index]
     }
 
-    /// Polls the node for replica counts, and makes it leave once its hand-over has finished or
+    /// Polls the node for replica counts, and makes it leave once its handover has finished or
     /// timed out. Returns whether the node has begun to leave in this call.
     ///
     /// These calls may produce output, so they must precede the node's tick and flush.
@@ -156,6 +159,7 @@ impl Simulation {
         }
         running.behaviour = application;
         running.subscriber.unsubscribe();
+        // Run one step of the node, so that the new application takes effect at once.
         self.ask(node, |_, _| ());
     }
 
@@ -262,8 +266,8 @@ impl Simulation {
         }
     }
 
-    /// Starts or continues a hand-over, and returns true. Returns false if the member has no
-    /// application or its hand-over timeout is zero; the caller must then make the node leave at
+    /// Starts or continues a handover, and returns true. Returns false if the member has no
+    /// application or its handover timeout is zero; the caller must then make the node leave at
     /// once.
     pub(super) fn hand_over(&mut self, index: usize) -> bool {
         let Some(all) = &mut self.applications else { return false };
@@ -302,7 +306,7 @@ impl Simulation {
         };
         let (member, time) = (&members[index], *time);
         let Some(node) = member.node.as_deref() else { return Ok(()) };
-        // Check the replica counts and the hand-over that have ended since the last step.
+        // Check the replica counts and the handover that have ended since the last step.
         for (id, count) in std::mem::take(&mut all.of(index).replica_counts) {
             all.holders.check_replicas(members, index, id, count)?;
         }
@@ -336,9 +340,10 @@ impl Simulation {
         let elapsed = Duration::from_nanos(time);
         let has_subscribed = behaviour.subscribes_at.is_none_or(|at| at <= elapsed);
         if has_subscribed && !behaviour.stalled.contains(&elapsed) {
-            // A node that forgets a sender can no longer say how old that sender's messages are.
-            // Track which offered messages this happens to, because the subscriber may then read a
-            // gap for them although they predate its subscription.
+            // A late subscriber must normally read nothing that predates its subscription. But if a
+            // node that offered an old message forgets the sender, it can no longer say how old the
+            // message is, and the subscriber may read a gap for it. Collect these exceptions in
+            // `undatable`.
             if behaviour.is_after_rest {
                 let node_at = |index: usize| members[index].node.as_deref();
                 // The subscription begins in this step: `update_late` has not been called yet.

@@ -1,4 +1,8 @@
 //! The receive path: immediate delivery, or batches from a receive buffer.
+//!
+//! A *member* is the simulated machine that a node runs on. Node N is at member index N − 1. The
+//! *socket loop* is the I/O loop of a real node, which this module imitates. The *eavesdropper* is
+//! an optional simulated attacker that replays datagrams.
 
 use gossip_protocol::{Node, NodeId, inspect};
 
@@ -19,6 +23,7 @@ impl Simulation {
         let ends = (NodeId(from + 1), NodeId(to + 1));
         let member = &mut self.members[to as usize];
         match member.life {
+            // `drain_after` is how long a node waits after an arrival before it reads its buffer.
             Life::Up if self.drain_after == 0 => self.receive_unbuffered(from, to, bytes),
             Life::Up => {
                 member.buffer(from, bytes);

@@ -1,4 +1,6 @@
 //! Simulated nodes that find each other through seeds, as `gossip run-node --join` does.
+//!
+//! A *seed* is the address of a node to contact first.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -14,6 +16,7 @@ const SURVEY_STEP: Duration = Duration::from_millis(1);
 #[derive(Debug)]
 pub(super) struct Cluster {
     options: ClusterOptions,
+    /// `None` until seeds are set. An empty list stands for a DNS name that does not resolve.
     seeds: Option<Vec<SocketAddr>>,
 }
 
@@ -67,6 +70,7 @@ impl Simulation {
             return Ok(None);
         };
         let index = node as usize - 1;
+        // The start count reveals a restart, which loses the survey.
         let starts = self.members[index].starts;
         while self.life(node) == Life::Up && self.members[index].starts == starts {
             match self.members[index].node.as_mut().and_then(|node| node.next_survey()) {

@@ -34,6 +34,8 @@ impl Simulation {
                 eavesdropper.record((from.0 - 1, to.0 - 1, bytes.into()));
             }
             checker.on_send(*time, members, (index, to), bytes);
+            // The datagram's delay, number of copies and corrupted bytes (`changed`), or the cause
+            // of its loss.
             let decision = network.carry(*time, from, to, bytes);
             let number = network.traffic.datagrams;
             if let (Some(tap), Some(mut datagram)) = (&mut self.tap, description) {
@@ -45,6 +47,8 @@ impl Simulation {
             // playground shows the datagram as sent normally until the user's action drops it.
             let decision =
                 if network.scripted_drops.contains(&number) { Err(Cause::Lost) } else { decision };
+            // `paths` is set if each node has a simulated host of its own. The datagram is then
+            // split into IP packets, any of which may still be dropped.
             let failure = match &mut self.paths {
                 Some(paths) => paths.send(*time, (from, to), bytes, &decision, queue),
                 None => decision.as_ref().err().copied(),

@@ -7,7 +7,9 @@ use gossip_protocol::{Incarnation, Node, Now, RestoreError};
 /// A copy of a node's store as it was at the last save.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Disk {
+    /// The virtual time of the last save, in nanoseconds.
     pub(super) saved_at: u64,
+    /// The node's saved incarnation, which tells its successive runs apart; 0 if there is none.
     pub(super) incarnation: Incarnation,
     /// The saved state of the hybrid logical clock that stamps messages.
     stamp_clock: Vec<u8>,
@@ -44,6 +46,7 @@ impl Disk {
 
     /// Loads the saved clock and messages into a node that has just started.
     pub(super) fn restore(&self, node: &mut Node, now: Now) -> Result<(), RestoreError> {
+        // This disk does not record which messages were marked as read.
         let is_read = false;
         let messages = self.messages.iter().map(|bytes| (bytes, is_read));
         node.restore_clock(now, &self.stamp_clock);

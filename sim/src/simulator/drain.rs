@@ -56,7 +56,7 @@ impl Drain {
     ///
     /// A peer counts only if it is in `peers_seen`, which lists the peers that the leaving node has
     /// ever seen alive. Messages that anti-entropy no longer offers, such as evicted ones, are
-    /// exempt.
+    /// exempt, and so is a node that does not relay. The leaving node is `members[index]`.
     pub(super) fn check(
         &self,
         holders: &Holders,
@@ -67,6 +67,7 @@ impl Drain {
             return Ok(());
         };
         let member = |id: NodeId| &members[id.0 as usize - 1];
+        // A peer that is really up counts even if the leaving node considers it dead.
         let is_running_peer = |(peer, state): &&(NodeId, PeerState)| {
             matches!(state, PeerState::Alive | PeerState::Dead)
                 && peers_seen.contains(peer)

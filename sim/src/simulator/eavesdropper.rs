@@ -128,6 +128,7 @@ pub(super) fn receive_checked(
         let counters = node.counters();
         let counts_drops = |(name, _): &(&str, u64)| name.starts_with("dropped_");
         let drops = counters.list().into_iter().filter(counts_drops).map(|(_, count)| count);
+        // A refused session drops the datagram too, but its counter lacks the prefix.
         drops.sum::<u64>() + counters.limit_sessions_refused
     };
     let before = dropped(node);

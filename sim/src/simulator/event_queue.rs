@@ -7,6 +7,8 @@
 //! Events are grouped into *buckets*, each a fixed period of time (R. Brown, "Calendar queues",
 //! 1988). A bucket is sorted only when it becomes current. The bytes of short datagrams share one
 //! buffer in their bucket, because allocating each separately would scatter them over the heap.
+//!
+//! Times are virtual nanoseconds. A *global* event, such as a scheduled action, belongs to no node.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -20,7 +22,8 @@ mod prefetch;
 /// deadlines.
 const BUCKET_BITS: u32 = 16;
 
-/// Buckets with fewer events than this do not reuse the spare buffer.
+/// The number of events from which a bucket may take over the buffer of a finished bucket
+/// (`EventQueue::spare`).
 const LARGE_BUCKET: usize = 1_000;
 
 /// The longest datagram that is stored in its bucket's buffer. A longer datagram has its own
@@ -79,7 +82,7 @@ impl Bucket {
 /// The pending events.
 #[derive(Debug, Default)]
 pub(super) struct EventQueue {
-    /// The future buckets, each unsorted.
+    /// The future buckets by number, each unsorted.
     later: BTreeMap<u64, Bucket>,
     /// The current bucket, sorted with the next event last.
     current: Bucket,
@@ -94,7 +97,8 @@ pub(super) struct EventQueue {
 }
 
 impl EventQueue {
-    /// Adds an event. It must not be earlier than the last one that was removed.
+    /// Adds an event for the node at this index, or a global event for `None`. The event must not
+    /// be earlier than the last one that was removed.
     pub(super) fn schedule(&mut self, at: u64, node: Option<u32>, event: Event) {
         let entry = Entry::new(at, node, &mut self.scheduled, event);
         if at >> BUCKET_BITS <= self.bucket {

@@ -11,6 +11,8 @@ use super::{Life, Simulation};
 
 /// The payload of queued messages that have no given length.
 const TEXT: &str = "one of many";
+/// The maximum number of copies of a queued message that a node may send on each link.
+const RELAYS: u8 = 1;
 
 /// The messages that a node has yet to send.
 #[derive(Debug)]
@@ -24,10 +26,10 @@ pub(super) struct Feed {
 }
 
 impl Simulation {
-    /// Queues `texts` messages at a node, replacing its previous queue. Each is sent as soon as the
-    /// send window allows.
-    pub fn feed(&mut self, node: u32, texts: u32) {
-        self.start_feed(node, texts, None);
+    /// Queues this many short messages at a node, replacing its previous queue. Each is sent as
+    /// soon as the send window allows.
+    pub fn feed(&mut self, node: u32, messages: u32) {
+        self.start_feed(node, messages, None);
     }
 
     /// Like [`Simulation::feed`], but each message has a random payload of `bytes`. If the node
@@ -36,11 +38,11 @@ impl Simulation {
         self.start_feed(node, messages, Some(bytes));
     }
 
-    fn start_feed(&mut self, node: u32, texts: u32, bytes: Option<usize>) {
+    fn start_feed(&mut self, node: u32, messages: u32, bytes: Option<usize>) {
         let index = node as usize - 1;
         self.feeds.remove(&index);
-        if texts > 0 && self.life(node) == Life::Up {
-            self.feeds.insert(index, Feed { remaining: texts, bytes, waiting_since: self.at });
+        if messages > 0 && self.life(node) == Life::Up {
+            self.feeds.insert(index, Feed { remaining: messages, bytes, waiting_since: self.at });
             self.offer(index);
         }
     }
@@ -83,11 +85,11 @@ impl Simulation {
         let length = feed.bytes.unwrap_or(TEXT.len());
         while feed.remaining > 0 && self.send_window_for(node, length) > 0 {
             let sent = match feed.bytes {
-                None => self.send(node, TEXT, 1),
+                None => self.send(node, TEXT, RELAYS),
                 Some(bytes) => {
                     let mut payload = vec![0; bytes];
                     self.rng.fill_bytes(&mut payload);
-                    self.send_bytes(node, &payload, 1)
+                    self.send_bytes(node, &payload, RELAYS)
                 }
             };
             if sent.is_err() {

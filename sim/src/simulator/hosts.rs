@@ -3,6 +3,8 @@
 //! A datagram is split into IPv4 packets. Each passes the sender's uplink, may be lost, takes the
 //! latency of the path, and passes the receiver's downlink. The datagram arrives with its last
 //! packet, unless one was dropped.
+//!
+//! Times of type `u64` are virtual nanoseconds since the start of the simulation.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -212,10 +214,10 @@ impl Simulation {
     /// Handles a packet that reaches the downlink of the member at index `to`.
     pub(super) fn on_packet(&mut self, to: u32, packet: &Packet) {
         let Some(paths) = &mut self.paths else { return };
-        let Some((at, from, bytes)) = paths.receive(self.at, NodeId(to + 1), packet) else {
+        let Some((arrival, from, bytes)) = paths.receive(self.at, NodeId(to + 1), packet) else {
             return;
         };
-        match at {
+        match arrival {
             Some(at) => {
                 self.queue.schedule(at, Some(to), Event::Datagram { from: from.0 - 1, bytes });
             }
@@ -244,9 +246,11 @@ impl Paths {
 
     /// The state of a node's host, which is created on first use.
     fn host_state(&mut self, node: NodeId) -> &mut HostState {
-        let new = self.host_states.len() as u32..=node.0;
+        // This range is empty if the node already has a state.
+        let missing = self.host_states.len() as u32..=node.0;
         self.host_states.extend(
-            new.map(|node| HostState { host: self.hosts.host_of(node), ..HostState::default() }),
+            missing
+                .map(|node| HostState { host: self.hosts.host_of(node), ..HostState::default() }),
         );
         &mut self.host_states[node.0 as usize]
     }
@@ -283,8 +287,9 @@ impl Paths {
             Err(cause) => return overflow.or(Some(*cause)),
         };
         let delay = nanos(decision.delay + sender.delay + receiver.delay);
-        let queued = survivors.last().map_or(0, |(departure, _)| departure - now);
-        self.longest_transit = self.longest_transit.max(queued + delay - nanos(decision.delay));
+        let uplink_wait = survivors.last().map_or(0, |(departure, _)| departure - now);
+        self.longest_transit =
+            self.longest_transit.max(uplink_wait + delay - nanos(decision.delay));
         let is_intact = survivors.len() == count;
         for _ in 0..decision.copies {
             let bytes = decision.changed.as_deref().unwrap_or(bytes);
@@ -360,10 +365,12 @@ mod tests {
     #[test]
     fn fragments_datagrams_above_mtu() {
         let sizes = |bytes, mtu| packet_sizes(bytes, mtu).collect::<Vec<_>>();
+        // Each packet has an IP header of 20 bytes, and the first also has the UDP header of 8.
         assert_eq!(sizes(0, 1_500), [28]);
         assert_eq!(sizes(1_472, 1_500), [1_500]);
         assert_eq!(sizes(1_473, 1_500), [1_500, 21]);
         assert_eq!(sizes(1_252, 1_280), [1_280]);
+        // The first fragment has room for 1,260 bytes, which is rounded down to a multiple of 8.
         assert_eq!(sizes(2_508, 1_280), [1_276, 1_280]);
         assert_eq!(sizes(60_000, 1_500).len(), 41);
     }
@@ -379,6 +386,7 @@ mod tests {
     #[test]
     fn path_can_drop_fragments() {
         let hosts = Hosts { mtu: 1_280, drop_fragments: true, ..Hosts::default() };
+        // With 28 bytes of headers, 1,252 bytes just fit into one packet.
         assert_eq!(arrivals(hosts.clone(), &[2], 1_252).0, [1_000]);
         assert!(arrivals(hosts, &[2], 1_253).0.is_empty());
     }
@@ -410,6 +418,7 @@ mod tests {
     #[test]
     fn host_delays_add_to_latency() {
         let host = Host { delay: Duration::from_millis(10), ..Host::default() };
+        // 10 ms at each of the two hosts, and 1 ms on the path.
         assert_eq!(arrivals(Hosts { host, ..Hosts::default() }, &[2], 1).0, [21_000]);
     }
 }

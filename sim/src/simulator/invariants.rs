@@ -4,6 +4,9 @@
 //!   successive nodes on it apart.
 //! - A node *accepts* a message when it takes the message from its application for broadcast, and
 //!   *delivers* a message when the first copy arrives.
+//! - An *incarnation* identifies one run of a node to its peers.
+//! - A *rumor* is a copy of a message inside a datagram. The *flood* is the default strategy, which
+//!   relays rumors on every link. In a *repair*, a node fetches a message that it missed.
 //! - Times of type `u64` are virtual nanoseconds since the start of the simulation.
 
 use std::collections::{BTreeMap, HashMap};
@@ -25,6 +28,8 @@ const TICKS_PER_SECOND_MAX: u32 = 1_000;
 const HOST_DATAGRAM_BYTES_MAX: usize = 1_200;
 /// The longest payload that the checker stores in full. Longer ones are stored as a hash.
 const KEPT_BYTES_MAX: usize = 1_200;
+/// The hop count of a message that crossed no link: one at its origin, or one restored from disk.
+const NO_HOPS: u32 = 0;
 
 /// A violated protocol invariant.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -184,8 +189,10 @@ pub(super) struct Checker {
     last_received_at: HashMap<(NodeId, NodeId), u64>,
     /// The time at which each member last resumed after a pause.
     pub(super) resumed: HashMap<NodeId, u64>,
+    /// The encryption checks; `None` until a node starts with encryption under `Checks::All`.
     secrecy: Option<Box<Secrecy>>,
-    /// The node at the address reported by each [`Event::OtherKey`].
+    /// The nodes that were reported for using a different network key, once for each
+    /// [`Event::OtherKey`].
     pub(super) other_keys: Vec<NodeId>,
     pub(super) violation: Option<Violation>,
 }
@@ -269,7 +276,7 @@ impl Checker {
             failures: Vec::new(),
             copies,
         };
-        sent.on_arrival(at, member, 0);
+        sent.on_arrival(at, member, NO_HOPS);
         self.held += 1;
         if self.sent.insert(id, sent).is_some() {
             self.violated(at, member.id, format!("assigned the ID {id} to two messages"));
@@ -287,7 +294,7 @@ impl Checker {
         let node = member.node.as_ref()?;
         let mut latest = None;
         for (id, sent) in self.sent.iter_mut().filter(|(id, _)| node.knows(**id)) {
-            sent.on_arrival(at, member, 0);
+            sent.on_arrival(at, member, NO_HOPS);
             self.held += 1;
             latest = latest.max(Some((sent.stamp_time, *id)));
         }
@@ -445,8 +452,9 @@ impl Checker {
 
     /// Records when a link last carried a datagram, for [`Checker::check_waits`].
     ///
-    /// A reply is recorded for both directions. Its receiver must assume that the link works both
-    /// ways, because the last replies on a broken link look just like replies on a slow link.
+    /// A reply also counts for the opposite direction, even if that direction has broken since the
+    /// request. The node that receives the reply cannot know of the break: to that node, the last
+    /// replies on a broken link look just like replies on a slow link.
     pub(super) fn on_receive(&mut self, at: u64, from: NodeId, to: NodeId, bytes: &[u8]) {
         if self.checks == Checks::All {
             self.last_received_at.insert((from, to), at);

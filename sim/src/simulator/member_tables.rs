@@ -2,6 +2,7 @@
 //!
 //! A *member table* is a node's list of all nodes in the cluster. In this file, an [`Entry`] is one
 //! row of such a table, and a [`Member`] is the simulated machine that a node runs on.
+//! A *tag* is a key and value that a node publishes in its entry.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,6 +16,8 @@ use crate::topology::measure;
 
 /// The size of a tag that takes several packets.
 const LARGE_TAG_BYTES: usize = 3_000;
+/// One start in this many gets a large tag.
+const STARTS_PER_LARGE_TAG: u32 = 7;
 
 /// A reader of one node's table. Like `gossip follow-members`, it outlives the node's restarts.
 #[derive(Debug, Default)]
@@ -105,10 +108,12 @@ impl Simulation {
         };
         // For each node with a table: the entries that are alive, and whether it is complete.
         let tables: BTreeMap<NodeId, _> = self.alive().filter_map(live_entries).collect();
+        // A node counts as connected if it can be reached from the first node that has a table.
         let first = *tables.keys().next()?;
-        let adjacent =
-            |it: &Member| self.neighbours(it.id.0).iter().map(|it| *it as usize - 1).collect();
-        let adjacent: Vec<Vec<usize>> = self.members.iter().map(adjacent).collect();
+        let adjacency_list = |member: &Member| {
+            self.neighbours(member.id.0).iter().map(|peer| *peer as usize - 1).collect()
+        };
+        let adjacent: Vec<Vec<usize>> = self.members.iter().map(adjacency_list).collect();
         let hops = measure::hops(&adjacent, [first.0 as usize - 1]);
         let connected = || tables.iter().filter(|(node, _)| hops[node.0 as usize - 1].is_some());
         let entry = |entries: &[Entry], node| {
@@ -117,10 +122,10 @@ impl Simulation {
         };
         // What each connected node shows about itself.
         let own_entries: Vec<_> =
-            connected().map(|(node, (it, _))| (*node, entry(it, *node))).collect();
+            connected().map(|(node, (entries, _))| (*node, entry(entries, *node))).collect();
         connected().find_map(|(node, (entries, is_complete))| {
             if let Some((other, own)) =
-                own_entries.iter().find(|(it, own)| entry(entries, *it) != *own)
+                own_entries.iter().find(|(other, own)| entry(entries, *other) != *own)
             {
                 let shown = entry(entries, *other);
                 return Some(format!("node {node} shows node {other} as {shown:?}, not {own:?}"));
@@ -138,9 +143,10 @@ impl Simulation {
     }
 }
 
-/// Tags a node with the count of its starts. One start in seven also gets a large tag.
+/// Tags a node with the count of its starts. Some starts also get a large tag.
 pub(super) fn tag_start(node: &mut Node, member: &Member) {
-    let padding = if (member.id.0 + member.starts).is_multiple_of(7) { LARGE_TAG_BYTES } else { 0 };
+    let is_large = (member.id.0 + member.starts).is_multiple_of(STARTS_PER_LARGE_TAG);
+    let padding = if is_large { LARGE_TAG_BYTES } else { 0 };
     let tags = [("start", member.starts.to_string()), ("padding", "x".repeat(padding))];
     let tags = Tags::from(tags.map(|(key, value)| (key.into(), value)));
     node.replace_tags(tags).expect("the table is on, and the tags are valid");

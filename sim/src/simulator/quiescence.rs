@@ -3,6 +3,8 @@
 //! A *member* is the simulated machine that a node runs on. A node *offers* a message if
 //! anti-entropy advertises the message to its peers. A node records the ids that it knows as a
 //! limited number of *id ranges*, and must refuse a message that would need one range too many.
+//!
+//! A *retained value* is the newest message sent with the retain flag on a topic.
 
 use std::time::Duration;
 
@@ -58,8 +60,9 @@ impl Simulation {
             let refuses = |node: &Node| {
                 node.is_behind_horizon(id, sent.stamp_time) || node.is_blocked_by_holes(id)
             };
-            // A neighbour that refused a newer value for its size still offers the one before it,
-            // however old. A node with the newer value refuses that as expired.
+            // If a neighbour refused a new retained value as too long, it keeps offering the
+            // previous value, however old that is. A node that has the new value refuses the
+            // previous one once it has expired.
             let refused_old_value = |node: &Node| {
                 let age = Duration::from_nanos(self.at - sent.at);
                 let is_expired = node.options().retention_age.is_some_and(|max| age > max);
@@ -103,6 +106,7 @@ impl Simulation {
                             || self.is_unreachable(member.id, peer)
                             || self.has_stale_address(member, peer)
                     }
+                    // The node believes that the peer runs, but that the direct link is broken.
                     PeerState::Cut => {
                         (is_up && !link_works) || self.has_stale_address(member, peer)
                     }

@@ -4,6 +4,9 @@
 //! means the highest stamp. A subscriber must read each value exactly as it was sent, and neither
 //! the subscriber nor its node may ever go back to an older value. Once the network has converged,
 //! [`Simulation::diverging_value`] checks that all nodes have the same values.
+//!
+//! A *stamp* is a message's hybrid logical clock timestamp. A *gap* reports missing messages to a
+//! subscriber, and must never occur among values.
 
 use std::collections::BTreeMap;
 
@@ -106,6 +109,7 @@ impl Simulation {
         self.checker.on_retained(id, effect);
         self.on_accepted(index, id, bytes.len());
         self.network.draw_hop_times();
+        // Flush the node, so that the message goes out.
         self.drive(index, |_, _, _| ());
         Ok(id)
     }
@@ -135,9 +139,11 @@ impl Simulation {
         self.alive().filter(|_| self.checker.has_values).find_map(|member| {
             let node = member.node.as_deref()?;
             let (own, neighbours) = (current(node, sent), self.neighbours(member.id.0));
-            let theirs = neighbours.iter().filter_map(|it| self.node(*it));
-            let mut theirs = theirs.flat_map(|neighbour| current(neighbour, sent));
-            let (topic, (_, id)) = theirs.find(|(topic, stamp @ (_, id))| {
+            let neighbour_nodes = neighbours.iter().filter_map(|it| self.node(*it));
+            let mut their_values = neighbour_nodes.flat_map(|neighbour| current(neighbour, sent));
+            let (topic, (_, id)) = their_values.find(|(topic, stamp @ (_, id))| {
+                // A node may lack a value that is too long for it, or whose id it has no room to
+                // record.
                 let is_acceptable =
                     sent[id].bytes <= member.message_bytes_max && !node.is_blocked_by_holes(*id);
                 own.get(topic) < Some(stamp) && is_acceptable

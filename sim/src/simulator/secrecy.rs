@@ -1,6 +1,8 @@
 //! Checks the invariants of encryption: no nonce is reused, and a node that requires encryption
 //! neither sends nor accepts clear text. Also records the contents of encrypted datagrams, so that
 //! the other invariants can be checked on them.
+//!
+//! A *member* is the simulated machine that a node runs on.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
@@ -12,6 +14,7 @@ use super::virtual_network::node_at;
 /// What an encrypted datagram contains.
 #[derive(Debug)]
 pub(super) struct Contents {
+    /// The copies of broadcast messages in it.
     pub(super) rumors: Vec<RumorSeen>,
     /// Whether it contains a reply of any kind: see [`inspect::answers`].
     pub(super) answers: bool,
@@ -114,6 +117,7 @@ mod tests {
     fn detects_clear_text() {
         let graph = topology::build(Kind::Line, 2, 1).unwrap().0;
         let mut simulation = Simulation::new(Options::new(&graph, 1));
+        // Record all datagrams.
         simulation.listen();
         simulation.run_for(Duration::from_secs(1)).unwrap();
 

@@ -4,9 +4,11 @@
 //! the sender's later ones until the *gap timeout* expires, and is then reported as a *gap*.
 //!
 //! - A *member* is the simulated machine that a node runs on.
-//! - A *stamp* is a message's hybrid logical clock timestamp.
+//! - A *stamp* is a message's timestamp from its sender's hybrid logical clock, the *stamp clock*.
 //! - A *late* subscription starts during the run, and asks only for messages sent from then on.
 //! - A node *forgets* old senders to bound its memory, and then no longer knows their message ids.
+//! - A *cursor* is a subscriber's position in each sender's messages, from which it can resume.
+//! - Times of type `u64` are virtual nanoseconds since the start of the simulation.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -54,11 +56,12 @@ pub(super) struct Subscriber {
     timeout: Duration,
     /// The highest stamp that the node has sent, received or restored since it started.
     pub(super) latest_seen: Option<Stamp>,
-    /// The largest value of `stamp − stamp_clock_time(t)` among the messages that the node has sent
-    /// or received since it started, where `t` is the time at which the node saw the message.
+    /// A lower bound on how far the node's stamp clock is ahead of virtual time.
     ///
-    /// The node's stamp clock jumps to each higher stamp and then keeps running, so the same
-    /// difference for the node's next message must not be lower.
+    /// The stamp clock jumps to each higher stamp that the node sees, and then keeps running. So a
+    /// message sent or received at time `t` proves an offset of `stamp − stamp_clock_time(t)`. This
+    /// is the largest such offset since the node started, and the node's next message must not have
+    /// a lower one.
     stamp_offset: Option<i128>,
     /// What has been read and not yet taken, if the application keeps its items.
     pub(super) items: Vec<Item>,
@@ -73,7 +76,8 @@ struct LateSubscription {
     time: u64,
     /// The node's wall clock.
     wall: Wall,
-    /// False in the first step, which subscribes from now. Later subscriptions resume the cursor.
+    /// Whether the first step is over. That step subscribes with `StartAt::Now`. If the subscriber
+    /// must subscribe again, as after a restart, it resumes its cursor instead.
     has_subscribed: bool,
     /// Whether reading a message that was sent before `since` is a violation.
     is_strict: bool,
@@ -224,6 +228,7 @@ impl Subscriber {
         {
             return Err(format!("stamped {id} too early by {} ns", highest - offset));
         }
+        // `note_stamp` has made this message the latest, unless the node had seen a higher stamp.
         match self.latest_seen {
             Some((_, seen)) if seen != id => Err(format!("stamped {id} below {seen}")),
             _ => Ok(()),

@@ -1,6 +1,6 @@
 //! Runs a simulation event by event, and records what the nodes send.
 //!
-//! The playground uses this to animate a run.
+//! The playground, the simulator's interactive web page, uses this to animate a run.
 
 use gossip_protocol::NodeId;
 use gossip_protocol::observation::{Datagram, Observer};
@@ -33,11 +33,13 @@ impl Simulation {
         let observer: &mut Observer = self.out.observer.get_or_insert_default();
         observer.frame_budget = if describes { usize::MAX } else { 0 };
         self.tap.get_or_insert_default();
-        let pending_actions = self.pending_actions;
-        if self.advance(until, 1)? {
+        let pending_before = self.pending_actions;
+        let events_max = 1;
+        let has_reached_until = self.advance(until, events_max)?;
+        if has_reached_until {
             return Ok(None);
         }
-        let is_action = self.pending_actions < pending_actions;
+        let is_action = self.pending_actions < pending_before;
         Ok(self.tap.as_mut().map(|tap| Tap { is_action, ..std::mem::take(&mut **tap) }))
     }
 }

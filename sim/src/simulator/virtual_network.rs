@@ -87,8 +87,8 @@ pub(super) fn separates(nodes: &NodeRanges, a: NodeId, b: NodeId) -> bool {
 pub(super) struct Network {
     /// The latency, before faults, of links that do not set their own.
     pub(super) latency: Duration,
-    /// Measured hop times, which replace `latency` unless empty. Each list comes from one real
-    /// message and is sorted.
+    /// Measured latencies of single hops, which replace `latency` unless empty. Each list comes
+    /// from one message in a network of real processes, and is sorted.
     pub(super) hop_times: Arc<[Vec<Duration>]>,
     /// The index in `hop_times` of the list that datagrams currently sample from.
     hop_list: usize,
@@ -270,6 +270,7 @@ mod tests {
 
     #[test]
     fn loss_rules_are_directional() {
+        // `from` and `to` are inclusive ranges of nodes.
         let cut = |from, to| {
             let effect = Effect { loss: 1.0, ..Effect::default() };
             FaultRule { from: vec![from], to: vec![to], effect }
@@ -296,6 +297,7 @@ mod tests {
         let passes = |network: &mut Network, from, to| {
             network.carry(0, NodeId(from), NodeId(to), b"x").is_ok()
         };
+        // Nodes 2, 3 and 7 to 9 are on one side, and all others on the other.
         network.partition(&vec![(7, 9), (2, 3)]);
         assert!(passes(&mut network, 3, 8) && passes(&mut network, 1, 5));
         assert!(!passes(&mut network, 3, 4) && !passes(&mut network, 10, 9));
@@ -313,6 +315,7 @@ mod tests {
         let rng = rand::SeedableRng::seed_from_u64(1);
         let mut network = Network::new(Duration::ZERO, &[], rng);
         network.hop_times = [(1..=100).map(Duration::from_micros).collect()].into();
+        // The arrival time of a datagram that node 1 sends to node `to` at the time `micros`.
         let mut arrival = |micros: u32, to| {
             let now = u64::from(micros) * 1_000;
             now + nanos(network.carry(now, NodeId(1), NodeId(to), &[]).unwrap().delay)

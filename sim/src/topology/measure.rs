@@ -99,7 +99,8 @@ struct Distances {
     sum: u64,
     /// The length of the longest path.
     longest: u32,
-    /// The lowest node index at distance `longest`, from the first source that has such a node.
+    /// The index of the node at the end of the longest path. Ties go to the earliest source, and
+    /// then to the lowest index.
     farthest: usize,
 }
 
@@ -230,6 +231,7 @@ mod tests {
     fn multi_source_search_matches_single_searches() {
         for kind in [Kind::Circular, Kind::Star, Kind::Line, Kind::Random { degree: Some(3) }] {
             let neighbours = adjacency_lists(&built(kind, 150));
+            // 64 scattered nodes, which are distinct because 37 and 150 are coprime.
             let sources: Vec<usize> = (0..64).map(|index| index * 37 % 150).collect();
             let mut expected = Distances::default();
             for source in &sources {
@@ -247,6 +249,7 @@ mod tests {
     #[test]
     fn large_graph_is_sampled() {
         let line = Figures::of(&built(Kind::Line, 20_000));
+        // Each search takes about 60,000 visits, so `SAMPLED_VISITS_MAX` allows 83 searches.
         assert_eq!(line.sample, Some(83));
         assert_eq!(line.diameter, 19_999, "an end of the line is farthest from any node");
         // The mean distance between two random points on a segment is a third of its length.

@@ -41,6 +41,7 @@ struct GrowingGraph {
 
 impl GrowingGraph {
     fn with_initial_clique(nodes: u32, initial_nodes: u32) -> Self {
+        // Each later node adds as many links as the clique has nodes.
         let links = nodes as usize * initial_nodes as usize;
         let mut growing = Self {
             links: Vec::with_capacity(links),

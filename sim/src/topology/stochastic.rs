@@ -28,7 +28,7 @@ pub(super) fn connected(
     for discarded in 0..ATTEMPTS_MAX {
         let links = generate();
         let mut components = UnionFind::<u32>::new(nodes as usize);
-        // `union` is true if a link merges two components, which takes n − 1 merges for n nodes.
+        // `union` is true if a link merges two components. Connecting n nodes takes n − 1 merges.
         let joined = links.iter().filter(|(a, b)| components.union(*a, *b)).count();
         if joined + 1 == nodes as usize {
             return Ok((links, discarded));
@@ -232,15 +232,18 @@ mod tests {
             add_extra_links(nodes, &mut links, &mut seeded_rng(3));
             let more = &links[before..];
             assert!((0..nodes).all(|node| more.iter().any(|(a, b)| *a == node || *b == node)));
+            // Nearly all nodes are paired, so that one link serves two of them.
             assert!(more.len() <= nodes as usize / 2 + 2, "{nodes}: {}", more.len());
         }
     }
 
     #[test]
     fn retries_until_connected() {
+        // Attempts are taken from the end, so two disconnected graphs precede the connected one.
         let mut attempts = vec![vec![(0, 1), (1, 2)], vec![(0, 1)], vec![]];
         assert_eq!(connected(3, || attempts.pop().unwrap()), Ok((vec![(0, 1), (1, 2)], 2)));
         assert_eq!(connected(3, Vec::new), Err(ATTEMPTS_MAX));
+        // With this many nodes, two attempts use up `WORK_MAX`.
         assert_eq!(connected(WORK_MAX as u32 / 2, Vec::new), Err(2));
     }
 }

@@ -17,8 +17,11 @@ const CACHE_LINE_BYTES: usize = 64;
 const BYTES_MAX: usize = size_of::<Node>() + CACHE_LINE_BYTES;
 
 impl Simulation {
-    /// Prefetches in three stages, one event apart: the member, its node, and the node's tables.
-    /// Each stage loads the pointers that the next one follows.
+    /// Prefetches in three stages, each of which loads the pointers that the next one follows:
+    ///
+    /// - three events ahead, the member (the simulated machine) and the datagram;
+    /// - two events ahead, the member's node;
+    /// - one event ahead, the node's heap-allocated tables.
     pub(in crate::simulator) fn prefetch(&self) {
         // Skip packet events: they only enter a downlink queue, and do not touch the node.
         let peek = |by| self.queue.peek(by).filter(|(_, event)| !matches!(event, Event::Packet(_)));

@@ -51,9 +51,9 @@ impl ChurnSchedule {
         schedule
     }
 
-    /// Returns the next step, if it is due by `until`. A crash may hit any of the `nodes`. The
-    /// caller skips crashes of nodes that are not running, so the crash rate per running node is
-    /// constant.
+    /// Returns the next step and its time, if it is due by `until`. A crash may hit any node from 1
+    /// to `nodes`. The caller skips crashes of nodes that are not running, so the crash rate per
+    /// running node is constant.
     pub(super) fn next(&mut self, until: Duration, nodes: u32) -> Option<(Duration, Step)> {
         // Restarts that precede the next crash come first.
         let limit = self.crash_at.map_or(until, |at| at.min(until));

@@ -1,4 +1,6 @@
 //! The result of each message at each node: when it arrived, or why it did not.
+//!
+//! Times of type `u64` are virtual nanoseconds since the start of the simulation.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -22,6 +24,7 @@ pub(super) struct DeliveryReport<'a> {
     sent: Vec<(&'a MessageId, &'a Sent)>,
     /// When nodes were not running, by node number.
     outages: BTreeMap<u32, Vec<Range<u64>>>,
+    /// The nodes that each partition cut off from all others, and when it did.
     partitions: Vec<(&'a NodeRanges, Range<u64>)>,
     /// Whether all messages had finished spreading when the run ended.
     is_quiet: bool,
@@ -51,6 +54,7 @@ impl<'a> DeliveryReport<'a> {
                     }
                 }
                 Incident::Add(count) => {
+                    // An added node counts as down until it is added.
                     for node in last_node + 1..=last_node + count {
                         outages.entry(node).or_default().push(0..at);
                     }
@@ -101,8 +105,8 @@ impl<'a> DeliveryReport<'a> {
     /// peers that they consider dead, so no drop is recorded.
     fn cause(&self, node: u32, id: MessageId, sent: &Sent) -> Cause {
         let Simulation { network, at, .. } = self.simulation;
-        // The message spread from its sending until the copies of its last receiver had had time to
-        // arrive.
+        // The message stopped spreading at most one network delay after its last delivery: by then,
+        // any copies that the last receiver relayed had arrived.
         let spread_until = (sent.last_at + nanos(network.longest_delay)).min(*at);
         let overlaps = |period: &Range<u64>| period.start <= spread_until && sent.at < period.end;
         let cuts_off = |(nodes, period): &(&NodeRanges, Range<u64>)| {

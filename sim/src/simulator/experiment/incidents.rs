@@ -2,6 +2,9 @@
 //!
 //! Incidents and message origins are planned before the run, so that each message starts at a node
 //! that is up at that time.
+//!
+//! The *origin* of a message is the node that sends it. An experiment may set a *fixed origin* for
+//! all its messages. Times, including those named `after`, count from the end of the warm-up.
 
 use std::time::Duration;
 
@@ -149,9 +152,9 @@ impl Plan {
         let mut incidents = experiment.incidents.clone();
         incidents.sort_by_key(|(after, _)| *after);
         let mut incidents = incidents.into_iter().peekable();
-        let mut origins = Xoshiro256PlusPlus::seed_from_u64(experiment.seeds.origins);
+        let mut origin_rng = Xoshiro256PlusPlus::seed_from_u64(experiment.seeds.origins);
         for _ in 0..experiment.warm_up {
-            plan.warm_up.extend(plan.origin(experiment.from, &mut origins));
+            plan.warm_up.extend(plan.origin(experiment.from, &mut origin_rng));
         }
         for number in 0..experiment.messages {
             let after = experiment.interval * number;
@@ -159,7 +162,7 @@ impl Plan {
                 plan.plan_incident(at, incident);
             }
             plan.churn_until(after);
-            if let Some(node) = plan.origin(experiment.from, &mut origins) {
+            if let Some(node) = plan.origin(experiment.from, &mut origin_rng) {
                 let text = format!("message {}", number + 1);
                 plan.actions.push((after, Action::Send { node, text, relays: experiment.relays }));
                 plan.messages += 1;

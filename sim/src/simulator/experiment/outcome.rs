@@ -1,4 +1,8 @@
 //! The measurements of an experiment.
+//!
+//! A *copy* is one transmission of a message over one link. A *member* is the simulated machine
+//! that a node runs on. Times of type `u64` are virtual nanoseconds since the start of the
+//! simulation.
 
 use std::time::Duration;
 
@@ -84,6 +88,7 @@ impl Baseline {
         incidents: &[(Duration, Incident)],
     ) -> Accounting {
         let sent = || simulation.checker.sent.values().filter(|sent| sent.at >= self.at);
+        // A receipt has 0 hops at the message's origin, and at a node that missed the message.
         let deliveries = sent().flat_map(|sent| &sent.receipts).filter(|it| it.hops > 0).count();
         let repaired: u64 = sent().map(|sent| sent.repaired).sum();
         Accounting {
@@ -138,6 +143,7 @@ impl From<&Course> for Message {
 pub const REACHED: [f64; 4] = [0.5, 0.9, 0.99, 1.0];
 
 impl Outcome {
+    /// Measures the run since `baseline`. `messages` is the number of messages that were requested.
     pub(super) fn of(
         simulation: &Simulation,
         messages: u32,

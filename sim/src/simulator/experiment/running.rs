@@ -1,4 +1,7 @@
 //! Incremental execution of an experiment, with progress reporting and cancellation.
+//!
+//! A run has three phases: starting the nodes, an optional unmeasured *warm-up*, and the
+//! measurement. Times of type `u64` are virtual nanoseconds since the start of the simulation.
 
 use gossip_protocol::Volume;
 
@@ -40,15 +43,18 @@ pub struct Running {
     simulation: Simulation,
     /// The messages and incidents to come.
     plan: Plan,
+    /// The number of messages to measure.
     messages: u32,
     /// The counters at the end of the warm-up; `None` until then.
     baseline: Option<Baseline>,
     until: Until,
+    /// Whether anti-entropy repair is on, by which nodes fetch the messages that they missed.
     repair: bool,
     /// Whether the warm-up sends messages, instead of only waiting for the handshakes.
     sends_warm_up: bool,
     /// Whether links start established, without handshakes.
-    skips_greetings: bool,
+    skips_handshakes: bool,
+    /// The maximum number of copies of a warm-up message that a node may send on each link.
     relays: u8,
     /// The virtual time at which the run times out. The warm-up and the measurement each get the
     /// full time limit.
@@ -65,7 +71,7 @@ impl Running {
         workload: &Workload,
         simulation: Simulation,
     ) -> Self {
-        let skips_greetings =
+        let skips_handshakes =
             experiment.skips_handshakes_on(simulation.nodes()) && *workload == Workload::default();
         let mut running = Self {
             plan: Plan::with_workload(experiment, workload, simulation.nodes()),
@@ -75,7 +81,7 @@ impl Running {
             until: experiment.until,
             repair: experiment.spreading.repair,
             sends_warm_up: workload.sends_warm_up(experiment),
-            skips_greetings,
+            skips_handshakes,
             relays: experiment.relays,
             timeout_at: nanos(experiment.within),
             check_at: 0,
@@ -154,7 +160,7 @@ impl Running {
         let last = self.simulation.initial_nodes.min(self.started + STARTS_PER_STEP);
         for node in self.started + 1..=last {
             self.simulation.start(node);
-            if self.skips_greetings {
+            if self.skips_handshakes {
                 self.simulation.ask(node, |node, _| node.skip_greetings());
             }
         }
@@ -167,6 +173,7 @@ impl Running {
         let is_fully_delivered = simulation.is_fully_delivered();
         // Without repair, nodes may be missed for good, so only the scheduled actions must finish.
         let is_done = is_fully_delivered || (simulation.pending_actions == 0 && !self.repair);
+        // If all nodes are dead, `is_fully_delivered` is vacuously true, even after a miss.
         let is_extinct = || simulation.is_extinct(self.warm_up_end());
         match self.until {
             Until::Covered if is_fully_delivered && !is_extinct() => Some(Ending::Covered),
@@ -258,11 +265,15 @@ impl Simulation {
 
     /// Whether all scheduled actions have been applied, and every live node has every message.
     pub(super) fn is_fully_delivered(&self) -> bool {
+        // `held` counts the pairs of a message and a live node that has it.
         self.pending_actions == 0 && self.checker.held == self.sent() as u64 * self.live_nodes
     }
 
-    /// Whether the messages cause no more traffic: no node sent any within the longest RTT,
-    /// anti-entropy has settled, and no node has a copy to send or awaits an acknowledgement.
+    /// Whether the messages cause no more traffic. That requires all of these:
+    ///
+    /// - Nodes have sent only idle traffic for the longest round-trip time.
+    /// - Anti-entropy has found no difference between nodes for its longest interval.
+    /// - No node has a copy of a message to send, or awaits an acknowledgement.
     pub(super) fn is_quiet(&self) -> bool {
         let is_busy = |member: &Member| {
             let Some(node) = &member.node else { return false };

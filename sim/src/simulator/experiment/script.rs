@@ -221,17 +221,17 @@ impl Operation {
     /// There is none for [`Operation::Drop`].
     #[must_use]
     pub fn arguments(&self, all: &[u32]) -> Option<Vec<String>> {
-        let on = |command: &str, nodes: &[u32]| vec![command.into(), list(nodes)];
+        let command_for = |command: &str, nodes: &[u32]| vec![command.into(), list(nodes)];
         Some(match self {
             Self::Send { node, text } => {
                 let separator = text.starts_with('-').then(|| "--".into());
-                let start = on("send-message", &[*node]).into_iter();
+                let start = command_for("send-message", &[*node]).into_iter();
                 start.chain(separator).chain([text.clone()]).collect()
             }
-            Self::Kill { nodes } => on("kill-node", nodes),
-            Self::Start { nodes } => on("start-node", nodes),
-            Self::Pause { nodes } => on("pause-node", nodes),
-            Self::Resume { nodes } => on("resume-node", nodes),
+            Self::Kill { nodes } => command_for("kill-node", nodes),
+            Self::Start { nodes } => command_for("start-node", nodes),
+            Self::Pause { nodes } => command_for("pause-node", nodes),
+            Self::Resume { nodes } => command_for("resume-node", nodes),
             Self::Degrade(Degradation { nodes, loss_percent, delay_ms }) => {
                 let options = [
                     (!nodes.is_empty(), "--from", list(nodes)),
@@ -292,6 +292,7 @@ impl From<StrategyText> for String {
 #[must_use]
 pub fn command_line(arguments: &[String]) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "%+,-./:=@_".contains(c);
+    // zsh expands a word that starts with `=`.
     let quoted = |word: &String| match word.chars().all(is_plain) && !word.starts_with('=') {
         true => word.clone(),
         false => format!("'{}'", word.replace('\'', r"'\''")),

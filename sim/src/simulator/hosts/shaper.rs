@@ -82,7 +82,8 @@ impl Queue {
             }
             self.traffic.queue_peak_bytes = self.traffic.queue_peak_bytes.max(queued);
             self.refilled_at = self.refilled_at.max(self.empty_at) + shaper.nanos_for(bytes);
-            // The packet may leave once the bucket lacks no more than its capacity, the burst.
+            // A packet takes its tokens at once, which may overdraw the bucket, and leaves when the
+            // balance is back at zero. Refilling from zero takes the time of one burst.
             let tokens_ready_at =
                 self.refilled_at.saturating_sub(shaper.nanos_for(shaper.burst_bytes));
             self.empty_at = self.empty_at.max(tokens_ready_at);
@@ -109,12 +110,16 @@ mod tests {
 
     #[test]
     fn full_queue_drops_packets() {
+        // The queue holds three packets, so the fourth is dropped. After 1 ms, there is room for
+        // one more. After 10 ms, the queue is empty.
         let left = departures(WIRE, &[0, 0, 0, 0, 1, 1, 10]);
         assert_eq!(left, [Some(1), Some(2), Some(3), None, Some(4), None, Some(11)]);
     }
 
     #[test]
     fn burst_passes_immediately_and_refills() {
+        // The full bucket lets two packets pass at once, and the next two leave 1 ms apart. At 3
+        // ms, the bucket has tokens for one packet. At 20 ms, it is full again.
         let left = departures(WIRE.with_burst(2_000), &[0, 0, 0, 0, 3, 3, 20, 20, 20]);
         assert_eq!(left, [0, 0, 1, 2, 3, 4, 20, 20, 21].map(Some));
     }

@@ -23,8 +23,8 @@ const RELATED_UNITS: [&str; 11] =
 pub(super) enum Direction {
     #[default]
     Undirected,
-    /// The syntax of the format makes the link directed. The file is rejected unless the
-    /// `undirected` option is set.
+    /// The file declares the link to be directed, as `->` does in DOT. The file is rejected unless
+    /// the `undirected` option is set.
     Declared,
     /// An attribute or comment marks the link as directed, often just by a program's default. The
     /// file is read with a warning.

@@ -51,9 +51,15 @@ pub(super) struct Decoded<'a> {
 
 /// Decodes a file. Lines of the result end in `\n` or `\r\n`.
 ///
-/// A byte order mark takes precedence over the `given` encoding. Without either, this tries UTF-16,
-/// UTF-8 and the encoding in an XML declaration, and finally guesses windows-1252. Invalid UTF-8
-/// falls back in that way even after a byte order mark, and is an error only if UTF-8 was `given`.
+/// The encoding is the first of these that applies:
+///
+/// 1. that of a byte order mark;
+/// 2. the `given` one;
+/// 3. UTF-16, if the zero bytes suggest it;
+/// 4. UTF-8.
+///
+/// If that selects UTF-8 and the text is invalid, the encoding in an XML declaration is used, or
+/// else windows-1252 as a guess. Invalid UTF-8 is an error only if UTF-8 was `given`.
 pub(super) fn decode(bytes: &[u8], given: Option<Encoding>) -> Result<Decoded<'_>, ImportError> {
     if bytes.len() > BYTES_MAX {
         return Err(Limit::Bytes.into());
@@ -123,6 +129,7 @@ impl Decoded<'_> {
 
 /// Decompresses all members of a gzip file.
 fn decompress(mut bytes: &[u8]) -> Result<Vec<u8>, ImportError> {
+    // The largest window of DEFLATE, 32 KiB.
     const WINDOW_BITS: u8 = 15;
     let (mut plain, mut chunk) = (Vec::new(), vec![0; CHUNK_BYTES]);
     let mut member = Decompress::new_gzip(WINDOW_BITS);

@@ -11,7 +11,7 @@ use super::{dot, gml, xml};
 /// How much of a text, after its leading comments, is searched for signatures.
 const HEAD_BYTES: usize = 4096;
 
-/// How many lines must look like YAML.
+/// How many of the first lines must look like YAML, if the file's extension does not say YAML.
 const YAML_LINES: usize = 20;
 
 /// The start of the first line, in lower case, and the name of each unsupported format.
@@ -83,6 +83,7 @@ fn unsupported(text: &str, head: &str, name: &str) -> Option<&'static str> {
         _ if is_dense_matrix_market(text) => "a dense Matrix Market matrix",
         _ if is_dimacs(head) => "DIMACS",
         ["dl", ..] if head.contains("data:") || head.replace(' ', "").contains("n=") => "UCINET DL",
+        // `graph LR` may also start a DOT graph named `LR`, but DOT has braces.
         ["graph" | "flowchart", "td" | "tb" | "bt" | "lr" | "rl" | "td;" | "lr;"]
             if (head.contains("--") && !head.contains('{')) || words[0] == "flowchart" =>
         {
@@ -132,6 +133,8 @@ fn is_yaml(head: &str, has_extension: bool) -> bool {
     head.starts_with("--- !") || (starts_like_yaml && (has_extension || has_structure))
 }
 
+/// Whether `text` starts with `%%MatrixMarket matrix array`. The sparse layout, `coordinate`, is
+/// read as an edge list.
 fn is_dense_matrix_market(text: &str) -> bool {
     let banner = text.strip_prefix("%%MatrixMarket");
     let layout = banner.and_then(|banner| banner.split_whitespace().nth(1));
@@ -151,6 +154,8 @@ fn is_dimacs(head: &str) -> bool {
 fn is_json(head: &str) -> bool {
     let Some(rest) = head.strip_prefix(['{', '[']) else { return false };
     let after_number = rest.trim_start_matches(|c: char| c.is_ascii_digit());
+    // The bracket must be followed by a string or another bracket, or else by an optional number
+    // and then a separator, as in `[1, 2]` or `{0: [1]}`.
     rest.trim_start().starts_with(['"', '\'', '{', '[', '(', '}', ']'])
         || after_number.starts_with([',', '\r', '\n'])
         || after_number.starts_with(": ")

@@ -33,6 +33,8 @@ pub(super) fn is_dot(text: &str) -> bool {
         return false;
     }
     if skip_header(&mut lexer).is_err() || lexer.token != Token::Symbol('{') {
+        // The header is malformed. If its line ends in a brace, assume DOT anyway, so that `read`
+        // reports the syntax error.
         return text.lines().next().is_some_and(|line| line.trim_end().ends_with('{'));
     }
     // A networkx edge list whose first node is called `graph` starts like DOT too, as in `graph
@@ -52,8 +54,8 @@ pub(super) fn read(text: &str, builder: &mut Builder) -> Result<(), ReadError> {
     if parser.lexer.token != Token::Symbol('}') {
         return Err(parser.lexer.error("expected `}`"));
     }
-    let is_last = |rest| Lexer::new(rest).is_ok_and(|lexer| lexer.token == Token::End);
-    if !is_last(parser.lexer.rest().trim_start_matches(';')) {
+    let is_blank = |rest| Lexer::new(rest).is_ok_and(|lexer| lexer.token == Token::End);
+    if !is_blank(parser.lexer.rest().trim_start_matches(';')) {
         builder.warn(Warning::MoreGraphs);
     }
     Ok(())
@@ -192,6 +194,7 @@ impl<'a> Parser<'a, '_> {
             };
             self.pending_links += left.len() as u64 * right.len() as u64;
             self.builder.check_room(self.pending_links)?;
+            // An empty subgraph adds no links, so the limit on links would not bound this loop.
             if right.len() > 0 {
                 for a in left.nodes() {
                     links.extend(right.nodes().map(|b| ((a, b), is_directed)));
@@ -217,6 +220,7 @@ impl<'a> Parser<'a, '_> {
         matches!(self.lexer.token, Token::Symbol('{')) || self.lexer.is_keyword("subgraph")
     }
 
+    /// Reads a subgraph, or reopens the one with the same name in `parent`, and returns its nodes.
     fn subgraph(
         &mut self,
         parent: &mut Scope<'a>,
@@ -332,6 +336,7 @@ impl<'a> Parser<'a, '_> {
                 builder.attribute(&mut link, &Meaning::of(name), value);
             }
         })?;
+        // Without `dir`, an attribute such as `directed=true` may make the edge one-way.
         let is_one_way = is_one_way.or((link.direction == Direction::Marked).then_some(true));
         Ok(EdgeAttributes { properties: link.properties, is_one_way })
     }

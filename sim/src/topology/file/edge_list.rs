@@ -97,7 +97,8 @@ struct Reader<'r> {
     banner: Banner,
     /// The meaning of each named column.
     meanings: Vec<Meaning>,
-    /// The maximum expected number of cells in a row.
+    /// The maximum expected number of cells in a row. It is `usize::MAX`, for no limit, if there is
+    /// no header or the options select the columns.
     width: usize,
     /// Whether nodes are spelled both as `1` and as `1.0`.
     has_float_ids: bool,
@@ -163,7 +164,9 @@ impl<'r> Reader<'r> {
         }
         self.has_comments |= self.builder.links().len() > 0 && row.comments().next().is_some();
         let mut link = LinkAttributes::with_direction(self.banner.direction);
-        if arrow.is_some_and(|column| line::arrow_direction(row.cell(column)) == Some(true)) {
+        let has_directed_arrow =
+            arrow.is_some_and(|column| line::arrow_direction(row.cell(column)) == Some(true));
+        if has_directed_arrow {
             link.direction = Direction::Declared;
         }
         for (column, cell) in row.cells().enumerate() {
@@ -268,7 +271,8 @@ impl<'r> Reader<'r> {
     fn is_header_a_link(&self) -> bool {
         let Layout { skipped, titles, names, ends, .. } = self.layout;
         let is_node = |name: &String| !is_number(name) && self.builder.contains(name);
-        skipped > titles
+        let has_header_row = skipped > titles;
+        has_header_row
             && self.options.columns.is_none()
             && ends.iter().filter_map(|column| names.get(*column)).any(is_node)
     }
@@ -279,6 +283,7 @@ impl<'r> Reader<'r> {
         let is_words = self.layout.ends.iter().all(|column| !is_number_like(first.cell(*column)));
         let is_numbering = self.layout.ends.map(|column| first.cell(column)) == ["0", "1"]
             && self.builder.ids().any(|id| !is_number_like(id));
+        // If only the largest component is kept (`largest_piece`), an isolated link is expected.
         (is_words || is_numbering)
             && !self.options.largest_piece
             && self.nodes_only_in_first_link() == Some(2)

@@ -9,6 +9,9 @@
 //! ```
 //!
 //! Keys may come in any order, so the graph is scanned twice: for nodes, then for edges.
+//!
+//! A *foreign attribute* is a key that cannot set a link property, such as a node's key. The
+//! builder warns if its name resembles a link property, such as `latency`.
 
 use super::attribute::{Direction, LinkAttributes, Meaning};
 use super::builder::Builder;
@@ -71,6 +74,7 @@ fn read_nodes(parser: &mut Parser<'_>, builder: &mut Builder) -> Result<Directio
     Ok(direction)
 }
 
+/// Reads the contents of a `node [ … ]` list. `offset` is where the node starts, for errors.
 fn read_node(
     parser: &mut Parser<'_>,
     offset: usize,

@@ -5,7 +5,9 @@
 //! ```
 //!
 //! `links` may be called `edges`. If nodes have no `id`, links refer to them by name or position.
-//! The options may name other keys than `source` and `target`, as Lightning's graph dumps need.
+//! The options may name other keys than `source` and `target`, as graph dumps of Bitcoin's
+//! Lightning Network require.
+//!
 //! Keys may come in any order, so the document is scanned twice and never held as a tree.
 
 use std::borrow::Cow;
@@ -64,8 +66,10 @@ fn scan<'a>(
     let mut deserializer = serde_json::Deserializer::from_str(text);
     let mut events = Events { path: Vec::new(), on_event: &mut on_event, error: None };
     let Err(error) = (&mut events).deserialize(&mut deserializer) else {
+        // Text after the first value suggests one value per line.
         return deserializer.end().map_err(|_| not_node_link("JSON Lines"));
     };
+    // The offset of the start of the line at which parsing stopped.
     let offset =
         text.split_inclusive('\n').take(error.line().saturating_sub(1)).map(str::len).sum();
     Err(match events.error {
@@ -131,6 +135,7 @@ impl<'a> Reader<'a, '_> {
                 self.document.direction = Direction::Declared;
             }
             ("graph", [name], _) => self.builder.foreign_attribute("graph", name),
+            // A node may be given by its id alone, as in `"nodes": ["a", "b"]`.
             ("nodes", [list], Event::Value { text, .. }) if list == "[]" => {
                 self.item.fields[NODE_ID] = Some(text);
                 self.end_node()?;
@@ -164,6 +169,7 @@ impl<'a> Reader<'a, '_> {
             return Err(Limit::Nodes.into());
         }
         *has_ids |= id.is_some();
+        // `positions` holds the earlier nodes that had no id.
         if *has_ids && (id.is_none() || !positions.is_empty()) {
             return Err(ReadError::syntax(
                 UNKNOWN_OFFSET,

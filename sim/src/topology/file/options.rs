@@ -13,8 +13,9 @@ pub struct ImportOptions {
     pub largest_piece: bool,
     /// What separates the columns of an edge list.
     pub separator: Option<Separator>,
-    /// The columns that hold the ends of each link. In JSON, two names are the keys of a link. Any
-    /// other file is then read as an edge list, whatever it resembles.
+    /// The columns that hold the source and target of each link. For a JSON file, two names select
+    /// the keys of a link instead. In all other cases, setting this reads the file as an edge list,
+    /// whatever format it resembles.
     pub columns: Option<Columns>,
     /// Whether an edge list has a header row.
     pub header: Option<bool>,

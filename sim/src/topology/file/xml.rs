@@ -149,9 +149,9 @@ impl Reader<'_, '_> {
         self.contents(direction.unwrap_or(inherited))
     }
 
-    /// The direction in the first of these XML attributes that `element` has. Only GraphML counts
-    /// as declaring a direction; in the other formats it merely causes a warning. See
-    /// [`Direction`].
+    /// The direction in the first of these XML attributes that `element` has. A directed link is
+    /// `Declared` in GraphML, which by default rejects the file. In the other formats it is only
+    /// `Marked`, which causes a warning. See [`Direction`].
     fn direction<const N: usize>(
         &self,
         element: &Element<'_>,
@@ -208,6 +208,7 @@ impl Reader<'_, '_> {
         let has_graph = self.node_contents(&mut labels, direction)?;
         if let Some(node) = node {
             self.builder.label(node, &labels.into_iter().flatten().next().unwrap_or_default());
+            // The yEd editor marks its groups with `yfiles.foldertype`.
             if has_graph || element.attribute("yfiles.foldertype")?.is_some() {
                 self.builder.group(node);
             }
@@ -251,6 +252,9 @@ impl Reader<'_, '_> {
     fn edge(&mut self, edge: &Element<'_>, inherited: Direction) -> Result<(), ReadError> {
         let direction = self.direction(edge, ["directed", "type"])?.unwrap_or(inherited);
         let mut link = LinkAttributes { direction, ..self.edge_defaults };
+        // An edge has two sources of direction: XML attributes, as above, and a declared attribute
+        // such as `directed`. The default of the latter applies last, unless the edge has a value
+        // of its own.
         let mut default_direction = self.edge_defaults.direction;
         if self.pass == Pass::Nodes {
             // The edge itself is read in the second pass, but a graph nested in it may have nodes.

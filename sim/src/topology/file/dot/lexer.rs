@@ -156,6 +156,7 @@ fn quoted(text: &str) -> Option<(Cow<'_, str>, usize)> {
         let (replacement, length) = match special.as_bytes()[1..] {
             // The line breaks of a label: centred, left and right.
             [b'n' | b'l' | b'r', ..] => (" ", 2),
+            // A backslash at the end of a line continues the string on the next line.
             [b'\n', ..] => ("", 2),
             [b'\r', b'\n', ..] => ("", 3),
             [b'"' | b'\\', ..] => (&special[1..2], 2),

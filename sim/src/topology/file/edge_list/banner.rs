@@ -1,4 +1,6 @@
 //! Reads the metadata in the comments of SNAP, KONECT and Matrix Market files.
+//!
+//! SNAP and KONECT are collections of network data sets. Matrix Market is a format for matrices.
 
 use super::rows::Row;
 use crate::topology::file::attribute::Direction;
@@ -16,7 +18,8 @@ pub(super) struct Banner {
 impl Banner {
     /// Reads the comments above a row.
     pub(super) fn on_comments(&mut self, row: &Row<'_>) {
-        // For the first row, the text above it is everything before it.
+        // `row.above` is the text since the previous row, so only for the first row does it reach
+        // back to the start of the file.
         let is_first_row = row.offset == row.above.len();
         for (index, comment) in row.comments().enumerate() {
             let mut words = comment.split_whitespace();
@@ -35,7 +38,8 @@ impl Banner {
                         self.direction = Direction::Marked;
                     }
                 }
-                // SNAP writes `# Directed graph`.
+                // SNAP writes `# Directed graph`. Any other comment that starts with `directed` is
+                // only a hint: `Marked` causes a warning, whereas `Declared` causes an error.
                 _ if first_word.eq_ignore_ascii_case("directed") => {
                     let noun = words.next().and_then(|word| word.get(.."graph".len()));
                     if noun.is_some_and(|noun| noun.eq_ignore_ascii_case("graph")) {

@@ -4,6 +4,8 @@
 //! form the *preamble*. The *body* is the rest: one link per row. The *ends* are the two columns
 //! that hold a link's source and target. A header may also be written as a comment above the first
 //! link.
+//!
+//! All decisions are based on the *sample*, the first rows of the file.
 
 use std::collections::BTreeSet;
 
@@ -66,10 +68,11 @@ impl Layout {
         // Names such as `V1` and `V2` look like the ends of a link, but also head the columns of a
         // matrix. `source` is the name of the supposed source column.
         let is_matrix = |source: &str| {
+            let label_columns = 0;
             lookalike::is_labelled_matrix(&names, body)
                 || (names::could_be_nodes(source)
                     && !names::are_all_known(names.iter().map(String::as_str))
-                    && lookalike::is_matrix(body, 0, sample.is_complete))
+                    && lookalike::is_matrix(body, label_columns, sample.is_complete))
         };
         // In order of precedence: the options, the cells around an arrow, the names in the header,
         // and a guess from the values.
@@ -89,6 +92,7 @@ impl Layout {
                     return Err(ambiguous(0, Ambiguity::Resembles(format)));
                 }
                 unnamed_ends(&names, body, separator).map_err(|(row, cause)| {
+                    // Point at the offending row, or else at the first row below the titles.
                     ambiguous(row.map_or(titles, |it| skipped + it), cause)
                 })?
             }
@@ -169,7 +173,8 @@ fn is_named_header(
     let is_numbered_alike = |node: &str| {
         stem != source && node.strip_prefix(stem).is_some_and(|it| it.parse::<u64>().is_ok())
     };
-    // A title such as `Links from A to B` contains well-known names too.
+    // A title such as `Links from A to B` contains well-known names too. Unlike a header, it does
+    // not start with them, has unknown words, and is wider than every link.
     let is_sentence = separator.delimiter().is_none()
         && ends != [0, 1]
         && !names::are_all_known(row.cells())
@@ -270,6 +275,7 @@ fn has_row_names(header: &Row<'_>, body: &[Row<'_>]) -> bool {
     let is_quoted_alike = |row: &Row<'_>| row.line.starts_with('"') == header.line.starts_with('"');
     let is_from_r = header.line.starts_with('"') && body.iter().all(is_quoted_alike);
     let is_from_pandas = header.line.starts_with(' ');
+    // Every row needs one extra cell, and the first cells must all differ.
     !body.is_empty()
         && body.iter().all(is_wider)
         && values(body, 0).len() == body.len()
@@ -314,6 +320,7 @@ fn unnamed_ends(
             _ => Ok([0, 1]),
         };
     }
+    // A column beyond the header gets a placeholder, which `is_row_number` accepts.
     let name = |column: usize| names.get(column).map_or("?", String::as_str);
     // Rule out the columns that are named like attributes, and then those named like row numbers.
     // Skip either step if it would leave fewer than two columns.

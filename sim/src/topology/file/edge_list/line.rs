@@ -48,7 +48,9 @@ pub(super) fn split_tail(line: &str) -> (&str, Option<&str>) {
         if !is_quoted && is_any_separator(previous) && !is_any_separator(c) {
             let rest = &line[offset + c.len_utf8()..];
             let is_attributes = match c {
+                // A dictionary is empty or starts with a quoted key.
                 '{' => rest.starts_with(['\'', '"', '}']),
+                // A DOT list ends the line and contains an `=`.
                 '[' => trimmed.ends_with(']') && last_equals.is_some_and(|at| at > offset),
                 _ => false,
             };
@@ -119,7 +121,8 @@ pub(super) fn unquote(text: &str) -> &str {
     text.strip_prefix('"').and_then(|text| text.strip_suffix('"')).unwrap_or(text)
 }
 
-/// Returns whether the arrow in `cell` is directed, or `None` if the cell is not an arrow.
+/// Returns `Some(true)` for a directed arrow such as `->`, `Some(false)` for an undirected one such
+/// as `--` or `<->`, and `None` if the cell is not an arrow.
 pub(super) fn arrow_direction(cell: &str) -> Option<bool> {
     let is_directed = || cell.contains(['<', '←']) != cell.contains(['>', '→']);
     ARROWS.contains(&cell).then(is_directed)
@@ -134,6 +137,7 @@ pub(super) fn split_at_arrow(line: &str) -> Option<[&str; 3]> {
     let spaced = |is_hyphen: bool| {
         let mut words = words(line, char::is_whitespace).skip(1);
         let arrow = words.find(|word| ARROWS.contains(word) && (*word == "-") == is_hyphen)?;
+        // `arrow` is a slice of `line`, so the difference of their addresses is its offset.
         Some((arrow.as_ptr().addr() - line.as_ptr().addr(), arrow))
     };
     // Finds the first arrow in a line without any spaces.
@@ -198,7 +202,9 @@ mod tests {
     fn quotes_tuples_and_units_stay_together() {
         let split = |line| words(line, char::is_whitespace).collect::<Vec<_>>();
         assert_eq!(split(" \"New York\"\t(0, 1) 4 ms #x y"), ["New York", "(0, 1)", "4 ms"]);
+        // In the first two columns, `5 s` is two nodes and not a duration.
         assert_eq!(split("5 s latency=\"1 s\" x"), ["5", "s", "latency=\"1 s\"", "x"]);
+        // An unclosed parenthesis or quote groups nothing.
         assert_eq!(split("(a \"b"), ["(a", "\"b"]);
     }
 

@@ -27,6 +27,7 @@ const SIF_RELATIONS: [&str; 9] = ["pp", "pd", "pr", "rc", "cr", "gl", "pm", "mp"
 /// Names the format that the sample looks like. Its first `skipped` rows are titles or a header.
 pub(super) fn format(sample: &Sample<'_>, skipped: usize) -> Option<&'static str> {
     let (all, body) = (&sample.rows[..], &sample.rows[skipped..]);
+    // A matrix may or may not have a column of row labels.
     let has_matrix = |rows: &[Row<'_>]| {
         let rows = without_notes(rows);
         (0..2).any(|label_columns| is_matrix(rows, label_columns, sample.is_complete))
@@ -84,6 +85,7 @@ pub(super) fn is_matrix(rows: &[Row<'_>], label_columns: usize, is_complete: boo
     // several components. Treat the rows as such a list if their ids are plausible and they lack
     // both marks of a distance matrix: symmetry, and the minimum of each row on the diagonal.
     let has_lowest_diagonal = (0..size).all(|a| (0..size).all(|b| entry(a, a) <= entry(a, b)));
+    // A list names at most two nodes per row. A factor of 3 leaves room for unused ids.
     let has_small_ids = nodes.last().is_none_or(|highest| *highest <= 3 * rows.len() as u64);
     let is_small_list = width <= 4
         && (could_be_connected || has_small_ids)
@@ -153,6 +155,7 @@ fn is_tgf(rows: &[Row<'_>]) -> bool {
     let (nodes, links) = rows.split_at(index + 1);
     let ids = values(nodes, 0);
     let is_link = |row: &Row<'_>| ids.contains(row.cell(0)) && ids.contains(row.cell(1));
+    // If the rows above the `#` are links too, this is an edge list with an empty comment.
     ids.len() == nodes.len() && links.iter().all(is_link) && !nodes.iter().all(is_link)
 }
 
@@ -197,8 +200,10 @@ fn is_adjacency_list(rows: &[Row<'_>]) -> bool {
     };
     let extras = || rows.iter().flat_map(|row| plain_cells(row).skip(2));
     let is_id = |cell: &str| nodes.contains(cell) || cell.parse::<u64>().is_ok();
-    // Whether the cells after the second are all nodes. Rows of varying length are typical of an
-    // adjacency list, so the more lengths there are, the weaker the test.
+    // Whether the cells after the second are all nodes, rather than weights. Rows of varying length
+    // are typical of an adjacency list. So rows of one length never pass this test, rows of two
+    // lengths need numbers that also occur in the first two columns, and rows of more lengths may
+    // have any integer.
     let has_only_nodes = match widths.len() {
         1 => false,
         2 => extras().all(|cell| nodes.contains(cell) && is_number(cell)),
@@ -291,8 +296,11 @@ pub(super) fn name_with_spaces(rows: &[Row<'_>]) -> Option<usize> {
         && pairs.len() == values(rows, 0).len()
         && !share_values(rows, 0, 1)
         && rows.iter().all(|row| is_word(row.cell(1)));
-    // A row is suspect if a third cell is followed by a dictionary, continues after a two-word
-    // name, or is a word that occurs elsewhere as a node.
+    // A row with more than two cells is suspect in any of these cases:
+    //
+    // - It ends in a dictionary.
+    // - It starts with a two-word name, and its third cell is a word too.
+    // - One of its extra cells is a word that occurs elsewhere as a node.
     rows.iter().position(|row| {
         let mut extras = plain_cells(row).skip(2).peekable();
         // networkx writes exactly two nodes before its dictionary.

@@ -38,7 +38,8 @@ const NODE_WORDS: [&str; 14] = [
     "endpoint", "ip", "city",
 ];
 
-/// Columns that number the rows, in lower case and without punctuation.
+/// Columns that number the rows, in lower case and without punctuation. pandas leaves the name of
+/// its index column empty, or calls it `Unnamed: 0`.
 const ROW_NUMBERS: [&str; 14] = [
     "", "unnamed0", "id", "index", "idx", "no", "nr", "row", "edge", "edgeid", "eid", "link",
     "linkid", "key",
@@ -127,7 +128,8 @@ pub(super) fn could_be_nodes(source: &str) -> bool {
 /// Whether a column with this name numbers the rows.
 pub(super) fn is_row_number(name: &str) -> bool {
     let normalised = normalise(name);
-    // A name that normalises to nothing counts if it is ASCII, such as `#`, but not otherwise.
+    // A name without letters or digits normalises to the empty string, which is in the list. Accept
+    // such a name only if it is ASCII, such as `#`.
     ROW_NUMBERS.contains(&normalised.as_str()) && (!normalised.is_empty() || name.is_ascii())
 }
 

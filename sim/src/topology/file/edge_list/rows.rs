@@ -85,6 +85,7 @@ impl<'a> Rows<'a> {
     pub(super) fn new(text: &'a str, start: usize, separator: Separator) -> Self {
         let delimiter = separator.delimiter().unwrap_or(',') as u8;
         let csv = ReaderBuilder::new().delimiter(delimiter).build();
+        // `record` has room for the longest allowed row and a line end. `ends` grows on demand.
         let record = vec![0; text.len().min(ROW_BYTES_MAX) + 2];
         Self { text, position: start, separator, csv, record, ends: vec![0; 16] }
     }
@@ -139,6 +140,7 @@ impl<'a> Rows<'a> {
         }
         let record = str::from_utf8(&self.record[..filled.bytes]).expect("only ASCII was removed");
         let delimiter = self.separator.delimiter().unwrap_or(',');
+        // Each cell starts where the previous one ends.
         let mut start = 0;
         let mut cells = self.ends[..filled.cells]
             .iter()

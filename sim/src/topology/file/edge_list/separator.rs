@@ -131,6 +131,8 @@ impl<'l> Split<'l> {
             [one, _, ..] => names.contains(one) && names::ends(rows[0].iter().copied()).is_none(),
             _ => false,
         };
+        // Splitting at spaces also finds `from` and `to` in a title, so all words must be known
+        // column names then.
         let is_header = |row: &Vec<&str>| match separator {
             Separator::Space => {
                 !row.iter().any(|it| it.contains(DELIMITERS))
@@ -175,6 +177,9 @@ impl<'l> Split<'l> {
         let has_only_values = |line: &String| {
             line.split(' ').filter(|word| !word.is_empty()).skip(2).all(|it| is_value(&it))
         };
+        // Splitting at spaces must give clean node names, whereas this delimiter gives a name with
+        // a space, such as `a b 1`. Since names may really have spaces, one more sign is needed:
+        // the first two words are numbers, or later words have delimiters only inside values.
         spaces.ends_have_no_delimiter()
             && self.ends().any(|ends| ends.iter().any(|name| name.contains(' ')))
             && (spaces.ends().flatten().all(is_number)
@@ -213,6 +218,7 @@ fn masked_lines(mut text: &str) -> Vec<String> {
             bytes += line.len();
             let masked;
             (masked, is_quoted) = mask(line::split_tail(line).0);
+            // Leave out a line that ends inside its first cell, because it shows no separator.
             if !is_quoted || masked.contains(is_any_separator) {
                 lines.push(masked);
             }
@@ -221,7 +227,8 @@ fn masked_lines(mut text: &str) -> Vec<String> {
     lines
 }
 
-/// Masks one line, and returns whether it ends inside quotes.
+/// Replaces the separators and arrow characters inside quotes and parentheses with `_`. Returns the
+/// masked line, and whether it ends inside quotes.
 fn mask(line: &str) -> (String, bool) {
     let last_parenthesis = line.rfind(')');
     // `closing` is the character that ends the open quote or parenthesis, if there is one.

@@ -11,6 +11,9 @@ use crate::topology::file::error::ReadError;
 use crate::topology::file::label::{entity, excerpt};
 use crate::topology::file::limits::{DEPTH_MAX, Limit};
 
+/// Error messages from `quick-xml` are truncated, because they may quote a name of any length.
+const MESSAGE_CHARS_MAX: usize = 200;
+
 /// The start tag of an element.
 pub(super) struct Element<'a> {
     offset: usize,
@@ -56,8 +59,7 @@ impl Element<'_> {
 }
 
 fn invalid(offset: usize, error: &dyn std::error::Error) -> ReadError {
-    // The message may quote a name of any length.
-    ReadError::syntax(offset, error.to_string().chars().take(200).collect::<String>())
+    ReadError::syntax(offset, error.to_string().chars().take(MESSAGE_CHARS_MAX).collect::<String>())
 }
 
 pub(super) struct Parser<'a> {
