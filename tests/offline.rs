@@ -22,6 +22,7 @@ fn offline_url() -> String {
     url_of(&Path::new(env!("CARGO_MANIFEST_DIR")).join("target/playground.html"))
 }
 
+/// Runs all browser sessions that need a simulator against the offline file.
 #[test]
 fn offline_playground_works() {
     plays_everything(&offline_url());
@@ -53,6 +54,7 @@ fn offline_events_equal_native_ones() {
         });
         let request = json!({ "ask": "events", "run": run, "until": 10_000_000 }).to_string();
         let native = Playground::default().answer(request.as_bytes());
+        // Guard against comparing two runs in which nothing was delivered.
         assert!(native.matches("\"received\"").count() > 24, "{native:.200}");
         // Copy the request into the module's buffer, call `answer`, and read the reply from the
         // buffer.

@@ -37,6 +37,8 @@ fn listen_errors_name_the_address() {
     );
 }
 
+/// A key file that others can read normally gets the advice to run `chmod`. That would be wrong for
+/// a device such as `/dev/null`.
 #[test]
 fn no_chmod_advice_for_devices() {
     let lab = Lab::new();
@@ -46,6 +48,7 @@ fn no_chmod_advice_for_devices() {
     assert_mentions(&run.fails("an empty key file"), &["/dev/null", "gossip new-key"]);
 }
 
+/// In a new network namespace, the loopback interface is down.
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn reports_loopback_interface_down() {
@@ -99,7 +102,7 @@ fn new_node_takes_next_free_port() {
         UdpSocket::bind(("127.0.0.1", origin + 3)).unwrap(),
         TcpListener::bind(("127.0.0.1", origin + 4)).unwrap(),
     );
-    let addr = |port: u16| json!(format!("127.0.0.1:{}", origin + port));
+    let addr = |offset: u16| json!(format!("127.0.0.1:{}", origin + offset));
     // The ports at offsets 3 and 4 are taken, so node 3 gets offset 5.
     let added = lab.json("add-node");
     assert_eq!((&added["node"], &added["addr"]), (&json!(3), &addr(5)));

@@ -58,6 +58,8 @@ fn commands_accept_several_nodes() {
     let lab = Lab::new();
     lab.start("circular -n 8");
     assert_eq!(per_node(&lab.json("pause-node 1,3"), "paused"), json!([[1, true], [3, true]]));
+    // `Gossip-Node-1` is another way to write node 1. `resumed` is true only if the node was
+    // paused.
     let resumed = lab.json("resume-node Gossip-Node-1");
     assert_eq!((&resumed["node"], &resumed["resumed"]), (&json!(1), &json!(true)));
     let resumed = per_node(&lab.json("resume-node 1-3"), "resumed");

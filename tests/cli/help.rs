@@ -31,10 +31,12 @@ fn command_help_fits_50_lines() {
 fn help_fits_100_columns() {
     let lab = Lab::new();
     let pages = ["topologies", "strategies", "limits", "experiments"].map(str::to_owned);
+    // The empty topic gives the top-level help.
     for topic in commands(&lab).into_iter().chain(pages).chain(["".into(), "help".into()]) {
         let help = lab.ok(&format!("help {topic}"));
         let long: Vec<&str> = help.lines().filter(|line| line.chars().count() > 100).collect();
         assert!(long.is_empty(), "{topic}: {long:#?}");
+        // Only a blank line may have trailing whitespace.
         assert!(
             help.lines().all(|line| line.trim_end() == line || line.trim().is_empty()),
             "{topic}"
@@ -65,5 +67,6 @@ fn unused_global_options_are_hidden() {
     assert!(lab.ok("help kill-node").contains("--network"));
     assert!(!lab.ok("help simulate").contains("--network"));
     assert!(!lab.ok("help completions").contains("--json"));
+    // A hidden option is still accepted.
     lab.ok("list-networks --network ring");
 }

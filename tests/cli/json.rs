@@ -69,6 +69,7 @@ const SESSION: &str = "\
     KeyMade new-key my.key
     PagesWritten man pages";
 
+/// The experiment file `study.toml`, which `SESSION` uses.
 const STUDY: &str = "num-nodes = 10\nseeds = 2\n[[expect]]\nfigure = \"coverage\"\nis = 1\n";
 
 /// A JSON document that a command printed.
@@ -108,15 +109,17 @@ fn session(lab: &Lab) -> Vec<Printed> {
         fs::write(lab.directory().join(name), json.to_string()).unwrap();
         printed.push(Printed::new(name, line.split(' ').next().unwrap(), json));
     }
+    // `watch-network` exits by itself, because `SESSION` has stopped the network.
     printed.extend(
         finish(watch)
             .stdout
             .lines()
             .map(|line| Printed::new("Event", "watch-network", parse(line))),
     );
+    // Any command can print a `Failure`. This one fails because no network is running.
     printed.push(Printed::new("Failure", "any", parse(&lab.run("get-messages 1 --json").stderr)));
 
-    // `SESSION` has stopped its network. The remaining documents come from a single `run-node`.
+    // The remaining documents come from nodes that are started with `run-node`.
     let port = lab.ports_origin() + 1;
     let line = format!("run-node 1 --listen 127.0.0.1:{port} --key-file my.key --json");
     let mut node = lab.command(&line).spawn().unwrap();
@@ -125,6 +128,8 @@ fn session(lab: &Lab) -> Vec<Printed> {
     printed.push(Printed::new("NetworkShown", "show-network", lab.json("show-network")));
     printed.push(Printed::new("MemberList", "list-members", lab.json("list-members")));
     printed.push(Printed::new("NodeChanged", "set-tags", lab.json("set-tags 1 role=db")));
+
+    // A second node joins and leaves, so that there is a member to follow and then to forget.
     let mut follow = lab.command("follow-members 1 --json").spawn().unwrap();
     let mut events = Lines::of(follow.stdout.take().unwrap());
     let line = format!("run-node 2 --listen 127.0.0.1:{} --peer 1@127.0.0.1:{port}", port + 1);
@@ -137,6 +142,8 @@ fn session(lab: &Lab) -> Vec<Printed> {
     printed.push(Printed::new("NodeChanged", "forget-member", lab.json("forget-member 2")));
     signal(follow.id().try_into().unwrap(), Signal::INT);
     finish(follow).ok("follow-members");
+
+    // Attach node 1 to a second network. Stopping that network ends only `attach-node`.
     let line = format!("attach-node {port} --key-file my.key --network app --json");
     let mut attach = lab.command(&line).spawn().unwrap();
     let attached = Lines::of(attach.stdout.take().unwrap()).next("the node to be attached");

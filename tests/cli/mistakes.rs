@@ -105,6 +105,7 @@ fn usage_errors_name_the_argument() {
 fn hints_appear_only_on_a_terminal() {
     let lab = Lab::new();
     lab.start("circular -n 2");
+    // `script` runs a command in a pseudo-terminal, where lines end with `\r\n`.
     let in_terminal = |line: &str| {
         let mut terminal = lab.tool("script");
         let line = format!("{} {line}", env!("CARGO_BIN_EXE_gossip"));
@@ -112,6 +113,7 @@ fn hints_appear_only_on_a_terminal() {
         finish(terminal.spawn().unwrap()).ok(&line)
     };
     let hint = "`gossip trace-message last`";
+    // The message id is followed by the hint, between the escape codes for dim text and reset.
     let dimmed = in_terminal("send-message 1 a");
     assert!(dimmed.starts_with("1.1\r\n\x1b[2m") && dimmed.ends_with("\x1b[0m\r\n"), "{dimmed}");
     let plain = in_terminal("send-message 1 b --color never");
@@ -120,7 +122,8 @@ fn hints_appear_only_on_a_terminal() {
     assert_eq!(in_terminal("send-message 1 c -q"), "1.3\r\n");
     assert_eq!(in_terminal("send-message 1 d --json"), "{\"format\":1,\"id\":\"1.4\"}\r\n");
     assert_eq!(lab.run("send-message 1 e").stderr, "");
-    // `--color always` forces colour, and `-q` suppresses notes.
+    // `--color always` forces colour. The first command also marks all messages as read, so the
+    // second prints a note that none is unread. `-q` suppresses that note.
     assert!(lab.ok("get-messages 1 --color always").contains("\x1b[1m1.1\x1b[0m"));
     assert!(!lab.run("get-messages 1 unread").stderr.is_empty());
     assert!(lab.run("get-messages 1 unread -q").stderr.is_empty());

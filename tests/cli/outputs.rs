@@ -21,6 +21,7 @@ fn dash_means_stdout() {
     let lab = Lab::new();
     let origin = lab.ports_origin();
     let run = lab.run(&format!("start-network circular -n 3 --plot - --ports-origin {origin}"));
+    // Stdout must hold only the DOT file, from its opening comment to its closing brace.
     assert!(run.stdout.contains("\ngraph {\n") && run.stdout.ends_with("}\n"), "{run:?}");
     assert!(run.code == Some(0) && run.stdout.starts_with("// "), "{run:?}");
     // The summary, which names the ports, goes to stderr instead.

@@ -33,9 +33,9 @@ fn packages_install_run_and_uninstall() {
         assert_eq!(run.code, Some(0), "{words}: {run:?}");
         run.stdout
     };
-    let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/package");
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/package");
     let packages = lab.directory().join("made");
-    run(&format!("{} {} {}", scripts.display(), packages.display(), env!("CARGO_BIN_EXE_gossip")));
+    run(&format!("{} {} {}", script.display(), packages.display(), env!("CARGO_BIN_EXE_gossip")));
     let package = |suffix: &str| {
         let has_suffix = |path: &PathBuf| path.to_string_lossy().ends_with(suffix);
         files(&packages).into_iter().find(has_suffix).unwrap()

@@ -25,8 +25,8 @@ fn completion_works_in_real_shells() {
         let script = lab.ok(&format!("completions {shell}"));
         fs::write(lab.directory().join(shell), script).unwrap();
     }
-    let start = "autoload -U compinit; compinit -u -D; source ./zsh\n";
-    fs::write(lab.directory().join(".zshrc"), start).unwrap();
+    let zshrc = "autoload -U compinit; compinit -u -D; source ./zsh\n";
+    fs::write(lab.directory().join(".zshrc"), zshrc).unwrap();
     lab.start("circular -n 12 --network ring");
     lab.ok("send-message 3 apple");
     lab.ok("wait-message last");
@@ -51,9 +51,11 @@ fn each_command_has_a_man_page() {
     for command in commands {
         let page =
             fs::read_to_string(lab.directory().join(format!("here/man1/gossip-{command}.1")));
+        // Remove the backslashes with which roff escapes hyphens.
         let page = page.unwrap().replace('\\', "");
         assert!(page.contains(&format!("\n  gossip {command}")), "{page}");
     }
+    // The output directory cannot be created if a file has its name.
     fs::write(lab.directory().join("file"), "").unwrap();
     assert!(lab.fails("man file").contains("create file"));
 }

@@ -5,6 +5,7 @@ use crate::help::commands;
 
 /// Runs a script in a terminal of this width, and returns the output lines that are too long.
 fn overlong_lines(lab: &Lab, width: usize, script: &str) -> Vec<String> {
+    // The `script` program runs a command in a pseudo-terminal.
     let mut terminal = lab.tool("script");
     terminal.args(["-qec", &format!("set -e; stty cols {width}; {script}"), "/dev/null"]);
     terminal.env("PATH", path_to_program()).env("NO_COLOR", "1");
@@ -16,6 +17,7 @@ fn overlong_lines(lab: &Lab, width: usize, script: &str) -> Vec<String> {
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn help_fits_40_and_80_columns() {
     let lab = Lab::new();
+    // The empty topic, `''`, gives the top-level help.
     let topics = commands(&lab).join(" ") + " topologies strategies limits experiments ''";
     for width in [40, 80] {
         let mut long = overlong_lines(

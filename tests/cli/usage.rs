@@ -12,6 +12,7 @@ use gossip::network::{NodeRecord, ProcessId, RECORD_VERSION, Record, Settings};
 use gossip_protocol::{Key, NodeId};
 use gossip_sim::topology::Kind;
 
+/// The basic commands, whose help and version flags are checked here.
 const COMMANDS: [&str; 10] = [
     "start-network",
     "stop-network",
@@ -188,6 +189,7 @@ fn key_is_private_and_never_overwritten() {
     assert_eq!(lab.ok("new-key my.key"), "my.key\n");
     let path = lab.directory().join("my.key");
     let key = fs::read_to_string(&path).unwrap();
+    // 64 hexadecimal digits and a newline.
     assert_eq!(key.len(), 65);
     assert!(key.trim_end().bytes().all(|digit| digit.is_ascii_hexdigit()), "{key}");
     assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
@@ -412,7 +414,7 @@ fn control_port_hang_up_is_reported() {
 #[test]
 fn silent_control_port_times_out() {
     let silent = |listener: TcpListener| {
-        let _kept: Vec<_> = listener.incoming().collect();
+        let _open_connections: Vec<_> = listener.incoming().collect();
     };
     with_control_port(silent, |lab| {
         // Both commands wait for their timeouts at the same time.

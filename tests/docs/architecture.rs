@@ -289,7 +289,8 @@ fn libraries_exclude_cli_dependencies() {
 #[test]
 fn program_excludes_testing_feature() {
     let tree = dependency_tree("gossip-network");
-    // Finding the feature `inspect` confirms that features are listed. They end each line.
+    // Each line ends with a package's features. Finding the feature `inspect` confirms that they
+    // are listed.
     assert!(tree.contains("inspect"), "{tree}");
     assert!(!tree.lines().any(|line| line.rsplit(' ').next().unwrap().contains("testing")));
 }

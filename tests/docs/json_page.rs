@@ -44,7 +44,8 @@ fn describe_type(schema: &Value) -> String {
     if let Some(only) = schema.get("const") {
         return format!("`{only}`");
     }
-    // Parentheses keep the alternatives of an item apart from those of its container.
+    // Describes the items of a list or map. Parentheses distinguish `list of (integer or null)`
+    // from `list of integer or null`.
     let describe_nested = |schema: &Value| match describe_type(schema) {
         text if text.contains(" or ") && !text.starts_with("list of (") => {
             format!("({text})")

@@ -93,6 +93,7 @@ fn tables_are_up_to_date() {
     let timing_row = |setting: &Setting| {
         format!("| `{}` | {} | {} |\n", setting.name(), setting.default, describe(setting))
     };
+    // Check the minimum that the text below states, with `late_tick` as an example of an interval.
     let too_short = Timing { late_tick: Duration::from_micros(999), ..Timing::default() };
     assert!(too_short.validate().is_err(), "the page states a minimum of 1ms");
     assert_eq!(Timing { late_tick: Duration::from_millis(1), ..too_short }.validate(), Ok(()));

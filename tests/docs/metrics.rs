@@ -19,8 +19,9 @@ fn get(port: u16, path: &str) -> (u16, String) {
     answer.map(|it| (it.status_code, it.as_str().unwrap().to_owned())).unwrap_or_default()
 }
 
-/// Starts a ring, and returns node 1's metrics port. The other nodes have the following ports.
+/// Starts a ring, and returns node 1's metrics port. Node 2 has the next port, and so on.
 fn start(lab: &Lab, nodes: u32) -> u16 {
+    // Use the upper half of the lab's ports, because the nodes listen in the lower half.
     let origin = lab.ports_origin() + 40;
     let output = lab.start(&format!("circular -n {nodes} --metrics {origin}"));
     assert!(output.contains(&format!("http://127.0.0.1:{}/metrics", origin + 1)), "{output}");
@@ -105,8 +106,8 @@ fn readiness_needs_a_neighbour() {
     }
 }
 
-/// A node whose seed is not running is not ready. A node that is its own only seed is ready at
-/// once.
+/// A seed is an address given to `--join`. A node whose seed is not running is not ready. A node
+/// whose only seed is its own address is ready at once.
 #[test]
 fn only_a_sole_seed_is_ready_without_neighbours() {
     let lab = Lab::new();

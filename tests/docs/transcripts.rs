@@ -188,15 +188,16 @@ fn matches(actual: &[String], expected: &[String], is_seeded: bool) -> bool {
         (_, [wildcard, expected @ ..]) if wildcard == "..." => {
             (0..=actual.len()).any(|skipped| matches(&actual[skipped..], expected, is_seeded))
         }
-        ([actual, others @ ..], [line, expected @ ..]) => {
-            normalise(actual, is_seeded) == normalise(line, is_seeded)
-                && matches(others, expected, is_seeded)
+        ([actual_line, actual_rest @ ..], [expected_line, expected_rest @ ..]) => {
+            normalise(actual_line, is_seeded) == normalise(expected_line, is_seeded)
+                && matches(actual_rest, expected_rest, is_seeded)
         }
         _ => false,
     }
 }
 
-/// Waits until every copy has arrived, so that the next command sees the final state.
+/// Waits until every running node has all messages, and no copy (a *rumor* in the counters) is in
+/// flight. The next command then sees the final state.
 fn await_all_copies(lab: &Lab) {
     lab.until("show-network", |network| {
         let totals = &network["totals"];

@@ -128,7 +128,7 @@ impl Hosts {
         ));
     }
 
-    /// Makes `name` the only host name that resolves, to these addresses.
+    /// Makes `name` resolve to `addrs`. No other host name resolves afterwards.
     pub(crate) fn resolve(&self, name: &str, addrs: impl IntoIterator<Item = String>) {
         let lines: String = addrs.into_iter().map(|addr| format!("{addr} {name}\n")).collect();
         // Overwrite the file in place, because a bind mount would not follow a rename.
@@ -341,7 +341,7 @@ impl Drop for HostNode<'_> {
     }
 }
 
-/// Sends `text` from the first node, and waits until all have it.
+/// Sends `text` from the first of `nodes`, and waits until all of them have it.
 #[track_caller]
 pub(crate) fn broadcast(nodes: &mut [HostNode<'_>], text: &str) {
     nodes[0].send(text);

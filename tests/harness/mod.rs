@@ -29,7 +29,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 pub(crate) use wait::{Lines, TEST_TIMEOUT, pause, pause_until, try_within, wait_for, wait_until};
 
-/// Ports are reserved in blocks, below the ephemeral range.
+/// The first port of the first block. All blocks are below the ephemeral range.
 const PORTS_FIRST: u16 = 10_000;
 const PORTS_PER_BLOCK: u16 = 80;
 const BLOCKS: u16 = 280;
@@ -46,7 +46,7 @@ pub(crate) fn example(name: &str) -> PathBuf {
     let program = Path::new(env!("CARGO_BIN_EXE_gossip"));
     let path = program.with_file_name("examples").join(name);
     let modified = |path: &Path| fs::metadata(path).and_then(|it| it.modified()).ok();
-    // Cargo lists the sources of an executable in a `.d` file beside it.
+    // Cargo writes a Makefile rule, `EXECUTABLE: SOURCES`, to a `.d` file beside the executable.
     let sources = fs::read_to_string(path.with_extension("d")).unwrap_or_default();
     let sources = sources.split_whitespace().skip(1).map(Path::new);
     let (built_at, edited_at) = (modified(&path), sources.filter_map(modified).max());
@@ -200,7 +200,8 @@ impl Lab {
         reply
     }
 
-    /// Waits until a node holds at least `count` messages.
+    /// Waits until a node holds at least `count` messages, and returns the output of
+    /// `get-messages`. This marks the messages as read.
     #[track_caller]
     pub(crate) fn until_messages(&self, node: u32, count: usize) -> Value {
         let args = format!("get-messages {node}");
@@ -260,7 +261,8 @@ impl Drop for Lab {
 }
 
 impl Run {
-    /// Asserts that the command succeeded, and returns its stdout.
+    /// Asserts that the command succeeded, and returns its stdout. `what` describes the command in
+    /// the failure message.
     #[track_caller]
     pub(crate) fn ok(self, what: &str) -> String {
         assert_eq!(self.code, Some(0), "{what}: {self:?}");

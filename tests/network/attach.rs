@@ -128,7 +128,8 @@ fn token_is_not_sent_to_another_listener_on_the_port() {
     finish(child).ok("attach-node");
 }
 
-/// The same must hold for a command that starts while the stopped node is still recorded.
+/// An impostor takes the port of a stopped node that is still recorded in the state directory. A
+/// command that starts now must not reveal the token either.
 #[test]
 fn new_command_withholds_token_from_the_next_listener() {
     let lab = Lab::new();

@@ -1,8 +1,9 @@
-//! `--batch` on real nodes.
+//! `--batch` on real nodes: a node delays messages by up to this time, so that they can share a
+//! datagram.
 
 use crate::harness::{Lab, finish};
 
-const MESSAGES: usize = 5;
+const MESSAGES_PER_ATTEMPT: usize = 5;
 
 /// The number of datagrams carrying messages that a node has sent.
 fn datagrams(lab: &Lab, node: usize) -> u64 {
@@ -27,15 +28,15 @@ fn batches_share_datagrams_and_flush() {
     let mut sent = 1;
     loop {
         let before = datagrams(&lab, 1);
-        for _ in 0..MESSAGES {
+        for _ in 0..MESSAGES_PER_ATTEMPT {
             lab.ok("send-message 1 banana");
         }
-        sent += MESSAGES;
+        sent += MESSAGES_PER_ATTEMPT;
         lab.until_messages(3, sent);
-        if datagrams(&lab, 1) - before < MESSAGES as u64 {
+        if datagrams(&lab, 1) - before < MESSAGES_PER_ATTEMPT as u64 {
             break;
         }
-        assert!(sent < 20 * MESSAGES, "every message had a datagram of its own");
+        assert!(sent < 20 * MESSAGES_PER_ATTEMPT, "every message had a datagram of its own");
     }
 
     // A node that stops sends its pending batch first.
@@ -47,6 +48,7 @@ fn batches_share_datagrams_and_flush() {
 #[test]
 fn rejects_invalid_batch_time() {
     let lab = Lab::new();
+    // Above the maximum of 1 s, without a unit, and not a duration.
     for value in ["1001ms", "100", "soon"] {
         let run = lab.run(&format!("start-network --batch {value}"));
         assert!(run.code == Some(2) && run.stderr.contains("--batch"), "{run:?}");

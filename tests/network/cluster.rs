@@ -139,7 +139,7 @@ fn reports_state_known_only_to_remote_nodes() {
     let reply = near.lab.json(&format!("trace-message {id} {LONG_TIMEOUT}"));
     assert_eq!(reply["cluster"]["complete"], true);
     assert_eq!(reply["traces"][0]["payload_bytes"], 1 << 20);
-    // `2.1` is the id without its incarnation.
+    // `2.1` is the id without its `@` suffix, which tells the starts of node 2 apart.
     assert_eq!(far.lab.json("get-messages local --id 2.1")["messages"][0]["id"], id.trim());
 }
 
@@ -276,6 +276,8 @@ fn reports_paused_and_killed_members() {
         let text = run.stdout.clone() + &run.stderr;
         assert!(text.contains("partial") && text.contains(&NUMBERS[1].to_string()), "{run:?}");
         let document = lab.json(&format!("{command} {SHORT_TIMEOUT}"));
+        // `status` has one `cluster` object per network. The other commands have it at the top
+        // level.
         let view = document.get("cluster").unwrap_or(&document["networks"][0]["cluster"]);
         assert_eq!(view["complete"], false, "{command}: {document}");
     }

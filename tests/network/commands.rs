@@ -139,6 +139,7 @@ fn new_nodes_get_history_once() {
     assert_eq!(added["node"], 9);
     assert_eq!(added["peers"].as_array().unwrap().len(), 3);
     assert_eq!(sorted_texts(&lab.until_messages(9, 2)), ["before", "missed"]);
+    // The `@2` in the id stands for node 5's second start.
     assert_eq!(lab.ok("send-message 5 again"), "5.1@2\n");
     assert_eq!(sorted_texts(&lab.until_messages(9, 3)), ["again", "before", "missed"]);
 }
@@ -312,6 +313,8 @@ fn later_nodes_inherit_partners() {
     }
 }
 
+/// Bounds that only this network cannot meet are failures. Bounds that are invalid in themselves
+/// are usage errors.
 #[test]
 fn impossible_links_are_refused() {
     let lab = Lab::new();

@@ -29,6 +29,8 @@ fn waits_for_distant_replicas() {
     assert_eq!(lab.json("get-messages 4")["messages"].as_array().unwrap().len(), 604);
 }
 
+/// With too few replicas, the command fails but still prints what it sent. The partition leaves
+/// node 1 with no other node, and node 2 with only one.
 #[test]
 fn reports_too_few_replicas() {
     let lab = Lab::new();

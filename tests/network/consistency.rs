@@ -109,9 +109,9 @@ fn assert_node_agrees(traced: &Value, shown: &Value, messages: &Value) {
     }
 }
 
-/// Returns `document` without the deprecated fields that `current` lacks. Deprecated fields appear
-/// in the `--json` output, but not in the HTML page.
-fn without_deprecated(document: &Value, current: &Value) -> Value {
+/// Returns `document`, a part of the `--json` output, without the deprecated fields that the HTML
+/// page omits. `in_page` is the same part of the page's data.
+fn without_deprecated(document: &Value, in_page: &Value) -> Value {
     let Some(fields) = document.as_object() else { return document.clone() };
     let schema = serde_json::to_value(gossip::cli::json_schema()).unwrap();
     let is_deprecated = |name: &str| {
@@ -119,8 +119,8 @@ fn without_deprecated(document: &Value, current: &Value) -> Value {
         types.any(|definition| definition["properties"][name]["deprecated"] == true)
     };
     let kept =
-        fields.iter().filter(|(name, _)| current.get(name).is_some() || !is_deprecated(name));
-    kept.map(|(name, field)| (name.clone(), without_deprecated(field, &current[name]))).collect()
+        fields.iter().filter(|(name, _)| in_page.get(name).is_some() || !is_deprecated(name));
+    kept.map(|(name, field)| (name.clone(), without_deprecated(field, &in_page[name]))).collect()
 }
 
 /// Checks the data embedded in the HTML page against the trace. The page abbreviates two keys: `n`

@@ -1,6 +1,8 @@
 //! `follow-messages --cursor`: resuming, locking and unusable files.
 //!
-//! A cursor file stores how far the command has read the messages of each origin.
+//! A *follower* is a running `follow-messages`. Its cursor file stores how far it has read the
+//! messages of each sender, as an id such as `1.10`: the tenth message of node 1. A *gap* is a
+//! range of messages that the follower can no longer get.
 
 use std::fs;
 

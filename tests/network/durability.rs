@@ -72,7 +72,8 @@ fn start(lab: &Lab, host: u16, options: &str) -> NodeProcess {
     running
 }
 
-/// Returns a function that connects to the node of a host.
+/// Returns a function that connects to the control port of a host's node, or gives `None` if that
+/// fails. The function does not borrow `lab`, so it can move to another thread.
 fn connector(lab: &Lab) -> impl Fn(u16) -> Option<PayloadClient> + Copy + Send + use<> {
     let token = Token::of(gossip_node::read_keys(lab.directory().join("my.key")).unwrap().first());
     let origin = lab.ports_origin();

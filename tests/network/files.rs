@@ -20,6 +20,7 @@ use serde_json::Value;
 
 use crate::harness::{Lab, Lines, TEST_TIMEOUT, finish, path_to_program, signal};
 
+/// How many copies of a message a node may send on each link.
 const RELAYS: u8 = 1;
 
 /// Writes a file of bytes that are neither UTF-8 nor periodic, and returns them.
@@ -55,6 +56,7 @@ fn largest_file_arrives_intact() {
         assert_eq!(reply["payload_bytes"], MESSAGE_BYTES_MAX);
         assert_eq!(reply["text_exact"], false);
     }
+    // The trace's lower bound on the bytes sent must be based on the full size too.
     let lower_bound = trace["figures"]["bytes"]["floor"].as_f64().unwrap();
     assert!(lower_bound > MESSAGE_BYTES_MAX as f64, "{}", trace["figures"]["bytes"]);
 
@@ -206,7 +208,8 @@ fn queues_clients_beyond_the_limit() {
     });
 }
 
-/// A control port that knows only the requests of release 577b404.
+/// A fake control port of release 0.1.0, which supports only short text messages. It answers every
+/// request as if it had sent message 1.1.
 struct OldControlPort;
 
 impl Service for OldControlPort {
@@ -241,6 +244,7 @@ fn older_node_refuses_new_features() {
     let listener = TcpListener::bind(SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
     let (addr, key, node) = (listener.local_addr().unwrap(), Key([1; 32]), NodeId(1));
     let _server = server::spawn(listener, Token::of(&key), Arc::new(OldControlPort)).unwrap();
+    // Record the fake as node 1, so that commands connect to it.
     let (lab, process) = (Lab::new(), ProcessId::current().unwrap());
     let record = NodeRecord { node, addr, incarnation: 1, process, removed: false, peers: vec![] };
     lab.state().register("default", &key, record).unwrap();

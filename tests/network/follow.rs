@@ -103,6 +103,7 @@ fn filters_topics_and_preserves_bytes() {
     assert_eq!(texts(&items)[..3], ["one\n\x1b[2J", "1", "2"]);
     assert_eq!(items[3]["payload_base64"], "/wBh");
     assert!(items.iter().all(|item| item["topic"] == "a" && item["replayed"] == true));
+    // An empty topic selects the messages that were sent without one.
     assert_eq!(texts(&followed(&lab, "2 --topic= -n 1")), ["plain"]);
     let text = lab.ok("follow-messages 2 -n 6");
     assert!(text.lines().count() == 6 && !text.contains('\x1b'), "{text}");
@@ -190,6 +191,8 @@ fn replays_in_causal_order() {
     assert!(items.iter().map(|item| item["stamp"].as_str().unwrap()).is_sorted());
 }
 
+/// During a partition, node 1 sends more messages than it retains. `--slow-peers skip` lets it
+/// evict messages that node 2 lacks. After healing, node 2 must report those as one gap.
 #[test]
 fn reports_gap_after_partition() {
     let lab = Lab::new();
@@ -242,6 +245,8 @@ fn reports_gap_after_partition() {
     }
 }
 
+/// Each lab stands for a host, and only the far node has a data directory. `status` on the near
+/// host must show that node as `durable`.
 #[test]
 fn status_reports_remote_storage() {
     let (near, far) = (Lab::new(), Lab::new());

@@ -19,6 +19,7 @@ fn exec(lab: &Lab, arguments: &str, script: &str) -> Command {
 fn retries_failing_handler() {
     let lab = Lab::new();
     lab.start("circular -n 1");
+    // The second text would create a file if the shell evaluated it.
     for text in ["apple", "$(touch injected)", "plum"] {
         lab.run_words(["send-message", "1", "--topic", "fruit", text]).ok(text);
     }
@@ -54,6 +55,8 @@ fn kills_hung_handler() {
     lab.run("follow-messages 1 --exec=").fails_usage("an empty command");
 }
 
+/// The node keeps 1,000 of 1,005 messages. The handler must run once for the gap, which is the five
+/// evicted messages, and then for message 6. A gap does not count towards `-n 1`.
 #[test]
 fn runs_handler_for_gap() {
     let lab = Lab::new();

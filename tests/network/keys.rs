@@ -56,6 +56,7 @@ fn reloads_key_file() {
             it["fingerprints"][0] != old_fingerprint && it["fingerprints"][1].is_null()
         });
         lab.ok("add-node");
+        // The added node must use the new key, not the one with which the network started.
         until_all_members(&lab, 4, |it| it["fingerprints"][0] != old_fingerprint);
         // A node that starts while the file is missing watches it too.
         fs::remove_file(&path).unwrap();

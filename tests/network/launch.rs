@@ -79,6 +79,7 @@ fn busy_port_aborts_start() {
     let assert_aborted = |run: Run| {
         let error = run.fails("start-network on a port in use");
         assert!(error.contains(&format!("port {port}")), "{error}");
+        // Only the Linux-specific code can find the port's owner, which is this test.
         let should_name_process = cfg!(all(target_os = "linux", not(feature = "portable")));
         assert_eq!(
             error.contains(&format!("process {}", std::process::id())),
@@ -115,6 +116,7 @@ fn interrupted_start_leaves_nothing() {
     let lab = Lab::new();
     let start = format!("start-network circular -n 60 --ports-origin {}", lab.ports_origin());
     for kind in [Signal::INT, Signal::TERM] {
+        // The start may finish before the signal arrives, so try up to three times.
         let was_interrupted = (0..3).any(|_| {
             let child = lab.command(&start).spawn().unwrap();
             wait_for("the first nodes to start", || lab.processes().len() > 3);
@@ -228,6 +230,7 @@ fn foreground_stops_on_signal() {
     lab.ok("remove-node 3");
     let gone = lines
         .until("node 3's exit event", |line| line.contains("node 3  ") && line.contains("gone"));
+    // The line includes the time of day.
     assert!(gone.contains(':'), "{gone}");
     signal_child(&child, Signal::INT);
     lines.rest();

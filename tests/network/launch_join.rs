@@ -84,7 +84,8 @@ fn two_rings_form_one_cluster() {
         first_lab.ok(&format!("send-message {} banana", first_numbers[0] + 2));
         second_lab.until_messages(first_numbers[1] + 2, 1);
 
-        // The nodes leave, so the rest of the cluster does not list them as dead.
+        // Stopped nodes announce their departure, so the rest of the cluster does not list them as
+        // dead.
         let directory = second_lab.network_dir("default");
         second_lab.ok("stop-network");
         assert!(!directory.exists());
@@ -153,11 +154,14 @@ fn rejects_contradictory_options() {
     lab.ok("new-key my.key");
     let seed = format!("--join 127.0.0.1:{}", lab.ports_origin() + 1);
     for options in [
+        // `--join` and `--key-file` require each other.
         &seed,
         "--key-file my.key",
+        // An invalid port.
         "--key-file my.key --join 127.0.0.1:port",
         // Too many seeds.
         &format!("{} --key-file my.key", format!("{seed} ").repeat(65)),
+        // Options that are incompatible with `--join`.
         &format!("{seed} --key-file my.key --partners everybody"),
         &format!("{seed} --key-file my.key --overlay fixed"),
     ] {

@@ -19,9 +19,11 @@ fn next_about(lines: &mut Lines, node: u32) -> Value {
 
 #[test]
 fn follows_hosts_through_tags_a_crash_and_a_leave() {
-    let seed = Lab::new();
-    seed.ok("new-key my.key");
-    let seed = Host::start_with(seed, None, 1, "seed", "");
+    // Node 1 is the seed, through which `db` (node 2) and `web` (node 3) join. Each has its own
+    // lab, in which `local` names that node.
+    let seed_lab = Lab::new();
+    seed_lab.ok("new-key my.key");
+    let seed = Host::start_with(seed_lab, None, 1, "seed", "");
     seed.until_members(|list| list["complete"] == true);
     let mut follower = Background::start(&seed.lab, "follow-members local --json", "following");
     let mut lines = follower.lines();
@@ -41,6 +43,7 @@ fn follows_hosts_through_tags_a_crash_and_a_leave() {
     assert_eq!((&updated["event"], &updated["tags"]), (&json!("updated"), &tags));
     // The total size of a node's tags is limited.
     db.lab.run(&format!("set-tags local large={}", "x".repeat(4_090))).fails_usage("large tags");
+    // `complete` means that all members answered, and `table_complete` that the table lists all.
     web.until_members(|list| {
         list["complete"] == true
             && list["table_complete"] == true
@@ -67,6 +70,8 @@ fn follows_hosts_through_tags_a_crash_and_a_leave() {
     assert_eq!(follower.end(Signal::INT), Some(0));
 }
 
+/// The handler is the shell command given to `--exec`. It gets each event both in its environment
+/// and as JSON on stdin. The tag's value would create a file if the shell evaluated it.
 #[test]
 fn handler_gets_tags_as_text_and_outlives_its_node() {
     let lab = Lab::new();

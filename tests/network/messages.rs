@@ -78,7 +78,8 @@ fn push_cost_matches_fanout() {
             && total(reply, "delivered") > 0
     });
     assert_eq!(total(&reply, "rumors_sent"), 2 * total(&reply, "delivered"));
-    // These two count the messages of repair, which is off.
+    // Repair is off, so there are no probes for lost messages (`haves`) and no summaries of known
+    // ids.
     assert_eq!(total(&reply, "haves_sent") + total(&reply, "summaries_sent"), 0);
     assert_eq!(
         reply["spreading"],
@@ -101,7 +102,8 @@ fn ring_cost_matches_relay_limit() {
     assert_eq!(total(&reply, "delivered"), 32);
     assert_eq!(reply["totals"]["message_count"], 32);
 
-    // Node 24 is opposite the origin, 16 hops away in either direction.
+    // `-p` shows the shortest paths. Node 24 is opposite the origin, 16 hops away in either
+    // direction.
     let shortest = lab.json("get-messages 24 -p");
     let paths: BTreeSet<Vec<u64>> =
         shortest["messages"][0]["paths"].as_array().unwrap().iter().map(nodes_of).collect();

@@ -1,4 +1,4 @@
-//! Node options reach launched and simulated nodes.
+//! Options such as `--retention-age` apply to the nodes of `start-network` and of `simulate`.
 
 use serde_json::json;
 
@@ -14,8 +14,8 @@ fn options_apply_to_restarted_nodes() {
     // Both nodes must evict the message because of its age: they know its id, but no longer hold
     // it.
     lab.until("show-network", |network| {
-        let status = |node: usize| &network["nodes"][node]["status"];
-        (0..2).all(|node| status(node)["known_messages"] == 1 && status(node)["messages"] == 0)
+        let status = |index: usize| &network["nodes"][index]["status"];
+        (0..2).all(|index| status(index)["known_messages"] == 1 && status(index)["messages"] == 0)
     });
 }
 

@@ -57,6 +57,8 @@ fn draws_current_overlay() {
     lab.ok("stop-network");
 }
 
+/// The infection tree has an arrow to each node from the node that first gave it the message, so 8
+/// nodes have 7 arrows. The text of the message must be escaped.
 #[test]
 fn draws_infection_tree() {
     let lab = Lab::new();

@@ -28,6 +28,8 @@ fn next_event(lines: &mut Lines) -> String {
 fn new_node_gets_values_that_other_traffic_has_passed() {
     let lab = Lab::new();
     lab.start("circular -n 2 --limit messages-max=100");
+    // Set four topics, and clear `config/size` again. Then send enough to evict ordinary messages,
+    // and replace the sender with a new node, number 3.
     fs::write(lab.directory().join("large"), vec![0xff; 2 << 20]).unwrap();
     lab.ok("send-message 1 --topic config/size --retain --replicas 1 large");
     lab.ok("send-message 1 --topic blob --retain --file large");
@@ -82,6 +84,8 @@ fn follower_gets_changes_and_connectivity_across_a_restart() {
     assert_eq!([follower.end(Signal::INT), plain.end(Signal::INT)], [Some(0); 2]);
 }
 
+/// The `--exec` handler runs for `caught_up` and `cleared` too. The topic is cleared only after the
+/// handler has reported `caught_up` on stderr, which fixes the order of the events.
 #[test]
 fn handler_gets_the_new_events() {
     let lab = Lab::new();
@@ -114,7 +118,8 @@ fn refuses_what_it_cannot_do() {
     assert!(lab.fails("send-message 1 --topic b --retain x").contains("id-ranges-max"));
     assert_eq!(lab.ok("send-message 1 --topic a/2 y"), "1.2\n");
 
-    // A cursor belongs to its prefix.
+    // A cursor file works only with the filter that it was created with. `--topi` abbreviates
+    // `--topic`, not `--topic-prefix`.
     assert_eq!(texts(&followed(&lab, "1 --topic-prefix a/ --cursor cursor -n 1")), ["x"]);
     lab.run("follow-messages 1 --topi a/ --cursor cursor").fails_usage("another filter");
     assert_eq!(texts(&followed(&lab, "1 --topic-prefix a/ --cursor cursor -n 1")), ["y"]);

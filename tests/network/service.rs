@@ -66,6 +66,8 @@ fn foreground_network_stops_with_blocked_output() {
     assert!(lab.processes().is_empty());
 }
 
+/// The shell holds a file lock on descriptor 9 while it starts the network. Nodes that inherited
+/// the descriptor would keep the lock. They must not keep the shell's working directory either.
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn nodes_inherit_no_descriptors() {

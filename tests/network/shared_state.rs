@@ -115,6 +115,7 @@ fn needs_root_preserves_file_ownership() {
     };
     let start = format!("start-network circular -n 3 --ports-origin {}", lab.ports_origin());
     as_user(&start);
+    // `lab.ok` runs commands as root.
     lab.ok("add-node");
     lab.ok("remove-node 2");
     assert_owned_by_user();

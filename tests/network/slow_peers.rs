@@ -11,8 +11,9 @@ use serde_json::json;
 use crate::files::binary_file;
 use crate::harness::{Lab, Lines, finish, signal};
 
-/// Arguments for a network in which a paused node soon counts as slow: it is not suspected, and
-/// five files of 180 kB exceed a quarter of `retained-bytes-max`.
+/// Arguments for a network in which a paused node soon counts as slow. A peer is slow once it lags
+/// by a quarter of `retained-bytes-max`, which five files of 180 kB exceed. The long
+/// `suspect-after` keeps the paused node from being treated as failed instead.
 const LOW_RETENTION: &str =
     "circular -n 2 --limit retained-bytes-max=3000000 --timing suspect-after=10min";
 

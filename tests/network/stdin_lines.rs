@@ -1,4 +1,7 @@
 //! `send-message N -`: each line of stdin is a message, sent no faster than the network carries.
+//!
+//! The command prints each message's id, such as `1.2` for the second message of node 1. A node's
+//! *send window* limits how many of its messages may be unacknowledged.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::process::{Child, ChildStdin, Stdio};
@@ -93,6 +96,8 @@ fn mixed_sizes_keep_order() {
     assert!(texts.eq(&lines));
 }
 
+/// A complete line is sent while stdin is still open. The unfinished line after it is never sent,
+/// because Ctrl-C ends the command.
 #[test]
 fn sends_single_line_immediately() {
     let lab = Lab::new();
@@ -164,6 +169,7 @@ fn ctrl_c_interrupts_blocked_stdout() {
     command.stdin(Stdio::piped()).stdout(writer.try_clone().unwrap());
     let mut child = command.spawn().unwrap();
     let feed = feed_forever(child.stdin.take().unwrap());
+    // With a zero timeout, `poll` returns 0 if the pipe is not writable.
     wait_for("the pipe to fill", || {
         poll(&mut [PollFd::new(&writer, PollFlags::OUT)], Some(&Timespec::default())) == Ok(0)
     });

@@ -89,7 +89,7 @@ fn costs(kind: Kind, figures: &Value, hops: &[u64]) -> Costs {
 fn stored_path_lengths(lab: &Lab, id: &str) -> Vec<u64> {
     let path_lengths = |node| {
         let reply = lab.json(&format!("get-messages {node}"));
-        let message = reply["messages"].as_array().unwrap().iter().find(|reply| reply["id"] == id);
+        let message = reply["messages"].as_array().unwrap().iter().find(|it| it["id"] == id);
         let paths = message.unwrap()["paths"].as_array().unwrap().clone();
         paths.into_iter().map(|path| path.as_array().unwrap().len() as u64 - 1)
     };
@@ -166,7 +166,8 @@ fn costs_match_simulator() {
 #[test]
 fn strategy_frames_match_simulator() {
     let lab = Lab::new();
-    // The long timeout prevents grafts on a slow machine.
+    // A graft adds a link to the tree if a payload is late. The long timeout prevents that on a
+    // slow machine.
     lab.start("random 4 -n 12 --strategy tree:graft-timeout=60s");
     let links = 12 * 4 / 2;
     // The tree strategy sends payloads (`text`) over its eager links, and only announcements over
@@ -227,6 +228,7 @@ fn lists_messages_in_requested_order() {
     let (first, second) = (send(&lab, "1 apple"), send(&lab, "2 banana"));
     complete_trace(&lab, &first);
     complete_trace(&lab, &second);
+    // `last` is the second message too, and each message is listed only once.
     let reply = lab.json(&format!("trace-message {second} {first} last {second}"));
     let ids: Vec<&Value> = reply["traces"].as_array().unwrap().iter().map(|t| &t["id"]).collect();
     assert_eq!(ids, [&second, &first]);
@@ -249,7 +251,7 @@ fn explains_missing_deliveries() {
     let is_missing_at = |why: &'static str, nodes: &'static [u64]| {
         move |reply: &Value| {
             let lacking = lacking(&reply["traces"][0]);
-            let matching = lacking.iter().filter(|(_, lacks)| lacks == why).map(|(node, _)| *node);
+            let matching = lacking.iter().filter(|(_, cause)| cause == why).map(|(node, _)| *node);
             matching.collect::<Vec<_>>() == nodes
         }
     };
@@ -278,8 +280,8 @@ fn ignores_later_events() {
     // Choose two nodes that relayed the message. Which ones did depends on scheduling. Leave out
     // the origin, and nodes 4 and 5, whose link is inspected below.
     let from = receipts(&trace).into_iter().filter_map(|(_, receipt)| receipt["from"].as_u64());
-    let relays: Vec<u64> = from.filter(|node| ![1, 4, 5].contains(node)).collect();
-    let [dead, paused] = [relays[0], relays[relays.len() - 1]];
+    let relayers: Vec<u64> = from.filter(|node| ![1, 4, 5].contains(node)).collect();
+    let [dead, paused] = [relayers[0], relayers[relayers.len() - 1]];
     assert_ne!(dead, paused, "{trace}");
     let draw = |id: &str| lab.ok(&format!("trace-message {id} --dot -"));
     let before = draw(&id);
@@ -365,7 +367,8 @@ fn reports_untraceable_messages() {
     assert!(wrong.stderr.contains("`last` is the newest message"), "{wrong:?}");
 }
 
-/// `2.1` may stand for `2.1@2` as long as only one incarnation of node 2 has sent a first message.
+/// `2.1@2` is the first message after node 2's second start. `2.1` may stand for it as long as no
+/// other start of node 2 has sent a message.
 #[test]
 fn accepts_unambiguous_short_id() {
     let lab = Lab::new();

@@ -39,11 +39,13 @@ fn status_shows_most_recent_message_despite_wrong_clock() {
     let record = lab.record();
     let peers = record.nodes.iter().map(|it| PeerAddr { node: it.node, addr: it.addr });
     let builder = Builder::new(record.key).listen(([127, 0, 0, 1], 0).into()).number(NodeId(9));
-    // The clock of node 9 is a day ahead, so its message has the later time although it is sent
-    // first. `status` must still show node 1's message as the last. It must also report that
-    // message stamps are now about a day ahead of the clocks (`stamp_lead_us`).
+    // Node 9 runs in this process, with a clock that is a day ahead. Its message therefore has the
+    // later time although it is sent first. `status` must still show node 1's message as the last.
+    // Node 9 also advances the logical timestamps by which all nodes order messages, so `status`
+    // must report that those are about a day ahead of the clocks (`stamp_lead_us`).
     let ahead = builder.peers(peers).clock_skew_secs(86_400).spawn().unwrap();
-    ahead.send("", "ahead").unwrap();
+    let no_topic = "";
+    ahead.send(no_topic, "ahead").unwrap();
     lab.until_messages(1, 1);
     lab.ok("send-message 1 later");
     let status = lab.until("status", |status| {
@@ -92,6 +94,7 @@ fn status_summarises_networks() {
     lab.ok("inject-faults --loss 10%");
     lab.ok("inject-faults --to 2 --delay 5ms");
     lab.ok("kill-node 3");
+    // Node 3 had the message before it was killed, so the coverage is still 3 of 3.
     assert_lines_contain([&["2 of 3", "1 down"], &["10%", "5ms"], &["1.1", "apple", "3 of 3"]]);
     lab.ok(&format!("start-network -n 4 --network two --ports-origin {}", lab.ports_origin() + 10));
     assert_eq!(lab.json("status")["networks"].as_array().unwrap().len(), 2);

@@ -253,7 +253,7 @@ fn stalled_watcher_reports_lost_events() {
         }
     }
     assert!(seen > 0 && seen < MESSAGES, "{seen} seen, {missed} lost");
-    // The stopped command reports the loss too.
+    // The suspended `watch-network` reports the loss too.
     watcher.signal(Signal::CONT);
     let lost = watcher.until("`lost`", |event| event["event"] == "lost");
     assert!(lost["count"].as_u64().map_or_else(may_be_disconnected, |count| count > 0), "{lost}");

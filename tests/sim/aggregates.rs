@@ -2,7 +2,8 @@
 //! mass.
 //!
 //! Each node holds a mass: a value and a weight, whose ratio is its estimate. In every round, nodes
-//! exchange parts of their mass, so the estimates converge while the totals stay constant.
+//! exchange parts of their mass, so the estimates converge while the totals stay constant. `Mixing`
+//! selects the algorithm for that exchange: push-pull or push-sum.
 
 use std::time::Duration;
 
@@ -56,7 +57,7 @@ fn final_masses(
     task: AggregationTask,
 ) -> Vec<Mass> {
     // `under_way` counts the exchanges that await a reply. `held` lists the mass at the start of
-    // each round and after the last.
+    // each round and after the last, and `holds` is the current mass.
     let is_over = |report: &AggregationInfo| {
         report.under_way == 0 && report.held.len() > task.rounds as usize
     };
@@ -66,6 +67,8 @@ fn final_masses(
     reports(simulation, id).iter().map(|report| report.holds).collect()
 }
 
+/// Asserts that `a` is within a relative `tolerance` of the expected value `b`. `seed` is only for
+/// the failure message.
 #[track_caller]
 fn assert_near(a: f64, b: f64, tolerance: f64, seed: u64) {
     assert!((a - b).abs() <= tolerance * b, "{a}, not {b}, with seed {seed}");
@@ -93,6 +96,7 @@ fn variance_decays_as_published() {
                 &mut simulation,
                 AggregationTask { rounds: 15, ..task(Aggregate::Average, mixing) },
             );
+            // Long enough for 15 rounds of 20 ms.
             simulation.run_for(millis(310)).unwrap();
             let all = reports(&simulation, id);
             // 50.5 is the mean of the node numbers 1 to 100.
@@ -187,6 +191,7 @@ fn star_hub_answers_every_exchange() {
     }
 }
 
+/// The expected results are those of the values 1 to 60.
 #[test]
 fn every_aggregate_converges() {
     for (aggregate, expected) in [

@@ -16,6 +16,7 @@ struct Size {
     nodes: u32,
 }
 
+/// Runs an experiment on a random regular graph, and asserts that every node got every message.
 fn run(experiment: &Experiment, workload: &Workload, Size { degree, nodes }: Size) -> Outcome {
     let graph = graph(Kind::Random { degree: Some(degree) }, nodes, experiment.seeds.graph);
     let outcome = experiment.run_with(&graph, workload).unwrap();
@@ -43,8 +44,8 @@ fn gossip_glomers_bounds_need_batching() {
         let meets_cost_bound = outcome.counters.datagrams_sent < 40 * 300;
         assert_eq!(meets_cost_bound, batch_ms > 0);
         assert_eq!(outcome.counters.repairs_sent, 0);
+        // The last entry of `reached_after` is the time to reach all nodes.
         let delivery_times =
-            // The last entry of `reached_after` is the time to reach all nodes.
             outcome.messages.iter().map(|it| it.reached_after.last().unwrap().unwrap());
         let mut delivery_times: Vec<_> = delivery_times.collect();
         delivery_times.sort_unstable();
@@ -55,7 +56,9 @@ fn gossip_glomers_bounds_need_batching() {
 
 #[test]
 fn idontwant_and_fetching_save_duplicates() {
-    // With `large=auto`, payloads of this size are announced and then fetched.
+    // `large` selects how the mesh strategy sends large payloads: `push` always sends them,
+    // `idontwant` adds that signal, and `auto` announces payloads of this size for nodes to fetch.
+    // The ideal is one payload per delivery.
     let payloads_per_delivery = ["push", "idontwant", "auto"].map(|large| {
         let strategy = format!("mesh:large={large}").parse().unwrap();
         let experiment = Experiment {
@@ -67,7 +70,8 @@ fn idontwant_and_fetching_save_duplicates() {
             ..Experiment::default()
         };
         let (mut workload, mut hosts) = (Workload::default(), Hosts::default());
-        hosts.host = Host::behind(Shaper::new(20_000_000, 1_000_000));
+        let (bits_per_second, queue_bytes) = (20_000_000, 1_000_000);
+        hosts.host = Host::behind(Shaper::new(bits_per_second, queue_bytes));
         (workload.hosts, workload.payload_bytes) = (Some(hosts), Some(20_000));
         let outcome = run(&experiment, &workload, Size { degree: 8, nodes: 30 });
         // Three messages are each delivered to 29 nodes.

@@ -5,6 +5,9 @@
 //!
 //! A survey is a query that one node sends to all members. A seed node is a node through which
 //! others join; the seed of the random number generator is always called `rng_seed`.
+//!
+//! A node's peer sample is the list of addresses from which it picks new neighbours. Nodes refresh
+//! their samples in periodic exchanges called shuffles.
 
 use std::error::Error;
 use std::time::Duration;
@@ -196,7 +199,7 @@ fn check_converges_and_idles(
     }
     let began = simulation.elapsed();
     while let Err(error) = check_idle(simulation, links) {
-        // A violated invariant fails at once. Any other error may pass, so retry until the timeout.
+        // A violated invariant fails at once. Other errors may be temporary, so retry.
         if error.is::<gossip_sim::simulator::Violation>()
             || simulation.elapsed() - began > IDLE_TIMEOUT
         {
@@ -239,8 +242,8 @@ fn check_idle(simulation: &mut Simulation, links: usize) -> Result<(), Box<dyn E
     Ok(())
 }
 
-/// In this scenario, a paused node measured RTTs of 8 s to peers that then left. Each of its link
-/// requests took 31 s to time out.
+/// A paused node measures RTTs of 8 s to peers that then leave. If those RTTs still counted, each
+/// of its link requests would take 31 s to time out.
 #[test]
 fn departed_peers_do_not_delay_healing() {
     run(1_798_400_967_053).unwrap();

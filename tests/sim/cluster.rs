@@ -13,6 +13,11 @@ use super::harness::{
     SimulationExt, await_delivery, graph, links, loss, mean_degree, millis, secs,
 };
 
+/// How many copies of a message a node may send on each link.
+const RELAYS: u8 = 1;
+/// For tests that need only one random run.
+const RNG_SEED: u64 = 1;
+
 /// `nodes` nodes without links, none of which has started.
 pub(crate) fn unstarted_cluster(
     nodes: u32,
@@ -82,7 +87,7 @@ fn assert_one_network(simulation: &mut Simulation, within: Duration, rng_seed: u
         "seed {rng_seed}: {:?} after {within:?}",
         simulation.disconnected_node()
     );
-    let id = simulation.send(simulation.living()[0], "to all", 1).unwrap();
+    let id = simulation.send(simulation.living()[0], "to all", RELAYS).unwrap();
     await_delivery(simulation, &[id], secs(5));
 }
 
@@ -119,20 +124,22 @@ fn fifty_nodes_join_within_five_seconds() {
 
 #[test]
 fn sequential_joins_form_random_overlay() {
-    let mut simulation = unstarted_cluster(200, 1, |options| options.checks = Checks::Deliveries);
+    let mut simulation =
+        unstarted_cluster(200, RNG_SEED, |options| options.checks = Checks::Deliveries);
     simulation.set_seeds(&[1]);
     for node in 1..=200 {
         simulation.start(node);
         simulation.run_for(secs(1)).unwrap();
     }
     simulation.run_for(secs(5)).unwrap();
-    assert_well_shaped(&simulation, 8, 1);
+    let diameter_max = 8;
+    assert_well_shaped(&simulation, diameter_max, RNG_SEED);
 }
 
 #[test]
 fn ten_thousand_nodes_join_through_one_seed_node() {
     let mut simulation =
-        unstarted_cluster(10_000, 1, |options| options.checks = Checks::Deliveries);
+        unstarted_cluster(10_000, RNG_SEED, |options| options.checks = Checks::Deliveries);
     simulation.set_seeds(&[1]);
     // Start 2,000 nodes per second.
     for node in 1..=10_000 {
@@ -142,17 +149,21 @@ fn ten_thousand_nodes_join_through_one_seed_node() {
     let is_formed = |s: &Simulation| degrees(s).0 >= 2 && s.disconnected_node().is_none();
     let took = simulation.run_until(secs(30), secs(1), is_formed).unwrap();
     println!("formed after {:?}", took.unwrap() + secs(6));
-    assert_well_shaped(&simulation, 12, 1);
+    let diameter_max = 12;
+    assert_well_shaped(&simulation, diameter_max, RNG_SEED);
 }
 
 #[test]
 fn overlay_survives_seed_crash() {
-    let mut simulation = settled_cluster(30, &[1], 1);
+    let mut simulation = settled_cluster(30, &[1], RNG_SEED);
     simulation.crash(1);
     simulation.run_for(secs(10)).unwrap();
-    assert_well_shaped(&simulation, 6, 1);
+    let diameter_max = 6;
+    assert_well_shaped(&simulation, diameter_max, RNG_SEED);
 }
 
+/// All seed nodes stop and later restart. `rng_seed` also selects the size of the cluster, whether
+/// they leave or crash, and how long they stay down.
 #[test]
 fn restarted_seeds_rejoin() {
     for rng_seed in 0..24 {
@@ -174,20 +185,20 @@ fn restarted_seeds_rejoin() {
 /// nodes, they must form one network.
 #[test]
 fn cluster_moves_to_new_addresses() {
-    let mut simulation = settled_cluster(10, &[1, 2], 1);
+    let mut simulation = settled_cluster(10, &[1, 2], RNG_SEED);
     for node in 1..=10 {
         simulation.crash(node);
         simulation.act(&Action::Add(Vec::new()));
     }
     simulation.run_for(secs(20)).unwrap();
     simulation.set_seeds(&[11, 12]);
-    assert_one_network(&mut simulation, secs(5), 1);
+    assert_one_network(&mut simulation, secs(5), RNG_SEED);
 }
 
 #[test]
 fn readiness_needs_neighbour_or_sole_seed() {
     let is_ready = |simulation: &Simulation, node| simulation.node(node).unwrap().is_ready();
-    let mut simulation = unstarted_cluster(3, 1, |_| ());
+    let mut simulation = unstarted_cluster(3, RNG_SEED, |_| ());
     simulation.set_seeds(&[]);
     (1..=2).for_each(|node| simulation.start(node));
     simulation.run_for(secs(30)).unwrap();
@@ -200,7 +211,7 @@ fn readiness_needs_neighbour_or_sole_seed() {
     assert!(matches!(notices, [Some(Notice::SilentSeed { .. }), None]), "{notices:?}");
 
     simulation.set_seeds(&[1, 2]);
-    assert_one_network(&mut simulation, secs(2), 1);
+    assert_one_network(&mut simulation, secs(2), RNG_SEED);
     assert!(is_ready(&simulation, 1) && is_ready(&simulation, 2));
 
     stop_cleanly(&mut simulation, [2]);
@@ -213,7 +224,8 @@ fn readiness_needs_neighbour_or_sole_seed() {
 /// also have reached its seed node.
 #[test]
 fn launched_node_is_ready_only_once_its_seed_node_answers() {
-    let mut simulation = Simulation::waiting(Options::new(&graph(Kind::Line, 4, 1), 1));
+    let mut simulation =
+        Simulation::waiting(Options::new(&graph(Kind::Line, 4, RNG_SEED), RNG_SEED));
     (1..=3).for_each(|node| simulation.start(node));
     simulation.set_seeds(&[4]);
     simulation.run_for(secs(10)).unwrap();
@@ -245,17 +257,17 @@ fn islands_merge_after_long_partition() {
 #[test]
 fn joins_despite_loss_and_latency() {
     for (latency, loss_rate) in [(millis(1), 0.3), (millis(150), 0.05)] {
-        let mut simulation = unstarted_cluster(20, 1, |options| options.latency = latency);
+        let mut simulation = unstarted_cluster(20, RNG_SEED, |options| options.latency = latency);
         simulation.set_faults(loss(loss_rate));
         simulation.set_seeds(&[1]);
         (1..=20).for_each(|node| simulation.start(node));
-        assert_one_network(&mut simulation, secs(20), 1);
+        assert_one_network(&mut simulation, secs(20), RNG_SEED);
     }
 }
 
 #[test]
 fn younger_duplicate_node_exits() {
-    let mut simulation = unstarted_cluster(2, 1, |_| ());
+    let mut simulation = unstarted_cluster(2, RNG_SEED, |_| ());
     simulation.set_seeds(&[1]);
     simulation.start(1);
     simulation.run_for(secs(1)).unwrap();
@@ -270,7 +282,7 @@ fn younger_duplicate_node_exits() {
 #[test]
 fn fixed_links_return_after_restart() {
     for (nodes, hubs, down_for) in [(5, 1, 1), (5, 1, 600), (8, 3, 1), (8, 3, 60)] {
-        let mut simulation = unstarted_cluster(nodes, 1, |options| {
+        let mut simulation = unstarted_cluster(nodes, RNG_SEED, |options| {
             options.neighbours[hubs as usize..].fill((1..=hubs).collect());
         });
         let mut options = ClusterOptions::default();
@@ -295,12 +307,12 @@ fn fixed_links_return_after_restart() {
 #[test]
 fn idle_cluster_is_quiet() {
     for nodes in [2, 3, 5, 50] {
-        let mut simulation = settled_cluster(nodes, &Vec::from_iter(1..=nodes), 1);
+        let mut simulation = settled_cluster(nodes, &Vec::from_iter(1..=nodes), RNG_SEED);
         let before = simulation.traffic().datagrams;
         simulation.run_for(secs(60)).unwrap();
         let rate = (simulation.traffic().datagrams - before) as f64 / 60.0;
-        // As in `Plan::check_quiet`: one datagram per second for each end of a link, plus 1.5 per
-        // node for shuffles.
+        // The idle bound is one datagram per second for each end of a link, plus 1.5 per node for
+        // shuffles, the periodic exchanges of peer addresses.
         let bound = f64::from(nodes) * (mean_degree(&simulation) + 1.5);
         println!("{nodes} nodes: {rate:.1} datagrams per second, limit {bound:.1}");
         assert!(rate <= bound);

@@ -14,7 +14,8 @@ mod gaps;
 mod holders;
 mod stamps;
 
-/// Gives a node an application that records the messages and gaps that it reads.
+/// Gives a node a simulated application, which subscribes to the node and records the messages and
+/// gaps that it reads. `change` adjusts its other settings.
 fn set_application(simulation: &mut Simulation, node: u32, change: impl FnOnce(&mut Application)) {
     let mut application = Application::default();
     application.keeps_items = true;

@@ -1,4 +1,7 @@
 //! Encrypted clusters: confidentiality, rekeying, idle traffic and labels.
+//!
+//! A label names a cluster. Nodes with different labels do not communicate, even if they share a
+//! key.
 
 use gossip_protocol::{ClusterOptions, Effect, Encryption, Query, Security};
 use gossip_sim::simulator::{Hosts, Options, Simulation};
@@ -10,6 +13,8 @@ use super::harness::{
 
 mod rollouts;
 
+/// How many copies of a message a node may send on each link.
+const RELAYS: u8 = 1;
 const NODES: u32 = 8;
 
 /// Eight hosts that will join through the first three. None has started.
@@ -47,9 +52,10 @@ fn capture_reveals_no_plaintext() {
         let mut security = security(mode);
         security.label = Some("secret-label".into());
         let mut simulation = form_cluster(simulation, &security);
+        // Send one short message, and one that needs several datagrams.
         let ids = [1, 1_000].map(|times| {
             let (topic, payload) = ("secret-topic".parse().unwrap(), "secret-text".repeat(times));
-            simulation.send_on(8, &topic, payload.as_bytes(), 1).unwrap()
+            simulation.send_on(8, &topic, payload.as_bytes(), RELAYS).unwrap()
         });
         await_delivery(&mut simulation, &ids, secs(10));
         let survey = simulation.survey(1, Query::Members, secs(2)).unwrap().unwrap();
@@ -75,7 +81,9 @@ fn frequent_rekeying_loses_nothing() {
         let (exchanges, counters) = (key_exchanges(&simulation) - before, simulation.counters());
         let link_ends: usize = (1..=NODES).map(|node| simulation.neighbours(node).len()).sum();
         println!("seed {seed}: {exchanges} exchanges at {link_ends} ends of links in 20 s");
+        // Sending took 20 s, with a rekeying due every second. Require at least half of those.
         assert!(exchanges >= 10 * link_ends as u64);
+        // `dropped_tag` counts the datagrams that failed authentication.
         assert_eq!((counters.dropped_tag, counters.peers_dead), (0, 0), "seed {seed}");
     }
 }
@@ -86,7 +94,8 @@ fn frequent_rekeying_loses_nothing() {
 fn idle_cluster_stays_quiet() {
     for seed in 1..=3 {
         let mut simulation = form_cluster(hosts(seed, 0.0), &security(Encryption::Required));
-        // One datagram per second for each end of a link, plus 1.5 per node for shuffles.
+        // One datagram per second for each end of a link, plus 1.5 per node for the periodic
+        // exchanges of peer addresses.
         let bound: f64 = (1..=NODES).map(|node| simulation.links(node) as f64 + 1.5).sum();
         let mut highest = 0.0_f64;
         for _ in 0..30 {
@@ -127,8 +136,9 @@ fn labels_separate_clusters_sharing_a_key() {
             simulation.set_seeds(&[5]);
             (1..=3).for_each(|node| simulation.resume(node));
             start(&mut simulation, &[4, 5, 6, 7, 8], labels[1]);
-            let ids = [1, 8].map(|node| simulation.send(node, "ours", 1).unwrap());
+            let ids = [1, 8].map(|node| simulation.send(node, "ours", RELAYS).unwrap());
             simulation.run_for(secs(60)).unwrap();
+            // The number of nodes that each message reaches: all, or only its sender's cluster.
             let expected = if should_merge { [8, 8] } else { [3, 5] };
             assert_eq!(ids.map(|id| simulation.reached(id)), expected, "{mode:?}, {labels:?}");
         }

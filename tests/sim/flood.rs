@@ -2,6 +2,10 @@
 //!
 //! A node forwards each message to its neighbours up to `relays` times, and each transmission is a
 //! copy. A flood over E links therefore costs 2E copies per relay.
+//!
+//! In counters, `rumors` are those copies. The others belong to loss recovery: `haves` are probes
+//! about unacknowledged messages, `ranges` are listings of known ids, and `repairs` are copies sent
+//! again. `go_on` advances an experiment, and returns `None` until it has ended.
 
 use std::num::NonZeroU64;
 use std::sync::Arc;
@@ -30,6 +34,8 @@ fn ring_copies_match_theory() {
     simulation.check_paths().unwrap();
 }
 
+/// Above 10,000 nodes, an experiment skips the handshakes that set up links. The message must still
+/// cost exactly 2E datagrams.
 #[test]
 fn large_network_skips_only_idle_traffic() {
     let experiment = Experiment::default();
@@ -62,7 +68,6 @@ fn long_paths_cost_no_more() {
             let experiment =
                 Experiment { effect, messages, interval, within, ..Experiment::default() };
             let mut running = experiment.begin(&graph);
-            // Step the experiment until it ends.
             while running.go_on().unwrap().is_none() {}
             // The ideal cost: one datagram per message in each direction of every link.
             let flood = 2 * graph.edge_count() as u64 * u64::from(messages);
@@ -164,8 +169,9 @@ fn long_ring_causes_no_repairs() {
     assert!(counters.haves_sent < 8 * 2_000 / 20, "{}", counters.haves_sent);
 }
 
-/// IDONTWANT asks a node's neighbours not to send a payload that it already has. Regression: the
-/// mesh sent it after the payload, too late to prevent a duplicate.
+/// IDONTWANT is the signal by which a node asks its neighbours not to send a payload that it
+/// already has. The node must send it before relaying the payload, or it comes too late to prevent
+/// a duplicate. It must save over 10 % of the payloads.
 #[test]
 fn idontwant_saves_payloads_on_narrow_links() {
     let payloads_and_copies = |strategy: &str, short_text_bytes_max| {
@@ -207,11 +213,15 @@ fn skipping_handshakes_keeps_the_spread() {
         assert_eq!(until_quiet.messages, until_covered.messages, "{strategy}");
         let saved = until_quiet.counters.control_datagrams_sent
             - until_covered.counters.control_datagrams_sent;
+        // Only a flood skips handshakes. It must save more than one datagram for each end of a
+        // link.
         assert!(strategy != "flood" || saved > 200 * 4, "{strategy}: {saved}");
     }
 }
 
-/// Regression: non-neighbours that met in a shuffle carried the message across the ring by repair.
+/// Nodes also contact non-neighbours, to exchange peer addresses. With `healing` off, those
+/// contacts must neither create links nor repair the message, so it takes 250 hops to get halfway
+/// round the ring.
 #[test]
 fn fixed_ring_has_no_shortcuts() {
     let mut experiment = Experiment { latency: millis(20), ..Experiment::default() };

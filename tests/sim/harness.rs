@@ -10,6 +10,9 @@ use gossip_sim::analysis::trace::{Faults, NodeState, Said as NodeReport, Trace};
 use gossip_sim::simulator::{Life, Options, Simulation};
 use gossip_sim::topology::{self, Graph, Kind};
 
+/// How many copies of a message a node may send on each link.
+const RELAYS: u8 = 1;
+
 pub(crate) const RING: Kind = Kind::Circular;
 pub(crate) const RANDOM_3: Kind = Kind::Random { degree: Some(3) };
 /// For tests that run without and with encryption.
@@ -136,7 +139,7 @@ pub(crate) fn send_paced(
     let nodes = simulation.nodes();
     (0..messages)
         .map(|number| {
-            let id = simulation.send(number % nodes + 1, "a message", 1).unwrap();
+            let id = simulation.send(number % nodes + 1, "a message", RELAYS).unwrap();
             simulation.run_for(interval).unwrap();
             id
         })

@@ -1,7 +1,7 @@
 //! Selects the hazards of hostile scenarios from `GOSSIP_HAZARDS`, a comma-separated list of names.
 //!
-//! A hazard is an optional part of a random scenario, such as encryption or hosts with narrow
-//! links.
+//! A hostile scenario is a random network with a random schedule of faults. A hazard is an optional
+//! part of it, such as encryption or hosts with narrow links.
 
 use gossip_sim::hostile::plan::draw::hazards::ALL;
 pub(crate) use gossip_sim::hostile::plan::draw::hazards::Hazard;

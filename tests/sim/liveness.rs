@@ -1,4 +1,10 @@
 //! Failure detection: crashed nodes are detected quickly, and live ones are never declared dead.
+//!
+//! A silent peer is first *suspected*. An *indirect probe* then asks other nodes to reach it. If
+//! they can, only the link is marked as `Cut`; otherwise the peer is `Dead`.
+//!
+//! A node's *send window* limits its unacknowledged messages to `in_flight_max`. `feed(node,
+//! count)` queues messages that the node sends as fast as that window allows.
 
 use std::sync::Arc;
 
@@ -9,6 +15,9 @@ use super::harness::{
     RANDOM_3, RING, SimulationExt, await_delivery, cut, graph, is_a_ring, loss, millis, partition,
     secs, started, started_with,
 };
+
+/// How many copies of a message a node may send on each link.
+const RELAYS: u8 = 1;
 
 #[test]
 fn crash_is_detected_within_five_seconds() {
@@ -57,7 +66,7 @@ fn paused_node_recovers_and_catches_up() {
         let mut simulation = started(kind, 16, seed);
         simulation.pause(5);
         simulation.run_for(secs(10)).unwrap();
-        let missed = simulation.send(9, "while it slept", 1).unwrap();
+        let missed = simulation.send(9, "while it slept", RELAYS).unwrap();
         simulation.run_for(secs(20)).unwrap();
         let dead_before = simulation.node(5).unwrap().status().counters.peers_dead;
         simulation.resume(5);
@@ -77,7 +86,7 @@ fn count_accepted(simulation: &mut Simulation, nodes: &[u32]) -> Vec<usize> {
     for _ in 0..1_000 {
         for (node, accepted) in nodes.iter().zip(&mut accepted) {
             if simulation.send_window(*node) > 0 {
-                simulation.send(*node, "banana", 1).unwrap();
+                simulation.send(*node, "banana", RELAYS).unwrap();
                 *accepted += 1;
             }
         }
@@ -98,7 +107,7 @@ fn broken_link_does_not_stall_senders() {
         simulation.set_faults(faults);
         let accepted = count_accepted(&mut simulation, &[end, other, third.unwrap()]);
         println!("seed {seed}, one way {one_way}: {accepted:?} accepted in ten seconds");
-        // Of 1,000 attempts, so no node may be blocked for 3.5 s or more.
+        // Each node made 1,000 attempts in 10 s, so this allows it to be blocked for under 3.5 s.
         assert!(accepted.iter().all(|accepted| *accepted > 650), "{accepted:?}");
         simulation.run_for(secs(20)).unwrap();
         assert_eq!(simulation.disconnected_node(), None);
@@ -147,6 +156,8 @@ fn broken_link_blocks_sender_only_near_retention_limit() {
     }
 }
 
+/// A neighbour of node 1, or the link to it, fails. That may block node 1 for at most 2 s, because
+/// a suspected neighbour no longer counts against the send window.
 #[test]
 fn fault_blocks_sender_only_until_suspicion() {
     for seed in 1..=20 {

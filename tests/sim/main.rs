@@ -59,7 +59,8 @@ const SEEDS: std::ops::Range<u64> = 0..40;
 /// - 2007081: a re-established link carried an extra copy.
 const REGRESSION_SEEDS: [u64; 10] = [44, 131, 165, 364, 1288, 1705, 1995, 2556, 4827, 2_007_081];
 
-/// Seeds that exposed bugs with all hazards except hosts, applications, encryption and batching:
+/// Seeds that exposed bugs with hazards, but without `hosts` and those that `random_faults` lists
+/// as `newer_hazards`. The bugs include:
 ///
 /// - 1350: an indirect probe failed five times in a row.
 /// - 11114: a neighbour answered but never joined.
@@ -225,7 +226,7 @@ fn delivery_hazards_combine() {
 
 /// Seeds that exposed bugs with the first 21 hazards:
 ///
-/// - 1798398689994: a node closed an id hole just before a neighbour offered its message.
+/// - 1798398689994: a node gave up on a missing message just before a neighbour offered it.
 /// - 1798400967890: a node took its own pause for an RTT, and waited that much longer for a crashed
 ///   neighbour.
 /// - 1798430853021: the checks expected a node to accept an expired value that it had replaced.

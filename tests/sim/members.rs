@@ -35,6 +35,7 @@ pub(crate) fn apply_random_action(
 ) -> Result<(), Violation> {
     let [node, other] = [(); 2].map(|()| rng.random_range(1..=simulation.nodes()));
     match rng.random_range(0..200) {
+        // Squaring favours short values, but still comes close to the limit on tags.
         0..60 => set_tag(simulation, node, &"x".repeat(rng.random_range(0..64_usize).pow(2))),
         60..100 => drop(forget(simulation, node, other)),
         100 => simulation.run_for(secs(rng.random_range(30..400)))?,
@@ -54,7 +55,7 @@ fn forget(simulation: &mut Simulation, node: u32, member: u32) -> Option<Result<
     simulation.ask(node, |it, now| it.forget_member(now, NodeId(member)))
 }
 
-/// A settled cluster whose seed is node 1.
+/// A settled cluster with member tables, whose nodes joined through node 1.
 fn cluster(nodes: u32, rng_seed: u64) -> Simulation {
     let mut simulation = unstarted_cluster(nodes, rng_seed, |_| ());
     keep_tables(&mut simulation, true);
@@ -157,9 +158,9 @@ fn loss_fails_no_live_member() {
     assert_only_joins(&simulation);
 }
 
-/// When a partition heals, each side learns that the other has declared it failed. Readers must see
-/// only joins after that, although with large tags on long paths, the verdicts and their overrides
-/// take longer than a grace period.
+/// When a partition heals, each side learns the other side's verdicts against it. With large tags
+/// and a high latency, the overrides take longer than a grace period to spread. Even so, readers
+/// must see only joins after the healing.
 #[test]
 fn healing_a_partition_fails_no_further_member() {
     for (nodes, separated) in [(40, 20), (40, 1)] {
@@ -339,6 +340,7 @@ fn node_without_a_table_makes_all_tables_incomplete() {
 
 #[test]
 fn tables_add_few_idle_datagrams() {
+    // The idle traffic without and with tables, as a fraction of the idle bound.
     let rates = [false, true].map(|is_on| {
         let mut simulation = unstarted_cluster(32, 1, |it| it.checks = Checks::Deliveries);
         keep_tables(&mut simulation, is_on);
@@ -349,7 +351,7 @@ fn tables_add_few_idle_datagrams() {
         simulation.run_for(secs(180)).unwrap();
         let link_ends: usize = (1..=32).map(|node| simulation.links(node)).sum();
         // The idle bound is one datagram per second for each end of a link, plus 1.5 per node for
-        // shuffles.
+        // the periodic exchanges of peer addresses.
         (simulation.traffic().datagrams - before) as f64 / 180.0 / (link_ends as f64 + 32.0 * 1.5)
     });
     println!("fractions of the idle bound: {rates:.2?}");

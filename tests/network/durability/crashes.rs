@@ -20,9 +20,11 @@ use crate::harness::{TEST_TIMEOUT, pause, signal, wait_until};
 
 /// How many times nodes are killed and restarted.
 const ROUNDS: u32 = 200;
+/// Each is both a node's number and the offset of its port.
 const HOSTS: [u16; 3] = [1, 2, 3];
 /// Keeps the total number of messages within the retention limit.
 const MESSAGES_PER_HOST_MAX: usize = 25_000;
+/// How many copies of a message a node may send on each link.
 const RELAYS: u8 = 1;
 /// The pause between a thread's attempts to send or to reconnect.
 const RETRY_AFTER: Duration = Duration::from_millis(2);
@@ -50,7 +52,7 @@ fn send(connect: impl Fn() -> Option<PayloadClient>, host: u16, should_stop: &At
     sent
 }
 
-/// A consumer that keeps only its cursor from one connection to the next.
+/// Reads messages across several connections. Its cursor records where to resume.
 #[derive(Default)]
 struct Consumer {
     cursor: Cursor,
@@ -94,7 +96,8 @@ impl Consumer {
 fn random_kills_lose_no_message() {
     let (lab, mut rng) = (lab(), Xoshiro256PlusPlus::seed_from_u64(1));
     let seeds: String = HOSTS.map(|host| format!(" --join {}", addr(&lab, host))).concat();
-    // No node is down for as long as the gap timeout, even on an overloaded machine.
+    // After `--gap-timeout`, a node stops waiting for a missing message. No node is down for an
+    // hour, even on an overloaded machine.
     let options = |host| format!("{host} --data-dir data-{host} --gap-timeout 1h {seeds}");
     let mut nodes = BTreeMap::from(HOSTS.map(|host| (host, start(&lab, host, &options(host)))));
     let (connect, should_stop) = (connector(&lab), &AtomicBool::new(false));
@@ -131,8 +134,8 @@ fn random_kills_lose_no_message() {
         (sent, consumer.join().unwrap())
     });
 
-    // Every start of a node is a new origin, so many origins show that sending overlapped the
-    // kills.
+    // An id's `origin` identifies one start of a node. Many distinct origins therefore show that
+    // messages were being sent between the kills.
     let mut origins: Vec<_> = sent.keys().map(|id| id.origin).collect();
     origins.dedup();
     println!("{} messages from {} starts", sent.len(), origins.len());

@@ -1,4 +1,7 @@
 //! What a data directory preserves across restarts, and which directories a node refuses to open.
+//!
+//! In `start(&lab, 1, "2 --data-dir data")`, the 1 selects a port and the 2 is the node's number.
+//! In a command, `local` names the only running node.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -19,8 +22,9 @@ fn snapshot(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 #[test]
 fn restart_restores_state() {
     let lab = lab();
-    // No node number is given, so the node draws one and must remember it. The incarnation is so
-    // high that the next start can exceed it only by reading it from the directory.
+    // No node number is given, so the node draws one and must remember it. The incarnation, which
+    // must grow with each start, normally comes from the clock. This one is so high that the next
+    // start can exceed it only by reading it from the directory.
     let node = start(&lab, 1, "--data-dir data --incarnation 9000000000000000");
     let number = lab.json("show-network")["nodes"][0]["node"].take();
     lab.ok("send-message local apple");
@@ -90,7 +94,8 @@ fn evicts_expired_messages_at_start() {
     assert!(texts(&lab, "1 all").is_empty());
 }
 
-/// Limits the size of a process's files. Writes beyond it fail as they do on a full disk.
+/// Limits the size of a process's files, or lifts the limit if `bytes` is `None`. Writes beyond the
+/// limit fail as they do on a full disk.
 fn limit_files(pid: i32, bytes: Option<u64>) {
     #[cfg(target_os = "linux")]
     {
@@ -110,6 +115,7 @@ fn full_disk_still_relays() {
     let peer = format!("--peer 2@{}", addr(&lab, 2));
     let outer_nodes = [1, 3].map(|host| start(&lab, host, &format!("{host} {peer}")));
     let middle = start(&lab, 2, "2 --data-dir data");
+    // Sends from node 2, with a relay limit of 1. `|| true` keeps waiting while the node is busy.
     let send = |text: &str| connector(&lab)(2).unwrap().send(text.as_bytes(), 1, &mut || true);
     send("before").unwrap();
 

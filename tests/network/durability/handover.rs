@@ -1,5 +1,8 @@
 //! Handover: before a node stops, it tries to pass on its unshared messages, which no other node is
 //! known to have.
+//!
+//! `--replicas N` makes `send-message` wait until N other nodes have the message. In `start(lab, 2,
+//! "2")`, the integer selects a port and the string starts with the node's number.
 
 use rustix::process::Signal;
 
@@ -73,6 +76,8 @@ fn last_holder_reports_unshared_messages_from_other_origins() {
     assert!(code == Some(1) && log.contains(id.trim()), "{code:?}: {log}");
 }
 
+/// Node 2 accepts at most 5 bytes, so the longer message stays unshared. Both its send and the stop
+/// of node 1 must fail.
 #[test]
 fn neighbour_that_refuses_a_message_is_not_a_replica() {
     let lab = lab();

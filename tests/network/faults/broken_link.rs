@@ -14,10 +14,12 @@ const NODES: u16 = 8;
 const LINKS: u64 = NODES as u64 * 3 / 2;
 /// How long each sender streams messages.
 const STREAM_FOR: Duration = Duration::from_secs(5);
-/// The window over which idle traffic is measured: two intervals of the periodic neighbour shuffle.
-/// In a shorter window, the number of shuffles would vary too much.
+/// The window over which idle traffic is measured: two intervals of the shuffle, in which nodes
+/// periodically exchange peer addresses. In a shorter window, the number of shuffles would vary too
+/// much.
 const IDLE_SECONDS: usize = 24;
-/// A node must accept this many messages, about two send windows, within `STREAM_FOR`.
+/// A node must accept this many messages within `STREAM_FOR`. That is about twice its send window
+/// (the limit on unacknowledged messages), so a node that keeps waiting for the broken link fails.
 const MESSAGES_MIN: u32 = 501;
 const MESSAGES_PER_SECOND: u32 = 400;
 

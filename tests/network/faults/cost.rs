@@ -2,7 +2,8 @@
 //! messages.
 //!
 //! In counters, a *rumor* is a copy of a message, and *control* datagrams are those without one.
-//! Repair sends `haves` and `ranges` (listings of ids), `wants` (requests) and `repairs` (copies).
+//! Repair, which recovers lost messages, sends `haves` (probes about unacknowledged messages),
+//! `ranges` (listings of ids), `wants` (requests) and `repairs` (copies).
 
 use std::time::Duration;
 
@@ -26,6 +27,7 @@ fn idle_network_is_quiet() {
     let burst = 10_000_usize.div_ceil(NODES.into());
     for node in lab.nodes() {
         lab.send_many(node, burst);
+        // Let the network catch up after every eighth burst.
         if node % 8 == 0 {
             lab.until_all_hold(u64::from(node) * burst as u64, Duration::from_secs(20));
         }
@@ -73,7 +75,7 @@ fn measure_traffic(lab: &mut Lab, wait: impl FnOnce(&Lab)) -> (f64, f64) {
 #[test]
 fn steady_streams_need_no_repair() {
     const NODES: u32 = 32;
-    const LINKS: u64 = 48;
+    const LINKS: u64 = NODES as u64 * 3 / 2;
     const SECONDS: u32 = 4;
     const WINDOW: Duration = Duration::from_secs(SECONDS as u64);
     let mut lab = Lab::start_alone("random 3", 32);

@@ -149,6 +149,7 @@ fn restarted_node_gets_history_once() {
     ids.push(lab.send(7, "again"));
     lab.until_all_hold(ids.len() as u64, Duration::from_secs(5));
     ids.sort_unstable();
+    // Only the last message is from node 7's second start.
     assert_eq!(ids.iter().filter(|id| id.origin.incarnation == 2).count(), 1);
     lab.assert_all_hold_once(&ids);
     eprintln!("started again and caught up within {caught_up:?}");

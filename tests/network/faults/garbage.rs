@@ -70,6 +70,8 @@ fn delivers_during_garbage_flood() {
 /// the truncated and altered datagrams, and the nodes must reject even the original.
 fn datagram_template(lab: &Lab) -> Vec<u8> {
     let now = clock::now();
+    // Build the datagram with an in-process node that poses as node 3, with node 4 as its
+    // neighbour.
     let mut config = Config::new(NodeId(3), gossip_protocol::testing::start(1), lab.key(), 1);
     // The launch id distinguishes the starts of a network. This one differs from the running
     // network's, so its nodes reject the datagram.

@@ -40,7 +40,8 @@ fn random_graph_delivers_at_40_percent_loss() {
     });
 }
 
-/// Repair delivers the messages that a strategy misses.
+/// A broadcast strategy alone may miss nodes. Repair, by which nodes fetch the messages that they
+/// lack, must make up for that.
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn all_strategies_deliver_at_20_percent_loss() {

@@ -39,13 +39,14 @@ fn cut_and_heal(topology: &str) {
     ids.sort_unstable();
     lab.assert_all_hold_once(&ids);
     eprintln!("{topology}: converged {took:?} after the heal");
+    // A ring must also return to its original links.
     if topology == "circular" {
         let relink_time = lab.until_linked();
         eprintln!("the same ring after {relink_time:?}");
     }
 }
 
-/// A rule that drops all datagrams from one range of nodes to another.
+/// A rule that drops all datagrams from one inclusive range of nodes to another.
 fn cut(from: (u32, u32), to: (u32, u32)) -> FaultRule {
     let effect = Effect { loss: 1.0, ..Effect::default() };
     FaultRule { from: vec![from], to: vec![to], effect }

@@ -43,6 +43,7 @@ fn replayed_datagrams_have_no_effect() {
         ids.push(lab.send(1, "apple"));
         lab.until_all_hold(9, Duration::from_secs(5));
         eavesdropper.assert_no_amplification();
+        // Expect at least one drop per captured datagram, although each was replayed twice.
         let expected = dropped_replays(&before) + sniffer.captured.len() as u64;
         wait_for("the replays to be dropped", || dropped_replays(&lab.counters()) >= expected);
         ids.extend(replay_killed_node(&mut lab, &mut sniffer, &mut eavesdropper));

@@ -1,4 +1,7 @@
 //! Hosts with several addresses, only one IP version, or a port mapping.
+//!
+//! `hosts[0]` is host 1, with the addresses 192.0.2.1 and 2001:db8::1, and so on. `broadcast` sends
+//! a message from the first node, and waits until all have it.
 
 use crate::harness::hosts::{broadcast, with_hosts};
 use crate::harness::wait_for;
@@ -34,6 +37,8 @@ fn replies_from_contacted_address() {
     });
 }
 
+/// Host 1 loses the address at which node 2 contacted it. Node 1 must carry on from its other
+/// address, without logging an error.
 #[test]
 fn survives_losing_an_address() {
     with_hosts(|net| {
@@ -72,6 +77,7 @@ fn ipv4_alone_is_enough() {
         let mut nodes =
             [hosts[0].start("--join seeds"), hosts[1].start("--join seeds --listen 0.0.0.0:7000")];
         broadcast(&mut nodes, "banana");
+        // The node with an IPv4 socket must skip the IPv6 address of `seeds` without logging it.
         assert!(!nodes[1].log.so_far().concat().contains(&hosts[0].ipv6()));
     });
 }

@@ -160,6 +160,7 @@ fn enabling_encryption_host_by_host_loses_nothing() {
         for mode in ["transitional", "required"] {
             for index in 0..hosts.len() {
                 until_all_members(&hosts[index], Value::is_object);
+                // Check only the node that is about to restart, because that resets its counters.
                 assert_nothing_lost(&mut nodes[index..=index], count);
                 count += while_streaming(&hosts[(index + 1) % hosts.len()], || {
                     nodes.remove(index).stop();

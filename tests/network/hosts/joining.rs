@@ -108,11 +108,14 @@ fn redraws_duplicate_node_number() {
         assert_eq!(hosts[0].json("check-node")["node"], older.number);
         older.send("late");
         assert_eq!(younger.until_message("late")["node"], number);
+        // The node must leave no record under either of its numbers.
         younger.stop();
         assert_eq!(hosts[1].json("list-networks")["networks"], serde_json::json!([]));
     });
 }
 
+/// A second node on the host crashes three times, and draws a new number at each start. In the end,
+/// the state directory must list only the two running nodes.
 #[test]
 fn crashed_nodes_leave_no_records() {
     with_hosts(|net| {
@@ -121,6 +124,8 @@ fn crashed_nodes_leave_no_records() {
         let another = || host.start("--join 192.0.2.1 --listen 0.0.0.0:7001");
         for _ in 0..3 {
             let crashing = another();
+            // Without a node argument, `check-node` is ambiguous until `drop` kills the second
+            // node.
             host.run("check-node --live").fails_usage("two local nodes");
             drop(crashing);
             assert_eq!(host.json("check-node --live")["node"], first.number);

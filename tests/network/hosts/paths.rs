@@ -1,6 +1,9 @@
 //! Delivery over paths with a real MTU, packet loss, narrow links, long RTTs and slow hosts.
 //!
 //! These tests check correctness only. `scripts/bench --only paths` times the same paths.
+//!
+//! In a `Mesh`, node N runs on host N, all nodes are linked, and node 1 sends. Its `until_` methods
+//! take the number of the node to wait for.
 
 mod mesh;
 
@@ -159,6 +162,8 @@ fn slow_host_delays_no_other() {
     });
 }
 
+/// Node 1 sends three times as many messages as it retains. It must wait for node 3, which is
+/// behind a narrow link, and `status` must say so.
 #[test]
 fn status_reports_slow_peer() {
     with_hosts(|net| {

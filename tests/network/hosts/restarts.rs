@@ -1,4 +1,6 @@
 //! The cluster forms a single network again after its seeds, or all its nodes, restart cleanly.
+//!
+//! A seed is a node whose address the others are given in order to join.
 
 use crate::harness::hosts::{Host, HostNode, broadcast, with_hosts};
 use crate::harness::wait_for;
@@ -74,6 +76,7 @@ fn three_fixed_peers_rejoin_cluster() {
 fn rolling_restart_on_new_addresses() {
     with_hosts(|net| {
         let hosts = net.add_many(6);
+        // Hosts 1 to 3 run nodes 1 to 3, and so do hosts 4 to 6.
         let start = |index: usize| hosts[index].start(&format!("{} --join seeds", index % 3 + 1));
         net.resolve("seeds", hosts[..3].iter().map(Host::ipv4));
         let mut nodes: Vec<_> = (0..3).map(start).collect();

@@ -3,6 +3,8 @@
 use crate::harness::finish;
 use crate::harness::hosts::{broadcast, with_hosts};
 
+/// Each node is unable to send to its only peer, 192.0.2.9. Even after three failed sends, its log
+/// must have just one line about that.
 #[test]
 fn logs_send_errors_once() {
     with_hosts(|net| {

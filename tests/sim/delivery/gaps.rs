@@ -1,5 +1,8 @@
 //! A gap is a range of messages that a node reports as lost. It must cover exactly the messages
 //! that the node can no longer get.
+//!
+//! `set_application` gives a node a subscriber, and `take_delivered` returns the messages and gaps
+//! that the subscriber has read. The gap timeout is how long a node waits for a missing message.
 
 use std::sync::Arc;
 
@@ -9,6 +12,9 @@ use gossip_sim::topology::Kind;
 
 use super::{set_application, take_delivered, texts};
 use crate::harness::{RANDOM_3, loss, millis, secs, started, started_with};
+
+/// How many copies of a message a node may send on each link.
+const RELAYS: u8 = 1;
 
 /// Four fully linked nodes that each retain 1,000 messages.
 fn retaining_1000() -> Simulation {
@@ -21,7 +27,7 @@ fn retaining_1000() -> Simulation {
 fn send_many(simulation: &mut Simulation, node: u32, count: usize) -> Vec<MessageId> {
     let send = |_| {
         simulation.run_for(millis(1)).unwrap();
-        simulation.send(node, "a message", 1).unwrap()
+        simulation.send(node, "a message", RELAYS).unwrap()
     };
     (0..count).map(send).collect()
 }
@@ -76,7 +82,7 @@ fn wait_is_extended_during_stall() {
     // The first message is lost. The second arrives, and shows node 2 that the first exists.
     let [lost, _] = [loss(1.0), Vec::new()].map(|faults| {
         simulation.set_faults(faults);
-        let id = simulation.send(1, "a message", 1).unwrap();
+        let id = simulation.send(1, "a message", RELAYS).unwrap();
         simulation.run_for(millis(1) / 10).unwrap();
         id
     });
@@ -113,6 +119,7 @@ fn lossy_burst_arrives_in_order() {
             set_application(&mut simulation, node, |it| it.sends_on = "burst".parse().unwrap());
         }
         simulation.set_faults(loss(0.05));
+        // Node 1 sends 1,500 messages as fast as it may.
         simulation.feed(1, 1_500);
         let is_done = |s: &Simulation| s.sent() == 1_500 && s.undelivered().is_none();
         assert!(simulation.run_until(secs(120), millis(100), is_done).unwrap().is_some());
@@ -132,9 +139,9 @@ fn lost_message_blocks_until_gap_timeout() {
     set_application(&mut simulation, 2, |_| ());
     // Node 1 retains one message, so the second evicts the first before it can be repaired.
     simulation.set_faults(loss(1.0));
-    let lost = simulation.send(1, "lost", 1).unwrap();
+    let lost = simulation.send(1, "lost", RELAYS).unwrap();
     simulation.set_faults(vec![]);
-    simulation.send(1, "later", 1).unwrap();
+    simulation.send(1, "later", RELAYS).unwrap();
     let timeout = DeliveryOptions::default().gap_timeout;
     simulation.run_for(timeout).unwrap();
     assert_eq!(simulation.take_items(2), []);
@@ -154,15 +161,16 @@ fn expired_messages_become_gaps() {
 
     // Node 3 is down until the old message has expired. Node 2 restarts from its saved state.
     simulation.crash(3);
-    let old = simulation.send(1, "old", 1).unwrap();
+    let old = simulation.send(1, "old", RELAYS).unwrap();
     simulation.run_for(secs(19)).unwrap();
     assert!(simulation.node(2).unwrap().holds(old));
-    simulation.send(1, "new", 1).unwrap();
+    simulation.send(1, "new", RELAYS).unwrap();
     simulation.run_for(secs(2)).unwrap();
 
     simulation.crash(2);
     [2, 3].into_iter().for_each(|node| simulation.start(node));
     let restored = simulation.node(2).unwrap();
+    // Node 2 remembers the id of the expired message, but no longer stores the message.
     assert!(restored.knows(old) && !restored.holds(old));
     simulation.run_for(secs(11)).unwrap();
     let (messages, gaps) = take_delivered(&mut simulation, 3);

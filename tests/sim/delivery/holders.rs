@@ -1,5 +1,8 @@
 //! A message survives its sender's exit if another node has a replica, if the sender hands it over
 //! before stopping, or if the sender has saved it to disk.
+//!
+//! `Action::Partition` separates inclusive ranges of nodes from all others. A node with a
+//! `save_interval` saves its state to disk, and restores it after a crash.
 
 use gossip_protocol::MessageId;
 use gossip_sim::simulator::{Action, Life, Simulation};
@@ -9,6 +12,9 @@ use super::{set_application, take_delivered, texts};
 use crate::harness::{
     RANDOM_3, SimulationExt, all_have, await_delivery, loss, millis, secs, started,
 };
+
+/// How many copies of a message a node may send on each link.
+const RELAYS: u8 = 1;
 
 /// The messages of node 1 that no other node is known to have, even if node 1 has stopped.
 fn unshared(simulation: &Simulation) -> Vec<MessageId> {
@@ -22,7 +28,7 @@ fn stopped_in_an_outage(seed: u64) -> (Simulation, MessageId) {
     set_application(&mut simulation, 1, |it| it.hand_over_timeout = secs(10));
     simulation.act(&Action::Partition(vec![(1, 1)]));
     simulation.run_for(secs(3)).unwrap();
-    let id = simulation.send(1, "accepted", 1).unwrap();
+    let id = simulation.send(1, "accepted", RELAYS).unwrap();
     simulation.leave(1);
     (simulation, id)
 }
@@ -50,9 +56,11 @@ fn replica_count_follows_delivery() {
     let mut simulation = started(Kind::Full, 5, 1);
     simulation.act(&Action::Partition(vec![(1, 3)]));
     simulation.set_faults(loss(0.1));
-    let id = simulation.send(1, "confirmed", 1).unwrap();
+    let id = simulation.send(1, "confirmed", RELAYS).unwrap();
     let wanted = 4;
-    // Polls every 100 ms for the number of other nodes that are known to hold the message.
+    // Polls every 100 ms for the number of other nodes that are known to hold the message, and
+    // returns the last count. Each call of `replicas` also keeps node 1 probing its neighbours,
+    // until `wanted` nodes hold the message.
     let replicas_after = |simulation: &mut Simulation, polls| {
         for _ in 0..polls {
             simulation.replicas(1, id, wanted);
@@ -72,10 +80,10 @@ fn saved_messages_survive_total_crash() {
     for node in 1..=6 {
         set_application(&mut simulation, node, |it| it.save_interval = Some(secs(0)));
     }
-    simulation.send(2, "shared", 1).unwrap();
+    simulation.send(2, "shared", RELAYS).unwrap();
     simulation.run_for(secs(1)).unwrap();
     simulation.set_faults(loss(1.0));
-    let id = simulation.send(1, "only on one disk", 1).unwrap();
+    let id = simulation.send(1, "only on one disk", RELAYS).unwrap();
     (1..=6).for_each(|node| simulation.crash(node));
     simulation.set_faults(vec![]);
     (1..=6).for_each(|node| simulation.start(node));
@@ -95,7 +103,7 @@ fn healthy_network_stops_at_once() {
             let mut simulation = started(kind, 8, seed);
             for node in 1..=8 {
                 set_application(&mut simulation, node, |it| it.hand_over_timeout = secs(8));
-                simulation.send(node, "just before the stop", 1).unwrap();
+                simulation.send(node, "just before the stop", RELAYS).unwrap();
             }
             for node in 1..=8 {
                 simulation.leave(node);

@@ -14,6 +14,8 @@ use super::{set_application, take_delivered, texts};
 use crate::cluster::settled_cluster;
 use crate::harness::{RANDOM_3, SimulationExt, await_delivery, loss, millis, secs, started};
 
+/// How many copies of a message a node may send on each link.
+const RELAYS: u8 = 1;
 const HOUR_MS: i64 = 3_600_000;
 
 /// Reads all that a node has stored, with a new subscription.
@@ -36,22 +38,23 @@ fn restarted_node_replays_in_stamp_order() {
         let mut simulation = started(Kind::Full, 4, seed);
         simulation.act(&Action::StepWall { node: 2, by_ms: -HOUR_MS });
         for (node, text) in [3, 2, 1, 3, 2, 1].into_iter().zip(VERSIONS) {
-            simulation.send(node, text, 1).unwrap();
+            simulation.send(node, text, RELAYS).unwrap();
             simulation.run_for(millis(10)).unwrap();
         }
         simulation.run_for(secs(2)).unwrap();
         simulation.crash(4);
         set_application(&mut simulation, 4, |application| application.forgets_cursor = true);
         simulation.set_faults(loss(loss_rate));
-        // This subscription begins before the node catches up; the one in `read_history` begins
-        // afterwards.
+        // The application subscribes as node 4 starts, before the node has caught up.
+        // `read_history` subscribes afterwards. Both must see the same order.
         simulation.start(4);
         simulation.run_for(secs(10)).unwrap();
         for messages in [take_delivered(&mut simulation, 4).0, read_history(&mut simulation, 4)] {
             assert_eq!(texts(&messages), VERSIONS, "seed {seed}");
             assert!(messages.iter().all(|message| message.replayed), "seed {seed}");
         }
-        let id = simulation.send(1, "v7", 1).unwrap();
+        // A message that is sent after the subscription began is not marked as `replayed`.
+        let id = simulation.send(1, "v7", RELAYS).unwrap();
         await_delivery(&mut simulation, &[id], secs(10));
         assert!(matches!(&take_delivered(&mut simulation, 4).0[..], [live] if !live.replayed));
     }
@@ -64,10 +67,10 @@ fn send_time_is_independent_of_stamp() {
     let mut simulation = settled_cluster(4, &[1], 1);
     set_application(&mut simulation, 3, |_| ());
     simulation.act(&Action::StepWall { node: 1, by_ms: HOUR_MS });
-    simulation.send(1, "ahead", 1).unwrap();
+    simulation.send(1, "ahead", RELAYS).unwrap();
     simulation.run_for(secs(1)).unwrap();
     let sent_at = simulation.wall(simulation.elapsed());
-    simulation.send(2, "accurate", 1).unwrap();
+    simulation.send(2, "accurate", RELAYS).unwrap();
     simulation.run_for(secs(1)).unwrap();
     let (messages, _) = take_delivered(&mut simulation, 3);
     assert!(messages[1].stamp > messages[0].stamp);
@@ -77,6 +80,7 @@ fn send_time_is_independent_of_stamp() {
 /// The stamp of the winning write to each key. A message's topic serves as its key.
 type Map = BTreeMap<String, Stamp>;
 
+/// Applies each message as a write to its key. The highest stamp wins.
 fn apply(map: &mut Map, messages: Vec<Message>) {
     for message in messages {
         let stamp = map.entry(message.topic.to_string()).or_insert(message.stamp);
@@ -108,7 +112,7 @@ fn last_writer_wins_map_converges() {
                 _ if simulation.life(node) != Life::Up => simulation.start(node),
                 _ => {
                     let key = format!("key {}", rng.random_range(0..40)).parse().unwrap();
-                    simulation.send_on(node, &key, b"value", 1).unwrap();
+                    simulation.send_on(node, &key, b"value", RELAYS).unwrap();
                 }
             }
             simulation.run_for(millis(rng.random_range(0..200))).unwrap();

@@ -9,6 +9,9 @@ use super::{NODES, form_cluster, hosts};
 use crate::harness::{MODES, SimulationExt, await_delivery, millis, secs, security};
 use crate::random_encryption::rotation_steps;
 
+/// How many copies of a message a node may send on each link.
+const RELAYS: u8 = 1;
+
 /// Sends 20 messages a second from the nodes in turn, and appends their ids to `ids`. Skips node
 /// `except`, which is being restarted.
 fn stream(
@@ -22,20 +25,22 @@ fn stream(
         .cycle()
         .take(time.as_millis() as usize / 50)
     {
-        ids.push(simulation.send(node, "a message", 1).unwrap());
+        ids.push(simulation.send(node, "a message", RELAYS).unwrap());
         simulation.run_for(millis(50)).unwrap();
     }
 }
 
 #[test]
 fn rotation_loses_no_message_and_excludes_old_key() {
-    // With a pause of 0, all hosts apply each rotation step at the same moment.
+    // Each case is a packet loss rate and the pause between one host's key change and the next
+    // host's. With a pause of 0, all hosts change at the same moment.
     let cases = [(0.0, millis(500)), (0.05, millis(500)), (0.05, millis(0))];
     for mode in MODES {
         for (seed, (loss, pause)) in (1..).zip(cases) {
             let (mut simulation, mut ids) =
                 (form_cluster(hosts(seed, loss), &security(mode)), Vec::new());
             simulation.start_eavesdropper();
+            // The steps are: add the new key, put it first, and remove the old one.
             for keys in rotation_steps() {
                 for node in 1..=NODES {
                     simulation.set_keys(node, &keys);
@@ -53,11 +58,12 @@ fn rotation_loses_no_message_and_excludes_old_key() {
             );
             assert_eq!(counters.peers_dead, 0, "{mode:?}, seed {seed}");
 
-            // A node that restarts with the old key is excluded.
+            // Node 8 restarts with the old key, and is excluded: node 1's message reaches the other
+            // seven nodes, and node 8's only itself. The others report the wrong key.
             simulation.crash(8);
             simulation.set_keys(8, &Simulation::KEY.into());
             simulation.start(8);
-            let ids = [1, 8].map(|node| simulation.send(node, "afterwards", 1).unwrap());
+            let ids = [1, 8].map(|node| simulation.send(node, "afterwards", RELAYS).unwrap());
             simulation.run_for(secs(10)).unwrap();
             assert_eq!(ids.map(|id| simulation.reached(id)), [7, 1]);
             assert!(simulation.other_keys_reported(8) > 0);
@@ -65,6 +71,9 @@ fn rotation_loses_no_message_and_excludes_old_key() {
     }
 }
 
+/// Each node restarts twice: first in the mode `Transitional`, which also talks to unencrypted
+/// nodes, and then in `Required`. After each pass, no node may have a neighbour to which it sends
+/// unencrypted data (`clear_neighbours`).
 #[test]
 fn rolling_restarts_enable_encryption() {
     for (seed, loss) in [(1, 0.0), (2, 0.05)] {

@@ -101,6 +101,7 @@ impl<'a> Mesh<'a> {
         while texts.len() < self.texts.len() {
             let line = self.nodes[node - 1].events.next("a delivery");
             let event: Value = serde_json::from_str(&line).unwrap();
+            // A `lost` event would mean that the node dropped some of its output.
             assert_ne!(event["event"], "lost");
             if event["event"] == "delivered" {
                 texts.push(event["text"].as_str().unwrap().to_owned());
