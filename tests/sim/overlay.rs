@@ -1,4 +1,6 @@
 //! The overlay reconnects when nodes crash or leave.
+//!
+//! The *overlay* is the graph of links between nodes. Nodes replace the links that they lose.
 
 use gossip_sim::simulator::{Checks, Options, Simulation};
 use gossip_sim::topology::Kind;
@@ -140,10 +142,12 @@ fn splitmix64(number: u64) -> u64 {
     z ^ z >> 31
 }
 
+/// After the root crashes, the survivors must agree on a new one. They must end as a ring again,
+/// without extra links.
 #[test]
 fn ring_survives_crash_of_its_root() {
-    // With seed 4, a node lost a second root while the first root's last heartbeats were still in
-    // flight.
+    // Seed 4 covers a race: a node loses a second root while the first root's last heartbeats are
+    // still in flight.
     for (nodes, seed) in [(200, 1), (200, 4), (1_000, 1)] {
         let mut simulation =
             started_with(RING, nodes, seed, |options| options.checks = Checks::Deliveries);
@@ -184,6 +188,7 @@ fn halves_merge_after_long_partition() {
     assert_partition_heals(128, 1);
 }
 
+/// Node 5 restarts while both of its original neighbours, nodes 4 and 6, are still down.
 #[test]
 fn node_with_dead_neighbours_rejoins_quickly() {
     for seed in 1..=5 {

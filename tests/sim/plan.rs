@@ -2,6 +2,7 @@
 //! failure.
 //!
 //! A hostile scenario, or [`Plan`], is a random network and schedule of faults, drawn from a seed.
+//! A *hazard* is an optional part of a scenario, such as encryption or hosts with narrow links.
 
 use gossip_protocol::StrategyChoice;
 pub(crate) use gossip_sim::hostile::plan::{Outcome, Plan};

@@ -3,8 +3,7 @@
 //! In repair, neighbours compare the message ids that they know and fetch the missing messages. A
 //! rumor is a copy sent by the flood; control datagrams are those without one.
 //!
-//! A *probe* asks a neighbour about a message that it has not acknowledged. A *shuffle* exchanges
-//! peer samples with a random node.
+//! A *probe* asks a neighbour about a message that the neighbour has not acknowledged.
 
 use std::time::Duration;
 
@@ -73,6 +72,7 @@ fn delivers_soon_after_partition() {
     }
 }
 
+/// Compares five idle seconds with a period in which `rate` messages are sent per second.
 #[test]
 fn repair_is_idle_without_loss() {
     for rate in [10, 100, 1_000] {
@@ -206,6 +206,8 @@ fn catch_up_cost_is_independent_of_store_size() {
     assert!(large < small * 2 + 2_000, "{small} bytes, then {large}");
 }
 
+/// Nodes retain only 100 of 500 messages. A restarted node can never get the others, and the
+/// network must still return to its idle rate.
 #[test]
 fn evicted_messages_cause_no_traffic() {
     let mut simulation = started_with(RANDOM_3, 16, 2, |options| {
@@ -240,8 +242,8 @@ fn simulator_checks_nodes_without_subscribers() {
     assert_eq!(simulation.counters().delivered, 8);
 }
 
-/// Regression: a node that lacked 64 messages behaved like a newcomer and relayed none of them, so
-/// full delivery took 20 s.
+/// A newcomer does not relay the messages that it fetches to catch up. A node that lacks 64 or more
+/// messages because of loss must still relay them, or full delivery takes 20 s.
 #[test]
 fn late_messages_are_relayed_immediately() {
     for seed in 1..=2 {
@@ -253,8 +255,8 @@ fn late_messages_are_relayed_immediately() {
     }
 }
 
-/// Regression: reordered datagrams were treated as lost, and replies to repeated probes gave RTT
-/// samples that were too short, so each copy was sent three times.
+/// Jitter reorders datagrams, but loses none. Each copy would be sent three times if nodes took
+/// reordering for loss, and took too short RTT samples from the replies to repeated probes.
 #[test]
 fn reordering_causes_no_retransmissions() {
     for (kind, delay, strategy) in
@@ -272,8 +274,8 @@ fn reordering_causes_no_retransmissions() {
     }
 }
 
-/// Regression: a repeated request overtook the first reply, which would have given the sender the
-/// link's new RTT.
+/// Links suddenly become slow, but lose nothing. A repeated request can then overtake the first
+/// reply, from which the sender would learn the new RTT. That must not cause a retransmission.
 #[test]
 fn sudden_delay_causes_no_retransmissions() {
     for seed in 1..=40 {
@@ -292,18 +294,19 @@ fn sudden_delay_causes_no_retransmissions() {
 #[test]
 fn large_network_repairs_within_few_rtts() {
     // A hop takes 1 ms. Without loss, a message spreads in 13 ms.
-    for (loss, mean_max) in [(0.2, 45), (0.4, 150)] {
+    for (loss, mean_max_ms) in [(0.2, 45), (0.4, 150)] {
         let effect = Effect { loss, ..Effect::default() };
         let experiment = Experiment { messages: 10, effect, ..Experiment::default() };
         let outcome = experiment.run(&graph(RANDOM_3, 1_000, 1)).unwrap();
         // `time_to[3]` is the time to reach all nodes.
         let total: Duration =
             outcome.messages.iter().map(|message| message.time_to[3].unwrap()).sum();
-        assert!(total / 10 <= millis(mean_max), "{loss} lost: {:?}", total / 10);
+        assert!(total / 10 <= millis(mean_max_ms), "{loss} lost: {:?}", total / 10);
     }
 }
 
-/// Regression: a node without an RTT sample waited 100 ms for the only neighbour it had asked.
+/// Before the first message, a node may have no RTT sample. It must not then wait 100 ms for the
+/// only neighbour that it has asked.
 #[test]
 fn first_message_is_repaired_quickly() {
     let effect = Effect { loss: 0.4, ..Effect::default() };
@@ -316,7 +319,8 @@ fn first_message_is_repaired_quickly() {
     assert!(mean <= millis(120), "{mean:?}");
 }
 
-/// Regression: after a pause of 1.8 s, loss detection took 0.5 s for dozens of messages.
+/// Node 3's replies are late while it is paused. They must not inflate the acknowledgement
+/// timeouts, as that would slow loss detection for dozens of later messages.
 #[test]
 fn paused_neighbour_keeps_timeouts_short() {
     let mut simulation = started(RING, 8, 1);

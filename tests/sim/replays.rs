@@ -56,6 +56,8 @@ fn replays_change_nothing() {
         let (before, after) = (baseline.counters(), simulation.counters());
         assert_eq!(after.delivered, before.delivered);
         assert_eq!((after.peers_suspected, after.links_made, after.links_dropped), (0, 0, 0));
+        // A replay is dropped as a duplicate, for an unknown session, or for a wrong source
+        // address.
         let dropped = after.dropped_replayed + after.dropped_session + after.dropped_elsewhere;
         assert!(dropped > 1_000, "{dropped} of 2,000 replays are accounted for");
     }
@@ -84,7 +86,8 @@ fn datagrams_of_earlier_launch_are_ignored() {
     }
 }
 
-/// Regression: a crashed node stayed alive for as long as its last heartbeat was replayed.
+/// Node 1 crashes, and its datagrams are replayed for ten seconds. Its peers must not take the
+/// replayed heartbeats as proof that it is alive.
 #[test]
 fn replays_cannot_hide_a_crash() {
     for mode in MODES {

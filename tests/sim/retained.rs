@@ -1,4 +1,5 @@
-//! Retained values over long times. Random faults are covered by the hazard `retained-values`.
+//! Retained values over long periods. The random scenarios test them under faults, with
+//! `GOSSIP_HAZARDS=retained-values`.
 //!
 //! A topic's *value* is its latest retained message. Unlike other messages, it is never evicted.
 
@@ -50,8 +51,8 @@ fn cleared_value_does_not_return_after_an_hour() {
     simulation.pause(3);
     set(&mut simulation, 2, "colour", "");
     simulation.run_for(secs(3_600)).unwrap();
-    // Node 4 has never seen "red", so it will fetch that message from node 3. It must not take it
-    // for the current value.
+    // Node 4 has never seen "red", so it will fetch that message from node 3. The message must not
+    // become node 4's value.
     simulation.start(4);
     simulation.run_for(secs(5)).unwrap();
     simulation.crash(2);
@@ -63,6 +64,8 @@ fn cleared_value_does_not_return_after_an_hour() {
     assert_eq!(values(&simulation, 3), ["size=large"]);
 }
 
+/// Node 3 sets 10,000 values and leaves. Node 4 joins long after all ordinary messages have
+/// expired, and must get every value despite loss.
 #[test]
 fn late_joiner_gets_every_value() {
     let mut simulation = cluster(4, 3, Checks::Deliveries);
@@ -89,11 +92,13 @@ fn late_joiner_gets_every_value() {
     let before = simulation.traffic().datagrams;
     simulation.run_for(secs(60)).unwrap();
     let rate = (simulation.traffic().datagrams - before) / 60;
-    // The usual idle bound, for three nodes with three links: one datagram per second for each end
-    // of a link, plus 1.5 per node for shuffles.
+    // Three idle nodes with three links may send 10.5 datagrams per second: one for each end of a
+    // link, plus 1.5 per node to exchange peer samples.
     assert!(rate <= 11, "{rate} datagrams per second when idle");
 }
 
+/// Each node saves its state every 100 ms. After the restart, `a` and `b` must have their values,
+/// and the cleared `c` must not return.
 #[test]
 fn values_survive_a_crash_of_all_nodes() {
     let mut simulation = cluster(3, 3, Checks::All);

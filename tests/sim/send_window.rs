@@ -136,6 +136,8 @@ fn smallest_valid_limits_lose_nothing() {
     }
 }
 
+/// A crashed and a paused node acknowledge nothing. They may block the senders only until the
+/// failure detector suspects them.
 #[test]
 fn silent_nodes_block_only_until_suspected() {
     let mut simulation = lossy_network(RANDOM_3, 16, 7, 400, 0.1);
@@ -150,8 +152,8 @@ fn silent_nodes_block_only_until_suspected() {
     assert!(took < secs(10), "{took:?}");
     ids.extend(later);
     let up = (simulation.nodes() - 2) as usize;
-    let all = |s: &Simulation| ids.iter().all(|id| s.reached(*id) >= up);
-    assert!(simulation.run_until(secs(10), millis(100), all).unwrap().is_some());
+    let all_up_have_them = |s: &Simulation| ids.iter().all(|id| s.reached(*id) >= up);
+    assert!(simulation.run_until(secs(10), millis(100), all_up_have_them).unwrap().is_some());
 }
 
 #[test]
@@ -185,6 +187,7 @@ fn senders_wait_for_distant_neighbours() {
     }
 }
 
+/// One node, or all twelve together, send 1,200 messages: three times as many as a node retains.
 #[test]
 fn every_strategy_delivers_beyond_retention() {
     for strategy in

@@ -1,4 +1,6 @@
 //! The soak test that `scripts/soak` runs. In the ordinary suite it runs one seed per core.
+//!
+//! Each seed generates two random scenarios: one with faults, and one with churn.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,6 +19,7 @@ fn new_seeds_pass() {
         text.map_or(default, |text| text.parse().unwrap_or_else(|_| panic!("{name} is a number")))
     };
     let time = Duration::from_secs(number("GOSSIP_SOAK_SECONDS", 0));
+    // By default, continue after the seeds that the ordinary suite runs.
     let soak = Soak::new(number("GOSSIP_SOAK_FROM", SEEDS.end));
     let began = gossip_node::runtime::clock::now().monotonic;
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
@@ -39,8 +42,11 @@ fn new_seeds_pass() {
 
 /// The state that all workers of a soak share.
 struct Soak {
+    /// The first seed.
     from: u64,
+    /// The next seed that a worker will take.
     next: AtomicU64,
+    /// The optional parts of the scenarios that are enabled, such as encryption.
     hazards: Vec<Hazard>,
     /// The seeds that passed, with their measurements.
     passed: Mutex<Vec<(u64, Outcome)>>,

@@ -1,5 +1,8 @@
 //! Broadcast strategies on full protocol nodes. With repair, every message arrives. Without repair,
 //! nodes send only what the strategy asks for.
+//!
+//! A *copy* is one transmission of a message, and `rumors_sent` counts copies. The strategy `tree`
+//! is Plumtree, in which a *graft* requests a missing message and adds that link to the tree.
 
 use gossip_protocol::{Effect, PartnerChoice, RoundPhase, Spreading};
 use gossip_sim::simulator::experiment::{Experiment, Outcome, Seeds, Until};
@@ -53,7 +56,8 @@ fn repair_completes_every_strategy() {
     }
 }
 
-/// Regression: the checker applied the flood's limit on copies per link to later strategies.
+/// The simulator checks that a flood stays within its limit of copies per link. It must stop
+/// checking that after a switch to another strategy.
 #[test]
 fn relay_limit_ends_with_flood() {
     let mut simulation = network("flood", Repair::On, 16, 1);
@@ -88,6 +92,7 @@ fn flood_without_repair_loses_messages() {
     assert!(!all_have(&simulation, &ids), "nothing is retransmitted");
 }
 
+/// Each node that gets the message sends three copies. The run must not end before all are counted.
 #[test]
 fn experiment_waits_for_copies_in_flight() {
     let strategy = "push:fanout=3".parse().unwrap();
@@ -124,10 +129,10 @@ fn round_counts_match_theory() {
     ] {
         let outcomes: Vec<_> =
             (1..=runs).map(|seed| run_in_rounds(strategy, Until::Covered, seed)).collect();
-        let last =
+        // A round takes 100 ms, so there are ten per second.
+        let rounds_taken =
             outcomes.iter().map(|outcome| outcome.everywhere_after.unwrap().as_secs_f64() * 10.0);
-        // A round takes 100 ms, so `last` counts rounds.
-        let mean = last.sum::<f64>() / runs as f64 + initial_round;
+        let mean = rounds_taken.sum::<f64>() / runs as f64 + initial_round;
         println!("{strategy}: {mean} rounds, {rounds} expected");
         assert!((mean - rounds).abs() < tolerance, "{strategy}: {mean}, not {rounds}");
     }

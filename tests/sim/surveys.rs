@@ -1,5 +1,8 @@
 //! A survey is a query that one node sends to all members of its cluster. It either reaches every
 //! member or reports that it is incomplete.
+//!
+//! `settled_cluster` takes the number of nodes, the seed nodes through which they join, and an RNG
+//! seed.
 
 use gossip_protocol::{Holding, MemberState, NodeId, Query, QueryResult, Survey};
 use gossip_sim::simulator::{Action, Simulation};
@@ -40,6 +43,7 @@ fn survey_covers_a_long_ring() {
     assert_eq!(survey.members.len(), 150);
 }
 
+/// Node 2 asks all members about a message. Only node 9 is asked to include the payload of 60 kB.
 #[test]
 fn long_answer_survives_loss() {
     let mut simulation = settled_cluster(20, &[1], 1);
@@ -57,6 +61,8 @@ fn long_answer_survives_loss() {
     }
 }
 
+/// The crashed node 3 is listed as dead, and the paused node 5 as silent. Node 4 has left, so it is
+/// not listed.
 #[test]
 fn lists_silent_and_dead_members() {
     let mut simulation = settled_cluster(12, &[1], 1);
@@ -80,6 +86,7 @@ fn dead_peer_keeps_its_neighbour_list() {
     (3..=8).for_each(|node| simulation.crash(node));
     simulation.run_for(secs(30)).unwrap();
     let survey = survey(&mut simulation, 2, Query::Members);
+    // `members[1]` is node 2. It must still know that its dead peer 3 was linked to node 4.
     let peers = &survey.members[1].answer.as_ref().unwrap().info.peers;
     let dead = peers.iter().find(|peer| peer.node == NodeId(3)).unwrap();
     assert!(dead.neighbours.iter().any(|it| it.node == NodeId(4)), "{dead:?}");
@@ -130,6 +137,7 @@ fn survey_from_isolated_node_is_never_complete() {
     }
 }
 
+/// The wall clocks of nodes 3 and 5 are changed by known steps, which the survey must measure.
 #[test]
 fn clock_offsets_are_within_half_rtt() {
     let mut simulation = started_with(RING, 8, 1, |options| options.latency = millis(20));

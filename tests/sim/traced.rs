@@ -3,6 +3,9 @@
 //! A [`Figure`] is a metric of a trace. Its `floor` is a lower bound, its `theory` is the value
 //! that a model predicts, and `to_floor` and `to_theory` are the ratios of the measured value to
 //! each.
+//!
+//! `relays` is the number of copies that a flooding node sends on each link, and `with_text` counts
+//! the copies that carry the payload.
 
 use gossip_protocol::{Effect, NodeId, What};
 use gossip_sim::analysis::trace::{Figure, Figures, Has, Lacks, Trace};
@@ -21,6 +24,7 @@ fn ring_matches_theory() {
         simulation.run_for(secs(2)).unwrap();
         let trace = trace(&simulation, id);
         let figures = &trace.figures;
+        // Each of the 32 links carries `relays` copies in each direction.
         let copies = f64::from(64 * u32::from(relays));
         assert_eq!((figures.copies.value, figures.copies.theory), (copies, Some(copies)));
         // `all_told` means that every node reported what it sent.
@@ -81,6 +85,7 @@ fn distinguishes_dead_and_paused_nodes() {
     let id = simulation.send(1, "banana", 1).unwrap();
     simulation.run_for(secs(1)).unwrap();
     let before = trace(&simulation, id);
+    // `lacking` groups nodes by whether they have the message (`Has`) and why not (`Lacks`).
     assert_eq!(before.lacking()[&(Has::Unknown, Lacks::Down)], [NodeId(3)]);
     assert_eq!(before.lacking()[&(Has::Unknown, Lacks::Paused)], [NodeId(5)]);
     simulation.resume(5);
@@ -176,9 +181,11 @@ fn signals_of_every_strategy_are_traced() {
             let all = copies + trace.figures.repairs as f64;
             assert_eq!((all, trace.sent_known), (trace.figures.copies.value, true));
         }
+        // `Eager` is not a transmission. It marks each end of a link that is in the tree or mesh.
         let signals = [What::Announcement, What::Eager, What::Prune].map(|what| count(&last, what));
         match strategy {
-            // The tree has n − 1 links. Every other link carries an announcement in each direction.
+            // The tree has n − 1 links. The first message prunes every other link from both ends.
+            // Those links then carry an announcement in each direction.
             "tree" => {
                 let (tree, others) = (nodes - 1, links - (nodes - 1));
                 assert_eq!(count(&first, What::Prune), 2 * others);

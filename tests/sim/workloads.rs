@@ -1,4 +1,7 @@
 //! Workloads of simulated experiments: churn, and nodes that do not relay.
+//!
+//! Churn crashes random nodes and restarts them. `Churn::new` takes the crashes per node and
+//! second, and the time for which a node stays down.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -48,6 +51,7 @@ fn churn_follows_rate_and_downtime() {
     // a standard deviation of 1.6 %.
     let rate = crashes / (1_000.0 * 100.0 - seconds_down);
     assert!((0.047..0.053).contains(&rate), "{rate}");
+    // The actions are reproducible, and depend on the seed `noise`.
     assert_eq!(actions, churn_actions(1_000, churn, |_| ()));
     assert_ne!(
         actions,
@@ -69,8 +73,9 @@ fn churn_skips_origin_and_killed_nodes() {
     assert!(late_starts.all(|(_, action)| *action == Action::Start(10)));
 }
 
-/// The simulator's invariant checks also fail the run if node 2 sends any copy of node 1's
-/// messages.
+/// On the line 1-2-3, node 2 does not relay. So node 1's messages reach two nodes, and node 2's own
+/// message reaches all three. The simulator's invariant checks also fail the run if node 2 sends
+/// any copy of node 1's messages.
 #[test]
 fn non_relaying_node_forwards_nothing() {
     for strategy in ["flood", "push", "mongering", "push-pull", "tree", "mesh"] {

@@ -82,6 +82,8 @@ fn comparison_separates_changes_from_noise() {
         ("paths/goodput/cubic", MEGABITS_PER_SECOND, &[18.0, 18.0], &[20.0, 20.0]),
     ]);
     let summary = compare::compare(&read("old", &old).unwrap(), &read("new", &new).unwrap());
+    // The noise of a change is the sum of both reports' noise. Each is at least 3 %, or 10 % for a
+    // message rate. `latency/ring/64` is within its noise, and `memory/16` was not measured again.
     let expected = "\
 compared with commit cafe:
   latency/ring/32: better, 1.50 → 1.20 × bare (-20 %, noise ±6 %)
@@ -154,6 +156,8 @@ fn empty_rounds_are_ignored() {
     let shown = table::text(&reread);
     let row = shown.lines().find(|line| line.starts_with("throughput/all/32")).unwrap();
     let cells: Vec<&str> = row.split_whitespace().collect();
+    // The columns are the unit, three percentiles of `gossip`, two of the forwarder, the ratio and
+    // the noise. With fewer than two ratios, the noise is assumed to be 25 %.
     assert_eq!(cells[1..], ["messages/s", "-", "-", "-", "1500", "1990", "-", "±25", "%"]);
     assert!(shown.contains("\nthroughput/all/32: of something 1.50\n"), "{shown}");
 }

@@ -88,6 +88,7 @@ fn strategies_share_conditions_and_table() {
     assert!(page.contains("<svg") && page.contains("push-pull"));
     let text =
         lab.ok("compare-strategies random 4 -n 60 --runs 4 --seed 9 --strategies tree,flood");
+    // The table's rows, recognised by their count of runs, are in the order of `--strategies`.
     let rows: Vec<&str> = text.lines().filter(|line| line.contains("(4/4)")).collect();
     assert!(rows[0].starts_with("tree ") && rows[1].starts_with("flood "), "{text}");
 }
@@ -199,6 +200,7 @@ fn killed_experiment_resumes() {
     let lab = Lab::new();
     write(&lab, "links.toml", LINKS);
     lab.ok("run-experiment links.toml --out whole");
+    // `whole[0]` is the text of `runs.csv`, and `whole[1]` that of `messages.csv`.
     let whole = results(&lab, "whole");
     // Imitate a killed process or a full disk. `runs.csv` has its header, 7 whole rows and a
     // truncated one. `messages.csv` has 10 rows, some of which belong to runs that are not
@@ -308,7 +310,7 @@ kill = ["5%", "8,14"]
     assert_eq!((&json["case_count"], &json["run_count"]), (&4.into(), &4.into()));
 }
 
-/// A flood on the same graph has the same copies, coverage and depth on both backends.
+/// A flood on the same graph has the same copies and coverage on both backends.
 #[test]
 fn flood_matches_on_both_backends() {
     let lab = Lab::new();
@@ -359,8 +361,8 @@ fn ctrl_c_stops_the_processes() {
     let child = lab.command(&line).spawn().unwrap();
     let pid = i32::try_from(child.id()).unwrap();
     wait_for("the first run", || lab.processes().len() > 4);
-    // These include the command itself. Every run starts new node processes, so a later run has
-    // begun once the command is the only one of these that is left.
+    // The lab's processes are the command and its nodes. Every run starts new nodes, so a later run
+    // has begun once nodes are running and none of them is in `first_run`.
     let first_run = lab.processes();
     let is_next_run = |running: &[i32]| {
         running.len() > 4 && running.iter().all(|other| *other == pid || !first_run.contains(other))

@@ -331,6 +331,7 @@ fn marks_classes_of_nodes(browser: &Browser) {
         browser.eval(&format!("return {all}.map((it) => it.textContent).join('|')"))
     };
     assert_eq!(texts("#graph .badge"), "A|A|B|B|B");
+    // Each row starts with the badge and the name of a class, such as `A` and `eu`.
     assert_eq!(texts("#classes tbody tr > *"), "Aeu|2 of 2|5.0 ms|Bus|2 of 3|45.0 ms");
     browser.eval("const list = document.getElementById('grouping'); list.selectedIndex = 1; list.dispatchEvent(new Event('change'))");
     assert_eq!(texts("#graph .badge"), "A|A|A|B|A");
@@ -432,7 +433,7 @@ fn terminal_colours_are_opt_in(browser: &Browser) {
 
 /// Checks that arrow keys move the focus between nodes, and that the details follow it.
 fn walk_through_nodes(browser: &Browser) {
-    let tab = "\u{e004}";
+    let tab = "\u{e004}"; // the WebDriver key code
     let focused = "document.activeElement.dataset.node";
     // Press Tab until a node has the focus.
     for _ in 0..10 {

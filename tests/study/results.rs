@@ -189,6 +189,7 @@ fn queue_drops_explain_coverage() {
     let text = lab.ok(&format!("simulate {NARROW_STAR}"));
     assert!(text.contains(&format!("{missed} of 45")) && text.contains("queue drops"), "{text}");
     assert!(lab.ok(&format!("simulate {NARROW_STAR} --seeds 2")).contains("queue drops"));
+    // A receiver's queue can overflow too. Node 2 then misses the last of 30 messages.
     let downlink = lab.json(
         "simulate line -n 2 --from 1 -m 30 --interval 1us --size 1kB --downlink 1Mbit --repair off",
     );
@@ -228,6 +229,8 @@ fn reports_list_causes_only_if_nodes_were_missed() {
     let file = "num-nodes = 8\nloss = \"100%\"\nrepair = \"off\"\nseeds = 2";
     fs::write(lab.directory().join("lossy.toml"), file).unwrap();
     let results = lab.json("run-experiment lossy.toml --out out");
+    // The copies to the origin's three neighbours are lost. The other four nodes are never sent
+    // one.
     assert_eq!(results["cases"][0]["figures"]["missed_lost"]["mean"], 3.0 / 8.0);
     for report in ["report.md", "report.html"] {
         let text = fs::read_to_string(lab.directory().join("out").join(report)).unwrap();
@@ -256,6 +259,7 @@ fn nodes_have_classes_and_delivery_times() {
         ["node", "region", "relaying", "message", "delivery_us", "hops", "missed"]
             .map(|name| rows[row][name].as_str())
     };
+    // There is a row for each of 4 nodes and 2 messages, ordered by node.
     assert_eq!(rows.len(), 8);
     assert_eq!(cells(3), ["2", "eu", "true", "1.2", "5000", "1", ""]);
     assert_eq!(cells(6), ["4", "us", "true", "1.1", "", "", "never_sent"]);
@@ -265,6 +269,7 @@ fn nodes_have_classes_and_delivery_times() {
     }
 }
 
+/// The JSON lists at most 10,000 nodes.
 #[test]
 fn large_runs_list_nodes_only_in_csv() {
     let lab = Lab::new();

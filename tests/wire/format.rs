@@ -224,6 +224,9 @@ impl Fixture {
 }
 
 // Examples of each kind of frame, as node 9 of the document's network sends or receives them.
+
+/// A copy of message 8.1: kind, id (node, incarnation, sequence number), send time, relay limit,
+/// repaired flag, hops, path and the payload "banana". The last two start with their lengths.
 const RUMOR: &str = "00 08 01 01 fd15cd853dfe9c9717 03 00 01 01 08 06 62616e616e61";
 /// The same message after node 9 has added itself to the path.
 const RELAYED: &str = "00 08 01 01 fd15cd853dfe9c9717 03 00 02 02 08 09 06 62616e616e61";
@@ -461,7 +464,8 @@ mod golden {
     fn replies_to_have_with_got_and_want() {
         let mut fixture = Fixture::new();
         fixture.feed(8, RUMOR);
-        // Node 10 has the message, so node 8 gets its acknowledgement too.
+        // Node 10 gets its reply. Its question also shows that it has the message, so node 9 now
+        // acknowledges the copy from node 8.
         assert_eq!(fixture.feed(10, HAVE), [(addr(8), hex(GOT)), (addr(10), hex(GOT))]);
         // Node 10 announces 8.1 to 8.5, of which node 9 holds only the first.
         let sent = fixture.feed(10, "01 01 08 01 01 04");
@@ -570,6 +574,7 @@ mod golden {
         let named_after_8 = "10 08 01 05 00";
         let forwarded = fixture.feed(8, named_after_8);
         assert_eq!(forwarded, [(addr(10), hex(named_after_8))]);
+        // The name of node 13 does not take precedence over that of node 8.
         let named_after_13 = "10 0d 01 07 00";
         assert_eq!(fixture.feed(10, named_after_13), []);
     }

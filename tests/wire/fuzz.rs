@@ -11,7 +11,8 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng, RngExt, SeedableRng};
 
 /// Calls `run` with successive seeds until the target has processed `inputs` inputs. `run` returns
-/// the number that it processed. `name` is the test's name, for the replay command.
+/// the number that it processed: 1, or the number of steps if the target runs a whole scenario.
+/// `name` is the test's name, for the replay command.
 fn fuzz(name: &str, inputs: u64, run: impl Fn(&mut Xoshiro256PlusPlus) -> u64) {
     let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
     let inputs = number("GOSSIP_FUZZ_INPUTS").unwrap_or(inputs);
@@ -57,8 +58,8 @@ fn random_control_frames_never_panic() {
             // A real request, with a byte changed.
             data = codec::encode(&Request::Send { texts: vec!["banana".into()], relays: 3 });
             if rng.random() {
-                // The same request as a payload client sends it: wrapped in the first variant of
-                // that client's request enum.
+                // Clients that send binary payloads wrap each such request in the first variant of
+                // another enum. Prepend that variant's index.
                 data.insert(0, 0);
             }
             let index = rng.random_range(0..data.len());

@@ -1,6 +1,8 @@
 //! Lossy, narrow and long links.
 //!
 //! `Shaper::new` takes a link's rate in bits per second and the size of its queue in bytes.
+//! `feed_bytes(node, count, bytes)` makes a node send `count` messages as fast as flow control
+//! allows.
 
 use std::sync::Arc;
 
@@ -35,6 +37,8 @@ fn large_message_crosses_token_bucket() {
     assert_within(took, secs(2));
 }
 
+/// The queue holds two minutes of traffic. A transfer must not delay heartbeats in it for so long
+/// that a peer is declared dead.
 #[test]
 fn deep_queue_causes_no_false_deaths() {
     let mut simulation = Setup::line(2, LAN).uplinks(Shaper::new(64_000, 1_000_000)).start();
@@ -66,6 +70,8 @@ fn shaped_interface_never_fills_send_buffer() {
     assert_within(took, secs(45));
 }
 
+/// Node 1 sends five times as many messages as a node retains. None may be *evicted in flight*,
+/// that is, leave a node's store before a neighbour has acknowledged it.
 #[test]
 fn long_lossy_path_evicts_nothing_in_flight() {
     for (kind, nodes) in [(Kind::Line, 2), (Kind::Line, 3), (Kind::Circular, 4)] {
@@ -86,6 +92,7 @@ fn long_lossy_path_evicts_nothing_in_flight() {
     }
 }
 
+/// Eight nodes start without neighbours, and find each other through the seed node 1.
 #[test]
 fn cluster_forms_at_long_rtt() {
     for seed in 1..=12 {

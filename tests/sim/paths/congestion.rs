@@ -38,6 +38,7 @@ fn transfer_fills_the_link() {
         );
         ratio
     };
+    // Each pair is the RTT and the queue's duration, in milliseconds.
     let cases = [(1, 5), (1, 50), (20, 10), (20, 50), (20, 1_000), (100, 50), (100, 200)];
     assert!(cases.map(relative_goodput).iter().all(|ratio| *ratio >= 0.8));
 }

@@ -1,4 +1,5 @@
-//! Encrypted clusters on long, narrow and lossy paths. The bounds are those of `bad_links`.
+//! Encrypted clusters on long, narrow and lossy paths. They must meet the same time limits as the
+//! unencrypted clusters in `bad_links.rs`.
 
 use std::time::Duration;
 
@@ -67,6 +68,7 @@ fn cluster_works_at_long_rtt() {
 #[test]
 fn large_messages_cross_bad_links() {
     let pair = || Setup::line(2, LAN);
+    // `Shaper::new` takes a link's rate in bits per second and the size of its queue in bytes.
     for (setup, messages, bytes, bound) in [
         (pair().loss(0.05), 50, 60_000, secs(3)),
         (pair().uplinks(Shaper::new(64_000, 1_000_000)), 1, 60_000, secs(12)),

@@ -1,4 +1,8 @@
 //! Large messages reach every host, and each host downloads a payload only about once.
+//!
+//! A large payload travels in chunks, which a node fetches from a peer, its *source*. `FAST` is a
+//! link of 100 Mbit/s, and `SLOW` one of 256 kbit/s. `Shaper::new` takes a link's rate in bits per
+//! second and the size of its queue in bytes.
 
 use gossip_sim::simulator::{Shaper, Simulation};
 use gossip_sim::topology::Kind;
@@ -88,6 +92,8 @@ fn every_strategy_delivers_large_messages() {
     }
 }
 
+/// Nodes 1 and 2 have the message, and node 3 has half of it when its source crashes. Node 3 must
+/// fetch only the remainder from the other node.
 #[test]
 fn transfer_resumes_after_source_crash() {
     let narrow = Shaper::new(4_000_000, 25_000);
@@ -110,6 +116,7 @@ fn transfer_resumes_after_source_crash() {
     assert!(cost <= 1.1, "the chunks from the first source are kept");
 }
 
+/// The origin crashes before any other node has the whole message, so no transfer can complete.
 #[test]
 fn abandoned_transfer_frees_its_memory() {
     let link = Shaper::new(4_000_000, 25_000);
@@ -153,7 +160,8 @@ fn slow_origin_uploads_only_to_neighbours() {
     let uploaded = transport(&simulation, 1).counters.chunk_bytes_sent as f64 / bytes as f64;
     println!("{took:?}, and the origin sent {uploaded:.2} × the payload");
     // Uploading one copy to each of its two neighbours takes the origin 33 s. In that time, most
-    // other nodes meet the origin in a shuffle and could try to fetch from it.
+    // other nodes meet the origin in a shuffle (an exchange of peer samples with a random node),
+    // and could try to fetch from it.
     assert_within(took.unwrap(), secs(45));
     assert!(uploaded <= 2.3);
 }

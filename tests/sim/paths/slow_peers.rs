@@ -1,5 +1,9 @@
 //! A slow host catches up from its neighbours' stored messages. It blocks senders only when its
 //! backlog nears the retention limit, beyond which messages would be evicted before it has them.
+//!
+//! That is the policy `SlowPeers::Wait`. With `SlowPeers::Skip`, senders continue and the slow host
+//! misses messages. Nodes 1 to 4 are healthy, and node 5 is slow. `feed_bytes(node, count, bytes)`
+//! makes a node send `count` messages as fast as flow control allows.
 
 use std::sync::Arc;
 

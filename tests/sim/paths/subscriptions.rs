@@ -36,6 +36,8 @@ fn bursts_cause_no_gaps() {
     assert!(gaps.iter().all(|(_, count)| *count == 0), "{gaps:?}");
 }
 
+/// A short message overtakes the large one that was sent before it. Subscriptions must wait for the
+/// large message instead of reporting it as lost.
 #[test]
 fn overtaken_large_message_causes_no_gap() {
     let mut gaps = Vec::new();

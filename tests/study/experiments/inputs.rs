@@ -57,6 +57,7 @@ fn results_folder_is_self_contained() {
     lab.ok("merge-results one two --out merged");
     lab.ok("run-experiment merged/experiment.toml --out again");
     for folder in ["merged", "again"] {
+        // The first two results are `runs.csv` and `messages.csv`.
         assert_eq!(results(&lab, folder)[..2], results(&lab, "whole")[..2]);
         assert_eq!(fs::read(lab.directory().join(folder).join("inputs/1/net.txt")).unwrap(), bytes);
     }
@@ -164,7 +165,8 @@ fn old_release_folders_merge_and_resume() {
         assert_kept(&first, &format!("part-1/{table}"));
         assert_kept(&[first, second].concat(), &format!("merged/{table}"));
     }
-    // Release 577b404 did not measure this metric, so only the new runs have a value.
+    // Release 577b404 did not measure this metric. Its shard had the first and third run, so only
+    // the other two have a value.
     let costs = column(&lab, "part-1/runs.csv", "datagrams_per_message");
     assert_eq!(costs.iter().map(String::is_empty).collect::<Vec<_>>(), [true, false, true, false]);
     assert_eq!(read(&lab, "part-1/inputs/1/ring.txt"), read(&lab, "ring.txt"));

@@ -70,6 +70,8 @@ fn bare_link_latencies_are_milliseconds() {
     assert_mentions(&stderr, &["milliseconds"]);
 }
 
+/// The experiment reads the table's 70 ms once as a one-way time, and once as an RTT. A merge must
+/// reproduce the first two `results`, which are `runs.csv` and `messages.csv`.
 #[test]
 fn results_folder_records_round_trip_setting() {
     let lab = Lab::new();

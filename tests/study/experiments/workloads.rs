@@ -33,6 +33,7 @@ fn narrowest_link_sets_transfer_time() {
     let lab = Lab::new();
     let bytes =
         |size| lab.json(&format!("{PAIR} --size {size}"))["bytes_per_message"].as_f64().unwrap();
+    // A payload that is 900 bytes longer costs hardly more than 900 extra bytes.
     assert!((900.0..910.0).contains(&(bytes("1kB") - bytes("100"))));
     // 500 kB take 400 ms at 10 Mbit/s, without headers.
     for (options, range) in [
@@ -68,6 +69,8 @@ fn options_override_gml_host_bandwidths() {
     let gml = "graph [ node [ id 9 host_bandwidth_down \"10 Mbit\" host_bandwidth_up \"fast\" ]
                node [ id 4 host_bandwidth_up \"20 Mbit\" ] edge [ source 4 target 9 ] ]";
     write(&lab, "net.gml", gml);
+    // Each case starts with the sending node. 500 kB take 400 ms at node 2's downlink rate, and 200
+    // ms at node 1's uplink rate. The opposite direction has no limit.
     let args = "simulate file:net.gml --size 500kB --seed 1 --from";
     for (options, range) in
         [("1", 400.0..520.0), ("1 --downlink unlimited", 200.0..260.0), ("2", 0.0..100.0)]

@@ -20,15 +20,16 @@ fn live_network_works() {
     let served = Served::start(&lab, "open-network");
     let page = Page::open(&served.url);
     sends_crashes_partitions_and_heals(&page);
-    // The page also shows the effects of CLI commands. Node 6 restarts behind a partition, so it
-    // lacks the message until the network is healed.
+    // The page also shows the effects of CLI commands. Node 6, which the session above crashed,
+    // restarts behind a partition, so it lacks the message until the network is healed.
     lab.ok("partition-network 1-5 6");
     lab.ok("start-node 6");
     page.until_text(".coverage", "5 of 6");
     lab.ok("heal-network");
     lab.ok("add-node");
     page.until_text(".coverage", "7 of 7");
-    // Slow motion is a delay fault, so `heal-network` must also reset the page's control.
+    // The page's slow motion works by injecting a delay into the network. `heal-network` removes
+    // that delay, so the page's control must return to 0.
     page.browser.click_on("#slow-motion [value='200']");
     page.until_text("#commands", "--delay 200ms");
     page.until_text("#log", "slow motion");
@@ -41,6 +42,7 @@ fn live_network_works() {
         lab.ok("wait-message last");
     });
     page.until_text("#missed", "missed");
+    // Node 1 sent one message before the burst, so the latest is its 1,001st.
     page.until_text("#message", "1.1001");
     served.interrupt();
     page.until_text("#notice", "has ended");

@@ -225,6 +225,7 @@ fn saved_experiment_has_the_coverage_of_the_run() {
             { "at-ms": 2600, "do": "partition", "nodes": [1, 2] },
             { "at-ms": 2700, "do": "send", "node": 3, "text": "fig" },
         ]);
+        // Get the events of the first ten seconds; `until` is in microseconds.
         let events = served.ask(&json!({ "ask": "events", "run": run, "until": 10_000_000 }));
         let reached = |id: &str| {
             events["events"].as_array().unwrap().iter().filter(|it| it["id"] == id).count()

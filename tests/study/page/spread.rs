@@ -69,6 +69,7 @@ pub(crate) fn answers(
 fn sent(path: &[u32], neighbours: &[u32]) -> Sent {
     let from = path.iter().rev().nth(1);
     let what = |to| if from == Some(to) { What::Bare } else { What::Text };
+    // Each entry is a receiver, a kind of transmission and a count.
     Sent { list: neighbours.iter().map(|to| (NodeId(*to), what(to), 1)).collect(), is_all: true }
 }
 

@@ -159,6 +159,7 @@ fn rewinds_forks_and_shares(page: &Page) {
         &json!([{ "topology": "line", "nodes": 4, "repair": false, "actions": [send, kill] }]),
     ));
     page.seek(6_000);
+    // Coverage counts only live nodes, and node 1 has been killed by now.
     page.until_text(".coverage", "3 of 3");
     page.seek(1_200);
     page.until_count(".node.has", 3);

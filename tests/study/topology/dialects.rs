@@ -195,6 +195,7 @@ fn unapplied_properties_warn() {
     ] {
         assert!(matches!(read(file).warnings[..], [Warning::Unapplied(_)]), "{file}");
     }
+    // If a link is listed with two latencies, only the first is applied.
     let imported = read("a b latency=1ms\nb a latency=2ms\n");
     assert_eq!(latencies(&imported), [1_000]);
     assert_eq!(imported.warnings, [Warning::ConflictingDuplicates(Count(1))]);
@@ -215,8 +216,9 @@ fn likely_typos_warn() {
     assert_read(&["Köln,Bonn\nKo\u{308}ln,Ulm\n"], "Köln-Bonn Köln-Ulm");
 }
 
-/// Links are undirected. Metadata that calls them directed causes a warning, whereas arrows or a
-/// `Directed graph` comment cause an error. `Count` is the number of directed links.
+/// A network's links are undirected. If a file's metadata calls links directed, the reader warns,
+/// whereas arrows or a `Directed graph` comment cause an error. `Count` is the number of directed
+/// links.
 #[test]
 fn direction_is_never_dropped_silently() {
     for file in [
@@ -232,6 +234,8 @@ fn direction_is_never_dropped_silently() {
     }
 }
 
+/// In a bipartite graph, the two columns name different sets of nodes, so `1 1` is no self-loop.
+/// The first file says `bip`, and the second is a matrix that is not square.
 #[test]
 fn bipartite_sides_are_numbered_separately() {
     assert_read(

@@ -12,8 +12,8 @@ const LIGHTNING: &[u8] = br#"{
             {"channel_id": "8", "node1_pub": "02c", "node2_pub": "03b", "node1_policy": {}}]
 }"#;
 
-/// Each entry has an ambiguous file, the option and value that resolve it, and the resulting number
-/// of nodes.
+/// Each entry has an ambiguous file, the option and value that resolve it, and the number of nodes
+/// in the resulting graph's largest connected component (`--largest-piece`).
 const AMBIGUOUS: [(&[u8], &str, &str, u64); 8] = [
     (b"a,b;c,d\ne,f;g,h\n", "separator", "semicolon", 2),
     (b"Person,Friend\nAda,Bo\nBo,Cy\n", "header", "yes", 3),

@@ -1,4 +1,4 @@
-//! Topology files, with node processes and in the simulator: the CLI summarizes the parsed file,
+//! Topology files, with node processes and in the simulator: the CLI summarises the parsed file,
 //! and a message reaches every node. The samples are in `tests/topologies`.
 //!
 //! The parser's result has `particulars`, which hold the file's name, node labels and link

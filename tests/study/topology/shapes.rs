@@ -295,6 +295,7 @@ mod seeds {
         ] {
             assert_eq!(link_list(name.parse().unwrap(), nodes), links, "{name}");
         }
+        // The 4 random contacts of node 5 among 1,000 nodes, with seed 1.
         assert_eq!(sample(1000, 5, 4, 1), [434, 219, 886, 591]);
     }
 }

@@ -1,5 +1,9 @@
 //! The dissector's output for annotations. An annotation holds a message's topic and its clock
-//! lead: the time by which its order stamp is ahead of its send time.
+//! lead: the time by which the timestamp that orders the message is ahead of its send time.
+//!
+//! On the wire, an annotation is its length, the lead, the topic's length and bytes, and optionally
+//! an age in milliseconds and a retain byte (1 sets a retained value, 2 clears it). In numbers,
+//! `fb` and `fd` precede two and eight little-endian bytes.
 
 use super::chunks::{HASH, RUMOR, extension};
 use super::examples::datagram;
@@ -60,6 +64,8 @@ fn info_shows_topic_and_lead() {
     assert_eq!(Pcap::of(&datagrams).into_tshark(lab.directory()).info(), expected);
 }
 
+/// Four packets carry message 8.1: a plain rumor, an annotated one, and two copy frames. The field
+/// `copy` numbers a message's copies, and `first_seen_in` is the packet with the first.
 #[test]
 fn fields_are_filterable_and_copies_linked() {
     let lab = Lab::new();
@@ -68,8 +74,8 @@ fn fields_are_filterable_and_copies_linked() {
     let tshark = Pcap::of(&datagrams).into_tshark(lab.directory());
     let matching = |filter: &str| tshark.fields(filter, &["frame.number"]).concat().join(" ");
     let annotation = r#"annotation.lead == 5; annotation.topic == "cache""#;
-    // Matches the annotation and `conditions`, which are separated by `; ` and name fields of
-    // `gossip.NAME`.
+    // Returns the packets in which the frame `name` satisfies both `annotation` and `conditions`.
+    // Conditions are separated by `; `, and each gets the prefix `gossip.NAME.`.
     let matching_all = |name: &str, conditions: &str| {
         let conditions =
             format!("{annotation}; {conditions}").replace("; ", &format!(" && gossip.{name}."));

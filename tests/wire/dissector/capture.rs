@@ -67,6 +67,7 @@ fn captures_network_ports() {
     namespace::inside(|| {
         let lab = Lab::new();
         lab.start("circular -n 3 --network other");
+        // The port of the second network's node 1, well clear of the first network's ports.
         let first = lab.ports_origin() + 33;
         lab.ok(&format!("start-network circular -n 3 --ports-origin {}", first - 1));
         let script = |arguments: &str| {

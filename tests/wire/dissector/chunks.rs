@@ -36,6 +36,7 @@ fn info_describes_each_frame() {
         (copy(RUMOR), "passes on 8.1 (2054 bytes in 3 chunks), hop 2 (8 ➜ 9)"),
         (copy("09 01 01 00 01 01 01 01 09 00"), "sends its 9.1 (2054 bytes in 3 chunks), repaired"),
         (extension(4, &format!("08 01 01 01 {HASH}")), "is receiving 8.1 (1 byte in 1 chunk)"),
+        // A fetch is an id and a list of ranges, each a first chunk and a number of chunks.
         (extension(5, "08 01 01 01 02 01"), "fetches chunk 2 of 8.1"),
         (extension(5, "08 01 01 02 00 03 07 01"), "fetches chunks 0–2, 7 of 8.1"),
         (extension(5, "08 01 01 00"), "cancels its fetch of 8.1"),
@@ -50,6 +51,8 @@ fn info_describes_each_frame() {
             "sends chunks 2–3 of 8.1 (1025 bytes, packet 5)",
         ),
         (extension(8, "06"), "asks for an acknowledgement (packet 6)"),
+        // An ack is the largest packet number and a bitmap, in which bit n is set if packet largest
+        // − 1 − n is missing.
         (extension(9, "06 00"), "acknowledges packets up to 6"),
         (extension(9, "06 05"), "acknowledges packets up to 6 except 3, 5"),
         (extension(9, "02 fbffff"), "acknowledges packets up to 2 except 0, 1"),
@@ -58,6 +61,7 @@ fn info_describes_each_frame() {
             "acknowledges packets up to 200 except 72, 199",
         ),
     ];
+    // A rumor whose path has 1,001 bytes (`fbe903`), one more than a copy frame allows.
     let long_path = format!("08 01 01 00 01 00 fbe903 fbe903 {} 09 00", "08".repeat(1_000));
     // Invalid frames: the extension kind, the body, and the reason for which it is skipped.
     let skipped = [

@@ -20,6 +20,8 @@ fn fields_are_shown_and_filterable() {
     let lab = Lab::new();
     // A Noise handshake message: an ephemeral key of 32 bytes and a tag of 16.
     let message = format!("{} {}", "11".repeat(32), "22".repeat(16));
+    // The extension kinds of the two steps. An initiation needs a byte of flags after the message,
+    // in which bit 0 means that the sender requires encryption.
     let (initiation, response) = (11, 12);
     let step = |kind, flags| datagram(&extension(kind, &format!("{message} {flags}")));
     let cases = [

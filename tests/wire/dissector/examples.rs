@@ -1,4 +1,8 @@
 //! The dissector's output for the examples in `docs/wire-format.md`.
+//!
+//! Frames are written in hexadecimal, and their first byte is their kind. `09` (unlink) has no
+//! fields, so it serves wherever any valid frame will do. Message 8.1 is node 8's first message,
+//! and 8.1@2 is the first in its second incarnation.
 
 use super::tshark::{PORT, Pcap, ip, udp};
 use crate::format::examples_shown;
@@ -139,11 +143,11 @@ fn info_describes_each_frame() {
     let text = "1b5b326a e280ae 61 c285";
     datagrams.push(datagram(&format!("00 09 01 01 00 01 00 01 01 09 0a {text}")));
     expected.push("node 9 sends its 9.1 “\\x1b[2j\\u202ea\\x85”".into());
-    // Long texts and long lists are truncated.
+    // A long text is truncated.
     datagrams
         .push(datagram(&format!("00 09 01 01 00 01 00 01 01 09 fb2c01 {}", "c3a4".repeat(150))));
     expected.push(format!("node 9 sends its 9.1 “{}…”", "ä".repeat(40)));
-    // Handshakes have no frames.
+    // The three datagrams of a handshake. Only the opening carries a frame.
     let hello = format!("67c5 02 00 09 01 08 02 01 00 7f000001 fb601b {NONCE} {TAG}");
     let welcome = format!("67c5 02 01 09 01 08 {NONCE} {NONCE} {TAG}");
     let opening = format!("67c5 02 02 09 01 {NONCE} {NONCE} 00 09 {TAG}");
@@ -152,6 +156,7 @@ fn info_describes_each_frame() {
         ["says hello to node 8", "welcomes node 8", "drops the link"]
             .map(|text| format!("node 9 {text}")),
     );
+    // A long list of frames is truncated.
     datagrams.push(datagram(&RELAYED.repeat(7)));
     let copy = "passes on 8.1 “banana”, hop 2 (8 ➜ 9)";
     expected.push(format!("node 9 {copy}; {copy}; {copy}; {copy}; {copy}; … 2 more"));
@@ -275,7 +280,8 @@ fn copies_link_to_the_first() {
         .map(|name| format!("gossip.rumor.{name}"));
     let fields: Vec<&str> =
         ["frame.number"].into_iter().chain(names.iter().map(String::as_str)).collect();
-    // Each row has the packet number, then the fields in `names`. An absent field is empty.
+    // Each row has the packet number, then the fields in `names`. An absent field is empty. Packets
+    // are one second apart, and the first was captured 0.876543211 s after the message was sent.
     let rows = |tshark: &super::tshark::Tshark| -> Vec<String> {
         let rows = tshark.fields("gossip.rumor.copy", &fields);
         rows.iter().map(|row| row.join(" ")).collect()

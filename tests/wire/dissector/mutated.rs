@@ -112,6 +112,7 @@ fn with_random_path(rng: &mut Xoshiro256PlusPlus) -> Vec<u8> {
     bytes.extend([one_of(&[1, 1, 16, 0, 17]), 0, one_of(&[1, 2, 2, 3, 3, 4])]);
     // In a path, 0 marks omitted nodes, and 0xfb starts a longer varint.
     let mut path: Vec<u8> = (0..one_of(&[0, 0, 1, 2])).map(|_| one_of(&[0, 0, 1, 0xfb])).collect();
+    // The path starts at the origin. If the sender is the origin, the last entry may serve as both.
     if origin != 9 || one_of(&[0, 1]) == 1 {
         path.insert(0, origin);
     }
@@ -129,7 +130,8 @@ fn with_random_path(rng: &mut Xoshiro256PlusPlus) -> Vec<u8> {
 fn with_huge_varint(index: usize, high_byte: u8) -> Vec<u8> {
     let mut bytes = MAGIC.to_vec();
     bytes.extend(HEADER);
-    bytes.push(1);
+    let have_kind = 1;
+    bytes.push(have_kind);
     bytes.extend(vec![1; index]);
     bytes.extend([[0xfd].as_slice(), &[0xff; 7], &[high_byte]].concat());
     bytes.extend([1; 40]);
@@ -184,10 +186,10 @@ fn flags_exactly_the_malformed_datagrams() {
     assert!((DATAGRAMS / 5..DATAGRAMS / 2).contains(&valid), "{valid} valid datagrams");
     let tshark = Pcap::of(&corpus).into_tshark(lab.directory());
     // The dissector recognises datagrams by their magic.
-    let known: Vec<Vec<u8>> =
+    let with_magic: Vec<Vec<u8>> =
         corpus.iter().filter(|bytes| bytes.starts_with(&MAGIC)).cloned().collect();
-    assert!(known.len() < DATAGRAMS);
-    assert_flags(&tshark.fields("gossip", &["gossip.malformed"]), &known);
+    assert!(with_magic.len() < DATAGRAMS);
+    assert_flags(&tshark.fields("gossip", &["gossip.malformed"]), &with_magic);
     // When forced to decode the whole port, the dissector also flags datagrams without the magic.
     // Both of tshark's passes build the full tree of each datagram.
     let forced = tshark.option(&["-d", &format!("udp.port=={PORT},gossip")]);
@@ -230,6 +232,7 @@ fn skips_same_extensions_as_node() {
     assert_eq!(rows.len(), corpus.len());
     let mut seen = std::collections::BTreeSet::new();
     for (row, bytes) in rows.iter().zip(&corpus) {
+        // One flag per extension frame: true if a node decodes it, and false if a node skips it.
         let expected = fuzzing::extensions_decoded(bytes);
         // The dissector shows one of `fields` for each extension that it decodes.
         let shown = row.iter().flat_map(|field| field.split_terminator(',')).count();

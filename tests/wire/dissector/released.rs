@@ -62,6 +62,7 @@ fn wire_1_fields_match_recording() {
 
     let kinds = tshark.fields("gossip", &["gossip.kind"]);
     let kinds: BTreeSet<u32> = kinds.iter().map(|row| row[0].parse().unwrap()).collect();
+    // The golden datagrams must cover every frame kind of version 1.
     assert_eq!(kinds, (0..=17).collect());
 }
 
@@ -72,6 +73,7 @@ fn dissects_wire_1_capture() {
         Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/wire/dissector/released/wire1.pcap");
     let tshark = Tshark::new(lab.directory(), &capture);
     assert_eq!(matching(&tshark, "!(gossip.version == 1) || gossip.malformed"), [0; 0]);
+    // Each expected row is the path of a copy and its receiver.
     let banana = r#"gossip.rumor.id == "1.1" && gossip.rumor.text == "banana""#;
     assert_eq!(
         tshark.fields(banana, &["gossip.rumor.path.node", "gossip.receiver"]),
@@ -82,6 +84,8 @@ fn dissects_wire_1_capture() {
 #[test]
 fn renamed_fields_match_both_names() {
     let lab = Lab::new();
+    // Two component frames and a back-pressure frame. They are packets 1 to 3 in wire version 1,
+    // and packets 4 to 6 in version 2.
     let frames = ["10 08 02 05 01", "10 07 01 04 00", "11 05"];
     let datagrams = [frames.map(wire1), frames.map(datagram)].concat();
     let tshark = Pcap::of(&datagrams).into_tshark(lab.directory());

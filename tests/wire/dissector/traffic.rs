@@ -217,7 +217,7 @@ fn wait_for_neighbour_lists(lab: &Lab) {
     });
 }
 
-/// A message as its origin reports it, and how many copies may cross each link.
+/// A message as its origin reports it, and how many copies each node may send per link.
 struct Sent {
     relays: u64,
     reported: Value,
@@ -317,6 +317,7 @@ impl Reports {
             captured_paths.entry((receiver, rumor.text("id").into())).or_default().push(path);
             let copy = copies.entry(rumor.text("id")).or_default();
             *copy += 1;
+            // The dissector numbers a message's copies, and links each later one to the first.
             assert_eq!(rumor.number("copy"), *copy);
             assert_eq!(rumor.0["gossip.rumor.first_seen_in"].is_null(), *copy == 1);
         }

@@ -1,5 +1,8 @@
 //! Annotations. An annotation holds a message's topic and its clock lead: the time by which its
-//! order stamp is ahead of its send time.
+//! *stamp*, the timestamp that orders messages, is ahead of its send time.
+//!
+//! The node under test is node 9, and the tests act as its neighbours 8 and 10. A neighbour replies
+//! to a capability probe with `CAPABILITIES`, or with `OLD_ANSWER` if it has no extension frames.
 
 use gossip_protocol::Topic;
 
@@ -22,10 +25,10 @@ const WITHOUT_LEAD: &str = "00 09 01 01 fd16cd853dfe9c9717 03 00 01 01 09 06 636
 const LARGE_ON_TOPIC: &str =
     "17 03 3d 09 01 01 fd15cd853dfe9c9717 03 00 01 01 09 00 fb0608 HASH 07 00 05 6361636865";
 /// Node 9 sets the retained value of `cache` to "blue".
-const VALUE: &str =
+const SETS_VALUE: &str =
     "17 0a 20 09 01 01 fd15cd853dfe9c9717 03 00 01 01 09 04 626c7565 09 00 05 6361636865 00 01";
 /// Node 9 clears that value.
-const MARKER: &str = "17 0a 24 09 01 01 fd15cd853dfe9c9717 03 00 01 01 09 05 6361636865 0c 00 08 24636c6561726564 00 02";
+const CLEARS_VALUE: &str = "17 0a 24 09 01 01 fd15cd853dfe9c9717 03 00 01 01 09 05 6361636865 0c 00 08 24636c6561726564 00 02";
 
 fn cache() -> Topic {
     "cache".parse().unwrap()
@@ -34,7 +37,7 @@ fn cache() -> Topic {
 #[test]
 fn document_shows_examples() {
     let all = [ON_TOPIC, ON_TOPIC_RELAYED, WITH_LEAD, WITH_AGE, WITHOUT_LEAD, LARGE_ON_TOPIC];
-    assert!(all.into_iter().chain([VALUE, MARKER]).all(is_documented));
+    assert!(all.into_iter().chain([SETS_VALUE, CLEARS_VALUE]).all(is_documented));
 }
 
 #[test]
@@ -52,8 +55,9 @@ fn relays_annotation_with_unknown_fields() {
     assert_eq!(Fixture::new().feed(8, &frame), [(addr(10), with_extra_byte(ON_TOPIC_RELAYED))]);
 }
 
-/// Node 9 sends at the same instant as message 8.1, so its stamp must lead its send time by 1 ns.
-/// Only a peer that supports extensions is sent that lead.
+/// Node 9 receives message 8.1 and sends its own at the same instant. The new message must be
+/// ordered later, so its stamp leads its send time by 1 ns. Only a peer that supports extensions is
+/// sent that lead.
 #[test]
 fn clock_lead_requires_extension_support() {
     for (reply, expected) in [(CAPABILITIES, WITH_LEAD), (OLD_ANSWER, WITHOUT_LEAD)] {
@@ -78,7 +82,7 @@ fn repaired_copy_includes_message_age() {
 
 #[test]
 fn retained_messages_are_annotated() {
-    for (payload, expected) in [("blue", VALUE), ("", MARKER)] {
+    for (payload, expected) in [("blue", SETS_VALUE), ("", CLEARS_VALUE)] {
         let mut fixture = Fixture::new().joined();
         fixture.node.send_retained(at(0), &cache(), payload.as_bytes(), 3).unwrap();
         assert_sent(&fixture.flush(), 10, expected);

@@ -5,7 +5,9 @@ use super::examples_shown::is_documented;
 use super::large_messages::assert_sent;
 use super::*;
 
-// Each frame ends with a stamp clock that is far ahead of node 9's, so node 9 adopts it.
+// Each frame has the clock extension's prefix `17 0e`, a length, a reply flag, the time of the
+// request, a wall clock and a stamp clock. The stamp clock is far ahead of that of node 9, the node
+// under test, so node 9 adopts it.
 const CLOCK_REQUEST: &str = "17 0e 14 00 05 fd15cd853dfe9c9717 fd0000000000000020";
 const CLOCK_REPLY: &str = "17 0e 14 01 05 fd15cd853dfe9c9717 fd0000000000000020";
 const CLOCK_FORWARDED: &str = "17 0e 14 00 00 fd15cd853dfe9c9717 fd0000000000000020";
@@ -19,6 +21,8 @@ fn replies_and_forwards_later_stamp_clock() {
     assert_sent(&sent, 10, CLOCK_FORWARDED);
 }
 
+/// Before it forwards node 8's clock, node 9 asks node 10 for its capabilities. `OLD_ANSWER` is the
+/// reply of a release without extension frames.
 #[test]
 fn clock_requires_peer_support() {
     let without_clocks = "17 00 01 07";

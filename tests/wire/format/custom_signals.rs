@@ -1,4 +1,7 @@
 //! Custom signals: control messages that a broadcast strategy defines for its own use.
+//!
+//! The node under test has the neighbours 8 and 10. The frame `CUSTOM_SIGNAL` is signal 5 about the
+//! message in `RUMOR`, and `CUSTOM_DATA` is signal 6 with two bytes of data.
 
 use gossip_protocol::strategy::{
     self, About, Context, CopyKind, Factory, LinkId, Message, Signal, SignalKind, Strategy,
@@ -47,6 +50,8 @@ fn signal_carries_strategy_hash() {
     assert_eq!(Fixture::new().feed(8, CUSTOM_DATA), []);
 }
 
+/// Before it sends the signal, the node asks node 10 for its capabilities. `OLD_ANSWER` is the
+/// reply of a release without extension frames.
 #[test]
 fn signal_requires_peer_support() {
     let without_custom_signals = "17 00 01 03";

@@ -1,5 +1,7 @@
 //! Advertised addresses, and seed polls: a node sends a seed a `discover` datagram, and the seed
 //! replies with an `identity`.
+//!
+//! The node under test is node 9. `datagram(name)` returns an example from `docs/wire-format.md`.
 
 use super::examples_shown::datagram;
 use super::*;
@@ -7,7 +9,7 @@ use super::*;
 // Each header has the magic, the version, the form, the sender and the sender's incarnation.
 const DISCOVER_FROM_9: &str = "67c5 02 04 09 01";
 const IDENTITY_FROM_12: &str = "67c5 02 05 0c 01";
-/// In a hello, the receiver follows.
+/// The header of a hello also names the receiver.
 const HELLO_FROM_9_TO_12: &str = "67c5 02 00 09 01 0c";
 
 const NONCE_BYTES: usize = 16;

@@ -23,7 +23,8 @@ impl Fixture {
     fn set_security(&mut self, encryption: Encryption, label: Option<&str>) {
         let mut security = Security::default();
         (security.encryption, security.label) = (encryption, label.map(String::from));
-        self.node.secure(&security, [1; 32]).unwrap();
+        let entropy = [1; 32];
+        self.node.secure(&security, entropy).unwrap();
     }
 
     /// Runs a key exchange that the peer `node` initiates.
@@ -66,6 +67,7 @@ fn responds_to_key_exchange_and_relays() {
 
 #[test]
 fn initiates_and_confirms_key_exchange() {
+    // Bit 0 of an initiation's flags says that its sender requires encryption.
     for (encryption, flags) in [(Encryption::Transitional, 0), (Encryption::Required, 1)] {
         let mut fixture = Fixture::new();
         fixture.set_security(encryption, None);

@@ -1,4 +1,4 @@
-//! Checks that the document shows the same bytes that the tests use.
+//! Checks that the document, `docs/wire-format.md`, shows the same bytes that the tests use.
 
 use super::*;
 

@@ -49,6 +49,7 @@ fn verify_hello(bytes: &[u8], to: (u32, u64)) -> [u8; 16] {
     nonce
 }
 
+/// Without a session, a new message causes only hellos. It is sent once the welcome has arrived.
 #[test]
 fn frames_follow_the_welcome() {
     let mut fixture = without_sessions();
@@ -191,13 +192,15 @@ fn follows_moved_peer_after_handshake() {
     assert_eq!(sent, [(addr(18), session.datagram(9, 0, &hex(ANSWER)))]);
 }
 
-/// Asserts that node 9 replied with one hello. `known_address` is the optional address, in
-/// hexadecimal, at which it already knows the peer.
+/// Asserts that node 9 replied with one hello. `known_address` is the address, in hexadecimal, at
+/// which it already knows the peer, or `00` for none.
 fn assert_hello_reply(sent: &[Sent], to: (u32, u64), known_address: &str) {
     let [(_, bytes)] = sent else { panic!("{sent:?}") };
     assert_eq!(hello_with_address((9, 1), to, known_address, nonce_of(bytes)), *bytes);
 }
 
+/// A hello in node 8's name comes from a new address while node 8 is still active at its old one.
+/// Instead of a welcome, it gets a hello that reports the old address.
 #[test]
 fn hello_reply_reports_known_address() {
     let mut fixture = Fixture::new().joined();

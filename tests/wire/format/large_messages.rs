@@ -98,6 +98,8 @@ fn refuses_fetch_of_unknown_message() {
     assert_sent(&Fixture::new().joined().feed(10, FETCH), 10, REFUSED);
 }
 
+/// While node 9 fetches from node 8, node 10 sends the whole payload in one rumor frame. Node 9
+/// must answer node 8's next chunk by cancelling the fetch.
 #[test]
 fn whole_rumor_cancels_fetch() {
     let (mut fixture, _) = fetching();
@@ -108,6 +110,7 @@ fn whole_rumor_cancels_fetch() {
     assert_sent(&fixture.feed(8, LAST_CHUNK), 8, CANCEL);
 }
 
+/// Node 10's reply to the capability probe shows that it supports no extensions, or only queries.
 #[test]
 fn peer_without_chunks_gets_whole_rumor() {
     for reply in [OLD_ANSWER, QUERIES_ONLY] {

@@ -1,4 +1,7 @@
-//! The frames of the member table.
+//! The frames of the member table, an optional list of all members that nodes keep in sync.
+//!
+//! A *fingerprint* summarises the sender's table, a *digest* requests the records that differ from
+//! the sender's, and a *part* carries records.
 
 use super::*;
 
@@ -10,6 +13,8 @@ fn node_without_a_table_says_so() {
     );
 }
 
+/// Node 8 sends its own record. Node 10 then sends the digest of an empty table, and must get that
+/// record.
 #[test]
 fn record_is_stored_acknowledged_and_served() {
     let mut fixture = Fixture::new().joined();

@@ -1,4 +1,8 @@
 //! Requests for messages that a node does not hold.
+//!
+//! The node under test is node 9, and 8.1 is node 8's first message. `WANT` requests 8.2 to 8.5,
+//! and `LACKS` says that they will not be sent. A `TIMESTAMP` precedes each request, to measure the
+//! RTT.
 
 use super::*;
 
@@ -39,5 +43,6 @@ fn subscription_from_now_skips_gap_dated_before_it() {
     }
     let batch = fixture.node.read(at(fixture.now_ms), &mut subscription);
     assert_eq!((batch.items.len(), batch.skipped.len()), (0, 1));
+    // The node itself still counts the gap.
     assert_eq!(fixture.node.delivery_status().gaps, 1);
 }

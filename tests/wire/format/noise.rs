@@ -1,4 +1,5 @@
-//! The other end of a key exchange: the `snow` library, configured from the document alone.
+//! The peer's end of a key exchange with the node under test. It uses the Noise library `snow`,
+//! configured from `docs/wire-format.md` alone.
 
 use gossip_protocol::testing::snow::params::{CipherChoice, DHChoice, HashChoice};
 use gossip_protocol::testing::snow::resolvers::{
@@ -11,8 +12,10 @@ use super::examples_shown;
 
 /// The length of a handshake message: an ephemeral key of 32 bytes and a tag of 16.
 pub(super) const MESSAGE_BYTES: usize = 48;
+/// The length of the authentication tag that ends each encrypted message.
+const TAG_BYTES: usize = 16;
 
-/// A string that the document must show.
+/// Asserts that the document shows `text`, and returns `text`.
 pub(super) fn documented(text: &str) -> &str {
     assert!(examples_shown::is_documented(text), "docs/wire-format.md does not show {text}");
     text
@@ -69,13 +72,13 @@ impl Handshake {
 impl Transport {
     /// Returns the encrypted frames and the tag.
     pub(super) fn encrypt(&self, counter: u64, frames: &[u8]) -> Vec<u8> {
-        let mut message = vec![0; frames.len() + 16];
+        let mut message = vec![0; frames.len() + TAG_BYTES];
         self.state.write_message(counter, frames, &mut message).unwrap();
         message
     }
 
     pub(super) fn decrypt(&self, counter: u64, message: &[u8]) -> Vec<u8> {
-        let mut frames = vec![0; message.len() - 16];
+        let mut frames = vec![0; message.len() - TAG_BYTES];
         self.state.read_message(counter, message, &mut frames).unwrap();
         frames
     }

@@ -1,6 +1,9 @@
 //! A neighbour that behaves like release 0.1.0 (577b404), which drops any datagram with an
 //! extension frame (kind 23). A node detects such a peer with a capability probe, which the peer
 //! answers like an ordinary probe.
+//!
+//! The node under test is node 9, with the neighbours 8 and 10. The tests use surveys, which are
+//! queries to all members, because those need extension frames.
 
 use std::time::Duration;
 
@@ -60,6 +63,8 @@ fn probes_and_reports_old_peer_once() {
     assert_eq!(take_reported_peers(&mut fixture), [addr(8), addr(10)]);
 }
 
+/// Node 8 routes a query through node 9 to the old node 10. Node 9 must not forward it, and answers
+/// each retry with `UNSUPPORTED`.
 #[test]
 fn request_via_old_peer_is_unsupported() {
     let mut fixture = Fixture::with_unknown_features();

@@ -6,6 +6,8 @@
 use super::large_messages::assert_sent;
 use super::*;
 
+/// The node refuses a message whose payload exceeds its limit. When node 8 asks whether it has the
+/// message (`HAVE`), it must report the refusal instead of sending an acknowledgement (`GOT`).
 #[test]
 fn refused_message_gets_receipt_instead_of_got() {
     let mut fixture =
@@ -14,6 +16,8 @@ fn refused_message_gets_receipt_instead_of_got() {
     assert_eq!(fixture.feed(8, HAVE), [(addr(8), hex(RECEIPT_REFUSED))]);
 }
 
+/// Node 8 says that it is stopping, and the node promises to keep its message. Once the node has
+/// itself begun to stop (`hand_over`), it makes no such promise.
 #[test]
 fn only_running_node_confirms_keeping_a_message() {
     let mut fixture = Fixture::new().joined();
@@ -24,6 +28,7 @@ fn only_running_node_confirms_keeping_a_message() {
     assert_eq!(fixture.feed(8, RECEIPT_STOPPING), []);
 }
 
+/// A request to pause large messages is forwarded to the other neighbour, but only the first time.
 #[test]
 fn large_back_pressure_is_forwarded() {
     let mut fixture = Fixture::new().joined();

@@ -1,4 +1,7 @@
 //! A refused datagram changes nothing but a counter.
+//!
+//! The node under test is node 9, and datagrams come from its neighbour 8. A header starts with the
+//! magic `67c5`, the version, the form (the type of datagram) and the sender.
 
 use super::*;
 
@@ -19,8 +22,8 @@ fn drop_counter_for(fixture: &mut Fixture, bytes: &[u8]) -> &'static str {
         pairs.filter(|((_, a), (_, b))| a != b).map(|((name, _), _)| name).collect();
     let dropped: Vec<&&str> = changed.iter().filter(|n| n.starts_with("dropped_")).collect();
     // Apart from `datagrams_received` and `bytes_received`, only one drop counter may change.
-    let others = changed.iter().filter(|n| !n.ends_with("s_received")).count();
-    assert_eq!((dropped.len(), others), (1, 1), "{changed:?}");
+    let changed_count = changed.iter().filter(|n| !n.ends_with("s_received")).count();
+    assert_eq!((dropped.len(), changed_count), (1, 1), "{changed:?}");
     dropped[0]
 }
 
@@ -40,6 +43,7 @@ fn rejects_other_protocols_and_versions() {
     assert_refused(b"\x67", "dropped_magic");
     assert_refused(b"GET / HTTP/1.1\r\n\r\n", "dropped_magic");
     assert_refused(&vec![0; UDP_PAYLOAD_BYTES_MAX], "dropped_magic");
+    // A datagram that is too short for a version and a tag counts as having the wrong magic.
     assert_refused(&hex("67c5"), "dropped_magic");
     assert_refused(&hex("67c5 02 03 08 01"), "dropped_magic");
     assert_refused(&hex("67c5 01 08 01"), "dropped_version");

@@ -79,6 +79,7 @@ fn decoded(query: Query, encoded_query: &str, answer: &[u8]) -> Answer {
     fixture.node.survey(at(0), query, Duration::from_secs(1)).unwrap();
     // The route 8, 9; the survey id, which is the wall-clock time; sent at 0.
     let envelope = [hex("02 08 09"), varint(SENT_AT), varint(0)].concat();
+    // The request asks for the answer from offset 0.
     let body = [&envelope[..], &[0], &list(&hex(encoded_query))].concat();
     assert_eq!(fixture.flush(), [(addr(9), [hex("17 01"), list(&body)].concat())]);
     for start in (0..answer.len()).step_by(50) {
@@ -113,6 +114,8 @@ fn skips_unknown_and_invalid_extensions() {
     }
 }
 
+/// Node 9 forwards node 8's request once it knows node 10's capabilities, and passes the response
+/// back. It has no session with node 12, so it reports that node as unreachable.
 #[test]
 fn requests_and_responses_follow_their_route() {
     let mut fixture = Fixture::with_unknown_features();
@@ -165,10 +168,12 @@ fn message_results_keep_their_encoding() {
     // Node 9 encodes each result. It holds 8.1, and does not know 8.2.
     for (query, result) in [
         (MESSAGE, HELD),
+        // Message 8.1 without its payload, and the unknown message 8.2.
         ("02 08 01 01 00", &HELD.replace("06 62616e616e61", "00")),
         ("02 08 01 02 00", "02 02"),
         (FULL_IDS, "03 01 08 01 01"),
         (PAYLOAD_BYTES, "05 01 06"),
+        // The payload length of the unknown message 8.2.
         ("05 08 01 02", "05 00"),
     ] {
         let mut fixture = responder();
@@ -228,6 +233,7 @@ fn transport_status_keeps_field_order() {
 
 #[test]
 fn decodes_peer_names() {
+    // The result of query 9 has one entry: node 7, with a name of two bytes.
     let answer = [member_info(), hex("09 01 07 02 68 35")].concat();
     let result = decoded(Query::PeerNames, "09", &answer).result;
     assert_eq!(result, QueryResult::PeerNames(vec![(NodeId(7), "h5".into())]));

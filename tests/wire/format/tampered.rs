@@ -150,6 +150,8 @@ fn every_truncation_is_refused_or_harmless() {
     }
 }
 
+/// A batch ends with the message that takes it beyond 64 KiB, so it has at most three of the five
+/// messages.
 #[test]
 fn large_request_is_answered_in_batches() {
     let mut fixture = busy_node(Encryption::Off);
