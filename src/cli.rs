@@ -268,8 +268,9 @@ pub fn parse(arguments: &[OsString]) -> Result<Cli, clap::Error> {
 /// The error for a `send-message` text that starts with a dash. Clap would suggest an unrelated
 /// option, or parse `-hello` as `-h`.
 fn dashed_text(arguments: &[OsString]) -> Option<Error> {
-    let words = arguments.iter().filter_map(|word| word.to_str()).take_while(|word| *word != "--");
-    let words = words.skip_while(|word| *word != "send-message");
+    let mut words =
+        arguments.iter().filter_map(|word| word.to_str()).take_while(|word| *word != "--");
+    words.find(|word| *word == "send-message")?;
     let mut all = Cli::command();
     all.build();
     let options: Vec<_> = all.find_subcommand("send-message")?.get_arguments().collect();
@@ -285,7 +286,7 @@ fn dashed_text(arguments: &[OsString]) -> Option<Error> {
         }),
     };
     let is_text = |word: &&str| word.len() > 1 && word.starts_with('-') && !is_option(word);
-    let text = words.skip(1).find(is_text)?;
+    let text = words.find(is_text)?;
     Some(Error::usage(
         format!("unexpected argument '{text}'"),
         "an argument that starts with a dash is parsed as an option",
@@ -296,7 +297,7 @@ fn dashed_text(arguments: &[OsString]) -> Option<Error> {
 /// Converts a clap error; `None` if it is only help or the version.
 #[must_use]
 pub fn misuse(found: &clap::Error, arguments: &[OsString]) -> Option<Error> {
-    dashed_text(arguments).or_else(|| Error::from_clap(found, &help::command(), arguments))
+    dashed_text(arguments).or_else(|| Error::from_clap(found, arguments))
 }
 
 /// Whether the arguments contain `--json`. Works even if they do not parse.

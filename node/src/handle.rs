@@ -211,12 +211,10 @@ impl Handle {
     ) -> Result<MessageId, Error> {
         let (until, wanted) = (clock::monotonic() + timeout, replicas);
         let id = self.send_timeout(topic, payload, timeout)?;
-        let left = until.since(clock::monotonic());
+        let (left, mut replicas) = (until.since(clock::monotonic()), 0);
         // If the node stops or does not answer, report the message as unconfirmed, with its id.
-        match replicas::wait(&self.0.queue, id, wanted, left).unwrap_or(0) {
-            replicas if replicas < wanted => Err(Error::Unconfirmed { id, replicas, wanted }),
-            _ => Ok(id),
-        }
+        let _ = replicas::wait(&self.0.queue, id, wanted, left, &mut replicas);
+        if replicas < wanted { Err(Error::Unconfirmed { id, replicas, wanted }) } else { Ok(id) }
     }
 
     /// Like [`Handle::send`] for each payload in order, and appends their ids to `ids`. It is much

@@ -1,5 +1,7 @@
 //! Top-level help, the layout of command help, and `gossip help`.
 
+use std::ffi::OsString;
+
 use clap::{Arg, Command, CommandFactory, FromArgMatches};
 use topics::TOPICS;
 
@@ -113,6 +115,11 @@ Examples:
 
 /// Builds the clap command, with its help laid out for the terminal.
 pub(super) fn command() -> Command {
+    command_with_help_of(|_| true)
+}
+
+/// Like [`command`], but lays out only the subcommands whose name `is_needed` accepts.
+fn command_with_help_of(is_needed: impl Fn(&str) -> bool) -> Command {
     let width = output::width().min(WIDTH_MAX);
     let option = |option: Arg| {
         let id = option.get_id().as_str();
@@ -135,7 +142,13 @@ pub(super) fn command() -> Command {
     };
     let all = Cli::command().mut_args(option);
     let globals: Vec<Arg> = all.get_arguments().cloned().collect();
-    let all = all.mut_subcommands(|command| hide_unused_globals(explained(command), &globals));
+    let all = all.mut_subcommands(|command| {
+        if is_needed(command.get_name()) {
+            hide_unused_globals(explained(command), &globals)
+        } else {
+            command
+        }
+    });
     let (short, long) = (short(width), long(&all, width));
     all.term_width(width)
         .override_usage("gossip COMMAND [OPTIONS]")
@@ -158,10 +171,12 @@ fn hide_unused_globals(command: Command, globals: &[Arg]) -> Command {
 }
 
 /// Parses a command line.
-pub(super) fn parse<T: Into<std::ffi::OsString> + Clone>(
+pub(super) fn parse<T: Into<OsString>>(
     arguments: impl IntoIterator<Item = T>,
 ) -> Result<Cli, clap::Error> {
-    let mut command = command();
+    let arguments: Vec<OsString> = arguments.into_iter().map(Into::into).collect();
+    // Every start of the program pays for the layout, so skip help that cannot be shown.
+    let mut command = command_with_help_of(|name| arguments.iter().any(|word| word == name));
     let matches = command.try_get_matches_from_mut(arguments)?;
     Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command))
 }

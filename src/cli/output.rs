@@ -64,7 +64,7 @@ pub(crate) fn result_until(text: &str, interrupt: &Interrupt) -> Result<(), Erro
 
 /// Like [`result_until`], with any reason to stop. Returns whether all of `text` was written.
 pub(crate) fn result_unless(text: &[u8], gives_up: &dyn Fn() -> bool) -> Result<bool, Error> {
-    for chunk in text.chunks(stopping::CHUNK_BYTES) {
+    for chunk in text.chunks(stopping::stdout_chunk_bytes()) {
         while !stopping::poll_room(&io::stdout()) {
             if gives_up() {
                 return Ok(false);

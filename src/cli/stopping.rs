@@ -4,8 +4,9 @@
 //! alive. Blocked output is therefore abandoned quickly, which lets the command finish its cleanup.
 //! For anything else, such as a disk that hangs, a watchdog ends the process.
 
-use std::io::{self, Write};
+use std::io::{self, IsTerminal, Write};
 use std::os::fd::AsFd;
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 use std::time::Duration;
@@ -13,7 +14,7 @@ use std::time::Duration;
 use crossbeam_channel::after;
 use gossip_node::runtime::clock;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::fs::{FileType, fstat};
+use rustix::fs::{FileType, fstat, tell};
 use rustix::io::Errno;
 
 use super::render::time;
@@ -23,7 +24,9 @@ const OUTPUT_TIMEOUT: Duration = Duration::from_secs(3);
 /// How often a blocked writer checks whether the process is stopping.
 const POLL_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 100_000_000 };
 /// A writable pipe accepts this many bytes without blocking.
-pub(super) const CHUNK_BYTES: usize = nix::libc::PIPE_BUF;
+const CHUNK_BYTES: usize = nix::libc::PIPE_BUF;
+/// The size of a write to a file, which never waits for a reader.
+const FILE_CHUNK_BYTES: usize = 64 << 10;
 
 static IS_STOPPING: AtomicBool = AtomicBool::new(false);
 /// The part of [`OUTPUT_TIMEOUT`] that is used up, in microseconds.
@@ -66,6 +69,14 @@ fn write(stream: &mut (impl Write + AsFd), bytes: &[u8]) -> io::Result<()> {
         await_room(stream)?;
         write_chunk(stream, chunk)
     })
+}
+
+/// Returns how many bytes stdout accepts without blocking once it is writable.
+pub(super) fn stdout_chunk_bytes() -> usize {
+    // Pipes and sockets have no position. On some systems, terminals have one.
+    static IS_FILE: LazyLock<bool> =
+        LazyLock::new(|| tell(io::stdout()).is_ok() && !io::stdout().is_terminal());
+    if *IS_FILE { FILE_CHUNK_BYTES } else { CHUNK_BYTES }
 }
 
 /// Writes and flushes bytes for which `stream` is known to have room.

@@ -131,7 +131,7 @@ fn normalise(line: &str, is_seeded: bool) -> String {
     }
     if ["  with payload ", "relative message redundancy "].iter().any(|row| line.starts_with(row)) {
         // Keep only the row's label, because its values depend on which copies cross in flight.
-        return line.split("  ").next().unwrap_or_default().to_owned();
+        return line.trim_start().split("  ").next().unwrap_or_default().to_owned();
     }
     if line.starts_with('{') {
         return normalise_json(serde_json::from_str(line).unwrap()).to_string();

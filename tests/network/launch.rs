@@ -7,6 +7,7 @@ use std::fs;
 use std::io::{BufRead, BufReader};
 use std::iter::once;
 use std::net::{TcpListener, UdpSocket};
+use std::os::unix::fs::PermissionsExt;
 use std::process::Child;
 
 use crate::harness::{Lab, Lines, Run, TEST_TIMEOUT, finish, signal, try_within, wait_for};
@@ -474,7 +475,9 @@ fn warns_of_different_key() {
 fn warns_of_readable_key() {
     let lab = Lab::new();
     let key = "0123456789abcdef".repeat(4);
-    fs::write(lab.directory().join("open.key"), &key).unwrap();
+    let path = lab.directory().join("open.key");
+    fs::write(&path, &key).unwrap();
+    fs::set_permissions(&path, fs::Permissions::from_mode(0o644)).unwrap();
     let line =
         format!("run-node 1 --listen 127.0.0.1:{} --key-file open.key", lab.ports_origin() + 1);
     let mut child = lab.command(&line).spawn().unwrap();

@@ -308,9 +308,8 @@ fn stopped_process_is_paused() {
     let lab = Lab::new();
     lab.start("circular -n 3");
     signal(pid_of(&lab, 2), Signal::STOP);
-    let reply = lab.json("show-network");
-    assert_eq!(reply["nodes"][1]["state"], "paused");
-    assert_eq!(reply["totals"]["up"], 2);
+    lab.until("show-network", |reply| reply["nodes"][1]["state"] == "paused");
+    assert_eq!(lab.json("show-network")["totals"]["up"], 2);
     for args in ["send-message 2 apple", "get-messages 2", "list-peers 2"] {
         let error = lab.fails(args);
         assert!(error.contains("paused"), "{args}: {error}");

@@ -58,10 +58,6 @@ fn long_paths_cost_no_more() {
     {
         let graph = graph(kind, nodes, 1);
         for (delay, messages) in [(10, 1), (10, 10), (100, 1), (100, 10), (500, 1), (500, 10)] {
-            // This case exceeds the bound; see "Datagrams on long paths" in `docs/bench.md`.
-            if (kind, nodes, delay, messages) == (RING, 100, 500, 10) {
-                continue;
-            }
             let effect = Effect { delay: millis(delay), ..Effect::default() };
             let interval = millis(delay * 20);
             let within = secs(600);

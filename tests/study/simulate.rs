@@ -200,7 +200,7 @@ fn unsent_message_fails_the_run() {
             lab.run(&format!("simulate circular -n 32 --kill 5 --from 5 --seed 1{seeds_option}"));
         assert_eq!(run.code, Some(1), "{run:?}");
         assert!(run.stderr.contains("1 message ") && run.stderr.contains("sent"), "{run:?}");
-        assert!(!run.stdout.contains("100 %") || !seeds_option.is_empty(), "{run:?}");
+        assert!(!run.stdout.contains("100 %"), "{run:?}");
     }
     // Events must lie within the time limit, and consecutive seeds must fit in a `u64`.
     let error = lab.run("simulate -n 20 --kill 5 --at 10s --time-limit 3s").fails_usage("too late");

@@ -333,12 +333,14 @@ mod tests {
             })
             .collect();
 
-        // One more client retries until its timeout, and does not disturb the others.
-        let extra = || Client::connect(addr, &token, Duration::from_millis(100));
+        // One more client retries until its timeout, and does not disturb the others. The timeout
+        // also applies to each answer, so it must allow for a busy machine.
+        let timeout = Duration::from_secs(1);
+        let extra = || Client::connect(addr, &token, timeout);
         let since = crate::runtime::clock::monotonic();
         assert!(matches!(extra(), Err(Error::Busy(_))));
         let tried_for = crate::runtime::clock::monotonic().since(since);
-        assert!(tried_for >= Duration::from_millis(100), "{tried_for:?}");
+        assert!(tried_for >= timeout, "{tried_for:?}");
         assert_eq!(clients[0].ask(&Request::Peers).unwrap(), Response::Done);
 
         // A client that is retrying gets in once another disconnects.

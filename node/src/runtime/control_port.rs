@@ -312,7 +312,8 @@ impl PayloadService for ControlPort {
 
     fn replicas(&self, id: MessageId, wanted: u64, timeout: Duration) -> Result<u64, Unanswered> {
         let wanted = usize::try_from(wanted).unwrap_or(usize::MAX);
-        replicas::wait(&self.queue, id, wanted, timeout).map(|count| count as u64)
+        let mut count = 0;
+        replicas::wait(&self.queue, id, wanted, timeout, &mut count).map(|()| count as u64)
     }
 
     fn follow(

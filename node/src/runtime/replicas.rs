@@ -21,32 +21,34 @@ const STEP_MAX: Duration = Duration::from_secs(2);
 /// A survey waits this many steps for a member.
 const SURVEY_STEPS: u32 = 4;
 
-/// Waits until `wanted` other nodes hold the message, or for `timeout`. Returns how many hold it.
+/// Waits until `wanted` other nodes hold the message, or for `timeout`. Raises `count` to the
+/// number that hold it, so that it is known even if the node stops meanwhile.
 pub(crate) fn wait(
     queue: &CommandQueue,
     id: MessageId,
     wanted: usize,
     timeout: Duration,
-) -> Result<usize, Unanswered> {
-    let (end, mut step, mut count) = (clock::monotonic() + timeout, STEP_MIN, 0);
+    count: &mut usize,
+) -> Result<(), Unanswered> {
+    let (end, mut step) = (clock::monotonic() + timeout, STEP_MIN);
     let left = || end.since(clock::monotonic());
     loop {
         let until = clock::monotonic() + step.min(left());
         let answer = queue.request(move |runtime, reply| {
             runtime.replica_waits.0.push(Wait { id, wanted, until, reply });
         })?;
-        count = count.max(queue.wait(&answer, ANSWER_TIMEOUT)?);
-        if count < wanted && !left().is_zero() {
+        *count = queue.wait(&answer, ANSWER_TIMEOUT)?.max(*count);
+        if *count < wanted && !left().is_zero() {
             // Leave time for the survey to end even if a member is dead.
             let timeout = (step * SURVEY_STEPS).min(left() / 2);
             // Only a member that holds the message can report the length of its payload.
             let answer = queue.start_survey(Query::PayloadBytes(id), timeout)?;
             if let Ok(Some(survey)) = queue.wait(&answer, left()) {
-                count = count.max(holders(&survey, id));
+                *count = holders(&survey, id).max(*count);
             }
         }
-        if count >= wanted || left().is_zero() {
-            return Ok(count);
+        if *count >= wanted || left().is_zero() {
+            return Ok(());
         }
         step = (step * 2).min(STEP_MAX);
     }

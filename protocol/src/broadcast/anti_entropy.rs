@@ -107,14 +107,13 @@ pub(super) struct Context<'a> {
 }
 
 impl Context<'_> {
-    fn recent_window(&self) -> Duration {
-        recent_window(self.fx, self.links, self.strategy)
-    }
-
-    /// Returns how long a message may take to reach `peer` through other nodes. That is zero for a
-    /// neighbour, which gets a copy from this node.
-    fn detour_time(&self, peer: NodeId) -> Duration {
-        self.links.to(peer).map_or_else(|| detour_time(self.fx, self.links), |_| Duration::ZERO)
+    /// Returns how long an id is listed as recent to `peer`: twice the time that a message may take
+    /// between the two nodes. The peer may get the message one such time later, and then treats it
+    /// as in transit for another.
+    fn recent_window(&self, peer: NodeId) -> Duration {
+        let window = recent_window(self.fx, self.links, self.strategy);
+        let is_neighbour = self.links.to(peer).is_some();
+        if is_neighbour { window } else { window.max(detour_time(self.fx, self.links) * 2) }
     }
 
     /// Returns the stored messages that a peer cannot get from this node. They are treated as
@@ -223,8 +222,8 @@ impl AntiEntropy {
             return;
         }
         cx.fx.counters.summaries_sent += to.len() as u64;
-        // Peers with the same list limit and detour time share one summary.
-        let class = |node: NodeId| (list_bytes_max(cx.fx, node), cx.detour_time(node));
+        // Peers with the same list limit and recent window share one summary.
+        let class = |node: NodeId| (list_bytes_max(cx.fx, node), cx.recent_window(node));
         let mut peers: Vec<_> = to.iter().map(|node| (class(*node), *node)).collect();
         peers.sort_by_key(|(class, _)| *class);
         for peers in peers.chunk_by(|(a, _), (b, _)| a == b) {
@@ -243,7 +242,7 @@ impl AntiEntropy {
     /// Builds the summary of the ids known here, for the peer `to`.
     fn summary(&mut self, cx: &Context<'_>, to: NodeId, list_bytes_max: usize) -> Summary {
         self.expire_recent(cx.fx, cx.links, cx.strategy);
-        let recent = self.arrived_since(cx.fx.now - cx.recent_window().max(cx.detour_time(to)));
+        let recent = self.arrived_since(cx.fx.now - cx.recent_window(to));
         let mut recent = set::to_ranges(recent.map(|(_, id)| *id).collect());
         // Ids that do not fit stay in the checksum. At worst the peer sees them as a difference,
         // which costs a listing.
@@ -273,7 +272,7 @@ impl AntiEntropy {
         // Second, exclude our latest arrivals, which may still be in transit to the peer, newest
         // first. Stop once both agree: the peer may treat ids as recent for a shorter time, and
         // then already counts the remaining ones in its checksum.
-        let transit_time = (cx.recent_window() / 2).max(cx.detour_time(from));
+        let transit_time = cx.recent_window(from) / 2;
         let mut excluded_from = cx.fx.now;
         for (arrived, id) in self.arrived_since(cx.fx.now - transit_time).rev() {
             if mine == theirs.checksum {
@@ -484,7 +483,7 @@ impl AntiEntropy {
 
     /// Drops the ids that are no longer recent for any peer.
     fn expire_recent(&mut self, fx: &Effects, links: &Links, strategy: &Instance) {
-        let start = fx.now - recent_window(fx, links, strategy).max(detour_time(fx, links));
+        let start = fx.now - recent_window(fx, links, strategy).max(detour_time(fx, links) * 2);
         // Also limit the count, since age alone does not bound memory at high message rates.
         while self.recent.front().is_some_and(|(arrived, _)| *arrived < start)
             || self.recent.len() > RECENT_IDS_MAX / 2

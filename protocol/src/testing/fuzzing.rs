@@ -475,7 +475,7 @@ impl Harness {
         });
         let hello = peer.hello(now, PeerAddr { node: NodeId(ME), addr: addr(1) });
         self.receive(from, &hello);
-        self.recorded.push(hello);
+        self.record(hello);
         self.flush();
     }
 

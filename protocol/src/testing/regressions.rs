@@ -117,7 +117,7 @@ fn resumed_node_does_not_undo_rewiring() {
     network.run(SECOND * 5);
     network.nodes[2] = paused;
     network.run(SECOND * 40);
-    assert_eq!(network.neighbours(2)[..2], [1, 5][..]);
+    assert_eq!([network.neighbours(2), network.neighbours(4)], [[1, 5], [5, 6]]);
 }
 
 /// A peer sends thousands of small frames that each invite a reply. The replies must stay below 200

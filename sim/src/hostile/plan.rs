@@ -1,9 +1,9 @@
 //! Random fault scenarios. A seed determines a [`Plan`], and the plan determines the run.
 //!
 //! A run starts with a period of faults: loss, delay, duplication, reordering, bit flips, cuts,
-//! partitions, crashes, restarts, pauses, late joiners, clock steps and garbage. Within 90 s after
-//! they end, the network must be *at rest* (converged, as [`Simulation::unrest`] defines it) and
-//! then stay idle.
+//! partitions, crashes, restarts, pauses, late joiners, clock steps and garbage. Within 35 s after
+//! they end, every message must be delivered. Within another 90 s, the network must be *at rest*
+//! (converged, as [`Simulation::unrest`] defines it), and it must then stay idle.
 //!
 //! To *draw* a value is to choose it at random from the seed. A *hazard* is an optional kind of
 //! fault: see [`draw::hazards`].
@@ -22,7 +22,7 @@ pub mod draw;
 
 /// Every live node must have every message this long after the last fault. A second is typical.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(35);
-/// The network must be at rest this long after the last fault.
+/// The network must be at rest this long after all messages have arrived.
 ///
 /// A second or two is typical, but these waits can add up:
 ///
@@ -226,7 +226,7 @@ impl Plan {
             let rest = simulation.run_until(left, CHECK_INTERVAL, |s| s.unrest().is_none())?;
             if rest.is_none() {
                 let unrest = simulation.unrest().unwrap_or_default();
-                return Err(format!("{unrest}, {within:?} after the last fault").into());
+                return Err(format!("{unrest}, {within:?} after all messages arrived").into());
             }
             let at_rest = simulation.elapsed();
             // The rest may not last: a neighbour that has not answered yet may be declared dead.

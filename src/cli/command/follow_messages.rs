@@ -264,14 +264,15 @@ impl Consumer<'_> {
         Ok(true)
     }
 
-    /// Prints as many whole lines at a time as a pipe takes atomically, so that a stop leaves no
+    /// Prints as many whole lines at a time as stdout takes in one write, so that a stop leaves no
     /// short line half written. Returns `false` if the command was stopped first.
     fn print(&mut self, items: &[Item]) -> Result<bool, Error> {
-        let (mut text, mut first) = (Vec::with_capacity(2 * stopping::CHUNK_BYTES), 0);
+        let chunk_bytes = stopping::stdout_chunk_bytes();
+        let (mut text, mut first) = (Vec::with_capacity(2 * chunk_bytes), 0);
         for (at, item) in items.iter().enumerate() {
             let before = text.len();
             self.lines.push(&mut text, item);
-            if text.len() > stopping::CHUNK_BYTES {
+            if text.len() > chunk_bytes {
                 if self.stop.is_requested() || !self.write(&text[..before], &items[first..at])? {
                     return Ok(false);
                 }

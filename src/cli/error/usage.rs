@@ -10,15 +10,18 @@ use clap::Command;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 use super::Error;
+use crate::cli::help;
 
 impl Error {
     /// Converts a clap error. Returns `None` if clap only wants to print help or the version.
-    pub(in crate::cli) fn from_clap(
-        error: &clap::Error,
-        root: &Command,
-        arguments: &[OsString],
-    ) -> Option<Self> {
+    pub(in crate::cli) fn from_clap(error: &clap::Error, arguments: &[OsString]) -> Option<Self> {
         use ErrorKind as K;
+        if let K::DisplayHelp | K::DisplayVersion | K::DisplayHelpOnMissingArgumentOrSubcommand =
+            error.kind()
+        {
+            return None;
+        }
+        let root = &help::command();
         let words: Vec<String> =
             arguments.iter().skip(1).map(|word| word.to_string_lossy().into_owned()).collect();
         let at = words.iter().position(|word| root.find_subcommand(word).is_some());
@@ -26,9 +29,6 @@ impl Error {
         let words = at.map_or(&[][..], |at| &words[at + 1..]);
         let rejected = Rejected { error, command, words };
         Some(match error.kind() {
-            K::DisplayHelp | K::DisplayVersion | K::DisplayHelpOnMissingArgumentOrSubcommand => {
-                return None;
-            }
             K::InvalidSubcommand => rejected.unknown_command(root),
             K::MissingSubcommand => Self::usage(
                 "no command was given",

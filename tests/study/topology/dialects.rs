@@ -59,6 +59,7 @@ fn names_may_contain_separators() {
         ],
         "Bern, BE-Zug, ZG Zug, ZG-Chur",
     );
+    assert_read(&["Évry, \"Paris, Nord\"\n"], "Évry-Paris, Nord");
     assert_read(&["(0, 0) (0, 1) {}\n", "(0, 0),(0, 1)\n"], "(0, 0)-(0, 1)");
     assert_read(&["St Gallen -- La Paz\nLa Paz -- Rio\n"], "St Gallen-La Paz La Paz-Rio");
 }

@@ -36,7 +36,9 @@ impl IdleWindow {
             detection_time = 2 * timing.suspect_after;
         }
         let scripted: Vec<_> = workload.script.iter().filter_map(|step| step.incident()).collect();
-        for (_, incident) in experiment.incidents.iter().chain(&scripted) {
+        let mut incidents: Vec<_> = experiment.incidents.iter().chain(&scripted).collect();
+        incidents.sort_by_key(|(at, _)| *at);
+        for (_, incident) in incidents {
             match incident {
                 Incident::SetStrategy(later) => strategy = *later,
                 // A silent neighbour is suspected, and then probed for about as long again.

@@ -50,8 +50,8 @@ pub struct Running {
     until: Until,
     /// Whether anti-entropy repair is on, by which nodes fetch the messages that they missed.
     repair: bool,
-    /// Whether the warm-up sends messages, instead of only waiting for the handshakes.
-    sends_warm_up: bool,
+    /// How many messages the warm-up sends. If none, it only waits for the handshakes.
+    warm_up_messages: u64,
     /// Whether links start established, without handshakes.
     skips_handshakes: bool,
     /// The maximum number of copies of a warm-up message that a node may send on each link.
@@ -80,7 +80,11 @@ impl Running {
             baseline: None,
             until: experiment.until,
             repair: experiment.spreading.repair,
-            sends_warm_up: workload.sends_warm_up(experiment),
+            warm_up_messages: if workload.sends_warm_up(experiment) {
+                experiment.warm_up.into()
+            } else {
+                0
+            },
             skips_handshakes,
             relays: experiment.relays,
             timeout_at: nanos(experiment.within),
@@ -123,7 +127,7 @@ impl Running {
     /// Sends the next warm-up message once the previous one has settled, and starts measuring after
     /// the last. If the warm-up needs no messages, this only waits for the handshakes.
     fn warm_up(&mut self) {
-        if !self.sends_warm_up {
+        if self.warm_up_messages == 0 {
             if self.simulation.at >= SETTLED_AFTER {
                 self.start_measuring();
             }
@@ -188,12 +192,12 @@ impl Running {
         self.baseline.as_ref().map_or(0, |baseline| baseline.at)
     }
 
-    /// Returns `(done, total)`, counting node starts and deliveries.
+    /// Returns `(done, total)`, counting node starts and deliveries, those of the warm-up too.
     #[must_use]
     pub fn progress(&self) -> (u64, u64) {
         let nodes = u64::from(self.simulation.nodes());
         let done = u64::from(self.started) + self.simulation.checker.held;
-        (done, nodes * (1 + u64::from(self.plan.messages)))
+        (done, nodes * (1 + self.warm_up_messages + u64::from(self.plan.messages)))
     }
 
     /// Returns the measurements so far.

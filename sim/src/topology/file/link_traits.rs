@@ -216,13 +216,14 @@ fn quantity(text: &str) -> Option<(f64, &str)> {
     Some((number.ok()?, unit.trim()))
 }
 
-/// The length of a time unit in seconds. A final `s` is stripped first, so `ms` matches `m`.
+/// The length of a time unit in seconds. A bare `m` is none: it could mean minutes or metres.
 fn seconds_per(unit: &str) -> Option<f64> {
     let unit = unit.to_ascii_lowercase();
+    // A final `s` is stripped, whether it stands for seconds or a plural.
     match unit.strip_suffix('s').unwrap_or(&unit) {
         "n" | "nanosecond" => Some(1e-9),
         "u" | "µ" | "μ" | "usec" | "microsecond" => Some(1e-6),
-        "m" | "msec" | "millisecond" => Some(1e-3),
+        "m" | "msec" | "millisecond" if unit != "m" => Some(1e-3),
         "sec" | "second" => Some(1.0),
         _ => (unit == "s").then_some(1.0),
     }
@@ -282,7 +283,7 @@ mod tests {
         ] {
             assert_eq!(parse(text), Some(Duration::from_micros(micros)), "{text}");
         }
-        for text in ["10", "", "ms", "-1 ms", "10 km", "61 s", "1.2.3 ms", "1,500 ms"] {
+        for text in ["10", "", "ms", "-1 ms", "10 km", "1m", "61 s", "1.2.3 ms", "1,500 ms"] {
             assert_eq!(parse(text), None, "{text:?}");
         }
     }

@@ -47,7 +47,7 @@ impl StuckMessages {
 
     /// Records a retransmission. Returns whether the message has just become stuck.
     pub(super) fn on_sent(&mut self, now: Monotonic, to: NodeId, id: MessageId) -> bool {
-        if self.0.len() >= TRACKED_MAX {
+        if self.0.len() >= TRACKED_MAX && !self.0.contains_key(&(to, id)) {
             self.0.retain(|_, sent| now.since(sent.last) < TRACKED_FOR);
             if self.0.len() >= TRACKED_MAX {
                 return false;
@@ -62,6 +62,19 @@ impl StuckMessages {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn full_table_still_counts_tracked_messages() {
+        let (mut messages, now, to) = (StuckMessages::default(), Monotonic(1), NodeId(2));
+        let id = |sequence: usize| MessageId::new(1, 1, sequence as u64);
+        for _ in 0..STUCK_FROM {
+            for sequence in 1..=TRACKED_MAX + 1 {
+                messages.on_sent(now, to, id(sequence));
+            }
+        }
+        assert!(!messages.may_send(now, to, id(1)));
+        assert_eq!(messages.0.len(), TRACKED_MAX);
+    }
 
     #[test]
     fn stuck_message_backs_off() {

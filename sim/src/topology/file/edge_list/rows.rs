@@ -159,8 +159,7 @@ impl<'a> Rows<'a> {
                     continue;
                 }
             };
-            may_join =
-                may_join && head.trim_start().get(1..).is_some_and(|it| it.contains(closing));
+            may_join = may_join && head.trim_start().chars().skip(1).any(|it| it == closing);
             let mut joined = cell.to_owned();
             while may_join && let Some(next) = cells.next() {
                 joined.push(delimiter);
