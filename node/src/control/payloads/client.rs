@@ -7,6 +7,7 @@
 //! - Release 0.1.1 has protocols 12 and 13, but closes the connection on a named request. The
 //!   client reconnects and treats the request as unknown.
 //! - Later releases answer named requests, or reply that they do not know the name.
+//!
 //! A *named request* is identified by a string, so that releases can add requests. A payload is
 //! *large* above 64 KiB, and an *excerpt* is a response whose payloads are cut to that length; see
 //! the [parent module](super). Senders are *held* while a slow peer causes back-pressure.
