@@ -118,7 +118,7 @@ pub(super) fn command() -> Command {
     command_with_help_of(|_| true)
 }
 
-/// Like [`command`], but lays out only the subcommands whose name `is_needed` accepts.
+/// Like [`command`], but lays out only the subcommands whose name or alias `is_needed` accepts.
 fn command_with_help_of(is_needed: impl Fn(&str) -> bool) -> Command {
     let width = output::width().min(WIDTH_MAX);
     let option = |option: Arg| {
@@ -143,7 +143,7 @@ fn command_with_help_of(is_needed: impl Fn(&str) -> bool) -> Command {
     let all = Cli::command().mut_args(option);
     let globals: Vec<Arg> = all.get_arguments().cloned().collect();
     let all = all.mut_subcommands(|command| {
-        if is_needed(command.get_name()) {
+        if is_needed(command.get_name()) || command.get_all_aliases().any(&is_needed) {
             hide_unused_globals(explained(command), &globals)
         } else {
             command

@@ -104,8 +104,8 @@ impl Membership {
         let to_compare = self.next_to_compare(fx.now);
         self.forget_contacts(fx);
         self.shuffle_with_one(fx);
-        // Also contact one more node: the one whose component `partition` wants to compare again,
-        // or else occasionally a lost one.
+        // Also contact one more node: one that may be in another component (see the `partition`
+        // module), or else occasionally a lost one.
         let lost = self.sample.lost.to_vec();
         // An index past the end means that no lost node is retried this time.
         let index = timers::below(&mut fx.rng, lost.len().max(LOST_RETRY_SHUFFLES));
@@ -150,8 +150,8 @@ impl Membership {
         self.send_shuffle(fx, partner, nodes);
     }
 
-    /// Adds entries that `from` sent to the sample, replacing others if it is full. Skips nodes
-    /// that are known to be gone, except `from` itself, which has just been heard.
+    /// Adds the entries received from `from`, replacing others if the sample is full. Skips
+    /// nodes that are known to be gone, except `from` itself, which has just been heard.
     pub(super) fn add_to_sample(&mut self, fx: &mut Effects, entries: &[PeerAddr], from: NodeId) {
         let mut sample = self.sample.list.to_vec();
         for entry in entries {
@@ -281,8 +281,9 @@ impl Membership {
         }
     }
 
-    /// Enforces the limit on peers that are not neighbours. Evicts contacts first, then peers that
-    /// left, then lost ones; within each group, the one that has been silent longest.
+    /// Enforces the limit on peers that are not neighbours. Evicts unconfigured contacts first,
+    /// then peers that left, then the rest, such as dead neighbours. Within each group, it evicts
+    /// the one that has been silent longest.
     pub(super) fn make_room_for_contact(&mut self, fx: &mut Effects) {
         let others = self.peers.iter().filter(|peer| !peer.is_linked());
         if others.clone().count() < fx.config.limits.contacts_max {

@@ -11,8 +11,8 @@ use crate::report::delivery::Item;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Position {
-    /// The id of that message. Sequence number 0 is the position before the first message, which a
-    /// [`Cursor`] does not keep.
+    /// The id of that message. Sequence number 0 is the position before the first message.
+    /// Extending a [`Cursor`] with that position removes the sender from it.
     pub id: MessageId,
     /// The time of the message's stamp, if known. A recreated network may reuse ids, and this time
     /// distinguishes its messages from those of the earlier network.
@@ -57,8 +57,8 @@ impl Cursor {
         self.0.get(&origin).copied()
     }
 
-    /// Replaces a sender's position. Unlike `extend`, it also keeps a position with sequence
-    /// number 0.
+    /// Replaces a sender's position. Unlike `extend`, it stores sequence number 0, so that the
+    /// sender's removal can be passed on to the consumer's cursor.
     pub(super) fn set(&mut self, position: Position) {
         self.0.insert(position.id.origin, position);
     }

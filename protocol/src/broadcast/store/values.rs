@@ -5,7 +5,7 @@
 //! instead. It then leaves the log, no longer counts against the log's limits, and is no longer
 //! relayed. But it stays stored under its slot (its index in the log), so repair and subscriptions
 //! still find it. It is dropped once a higher stamp replaces it. A topic is cleared by a *marker*,
-//! a message without a value that is retained in the same way.
+//! an empty value that is retained like any other.
 //!
 //! The number of topics and the bytes of all values are limited. A sender refuses to exceed these
 //! limits, but concurrent senders can exceed them together. A receiver that refused their values
@@ -59,7 +59,7 @@ pub(super) struct Values {
 struct Value {
     stamp: Stamp,
     slot: Slot,
-    /// The length of the payload; 0 for a marker.
+    /// The length of the value, without its topic; 0 for a marker.
     bytes: usize,
 }
 
@@ -95,7 +95,7 @@ impl Store {
     }
 
     /// Returns whether an unknown message would become the value of its topic. Also returns `true`
-    /// for a marker that comes without its payload, because its topic is not known yet.
+    /// for a marker that comes without its payload, because a marker's payload names its topic.
     pub(crate) fn is_new_value(&self, rumor: &Rumor<'_>) -> bool {
         let Some((topic, _)) = rumor.retained() else {
             return rumor.payload.is_empty() && rumor.retain() == Retain::Marker;

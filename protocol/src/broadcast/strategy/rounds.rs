@@ -70,8 +70,8 @@ impl Rounds {
     pub fn repeat(&mut self, cx: &mut Context<'_>) {
         let elapsed = self.elapsed(cx);
         // The timer runs on the monotonic clock, so it may fire just before the wall clock reaches
-        // the start of the round. If a round starts within a sixteenth of its length, it is taken
-        // to be the one for which the timer fired, and the round after it is scheduled.
+        // the start of the round. If less than 1/16 of the current round remains, assume that the
+        // timer fired early for the next round, and schedule the one after that.
         let is_early = elapsed * 16 > self.length * 15;
         let left = self.length - elapsed + if is_early { self.length } else { Duration::ZERO };
         self.next = Some(cx.now().monotonic + left);

@@ -2,8 +2,8 @@
 
 use super::*;
 
-/// Neither a tree nor the flood of a node with one neighbour sends a copy back to node 2 that could
-/// serve as an acknowledgement. The node sends a `Got` instead, but only if repair is on.
+/// A copy sent back to node 2 would serve as an acknowledgement. A tree sends none, nor does a
+/// flood if node 2 is the only neighbour. The node sends a `Got` instead, but only if repair is on.
 #[test]
 fn id_acknowledgements_require_repair() {
     for (strategy, neighbours) in [("tree", &[2, 3][..]), ("flood", &[2])] {
@@ -18,7 +18,7 @@ fn id_acknowledgements_require_repair() {
     }
 }
 
-/// The node fetches a message while it lacks many, so it does not relay it. A bare copy from node 3
+/// The node is far behind, so it fetches a message without relaying it. A bare copy from node 3
 /// then shows that the flood is passing. The node relays the payload to node 4, and a bare copy to
 /// node 2, which supplied the message.
 #[test]

@@ -14,13 +14,14 @@ const STUCK_WAIT_MIN: Duration = Duration::from_secs(1);
 const STUCK_WAIT_MAX: Duration = Duration::from_secs(30);
 /// Enough to reach the maximum. The cap keeps the shift from overflowing.
 const DOUBLINGS_MAX: u8 = 5;
-/// The most entries, and the age at which one may be dropped. A peer that still lacks the message
-/// requests it again sooner than that.
+/// The maximum number of tracked (peer, message) pairs.
 const TRACKED_MAX: usize = 1_024;
+/// A full table drops entries that have been idle this long. A peer that still lacks the message
+/// requests it again sooner.
 const TRACKED_FOR: Duration = Duration::from_secs(60);
 
-/// Counts repeated retransmissions of messages larger than one packet. Many paths drop fragments,
-/// so they carry every small message and none of these.
+/// Counts repeated retransmissions of messages larger than one packet. A path that drops IP
+/// fragments delivers small messages, but never such a large one.
 #[derive(Debug, Default)]
 pub(super) struct StuckMessages(BTreeMap<(NodeId, MessageId), Sent>);
 
