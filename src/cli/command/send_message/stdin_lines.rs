@@ -333,7 +333,10 @@ fn next_batch(
                 return Some(batch);
             }
         }
-        let has_buffered_line = input.buffer().contains(&b'\n');
+        // Empty lines do not count: `next_line` would skip them, and block.
+        let buffered = input.buffer();
+        let text_start = buffered.iter().position(|byte| !matches!(byte, b'\r' | b'\n'));
+        let has_buffered_line = text_start.is_some_and(|start| buffered[start..].contains(&b'\n'));
         if !has_buffered_line || batch.lines.len() >= TEXTS_MAX || bytes >= BYTES_MAX {
             return Some(batch);
         }
@@ -446,6 +449,17 @@ mod tests {
         assert_eq!(batches(pieces), expected);
         assert_eq!(batches(&b""[..]), []);
         assert_eq!(batches(&b"\n\r\n"[..]), []);
+    }
+
+    #[test]
+    fn empty_line_does_not_delay_the_one_before() {
+        let pieces = ChunkedReader(vec![b"apple\n\n", b"pear\r\n\r\nplu", b"m\n\nfig\n"]);
+        let expected = [
+            batch(&["apple"], &[1], None),
+            batch(&["pear"], &[3], None),
+            batch(&["plum", "fig"], &[5, 7], None),
+        ];
+        assert_eq!(batches(pieces), expected);
     }
 
     #[test]
