@@ -14,7 +14,7 @@ use std::time::Duration;
 use crossbeam_channel::after;
 use gossip_node::runtime::clock;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::fs::{FileType, fstat, tell};
+use rustix::fs::tell;
 use rustix::io::Errno;
 
 use super::render::time;
@@ -62,7 +62,7 @@ pub(super) fn write_stderr(bytes: &[u8]) -> io::Result<()> {
 
 fn write(stream: &mut (impl Write + AsFd), bytes: &[u8]) -> io::Result<()> {
     // A file is always writable, and one write keeps lines whole if other processes append too.
-    if fstat(&*stream).is_ok_and(|it| FileType::from_raw_mode(it.st_mode).is_file()) {
+    if is_file(stream) {
         return write_chunk(stream, bytes);
     }
     bytes.chunks(CHUNK_BYTES).try_for_each(|chunk| {
@@ -73,10 +73,14 @@ fn write(stream: &mut (impl Write + AsFd), bytes: &[u8]) -> io::Result<()> {
 
 /// Returns how many bytes stdout accepts without blocking once it is writable.
 pub(super) fn stdout_chunk_bytes() -> usize {
-    // Pipes and sockets have no position. On some systems, terminals have one.
-    static IS_FILE: LazyLock<bool> =
-        LazyLock::new(|| tell(io::stdout()).is_ok() && !io::stdout().is_terminal());
+    static IS_FILE: LazyLock<bool> = LazyLock::new(|| is_file(&io::stdout()));
     if *IS_FILE { FILE_CHUNK_BYTES } else { CHUNK_BYTES }
+}
+
+/// Returns whether `stream` is a file, or a device such as `/dev/null`, which waits for no reader.
+fn is_file(stream: &impl AsFd) -> bool {
+    // Pipes and sockets have no position. On some systems, terminals have one.
+    tell(stream).is_ok() && !stream.as_fd().is_terminal()
 }
 
 /// Writes and flushes bytes for which `stream` is known to have room.
