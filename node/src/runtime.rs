@@ -263,7 +263,7 @@ impl Runtime {
             queue,
             commands,
             subscribers: Subscribers::default(),
-            admission: Admission::default(),
+            admission: Admission::new(&options.config.limits),
             after_flush: Vec::new(),
             clock,
             sleep: SleepDetector::new(now, options.config.timing.suspect_after),

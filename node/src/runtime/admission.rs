@@ -6,8 +6,9 @@
 //!
 //! A client's request is a [`Submission`] of one or more messages. Requests are *admitted*, that
 //! is, passed to the node, in FIFO order as the window opens, except that short messages do not
-//! wait for large ones. A client gets its reply only after admission, which slows the client down
-//! to the rate of the network.
+//! wait for large ones. A request that exceeds the window goes to the back of the queue with its
+//! remaining messages. A client gets its reply only after admission, which slows the client down to
+//! the rate of the network.
 //!
 //! Senders are *held* while the node is under back-pressure from a slow peer. A node is *durable*
 //! if it has a data directory.
@@ -17,7 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crossbeam_channel::Sender;
-use gossip_protocol::{MessageId, Monotonic, Node, Now, Refused, RetainError, Topic};
+use gossip_protocol::{Limits, MessageId, Monotonic, Node, Now, Refused, RetainError, Topic};
 
 #[cfg(any(test, feature = "control"))]
 use crate::control::SHORT_BYTES_MAX;
@@ -35,12 +36,14 @@ pub(crate) const SEND_TIMEOUT: Duration =
 /// The most messages taken from one request; the client resends the rest. This bounds the queue and
 /// keeps the reply within one frame.
 pub(crate) const TEXTS_MAX: usize = 16_384;
-/// The limit that replaces [`TEXTS_MAX`] on a node without storage. It can be lower because such a
-/// node accepts only one send window of messages per request anyway.
-const WINDOW_TEXTS_MAX: usize = 1_024;
-/// With storage, a partly accepted request stays queued for this long, so that several send windows
-/// of messages share one sync.
-const GROUP_COMMIT_TIME: Duration = Duration::from_millis(100);
+/// A node without storage takes at most 1/16 of its retention limits from one request, so that the
+/// messages are still stored when the client gets their ids and asks for their replicas.
+const RETENTION_DIVISOR: usize = 16;
+/// About how many bytes a stored message needs beside its payload.
+const RECORD_BYTES: usize = 320;
+/// A partly accepted request stays queued for this long, so that several send windows of messages
+/// share one reply and, with storage, one sync.
+const LINGER_TIME: Duration = Duration::from_millis(100);
 
 /// The reply to a request: the ids of the accepted messages, and why the next message was refused,
 /// if it was. It is an error if the data directory cannot be written.
@@ -171,8 +174,10 @@ impl QueuedRequest {
 }
 
 /// The waiting requests, and the replies to those that are done.
-#[derive(Default)]
 pub(super) struct Admission {
+    /// The most messages and bytes taken from one request; see [`RETENTION_DIVISOR`].
+    messages_max: usize,
+    bytes_max: usize,
     waiting: VecDeque<QueuedRequest>,
     /// The replies that the loop has yet to send, each with its channel.
     pub(super) done: Vec<(Sender<Admitted>, Admitted)>,
@@ -191,16 +196,33 @@ impl std::fmt::Debug for Admission {
 }
 
 impl Admission {
+    pub(super) fn new(limits: &Limits) -> Self {
+        Self {
+            messages_max: limits.messages_max / RETENTION_DIVISOR,
+            bytes_max: limits.retained_bytes_max / RETENTION_DIVISOR,
+            waiting: VecDeque::new(),
+            done: Vec::new(),
+            is_durable: false,
+            storage_error: None,
+            is_leaving: false,
+        }
+    }
+
     /// Enqueues a request, truncated to the most messages that can be accepted.
     pub(super) fn put(
         &mut self,
         now: Monotonic,
         mut submission: Submission,
         reply: Sender<Admitted>,
-        node: &Node,
     ) {
         if !self.is_durable {
-            submission.payloads.truncate(node.send_window_max().clamp(1, WINDOW_TEXTS_MAX));
+            let mut bytes = 0;
+            let fitting =
+                submission.payloads.iter().take(self.messages_max).take_while(|payload| {
+                    bytes += RECORD_BYTES + payload.len();
+                    bytes <= self.bytes_max
+                });
+            submission.payloads.truncate(fitting.count().max(1));
             submission.payloads.shrink_to_fit();
         }
         let until = match submission.policy {
@@ -258,13 +280,13 @@ impl Admission {
                 let is_first_window = request.ids.is_empty();
                 let refused =
                     if window == 0 { request.expire(now, node) } else { request.accept(now, node) };
-                // Group commit: keep a partly accepted request queued for further send windows.
-                // `index` stays, so the next iteration looks at the same request again.
                 let has_more = refused.is_none() && request.submission.first().is_some();
-                if self.is_durable && has_more && !has_timed_out {
+                if has_more && !has_timed_out {
                     if is_first_window {
-                        request.until = request.until.min(now.monotonic + GROUP_COMMIT_TIME);
+                        request.until = request.until.min(now.monotonic + LINGER_TIME);
                     }
+                    // Let the other requests go first, so that a stream does not delay them.
+                    self.waiting.make_contiguous()[index..].rotate_left(1);
                     continue;
                 }
                 refused
@@ -283,7 +305,7 @@ impl Admission {
 #[cfg(test)]
 mod tests {
     use crossbeam_channel::{Receiver, bounded};
-    use gossip_protocol::{Config, Key, Limits, NodeId, Outputs, PeerAddr, Refused, Wall};
+    use gossip_protocol::{Config, Key, NodeId, Outputs, PeerAddr, Refused, Wall};
 
     use super::*;
 
@@ -293,11 +315,16 @@ mod tests {
 
     /// A node with a send window of four messages, whose neighbour never acknowledges.
     fn node() -> Node {
-        node_with(|_| {})
+        linked_nodes(|_| {}).0
     }
 
-    /// Like `node`, with further limits changed.
-    fn node_with(change: impl FnOnce(&mut Limits)) -> Node {
+    /// The queue for `node`. It takes four messages from a request.
+    fn admission() -> Admission {
+        Admission { messages_max: 4, ..Admission::new(&Limits::default()) }
+    }
+
+    /// Like `node`, with further limits changed, and with the neighbour.
+    fn linked_nodes(change: impl FnOnce(&mut Limits)) -> (Node, Node) {
         let mut config =
             Config::new(NodeId(1), gossip_protocol::testing::start(1), Key([1; 32]), 1);
         config.limits_mut().in_flight_max = 4;
@@ -307,17 +334,17 @@ mod tests {
         let addr = ([127, 0, 0, 1], 7002).into();
         config.neighbours = vec![PeerAddr { node: NodeId(2), addr }];
         let mut node = Node::new(&config, at(0));
-        establish_link(&mut node);
-        node
-    }
-
-    /// Exchanges datagrams with the neighbour until the link is alive.
-    fn establish_link(node: &mut Node) {
         let mut config =
             Config::new(NodeId(2), gossip_protocol::testing::start(1), Key([1; 32]), 2);
         let addr = ([127, 0, 0, 1], 7001).into();
         config.neighbours = vec![PeerAddr { node: NodeId(1), addr }];
         let mut neighbour = Node::new(&config, at(0));
+        exchange(&mut node, &mut neighbour);
+        (node, neighbour)
+    }
+
+    /// Passes datagrams both ways, which establishes the link and acknowledges messages.
+    fn exchange(node: &mut Node, neighbour: &mut Node) {
         let mut out = Outputs::default();
         let mut pass = |from: &mut Node, port: u16, to: &mut Node| {
             from.tick(at(0));
@@ -329,8 +356,8 @@ mod tests {
         };
         // Four round trips are enough for the handshake.
         for _ in 0..4 {
-            pass(&mut neighbour, 7002, node);
-            pass(node, 7001, &mut neighbour);
+            pass(neighbour, 7002, node);
+            pass(node, 7001, neighbour);
         }
         assert_eq!(node.peers()[0].state, gossip_protocol::PeerState::Alive);
     }
@@ -338,25 +365,19 @@ mod tests {
     /// Queues a request, and returns the channel of its reply.
     fn put(
         admission: &mut Admission,
-        node: &Node,
         texts: &[&str],
         policy: WaitPolicy,
         now: Now,
     ) -> Receiver<Admitted> {
         let (reply, answer) = bounded(1);
         let texts = Submission::new(texts.iter().copied(), Topic::default(), 1, policy);
-        admission.put(now.monotonic, texts, reply, node);
+        admission.put(now.monotonic, texts, reply);
         answer
     }
 
     /// Like `put`, for `count` short texts from an old client.
-    fn put_short(
-        admission: &mut Admission,
-        node: &Node,
-        count: usize,
-        now: Now,
-    ) -> Receiver<Admitted> {
-        put(admission, node, &vec!["banana"; count], WaitPolicy::OldClient, now)
+    fn put_short(admission: &mut Admission, count: usize, now: Now) -> Receiver<Admitted> {
+        put(admission, &vec!["banana"; count], WaitPolicy::OldClient, now)
     }
 
     fn admit_and_reply(admission: &mut Admission, node: &mut Node, now: Now) {
@@ -380,12 +401,12 @@ mod tests {
     /// 0 and 50 ms are refused on time, although they are not at the front of the queue.
     #[test]
     fn timeout_applies_behind_other_requests() {
-        let (mut node, mut admission) = (node(), Admission::default());
-        drop(put_short(&mut admission, &node, 4, at(1)));
-        let no_timeout = put_short(&mut admission, &node, 1, at(1));
+        let (mut node, mut admission) = (node(), admission());
+        drop(put_short(&mut admission, 4, at(1)));
+        let no_timeout = put_short(&mut admission, 1, at(1));
         let [at_once, timed] = [0, 50].map(|millis| {
             let policy = WaitPolicy::Timeout(Duration::from_millis(millis));
-            put(&mut admission, &node, &["pear"], policy, at(1))
+            put(&mut admission, &["pear"], policy, at(1))
         });
         let full = Ok(Ok((Vec::new(), Some(Refused::Full))));
         admit_and_reply(&mut admission, &mut node, at(1));
@@ -396,23 +417,40 @@ mod tests {
         assert_eq!(node.status().counters.accepted, 4);
     }
 
-    /// Only 4 of 10 messages fit the window. The reply waits for `GROUP_COMMIT_TIME`, in case the
-    /// window opens again.
+    /// Only 4 of 10 messages fit the window. The reply waits for `LINGER_TIME`, in case the window
+    /// opens again.
     #[test]
-    fn durable_request_waits_for_more_windows() {
-        let (mut node, mut admission) = (node(), Admission { is_durable: true, ..<_>::default() });
-        let answer = put_short(&mut admission, &node, 10, at(1));
+    fn request_waits_for_more_windows() {
+        let (mut node, mut admission) = (node(), Admission::new(&Limits::default()));
+        let answer = put_short(&mut admission, 10, at(1));
         admit_and_reply(&mut admission, &mut node, at(1));
         assert_eq!(accepted(&answer), None);
         admit_and_reply(&mut admission, &mut node, at(101));
         assert_eq!(accepted(&answer), Some(4));
     }
 
+    /// Ten messages need three windows of four. A later request gets into the second.
+    #[test]
+    fn long_request_takes_turns_with_others() {
+        let (mut node, mut neighbour) = linked_nodes(|_| {});
+        let mut admission = Admission::new(&Limits::default());
+        let long = put_short(&mut admission, 10, at(0));
+        let short = put_short(&mut admission, 1, at(0));
+        let mut next_window = || {
+            admit_and_reply(&mut admission, &mut node, at(0));
+            exchange(&mut node, &mut neighbour);
+            (accepted(&long), accepted(&short))
+        };
+        assert_eq!(next_window(), (None, None));
+        assert_eq!(next_window(), (None, Some(1)));
+        assert_eq!(next_window(), (Some(10), None));
+    }
+
     #[test]
     fn nothing_is_accepted_while_the_disk_fails() {
         let storage_error = Some("full".to_owned());
-        let (mut node, mut admission) = (node(), Admission { storage_error, ..<_>::default() });
-        let answer = put_short(&mut admission, &node, 1, at(1));
+        let (mut node, mut admission) = (node(), Admission { storage_error, ..admission() });
+        let answer = put_short(&mut admission, 1, at(1));
         admit_and_reply(&mut admission, &mut node, at(1));
         assert!(answer.try_recv().unwrap().is_err_and(|failure| !failure.was_relayed));
         assert_eq!(node.status().counters.accepted, 0);
@@ -422,9 +460,9 @@ mod tests {
     /// as one delayed request however often admission is attempted.
     #[test]
     fn excess_messages_wait_and_are_counted_once() {
-        let (mut node, mut admission) = (node(), Admission::default());
-        let first = put_short(&mut admission, &node, 10, at(1));
-        let second = put_short(&mut admission, &node, 1, at(1));
+        let (mut node, mut admission) = (node(), admission());
+        let first = put_short(&mut admission, 10, at(1));
+        let second = put_short(&mut admission, 1, at(1));
         admit_and_reply(&mut admission, &mut node, at(1));
         assert_eq!((accepted(&first), accepted(&second)), (Some(4), None));
         admit_and_reply(&mut admission, &mut node, at(2));
@@ -435,9 +473,9 @@ mod tests {
 
     #[test]
     fn accepts_one_message_after_the_timeout() {
-        let (mut node, mut admission) = (node(), Admission::default());
-        let first = put_short(&mut admission, &node, 4, at(1));
-        let second = put_short(&mut admission, &node, 3, at(1));
+        let (mut node, mut admission) = (node(), admission());
+        let first = put_short(&mut admission, 4, at(1));
+        let second = put_short(&mut admission, 3, at(1));
         admit_and_reply(&mut admission, &mut node, at(1));
         assert_eq!((accepted(&first), accepted(&second)), (Some(4), None));
         admit_and_reply(&mut admission, &mut node, at(2_001));
@@ -449,15 +487,15 @@ mod tests {
     /// clients, the one with a large text gets an empty reply, and the other has one text accepted.
     #[test]
     fn back_pressure_admits_only_short_texts_of_old_clients() {
-        let (mut node, mut admission) = (node(), Admission::default());
+        let (mut node, mut admission) = (node(), admission());
         // Twenty unacknowledged messages are enough to make the neighbour a slow peer.
         for _ in 0..20 {
             node.send_anyway(at(1), b"apple", 1).unwrap();
         }
-        let refusable = put(&mut admission, &node, &["banana"], WaitPolicy::RefuseIfHeld, at(1));
+        let refusable = put(&mut admission, &["banana"], WaitPolicy::RefuseIfHeld, at(1));
         let text = "x".repeat(SHORT_BYTES_MAX + 1);
-        let large = put(&mut admission, &node, &[&text], WaitPolicy::OldClient, at(1));
-        let short = put_short(&mut admission, &node, 2, at(1));
+        let large = put(&mut admission, &[&text], WaitPolicy::OldClient, at(1));
+        let short = put_short(&mut admission, 2, at(1));
         admit_and_reply(&mut admission, &mut node, at(2_001));
         let full = Ok((Vec::new(), Some(Refused::Full)));
         assert_eq!(refusable.try_recv().unwrap(), full);
@@ -467,10 +505,9 @@ mod tests {
     /// The empty text is refused, so "pear" before it is accepted and "plum" after it is not.
     #[test]
     fn invalid_text_ends_its_request() {
-        let (mut node, mut admission) = (node(), Admission::default());
-        let answer = put_short(&mut admission, &node, 1, at(1));
-        let several =
-            put(&mut admission, &node, &["pear", "", "plum"], WaitPolicy::OldClient, at(1));
+        let (mut node, mut admission) = (node(), admission());
+        let answer = put_short(&mut admission, 1, at(1));
+        let several = put(&mut admission, &["pear", "", "plum"], WaitPolicy::OldClient, at(1));
         admit_and_reply(&mut admission, &mut node, at(1));
         assert_eq!(accepted(&answer), Some(1));
         let several = several.try_recv().unwrap();
@@ -479,39 +516,38 @@ mod tests {
 
     #[test]
     fn truncates_long_requests() {
-        let (mut node, mut admission) = (node(), Admission::default());
-        drop(put_short(&mut admission, &node, 1_000_000, at(1)));
-        // The queue keeps only one send window of the request.
-        let payloads = &admission.waiting[0].submission.payloads;
-        assert_eq!((payloads.len(), payloads.capacity()), (4, 4));
-
-        // With an unlimited window, the fixed limit applies.
-        let mut config =
-            Config::new(NodeId(1), gossip_protocol::testing::start(1), Key([1; 32]), 1);
-        config.limits_mut().in_flight_max = usize::MAX;
-        config.limits_mut().messages_max = usize::MAX;
-        node = Node::new(&config, at(0));
-        let answer = put_short(&mut admission, &node, 100_000, at(1));
-        admit_and_reply(&mut admission, &mut node, at(1));
-        assert_eq!(accepted(&answer), Some(WINDOW_TEXTS_MAX));
+        let kept = |messages_max, retained_bytes_max| {
+            let mut limits = Limits::default();
+            (limits.messages_max, limits.retained_bytes_max) = (messages_max, retained_bytes_max);
+            let mut admission = Admission::new(&limits);
+            drop(put_short(&mut admission, 100_000, at(1)));
+            let payloads = &admission.waiting[0].submission.payloads;
+            assert_eq!(payloads.capacity(), payloads.len());
+            payloads.len()
+        };
+        assert_eq!(kept(64, usize::MAX), 4);
+        assert_eq!(kept(usize::MAX, 16_000), 3);
+        assert_eq!(kept(1, 1), 1);
+        assert_eq!(kept(usize::MAX, usize::MAX), TEXTS_MAX);
     }
 
     /// The message limit allows four messages, but the first already exceeds the limit of one byte.
     #[test]
     fn byte_limit_narrows_the_window() {
         let (mut node, mut admission) =
-            (node_with(|limits| limits.retained_bytes_max = 1), Admission::default());
-        let first = put_short(&mut admission, &node, 4, at(1));
+            (linked_nodes(|limits| limits.retained_bytes_max = 1).0, admission());
+        let first = put_short(&mut admission, 4, at(1));
         admit_and_reply(&mut admission, &mut node, at(1));
+        admit_and_reply(&mut admission, &mut node, at(101));
         assert_eq!(accepted(&first), Some(1));
     }
 
     #[test]
     fn serves_clients_in_order_despite_a_disconnect() {
-        let (mut node, mut admission) = (node(), Admission::default());
-        let first = put_short(&mut admission, &node, 4, at(1));
-        drop(put_short(&mut admission, &node, 1, at(2)));
-        let third = put_short(&mut admission, &node, 2, at(3));
+        let (mut node, mut admission) = (node(), admission());
+        let first = put_short(&mut admission, 4, at(1));
+        drop(put_short(&mut admission, 1, at(2)));
+        let third = put_short(&mut admission, 2, at(3));
         admit_and_reply(&mut admission, &mut node, at(4));
         assert_eq!((accepted(&first), accepted(&third)), (Some(4), None));
         // The disconnected client's request times out first, and the third a millisecond later.
@@ -524,10 +560,10 @@ mod tests {
     /// An empty text is refused only when its request reaches the node, here at its timeout.
     #[test]
     fn queued_invalid_text_is_refused_in_order() {
-        let (mut node, mut admission) = (node(), Admission::default());
-        drop(put_short(&mut admission, &node, 4, at(1)));
-        let bad = put(&mut admission, &node, &[""], WaitPolicy::OldClient, at(1));
-        let last = put_short(&mut admission, &node, 1, at(1_000));
+        let (mut node, mut admission) = (node(), admission());
+        drop(put_short(&mut admission, 4, at(1)));
+        let bad = put(&mut admission, &[""], WaitPolicy::OldClient, at(1));
+        let last = put_short(&mut admission, 1, at(1_000));
         admit_and_reply(&mut admission, &mut node, at(1));
         assert!(bad.try_recv().is_err());
         admit_and_reply(&mut admission, &mut node, at(2_001));
@@ -538,11 +574,11 @@ mod tests {
 
     #[test]
     fn leaving_refuses_queued_requests() {
-        let (mut node, mut admission) = (node(), Admission::default());
-        drop(put_short(&mut admission, &node, 4, at(1)));
+        let (mut node, mut admission) = (node(), admission());
+        drop(put_short(&mut admission, 4, at(1)));
         admit_and_reply(&mut admission, &mut node, at(1));
-        let several = put_short(&mut admission, &node, 2, at(2));
-        let single = put_short(&mut admission, &node, 1, at(2));
+        let several = put_short(&mut admission, 2, at(2));
+        let single = put_short(&mut admission, 1, at(2));
         node.leave(at(3));
         admit_and_reply(&mut admission, &mut node, at(3));
         let refused = Ok((Vec::new(), Some(Refused::Leaving)));

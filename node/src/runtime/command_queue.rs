@@ -188,7 +188,7 @@ impl CommandQueue {
     /// Submits messages and waits until they are accepted, and synced if the node has storage.
     pub(crate) fn admit(&self, submission: Submission) -> Result<Admitted, Unanswered> {
         let answer = self.request(|runtime, reply| {
-            runtime.admission.put(clock::monotonic(), submission, reply, &runtime.node);
+            runtime.admission.put(clock::monotonic(), submission, reply);
         })?;
         self.wait(&answer, SEND_TIMEOUT)
     }

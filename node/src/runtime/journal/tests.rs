@@ -26,7 +26,7 @@ impl Fixture {
         let journal = Journal::open(data, identity, 0..0, Weak::new()).unwrap();
         let now = Now { monotonic: Monotonic(0), ..clock::now() };
         let node = Node::new(&Config::new(NodeId(1), start(1), Key([1; 32]), 1), now);
-        let mut admission = Admission::default();
+        let mut admission = Admission::new(&gossip_protocol::Limits::default());
         admission.is_durable = true;
         let hang = disk.hang();
         (Self { journal, node, admission, now, disk, _directory: directory }, hang)
@@ -82,7 +82,7 @@ impl Fixture {
     fn send(&mut self, texts: &[&str]) -> Receiver<Admitted> {
         let (reply, answer) = bounded(1);
         let texts = Submission::new(texts.to_vec(), Topic::default(), 1, WaitPolicy::RefuseIfHeld);
-        self.admission.put(self.now.monotonic, texts, reply, &self.node);
+        self.admission.put(self.now.monotonic, texts, reply);
         self.serve();
         answer
     }

@@ -1,7 +1,7 @@
 //! The lines that have been read but not accepted, and how many to offer in one request.
 //!
-//! A node with a data directory syncs once per request, so it should get many. A node without one
-//! takes only a send window, and the rest would be transferred again.
+//! Each request costs a round trip and, with a data directory, a sync, so it should hold many lines.
+//! But those that the node does not accept have to be transferred again.
 
 use std::collections::VecDeque;
 
@@ -23,11 +23,19 @@ pub(super) struct Backlog {
     bytes: usize,
     offer_lines: usize,
     offer_bytes: usize,
+    /// Whether the node accepted only part of the last offer.
+    was_cut: bool,
 }
 
 impl Default for Backlog {
     fn default() -> Self {
-        Self { lines: VecDeque::new(), bytes: 0, offer_lines: LINES_MIN, offer_bytes: BYTES_MIN }
+        Self {
+            lines: VecDeque::new(),
+            bytes: 0,
+            offer_lines: LINES_MIN,
+            offer_bytes: BYTES_MIN,
+            was_cut: false,
+        }
     }
 }
 
@@ -62,10 +70,13 @@ impl Backlog {
         let accepted = accepted.min(self.lines.len());
         let bytes: usize = self.lines.drain(..accepted).map(|(_, text)| cost(&text)).sum();
         self.bytes -= bytes;
+        // After a cut, the offer is probably at the node's limit, so first try a small increase.
+        let grown = |size: usize| size + if self.was_cut { size / 8 } else { size };
         let (lines, bytes) = match accepted < offered {
             true => (accepted, bytes),
-            false => (self.offer_lines.max(2 * accepted), self.offer_bytes.max(2 * bytes)),
+            false => (self.offer_lines.max(grown(accepted)), self.offer_bytes.max(grown(bytes))),
         };
+        self.was_cut = accepted < offered;
         self.offer_lines = lines.clamp(LINES_MIN, LINES_MAX);
         self.offer_bytes = bytes.clamp(BYTES_MIN, BYTES_MAX);
     }
@@ -96,5 +107,10 @@ mod tests {
         assert_eq!(offers(60_000, 10, usize::MAX).into_iter().max(), Some(LINES_MAX));
         assert_eq!(offers(100, EXCERPT_BYTES_MAX, usize::MAX).into_iter().max(), Some(15));
         assert_eq!(offers(5_000, 10, 100).into_iter().max(), Some(LINES_MIN));
+    }
+
+    #[test]
+    fn few_lines_are_offered_twice() {
+        assert!(offers(100_000, 10, 1_000).into_iter().sum::<usize>() < 110_000);
     }
 }
