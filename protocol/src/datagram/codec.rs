@@ -78,7 +78,7 @@ pub fn decode_number(bytes: &[u8]) -> Result<(u32, usize), DecodeError> {
 
 /// Removes a `u64` from the start of `rest`. The `take_*` and `put_*` functions are fast
 /// equivalents of serde's encoding, for the fields that every copy of a message has.
-#[inline]
+#[inline(always)]
 pub(crate) fn take_u64(rest: &mut &[u8]) -> Option<u64> {
     let (number, later) = match **rest {
         [byte @ 0..=250, ref later @ ..] => (byte.into(), later),
@@ -95,7 +95,7 @@ pub(crate) fn take_u64(rest: &mut &[u8]) -> Option<u64> {
     Some(number)
 }
 
-#[inline]
+#[inline(always)]
 pub(crate) fn take_u32(rest: &mut &[u8]) -> Option<u32> {
     // As in bincode, the marker of an eight-byte integer is invalid for a `u32`.
     if rest.first() == Some(&U64_MARKER) { None } else { take_u64(rest)?.try_into().ok() }

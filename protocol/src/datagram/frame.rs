@@ -283,16 +283,24 @@ pub(crate) fn parse(sender: NodeId, bytes: &[u8]) -> Option<Frames<'_>> {
     let mut frames = SmallVec::new();
     while !rest.is_empty() {
         // A valid tag proves that a member sent the frame, not that it is well-formed.
-        let (frame, used) = decode_frame(rest)?;
-        if !frame.is_valid(sender) {
-            return None;
+        // Rumors have their own branch, which saves copying each through a general `Frame`.
+        if let [RUMOR, body @ ..] = rest {
+            rest = body;
+            let rumor = Rumor::take(&mut rest)?;
+            if !rumor.is_valid(sender) {
+                return None;
+            }
+            if frames.is_empty() {
+                // A rumor is usually followed by others of similar size.
+                let used = bytes.len() - rest.len();
+                frames.reserve((bytes.len() / used).min(FRAMES_PREALLOCATED_MAX));
+            }
+            frames.push(Frame::Rumor(rumor));
+        } else {
+            let (frame, used) = decode_frame(rest).filter(|(frame, _)| frame.is_valid(sender))?;
+            rest = &rest[used..];
+            frames.push(frame);
         }
-        rest = &rest[used..];
-        if frames.is_empty() && matches!(frame, Frame::Rumor(_)) {
-            // A rumor is usually followed by others of similar size.
-            frames.reserve((1 + rest.len() / used).min(FRAMES_PREALLOCATED_MAX));
-        }
-        frames.push(frame);
     }
     (!frames.is_empty()).then_some(frames)
 }
@@ -392,7 +400,7 @@ impl Share {
 
 impl<'a> Rumor<'a> {
     /// Removes a rumor from the start of `rest`, as `Deserialize` does but several times as fast.
-    #[inline]
+    #[inline(always)]
     fn take(rest: &mut &'a [u8]) -> Option<Self> {
         let (node, incarnation) = (codec::take_u32(rest)?, codec::take_u64(rest)?);
         let id = MessageId::new(node, incarnation, codec::take_u64(rest)?);
@@ -477,6 +485,7 @@ impl<'a> Rumor<'a> {
 
     /// Returns whether the fields are in range, and the path leads from the origin to `sender` in
     /// the stated number of hops.
+    #[inline(always)]
     pub(crate) fn is_valid(&self, sender: NodeId) -> bool {
         let Some(path) = path::check(self.path) else { return false };
         // A truncated path has fewer nodes than hops, so the exact count cannot be checked.

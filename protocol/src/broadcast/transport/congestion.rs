@@ -273,7 +273,13 @@ impl Controller {
     /// burst.
     fn budget(&self, now: Monotonic) -> f64 {
         let is_narrow = self.has_queued || self.policer.rate().is_some();
-        let burst = if is_narrow { PACKET_BYTES } else { self.floor.max(BURST_BYTES) } as f64;
+        let burst = match () {
+            () if is_narrow => PACKET_BYTES,
+            // On a busy host, a node may get the CPU only once per RTT. With a smaller burst, it
+            // could never use its window.
+            () if self.is_loopback() => self.window.clamp(WINDOW_LOOPBACK, BURST_BYTES_MAX),
+            () => BURST_BYTES,
+        } as f64;
         let Some(rate) = self.rate() else { return burst };
         let earned = rate * now.since(self.budget_at).as_secs_f64();
         let burst = (rate * BURST_TIME.as_secs_f64()).clamp(burst, BURST_BYTES_MAX as f64);
@@ -364,6 +370,25 @@ mod tests {
         let windows = windows(1_000, path);
         let mean = windows[500..].iter().sum::<usize>() / 500;
         assert!((40..=65).contains(&mean), "{mean}: {windows:?}");
+    }
+
+    /// Nodes that share a CPU raise the RTT from 1 to 40 ms, and each runs only once per RTT.
+    #[test]
+    fn busy_host_does_not_throttle_loopback() {
+        let mut now = Monotonic(1);
+        let (mut controller, mut estimate) = (Controller::new(now, true), RoundTrip::default());
+        for rtt in [MS].into_iter().chain([MS * 40; 50]) {
+            let window = controller.window();
+            let bytes = controller.pacing_allowance(now).min(window);
+            let sent = Sent { at: now, bytes, was_limited: bytes * 2 >= window, window };
+            controller.on_sent(now, bytes);
+            now = now + rtt;
+            estimate.measure_path(rtt);
+            controller.on_rtt(now, sent.at, estimate);
+            controller.on_acked(now, sent);
+            assert!(controller.window() >= window);
+        }
+        assert_eq!(controller.pacing_allowance(now).min(controller.window()), BURST_BYTES_MAX);
     }
 
     /// The route's RTT rises from 20 to 100 ms. The window grows to fill the longer path.

@@ -21,6 +21,9 @@ use crate::time::Monotonic;
 /// share of the link equals its share of that queue.
 const TARGET_MIN: Duration = Duration::from_millis(1);
 const TARGET_MAX: Duration = Duration::from_millis(12);
+/// On loopback, the delay is mostly the wait for a CPU, which a smaller window does not shorten.
+/// Copies would only queue here, until peers fetch them by repair at a higher cost.
+const TARGET_LOOPBACK: Duration = Duration::from_millis(100);
 /// On a very long path, the target is 1/32 of the baseline instead, up to a limit. The window grows
 /// only once per RTT, so a few packets of other traffic would otherwise keep it small.
 const LONG_PATH_DIVISOR: u32 = 32;
@@ -49,7 +52,6 @@ const SAMPLES: usize = 4;
 
 #[derive(Debug, Default)]
 pub(super) struct Delay {
-    /// On loopback, delay is mostly due to CPU scheduling, so the target is `TARGET_MAX`.
     is_loopback: bool,
     /// The baseline RTT; `None` before the first sample.
     base: Option<Duration>,
@@ -161,8 +163,11 @@ impl Delay {
     /// Returns the queueing delay to aim for.
     fn target(&self) -> Duration {
         let base = self.base.unwrap_or_default();
-        let base_target =
-            if self.is_loopback { TARGET_MAX } else { (base / 2).clamp(TARGET_MIN, TARGET_MAX) };
+        let base_target = if self.is_loopback {
+            TARGET_LOOPBACK
+        } else {
+            (base / 2).clamp(TARGET_MIN, TARGET_MAX)
+        };
         let base_target = base_target.max((base / LONG_PATH_DIVISOR).min(LONG_PATH_TARGET_MAX));
         let competition_allowance =
             if self.is_competing() { COMPETITION_ALLOWANCE } else { Duration::ZERO };
