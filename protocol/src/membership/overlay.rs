@@ -333,12 +333,13 @@ impl Membership {
         for addr in peers.iter().filter(|peer| peer.node != me && peer.node != NodeId(0)) {
             let was_linked = self.peers.get(addr.node).is_some_and(Peer::is_linked);
             let peer = self.peers.ensure(*addr, fx.now);
-            peer.configured = true;
+            let was_configured = std::mem::replace(&mut peer.configured, true);
             (peer.history.stand_in_for, peer.history.unlinked_at) = (None, None);
             if was_linked {
                 self.report_link(addr.node);
             } else {
-                self.overlay.configured_degree += 1;
+                // A configured link still counts while it is lost, or dropped as surplus.
+                self.overlay.configured_degree += usize::from(!was_configured);
                 self.join(fx, addr.node, until);
             }
         }
