@@ -55,3 +55,21 @@ impl IdleWindow {
         Self { settle: detection_time + back_off, length }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn latest_strategy_sets_window_in_any_order() {
+        let changes = [(1, "flood"), (2, "push-pull:round=60s")];
+        let incidents = changes.map(|(seconds, strategy)| {
+            (Duration::from_secs(seconds), Incident::SetStrategy(strategy.parse().unwrap()))
+        });
+        let mut experiment = Experiment { incidents: incidents.into(), ..Experiment::default() };
+        let window = IdleWindow::of(&experiment);
+        assert_eq!(window.length, Duration::from_secs(60));
+        experiment.incidents.reverse();
+        assert_eq!(IdleWindow::of(&experiment), window);
+    }
+}

@@ -298,3 +298,25 @@ impl Simulation {
             && !self.alive().any(is_busy)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::Experiment;
+    use crate::topology::{self, Kind};
+
+    #[test]
+    fn progress_stays_within_total_after_warm_up() {
+        let (graph, _) = topology::build(Kind::Line, 4, 1).unwrap();
+        // Only a strategy that learns routes sends its warm-up messages.
+        for (strategy, expected) in [("tree", 20), ("flood", 8)] {
+            let mut experiment = Experiment { warm_up: 3, ..Experiment::default() };
+            experiment.spreading.strategy = strategy.parse().unwrap();
+            let mut running = experiment.begin(&graph);
+            while running.go_on().unwrap().is_none() {
+                let (done, total) = running.progress();
+                assert!(done <= total, "{strategy}: {done} of {total}");
+            }
+            assert_eq!(running.progress(), (expected, expected), "{strategy}");
+        }
+    }
+}
