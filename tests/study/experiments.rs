@@ -315,8 +315,10 @@ kill = ["5%", "8,14"]
 fn flood_matches_on_both_backends() {
     let lab = Lab::new();
     let ports = lab.ports_origin();
+    // With the default `recent-window`, anti-entropy may repair a message that is only held up at
+    // a stalled node, which adds a copy.
     let text = "topology = \"circular\"\nnum-nodes = 8\nmessages = 2\ninterval = \"20ms\"\nseeds = 2\n\
-                world = \"both\"\nhop-times = \"measured\"\n";
+                world = \"both\"\nhop-times = \"measured\"\ntiming.recent-window = \"60s\"\n";
     write(&lab, "worlds.toml", text);
     let json = lab.json(&format!("run-experiment worlds.toml --ports-origin {ports}"));
     let cases = json["cases"].as_array().unwrap();

@@ -281,9 +281,12 @@ impl Subscribers {
 
 #[cfg(test)]
 mod tests {
+    use std::cell::Cell;
+
     use gossip_protocol::{MessageId, NodeId};
 
     use super::*;
+    use crate::runtime::clock;
 
     fn dead() -> Event {
         Event::PeerDead { node: NodeId(1) }
@@ -396,7 +399,10 @@ mod tests {
                 drop(events);
             });
             began.recv().unwrap();
-            subscribers.finish(Wall(2), || Monotonic(0));
+            // The first reading sets the deadline, and later ones are a minute earlier. The
+            // consumer therefore does not have to be scheduled within `DRAIN_TIMEOUT`.
+            let now = Cell::new(Monotonic(0) + Duration::from_secs(60));
+            subscribers.finish(Wall(2), || now.replace(Monotonic(0)));
             assert_eq!(reader.try_iter().collect::<Vec<_>>(), [Some(dead())]);
         });
     }
@@ -408,7 +414,9 @@ mod tests {
         let (subscriber, events) = Subscriber::new();
         subscribers.add(subscriber);
         subscribers.notify(Wall(1), &mut vec![dead()]);
+        let start = clock::monotonic();
         subscribers.finish(Wall(2), || Monotonic(0));
+        assert!(clock::monotonic().since(start) >= DRAIN_TIMEOUT);
         assert!(events.take().is_some());
     }
 }

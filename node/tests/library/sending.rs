@@ -147,9 +147,15 @@ fn confirmation_counts_distant_nodes() {
 #[test]
 fn unconfirmed_message_keeps_spreading() {
     let [node, peer] = pair(builder());
-    // There is only one other node, so two confirmations are impossible.
-    let error = node.send_confirmed("t", "x", 2, Duration::from_secs(2)).unwrap_err();
-    assert!(matches!(error, Error::Unconfirmed { replicas: 1, wanted: 2, .. }), "{error}");
+    // There is only one other node, so two confirmations are impossible. If that node is not
+    // scheduled before the timeout, a count of zero is correct, so send again.
+    wait_until("a send reports one confirmation of two", || {
+        match node.send_confirmed("t", "x", 2, Duration::from_secs(2)) {
+            Err(Error::Unconfirmed { replicas: 1, wanted: 2, .. }) => true,
+            Err(Error::Unconfirmed { replicas: 0, wanted: 2, .. }) => false,
+            other => panic!("{other:?}"),
+        }
+    });
 
     // A message that times out while the node drops all its datagrams still arrives afterwards.
     mute(&node);

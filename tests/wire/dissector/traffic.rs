@@ -250,6 +250,16 @@ fn total(shown: &Value, counter: &str) -> u64 {
     shown["totals"]["counters"][counter].as_u64().unwrap()
 }
 
+/// The frame kinds that an idle network does not send, and their counters.
+const FRAME_COUNTERS: [(u32, &str); 6] = [
+    (kind::RUMOR, "rumors_sent"),
+    (kind::HAVE, "haves_sent"),
+    (kind::WANT, "wants_sent"),
+    (kind::RANGES, "ranges_sent"),
+    (kind::PROBE, "probes_sent"),
+    (kind::BACK_PRESSURE, "back_pressure_sent"),
+];
+
 /// What the nodes report while the network is quiet.
 struct Reports {
     /// When the reports were collected, in seconds since 1970.
@@ -261,7 +271,19 @@ struct Reports {
 }
 
 impl Reports {
+    /// Collects reports until the counters are the same before and after `collected_at`. A frame
+    /// sent during collection, such as a probe of a stalled node, is captured but not counted.
     fn of(lab: &Lab) -> Self {
+        let counts = |shown: &Value| FRAME_COUNTERS.map(|(_, counter)| total(shown, counter));
+        let mut reports: Option<Self> = None;
+        wait_for("the frame counters to stay unchanged", || {
+            let before = counts(&reports.insert(Self::collect(lab)).shown);
+            before == counts(&lab.json("show-network"))
+        });
+        reports.unwrap()
+    }
+
+    fn collect(lab: &Lab) -> Self {
         let shown = lab.json("show-network");
         let mut paths = BTreeMap::new();
         for node in 1..=NODES {
@@ -341,14 +363,7 @@ impl Reports {
         assert_eq!(rumors.len() as u64, total(&self.shown, "rumor_datagrams_sent"));
         let rows = tshark.fields(&self.before("gossip"), &["gossip.kind"]);
         let kinds: Vec<u32> = rows.iter().flat_map(|row| numbers(&row[0])).collect();
-        for (kind, counter) in [
-            (kind::RUMOR, "rumors_sent"),
-            (kind::HAVE, "haves_sent"),
-            (kind::WANT, "wants_sent"),
-            (kind::RANGES, "ranges_sent"),
-            (kind::PROBE, "probes_sent"),
-            (kind::BACK_PRESSURE, "back_pressure_sent"),
-        ] {
+        for (kind, counter) in FRAME_COUNTERS {
             let seen = kinds.iter().filter(|seen| **seen == kind).count() as u64;
             assert_eq!(seen, total(&self.shown, counter), "{counter}");
         }
