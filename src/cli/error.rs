@@ -84,7 +84,9 @@ impl Error {
         let sent = match ids {
             [] => return self,
             [id] => format!("message {id} was"),
-            [first, .., last] => format!("{} messages, from {first} to {last}, were", ids.len()),
+            [first, .., last] => {
+                format!("{} messages (first {first}, last {last}) were", ids.len())
+            }
         };
         Self { why: format!("{}; {sent} sent", self.why), ..self }.with_message_ids(ids)
     }

@@ -182,7 +182,7 @@ impl Lab {
         let mut texts: Vec<String> = (1..=count).map(text).collect();
         let mut client = self.record().connect(NodeId(node)).unwrap();
         while !texts.is_empty() {
-            // The node accepts only as many texts as fit in its send window.
+            // The node may accept only some of the texts.
             let reply = client.ask(&Request::Send { texts: texts.clone(), relays: 1 });
             let Ok(Response::Sent { ids, refused: None }) = reply else { panic!("{reply:?}") };
             texts.drain(..ids.len());

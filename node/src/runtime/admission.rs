@@ -36,8 +36,8 @@ pub(crate) const SEND_TIMEOUT: Duration =
 /// The most messages taken from one request; the client resends the rest. This bounds the queue and
 /// keeps the reply within one frame.
 pub(crate) const TEXTS_MAX: usize = 16_384;
-/// A node without storage takes at most 1/16 of its retention limits from one request, so that the
-/// messages are still stored when the client gets their ids and asks for their replicas.
+/// A node without storage takes at most 1/16 of its retention limits from one request, so that a
+/// request does not evict its own messages before the client can ask for their replicas.
 const RETENTION_DIVISOR: usize = 16;
 /// About how many bytes a stored message needs beside its payload.
 const RECORD_BYTES: usize = 320;
@@ -444,6 +444,17 @@ mod tests {
         assert_eq!(next_window(), (None, None));
         assert_eq!(next_window(), (None, Some(1)));
         assert_eq!(next_window(), (Some(10), None));
+    }
+
+    #[test]
+    fn leaving_returns_the_ids_accepted_so_far() {
+        let (mut node, mut admission) = (node(), Admission::new(&Limits::default()));
+        let answer = put_short(&mut admission, 10, at(1));
+        admit_and_reply(&mut admission, &mut node, at(1));
+        node.leave(at(2));
+        admit_and_reply(&mut admission, &mut node, at(2));
+        let (ids, refused) = answer.try_recv().unwrap().unwrap();
+        assert_eq!((ids.len(), refused), (4, Some(Refused::Leaving)));
     }
 
     #[test]

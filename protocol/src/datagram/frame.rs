@@ -320,7 +320,7 @@ pub(super) fn leading_frames_len(bytes: &[u8], room: usize, needs_one: bool) -> 
 /// Decodes the frame at the start of `bytes`, and returns it with its length.
 #[inline]
 fn decode_frame(bytes: &[u8]) -> Option<(Frame<'_>, usize)> {
-    // Fast path: nearly all frames are rumors, and decoding them delays every downstream node.
+    // Fast path: the frames that are split over datagrams are nearly all rumors.
     if let [RUMOR, rest @ ..] = bytes {
         let mut rest = rest;
         return Some((Frame::Rumor(Rumor::take(&mut rest)?), bytes.len() - rest.len()));

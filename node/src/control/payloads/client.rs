@@ -186,8 +186,9 @@ impl PayloadClient {
     /// accept only the first few. Returns their ids and, if the next text was refused, the reason.
     /// Resend the rest if there is no refusal or it is [`Refused::Full`].
     ///
-    /// A node with a data directory syncs once per call, and takes up to 16,384 texts in one. The
-    /// texts must fit [`FRAME_BYTES_MAX`](control::FRAME_BYTES_MAX) together.
+    /// A node takes up to 16,384 texts in one call, and syncs its data directory once for them.
+    /// Their ids need not be consecutive. The texts must fit
+    /// [`FRAME_BYTES_MAX`](control::FRAME_BYTES_MAX) together.
     ///
     /// # Errors
     ///

@@ -65,9 +65,10 @@ impl Backlog {
         fitting.map(String::as_str).collect()
     }
 
-    /// Removes the accepted lines, and sizes the next offer by them.
-    pub(super) fn on_accepted(&mut self, accepted: usize, offered: usize) {
+    /// Removes the accepted lines, and sizes the next offer by them. Returns the last one's number.
+    pub(super) fn on_accepted(&mut self, accepted: usize, offered: usize) -> Option<u64> {
         let accepted = accepted.min(self.lines.len());
+        let last = self.lines.range(..accepted).next_back().map(|(number, _)| *number);
         let bytes: usize = self.lines.drain(..accepted).map(|(_, text)| cost(&text)).sum();
         self.bytes -= bytes;
         // After a cut, the offer is probably at the node's limit, so first try a small increase.
@@ -79,6 +80,7 @@ impl Backlog {
         self.was_cut = accepted < offered;
         self.offer_lines = lines.clamp(LINES_MIN, LINES_MAX);
         self.offer_bytes = bytes.clamp(BYTES_MIN, BYTES_MAX);
+        last
     }
 }
 
@@ -107,6 +109,14 @@ mod tests {
         assert_eq!(offers(60_000, 10, usize::MAX).into_iter().max(), Some(LINES_MAX));
         assert_eq!(offers(100, EXCERPT_BYTES_MAX, usize::MAX).into_iter().max(), Some(15));
         assert_eq!(offers(5_000, 10, 100).into_iter().max(), Some(LINES_MIN));
+    }
+
+    #[test]
+    fn reports_last_accepted_line() {
+        let mut backlog = Backlog::default();
+        backlog.extend([1, 4, 5].map(|number| (number, "x".into())).into());
+        assert_eq!(backlog.on_accepted(0, 3), None);
+        assert_eq!(backlog.on_accepted(2, 3), Some(4));
     }
 
     #[test]

@@ -18,7 +18,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// The longest request, and therefore the longest that a signal goes unnoticed.
 const STEP: Duration = Duration::from_secs(2);
 /// How many messages await their receipts together.
-const PIPELINE_IDS: usize = 256;
+pub(super) const PIPELINE_IDS: usize = 256;
 /// How long a member may stay silent in the first survey for a message.
 const SURVEY_TIMEOUT: Duration = Duration::from_millis(100);
 
@@ -47,6 +47,8 @@ impl Wait<'_> {
         began: Monotonic,
     ) -> Option<Confirmation> {
         let wanted = self.options.replicas.filter(|_| !ids.is_empty())?;
+        // The first of several lines is not charged for the time taken to accept the others.
+        let began = if ids.len() > 1 { clock::monotonic() } else { began };
         let mut deadline =
             self.options.timeout.map_or(clock::monotonic() + TIMEOUT, |it| began + it);
         let mut surveyor = (ids.len() > 1).then(|| self.surveyor(client, wanted)).flatten();

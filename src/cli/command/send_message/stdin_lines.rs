@@ -68,6 +68,8 @@ struct Sending<'a> {
     interrupt: &'a Interrupt,
     progress: Progress,
     count: u64,
+    /// The number of the last line that was accepted, or 0.
+    last_line: u64,
     first: Option<MessageId>,
     last: Option<MessageId>,
     /// The fewest holders of a message so far, with `--replicas`.
@@ -92,6 +94,7 @@ pub(super) fn run(global: &Global, node: NodeId, options: &Options) -> Result<()
         interrupt: &interrupt,
         progress: Progress::of_messages(),
         count: 0,
+        last_line: 0,
         first: None,
         last: None,
         replicas: None,
@@ -138,8 +141,10 @@ impl Sending<'_> {
                 return Err(Error::failed(
                     "stopped before the end of stdin",
                     "interrupted by a signal",
-                    "send the remaining lines again; the accepted messages will reach every live \
-                     node",
+                    format!(
+                        "resend from line {}; the accepted messages will reach every live node",
+                        self.last_line + 1
+                    ),
                 ));
             }
         }
@@ -199,7 +204,11 @@ impl Sending<'_> {
         began: Monotonic,
     ) -> Result<Option<Accepted>, Error> {
         let Some((number, first)) = backlog.first() else { return Ok(None) };
-        let texts = backlog.offer();
+        let mut texts = backlog.offer();
+        // Confirming is slow, and other traffic must not evict messages that wait for their turn.
+        if self.options.replicas.is_some() {
+            texts.truncate(replicas::PIPELINE_IDS);
+        }
         let offered = texts.len().max(1);
         let sent = if texts.is_empty() {
             let sent = client.send(first.as_bytes(), self.options.relays, &mut || {
@@ -229,7 +238,7 @@ impl Sending<'_> {
             }
             Err(_) => return Err(Error::unexpected_response(self.node)),
         };
-        backlog.on_accepted(ids.len(), offered);
+        self.last_line = backlog.on_accepted(ids.len(), offered).unwrap_or(self.last_line);
         Ok(Some((ids, refused)))
     }
 
