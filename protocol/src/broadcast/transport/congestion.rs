@@ -185,6 +185,7 @@ impl Controller {
     pub(super) fn on_lost(&mut self, now: Monotonic, sent: Sent) {
         let is_lost = true;
         if self.record_outcome(now, sent, is_lost) {
+            self.delay.on_loss();
             self.loss.lost += 1;
             self.end_round_if_due(now, sent);
         }
@@ -277,8 +278,8 @@ impl Controller {
             () if is_narrow => PACKET_BYTES,
             // On a busy host, a node may get the CPU only once per RTT. With a smaller burst, it
             // could never use its window.
-            () if self.is_loopback() => self.window.clamp(WINDOW_LOOPBACK, BURST_BYTES_MAX),
-            () => BURST_BYTES,
+            () if self.delay.is_cpu_wait() => self.window.clamp(WINDOW_LOOPBACK, BURST_BYTES_MAX),
+            () => self.floor.max(BURST_BYTES),
         } as f64;
         let Some(rate) = self.rate() else { return burst };
         let earned = rate * now.since(self.budget_at).as_secs_f64();

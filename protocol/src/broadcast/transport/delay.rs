@@ -21,9 +21,9 @@ use crate::time::Monotonic;
 /// share of the link equals its share of that queue.
 const TARGET_MIN: Duration = Duration::from_millis(1);
 const TARGET_MAX: Duration = Duration::from_millis(12);
-/// On loopback, the delay is mostly the wait for a CPU, which a smaller window does not shorten.
+/// The target if the delay is the wait for a CPU, which a smaller window does not shorten.
 /// Copies would only queue here, until peers fetch them by repair at a higher cost.
-const TARGET_LOOPBACK: Duration = Duration::from_millis(100);
+const TARGET_CPU_WAIT: Duration = Duration::from_millis(100);
 /// On a very long path, the target is 1/32 of the baseline instead, up to a limit. The window grows
 /// only once per RTT, so a few packets of other traffic would otherwise keep it small.
 const LONG_PATH_DIVISOR: u32 = 32;
@@ -53,6 +53,7 @@ const SAMPLES: usize = 4;
 #[derive(Debug, Default)]
 pub(super) struct Delay {
     is_loopback: bool,
+    has_lost: bool,
     /// The baseline RTT; `None` before the first sample.
     base: Option<Duration>,
     latest: Duration,
@@ -98,6 +99,16 @@ impl Delay {
             self.recent[self.samples % SAMPLES] = sample;
             self.samples += 1;
         }
+    }
+
+    pub(super) fn on_loss(&mut self) {
+        self.has_lost = true;
+    }
+
+    /// Whether the delay is presumably the wait for a CPU. That holds on loopback until a loss shows
+    /// a limited queue, such as a small socket buffer or a tunnel.
+    pub(super) fn is_cpu_wait(&self) -> bool {
+        self.is_loopback && !self.has_lost
     }
 
     pub(super) fn on_reduction(&mut self) {
@@ -163,8 +174,10 @@ impl Delay {
     /// Returns the queueing delay to aim for.
     fn target(&self) -> Duration {
         let base = self.base.unwrap_or_default();
-        let base_target = if self.is_loopback {
-            TARGET_LOOPBACK
+        let base_target = if self.is_cpu_wait() {
+            TARGET_CPU_WAIT
+        } else if self.is_loopback {
+            TARGET_MAX
         } else {
             (base / 2).clamp(TARGET_MIN, TARGET_MAX)
         };
