@@ -146,7 +146,7 @@ pub enum Request {
     /// Confirms the node's startup; see
     /// [`Options::confirm_within`](crate::runtime::Options::confirm_within).
     Confirm,
-    /// Broadcasts messages in order, as many as are accepted within 100 ms, up to 1,024. For
+    /// Broadcasts messages in order, as many as flow control allows and at most 1,024. For
     /// payloads that are binary or exceed a frame, use [`payloads::PayloadClient::send`].
     Send {
         /// The payloads.

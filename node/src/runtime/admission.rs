@@ -110,10 +110,12 @@ struct QueuedRequest {
 }
 
 impl QueuedRequest {
-    /// Submits as many messages as the send window allows, and at least one. Returns any refusal.
-    fn accept(&mut self, now: Now, node: &mut Node) -> Option<Refused> {
+    /// Submits up to `count` messages as the send window allows, and at least one. Returns any
+    /// refusal.
+    fn accept(&mut self, now: Now, node: &mut Node, count: usize) -> Option<Refused> {
         let mut is_first_iteration = true;
-        while let Some(payload) = self.submission.first() {
+        let end = self.ids.len() + count;
+        while let Some(payload) = self.submission.first().filter(|_| self.ids.len() < end) {
             let Submission { payloads, topic, relays, retain, .. } = &self.submission;
             let is_first = std::mem::take(&mut is_first_iteration);
             // On success, `sent` is the first id and the number of messages accepted.
@@ -138,7 +140,9 @@ impl QueuedRequest {
             } else {
                 // Offer the following payloads too, so that the node can accept several at once.
                 let (contiguous, _) = payloads.as_slices();
-                let more = contiguous.get(1..).unwrap_or_default();
+                let more = contiguous
+                    .get(1..contiguous.len().min(end - self.ids.len()))
+                    .unwrap_or_default();
                 node.send_run(now, topic, (payload, more), *relays)
             };
             let (first, count) = match sent {
@@ -162,12 +166,12 @@ impl QueuedRequest {
             // The request has made progress, so the client can resend the rest.
             _ if !self.ids.is_empty() => None,
             WaitPolicy::Timeout(_) => Some(Refused::Full),
-            _ if !node.transport_status().senders_held => self.accept(now, node),
+            _ if !node.transport_status().senders_held => self.accept(now, node, 1),
             WaitPolicy::RefuseIfHeld => Some(Refused::Full),
             #[cfg(any(test, feature = "control"))]
             WaitPolicy::OldClient => {
                 let is_large = self.submission.first().is_some_and(|it| it.len() > SHORT_BYTES_MAX);
-                if is_large { None } else { self.accept(now, node) }
+                if is_large { None } else { self.accept(now, node, 1) }
             }
         }
     }
@@ -278,10 +282,17 @@ impl Admission {
                     continue;
                 }
                 let is_first_window = request.ids.is_empty();
-                let refused =
-                    if window == 0 { request.expire(now, node) } else { request.accept(now, node) };
-                let has_more = refused.is_none() && request.submission.first().is_some();
-                if has_more && !has_timed_out {
+                let refused = if window == 0 {
+                    request.expire(now, node)
+                } else {
+                    request.accept(now, node, window)
+                };
+                // If all links are slow, the window stays open for thousands of messages, and such
+                // a burst would only fill their queues. Reply instead, unless that costs a sync.
+                let lingers = request.submission.first().is_some_and(|next| {
+                    self.is_durable || node.send_window_for(now, next.len()) == 0
+                });
+                if lingers && refused.is_none() && !has_timed_out {
                     if is_first_window {
                         request.until = request.until.min(now.monotonic + LINGER_TIME);
                     }
@@ -444,6 +455,20 @@ mod tests {
         assert_eq!(next_window(), (None, None));
         assert_eq!(next_window(), (None, Some(1)));
         assert_eq!(next_window(), (Some(10), None));
+    }
+
+    /// Without neighbours, the window never closes.
+    #[test]
+    fn open_window_limits_a_burst_unless_durable() {
+        let config = Config::new(NodeId(1), gossip_protocol::testing::start(1), Key([1; 32]), 1);
+        for is_durable in [false, true] {
+            let mut node = Node::new(&config, at(0));
+            let mut admission = Admission { is_durable, ..Admission::new(&config.limits) };
+            let expected = if is_durable { 1_000 } else { node.send_window(at(1)) };
+            let answer = put_short(&mut admission, 1_000, at(1));
+            admit_and_reply(&mut admission, &mut node, at(1));
+            assert_eq!(accepted(&answer), Some(expected));
+        }
     }
 
     #[test]

@@ -77,7 +77,7 @@ pub(crate) trait PayloadService: Service {
     /// Submits a message. [`Refused::Full`] means that a slow peer is causing back-pressure.
     fn send(&self, upload: Arc<Upload>, options: SendOptions) -> Result<Sent, Unanswered>;
 
-    /// Like [`PayloadService::send`], for as many of `texts` as are accepted within 100 ms.
+    /// Like [`PayloadService::send`], for as many of `texts` as flow control allows.
     fn send_texts(&self, texts: Vec<String>, options: SendOptions) -> Result<Sent, Unanswered>;
 
     /// Waits up to `timeout` until `wanted` other nodes hold a message, and returns how many do.
