@@ -359,7 +359,17 @@ fn lists_peers_by_depth() {
     let all = [&within_two_hops[..], &[(3, 4, 3)]].concat();
     assert_eq!(list_peers("list-peers 1 --depth 3"), all);
     assert_eq!(list_peers("list-peers 1 --depth 100"), all);
-    assert_eq!(lab.json("list-peers 1 --depth 1"), lab.json("list-peers 1"));
+    // Timers and the order of neighbours can change between two calls, so compare the other values
+    // and the names of all fields.
+    let stable = |args: &str| -> Vec<_> {
+        let reply = lab.json(args);
+        let of_peer = |peer: &Value| {
+            let fields: Vec<String> = peer.as_object().unwrap().keys().cloned().collect();
+            (fields, ["node", "addr", "state", "hops", "via"].map(|field| peer[field].clone()))
+        };
+        reply["peers"].as_array().unwrap().iter().map(of_peer).collect()
+    };
+    assert_eq!(stable("list-peers 1 --depth 1"), stable("list-peers 1"));
 
     let addr = |node: u16| format!("127.0.0.1:{}", lab.ports_origin() + node);
     assert_eq!(
