@@ -265,9 +265,9 @@ impl Node {
     /// Handles the frames of a datagram. Consecutive message copies are passed to broadcast as one
     /// run. `is_newest` is false if a later datagram of the session has already arrived.
     fn on_frames(&mut self, from: NodeId, frames: &[Frame<'_>], is_newest: bool) {
-        // A wave is a back-pressure request that spreads from node to node. It counts as forwarded
-        // by the peer only if the datagram holds nothing but waves. Otherwise it may be this node's
-        // own wave, which the peer repeats with an answer.
+        // A wave is a back-pressure request that spreads from node to node. A peer both forwards
+        // new waves and repeats the active one with its acknowledgements. A repeated wave may have
+        // come from this node, so only a datagram of nothing but waves counts as forwarding.
         let are_forwarded_waves = self.fx.config.spreading.repair && frames.iter().all(is_wave);
         let is_shuffle = frames.iter().any(|frame| matches!(frame, Frame::Shuffle { .. }))
             && !frames.iter().any(|frame| matches!(frame, Frame::Beat(_)));

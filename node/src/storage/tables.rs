@@ -6,6 +6,7 @@
 //! | `messages` | the index after the row's last message | messages, each after its `u32` length |
 //! | `marks` | index / 1024 | a bitmap of read marks |
 //! | `retained` | index | a retained value. The table is created with its first row |
+//!
 //! An *index* numbers the messages in the order in which they were stored. A *read mark* records
 //! that a message has been shown to a user.
 //!

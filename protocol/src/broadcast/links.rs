@@ -44,11 +44,11 @@ pub(crate) struct Links {
     /// A countdown that a loss raises and each sent copy lowers. While it is above zero, copies use
     /// the short probe timeout; see [`Links::has_recent_loss`].
     pub(crate) watched: u8,
-    /// Whether a sender has used most of its window. Acknowledgements that come back through the
-    /// network may then be held up by a slow node, so the neighbours are asked directly.
+    /// Whether most of this node's send window is in use. Neighbours are then probed sooner. A copy
+    /// from a neighbour also serves as an acknowledgement, but may come by way of a slow node.
     pub(crate) is_window_nearly_full: bool,
-    /// Whether senders are paused because a neighbour seems to lag. That neighbour may have the
-    /// messages and only not have acknowledged them, so probes are sent sooner.
+    /// Whether senders are paused because a neighbour seems to lag. Probes are then sent sooner, in
+    /// case the neighbour has the messages but has not acknowledged them.
     pub(crate) has_lag: bool,
     /// The batch time in microseconds, which peers are presumed to have too.
     pub(crate) batch_us: u32,

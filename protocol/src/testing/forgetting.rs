@@ -398,15 +398,15 @@ fn full_gap_table_reports_at_once() {
     let ids: Vec<MessageId> = (1..=100_003).map(id).collect();
     ids[..100_000].chunks(1_000).for_each(|ids| report_missing(&mut network, ids));
     assert_eq!(gaps(&mut network, 1), 0);
-    // Three more senders follow, and each one's first message is reported at once. Only the latest
-    // of them stays in the table, as one extra entry. `beyond[1]` is a second message of that extra
-    // sender, so it is awaited until the next sender takes over the entry.
+    // The full table has one overflow entry, which holds the latest sender that did not fit. Three
+    // more senders follow, and each one's first message is reported at once. `beyond[1]` is from
+    // the sender in the overflow entry, so it is awaited until the next sender replaces that one.
     let beyond =
         [ids[100_000], MessageId { sequence: 2, ..ids[100_000] }, ids[100_001], ids[100_002]];
     beyond.iter().for_each(|id| report_missing(&mut network, &[*id]));
     let reported: Vec<_> = std::iter::from_fn(|| network.node(1).next_gap()).collect();
     assert_eq!(reported.iter().map(|gap| gap.last).collect::<Vec<_>>(), beyond);
-    // A subscription sees only the gap of the sender that now has the extra entry.
+    // A subscription sees only the gap of the sender that is now in the overflow entry.
     let items = network.read(1, StartAt::Beginning);
     assert!(matches!(&items[..], [Item::Gap(gap)] if gap.contains(beyond[3])), "{items:?}");
     let senders = network.node(1).broadcast.delivery.as_ref().unwrap().gaps.origins().count();

@@ -28,8 +28,8 @@ impl SavedValues {
     /// `rows` are the indexes found in the table at startup, and `first` is the index at which the
     /// log on disk begins.
     pub(super) fn new(mut rows: BTreeSet<u64>, first: u64) -> Self {
-        // A row from `first` on was saved before the log had reached its index. Its value has
-        // another index after a restart, so the row is out of date.
+        // A row with an index of `first` or above holds a value that was too new to be in the log
+        // when it was saved. A restart gives that value another index, so the row is stale.
         let unknown = rows.split_off(&first);
         Self { rows, writing: BTreeSet::new(), unknown }
     }

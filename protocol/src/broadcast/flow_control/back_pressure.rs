@@ -87,9 +87,9 @@ impl BackPressureState {
     /// shows that another node supplies it with waves.
     ///
     /// Waves bypass congestion control. Twenty a second from each neighbour can fill a narrow link,
-    /// so that the slow peer never catches up and the waves never end. The slow peer forwards each
-    /// wave to all neighbours but the one that supplied it. That supplier therefore never skips the
-    /// slow peer. If the supplier stops, the other neighbours resume.
+    /// so that the slow peer never catches up and the waves never end. One neighbour still sends it
+    /// every wave: the peer does not forward a wave back to its supplier, so the supplier never
+    /// skips it. If the supplier stops, the peer has nothing to forward, and the others resume.
     pub(super) fn skip_once(&mut self, node: NodeId) {
         if !self.skipped.contains(&node) {
             self.skipped.push(node);

@@ -147,7 +147,8 @@ impl<'a> Copier<'a> {
                 continue;
             }
             self.stats.sent += 1;
-            // A queued copy counts as bare until its payload is sent.
+            // `sent_bare` counts the copies whose payload has not been sent, so it includes a copy
+            // for as long as that is queued.
             on_link.sent_bare = on_link.sent_bare.saturating_add(u8::from(is_bare || !is_sent));
             if !is_sent {
                 // Count only the copies that congestion control holds up, and not those that need

@@ -87,9 +87,10 @@ impl GraftTimeouts {
         self.relayed.push_back((id, now));
     }
 
-    /// Stops timing a message after a copy was sent in reply to a graft. A prune could then be due
-    /// to either copy, and a sample that included the peer's timeout would make timeouts grow
-    /// without bound.
+    /// Stops timing a message when a graft makes this node send another copy of it. A prune could
+    /// then answer either the original copy or the new one. In the latter case the sample would
+    /// include the peer's graft timeout. Timeouts follow the samples, so they would grow without
+    /// bound.
     pub(super) fn on_relayed_late(&mut self, id: MessageId) {
         self.relayed.retain(|(timed, _)| *timed != id);
     }
