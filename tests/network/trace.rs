@@ -54,7 +54,8 @@ struct Costs {
     stored_paths: usize,
     /// The distance from the origin to the farthest node, in hops.
     farthest: u64,
-    /// On a ring, the bytes if every copy carried its payload.
+    /// The total bytes if every copy carried its payload. `None` except on a ring, because in the
+    /// other topologies the lengths of the paths depend on arrival order.
     ring_bytes: Option<u64>,
 }
 
@@ -309,6 +310,8 @@ fn ignores_later_events() {
         assert_eq!(gone["away"][0]["state"], state);
         assert!(gone["away"][0]["from_us"].as_f64().unwrap() > last_delivery_us, "{gone}");
     }
+    // The killed and the paused node can no longer report, so the second drawing infers from other
+    // nodes' paths that they relayed the message.
     for (drawing, has_silent_relays) in [(before, false), (draw(&id), true)] {
         assert!(!drawing.contains("cut by a fault") && !drawing.contains("paused"), "{drawing}");
         assert_eq!(drawing.contains("relayed, no report"), has_silent_relays);

@@ -116,13 +116,14 @@ fn run_in_rounds(strategy: &str, until: Until, seed: u64) -> Outcome {
 }
 
 /// Push takes about log₂ n + ln n rounds, and push-pull log₃ n + log₂ ln n. Pull with digests sends
-/// n − 1 copies.
+/// n − 1 copies. `mongering:k=20` stands in for plain push, because with so large a `k` its nodes
+/// keep pushing in every round.
 #[test]
 fn round_counts_match_theory() {
     let runs = 10;
     // Each row: the strategy, the rounds to add to the measured time, the expected rounds, and the
-    // tolerance. Push-pull nodes contact peers even without a message, so their first round begins
-    // at the moment the message is sent, and takes no time.
+    // tolerance. Push-pull nodes run rounds even without a message. Their first exchange coincides
+    // with the send, so the measured time is one round short.
     for (strategy, initial_round, rounds, tolerance) in [
         ("mongering:k=20", 0.0, 1000f64.log2() + 1000f64.ln(), 1.5),
         ("push-pull", 1.0, 1000f64.log(3.0) + 1000f64.ln().log2(), 0.6),

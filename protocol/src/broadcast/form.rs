@@ -1,7 +1,8 @@
 //! Chooses the form in which a message is sent to a peer, by its size and the peer's features.
 //!
-//! The *annotation* holds a copy's topic, clock lead and age; see `datagram::annotation`. Peers of
-//! release 577b404 (0.1.0) support neither annotations nor chunks.
+//! The *annotation* holds a copy's topic, its age and its *clock lead*, which is how far the
+//! message's stamp is ahead of its send time; see `datagram::annotation`. Peers of release 577b404
+//! (0.1.0) support neither annotations nor chunks.
 //!
 //! A *manifest* is the length and hash of a payload, which the receiver then fetches in *chunks*
 //! that each fit one packet. A peer's *features* are the protocol extensions that it supports.
@@ -24,8 +25,8 @@ pub(super) enum Form {
     Bare,
     /// The payload and the annotation, if there is one.
     Whole,
-    /// The payload without its annotation. The receiver takes the *stamp*, which is the send time
-    /// plus the clock lead, for the send time.
+    /// The payload without its annotation. A copy's time field holds the stamp, so without the
+    /// clock lead the receiver treats the stamp as the send time.
     Plain,
     /// A copy with a manifest, for the peer to fetch the chunks.
     Manifest,

@@ -57,8 +57,10 @@ impl Cursor {
         self.0.get(&origin).copied()
     }
 
-    /// Replaces a sender's position. Unlike `extend`, it stores sequence number 0, so that the
-    /// sender's removal can be passed on to the consumer's cursor.
+    /// Replaces a sender's position. Unlike `extend`, it stores sequence number 0.
+    ///
+    /// A subscription also uses a `Cursor` to queue the positions that it has yet to report. There,
+    /// a stored 0 tells the consumer to remove the sender from its own cursor.
     pub(super) fn set(&mut self, position: Position) {
         self.0.insert(position.id.origin, position);
     }

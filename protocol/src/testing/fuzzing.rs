@@ -357,8 +357,8 @@ impl Harness {
         }
     }
 
-    /// Records the node's seed polls and identity replies, so that later steps can answer them or
-    /// reflect them back to the node.
+    /// Records the discovery datagrams that the node sent: its polls of seeds, and its replies to
+    /// polls. Later steps can answer the polls, or replay either kind to the node.
     fn note_discovery(&mut self) {
         let sent = self.out.datagrams().filter_map(|(_, bytes)| Discovery::parse(bytes));
         for discovery in sent.collect::<Vec<_>>() {
@@ -554,8 +554,8 @@ impl Harness {
             235..250 => {
                 let timeout = input.duration();
                 if let Ok(id) = self.node.survey(self.now, input.query(), timeout) {
-                    // A survey ends after ten timeouts. Allow one more, because the node may notice
-                    // that only at its next check.
+                    // The node raises `timeout` to at least 100 ms, and ends the survey after ten
+                    // times that. Allow eleven, because it may notice only at its next check.
                     let longest = timeout.max(Duration::from_millis(100)).saturating_mul(11);
                     self.surveys.insert(id.0, self.now.monotonic + longest);
                 }
@@ -569,6 +569,7 @@ impl Harness {
 
     /// Checks the invariants.
     fn check(&mut self) {
+        // The first flush feeds the node its peers' replies. The second collects its response.
         self.flush();
         self.node.flush(&mut self.out);
         self.take_surveys();

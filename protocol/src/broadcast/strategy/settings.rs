@@ -70,8 +70,8 @@ impl<'a> Settings<'a> {
         f64::from(self.read(name, default, || Some(Values::Fractions))) / ONE
     }
 
-    /// Reads a duration within `range`, written as `250ms` or `1.5s`. The value, the default and the
-    /// bounds are whole milliseconds, up to 49 days.
+    /// Reads a duration within `range`, written as `250ms` or `1.5s`. The value, the default and
+    /// the bounds are whole milliseconds, up to 49 days.
     ///
     /// If a duration is called `round`, measurements count aligned rounds of that length.
     pub fn duration(

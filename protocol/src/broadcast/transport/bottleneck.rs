@@ -69,6 +69,8 @@ impl Cubic {
             // A packet sent before the last reduction says nothing about the current window.
             Some(at) if packet.sent.at < at => {}
             _ if packet.is_lost => {
+                // Fast convergence: a loss below the previous maximum suggests a competing flow, so
+                // aim for a lower maximum to release bandwidth.
                 let is_yielding = window < self.w_max;
                 self.w_max = if is_yielding { window * (1.0 + Self::BETA) / 2.0 } else { window };
                 self.window = (window * Self::BETA).max(2.0);
@@ -157,7 +159,8 @@ impl Flow {
             let (bytes, window, packets_per_ack) = match &self.sender {
                 Algorithm::Gossip(it) if it.paced_until(now).is_some() => return,
                 Algorithm::Gossip(it) => {
-                    // As in `flight`: an acknowledgement per quarter window or per 16 packets.
+                    // Like the real sender in `flight.rs`, request an acknowledgement every quarter
+                    // window, and at least every 16 packets.
                     (PACKET_BYTES, it.window(), (it.window() / 4).div_ceil(PACKET_BYTES).min(16))
                 }
                 Algorithm::Cubic(it) => (SEGMENT_BYTES, it.window as usize * SEGMENT_BYTES, 2),
@@ -173,6 +176,7 @@ impl Flow {
             if asks_for_ack {
                 self.packets_since_ack_request = 0;
             }
+            // The window counts as the limit if at least half is in use, including this packet.
             let was_limited = (self.flight.len() + 1) * bytes * 2 >= window;
             let sent = Sent { at: now, bytes, was_limited, window };
             self.flight.push_back(link.send(sent, asks_for_ack));
@@ -190,7 +194,7 @@ fn run(rtt_ms: u64, flows: &mut [Flow]) -> Vec<f64> {
         let mut queue = Duration::ZERO;
         for step in 0..steps {
             now = now + STEP;
-            // The flows take turns to go first, and so to take the last place in the queue.
+            // Rotate which flow sends first, because that flow gets any room left in the queue.
             for turn in 0..flows.len() {
                 let flow = &mut flows[(step + turn) % flows.len()];
                 flow.receive(now);

@@ -38,7 +38,8 @@ pub(super) fn is_dot(text: &str) -> bool {
         return text.lines().next().is_some_and(|line| line.trim_end().ends_with('{'));
     }
     // A networkx edge list whose first node is called `graph` starts like DOT too, as in `graph
-    // theory {'weight': 1}` or `graph theory {}`.
+    // theory {'weight': 1}` or `graph theory {}`. Assume such a list if a single quote follows the
+    // brace, or if the braces are empty and more text follows them.
     let rest = lexer.rest();
     !rest.starts_with('\'') && rest.strip_prefix('}').is_none_or(|rest| rest.trim().is_empty())
 }
@@ -205,7 +206,8 @@ impl<'a> Parser<'a, '_> {
         let EdgeAttributes { properties, is_one_way } = self.edge_attributes()?.or(defaults);
         self.pending_links -= links.len() as u64;
         for (ends, is_directed) in links {
-            // `is_directed` comes from the operator, and the `dir` attribute can override it.
+            // `->` declares a directed link, unless `dir` is `none` or `both`. With `--`, a one-way
+            // attribute only marks the link as directed, which causes a warning, not an error.
             let direction = match (is_directed, is_one_way) {
                 (true, None | Some(true)) => Direction::Declared,
                 (false, Some(true)) => Direction::Marked,
