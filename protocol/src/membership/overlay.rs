@@ -49,7 +49,7 @@ mod heartbeats;
 /// Overlay state that is not specific to one peer.
 #[derive(Debug, Default)]
 pub(super) struct Overlay {
-    /// The number of configured links.
+    /// The number of configured links, including those whose peer has since left.
     pub(crate) configured_degree: usize,
     /// The neighbour list that this node advertises.
     list: PeerList,
@@ -333,16 +333,17 @@ impl Membership {
         for addr in peers.iter().filter(|peer| peer.node != me && peer.node != NodeId(0)) {
             let was_linked = self.peers.get(addr.node).is_some_and(Peer::is_linked);
             let peer = self.peers.ensure(*addr, fx.now);
-            let was_configured = std::mem::replace(&mut peer.configured, true);
+            peer.configured = true;
             (peer.history.stand_in_for, peer.history.unlinked_at) = (None, None);
             if was_linked {
                 self.report_link(addr.node);
             } else {
-                // A configured link still counts while it is lost, or dropped as surplus.
-                self.overlay.configured_degree += usize::from(!was_configured);
                 self.join(fx, addr.node, until);
             }
         }
+        // The degree does not fall when a neighbour leaves, so a new link first fills that vacancy.
+        let configured = self.peers.iter().filter(|peer| peer.configured).count();
+        self.overlay.configured_degree = self.overlay.configured_degree.max(configured);
         self.reset_trickle(fx);
     }
 
@@ -368,7 +369,7 @@ impl Membership {
         // that broadcast stops using the old ones that were never established.
         self.peers.nodes().into_iter().for_each(|node| self.report_link(node));
         self.link(fx, peers);
-        // `link` counted new links on top of the old ones.
+        // `link` never lowers the degree.
         self.overlay.configured_degree = peers.len();
     }
 

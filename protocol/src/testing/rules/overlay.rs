@@ -210,6 +210,19 @@ fn stand_in_is_dropped_when_lost_neighbour_is_linked_again() {
     assert_eq!(fixture.network.neighbours(1), [2, 3]);
 }
 
+/// Node 3 leaves, and node 4 replaces it. Linking to node 3 again must not raise the target degree.
+#[test]
+fn stand_in_is_dropped_when_departed_neighbour_is_linked_again() {
+    let mut fixture = Fixture::with(&[2, 3], |_| ());
+    leave(&mut fixture, 3, &[1, 4]);
+    fixture.receive(4, heartbeat(Some(0)));
+    assert_eq!(fixture.network.neighbours(1), [2, 4]);
+    let now = fixture.network.now();
+    fixture.node().link(now, &[addr(3)]);
+    fixture.receive(3, heartbeat(Some(0)));
+    assert_eq!(fixture.network.neighbours(1), [2, 3]);
+}
+
 #[test]
 fn leaving_node_requests_no_links() {
     for is_leaving in [false, true] {
