@@ -338,8 +338,7 @@ impl Membership {
             candidates.extend(theirs.filter(|peer| !self.is_known_gone(peer.node)));
         }
         let Some(&chosen) = candidates.choose(&mut fx.rng) else { return false };
-        self.make_room_for_contact(fx);
-        let peer = self.peers.ensure(chosen, fx.now);
+        let peer = self.ensure_peer(fx, chosen);
         peer.history = LinkHistory { is_random: true, ..LinkHistory::default() };
         peer.configured = false;
         self.join(fx, chosen.node, self.link_request_deadline(fx));

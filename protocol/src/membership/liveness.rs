@@ -59,10 +59,9 @@ impl Membership {
                 peer.last_heard = Some(fx.now);
                 return true;
             }
-            Some(_) => {}
-            None => self.make_room_for_contact(fx),
+            _ => {}
         }
-        let peer = self.peers.ensure(sender, fx.now);
+        let peer = self.ensure_peer(fx, sender);
         // A late datagram from an earlier incarnation says nothing about the current one.
         if incarnation < peer.incarnation {
             return false;

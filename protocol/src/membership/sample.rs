@@ -176,8 +176,7 @@ impl Membership {
 
     /// Sends a shuffle request to any node, with a summary and the component id (see `partition`).
     fn send_shuffle(&mut self, fx: &mut Effects, partner: PeerAddr, nodes: Vec<PeerAddr>) {
-        self.make_room_for_contact(fx);
-        let peer = self.peers.ensure(partner, fx.now);
+        let peer = self.ensure_peer(fx, partner);
         // Measure the partner's silence from now. If it has not answered by the time the contact
         // expires, it is recorded as lost.
         if peer.status == PeerStatus::Contact {
@@ -281,10 +280,19 @@ impl Membership {
         }
     }
 
+    /// Returns the peer with this number. An unknown one is added as a contact, which may evict
+    /// another.
+    pub(super) fn ensure_peer(&mut self, fx: &mut Effects, addr: PeerAddr) -> &mut Peer {
+        if self.peers.get(addr.node).is_none() {
+            self.make_room_for_contact(fx);
+        }
+        self.peers.ensure(addr, fx.now)
+    }
+
     /// Enforces the limit on peers that are not neighbours. Evicts unconfigured contacts first,
     /// then peers that left, then the rest, such as dead neighbours. Within each group, it evicts
     /// the one that has been silent longest.
-    pub(super) fn make_room_for_contact(&mut self, fx: &mut Effects) {
+    fn make_room_for_contact(&mut self, fx: &mut Effects) {
         let others = self.peers.iter().filter(|peer| !peer.is_linked());
         if others.clone().count() < fx.config.limits.contacts_max {
             return;
@@ -374,5 +382,19 @@ mod tests {
         // Five contacts and the neighbour.
         assert!(network.node(1).membership.peers.iter().count() <= 6);
         assert_eq!(network.neighbours(1), vec![2]);
+    }
+
+    #[test]
+    fn known_shuffle_partner_evicts_no_contact() {
+        let mut network =
+            TestNetwork::with(2, &[(1, 2)], |config| config.limits_mut().contacts_max = 5);
+        let crate::Node { fx, membership, .. } = network.node(1);
+        // Fill the table with five contacts, then shuffle with one of them and with the neighbour.
+        for partner in [100, 101, 102, 103, 104, 102, 2] {
+            membership.send_shuffle(fx, addr(partner), Vec::new());
+        }
+        assert_eq!((membership.peers.iter().count(), fx.counters.limit_contacts_dropped), (6, 0));
+        membership.send_shuffle(fx, addr(105), Vec::new());
+        assert_eq!((membership.peers.iter().count(), fx.counters.limit_contacts_dropped), (6, 1));
     }
 }

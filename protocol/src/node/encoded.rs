@@ -132,7 +132,8 @@ mod tests {
             }
             let (now, node) = (network.now(), network.node(1));
             let batch = node.read(now, &mut node.subscribe(None, StartAt::Beginning));
-            let (items, rest) = node.read_encoded(now, &mut node.subscribe(None, StartAt::Beginning));
+            let mut subscription = node.subscribe(None, StartAt::Beginning);
+            let (items, rest) = node.read_encoded(now, &mut subscription);
             prop_assert_eq!(items, codec::encode(&batch.items));
             prop_assert_eq!(&rest.skipped, &batch.skipped);
 
