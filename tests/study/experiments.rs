@@ -315,18 +315,24 @@ kill = ["5%", "8,14"]
 fn flood_matches_on_both_backends() {
     let lab = Lab::new();
     let ports = lab.ports_origin();
-    // With the default `recent-window`, anti-entropy may repair a message that is only held up at
-    // a stalled node, which adds a copy.
+    // With the default timers, a message that is only held up at a stalled node may be repaired,
+    // which adds a copy, or the node may be replaced.
     let text = "topology = \"circular\"\nnum-nodes = 8\nmessages = 2\ninterval = \"20ms\"\nseeds = 2\n\
-                world = \"both\"\nhop-times = \"measured\"\ntiming.recent-window = \"60s\"\n";
+                world = \"both\"\nhop-times = \"measured\"\n\
+                [timing]\nrecent-window = \"60s\"\nsuspect-after = \"60s\"\n\
+                ack-timeout-min = \"60s\"\nack-timeout-max = \"60s\"\n";
     write(&lab, "worlds.toml", text);
+    let start = gossip_node::runtime::clock::monotonic();
     let json = lab.json(&format!("run-experiment worlds.toml --ports-origin {ports}"));
+    let elapsed_us = gossip_node::runtime::clock::monotonic().since(start).as_micros() as f64;
     let cases = json["cases"].as_array().unwrap();
     for case in cases {
         let mean = |name: &str| case["figures"][name]["mean"].as_f64().unwrap();
         // Two messages cross each of 8 links in both directions.
         assert_eq!((mean("coverage"), mean("copies")), (1.0, 32.0), "{case}");
-        assert!(mean("last_delivery_hop") >= 4.0 && mean("time_to_100_us") < 1e6, "{case}");
+        assert!(mean("last_delivery_hop") >= 4.0, "{case}");
+        // The simulator uses the hop times of the processes, so this bounds both.
+        assert!(0.0 < mean("time_to_100_us") && mean("time_to_100_us") < elapsed_us, "{case}");
     }
     assert_eq!(cases[1]["values"]["world"], "processes");
     lab.until_empty();

@@ -33,11 +33,20 @@ fn clones_send_from_many_threads() {
 
 #[test]
 fn full_window_applies_backpressure() {
-    // The peer must not be declared dead, which would open the window.
-    let timing = Timing { suspect_after: TIMEOUT, ..Timing::default() };
-    let slow_to_suspect = builder().timing(timing);
-    let node = slow_to_suspect.clone().spawn().unwrap();
-    let peer = slow_to_suspect.join([node.local_addr()]).spawn().unwrap();
+    // No timer may open the window, however long the test stalls. The peer is neither suspected
+    // nor probed, and the window starts at its maximum size, so it is never renewed. A slow link
+    // may hold a sixteenth of `messages_max`, which is no more than the window.
+    let timing = Timing {
+        suspect_after: TIMEOUT,
+        ack_timeout_min: TIMEOUT,
+        ack_timeout_max: TIMEOUT,
+        ..Timing::default()
+    };
+    let in_flight_max = 8;
+    let limits = Limits { in_flight_max, messages_max: 16 * in_flight_max, ..Limits::default() };
+    let without_timers = builder().timing(timing).limits(limits);
+    let node = without_timers.clone().spawn().unwrap();
+    let peer = without_timers.join([node.local_addr()]).spawn().unwrap();
     node.send_confirmed("other", "linked", 1, TIMEOUT).unwrap();
     let subscription = peer.subscribe("t").unwrap();
     mute(&node);
@@ -49,7 +58,7 @@ fn full_window_applies_backpressure() {
             Ok(id) => ids.push(id),
             Err(error) => break error,
         }
-        assert!(ids.len() <= Limits::default().in_flight_max, "the window never closes");
+        assert!(ids.len() <= in_flight_max, "the window never closes");
     };
     assert!(matches!(error, Error::Refused(Refused::Full)), "{error}");
 

@@ -47,10 +47,10 @@ fn captured_fields_match_node_reports() {
     namespace::inside(|| {
         let lab = Lab::new();
         let capture = Capture::start(&lab);
-        // A long timeout prevents spurious probes on a busy machine, so every copy comes from the
+        // Long timers prevent spurious repairs on a busy machine, so every copy comes from the
         // flood.
-        let long_timeout = "--timing ack-timeout-min=1500ms";
-        lab.start(&format!("random 3 --num-nodes {NODES} --seed 3 {long_timeout}"));
+        let long_timers = "--timing ack-timeout-min=1500ms --timing recent-window=1500ms";
+        lab.start(&format!("random 3 --num-nodes {NODES} --seed 3 {long_timers}"));
         capture.wait_for_datagrams();
         wait_for_neighbour_lists(&lab);
         let messages = send_messages(&lab);
