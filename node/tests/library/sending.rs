@@ -33,7 +33,7 @@ fn clones_send_from_many_threads() {
 
 #[test]
 fn full_window_applies_backpressure() {
-    // No timer may open the window, however long the test stalls. The peer is neither suspected
+    // No timer may open the window before the test times out. The peer is neither suspected
     // nor probed, and the window starts at its maximum size, so it is never renewed. A slow link
     // may hold a sixteenth of `messages_max`, which is no more than the window.
     let timing = Timing {
