@@ -79,3 +79,14 @@ fn packages_install_run_and_uninstall() {
     }
     assert_eq!(files(&unpacked), Vec::<PathBuf>::new());
 }
+
+#[test]
+fn binstall_offers_the_tarball_only_to_linux_with_glibc() {
+    let manifest: toml::Table = include_str!("../../Cargo.toml").parse().unwrap();
+    let binstall = &manifest["package"]["metadata"]["binstall"];
+    assert!(binstall.get("pkg-url").is_none(), "this URL would apply to every target");
+    for (target, settings) in binstall["overrides"].as_table().unwrap() {
+        let is_tarball = settings["pkg-url"].as_str().unwrap().contains("-linux-");
+        assert_eq!(is_tarball, target.ends_with("-linux-gnu"), "{target}");
+    }
+}
