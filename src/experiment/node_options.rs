@@ -47,7 +47,7 @@ pub(crate) const KEYS: &[Key] = &[
     Key {
         name: "retention-age",
         value_name: "TIME",
-        help: "Evict messages this long after they arrive, such as 24h [default: only at the \
+        help: "Evict messages this long after they were sent, such as 24h [default: only at the \
                limits]",
         set: |options, text| positive(text).map(|time| options.retention_age = Some(time)),
     },
