@@ -32,6 +32,8 @@ use serde::{Deserialize, Serialize};
 #[doc(hidden)]
 pub mod activity;
 #[cfg(feature = "control")]
+mod channel;
+#[cfg(feature = "control")]
 pub mod client;
 #[cfg(feature = "control")]
 pub mod cluster;

@@ -69,17 +69,17 @@ impl Drop for Listening {
 }
 
 /// Returns a reader that fails once `time` has passed.
-pub(crate) fn timed(stream: &mut TcpStream, time: Duration) -> impl Read {
+pub(crate) fn timed(stream: &mut impl Read, time: Duration) -> impl Read {
     DeadlineStream { stream, expired: crossbeam_channel::after(time) }
 }
 
 /// See [`timed`]. `T` is the deadline channel's unused message type.
-struct DeadlineStream<'a, T> {
-    stream: &'a mut TcpStream,
+struct DeadlineStream<'a, S, T> {
+    stream: &'a mut S,
     expired: Receiver<T>,
 }
 
-impl<T> Read for DeadlineStream<'_, T> {
+impl<S: Read, T> Read for DeadlineStream<'_, S, T> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         if self.expired.try_recv().is_ok() {
             return Err(ErrorKind::TimedOut.into());

@@ -6,9 +6,7 @@
 //! that may not be the node.
 
 use std::fs::File;
-use std::io;
-use std::net::{Shutdown, TcpListener, TcpStream};
-use std::thread;
+use std::net::TcpListener;
 
 use gossip_node::control::{Hello, Response, Token, frame};
 use gossip_node::{Builder, Handle, NodeId, read_keys};
@@ -157,36 +155,4 @@ fn new_command_withholds_token_from_the_next_listener() {
     drop((listener, lock));
     signal(child.id().try_into().unwrap(), Signal::TERM);
     finish(child);
-}
-
-/// Attaching through a proxy fails. The error must say that the port is forwarded.
-#[test]
-fn explains_a_forwarded_port() {
-    let lab = Lab::new();
-    lab.ok("new-key my.key");
-    let (_node, port) = (embed(&lab, 7), lab.ports_origin() + 1);
-    let listener = listen(port + 1);
-    let line = format!("attach-node {} --key-file my.key", port + 1);
-    let child = lab.command(&line).spawn().unwrap();
-
-    // Forward the command's connection to the node, as a proxy would.
-    let mut accepted = None;
-    wait_for("a connection", || {
-        accepted = listener.accept().ok();
-        accepted.is_some()
-    });
-    let (to_command, _) = accepted.unwrap();
-    let to_node = TcpStream::connect(("127.0.0.1", port)).unwrap();
-    let forward = |mut from: &TcpStream, mut to: &TcpStream| {
-        from.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
-        let _ = io::copy(&mut from, &mut to);
-        let _ = to.shutdown(Shutdown::Write);
-    };
-    thread::scope(|scope| {
-        scope.spawn(|| forward(&to_command, &to_node));
-        forward(&to_node, &to_command);
-    });
-    let run = finish(child);
-    assert!(run.code == Some(1) && run.stderr.contains("forwarded"), "{run:?}");
-    assert!(listener.accept().is_err(), "it connected again to send the token");
 }

@@ -7,9 +7,11 @@ use std::time::Duration;
 
 use crossbeam_channel::after;
 
+use super::channel::Channel;
 use super::frame;
 use super::handshake::{Challenge, Transcript, is_proven};
 use super::{FRAME_BYTES_MAX, Hello, RESPONSE_BYTES_MAX, Request, Response, Token, VERSION};
+use crate::listener::timed;
 
 /// The delay before reconnecting to a busy node.
 const RETRY_DELAY: Duration = Duration::from_millis(5);
@@ -21,7 +23,7 @@ const CLOSED_ATTEMPTS_MAX: u32 = 20;
 /// A connection to one node. Every request has a timeout.
 #[derive(Debug)]
 pub struct Client {
-    pub(super) stream: TcpStream,
+    pub(super) stream: Channel,
     pub(super) addr: SocketAddr,
     pub(super) timeout: Duration,
 }
@@ -29,7 +31,7 @@ pub struct Client {
 /// A stream of events from a node.
 #[derive(Debug)]
 pub struct Subscription {
-    stream: BufReader<TcpStream>,
+    stream: BufReader<Channel>,
     addr: SocketAddr,
 }
 
@@ -66,9 +68,9 @@ pub enum Error {
     /// A protocol error: the reply is malformed or does not fit the request.
     #[error("the program listening on {0} does not speak gossip's control protocol")]
     Rubbish(SocketAddr),
-    /// The node rejected the token because it has a different key, or because the connection passes
-    /// through a proxy.
-    #[error("the node on {0} belongs to a network with a different key, or the port is forwarded")]
+    /// The node rejected the token because it has a different key, or because it runs release
+    /// 0.1.2 and the port is forwarded.
+    #[error("the node on {0} has a different key, or runs release 0.1.2 behind a forwarded port")]
     NotAllowed(SocketAddr),
     /// The node uses another version of the control protocol.
     #[error("the node on {0} uses control protocol version {1}, but this program uses {VERSION}")]
@@ -96,8 +98,9 @@ impl Client {
     /// If the node is busy or closes the connection, this retries until `timeout` expires. That is
     /// safe because no request has been sent yet.
     ///
-    /// Both ends prove that they have `token` without sending it. The proofs cover the addresses of
-    /// the connection, so the connection must not pass through a proxy.
+    /// Both ends prove that they have `token` without sending it. All later traffic is
+    /// authenticated but not encrypted. The port may be forwarded, unless the node runs release
+    /// 0.1.2.
     ///
     /// Nodes of release 0.1.1 and earlier lack this handshake. If the other end answers like such a
     /// node, the client falls back to sending the token itself. It withholds the token if a node on
@@ -144,7 +147,7 @@ impl Client {
             stream.set_nodelay(true)?;
             stream.set_read_timeout(Some(timeout))?;
             stream.set_write_timeout(Some(timeout))?;
-            Ok(stream)
+            Ok(Channel::plain(stream))
         };
         let connect =
             || Ok(Self { stream: open_stream().map_err(classify(addr, timeout))?, addr, timeout });
@@ -166,8 +169,8 @@ impl Client {
     /// that exchange and may be sent the token itself.
     fn prove(&mut self, hello: &Hello) -> Result<bool, Error> {
         let addr = self.addr;
-        let (transcript, opening) =
-            Transcript::begin(&self.stream, hello.token).map_err(classify(addr, self.timeout))?;
+        let (transcript, opening) = Transcript::begin(&self.stream.socket, hello.token)
+            .map_err(classify(addr, self.timeout))?;
         self.write(&opening)?;
         let response = self.read_frame()?;
         // This is how an older node answers. If this port is known to support the handshake, the
@@ -183,10 +186,9 @@ impl Client {
         let Response::Done = self.check_response(response)? else {
             return Err(Error::Rubbish(addr));
         };
-        let (nonce, proof) = self.read_frame::<Challenge>()?.ok_or(Error::NotAllowed(addr))?;
-        let hello =
-            transcript.respond(&nonce, &proof, hello.version).ok_or(Error::Rubbish(addr))?;
-        self.write(&hello).map(|()| true)
+        let challenge = self.read_frame::<Challenge>()?.ok_or(Error::NotAllowed(addr))?;
+        let responded = transcript.respond(&mut self.stream, addr.port(), challenge, hello.version);
+        responded.map(|()| true).map_err(classify(addr, self.timeout))
     }
 
     /// Sends a request and waits for its response.
@@ -196,7 +198,7 @@ impl Client {
     /// Fails on a timeout, an I/O error or a busy node. The connection is then unusable.
     pub fn ask(&mut self, request: &Request) -> Result<Response, Error> {
         self.write(request)?;
-        let mut stream = frame::timed(&mut self.stream, self.timeout);
+        let mut stream = timed(&mut self.stream, self.timeout);
         let response = frame::read_up_to(&mut stream, RESPONSE_BYTES_MAX);
         drop(stream);
         self.check_response(response.map_err(classify(self.addr, self.timeout))?)
@@ -217,14 +219,17 @@ impl Client {
     /// Converts the connection to an event stream. The node must have confirmed the subscription.
     pub(super) fn into_subscription(self) -> Result<Subscription, Error> {
         // A paused node may be silent indefinitely.
-        self.stream.set_read_timeout(None).map_err(classify(self.addr, self.timeout))?;
+        self.stream.socket.set_read_timeout(None).map_err(classify(self.addr, self.timeout))?;
         Ok(Subscription { stream: BufReader::new(self.stream), addr: self.addr })
     }
 
     /// Raises the timeout of later reads to at least `min`.
     pub(super) fn raise_timeout(&mut self, min: Duration) -> Result<(), Error> {
         self.timeout = self.timeout.max(min);
-        self.stream.set_read_timeout(Some(self.timeout)).map_err(classify(self.addr, self.timeout))
+        self.stream
+            .socket
+            .set_read_timeout(Some(self.timeout))
+            .map_err(classify(self.addr, self.timeout))
     }
 
     pub(super) fn write<T: serde::Serialize>(&mut self, value: &T) -> Result<(), Error> {
@@ -232,7 +237,7 @@ impl Client {
     }
 
     pub(super) fn read_frame<T: serde::de::DeserializeOwned>(&mut self) -> Result<T, Error> {
-        let value = frame::read(&mut frame::timed(&mut self.stream, self.timeout));
+        let value = frame::read(&mut timed(&mut self.stream, self.timeout));
         value.map_err(classify(self.addr, self.timeout))
     }
 
@@ -257,9 +262,26 @@ pub(super) fn classify(addr: SocketAddr, timeout: Duration) -> impl Fn(io::Error
         | ErrorKind::BrokenPipe
         | ErrorKind::UnexpectedEof => Error::Closed(addr),
         ErrorKind::InvalidData => Error::Rubbish(addr),
-        ErrorKind::InvalidInput => Error::TooLong,
+        ErrorKind::InvalidInput if frame::is_too_long(&error) => Error::TooLong,
+        // On macOS, `setsockopt` and `getpeername` give `EINVAL` once the connection is reset.
+        ErrorKind::InvalidInput if error.raw_os_error().is_some() => Error::Closed(addr),
         // A read timeout has either kind, depending on the platform.
         ErrorKind::WouldBlock | ErrorKind::TimedOut => Error::TimedOut(addr, timeout),
         _ => Error::Io(addr, error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_oversized_frame_is_too_long() {
+        let classify = classify(([127, 0, 0, 1], 0).into(), Duration::ZERO);
+        let oversized = frame::write(&mut io::sink(), &"x".repeat(FRAME_BYTES_MAX as usize));
+        assert!(matches!(classify(oversized.unwrap_err()), Error::TooLong));
+        assert!(matches!(classify(rustix::io::Errno::INVAL.into()), Error::Closed(_)));
+        // This is how the standard library rejects a timeout of zero.
+        assert!(matches!(classify(ErrorKind::InvalidInput.into()), Error::Io(..)));
     }
 }

@@ -7,7 +7,7 @@
 //! A *survey* is a query that the node puts to every member of its cluster.
 
 use std::io::{self, BufWriter, ErrorKind, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::thread;
 use std::time::Duration;
 
@@ -15,6 +15,7 @@ use crossbeam_channel::after;
 use gossip_protocol::{Member, MemberInfo, MemberState, Query, StrategyChoice, Survey};
 use serde::{Deserialize, Serialize};
 
+use super::channel::Channel;
 use super::client::{Client, Error};
 use super::{SURVEY_TIMEOUTS, Token, Unanswered, frame};
 
@@ -196,7 +197,7 @@ pub(crate) trait ClusterService: Send + Sync + 'static {
 }
 
 /// Serves requests until the connection closes or sends an invalid frame.
-pub(super) fn serve(stream: &mut TcpStream, service: &dyn ClusterService) -> io::Result<()> {
+pub(super) fn serve(stream: &mut Channel, service: &dyn ClusterService) -> io::Result<()> {
     loop {
         // The outer result says whether the node answered, and the inner one whether the response
         // could be written.

@@ -105,8 +105,17 @@ pub(super) fn write_parts(to: &mut impl Write, parts: &[&[u8]], bytes_max: u32) 
 fn length_prefix(length: usize, bytes_max: u32) -> io::Result<[u8; PREFIX_BYTES]> {
     match u32::try_from(length) {
         Ok(length) if length <= bytes_max => Ok(length.to_le_bytes()),
-        _ => Err(io::Error::new(ErrorKind::InvalidInput, "frame too long")),
+        _ => Err(io::Error::new(ErrorKind::InvalidInput, TooLongError)),
     }
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("frame too long")]
+struct TooLongError;
+
+/// Whether a write failed because of the frame's length. Sockets report `InvalidInput` too.
+pub(super) fn is_too_long(error: &io::Error) -> bool {
+    error.get_ref().is_some_and(|inner| inner.is::<TooLongError>())
 }
 
 /// Wraps `stream` in a reader with an overall deadline, so that a peer that trickles bytes cannot

@@ -7,8 +7,14 @@
 //! | Client | A `Hello` of the version that it wants, with its proof in place of the token | Authenticates the client |
 //!
 //! A *nonce* is a random value used for one connection. The *tag* and the *proofs* are hashes keyed
-//! by the token, so only a holder of the token can compute them. They cover both addresses of the
-//! connection, so a program that has taken a stopped node's port cannot relay them to another node.
+//! by the token, so only a holder of the token can compute them. All that follows is authenticated
+//! with keys derived in the same way; see [`Channel`].
+//!
+//! Release 0.1.2 authenticates nothing after the handshake. Its hashes are *bound* instead: they
+//! cover both addresses of the connection, which rules out a forwarded port. One opening serves
+//! both kinds of node. Its tag is bound, and its nonce ends in an unbound hash, the *mark*, which
+//! 0.1.2 takes for random bytes. The tag covers the mark, so a forwarder cannot remove it to make
+//! two later releases act like 0.1.2.
 //!
 //! Releases up to 0.1.1 reject the first frame as a wrong token, and the client then reconnects and
 //! sends the token itself. Any program could imitate that rejection to obtain the token. A process
@@ -22,8 +28,10 @@ use std::time::Duration;
 
 use constant_time_eq::{constant_time_eq, constant_time_eq_32};
 
+use super::channel::Channel;
 use super::{Hello, Response, Token, frame};
 use crate::key::random;
+use crate::listener::timed;
 
 /// The version in a [`Hello`] that begins the handshake.
 const VERSION: u32 = 0;
@@ -32,12 +40,17 @@ const HELLO_TIMEOUT: Duration = Duration::from_secs(1);
 /// The longest frame that the node accepts before authentication.
 const HELLO_BYTES_MAX: u32 = 256;
 
-/// The key derivation contexts of the tag and the two proofs, which keep them distinct.
+/// The key derivation contexts of the hashes, which keep them distinct.
 const OPENING: &str = "gossip-network 2026 control opening v1";
 const NODE_PROOF: &str = "gossip-network 2026 control node v1";
 const CLIENT_PROOF: &str = "gossip-network 2026 control client v1";
+const MARK: &str = "gossip-network 2026 control mark v1";
+const NODE_KEY: &str = "gossip-network 2026 control node key v1";
+const CLIENT_KEY: &str = "gossip-network 2026 control client key v1";
 
 const NONCE_BYTES: usize = 16;
+/// Where the mark begins in the client's nonce. It grants no access, so it can be short.
+const MARK_START: usize = 10;
 type Nonce = [u8; NONCE_BYTES];
 /// The node's nonce and proof, or `None` if it lacks the client's token.
 pub(super) type Challenge = Option<(Nonce, [u8; 32])>;
@@ -62,33 +75,64 @@ pub fn set_proven(port: u16) {
 #[derive(Clone, Copy)]
 pub(super) struct Transcript {
     token: Token,
-    client: SocketAddr,
-    node: SocketAddr,
+    /// The client's address and the node's, if the hashes are bound.
+    addresses: Option<[SocketAddr; 2]>,
     client_nonce: Nonce,
 }
 
 impl Transcript {
     /// Begins the client's side, and returns its first frame.
     pub(super) fn begin(stream: &TcpStream, token: Token) -> io::Result<(Self, Hello)> {
-        let (client, node) = (stream.local_addr()?, stream.peer_addr()?);
-        let transcript = Self { token, client, node, client_nonce: random()? };
+        let addresses = Some([stream.local_addr()?, stream.peer_addr()?]);
+        let mut transcript = Self { token, addresses, client_nonce: random()? };
+        transcript.client_nonce = transcript.marked_nonce();
         Ok((transcript, Hello { version: VERSION, token: transcript.opening() }))
     }
 
-    /// Returns the client's second frame if the node's proof is right.
-    pub(super) fn respond(&self, nonce: &Nonce, proof: &[u8; 32], version: u32) -> Option<Hello> {
-        if !constant_time_eq_32(proof, &self.node_proof(nonce)) {
-            return None;
-        }
-        set_proven(self.node.port());
-        Some(Hello { version, token: self.client_proof(nonce, version) })
+    /// Completes the client's side with the node on `port`. Fails with `InvalidData`, and sends
+    /// nothing, if the node's proof is wrong.
+    pub(super) fn respond(
+        self,
+        stream: &mut Channel,
+        port: u16,
+        (nonce, proof): (Nonce, [u8; 32]),
+        version: u32,
+    ) -> io::Result<()> {
+        let fits = |it: &Self| constant_time_eq_32(&proof, &it.node_proof(&nonce));
+        let agreed = [self.unbound(), self].into_iter().find(fits);
+        let agreed = agreed.ok_or(io::ErrorKind::InvalidData)?;
+        set_proven(port);
+        frame::write(stream, &Hello { version, token: agreed.client_proof(&nonce, version) })?;
+        agreed.set_keys(stream, &nonce, CLIENT_KEY, NODE_KEY);
+        Ok(())
     }
 
-    /// Hashes both addresses, the client's nonce and `rest`, with a key derived from the token and
+    fn unbound(self) -> Self {
+        Self { addresses: None, ..self }
+    }
+
+    /// The client's nonce, with its end replaced by the mark of the rest.
+    fn marked_nonce(self) -> Nonce {
+        let mut client_nonce = self.client_nonce;
+        client_nonce[MARK_START..].fill(0);
+        let hash = Self { client_nonce, ..self.unbound() }.hash(MARK, &[]);
+        client_nonce[MARK_START..].copy_from_slice(&hash[..NONCE_BYTES - MARK_START]);
+        client_nonce
+    }
+
+    /// Authenticates the rest of `stream` with the keys of these contexts, unless the other end
+    /// runs release 0.1.2.
+    fn set_keys(&self, stream: &mut Channel, nonce: &Nonce, outgoing: &str, incoming: &str) {
+        if self.addresses.is_none() {
+            stream.authenticate(self.hash(outgoing, &[nonce]), self.hash(incoming, &[nonce]));
+        }
+    }
+
+    /// Hashes any addresses, the client's nonce and `rest`, with a key derived from the token and
     /// `context`.
     fn hash(&self, context: &str, rest: &[&[u8]]) -> [u8; 32] {
         let mut hasher = blake3::Hasher::new_keyed(&blake3::derive_key(context, &self.token.0));
-        for addr in [self.client, self.node] {
+        for addr in self.addresses.iter().flatten() {
             let ip = match addr.ip() {
                 IpAddr::V4(ip) => ip.to_ipv6_mapped(),
                 IpAddr::V6(ip) => ip,
@@ -125,60 +169,70 @@ pub(super) enum Opening {
     WrongToken,
     /// The client has begun the handshake with this token.
     Tag(Transcript),
+    /// Like `Tag`, but the frame was made for another connection. It was forwarded or replayed.
+    Forwarded(Transcript),
     /// The client has begun the handshake with a token that the node does not have.
     WrongTag,
 }
 
 impl Opening {
     /// Reads the first frame.
-    pub(super) fn read(stream: &mut TcpStream, tokens: &[Token]) -> io::Result<Self> {
-        stream.set_read_timeout(Some(HELLO_TIMEOUT))?;
+    pub(super) fn read(stream: &mut Channel, tokens: &[Token]) -> io::Result<Self> {
+        stream.socket.set_read_timeout(Some(HELLO_TIMEOUT))?;
         let Hello { version, token: Token(given) } = read_hello(stream)?;
         let is_given = |token: &Token| constant_time_eq(&token.0, &given);
         if version != VERSION {
             let is_valid = tokens.iter().any(is_given);
             return Ok(if is_valid { Self::Token(version) } else { Self::WrongToken });
         }
-        let (client, node) = (stream.peer_addr()?, stream.local_addr()?);
+        let addresses = Some([stream.socket.peer_addr()?, stream.socket.local_addr()?]);
         // The nonce is the first half of the opening; see `Transcript::opening`.
         let client_nonce = std::array::from_fn(|index| given[index]);
-        let mut candidates =
-            tokens.iter().map(|&token| Transcript { token, client, node, client_nonce });
-        let matching = candidates.find(|transcript| is_given(&transcript.opening()));
-        Ok(matching.map_or(Self::WrongTag, Self::Tag))
+        let matching = tokens.iter().find_map(|&token| {
+            let bound = Transcript { token, addresses, client_nonce };
+            let is_marked = constant_time_eq(&bound.marked_nonce(), &client_nonce);
+            match (is_marked, is_given(&bound.opening())) {
+                (true, true) => Some(Self::Tag(bound.unbound())),
+                (true, false) => Some(Self::Forwarded(bound.unbound())),
+                (false, true) => Some(Self::Tag(bound)),
+                (false, false) => None,
+            }
+        });
+        Ok(matching.unwrap_or(Self::WrongTag))
     }
 
     /// Completes the authentication. Returns the version that the client wants, or `None` after
     /// rejecting the client.
-    pub(super) fn answer(self, stream: &mut TcpStream) -> io::Result<Option<u32>> {
+    pub(super) fn answer(self, stream: &mut Channel) -> io::Result<Option<u32>> {
         let transcript = match self {
             Self::Token(version) => return Ok(Some(version)),
             Self::WrongToken => return reject(stream),
             // Do not reply `NotAllowed`, or the client would take this for an old node and send its
             // token.
             Self::WrongTag => return write_challenge(stream, None).map(|()| None),
-            Self::Tag(transcript) => transcript,
+            Self::Tag(transcript) | Self::Forwarded(transcript) => transcript,
         };
         let nonce = random()?;
         write_challenge(stream, Some((nonce, transcript.node_proof(&nonce))))?;
         let Hello { version, token: proof } = read_hello(stream)?;
         let is_valid = constant_time_eq_32(&proof.0, &transcript.client_proof(&nonce, version).0);
+        transcript.set_keys(stream, &nonce, NODE_KEY, CLIENT_KEY);
         if is_valid { Ok(Some(version)) } else { reject(stream) }
     }
 }
 
-fn read_hello(stream: &mut TcpStream) -> io::Result<Hello> {
-    frame::read_up_to(&mut frame::timed(stream, HELLO_TIMEOUT), HELLO_BYTES_MAX)
+fn read_hello(stream: &mut Channel) -> io::Result<Hello> {
+    frame::read_up_to(&mut timed(stream, HELLO_TIMEOUT), HELLO_BYTES_MAX)
 }
 
-fn write_challenge(stream: &mut TcpStream, challenge: Challenge) -> io::Result<()> {
+fn write_challenge(stream: &mut impl io::Write, challenge: Challenge) -> io::Result<()> {
     let mut frames = Vec::new();
     frame::write(&mut frames, &Response::Done)?;
     frame::write(&mut frames, &challenge)?;
     io::Write::write_all(stream, &frames)
 }
 
-fn reject(stream: &mut TcpStream) -> io::Result<Option<u32>> {
+fn reject(stream: &mut Channel) -> io::Result<Option<u32>> {
     frame::write(stream, &Response::NotAllowed).map(|()| None)
 }
 

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use crossbeam_channel::{Receiver, never};
 
+use super::channel::Channel;
 use super::cluster::{self, ClusterService};
 use super::handshake::Opening;
 use super::{RESPONSE_BYTES_MAX, Request, Response, Token, VERSION, frame};
@@ -115,7 +116,7 @@ pub struct Accepting {
 
 /// The accepting thread's handle to a connection that has not yet authenticated.
 struct Unauthenticated {
-    /// Set when the connection's first frame has been read, or when [`make_room`] closes it. The
+    /// Set when the client has shown whether it has a token, or when [`make_room`] closes it. The
     /// thread that sets it first decides whether the connection continues.
     is_decided: Arc<AtomicBool>,
     stream: TcpStream,
@@ -136,7 +137,7 @@ fn make_room(pending: &mut VecDeque<Unauthenticated>) {
 /// Spawns a connection's thread. The reference count of `open` tracks all connections, and that of
 /// `authenticated` tracks the authenticated ones.
 fn spawn_connection(
-    mut stream: TcpStream,
+    stream: TcpStream,
     tokens: Tokens,
     services: &Services,
     open: &Arc<()>,
@@ -152,15 +153,20 @@ fn spawn_connection(
         (services.clone(), Arc::clone(open), Weak::clone(authenticated));
     let builder = thread::Builder::new().name("connection".into()).stack_size(STACK_BYTES);
     builder.spawn(move || {
-        let opening = Opening::read(&mut stream, &tokens);
-        let was_closed = is_decided.swap(true, Ordering::AcqRel);
+        let mut stream = Channel::plain(stream);
+        let keep = || !is_decided.swap(true, Ordering::AcqRel);
+        let answered = match Opening::read(&mut stream, &tokens) {
+            // This may be a replay, so the client remains a stranger until its proof.
+            Ok(it @ Opening::Forwarded(_)) => Some(it.answer(&mut stream)).filter(|_| keep()),
+            opening => keep().then(|| opening?.answer(&mut stream)),
+        };
         // On any error the connection closes, which the client reports.
-        if !was_closed && let Ok(Some(version)) = opening.and_then(|it| it.answer(&mut stream)) {
+        if let Some(Ok(Some(version))) = answered {
             let _ = serve_authenticated(&mut stream, version, &services, &authenticated);
         }
         // Dropping the stream would not close it, because the accepting thread may still hold a
         // clone.
-        let _ = stream.shutdown(Shutdown::Both);
+        let _ = stream.socket.shutdown(Shutdown::Both);
         drop(open);
     })?;
     Ok(unauthenticated)
@@ -168,7 +174,7 @@ fn spawn_connection(
 
 /// Serves an authenticated connection, unless its version is unknown or there are too many.
 fn serve_authenticated(
-    stream: &mut TcpStream,
+    stream: &mut Channel,
     version: u32,
     services: &Services,
     authenticated: &Weak<()>,
@@ -185,7 +191,7 @@ fn serve_authenticated(
         services.node.refused();
         return frame::write(stream, &Response::Busy);
     }
-    stream.set_read_timeout(Some(IDLE_TIMEOUT))?;
+    stream.socket.set_read_timeout(Some(IDLE_TIMEOUT))?;
     // Accept the `Hello`.
     frame::write(stream, &Response::Done)?;
     match (cluster, payloads) {
@@ -196,16 +202,12 @@ fn serve_authenticated(
 }
 
 /// Serves the basic protocol (version 11) until the connection closes or sends an invalid frame.
-fn serve(stream: &mut TcpStream, services: &Services) -> io::Result<()> {
-    let mut write = {
-        let mut stream = &*stream;
-        move |responses: &[Response]| frame::write_up_to(&mut stream, responses, RESPONSE_BYTES_MAX)
-    };
+fn serve(stream: &mut Channel, services: &Services) -> io::Result<()> {
     loop {
-        let request = frame::read(&mut &*stream)?;
+        let request = frame::read(stream)?;
         if request == Request::Subscribe {
-            stream.set_write_timeout(Some(SUBSCRIBER_TIMEOUT))?;
-            services.node.subscribe(&mut write);
+            stream.socket.set_write_timeout(Some(SUBSCRIBER_TIMEOUT))?;
+            services.node.subscribe(&mut |it| frame::write_up_to(stream, it, RESPONSE_BYTES_MAX));
             return Ok(());
         }
         let answer = match (&services.payloads, &request) {
@@ -217,7 +219,7 @@ fn serve(stream: &mut TcpStream, services: &Services) -> io::Result<()> {
             _ => services.node.answer(request).map(|response| (response, None)),
         };
         let Some((response, _permit)) = answer else { return Ok(()) };
-        write(&[response])?;
+        frame::write_up_to(stream, &[response], RESPONSE_BYTES_MAX)?;
     }
 }
 

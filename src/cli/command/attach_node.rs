@@ -36,7 +36,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// The node's port on this host
+    /// The node's port on this host, or a port that is forwarded to it
     #[arg(value_name = "PORT", value_parser = args::integer(1..=u16::MAX))]
     port: u16,
     /// File that contains the network key; reloaded when it changes
@@ -157,8 +157,8 @@ fn is_authentication_failure(error: &client::Error) -> bool {
 fn unreachable(port: u16, error: &client::Error) -> Error {
     let next = match error {
         client::Error::NotAllowed(_) => {
-            "give --key-file the key that the program uses; instead of forwarding the port, run \
-             gossip on the node's host, with `ssh` or `kubectl exec`"
+            "give --key-file the key that the program uses; if the port is forwarded to a node of \
+             release 0.1.2, upgrade that node"
         }
         _ => concat!(
             "check the port with `",

@@ -5,6 +5,7 @@ use std::net::TcpListener;
 use std::thread;
 
 use super::*;
+use crate::control::Request;
 use crate::control::client::{Client, Error};
 
 const TOKEN: Token = Token([1; 32]);
@@ -18,8 +19,8 @@ pub(in crate::control) fn listener() -> TcpListener {
     listeners.find(|it| !is_proven(it.local_addr().unwrap().port())).unwrap()
 }
 
-fn accept(listener: &TcpListener) -> TcpStream {
-    listener.accept().unwrap().0
+fn accept(listener: &TcpListener) -> Channel {
+    Channel::plain(listener.accept().unwrap().0)
 }
 
 /// Runs a client against `serve`, and checks that it leaves no further connection behind.
@@ -52,12 +53,12 @@ fn serve_as_old_node(listener: &TcpListener) -> Token {
     token
 }
 
-/// Opens a raw connection, and returns it with the transcript that a client would use.
+/// Opens a raw connection, and returns it with the transcript of a client of release 0.1.2.
 fn dial(listener: &TcpListener) -> (TcpStream, Transcript) {
     let node = listener.local_addr().unwrap();
     let stream = TcpStream::connect(node).unwrap();
     let client = stream.local_addr().unwrap();
-    (stream, Transcript { token: TOKEN, client, node, client_nonce: [3; 16] })
+    (stream, Transcript { token: TOKEN, addresses: Some([client, node]), client_nonce: [3; 16] })
 }
 
 #[test]
@@ -132,7 +133,7 @@ fn sends_nothing_after_a_wrong_proof() {
     assert!(matches!(result, Err(Error::Rubbish(_))), "{result:?}");
 }
 
-/// An opening frame made for one connection is rejected on another, both as an opening and as a
+/// The opening of release 0.1.2 is rejected on another connection, both as an opening and as a
 /// token.
 #[test]
 fn opening_is_bound_to_its_connection() {
@@ -156,11 +157,54 @@ fn opening_without_proof_is_rejected() {
     assert_eq!(serve_as_current_node(&listener, &[TOKEN]), None);
 }
 
+/// Once the handshake is over, a forwarder sends a request of its own, or returns the node's first
+/// record. It gains nothing by making the addresses look as if it were not there.
+#[test]
+fn forwarder_cannot_issue_requests() {
+    let listener = listener();
+    for (is_visible, reflects) in [(true, true), (true, false), (false, true), (false, false)] {
+        let mut client = Channel::plain(dial(&listener).0);
+        let (transcript, mut opening) = Transcript::begin(&client.socket, TOKEN).unwrap();
+        opening.token.0[NONCE_BYTES] ^= u8::from(is_visible);
+        frame::write(&mut client, &opening).unwrap();
+        thread::scope(|scope| {
+            let node = scope.spawn(|| {
+                let mut stream = accept(&listener);
+                let opening = Opening::read(&mut stream, &[TOKEN]).unwrap();
+                assert_eq!(opening.answer(&mut stream).unwrap(), Some(11));
+                frame::write(&mut stream, &Request::Stop).unwrap();
+                frame::read::<Request>(&mut stream)
+            });
+            assert_eq!(frame::read::<Response>(&mut client).unwrap(), Response::Done);
+            let challenge = frame::read::<Challenge>(&mut client).unwrap().unwrap();
+            let port = listener.local_addr().unwrap().port();
+            transcript.respond(&mut client, port, challenge, 11).unwrap();
+            if reflects {
+                io::copy(&mut &client.socket, &mut &client.socket).unwrap();
+            } else {
+                frame::write_all(&mut client.socket, &[const { Request::Stop }; 8]).unwrap();
+            }
+            assert_eq!(node.join().unwrap().unwrap_err().kind(), ErrorKind::InvalidData);
+        });
+    }
+}
+
+#[test]
+fn changing_the_mark_causes_no_downgrade() {
+    let listener = listener();
+    let (mut stream, _) = dial(&listener);
+    let (_, mut opening) = Transcript::begin(&stream, TOKEN).unwrap();
+    opening.token.0[MARK_START] ^= 1;
+    frame::write(&mut stream, &opening).unwrap();
+    assert!(matches!(Opening::read(&mut accept(&listener), &[TOKEN]), Ok(Opening::WrongTag)));
+}
+
 /// Computes the tag and both proofs independently, as the documentation specifies.
 #[test]
 fn hashes_match_docs() {
     let [client, node] = ["127.0.0.1:258", "[::1]:772"].map(|addr| addr.parse().unwrap());
-    let transcript = Transcript { token: TOKEN, client, node, client_nonce: [5; 16] };
+    let transcript =
+        Transcript { token: TOKEN, addresses: Some([client, node]), client_nonce: [5; 16] };
     let hash = |name: &str, rest: &[u8]| {
         let key = blake3::derive_key(&format!("gossip-network 2026 control {name} v1"), &[1; 32]);
         // Each address is 16 bytes of IPv6, then the little-endian port (0x0102 and 0x0304).
@@ -173,4 +217,17 @@ fn hashes_match_docs() {
     // The client's proof covers the node's nonce and the little-endian protocol version.
     let rest = [&[6; 16][..], &[13, 0, 0, 0]].concat();
     assert_eq!(transcript.client_proof(&[6; 16], 13).0, hash("client", &rest));
+
+    let unbound = |name: &str, input: &[u8]| {
+        let key = blake3::derive_key(&format!("gossip-network 2026 control {name} v1"), &[1; 32]);
+        *blake3::keyed_hash(&key, input).as_bytes()
+    };
+    let mark = unbound("mark", &[&[5; 10][..], &[0; 6]].concat());
+    assert_eq!(transcript.marked_nonce()[..], [&[5; 10], &mark[..6]].concat());
+    for (context, name) in
+        [(NODE_PROOF, "node"), (NODE_KEY, "node key"), (CLIENT_KEY, "client key")]
+    {
+        let expected = unbound(name, &[[5; 16], [6; 16]].concat());
+        assert_eq!(transcript.unbound().hash(context, &[&[6; 16]]), expected);
+    }
 }

@@ -35,6 +35,7 @@ use crate::control::fields::Fields;
 use crate::control::{
     self, RESPONSE_BYTES_MAX, Request, Response, StorageFailure, Token, cluster, frame,
 };
+use crate::listener::timed;
 use crate::retained;
 use crate::runtime::admission::SEND_TIMEOUT;
 use crate::runtime::clock;
@@ -438,7 +439,7 @@ impl PayloadClient {
                 PayloadResponse::Payload { bytes } if bytes <= MESSAGE_BYTES_MAX as u64 => {
                     let mut payload = vec![0; bytes as usize];
                     let Client { stream, addr, timeout } = &mut self.client;
-                    let read = frame::timed(stream, *timeout).read_exact(&mut payload);
+                    let read = timed(stream, *timeout).read_exact(&mut payload);
                     return read.map(|()| Some(payload)).map_err(classify(*addr, *timeout));
                 }
                 _ => return Err(self.unexpected_response()),
@@ -595,7 +596,7 @@ impl PayloadClient {
         if self.version != Some(version) {
             let Client { stream, addr, timeout } = &self.client;
             // The node may have closed it already.
-            let _ = stream.shutdown(Shutdown::Both);
+            let _ = stream.socket.shutdown(Shutdown::Both);
             self.version = None;
             self.client = Client::connect_as(version, *addr, &self.token, *timeout)?;
             self.version = Some(version);
@@ -632,7 +633,7 @@ impl PayloadClient {
         let Client { stream, addr, timeout } = &mut self.client;
         // Allow a response above the usual frame limit, because a page of retained values may end
         // with a large value.
-        let response = frame::read_up_to(&mut frame::timed(stream, *timeout), RESPONSE_BYTES_MAX);
+        let response = frame::read_up_to(&mut timed(stream, *timeout), RESPONSE_BYTES_MAX);
         match response.map_err(classify(*addr, *timeout))? {
             PayloadResponse::Busy => Err(Error::Busy(self.client.addr)),
             response => Ok(response),

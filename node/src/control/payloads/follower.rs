@@ -5,6 +5,7 @@ use gossip_protocol::{Batch, codec};
 use super::{BATCH, PayloadRequest, PayloadResponse};
 use crate::control::client::{Client, Error, classify};
 use crate::control::{RESPONSE_BYTES_MAX, frame};
+use crate::listener::timed;
 
 /// A subscription at a node; see [`PayloadClient::follow`](super::PayloadClient::follow).
 ///
@@ -39,7 +40,7 @@ impl Follower {
 
     fn read_frame(&mut self) -> Result<PayloadResponse, Error> {
         let Client { stream, addr, timeout } = &mut self.0;
-        let bytes = frame::read_bytes(&mut frame::timed(stream, *timeout), RESPONSE_BYTES_MAX);
+        let bytes = frame::read_bytes(&mut timed(stream, *timeout), RESPONSE_BYTES_MAX);
         let bytes = bytes.map_err(classify(*addr, *timeout))?;
         // A frame that begins with the variant number `BATCH` has its own decoder.
         match bytes.strip_prefix(&[BATCH]).and_then(Batch::decode) {

@@ -7,7 +7,6 @@
 //! - A *named request* is identified by a string, so that releases can add requests.
 
 use std::io::{self, Read, Write};
-use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,12 +15,14 @@ use gossip_protocol::{
 };
 
 use super::{IDLE_TIMEOUT, SUBSCRIBER_TIMEOUT, Service};
+use crate::control::channel::Channel;
 use crate::control::fields::Fields;
 use crate::control::payloads::{
     BATCH, CURSOR_SENDERS_MAX, EXCERPT_BYTES_MAX, Excerpt, FOLLOW_OPTIONS, FollowOptions,
     PayloadRequest, PayloadResponse, Permit, Permits, REPLICAS_WAIT_MAX, RETAIN, UNSAVED,
 };
 use crate::control::{RESPONSE_BYTES_MAX, Request, Response, Unanswered, frame};
+use crate::listener::timed;
 use crate::runtime::admission::Admitted;
 use crate::runtime::readers::RawBatch;
 
@@ -106,7 +107,7 @@ pub(crate) trait PayloadService: Service {
 }
 
 /// Serves requests until the connection closes or sends an invalid frame.
-pub(super) fn serve(stream: &mut TcpStream, service: &dyn PayloadService) -> io::Result<()> {
+pub(super) fn serve(stream: &mut Channel, service: &dyn PayloadService) -> io::Result<()> {
     // `Seek` and `FOLLOW_OPTIONS` requests fill these in for a later `Follow`.
     let (mut cursor, mut options) = (Cursor::default(), FollowOptions::default());
     // The ids in the previous response, if that was a storage failure; see `UNSAVED`.
@@ -201,8 +202,8 @@ pub(super) fn serve(stream: &mut TcpStream, service: &dyn PayloadService) -> io:
     }
 }
 
-fn subscribe(stream: &mut TcpStream, service: &dyn PayloadService) -> io::Result<()> {
-    stream.set_write_timeout(Some(SUBSCRIBER_TIMEOUT))?;
+fn subscribe(stream: &mut Channel, service: &dyn PayloadService) -> io::Result<()> {
+    stream.socket.set_write_timeout(Some(SUBSCRIBER_TIMEOUT))?;
     service.subscribe_to_excerpts(&mut |batch| {
         let batch: Vec<_> = batch.into_iter().map(PayloadResponse::Excerpt).collect();
         frame::write_all(stream, &batch)
@@ -212,11 +213,11 @@ fn subscribe(stream: &mut TcpStream, service: &dyn PayloadService) -> io::Result
 
 /// Answers each request for a batch. The client sets the pace, so nothing queues up.
 fn follow(
-    stream: &mut TcpStream,
+    stream: &mut Channel,
     mut read: ReadBatch<'_>,
     options: &FollowOptions,
 ) -> io::Result<()> {
-    stream.set_read_timeout(Some(FOLLOWER_TIMEOUT))?;
+    stream.socket.set_read_timeout(Some(FOLLOWER_TIMEOUT))?;
     frame::write(stream, &PayloadResponse::Proceed)?;
     while frame::read::<PayloadRequest>(stream)? == PayloadRequest::Read {
         let Ok(RawBatch { encoded_items, mut batch }) = read() else { break };
@@ -238,7 +239,7 @@ fn follow(
 
 /// Reads a payload and submits it. Returns the last response of the exchange.
 fn on_send(
-    stream: &mut TcpStream,
+    stream: &mut Channel,
     service: &dyn PayloadService,
     bytes: u64,
     options: &SendOptions,
@@ -255,7 +256,7 @@ fn on_send(
     }
     frame::write(stream, &PayloadResponse::Proceed)?;
     upload.payload = vec![0; bytes as usize];
-    frame::timed(stream, IDLE_TIMEOUT).read_exact(&mut upload.payload)?;
+    timed(stream, IDLE_TIMEOUT).read_exact(&mut upload.payload)?;
     let upload = Arc::new(upload);
     loop {
         let response = service.send(Arc::clone(&upload), options.clone()).map(|sent| match sent {
