@@ -34,8 +34,8 @@ use std::time::Duration;
 
 use crossbeam_channel::Sender;
 use gossip_protocol::{
-    Config, DeliveryOptions, Event, FaultCounts, FaultRule, Faults, MessageId, Monotonic, Node,
-    NodeOptions, Notice, Now, Outputs, SlowPeers, Survey, SurveyId, Wall,
+    Config, DeliveryOptions, Event, FaultCounts, FaultRule, Faults, Monotonic, Node, NodeOptions,
+    Notice, Now, Outputs, SlowPeers, Survey, SurveyId, Wall,
 };
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
@@ -187,8 +187,8 @@ pub struct Runtime {
     state: State,
     security_state: security::SecurityState,
     handover_timeout: Duration,
-    /// The messages that no other node had confirmed when the handover ended.
-    unshared: Vec<MessageId>,
+    /// The messages that the handover has left unshared.
+    unshared: shutdown::Unshared,
     #[cfg(feature = "control")]
     control: Option<control_port::OpenPort>,
     /// Present while a client, such as the program's web page, polls this node's activity.
@@ -282,7 +282,7 @@ impl Runtime {
             state: State::Running,
             security_state: security::SecurityState::default(),
             handover_timeout: HANDOVER_TIMEOUT,
-            unshared: Vec::new(),
+            unshared: shutdown::Unshared::default(),
             #[cfg(feature = "control")]
             control: None,
             #[cfg(feature = "control")]
@@ -399,8 +399,7 @@ impl Runtime {
         on_notice: &mut dyn FnMut(Wall, Notice),
     ) -> Result<(), Error> {
         let ended = self.start_discovery().and_then(|()| self.run_loop(on_event, on_notice));
-        let finished =
-            self.finish().map_err(|error| Error::Io("stop cleanly", io::Error::other(error)));
+        let finished = self.finish().map_err(|error| Error::Io("stop cleanly", error));
         let now = self.clock.now();
         // Publish the stopped node before dropping the readers' requests, because the readers then
         // continue from its store.

@@ -12,8 +12,8 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use gossip_node::discovery;
 use gossip_node::runtime::{self, ClusterConfig, Options, Runtime};
-use gossip_node::{ShutdownError, discovery};
 use gossip_protocol::codec;
 use gossip_protocol::{Event, Key, NodeId};
 use nix::sys::signal::{SigSet, Signal};
@@ -23,7 +23,7 @@ use rustix::stdio::{dup2_stdin, dup2_stdout};
 use crate::cli::error::not_listening;
 use crate::cli::render::events;
 use crate::cli::render::time::TimeZone;
-use crate::cli::{Error, key_changes, output};
+use crate::cli::{Error, key_changes, output, stop};
 use crate::network::{CappedLog, LaunchOptions, OPTIONS_FLAG, Started, StateDir, failed_exit};
 use crate::platform;
 
@@ -59,7 +59,7 @@ pub fn run() -> ExitCode {
     match live(node, runtime) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            output::note(&failed_exit::line(&ShutdownError::from(error).to_string()));
+            output::note(&failed_exit::line(&stop::explain(error).1));
             ExitCode::FAILURE
         }
     }

@@ -1,5 +1,7 @@
 //! Stops a network with a progress bar, for `stop-network` and `start-network --foreground`.
 
+use gossip_node::{ShutdownError, runtime};
+
 use super::progress::Progress;
 use super::render::nodes_text;
 use super::{Error, Global, output};
@@ -35,8 +37,20 @@ pub(crate) fn check_clean(outcome: &Outcome) -> Result<(), Error> {
     Err(Error::failed(
         format!("{} left, but not cleanly", nodes_text(&nodes)),
         reasons.join("; "),
-        "send any unconfirmed messages again; after a disk error, fix it and start the node again",
+        "send any such messages again; after a disk error, fix it and start the node again",
     ))
+}
+
+/// Classifies the error with which a node stopped, and returns the reason in full.
+pub(crate) fn explain(error: runtime::Error) -> (ShutdownError, String) {
+    let source = std::error::Error::source(&error).map(ToString::to_string);
+    let error = ShutdownError::from(error);
+    let why = match (&error, source) {
+        // The conversion drops the peers that lack the messages.
+        (ShutdownError::Undelivered(_), Some(source)) => source,
+        _ => error.to_string(),
+    };
+    (error, why)
 }
 
 /// Passes the error of `run-node` to the command that is stopping it, if there is one.

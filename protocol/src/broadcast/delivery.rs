@@ -322,6 +322,14 @@ impl Broadcast {
         }
     }
 
+    /// Returns the peers that may lack a message that no neighbour keeps.
+    pub(crate) fn unserved(&self, state_of: &dyn Fn(NodeId) -> Option<PeerState>) -> Vec<NodeId> {
+        let unkept = self.handover().map(|it| it.unkept(&self.store, &self.links, state_of));
+        let mut nodes: Vec<_> = unkept.into_iter().flatten().map(|(node, _)| node).collect();
+        nodes.dedup();
+        nodes
+    }
+
     /// Runs the timers of gap detection, the handover, receipts and expiry.
     pub(super) fn tick_delivery(&mut self, fx: &mut Effects) {
         if self.delivery.is_none() {

@@ -279,6 +279,16 @@ impl Handover {
         links: &'a Links,
         state_of: &'a dyn Fn(NodeId) -> Option<PeerState>,
     ) -> impl Iterator<Item = IdRange> {
+        self.unshared(store).chain(self.unkept(store, links, state_of).map(|(_, ids)| ids))
+    }
+
+    /// Returns the messages that a peer may lack and that no neighbour keeps, ordered by peer.
+    pub(super) fn unkept<'a>(
+        &'a self,
+        store: &'a Store,
+        links: &'a Links,
+        state_of: &'a dyn Fn(NodeId) -> Option<PeerState>,
+    ) -> impl Iterator<Item = (NodeId, IdRange)> {
         let kept = self.kept(links);
         let is_relevant = move |(node, peer): &(&NodeId, &Peer)| match peer.is_lost {
             true => is_still_lost(state_of(**node)),
@@ -290,9 +300,11 @@ impl Handover {
             }
         };
         let relevant_peers = self.peers.iter().filter(is_relevant);
-        let lacking = relevant_peers.flat_map(move |(node, _)| self.lacking(store, *node));
-        let unkept = lacking.flat_map(move |it| kept.ids().missing_in(it).collect::<Vec<_>>());
-        self.unshared(store).chain(unkept)
+        let lacking = relevant_peers
+            .flat_map(move |(&node, _)| self.lacking(store, node).map(move |ids| (node, ids)));
+        lacking.flat_map(move |(node, ids)| {
+            kept.ids().missing_in(ids).map(|ids| (node, ids)).collect::<Vec<_>>()
+        })
     }
 
     /// Returns the messages to hand over that are still on offer. Those of senders that this node

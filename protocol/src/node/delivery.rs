@@ -191,6 +191,16 @@ impl Node {
         })
     }
 
+    /// Returns the neighbours and dead peers that may lack an [unshared](Node::unshared) message,
+    /// in ascending order. There are none before the [handover](Node::hand_over).
+    #[must_use]
+    pub fn unserved_peers(&self) -> Vec<NodeId> {
+        match self.needs_handover() {
+            true => self.broadcast.unserved(&|node| self.state_of(node)),
+            false => Vec::new(),
+        }
+    }
+
     /// False if repair is off, or if the node is meant to be alone and has no current or former
     /// neighbour.
     fn needs_handover(&self) -> bool {

@@ -220,12 +220,16 @@ fn live(json: bool, node: NodeId, mut runtime: Runtime, log: &Log) -> Result<(),
     interrupt::wait_for_children();
     let events = runtime.subscribe_with_gaps();
     let printer = printer::print(json, node, runtime.redrawn_numbers(), events)?;
-    let ended = runtime.spawn()?.wait();
+    // Unlike that of a `Handle`, this error names the peers that lack messages.
+    let running =
+        thread::Builder::new().name("gossip".into()).spawn(|| runtime.run(&mut |_, _| {}));
+    let ended = running.map_err(|error| Error::no_thread(CANNOT_RUN, &error))?.join();
     // The node may have stopped without a signal.
     stopping::begin(EXIT_TIMEOUT);
     // The panic hook has already reported any panic.
     let _ = printer.join();
-    ended.map_err(error::stopped)
+    let panicked = |_| Error::failed("the node cannot run", "its thread panicked", "run it again");
+    ended.map_err(panicked)?.map_err(error::stopped)
 }
 
 fn json_variable() -> Result<bool, Error> {

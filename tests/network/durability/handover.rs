@@ -76,6 +76,23 @@ fn last_holder_reports_unshared_messages_from_other_origins() {
     assert!(code == Some(1) && log.contains(id.trim()), "{code:?}: {log}");
 }
 
+/// Node 2 confirms a message and leaves. Node 1 must blame the dead node 3, and not node 2.
+#[test]
+fn last_holder_names_the_dead_peer() {
+    let lab = lab();
+    let (second, _third) = (start(&lab, 2, "2 --overlay fixed"), start(&lab, 3, "3"));
+    let peers = format!("--peer 2@{} --peer 3@{}", addr(&lab, 2), addr(&lab, 3));
+    let first = start(&lab, 1, &format!("1 {peers} --handover-timeout 200ms"));
+    lab.ok("send-message 1 everywhere --replicas 2 --timeout 60s");
+    lab.ok("kill-node 3");
+    let id = lab.ok("send-message 1 confirmed --replicas 1 --timeout 60s");
+    assert_eq!(second.stop().0, Some(0));
+    let (code, log) = first.stop();
+    let why = log.lines().find(|line| line.contains("why:")).unwrap_or_default();
+    assert!(code == Some(1) && why.contains(id.trim()) && why.contains("node 3"), "{log}");
+    assert!(!why.contains("confirmed"), "{why}");
+}
+
 /// Node 2 accepts at most 5 bytes, so the longer message stays unshared. Both its send and the stop
 /// of node 1 must fail.
 #[test]

@@ -46,8 +46,8 @@ fn unusable_directory(error: &StorageError) -> Error {
     Error::usage(CANNOT_RUN, why, next)
 }
 
-pub(super) fn stopped(error: ShutdownError) -> Error {
-    let why = error.to_string();
+pub(super) fn stopped(error: runtime::Error) -> Error {
+    let (error, why) = crate::cli::stop::explain(error);
     match error {
         ShutdownError::NumberTaken(addr) => runtime::Error::NumberTaken(addr).into(),
         ShutdownError::Undelivered(_) => Error::failed(
