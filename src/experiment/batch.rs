@@ -54,7 +54,7 @@ impl Batch {
         let has_inputs = |shard: &&PathBuf| shard.join(inputs::MANIFEST).exists();
         let source = shards.iter().find(has_inputs).unwrap_or(first);
         let path = source.join(EXPERIMENT);
-        let mut file = ExperimentFile::parse(text, &path, &name, Inputs::stored_in(source)?)?;
+        let mut file = ExperimentFile::parse(text, &path, &name, Inputs::for_merging(source)?)?;
         file.check_memory(Shard::ALL)?;
         // All shards are read first, so that an unusable one leaves `out` untouched.
         let (mut runs, mut notices) = (Vec::new(), file.take_notices());

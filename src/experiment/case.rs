@@ -131,7 +131,9 @@ impl Case {
         seed: u64,
     ) -> Result<Self, Error> {
         memory::check(&scenario, &topology)?;
-        scenario.workload.check(&scenario.experiment(&topology, seed)?, topology.nodes())?;
+        if let Some(nodes) = topology.known_nodes() {
+            scenario.workload.check(&scenario.experiment(&topology, seed)?, nodes)?;
+        }
         if scenario.workload.regions.is_some() && scenario.timeline.has_delay() {
             return Err(WorkloadError::RegionsWithDelay.into());
         }
@@ -146,6 +148,14 @@ impl Case {
             samples_hop_times: false,
             first_seed: seed,
         })
+    }
+
+    /// Whether this release rejected its topology file or latency table. Such a case exists only to
+    /// merge stored runs, and can be neither run nor described.
+    pub(crate) fn lacks_input(&self) -> bool {
+        let workload = &self.scenario.workload;
+        self.topology.known_nodes().is_none()
+            || (workload.regions.is_some() && workload.matrix().is_none())
     }
 
     /// Gives processes the simulator's default delay, so that the two backends can be compared.

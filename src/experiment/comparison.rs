@@ -93,7 +93,7 @@ impl<'a> Comparison<'a> {
 /// The shape of a case's graph. No model applies if the links or degrees vary with the seed, or
 /// under a workload.
 fn shape(case: &Case) -> Result<Option<Shape>, Error> {
-    if !case.scenario.workload.is_default(&case.topology) {
+    if case.lacks_input() || !case.scenario.workload.is_default(&case.topology) {
         return Ok(None);
     }
     let of = |graph: &Graph| (graph.edge_count(), measure::degrees(graph));

@@ -164,8 +164,6 @@ pub(crate) enum FileError {
     TooLarge { max: u64 },
     /// The file is neither UTF-8 nor UTF-16.
     Encoding,
-    /// The file has no keys.
-    Empty,
     /// The TOML parser rejected the text, with this message.
     Toml(String),
     /// The key is none of the `known` ones.

@@ -104,7 +104,7 @@ impl ExperimentFile {
         let directory = path.parent().unwrap_or(Path::new(""));
         let is_copy = path.ends_with(EXPERIMENT);
         let bytes_max = if is_copy { STORED_BYTES_MAX } else { BYTES_MAX };
-        let inputs = match is_copy && directory.join(inputs::DIRECTORY).is_dir() {
+        let mut inputs = match is_copy && directory.join(inputs::DIRECTORY).is_dir() {
             true => Inputs::stored_in(directory)?,
             false => Inputs::beside(directory),
         };
@@ -116,10 +116,8 @@ impl ExperimentFile {
         if let Some(offset) = text.find(['\0', '\u{fffd}']).filter(|_| is_lossy) {
             return Err(invalid(Some(line_at(&text, offset)), FileError::Encoding));
         }
-        // Earlier releases ran an empty file, and their results folders stay usable.
-        let is_stored = is_copy && directory.join(inputs::MANIFEST).exists();
-        if !is_stored && DeTable::parse(&text).is_ok_and(|keys| keys.get_ref().is_empty()) {
-            return Err(invalid(None, FileError::Empty));
+        if DeTable::parse(&text).is_ok_and(|keys| keys.get_ref().is_empty()) {
+            inputs.notices.push(Notice::EmptyExperiment { path: path.into() });
         }
         let name = path.file_stem().unwrap_or_default().to_string_lossy();
         let Some(seeds) = seeds else { return Self::parse(text, path, &name, inputs) };

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::error::{Error, FolderError, InputKind};
+use super::error::{Error, FolderError, InputKind, TopologyError};
 use super::notice::Notice;
 use super::text::{self, Text};
 use super::topology;
@@ -61,6 +61,8 @@ pub(super) struct Inputs {
     stored: Option<Manifest>,
     files: Vec<Input>,
     pub(super) notices: Vec<Notice>,
+    /// Whether the files only describe stored runs, so that a reader may reject them.
+    are_optional: bool,
 }
 
 /// What the runs in a results folder were computed from.
@@ -98,6 +100,27 @@ impl Inputs {
     /// Uses the copies in a results folder. Files that it lacks are found as by [`Self::beside`].
     pub(super) fn stored_in(folder: &Path) -> Result<Self, Error> {
         Ok(Self { stored: Manifest::read(folder)?, ..Self::beside(folder) })
+    }
+
+    /// Like [`Self::stored_in`], for an experiment that will not be run.
+    pub(super) fn for_merging(folder: &Path) -> Result<Self, Error> {
+        Ok(Self { are_optional: true, ..Self::stored_in(folder)? })
+    }
+
+    /// When merging, turns a reader's rejection of an input into a notice and `None`. The release
+    /// that made the runs accepted that input.
+    pub(super) fn tolerate<T>(&mut self, read: Result<T, Error>) -> Result<Option<T>, Error> {
+        let (file, reason) = match read {
+            Err(Error::Topology(TopologyError::Parse { file, error })) if self.are_optional => {
+                (file, error.to_string())
+            }
+            Err(Error::Regions { path, error }) if self.are_optional => {
+                (path.display().to_string(), error.to_string())
+            }
+            read => return read.map(Some),
+        };
+        self.notices.push(Notice::RejectedInput { file, reason });
+        Ok(None)
     }
 
     /// Returns the file that the experiment calls `name`, reading it on first use.

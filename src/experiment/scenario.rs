@@ -187,7 +187,8 @@ impl Scenario {
         topology: &BuiltTopology,
         seed: u64,
     ) -> Result<Experiment, ScenarioError> {
-        let Schedule { latency, effect, incidents } = self.timeline.schedule(topology.nodes())?;
+        let Schedule { latency, effect, incidents } =
+            self.timeline.schedule(topology.known_nodes())?;
         if let Some((at, _)) = incidents.last().filter(|(at, _)| *at > self.time_limit) {
             return Err(ScenarioError::EventAfterLimit { at: *at, limit: self.time_limit });
         }

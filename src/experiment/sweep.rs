@@ -196,7 +196,9 @@ impl Sweep {
                 None => {
                     let input =
                         scenario.topology.file().map(|name| inputs.load(InputKind::Topology, name));
-                    Arc::new(scenario.build_topology_from(input.transpose()?, seed)?)
+                    let built = scenario.build_topology_from(input.transpose()?, seed);
+                    let unknown = || BuiltTopology::unknown(&scenario.spreading);
+                    Arc::new(inputs.tolerate(built)?.unwrap_or_else(unknown))
                 }
             };
             topologies.insert(topology_key, Arc::clone(&topology));
@@ -204,11 +206,14 @@ impl Sweep {
                 let key = (name.to_owned(), scenario.workload.table_options);
                 if !matrices.contains_key(&key) {
                     let Input { path, bytes, .. } = inputs.load(InputKind::Regions, name)?;
-                    matrices.insert(key.clone(), RegionSource::parse(path, bytes, key.1)?);
+                    let parsed = RegionSource::parse(path, bytes, key.1);
+                    let unread = || RegionSource::File(name.into());
+                    matrices.insert(key.clone(), inputs.tolerate(parsed)?.unwrap_or_else(unread));
                 }
                 scenario.workload.regions = Some(matrices[&key].clone());
+            } else {
+                inputs.tolerate(scenario.workload.read_regions())?;
             }
-            scenario.workload.read_regions()?;
             for backend in &self.backends {
                 let mut values = values.clone();
                 values.extend((self.backends.len() > 1).then(|| backend.to_string()));

@@ -119,8 +119,8 @@ impl Timeline {
         self.0.iter().any(|entry| matches!(entry, Entry::Incident(Incident::Pause(_))))
     }
 
-    /// Validates the events for a network that starts with `nodes` nodes, and sorts them by time.
-    pub(crate) fn schedule(&self, mut nodes: u32) -> Result<Schedule, ScenarioError> {
+    /// Sorts the events by time, and validates them for the initial number of nodes, if known.
+    pub(crate) fn schedule(&self, mut nodes: Option<u32>) -> Result<Schedule, ScenarioError> {
         let (latency, effect) = (LATENCY, Effect::default());
         let mut schedule = Schedule { latency, effect, incidents: Vec::new() };
         let (mut latency, mut effect) = (latency, effect);
@@ -140,9 +140,9 @@ impl Timeline {
                         if is_partitioned(&schedule.incidents) {
                             return Err(ScenarioError::AddDuringPartition(after));
                         }
-                        nodes += added;
+                        nodes = nodes.map(|nodes| nodes + added);
                     }
-                    check(incident, nodes)?;
+                    nodes.map_or(Ok(()), |nodes| check(incident, nodes))?;
                     schedule.incidents.push((after, incident.clone()));
                     continue;
                 }
@@ -201,7 +201,9 @@ mod tests {
     fn schedule(line: &str) -> Result<Schedule, ScenarioError> {
         let options = line.split("--").skip(1).map(str::trim);
         let entries = options.map(|option| option.split_once(' ').unwrap_or((option, "true")));
-        Timeline::deserialize(MapDeserializer::<_, Error>::new(entries)).unwrap().schedule(100)
+        Timeline::deserialize(MapDeserializer::<_, Error>::new(entries))
+            .unwrap()
+            .schedule(Some(100))
     }
 
     #[test]

@@ -230,6 +230,24 @@ impl TopologySpec {
 }
 
 impl BuiltTopology {
+    /// Stands for a file that stored runs used, and that this release rejects. It has no nodes.
+    pub(super) fn unknown(spreading: &SpreadingSpec) -> Self {
+        Self {
+            kind: Kind::FromFile,
+            graph: Graph::default(),
+            particulars: Particulars::default(),
+            hosts: Vec::new(),
+            partners: spreading.partners(Kind::FromFile, 0),
+            watched: Kind::FromFile,
+            notes: Vec::new(),
+        }
+    }
+
+    /// The number of nodes, unless the topology is [unknown](Self::unknown).
+    pub(super) fn known_nodes(&self) -> Option<u32> {
+        Some(self.nodes()).filter(|nodes| *nodes > 0)
+    }
+
     /// The number of nodes.
     pub(crate) fn nodes(&self) -> u32 {
         u32::try_from(self.graph.node_count()).unwrap_or(u32::MAX)

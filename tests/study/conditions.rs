@@ -215,17 +215,6 @@ fn sweep_warns_only_about_affected_cases() {
 }
 
 #[test]
-fn empty_experiment_is_rejected() {
-    let lab = Lab::new();
-    for (text, options) in [("", ""), ("# nothing yet\n", "--seeds 1")] {
-        write(&lab, "a.toml", text);
-        let error = lab.run(&format!("run-experiment a.toml {options}")).fails_usage(text);
-        assert!(error.contains("empty"), "{error}");
-    }
-    assert!(!lab.directory().join("a-results").exists());
-}
-
-#[test]
 fn event_time_defaults_to_zero() {
     let lab = Lab::new();
     write(&lab, "zero.toml", &EVENTS.replace("1ms", "0ms"));

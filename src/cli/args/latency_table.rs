@@ -1,5 +1,7 @@
 //! The notes on how a latency table was read.
 
+use gossip_sim::topology::file::Warning;
+
 use crate::cli::render::count;
 use crate::experiment::workload::{RegionSource, WorkloadSpec};
 
@@ -18,5 +20,7 @@ pub(super) fn notes(workload: &WorkloadSpec) -> Vec<String> {
     notes.extend(reading.seconds_line.map(|_| {
         format!("warning: {name}: most latencies are below 1 ms; for seconds, add --latency-unit s")
     }));
+    let ambiguous = |line| format!("warning: {name}: line {line}: {}", Warning::AmbiguousUnit);
+    notes.extend(reading.ambiguous_unit_line.map(ambiguous));
     notes
 }

@@ -66,7 +66,13 @@ pub(super) fn of(cases: &[Case], runs: u32) -> Result<Vec<Vec<Clause>>, Error> {
         let experiment = case.experiment(case.first_seed)?;
         let mut writer =
             Writer { case, experiment: &experiment, study: &study, clauses: Vec::new() };
-        writer.scenario()?;
+        if case.lacks_input() {
+            writer.add(Place::Count, "messages", count(case.scenario.messages, "message"));
+            let text = "conditions unknown: this release cannot read an input";
+            writer.add(Place::Line, "", text.to_owned());
+        } else {
+            writer.scenario()?;
+        }
         Ok(writer.clauses)
     };
     cases.iter().map(of_case).collect()

@@ -168,10 +168,6 @@ fn file_error(error: FileError) -> (String, &'static str) {
             next = "save the file as UTF-8";
             "the text is not valid UTF-8 or UTF-16".into()
         }
-        FileError::Empty => {
-            next = "add a key, such as topology = \"random 4\"; `gossip help experiments` has an example";
-            "it is empty, or has only comments".into()
-        }
         FileError::Toml(message) => message,
         FileError::UnknownKey { key, known } => {
             format!("unknown key '{key}'; the keys are {}", listing(&known))

@@ -23,6 +23,9 @@ const NAMED_MAX: usize = 6;
 
 /// Warns about what is known before `runs` runs of each case.
 pub(crate) fn warn_before(axes: &[String], cases: &[Case], runs: u32) -> Result<(), Error> {
+    if cases.iter().any(Case::lacks_input) {
+        return Ok(());
+    }
     inapplicable(cases).iter().for_each(|text| output::warn(text));
     let of_case = |case: &Case| -> Result<_, Error> {
         let experiment = case.experiment(case.first_seed)?;
@@ -34,6 +37,9 @@ pub(crate) fn warn_before(axes: &[String], cases: &[Case], runs: u32) -> Result<
 
 /// Warns about events that came too late in all of a case's `runs`.
 pub(crate) fn warn_after(axes: &[String], cases: &[Case], runs: &[Run]) -> Result<(), Error> {
+    if cases.iter().any(Case::lacks_input) {
+        return Ok(());
+    }
     let mut deliveries = vec![Vec::new(); cases.len()];
     for Run { planned, metrics, .. } in runs {
         let micros = metrics.value("last_delivery_us");

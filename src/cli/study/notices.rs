@@ -16,6 +16,15 @@ pub(crate) fn print(notices: &[Notice]) {
 
 fn text(notice: &Notice) -> String {
     match notice {
+        Notice::EmptyExperiment { path } => format!(
+            "{} is empty or has only comments, so all defaults apply; `gossip help experiments` \
+             has an example",
+            path.display()
+        ),
+        Notice::RejectedInput { file, reason } => format!(
+            "this release cannot read {file} ({reason}); the runs that used it are merged without \
+             their conditions and theory"
+        ),
         Notice::Shadowed { used, ignored } => format!(
             "using {} from the working directory, not the different file {}",
             used.display(),

@@ -36,7 +36,9 @@ pub(super) fn table(hops: &Hops, runs: &[Run]) -> impl Iterator<Item = Vec<Strin
 }
 
 pub(super) fn read(folder: &Path, file: &ExperimentFile) -> Result<Hops, Error> {
-    let nodes = file.cases.iter().map(|case| case.topology.nodes()).max().unwrap_or(0);
+    // Each process has a port, which bounds the size of an unknown topology.
+    let sizes = file.cases.iter().map(|it| it.topology.known_nodes().unwrap_or(u16::MAX.into()));
+    let nodes = sizes.max().unwrap_or(0);
     let bytes_max = sheet::bytes_max(file.message_count().saturating_mul(nodes.into()));
     let mut hops = Hops::new();
     let Some(mut sheet) = Sheet::open(folder.join(NAME), bytes_max, "message", &COLUMNS)? else {

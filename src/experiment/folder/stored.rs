@@ -108,7 +108,7 @@ fn check_node_counts(folder: &Path, file: &ExperimentFile, runs: &[Run]) -> Resu
         let case = &file.cases[runs[0].planned.case];
         let Some(name) = case.scenario.topology.file() else { continue };
         let has_script = !case.scenario.workload.script.is_empty();
-        if has_script || !case.experiment(file.seed)?.incidents.is_empty() {
+        if has_script || case.lacks_input() || !case.experiment(file.seed)?.incidents.is_empty() {
             continue;
         }
         let nodes = u64::from(case.topology.nodes());

@@ -136,6 +136,9 @@ impl Builder {
         if matches!(meaning, Meaning::Property(it, unit) if it.is_bare_time(value, unit)) {
             self.warn(Warning::BareTimes);
         }
+        if matches!(meaning, Meaning::Property(it, unit) if it.is_ambiguous_time(value, unit)) {
+            self.warn(Warning::AmbiguousUnit);
+        }
         if let Meaning::Related(name) = meaning
             && !is_missing(value)
         {

@@ -91,6 +91,13 @@ impl Property {
             && quantity(text).is_some_and(|(_, unit)| unit.is_empty())
     }
 
+    /// Whether `text` is a time in `m`, by which its author may have meant minutes or metres.
+    pub(super) fn is_ambiguous_time(self, text: &str, default_unit: &str) -> bool {
+        let unit = |(_, unit)| if str::is_empty(unit) { default_unit } else { unit };
+        matches!(self, Self::Latency | Self::Jitter)
+            && quantity(text).map(unit).is_some_and(|unit| unit.eq_ignore_ascii_case("m"))
+    }
+
     /// Describes the valid values, for the notice about an invalid one.
     fn expected(self) -> &'static str {
         match self {
@@ -216,14 +223,14 @@ fn quantity(text: &str) -> Option<(f64, &str)> {
     Some((number.ok()?, unit.trim()))
 }
 
-/// The length of a time unit in seconds. A bare `m` is none: it could mean minutes or metres.
+/// The length of a time unit in seconds. As in release 0.1.1, `m` means milliseconds.
 fn seconds_per(unit: &str) -> Option<f64> {
     let unit = unit.to_ascii_lowercase();
     // A final `s` is stripped, whether it stands for seconds or a plural.
     match unit.strip_suffix('s').unwrap_or(&unit) {
         "n" | "nanosecond" => Some(1e-9),
         "u" | "µ" | "μ" | "usec" | "microsecond" => Some(1e-6),
-        "m" | "msec" | "millisecond" if unit != "m" => Some(1e-3),
+        "m" | "msec" | "millisecond" => Some(1e-3),
         "sec" | "second" => Some(1.0),
         _ => (unit == "s").then_some(1.0),
     }
@@ -275,6 +282,7 @@ mod tests {
             ("10 ms", 10_000),
             ("0.5s", 500_000),
             ("200 us", 200),
+            ("1m", 1_000),
             ("3 microseconds", 3),
             ("0 ms", 0),
             ("1,5 ms", 1_500),
@@ -283,7 +291,7 @@ mod tests {
         ] {
             assert_eq!(parse(text), Some(Duration::from_micros(micros)), "{text}");
         }
-        for text in ["10", "", "ms", "-1 ms", "10 km", "1m", "61 s", "1.2.3 ms", "1,500 ms"] {
+        for text in ["10", "", "ms", "-1 ms", "10 km", "61 s", "1.2.3 ms", "1,500 ms"] {
             assert_eq!(parse(text), None, "{text:?}");
         }
     }

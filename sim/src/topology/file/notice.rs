@@ -113,6 +113,9 @@ pub enum Warning {
     /// A latency or jitter has no unit, neither in its value nor in its name.
     #[error("times without a unit were read as one-way milliseconds")]
     BareTimes,
+    /// A latency or jitter has the unit `m`, which could also mean minutes or metres.
+    #[error("the unit `m` was read as milliseconds; write `ms`")]
+    AmbiguousUnit,
 }
 
 /// Formats the `first` few of `count` items as `a, b, c and 7 more`.

@@ -62,7 +62,8 @@ impl Simulated {
         let (seeds, spreading) = (Seeds::drawn_from(seed), Switches::default());
         let nodes = (*num_nodes, NODES_DEFAULT);
         let chosen = topology.chosen("simulate", nodes, &spreading, seeds.graph)?;
-        let Schedule { latency, effect, incidents } = faults.timeline.schedule(chosen.nodes())?;
+        let Schedule { latency, effect, incidents } =
+            faults.timeline.schedule(Some(chosen.nodes()))?;
         let is_uniform = chosen.partners == PartnerChoice::Everybody || chosen.kind == Kind::Full;
         let faults = if effect == Effect::default() {
             String::new()

@@ -39,6 +39,8 @@ pub(crate) struct Reading {
     pub(crate) seconds_line: Option<usize>,
     /// A caption that mentions round trips, although one-way times were assumed.
     pub(crate) round_trip_line: Option<usize>,
+    /// The first line with a latency in `m`, which is read as `ms`.
+    pub(crate) ambiguous_unit_line: Option<usize>,
     /// Whether a note below the table changed the latencies. Release 0.1.1 ignored such notes.
     pub(crate) follows_note: bool,
 }
@@ -81,6 +83,7 @@ impl Reading {
             values.filter(|it| !it.is_zero()).partition(|it| it.as_millis() == 0);
         let may_be_seconds = unit_basis == Basis::Assumed && small.len() > large.len();
         let first_line = layout.entries.first().map(|entry| entry.line);
+        let ambiguous = layout.entries.iter().find(|it| it.text.trim_end().ends_with(['m', 'M']));
         let is_note = |basis| matches!(basis, Basis::Line(line) if Some(line) > first_line);
         let is_scaled = parse_latency("1", unit) != parse_latency("1", "ms");
         Self {
@@ -93,6 +96,7 @@ impl Reading {
             zeros: 0,
             seconds_line: first_line.filter(|_| may_be_seconds),
             round_trip_line: round_trip.filter(|_| direction_basis == Basis::Assumed),
+            ambiguous_unit_line: ambiguous.map(|entry| entry.line),
             follows_note: is_round_trip && is_note(direction_basis)
                 || is_scaled && is_note(unit_basis),
         }
@@ -157,7 +161,8 @@ fn says_halved(caption: &str) -> bool {
 
 /// The unit in a caption such as `latency (µs)`, `latency_us` or `Times in seconds, one-way`.
 fn unit_in(caption: &str) -> Option<&str> {
-    let is_unit = |word: &str| !matches!(word, "US" | "n") && parse_latency("0", word).is_some();
+    let is_unit =
+        |word: &str| !matches!(word, "US" | "n" | "m" | "M") && parse_latency("0", word).is_some();
     let last = caption.trim_end_matches([')', ']', '.']).rsplit_once(['(', '[', '_', ' ']);
     let last = last.filter(|(before, unit)| {
         let rest = &caption[before.len()..];
