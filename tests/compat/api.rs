@@ -52,3 +52,9 @@ mod release_577b404;
 #[rustfmt::skip]
 #[path = "releases/dc9e2ea/api.rs"]
 mod release_dc9e2ea;
+
+#[allow(deprecated, reason = "a deprecated item still works")]
+#[allow(unused, non_snake_case, irrefutable_let_patterns, clippy::all, reason = "generated")]
+#[rustfmt::skip]
+#[path = "releases/9194e42/api.rs"]
+mod release_9194e42;

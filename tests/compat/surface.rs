@@ -94,6 +94,7 @@ macro_rules! release {
 release!(release_d697a66, "d697a66", D697A66_DIFFERENCES);
 release!(release_577b404, "577b404", []);
 release!(release_dc9e2ea, "dc9e2ea", []);
+release!(release_9194e42, "9194e42", []);
 
 fn release_directory(commit: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compat/releases").join(commit)

@@ -124,9 +124,15 @@ impl Stream {
         stream
     }
 
-    /// Waits until the command has printed an event of this kind.
-    fn wait_for(&mut self, kind: &str) {
-        self.lines.until(kind, |line| documents(line).any(|event| event["event"] == kind));
+    /// Waits until the command has printed an event that matches `KIND` or `KIND NODE`.
+    fn wait_for(&mut self, wanted: &str) {
+        let matches = |event: Value| match wanted.split_once(' ') {
+            Some((kind, node)) => {
+                event["event"] == kind && event["node"].as_u64() == node.parse().ok()
+            }
+            None => event["event"] == wanted,
+        };
+        self.lines.until(wanted, |line| documents(line).any(matches));
     }
 }
 

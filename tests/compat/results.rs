@@ -1,0 +1,72 @@
+//! Inputs and results folders that release 0.1.1 accepted.
+
+use std::fs;
+use std::path::Path;
+
+use serde_json::Value;
+
+use crate::harness::{Lab, finish};
+
+/// A lab with a copy of the contents of a directory in `stored`.
+fn lab_with(name: &str) -> Lab {
+    let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compat/stored").join(name);
+    let lab = Lab::new();
+    finish(lab.tool("cp").arg("-R").arg(stored.join(".")).arg(".").spawn().unwrap()).ok("cp");
+    lab
+}
+
+/// Runs a command that must succeed with a warning about each subject.
+fn warned(lab: &Lab, line: &str, subjects: &[&str]) -> Value {
+    let run = lab.run(&format!("{line} --json"));
+    for subject in subjects {
+        let is_warning = |line: &str| line.contains("warning") && line.contains(subject);
+        assert!(run.stderr.lines().any(is_warning), "{subject}: {run:?}");
+    }
+    serde_json::from_str(&run.ok(line)).unwrap()
+}
+
+#[test]
+fn folder_with_latencies_in_m_merges_and_resumes() {
+    let lab = lab_with("regions-dc9e2ea");
+    let merged = lab.json("merge-results part-1 part-2 --out merged");
+    let resumed = warned(&lab, "run-experiment part-1/experiment.toml --out part-1", &["`m`"]);
+    for results in [merged, resumed] {
+        assert_eq!(results["run_count"], 4);
+        assert_eq!(results["cases"][0]["workload"]["regions"]["latencies_us"][0][1], 20_000);
+    }
+}
+
+#[test]
+fn folder_with_rejected_inputs_merges() {
+    let lab = lab_with("rejected-dc9e2ea");
+    for line in ["merge-results results --out merged", "merge-results merged --out again"] {
+        let results = warned(&lab, line, &["square.txt", "noted.csv"]);
+        assert_eq!(results["run_count"], 4);
+        let cases = results["cases"].as_array().unwrap();
+        assert!(cases.iter().all(|case| case["figures"]["coverage"]["mean"] == 1.0), "{results}");
+        let is_unknown = |case: &Value| case["description"].to_string().contains("unknown");
+        assert_eq!(cases.iter().map(is_unknown).collect::<Vec<_>>(), [true, true, true, false]);
+    }
+    // New runs do need the inputs.
+    lab.run("run-experiment results/experiment.toml --out new").fails_usage("run-experiment");
+}
+
+#[test]
+fn link_latency_in_m_is_milliseconds() {
+    let lab = Lab::new();
+    for text in ["a b latency=7m", "from,to,latency_m\na,b,7", "graph { a -- b [latency=\"7 M\"] }"]
+    {
+        fs::write(lab.directory().join("links"), text).unwrap();
+        let run = warned(&lab, "simulate file:links --seed 1", &["`m`"]);
+        assert_eq!(run["everywhere_after_us"], 7_000, "{text}");
+    }
+}
+
+#[test]
+fn empty_experiment_runs_the_defaults() {
+    for text in ["", "# nothing yet\n"] {
+        let lab = Lab::new();
+        fs::write(lab.directory().join("a.toml"), text).unwrap();
+        assert_eq!(warned(&lab, "run-experiment a.toml --seeds 1", &["empty"])["run_count"], 1);
+    }
+}
