@@ -22,6 +22,7 @@ use serde::{Deserialize, Serialize};
 mod changes;
 mod client;
 pub(crate) mod cluster;
+mod connections;
 pub(crate) mod delivery;
 mod error;
 pub(crate) mod failed_exit;
@@ -44,6 +45,7 @@ pub(crate) mod trace;
 
 pub use changes::Changes;
 pub(crate) use client::Client;
+pub(crate) use connections::KeptConnections;
 pub use error::{Error, ProcessLimit, TooFewFiles, Transport};
 pub use faults::{FAULTS_MAX, Fault, History, Matter, TROUBLES_MAX, Trouble};
 pub use host::limits::allow_files;

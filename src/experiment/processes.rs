@@ -33,7 +33,8 @@ use super::observer::Observer;
 use super::topology::complement;
 use crate::network::query::QueryError;
 use crate::network::{
-    self, Fault, LaunchOptions, Record, Settings, StartSpec, StateDir, query, trace,
+    self, Fault, KeptConnections, LaunchOptions, Record, Settings, StartSpec, StateDir, query,
+    trace,
 };
 
 mod snapshot;
@@ -361,6 +362,7 @@ impl<'a> Network<'a> {
             + self.workload.node_options.batch;
         let slowest = latency + experiment.effect.jitter + experiment.effect.delay;
         let quiet_period = POLL_INTERVAL.max(slowest * 4);
+        let _connections = KeptConnections::new();
         let (mut last, mut differing_summaries, mut settles_at) = (None, 0, began);
         loop {
             let now = Snapshot::of(&self.record);

@@ -10,12 +10,13 @@ use gossip_node::control::client;
 use gossip_node::control::{Request, Response, Token};
 use gossip_protocol::{Key, NodeId};
 
+use super::connections::{self, Protocol};
 use super::ports;
 use super::query::Reply;
 use super::{CONTROL_TIMEOUT, Client, NodeRecord, Record};
 
 /// How many nodes are asked at the same time.
-const WORKERS: usize = 32;
+pub(super) const WORKERS: usize = 32;
 
 /// One node's answer.
 pub(super) type Answer<T> = (NodeId, Result<T, client::Error>);
@@ -65,6 +66,13 @@ pub(super) fn map<Q: Send + 'static, T: Send + 'static>(
     answers
 }
 
+/// The results of the nodes whose reply is `Ok(Some(_))`.
+pub(super) fn answered<T>(
+    replies: impl IntoIterator<Item = (NodeId, Reply<T>)>,
+) -> BTreeMap<NodeId, T> {
+    replies.into_iter().filter_map(|(node, reply)| Some((node, reply.ok()??))).collect()
+}
+
 impl Record {
     /// Asks one node, given its UDP address.
     pub(super) fn ask(
@@ -83,9 +91,7 @@ impl Record {
         nodes: impl IntoIterator<Item = &'a NodeRecord>,
         exchange: impl Fn(&mut Client) -> Reply<T> + Clone + Send + 'static,
     ) -> BTreeMap<NodeId, T> {
-        self.map_nodes(nodes, move |addr, token| {
-            exchange(&mut Client::connect(addr, token, CONTROL_TIMEOUT)?)
-        })
+        answered(connections::each(self, nodes, Protocol::Payloads, CONTROL_TIMEOUT, exchange))
     }
 
     /// Runs `exchange` with each of these nodes concurrently, on one connection of protocol 11
@@ -98,21 +104,12 @@ impl Record {
         + Send
         + 'static,
     ) -> BTreeMap<NodeId, T> {
-        self.map_nodes(nodes, move |addr, token| {
-            exchange(&mut client::Client::connect(addr, token, CONTROL_TIMEOUT)?)
-        })
-    }
-
-    /// Runs `ask` concurrently with each node's control address, and collects the answers.
-    pub(super) fn map_nodes<'a, T: Send + 'static>(
-        &self,
-        nodes: impl IntoIterator<Item = &'a NodeRecord>,
-        ask: impl Fn(SocketAddr, &Token) -> Reply<T> + Clone + Send + 'static,
-    ) -> BTreeMap<NodeId, T> {
         let token = Token::of(&self.key);
         let nodes = nodes.into_iter().map(|node| (node.node, ports::control_addr(node.addr)));
-        let answers = map(nodes, move |(node, addr)| (node, ask(addr, &token)));
-        answers.iter().filter_map(|(node, answer)| Some((node, answer.ok()??))).collect()
+        answered(map(nodes, move |(node, addr)| {
+            let client = client::Client::connect(addr, &token, CONTROL_TIMEOUT);
+            (node, client.and_then(|mut client| exchange(&mut client)))
+        }))
     }
 
     /// Sends each node a request, and returns the live nodes that did not acknowledge it.

@@ -26,6 +26,7 @@ mod members;
 mod messages;
 mod node_options;
 mod plot;
+mod polling;
 mod retained;
 mod service;
 mod shared_state;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use gossip_node::runtime::clock;
 
 use crate::cli::{Error, limit_options};
+use crate::network::KeptConnections;
 
 /// Short enough to go unnoticed, and long enough for all nodes of a network to respond.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -21,6 +22,7 @@ pub(crate) fn retry<T>(
     timeout: Duration,
     mut poll: impl FnMut() -> Result<T, Error>,
 ) -> Result<T, Error> {
+    let _connections = KeptConnections::new();
     let deadline = clock::now().monotonic + timeout;
     loop {
         match poll() {

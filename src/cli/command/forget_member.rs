@@ -14,7 +14,7 @@ use crate::cli::member_table::{Table, answered, still_alive};
 use crate::cli::node_changes::changed;
 use crate::cli::{Error, Global, output};
 use crate::network::cluster::Cluster;
-use crate::network::{Record, StateDir};
+use crate::network::{KeptConnections, Record, StateDir};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -57,6 +57,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     answered(&what, table.node, record.client(table.node)?.forget_member(node))?;
     state.forget_exited(&global.network, node)?;
     let deadline = clock::monotonic() + timeout;
+    let _connections = KeptConnections::new();
     while Cluster::list(&record, timeout).get_remote(node).is_some() {
         if clock::monotonic() >= deadline {
             return Err(Error::failed(

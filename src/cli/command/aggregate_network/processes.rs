@@ -13,13 +13,14 @@ use crate::cli::Error;
 use crate::cli::interrupt::Interrupt;
 use crate::cli::node_value;
 use crate::network::query::{self, QueryError};
-use crate::network::{Record, StateDir};
+use crate::network::{KeptConnections, Record, StateDir};
 
 /// The nodes of a running network.
 pub(super) struct Processes<'a> {
     record: Record,
     values: Vec<(NodeId, f64)>,
     interrupt: &'a Interrupt,
+    _connections: KeptConnections,
 }
 
 impl<'a> Processes<'a> {
@@ -45,7 +46,7 @@ impl<'a> Processes<'a> {
         if values.is_empty() {
             return Err(QueryError::no_response(&record).into());
         }
-        Ok(Self { record, values, interrupt })
+        Ok(Self { record, values, interrupt, _connections: KeptConnections::new() })
     }
 }
 
