@@ -115,7 +115,7 @@ pub(crate) fn watch(
     let mut changes = state.changes(&global.network)?;
     let changes = interrupt::notices("changes", move || changes.wait());
     let record = state.load(&global.network)?;
-    allow(&record)?;
+    allow_connections(&record)?;
     let reader_left = output::reader_left();
     let expected = record.nodes.iter().filter(|node| record.is_running(node)).count();
     if expected == 0 {
@@ -301,13 +301,13 @@ impl Watch<'_> {
         let Ok(record) = state.load(&self.global.network) else { return Ok(()) };
         self.waiting.extend(history::between(&self.troubles, &record.history.troubles));
         self.troubles.clone_from(&record.history.troubles);
-        allow(&record)?;
+        allow_connections(&record)?;
         self.follow(record)
     }
 }
 
-/// Each node takes one open file.
-fn allow(record: &Record) -> Result<(), Error> {
+/// Raises the limit on open files, of which each watched node takes one.
+pub(crate) fn allow_connections(record: &Record) -> Result<(), Error> {
     let nodes = record.nodes.len() as u64;
     network::allow_files(nodes).map_err(|TooFewFiles { needed, limit }| {
         Error::failed(

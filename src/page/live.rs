@@ -34,6 +34,9 @@ const SLOW_MOTION_MS_MAX: u32 = 1_000;
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 const CLOSE_INTERVAL: Duration = Duration::from_millis(10);
 
+/// The open files to allow for the pages' connections and the commands that they run.
+const SERVER_FILES: usize = 128;
+
 /// A network that pages watch and change.
 #[derive(Debug)]
 pub(crate) struct Live {
@@ -47,6 +50,8 @@ pub(crate) struct Live {
     program: PathBuf,
     feed: Feed,
     poller: Poller,
+    /// The number of nodes for which the limit on open files was last raised.
+    nodes_allowed: usize,
     slow_motion: SlowMotion,
     /// The pages that wait for the next poll, each with its cursor.
     waiting: Vec<(String, Sender<Batch>)>,
@@ -99,6 +104,7 @@ impl Live {
             program,
             feed: Feed::new(layout),
             poller: Poller::default(),
+            nodes_allowed: 0,
             slow_motion: SlowMotion::default(),
             waiting: Vec::new(),
         }
@@ -114,6 +120,11 @@ impl Live {
             self.poller.on_stop(&mut self.feed);
             return Ok(None);
         };
+        if record.nodes.len() > self.nodes_allowed {
+            self.nodes_allowed = record.nodes.len();
+            // This is generous, so the current limit may do if it cannot be raised.
+            let _ = network::allow_files((self.nodes_allowed + SERVER_FILES) as u64);
+        }
         let slow_motion = self.slow_motion.find(&record);
         let pause = self.poller.poll(&mut self.feed, &record, slow_motion, interrupted);
         for (cursor, reply) in self.waiting.drain(..) {

@@ -6,7 +6,7 @@ use gossip_sim::playground::event::Layout;
 use crate::cli::args::network_choice;
 use crate::cli::interrupt::{self, Interrupt};
 use crate::cli::page_server::{self, PageOptions};
-use crate::cli::{Error, Global, launched, output, plot};
+use crate::cli::{Error, Global, event_stream, launched, output, plot};
 use crate::network::StateDir;
 use crate::page::live::Live;
 
@@ -37,6 +37,7 @@ pub(crate) fn serve(
     let state = StateDir::from_env()?;
     let record = state.load(&global.network)?;
     check_size(record.nodes.len())?;
+    event_stream::allow_connections(&record)?;
     let (scene, nodes) = (plot::scene(&record), record.nodes.iter().map(|node| node.node.0));
     let layout = Layout::of(scene.ring, &nodes.collect::<Vec<_>>(), &scene.planned, &scene.labels);
     let network = (&record, global.network != network_choice::DEFAULT);

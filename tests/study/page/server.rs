@@ -13,7 +13,7 @@ use gossip_node::runtime::clock;
 use serde_json::{Value, json};
 
 use super::served::Served;
-use crate::harness::{Lab, Lines, TEST_TIMEOUT, wait_for};
+use crate::harness::{Lab, Lines, TEST_TIMEOUT, finish, wait_for};
 
 /// The status code of an HTTP response, or an empty string if there was no response.
 fn status(response: &str) -> &str {
@@ -267,4 +267,25 @@ fn actions_exclude_other_messages_and_events() {
         let names_both = run.stderr.contains("[[actions]]") && run.stderr.contains(culprit);
         assert!(run.code == Some(2) && names_both, "{run:?}");
     }
+}
+
+#[test]
+fn raises_or_reports_descriptor_limit() {
+    let lab = Lab::new();
+    lab.start("circular -n 16");
+    let open = |limit: &str| {
+        let script = format!("ulimit {limit}; exec \"$0\" open-network --no-browser --json");
+        lab.tool("sh").args(["-c", &script, env!("CARGO_BIN_EXE_gossip")]).spawn().unwrap()
+    };
+    let error = finish(open("-n 16")).fails("open-network");
+    assert!(error.contains("16 nodes") && error.contains("ulimit -n"), "{error}");
+
+    let served = Served::of(open("-Sn 16"));
+    for _ in 0..16 {
+        lab.ok("add-node");
+    }
+    let events = follow(&served);
+    lab.ok("send-message 1 fig");
+    assert_eq!(events.filter(|event| event["event"] == "received").take(32).count(), 32);
+    served.interrupt();
 }
