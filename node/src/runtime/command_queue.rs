@@ -12,9 +12,10 @@ use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
 use gossip_protocol::{Node, Query, RetainError, Survey};
-use rustix::net::{SendFlags, sendto};
+use rustix::net::sendto;
 
 use super::admission::{Admitted, SEND_TIMEOUT, Submission};
+use super::socket::SEND_FLAGS;
 use super::{Runtime, clock};
 use crate::addresses::canonical;
 use crate::control::Unanswered;
@@ -238,7 +239,7 @@ impl CommandQueue {
     /// the loop wakes at its next deadline anyway.
     fn send_wake_up(&self) {
         if let Some(socket) = self.socket.upgrade() {
-            let _ = sendto(&*socket, &[], SendFlags::DONTWAIT, &self.addr);
+            let _ = sendto(&*socket, &[], SEND_FLAGS, &self.addr);
         }
     }
 }

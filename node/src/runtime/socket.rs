@@ -34,6 +34,11 @@ const SEND_BUFFER_BYTES: usize = 4 << 20;
 /// The smallest buffer worth requesting: it holds any datagram.
 const BUFFER_BYTES_MIN: usize = 64 << 10;
 
+/// The flags of every send on the socket. On macOS, `DONTWAIT` has no bearing on buffer space. It
+/// only makes a send fail while another thread is sending, such as one that wakes the loop.
+pub(super) const SEND_FLAGS: SendFlags =
+    if cfg!(target_os = "macos") { SendFlags::empty() } else { SendFlags::DONTWAIT };
+
 #[derive(Debug)]
 pub(super) struct Socket {
     udp: UdpSocket,
@@ -161,7 +166,7 @@ impl Socket {
                 sent => return sent,
             }
         }
-        rustix::net::sendto(&self.udp, bytes, SendFlags::DONTWAIT, &target).map(drop)
+        rustix::net::sendto(&self.udp, bytes, SEND_FLAGS, &target).map(drop)
     }
 }
 
@@ -202,8 +207,9 @@ fn source_of(message: ControlMessageOwned) -> Option<Source> {
 /// Sends a datagram from the local address `source`, without blocking.
 fn send_from(udp: &UdpSocket, source: Source, to: SocketAddr, bytes: &[u8]) -> Result<(), Errno> {
     let (buffers, to) = ([IoSlice::new(bytes)], SockaddrStorage::from(to));
+    let flags = MsgFlags::from_bits_retain(SEND_FLAGS.bits().cast_signed());
     let send = |control: ControlMessage<'_>| {
-        sendmsg(udp.as_raw_fd(), &buffers, &[control], MsgFlags::MSG_DONTWAIT, Some(&to))
+        sendmsg(udp.as_raw_fd(), &buffers, &[control], flags, Some(&to))
     };
     // For an IPv4 peer of a dual-stack socket, macOS ignores IPv6 packet info. Linux takes either.
     let sent = match source.ip.to_canonical() {
