@@ -13,7 +13,7 @@ use gossip_node::runtime::clock;
 use gossip_protocol::{Monotonic, NodeId};
 
 use super::query::Reply;
-use super::{Client, NodeRecord, ProcessId, Record, allow_files, fan_out, ports};
+use super::{CONTROL_TIMEOUT, Client, NodeRecord, ProcessId, Record, allow_files, fan_out, ports};
 
 /// Nodes that allow fewer connections than this need them for other commands.
 const NODE_CONNECTIONS_MIN: usize = 16;
@@ -60,6 +60,18 @@ impl KeptConnections {
 impl Drop for KeptConnections {
     fn drop(&mut self) {
         IDLE.set(None);
+    }
+}
+
+impl Record {
+    /// Runs `exchange` with each of these nodes concurrently, on one connection each. Returns the
+    /// results of the nodes for which it returned `Ok(Some(_))`.
+    pub(crate) fn query_each<'a, T: Send + 'static>(
+        &self,
+        nodes: impl IntoIterator<Item = &'a NodeRecord>,
+        exchange: impl Fn(&mut Client) -> Reply<T> + Clone + Send + 'static,
+    ) -> BTreeMap<NodeId, T> {
+        fan_out::answered(each(self, nodes, Protocol::Payloads, CONTROL_TIMEOUT, exchange))
     }
 }
 

@@ -10,7 +10,6 @@ use gossip_node::control::client;
 use gossip_node::control::{Request, Response, Token};
 use gossip_protocol::{Key, NodeId};
 
-use super::connections::{self, Protocol};
 use super::ports;
 use super::query::Reply;
 use super::{CONTROL_TIMEOUT, Client, NodeRecord, Record};
@@ -82,16 +81,6 @@ impl Record {
         timeout: Duration,
     ) -> Result<Response, client::Error> {
         Client::connect(ports::control_addr(addr), &Token::of(&self.key), timeout)?.ask(request)
-    }
-
-    /// Runs `exchange` with each of these nodes concurrently, on one connection each. Returns the
-    /// results of the nodes for which it returned `Ok(Some(_))`.
-    pub(crate) fn query_each<'a, T: Send + 'static>(
-        &self,
-        nodes: impl IntoIterator<Item = &'a NodeRecord>,
-        exchange: impl Fn(&mut Client) -> Reply<T> + Clone + Send + 'static,
-    ) -> BTreeMap<NodeId, T> {
-        answered(connections::each(self, nodes, Protocol::Payloads, CONTROL_TIMEOUT, exchange))
     }
 
     /// Runs `exchange` with each of these nodes concurrently, on one connection of protocol 11
