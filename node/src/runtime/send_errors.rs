@@ -1,5 +1,6 @@
 //! Logs failed sends, at a limited rate.
 
+use std::env::consts::OS;
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -27,7 +28,7 @@ impl SendErrors {
     #[cold]
     pub(super) fn log(&mut self, now: Monotonic, local: SocketAddr, to: SocketAddr, errno: Errno) {
         if let Some(suppressed) = self.admit(now, to, errno) {
-            let (error, hint) = (io::Error::from(errno), hint(local, to, errno));
+            let (error, hint) = (io::Error::from(errno), hint(OS, local, to, errno));
             warn!(%to, %error, hint, suppressed, "cannot send a datagram");
         }
     }
@@ -54,7 +55,7 @@ fn is_buffer_full(errno: Errno) -> bool {
 }
 
 /// The likely reason, since the system's own message is often just "Invalid argument".
-fn hint(local: SocketAddr, to: SocketAddr, errno: Errno) -> Option<&'static str> {
+fn hint(os: &str, local: SocketAddr, to: SocketAddr, errno: Errno) -> Option<&'static str> {
     let is_dual_stack = local.is_ipv6() && local.ip().is_unspecified();
     let local = canonical(local);
     Some(match errno {
@@ -66,6 +67,10 @@ fn hint(local: SocketAddr, to: SocketAddr, errno: Errno) -> Option<&'static str>
         _ if local.ip().is_loopback() && !to.ip().is_loopback() => {
             "the node listens on loopback, which cannot reach other hosts"
         }
+        Errno::HOSTUNREACH if os == "macos" => {
+            "the app that started this node lacks permission (System Settings > Privacy & Security \
+             > Local Network), or a route is missing"
+        }
         Errno::NETUNREACH | Errno::HOSTUNREACH | Errno::NETDOWN | Errno::ADDRNOTAVAIL => {
             "an interface is down, or a route or address is missing"
         }
@@ -76,6 +81,18 @@ fn hint(local: SocketAddr, to: SocketAddr, errno: Errno) -> Option<&'static str>
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn unreachable_host_on_macos_names_the_permission() {
+        let names_it = |os, local: [u8; 4], errno| {
+            let hint = hint(os, (local, 1).into(), ([192, 0, 2, 1], 1).into(), errno);
+            hint.unwrap().contains("Local Network")
+        };
+        assert!(names_it("macos", [0; 4], Errno::HOSTUNREACH));
+        assert!(!names_it("macos", [0; 4], Errno::NETDOWN));
+        assert!(!names_it("macos", [127, 0, 0, 1], Errno::HOSTUNREACH));
+        assert!(!names_it("linux", [0; 4], Errno::HOSTUNREACH));
+    }
 
     #[test]
     fn repeated_and_excess_failures_are_counted_and_not_logged() {
