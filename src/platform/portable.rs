@@ -22,6 +22,10 @@ pub(super) const DESCRIPTORS_DIRECTORY: &str = "/dev/fd";
 /// How often a [`Watch`] checks for changes.
 const WATCH_INTERVAL: Duration = Duration::from_millis(50);
 
+/// How often to try to list processes, and the pause after a failure.
+const LIST_ATTEMPTS_MAX: u32 = 20;
+const LIST_RETRY_DELAY: Duration = Duration::from_millis(5);
+
 /// The start time is in seconds since 1970. On macOS it is 0 for another user's process.
 pub(crate) fn process(pid: u32) -> io::Result<Process> {
     let describe = |process: &sysinfo::Process| {
@@ -34,16 +38,11 @@ pub(crate) fn process(pid: u32) -> io::Result<Process> {
         };
         Process { state, started: process.start_time() }
     };
-    let look = |pid| inspect(pid, ProcessRefreshKind::nothing().with_tasks(), describe);
-    // sysinfo reports no errors. A process counts as gone only if this one can be read.
-    look(pid).ok_or_else(|| match look(std::process::id()) {
-        Some(_) => Errno::NOENT.into(),
-        None => io::Error::other("the process table cannot be read"),
-    })
+    inspect(pid, ProcessRefreshKind::nothing().with_tasks(), describe)
 }
 
 pub(crate) fn process_name(pid: u32) -> Option<String> {
-    inspect(pid, ProcessRefreshKind::nothing(), |it| it.name().to_string_lossy().into_owned())
+    inspect(pid, ProcessRefreshKind::nothing(), |it| it.name().to_string_lossy().into_owned()).ok()
 }
 
 pub(crate) fn process_arguments(pid: u32) -> Vec<OsString> {
@@ -55,10 +54,36 @@ fn inspect<T>(
     pid: u32,
     details: ProcessRefreshKind,
     read: impl FnOnce(&sysinfo::Process) -> T,
-) -> Option<T> {
-    let (pid, mut system) = (sysinfo::Pid::from_u32(pid), System::new());
-    system.refresh_processes_specifics(ProcessesToUpdate::Some(&[pid]), false, details);
-    system.process(pid).map(read)
+) -> io::Result<T> {
+    let pid = sysinfo::Pid::from_u32(pid);
+    let system = list_reliably(pid, |pids| list(pids, details))?;
+    system.process(pid).map(read).ok_or(Errno::NOENT.into())
+}
+
+fn list(pids: &[sysinfo::Pid], details: ProcessRefreshKind) -> System {
+    let mut system = System::new();
+    system.refresh_processes_specifics(ProcessesToUpdate::Some(pids), false, details);
+    system
+}
+
+/// Returns a listing that lacks `pid` only if there is no such process.
+///
+/// sysinfo reports no errors, and on macOS lists nothing if many processes start meanwhile. So an
+/// absence counts only if the same listing has the current process.
+fn list_reliably(
+    pid: sysinfo::Pid,
+    mut list: impl FnMut(&[sysinfo::Pid]) -> System,
+) -> io::Result<System> {
+    let mut pids = vec![pid, sysinfo::Pid::from_u32(std::process::id())];
+    pids.dedup();
+    for _ in 0..LIST_ATTEMPTS_MAX {
+        let system = list(&pids);
+        if !system.processes().is_empty() {
+            return Ok(system);
+        }
+        thread::park_timeout(LIST_RETRY_DELAY);
+    }
+    Err(io::Error::other("the process table cannot be read"))
 }
 
 /// There is no pidfd to pin the process. The wrong process gets the signal only if the pid is
@@ -171,5 +196,30 @@ impl Watch {
             thread::park_timeout(WATCH_INTERVAL);
         }
         false
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn empty_listing_does_not_mean_gone() {
+        let exists = |pid, failures| {
+            let (pid, mut attempts) = (sysinfo::Pid::from_u32(pid), 0);
+            let system = list_reliably(pid, |pids| {
+                attempts += 1;
+                if attempts > failures {
+                    list(pids, ProcessRefreshKind::nothing())
+                } else {
+                    System::new()
+                }
+            });
+            system.map(|system| system.process(pid).is_some()).map_err(|error| error.kind())
+        };
+        let parent = std::os::unix::process::parent_id();
+        assert_eq!(exists(parent, 3), Ok(true));
+        assert_eq!(exists(i32::MAX as u32, 3), Ok(false));
+        assert_eq!(exists(parent, u32::MAX), Err(io::ErrorKind::Other));
     }
 }
