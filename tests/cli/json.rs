@@ -184,7 +184,7 @@ fn every_command_matches_its_schema() {
         finish(lab.tool("jsonschema").args(["-i", "output", "schema"]).spawn().unwrap())
     };
     let mut json: Value = printed.into_iter().map(|one| one.json).collect();
-    validate(&json).ok("jsonschema, which scripts/test installs");
+    validate(&json).ok("jsonschema, which scripts/test --all installs");
     json[0]["node_count"] = "five".into();
     assert_eq!(validate(&json).code, Some(1), "the validator must reject a wrong type");
 }

@@ -12,7 +12,7 @@ fn in_mount_namespace(lab: &Lab, script: &str) -> Run {
     }
     unshare.args(["--mount", "sh", "-c", script]);
     unshare.env("GOSSIP", env!("CARGO_BIN_EXE_gossip"));
-    let help = "this test needs unshare (util-linux), and mounts in it: scripts/test installs it";
+    let help = "this test needs unshare (util-linux), and the right to mount in it";
     finish(unshare.spawn().unwrap_or_else(|error| panic!("{help}: {error}")))
 }
 

@@ -50,7 +50,11 @@ fn serves_metrics_that_pass_promtool() {
     let run = finish(
         promtool.args(["check", "metrics"]).stdin(File::open(file).unwrap()).spawn().unwrap(),
     );
-    assert_eq!((run.code, run.stderr.trim()), (Some(0), ""), "scripts/test installs promtool");
+    assert_eq!(
+        (run.code, run.stderr.trim()),
+        (Some(0), ""),
+        "scripts/test --all installs promtool"
+    );
 }
 
 /// Each statistic must appear in `show-network` and at the endpoint. Only counters have a total.

@@ -52,7 +52,7 @@ pub(crate) fn inside(body: impl FnOnce()) {
 }
 
 const HELP: &str = "This test needs root (or user namespaces), unshare, ip and nft: scripts/test \
-                    installs what is missing";
+                    --all installs what is missing";
 
 /// Drops a percentage of the datagrams in this namespace.
 fn drop_datagrams(percent: u8) {

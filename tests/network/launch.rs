@@ -155,8 +155,7 @@ fn nodes_outlive_their_terminal() {
     // `script` gives the command its own terminal, which hangs up when the command exits.
     let mut terminal = lab.tool("script");
     terminal.args(["--quiet", "--return", "--command", &line.join(" "), "/dev/null"]);
-    let run =
-        terminal.spawn().expect("this test needs script (bsdutils): scripts/test installs it");
+    let run = terminal.spawn().expect("this test needs script, which scripts/test --all installs");
     let run = finish(run);
     assert_eq!(run.code, Some(0), "{run:?}");
     lab.ok("send-message 1 banana");

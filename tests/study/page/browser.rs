@@ -53,7 +53,7 @@ impl Browser {
             .stdout(Stdio::piped())
             .stderr(Stdio::null())
             .spawn()
-            .expect("this test needs chromedriver and Chromium, which scripts/test installs");
+            .expect("this test needs chromedriver and Chromium, which scripts/test --all installs");
         let mut browser = Self { driver, session: None, directory: directory.to_owned() };
         let address = format!("http://127.0.0.1:{}", browser.port());
         let profile = directory.join("profile");

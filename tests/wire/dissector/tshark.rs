@@ -131,7 +131,7 @@ impl Tshark {
         tshark.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let child = tshark.spawn();
         finish(child.unwrap_or_else(|error| {
-            panic!("cannot run tshark: {error}. scripts/test installs what is missing")
+            panic!("cannot run tshark: {error}. scripts/test --all installs what is missing")
         }))
     }
 

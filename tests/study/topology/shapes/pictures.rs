@@ -46,7 +46,7 @@ fn graphviz(format: &str, dot: &str) -> String {
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
-        .expect("this test needs Graphviz' `dot`, which scripts/test installs");
+        .expect("this test needs Graphviz' `dot`, which scripts/test --all installs");
     // `dot` reads all its input before it writes any output, so this cannot deadlock.
     child.stdin.take().unwrap().write_all(dot.as_bytes()).unwrap();
     let run = finish(child);
