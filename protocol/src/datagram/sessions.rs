@@ -141,6 +141,8 @@ struct HandshakeState {
     /// The earliest time for the next hello to an unverified source address.
     next_address_probe: Monotonic,
     waiting: Waiting,
+    /// When frames that had waited were last sent.
+    released_at: Monotonic,
     /// With `Encryption::Transitional`, the frames that opened the session in clear text. They are
     /// sent again if the peer turns out to require encryption.
     sent_clear: Option<Box<Waiting>>,
@@ -501,6 +503,7 @@ impl Sessions {
             let waited = std::mem::take(&mut self.peers[index].handshake_state().waiting);
             if waited.is_fresh(now) {
                 outbox.put_ahead(node, &waited.frames, waited.rumors, waited.purpose);
+                self.peers[index].handshake_state().released_at = now;
                 self.keep_if_clear(index, now, waited);
             }
         }

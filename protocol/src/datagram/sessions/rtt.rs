@@ -28,10 +28,11 @@ impl Sessions {
 
     /// Adds a sample of a peer's RTT that ends at `now`, and returns whether it was used. A sample
     /// is ignored if this node was paused while it was taken, because the reply then waited in the
-    /// socket.
+    /// socket. It is also ignored if its request may have waited for a session.
     pub(crate) fn on_rtt_sample(&mut self, now: Monotonic, node: NodeId, sample: Duration) -> bool {
         let Ok(index) = self.index_of(node) else { return false };
-        let is_valid = now - sample >= self.resumed_at;
+        let released_at = self.peers[index].handshake_state.as_ref().map(|it| it.released_at);
+        let is_valid = now - sample >= self.resumed_at.max(released_at.unwrap_or_default());
         if is_valid {
             self.peers[index].rtt.measure_path(sample);
             self.overall_rtt.measure_path(sample);
