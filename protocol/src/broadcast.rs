@@ -33,7 +33,7 @@
 //! - To *expect* an id is to note that its message exists, so that a gap is reported if it never
 //!   arrives.
 
-use anti_entropy::{AntiEntropy, Context};
+use anti_entropy::{AntiEntropy, Context, heads};
 use catch_up::CatchUp;
 use delivery::Delivery;
 use downloads::Downloads;
@@ -48,6 +48,7 @@ use strategy::Instance;
 use transport::Transport;
 
 use crate::config::{Config, WHOLE_BYTES_MAX};
+use crate::datagram::extension::{Extension, StoreSummary};
 use crate::datagram::frame::{BackPressure, Offer, Ranges, Summary};
 use crate::effects::Effects;
 use crate::ids::link::{LinkChange, LinkState, Sender};
@@ -58,15 +59,13 @@ use crate::time::Monotonic;
 mod anti_entropy;
 mod catch_up;
 mod chunk_set;
-mod dates;
 mod delivery;
 pub(crate) mod downloads;
 mod flow_control;
-mod forgetting;
 mod form;
-mod gaps;
 mod handover;
 mod history;
+pub(crate) mod ledger;
 pub(crate) mod links;
 mod receipts;
 mod recovery;
@@ -136,6 +135,9 @@ impl Broadcast {
         match change {
             LinkChange::Up(link) => {
                 let before = self.links.up(link);
+                if before.is_none() {
+                    self.anti_entropy.reset(link.node);
+                }
                 let was_quiet = before.is_some_and(|before| before != LinkState::Alive);
                 if was_quiet && link.state == LinkState::Alive {
                     // The link is alive again, so its in-flight messages are due for a probe, and
@@ -146,15 +148,18 @@ impl Broadcast {
                     self.store.rescan_in_flight();
                 }
             }
-            LinkChange::Down(node) => self.links.down(node),
+            LinkChange::Down(node) => {
+                self.links.down(node);
+                self.anti_entropy.heads.on_link_down(node);
+            }
             LinkChange::Gone(node) => {
                 self.links.down(node);
-                self.anti_entropy.on_peer_gone(node);
+                self.anti_entropy.reset(node);
                 self.recovery.on_peer_gone(now, node);
                 self.transport.on_peer_gone(node);
                 if let Some(downloads) = &mut self.downloads {
                     downloads.on_peer_gone(now, node);
-                    self.release_orphans();
+                    self.release_orphans(fx);
                 }
             }
         }
@@ -191,10 +196,10 @@ impl Broadcast {
         if let Some(downloads) = &mut self.downloads {
             downloads.tick(fx, &self.links);
             self.announce_overtaken(fx);
-            self.release_orphans();
+            self.release_orphans(fx);
         }
+        self.tick_gaps(fx);
         self.tick_delivery(fx);
-        self.make_room(fx);
     }
 
     /// Returns when the next tick is due.
@@ -205,7 +210,8 @@ impl Broadcast {
             self.strategy.deadline(),
             self.transport.deadline(),
             self.downloads.as_ref().and_then(|downloads| downloads.deadline()),
-            self.delivery.as_ref().and_then(|delivery| delivery.deadline(|| self.gap_timeout(fx))),
+            self.delivery.as_ref().and_then(|delivery| delivery.deadline()),
+            self.store.ledger.waiting_since().map(|since| since + self.gap_timeout(fx)),
         ])
     }
 
@@ -219,7 +225,17 @@ impl Broadcast {
         if self.history.is_fetching && self.missing() == 0 {
             self.history.on_fetched(self.store.messages.end);
         }
-        self.check_fetched(fx);
+        // An offered message is awaited only once repair has abandoned it, so that a long listing
+        // does not fill the ledger.
+        let abandoned = std::mem::take(&mut self.recovery.repair.abandoned);
+        if !abandoned.is_empty() {
+            self.store.ledger.expect(fx.now, &abandoned);
+            self.anti_entropy.on_abandoned();
+            self.compare_again(fx);
+        }
+        let forgotten = self.store.ledger.make_room(fx.config.limits.ledger_max(), fx.me());
+        fx.counters.senders_forgotten += forgotten as u64;
+        self.check_fetched();
     }
 
     /// Returns how many messages are known to exist but have not arrived.
@@ -278,7 +294,6 @@ impl Broadcast {
     /// Handles a probe: the peer has these messages, and asks whether this node does.
     pub(crate) fn on_have(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
         self.recovery.on_have(fx, &mut self.store, &mut self.links, &mut self.flow, from, ids);
-        self.expect_offered(fx, from.node, ids);
     }
 
     /// Handles an acknowledgement: the peer has stored these messages.
@@ -293,13 +308,14 @@ impl Broadcast {
         let unsent =
             self.recovery.on_want(fx, &mut self.store, &mut self.links, &self.transport, from, ids);
         // Report the age of the requested messages that were evicted, or are old and were not sent.
-        self.date_lacking(fx, from.node, ids, &unsent);
+        let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
+        anti_entropy.dates.on_want(&mut cx, from.node, ids, &unsent);
     }
 
     /// Handles a peer's notice that it cannot supply these messages.
     pub(crate) fn on_lacks(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
         self.recovery.repair.on_lacks(fx, &self.store, &self.links, from.node, ids);
-        self.expect_evicted(fx, from.node, ids);
+        self.anti_entropy_with(fx).1.on_evicted(from.node, ids);
     }
 
     /// Handles the echo of a timestamp that this node sent.
@@ -322,13 +338,6 @@ impl Broadcast {
         summary: &Summary,
         is_from_shuffle: bool,
     ) {
-        // Anti-entropy leaves the oldest senders out of its listings (see `forgetting`), and may
-        // then accept a difference in their messages as permanent. If such a sender is listed
-        // again, compare its ids anew.
-        if let Some(origin) = self.store.origins.take_relisted() {
-            let first = MessageId { origin, sequence: 1 };
-            self.anti_entropy.compare_again(&mut self.recovery.repair, first);
-        }
         let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
         // If the summary matches, the peer knows all messages that arrived here before this time.
         if let Some(known_before) = anti_entropy.on_summary(&mut cx, from.node, summary) {
@@ -347,8 +356,6 @@ impl Broadcast {
     pub(crate) fn on_ranges(&mut self, fx: &mut Effects, from: Sender, ranges: &Ranges) {
         let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
         anti_entropy.on_ranges(&mut cx, from.node, ranges);
-        self.expect_offered(fx, from.node, &ranges.held);
-        self.expect_evicted(fx, from.node, anti_entropy::evicted_in(ranges).unwrap_or_default());
         self.check_history(fx);
     }
 
@@ -357,19 +364,49 @@ impl Broadcast {
         let listing_began = self.anti_entropy.listing_ended_by(from.node, offer);
         let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
         anti_entropy.on_offer(&mut cx, from.node, offer);
-        self.expect_offered(fx, from.node, &offer.held);
         self.check_history(fx);
         self.catch_up_by_offer(fx, from.node, offer, listing_began);
+    }
+
+    /// Handles an extension frame of anti-entropy or flow control.
+    pub(crate) fn on_extension(&mut self, fx: &mut Effects, from: NodeId, extension: &Extension) {
+        if !fx.config.spreading.repair {
+            return;
+        }
+        match extension {
+            Extension::LargeBackPressure(wave) => {
+                self.flow.on_large_back_pressure(fx, &self.links, from, *wave);
+            }
+            Extension::Dates(dates) => self.anti_entropy_with(fx).1.on_dates(from, dates),
+            Extension::StoreSummary(summary) if self.links.to(from).is_some() => {
+                let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
+                anti_entropy.heads.on_summary(&mut cx, from, *summary);
+            }
+            Extension::StoreAck(summary) => self.anti_entropy.heads.on_ack(from, *summary),
+            Extension::WantHeads(after) => heads::send_page(fx, &self.store, from, *after),
+            Extension::Heads(page) => {
+                // Setting an unknown topic again must win over its head.
+                page.heads.iter().for_each(|head| self.stamps.observe(fx.now, head.stamp.time));
+                let timeout = self.gap_timeout(fx);
+                let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
+                anti_entropy.heads.on_page(&mut cx, from, page, timeout);
+                self.evict(fx);
+            }
+            _ => {}
+        }
+    }
+
+    /// Sends the summaries that have waited until a peer's features were known.
+    pub(crate) fn on_features(&mut self, fx: &mut Effects, from: NodeId) {
+        if self.store.summary() != StoreSummary::default() && self.links.to(from).is_some() {
+            let is_periodic = false;
+            self.send_summaries(fx, &[from], is_periodic);
+        }
     }
 
     /// Handles back-pressure that applies to all new messages.
     pub(crate) fn on_back_pressure(&mut self, fx: &mut Effects, from: NodeId, frame: BackPressure) {
         self.flow.on_back_pressure(fx, &self.links, from, frame);
-    }
-
-    /// Handles a wave that applies only to large messages.
-    pub(crate) fn on_large_back_pressure(&mut self, fx: &mut Effects, from: NodeId, wave: u64) {
-        self.flow.on_large_back_pressure(fx, &self.links, from, wave);
     }
 
     /// Notes that `from` has forwarded a wave. `is_for_large` is whether that wave applies only to

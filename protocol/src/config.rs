@@ -311,10 +311,12 @@ table! {
     ///
     /// Default: 67,108,864. Counter: `limit_bytes_evicted`.
     retained_bytes_max = 64 << 20, at most usize::MAX;
-    /// Maximum ranges of known message ids. At the limit, the oldest senders are forgotten.
+    /// Maximum senders whose message ids are remembered, and maximum holes in those ids. At the
+    /// limit, the oldest senders are forgotten and the oldest holes are closed.
     ///
-    /// Each incarnation that has sent a message takes one range, and each hole in its ids another.
-    /// If no sender can be forgotten, a message that needs one more range is refused.
+    /// Each start of a node that sends is a new sender. Ids must outlive their messages, so the node
+    /// uses `messages_max`, or 2.5 times the senders of its stored messages, if that is more. The
+    /// counter counts offers of missing messages that had to wait; no message is refused.
     ///
     /// Default: 100,000. Counter: `limit_ranges_refused`.
     id_ranges_max = 100_000;
@@ -418,6 +420,11 @@ impl Limits {
     #[must_use]
     pub fn message_bytes_max(&self) -> usize {
         self.text_bytes_max.min((self.retained_bytes_max / PAYLOADS_MIN).max(WHOLE_BYTES_MAX))
+    }
+
+    /// The least capacity of the ledger: enough for a whole store of a peer with the same limits.
+    pub(crate) fn ledger_max(&self) -> usize {
+        self.id_ranges_max.max(self.messages_max)
     }
 
     /// The most messages to request at once: no more than a peer with the same limits would queue.

@@ -297,6 +297,12 @@ impl Effects {
         self.send_for(Purpose::Signal, to, &Frame::Extension { kind, body: &body });
     }
 
+    /// Like [`Effects::send_signal`], for a frame of anti-entropy.
+    pub(crate) fn send_repair(&mut self, to: NodeId, extension: &Extension) {
+        let (kind, body) = extension.encode();
+        self.send_for(Purpose::Repair, to, &Frame::Extension { kind, body: &body });
+    }
+
     /// Like [`Effects::send_ids`], but first sends a timestamp, whose echo measures the RTT.
     pub(crate) fn send_timed(
         &mut self,

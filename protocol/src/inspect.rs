@@ -239,7 +239,7 @@ impl Node {
 
     /// Returns whether the id is known, even if the message is no longer stored.
     pub fn knows(&self, id: MessageId) -> bool {
-        self.broadcast.store.knows(id)
+        self.broadcast.store.known().contains(id)
     }
 
     /// Returns whether any hop of a stored message's first copy was a repair.
@@ -286,34 +286,29 @@ impl Node {
 
     /// Like [`Node::last_known`], for the ids that anti-entropy lists to peers.
     pub fn last_listed(&self) -> impl Iterator<Item = MessageId> {
-        let ranges = self.broadcast.store.origins.listed().iter();
+        let ranges = self.broadcast.store.ledger.listed(MessageId::new(0, 0, 0), None);
         ranges.map(|range| MessageId { origin: range.origin, sequence: range.first + range.more })
     }
 
     /// Returns whether any id of a sender is known.
     pub fn knows_sender(&self, origin: crate::Origin) -> bool {
-        self.broadcast.store.origins.listing(origin).is_some()
+        self.broadcast.store.ledger.entry(origin).is_some()
     }
 
     /// Returns whether anti-entropy offers a message to peers.
     pub fn offers(&self, id: MessageId) -> bool {
-        self.broadcast.store.origins.offered().contains(id)
+        self.holds(id)
     }
 
     /// Returns whether an unknown message with this stamp is so old that it may be one that the
     /// node has forgotten.
     pub fn is_behind_horizon(&self, id: MessageId, stamp_time: u64) -> bool {
-        self.broadcast.store.is_behind_horizon(id.origin, stamp_time)
+        self.broadcast.store.ledger.is_behind_horizon(id.origin, stamp_time)
     }
 
-    /// Returns whether a message would be refused because the id ranges are used up, and more than
-    /// half of them are due to holes in senders' sequence numbers. Forgetting old senders does not
-    /// make room then.
-    pub fn is_blocked_by_holes(&self, id: MessageId) -> bool {
-        let store = &self.broadcast.store;
-        store.would_exceed_range_limit(id, self.fx.me(), &self.fx.config.limits)
-            // Each sender takes one range, and each hole another.
-            && store.known().ranges() > 2 * store.origins.len()
+    /// Returns `false`: no message is refused for lack of room for its id.
+    pub fn is_blocked_by_holes(&self, _: MessageId) -> bool {
+        false
     }
 
     /// Returns the current gap timeout.
@@ -374,7 +369,9 @@ impl Node {
         within("other peers", others, limits.contacts_max + limits.neighbours_max)?;
         within("nodes in the sample", membership.sample.list.len(), limits.sample_max)?;
         within("lost nodes in the sample", membership.sample.lost.len(), limits.sample_max)?;
-        within("ranges known", store.known().ranges(), limits.id_ranges_max)?;
+        if !store.ledger.fits(limits.ledger_max()) {
+            return Err("the ledger exceeds its capacity".into());
+        }
         within("aggregations", self.aggregation.len(), limits.aggregations_max)?;
         within(
             "replies waiting",
@@ -383,7 +380,7 @@ impl Node {
         )?;
         for peer in broadcast.recovery.repair.sources.values() {
             within("messages asked of one peer", peer.asked, limits.wanted_per_peer_max)?;
-            within("ranges on offer", peer.offers.ranges(), limits.id_ranges_max)?;
+            within("ranges on offer", peer.offers.ranges(), limits.ledger_max())?;
         }
         if let Some(used) = broadcast.downloads.as_ref().map(|downloads| downloads.used) {
             within("incomplete messages", used.messages, DOWNLOADS_MAX)?;

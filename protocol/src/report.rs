@@ -392,7 +392,7 @@ counters! {
     limit_paths_dropped,
     /// Paths truncated by [`Limits::path_nodes_max`].
     limit_paths_cut,
-    /// Messages and offers refused by [`Limits::id_ranges_max`].
+    /// Offers of missing messages postponed by [`Limits::id_ranges_max`].
     limit_ranges_refused,
     /// Links refused by [`Limits::neighbours_max`].
     limit_neighbours_refused,

@@ -6,6 +6,11 @@
 //! stalled consumer uses no extra memory. If messages are evicted before the consumer reads them,
 //! it gets a *gap* instead.
 //!
+//! The ids of forgotten senders cannot be named. A batch begins with an *unnamed gap* if the ledger
+//! has forgotten a sender that changed after the subscription last looked. It also does if senders
+//! have been dropped here or at a peer, and the batch has a gap for the last messages of an idle
+//! sender: older ones may then have been missed too.
+//!
 //! A *sender* is one incarnation of a node ([`Origin`]). A *slot* is a message's index in the
 //! store, in order of arrival. A message's *date* says when it was sent, which decides whether it
 //! precedes [`StartAt::Now`]. A *marker* is a message that clears a retained value.
@@ -18,7 +23,8 @@ pub use cursor::{Cursor, Position};
 use serde::{Deserialize, Serialize};
 
 use crate::broadcast::Broadcast;
-use crate::broadcast::store::{Moment, Record, Slot, Store};
+use crate::broadcast::ledger::{Ledger, Moment};
+use crate::broadcast::store::{Record, Slot, Store};
 use crate::ids::set::IdRange;
 use crate::ids::topic::Topic;
 use crate::ids::{MessageId, Origin};
@@ -106,6 +112,8 @@ pub struct Subscription {
     pending: BTreeSet<Origin>,
     /// The state of the store when `pending` was last updated.
     last_scan: Option<Scan>,
+    /// The gaps of the idle senders up to this version of the ledger have been yielded.
+    read_version: u64,
     /// The end index of the store when the subscription began. Messages before it are replayed
     /// history.
     live_from: u64,
@@ -126,6 +134,8 @@ struct Scan {
     end: u64,
     /// The number of gaps that the node had declared.
     gap_count: u64,
+    /// The version of the ledger.
+    version: u64,
 }
 
 /// An [`Item`] whose message is still in the store.
@@ -168,22 +178,15 @@ impl Subscription {
             StartAt::Retained => Self { next_value_slot: Some(0), ..new },
             StartAt::Cursor(cursor) => {
                 let unverified = cursor.positions().map(|position| position.id.origin).collect();
-                Self { cursor, unverified, ..new }
+                Self { cursor, unverified, read_version: store.ledger.forgotten_version(), ..new }
             }
             StartAt::Now => {
                 // Start each sender after the last of its messages that is known to exist, whether
                 // it has arrived or is still missing.
                 let mut cursor = Cursor::default();
-                let missing = broadcast.delivery.iter().flat_map(|delivery| {
-                    let last =
-                        |origin| MessageId { origin, sequence: delivery.gaps.highest(origin) };
-                    delivery.gaps.origins().map(last).filter(|id| id.sequence > 0)
-                });
-                let known = store.known().iter().map(|range| MessageId {
-                    origin: range.origin,
-                    sequence: range.first + range.more,
-                });
-                for id in known.chain(missing) {
+                let entries = store.ledger.entries();
+                let known = entries.map(|(origin, it)| MessageId { origin, sequence: it.highest });
+                for id in known.chain(broadcast.recovery.repair.last_fetching()) {
                     if cursor.get(id.origin).is_none_or(|position| position.id < id) {
                         let stamp_time = store.get(id).map(|record| record.first_copy().stamp());
                         cursor.extend([Position::new(id, stamp_time)]);
@@ -191,7 +194,8 @@ impl Subscription {
                 }
                 let start = Some(Moment::before(now, Duration::ZERO));
                 let known_at_start = cursor.positions().map(|position| position.id).collect();
-                Self { skipped: cursor.clone(), cursor, start, known_at_start, ..new }
+                let read_version = store.ledger.version;
+                Self { skipped: cursor.clone(), cursor, start, known_at_start, read_version, ..new }
             }
         }
     }
@@ -215,14 +219,24 @@ impl Subscription {
         broadcast: &Broadcast,
         state: impl FnOnce() -> Connectivity,
     ) -> Option<Connectivity> {
+        let store = &broadcast.store;
+        let state = || if self.lacks_value(store) { Connectivity::CutOff } else { state() };
         let state =
             self.reports_connectivity.then(state).filter(|it| Some(*it) != self.reported)?;
-        let awaits_gaps = || self.next_value_slot.is_none() && broadcast.awaits_messages();
+        let awaits_gaps = || self.next_value_slot.is_none() && store.ledger.awaits_any();
         if state == Connectivity::CaughtUp && (!self.is_drained || awaits_gaps()) {
             return None;
         }
         self.reported = Some(state);
         self.reported
+    }
+
+    /// Returns whether this is a subscription to retained values, one of which is unknown.
+    fn lacks_value(&self, store: &Store) -> bool {
+        let only_topic = self.topic.as_ref().filter(|_| !self.is_prefix).map(Topic::as_str);
+        self.next_value_slot.is_some()
+            && (store.may_have_dropped(only_topic)
+                || store.unknown_topics().any(|(topic, _)| self.matches(topic)))
     }
 
     /// Skips the messages that are older than `age` at `now`. [`StartAt::Now`] does the same with
@@ -263,9 +277,10 @@ impl Subscription {
         } else if let Some(first) = self.next_value_slot {
             self.is_drained = self.read_values(&broadcast.store, first, &mut entries);
         } else {
-            self.find_pending(broadcast);
-            self.merge(now, broadcast, &mut entries);
-            self.prune(broadcast, senders_max);
+            let store = &broadcast.store;
+            self.find_pending(store);
+            self.merge(now, store, &mut entries);
+            self.prune(&store.ledger, store.ledger.capacity(senders_max));
             self.is_drained = self.pending.is_empty();
         }
         batch.skipped.extend(std::iter::from_fn(|| self.skipped.pop_first()).take(SKIPPED_MAX));
@@ -299,16 +314,12 @@ impl Subscription {
     /// has forgotten. This happens only once the cursor has grown by a tenth of `senders_max`,
     /// beyond both that limit and its size after the last pruning. Until then, such a position is
     /// useful: it prevents a gap if its sender sends again.
-    fn prune(&mut self, broadcast: &Broadcast, senders_max: usize) {
+    fn prune(&mut self, ledger: &Ledger, senders_max: usize) {
         let count = self.cursor.positions().len();
         if count.saturating_sub(self.pruned_to.max(senders_max)) <= senders_max / 10 {
             return;
         }
-        let gaps = broadcast.delivery.as_ref().map(|it| &it.gaps);
-        let is_unknown = |&Position { id: MessageId { origin, .. }, .. }: &Position| {
-            broadcast.store.origins.listing(origin).is_none()
-                && gaps.is_none_or(|gaps| gaps.given_up(origin) == 0)
-        };
+        let is_unknown = |position: &Position| ledger.entry(position.id.origin).is_none();
         let mut unknown: Vec<Position> = self.cursor.positions().filter(is_unknown).collect();
         unknown.sort_unstable_by_key(|it| (it.stamp_time, it.id.origin.incarnation, it.id));
         for Position { id, .. } in unknown.into_iter().take(count - senders_max) {
@@ -321,39 +332,43 @@ impl Subscription {
     }
 
     /// Marks as pending the senders with new messages or gaps since the last call.
-    fn find_pending(&mut self, broadcast: &Broadcast) {
-        let (store, gaps) = (&broadcast.store, broadcast.delivery.as_ref().map(|it| &it.gaps));
-        let (end, gap_count) = (store.messages.end, gaps.map_or(0, |gaps| gaps.count));
+    fn find_pending(&mut self, store: &Store) {
+        let (ledger, end) = (&store.ledger, store.messages.end);
+        let gap_count = ledger.gaps.as_ref().map_or(0, |gaps| gaps.count);
         // Scan only the new messages, unless a gap has appeared, some of them are already evicted,
         // or scanning all senders is cheaper.
         let is_incremental = |last: &Scan| {
             last.gap_count == gap_count
                 && (store.messages.first..=end).contains(&last.end)
-                && end - last.end <= store.known().ranges().max(STEPS_MAX) as u64
+                && end - last.end <= ledger.len().max(STEPS_MAX) as u64
         };
-        if let Some(scan) = self.last_scan.replace(Scan { end, gap_count }).filter(is_incremental) {
+        let last = self.last_scan.replace(Scan { end, gap_count, version: ledger.version });
+        if let Some(scan) = last.filter(is_incremental) {
             let arrived =
                 (scan.end..end).filter_map(|index| Some(store.at(Slot(index))?.id.origin));
             // Insert a run of messages from one sender only once.
             let mut last = None;
             self.pending.extend(arrived.filter(|origin| last.replace(*origin) != Some(*origin)));
         } else {
-            self.pending.extend(store.known().iter().map(|range| range.origin));
-            self.pending.extend(gaps.into_iter().flat_map(|gaps| gaps.origins()));
+            let version = last.map_or(0, |scan| scan.version);
+            let changed = ledger.entries().filter(|(_, entry)| entry.version > version);
+            self.pending.extend(changed.map(|(origin, _)| origin));
         }
     }
 
     /// Merges the pending senders by stamp until the batch is full. This is a k-way merge: `heads`
     /// is a min-heap of what comes next from each sender.
-    fn merge<'a>(&mut self, now: Now, broadcast: &'a Broadcast, entries: &mut Vec<Entry<'a>>) {
-        let store = &broadcast.store;
+    fn merge<'a>(&mut self, now: Now, store: &'a Store, entries: &mut Vec<Entry<'a>>) {
+        let ledger = &store.ledger;
+        let mut has_unnamed_gap = self.read_version < ledger.forgotten_version();
         let pending = std::mem::take(&mut self.pending);
         let heads = pending.into_iter().filter_map(|origin| {
             self.verify_position(store, origin);
-            self.next_of(now, broadcast, origin).map(Reverse)
+            self.next_of(now, store, origin).map(Reverse)
         });
         let mut heads: BinaryHeap<_> = heads.collect();
-        let (mut steps, mut bytes) = (0, 0);
+        // One step is reserved for the unnamed gap.
+        let (mut steps, mut bytes) = (usize::from(ledger.has_overflowed()), 0);
         while steps < STEPS_MAX
             && bytes < BATCH_BYTES
             && let Some(Reverse(next)) = heads.pop()
@@ -364,6 +379,8 @@ impl Subscription {
                 Next::Gap { first, last } => {
                     let gap = Gap::new(first.origin, first.sequence, last);
                     entries.push(Entry::Gap(gap));
+                    let sender = ledger.entry(first.origin).filter(|_| ledger.has_overflowed());
+                    has_unnamed_gap |= sender.is_some_and(|it| it.is_idle() && it.highest == last);
                     (Position::new(gap.last, None), true)
                 }
                 Next::Skip { last } => {
@@ -397,8 +414,16 @@ impl Subscription {
             } else {
                 self.skipped.extend([position]);
             }
-            heads.extend(self.next_of(now, broadcast, position.id.origin).map(Reverse));
+            heads.extend(self.next_of(now, store, position.id.origin).map(Reverse));
         }
+        if has_unnamed_gap {
+            entries.insert(0, Entry::Gap(Gap::unnamed()));
+        }
+        // Messages sort last, so if one is next, no idle sender is left to read.
+        self.read_version = match heads.peek() {
+            None | Some(Reverse(Next::Message { .. })) => ledger.version,
+            Some(_) => self.read_version.max(ledger.forgotten_version()),
+        };
         // The senders that still have something to read stay pending for the next batch.
         self.pending.extend(heads.into_iter().map(|Reverse(next)| match next {
             Next::Gap { first: id, .. }
@@ -438,8 +463,7 @@ impl Subscription {
 
     /// Returns what comes next from a sender, or `None` if its next message is still awaited or has
     /// not been sent.
-    fn next_of(&self, now: Now, broadcast: &Broadcast, origin: Origin) -> Option<Next> {
-        let store = &broadcast.store;
+    fn next_of(&self, now: Now, store: &Store, origin: Origin) -> Option<Next> {
         let last_read = self.cursor.get(origin).map_or(0, |position| position.id.sequence);
         // A sender whose position was pruned resumes where the subscription began.
         if last_read == 0
@@ -448,7 +472,7 @@ impl Subscription {
             return Some(Next::Skip { last: self.known_at_start[index] });
         }
         let id = MessageId { origin, sequence: last_read.checked_add(1)? };
-        if let Some(sequence) = self.last_before_start(now, broadcast, id) {
+        if let Some(sequence) = self.last_before_start(now, store, id) {
             return Some(Next::Skip { last: MessageId { origin, sequence } });
         }
         if let Some(slot) = store.slot(id) {
@@ -458,38 +482,26 @@ impl Subscription {
         // The next message is not stored. Messages that were evicted, or that the node has given up
         // waiting for, form a gap. The gap ends before the first message that is stored or still
         // awaited. If that is the very next message, there is no gap.
-        let given_up = broadcast.delivery.as_ref().map_or(0, |it| it.gaps.given_up(origin));
-        let ids_from = |first: u64| IdRange { origin, first, more: u64::MAX - first };
+        let given_up = store.ledger.entry(origin)?.given_up;
+        let ids_from = |sequence| IdRange::starting_at(MessageId { origin, sequence });
         let first_not_given_up = given_up.max(last_read).saturating_add(1);
         let awaited = store.known().missing_in(ids_from(first_not_given_up)).next();
         let stored = store.held().common_with(ids_from(id.sequence)).next();
         let end = awaited.into_iter().chain(stored).map(|range| range.first - 1).min();
         let last = end.unwrap_or(u64::MAX);
-        if last <= last_read {
-            return None;
-        }
-        // A gap that precedes the subscription's start is skipped instead of reported. If this gap
-        // has no date yet, but a message that is being fetched will supply one, wait for that. The
-        // sender becomes pending again once that message has arrived or is given up. A stopping
-        // node does not wait: it reads with `now` at `u64::MAX`, because nothing can arrive any
-        // more.
-        let may_wait = self.start.is_some() && now.monotonic < Monotonic(u64::MAX);
-        let is_undecided = may_wait && broadcast.is_fetching_date(id, last);
-        (!is_undecided).then_some(Next::Gap { first: id, last })
+        (last > last_read).then_some(Next::Gap { first: id, last })
     }
 
     /// Returns the last sequence number of `next`'s sender that is known to have been sent before
     /// the subscription began, or `None` if that would be below `next`.
-    fn last_before_start(&self, now: Now, broadcast: &Broadcast, next: MessageId) -> Option<u64> {
-        let (start, store, MessageId { origin, sequence }) = (self.start?, &broadcast.store, next);
-        let rest = IdRange { origin, first: sequence, more: u64::MAX - sequence };
-        let stored = store.held().common_with(rest).next();
+    fn last_before_start(&self, now: Now, store: &Store, next: MessageId) -> Option<u64> {
+        let (start, MessageId { origin, sequence }) = (self.start?, next);
+        let stored = store.held().common_with(IdRange::starting_at(next)).next();
         // A sender's messages are sent in order, so any one that is dated before the start shows
         // that all earlier ones are too.
         let dates = [
             stored.and_then(|range| store.date_near(range.first_id())),
-            store.date_of_evicted(origin),
-            broadcast.delivery.as_ref().and_then(|it| it.gaps.date(origin)),
+            store.ledger.entry(origin).map(|entry| entry.date),
         ];
         let old = dates.into_iter().flatten().filter(|date| date.is_before(start, now));
         old.map(|date| date.sequence).filter(|last| *last >= sequence).max()

@@ -9,38 +9,39 @@
 //! ([`Frame::Offer`]), and records the ones that it lacks itself. [`Repair`] then requests the
 //! messages.
 //!
-//! A comparison may find nothing to fetch, because one side knows ids whose messages are evicted
-//! everywhere. That difference is remembered as *agreed*. Checksums are additive, so the difference
-//! stays the same however many messages both sides receive afterwards, and it causes no further
-//! listing.
-//!
-//! An agreement must not hide a message for good. [`Repair`] therefore records, for each peer, the
-//! lowest id that it has *skipped*: offered or expected, but neither fetched nor still requested.
-//! Once the [`Obstacle`] is gone, a listing resumes at that id. The listing does not start over,
-//! because a node that cannot remember all of a peer's ids would then fetch the same ones for ever.
+//! **Each difference is listed once.** After the last page it is remembered as *agreed*. Checksums
+//! are additive, so it stays the same however many messages both sides receive afterwards, and
+//! changes only if one side gets a message that the other had. No message counts twice, so listings
+//! end, even with a peer that remembers more senders than this node can. An agreement is withdrawn
+//! if a message that its listing found is abandoned.
 //!
 //! The peer is a neighbour, or a *shuffle partner*: a non-neighbour that membership contacts to
 //! exchange addresses. A listing names each id as *held* if its message can be fetched from the
-//! listing node, and otherwise as *gone*. A *forgotten* sender is one whose ids the store has
-//! dropped to save memory; see `forgetting`.
+//! listing node, and otherwise as *gone*.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque, vec_deque};
 use std::time::Duration;
 
-use super::dates::Dates;
+use dates::Dates;
+use heads::Heads;
+
 use super::form;
 use super::links::Links;
-use super::recovery::repair::{Obstacle, Repair};
+use super::recovery::repair::{Offered, Repair};
 use super::recovery::replies::TRANSIT_TIME_MAX;
 use super::store::Store;
 use super::strategy::Instance;
+use crate::datagram::extension::HEADS;
 use crate::datagram::frame::{Frame, Offer, Page, Ranges, Summary};
 use crate::datagram::outbox::FRAME_BYTES_MAX;
 use crate::effects::Effects;
 use crate::ids::set::{self, Checksum, IdRange, IdSet};
 use crate::ids::{MessageId, NodeId};
 use crate::time::Monotonic;
+
+mod dates;
+pub(super) mod heads;
 
 /// The most ranges in one listing, offer, or list of recent ids: about 5 KB. A listing holds two
 /// such lists, and fits a datagram even if every number in it takes its full length (28 bytes).
@@ -70,15 +71,18 @@ pub(crate) struct AntiEntropy {
     comparisons: BTreeMap<NodeId, Comparison>,
     /// Set when either side lacked a message, so that the next heartbeat and summary come sooner.
     pub(crate) found_difference: bool,
-    pub(super) dates: Dates,
+    pub(crate) dates: Dates,
+    pub(super) heads: Heads,
 }
 
 /// The state of the comparison with one peer.
 #[derive(Debug, Default)]
 struct Comparison {
-    /// A known difference between the checksums that is ignored, because there is nothing to fetch.
+    /// The difference between the checksums that the last listing has dealt with.
     agreed: Checksum,
     listing: Option<Listing>,
+    /// Whether messages that a listing found may still be on their way.
+    is_fetching: bool,
 }
 
 /// A listing that this node is sending, whose current page awaits its answer.
@@ -90,17 +94,15 @@ struct Listing {
     resend_after: Monotonic,
     /// The difference to agree on after the last page. It is computed when the first page is
     /// answered, because a difference computed later can include ids that arrived after their page
-    /// was compared. `None` if a page found a missing message, or if the listing did not begin at
-    /// [`START`].
+    /// was compared. `None` until then, or if the agreement was withdrawn.
     difference: Option<Checksum>,
-    /// When the listing began; `None` if it did not begin at [`START`].
-    began: Option<Monotonic>,
+    began: Monotonic,
 }
 
 /// What anti-entropy borrows from the coordinator to handle one input.
 pub(super) struct Context<'a> {
     pub(super) fx: &'a mut Effects,
-    pub(super) store: &'a Store,
+    pub(super) store: &'a mut Store,
     pub(super) links: &'a Links,
     pub(super) strategy: &'a Instance,
     pub(super) repair: &'a mut Repair,
@@ -122,45 +124,18 @@ impl Context<'_> {
         form::withheld_from(self.fx, self.store, node)
     }
 
-    /// Records a peer's offers, except those of senders that this node may have forgotten.
-    ///
-    /// Returns whether the recorded offers include a missing message, and the ranges that were left
-    /// out and contain unknown ids. The latter do not count as missing, because every listing would
-    /// then cause another listing.
-    fn add_offers(&mut self, from: NodeId, ranges: &[IdRange]) -> (bool, Vec<IdRange>) {
-        let store = self.store;
-        let (mut maybe_forgotten, recordable): (Vec<IdRange>, Vec<IdRange>) =
-            ranges.iter().partition(|range| store.may_have_forgotten(range.origin));
-        maybe_forgotten.retain(|range| store.known().missing_in(*range).next().is_some());
-        (self.repair.add_offers(self.fx, store, from, &recordable), maybe_forgotten)
+    /// Returns the `ranges` of a peer that the node acts on. It hears of senders that it may have
+    /// forgotten only from its neighbours. Each new shuffle partner that remembers more senders would
+    /// otherwise cause the same requests and gaps again.
+    fn relevant(&self, from: NodeId, ranges: &[IdRange]) -> Vec<IdRange> {
+        let (ledger, is_neighbour) = (&self.store.ledger, self.links.to(from).is_some());
+        let ranges = ranges.iter().copied();
+        ranges.filter(|range| is_neighbour || !ledger.may_have_forgotten(range.origin)).collect()
     }
 
-    /// Records offers of senders that this node may have forgotten. Only fetching such a message
-    /// shows whether it was forgotten or missed.
-    ///
-    /// These messages are fetched from neighbours only. Fetching them from every shuffle partner
-    /// that remembers more senders would never end, and the neighbours also offer whatever this
-    /// node has really missed.
-    fn add_maybe_forgotten_offers(&mut self, from: NodeId, ranges: &[IdRange]) {
-        if self.links.to(from).is_some() {
-            self.repair.add_offers(self.fx, self.store, from, ranges);
-        } else if let Some(range) = ranges.first() {
-            self.repair.skip(from, range.first_id(), Obstacle::NoLink);
-        }
-    }
-
-    /// Returns the lowest skipped id that could be fetched from a peer now, and clears its record.
-    fn take_resume_point(&mut self, from: NodeId) -> Option<MessageId> {
-        let Self { fx, store, links, repair, .. } = self;
-        repair.take_skipped(from, |obstacle| match obstacle {
-            Obstacle::Transient => true,
-            Obstacle::NoRange => !store.is_at_range_limit(fx.me(), fx.config.limits.id_ranges_max),
-            Obstacle::NoLink => links.to(from).is_some(),
-        })
-    }
-
-    fn forget_skipped(&mut self, from: NodeId) {
-        self.repair.take_skipped(from, |_| true);
+    fn add_offers(&mut self, from: NodeId, ranges: &[IdRange]) -> Offered {
+        let ranges = self.relevant(from, ranges);
+        self.repair.add_offers(self.fx, self.store, from, &ranges)
     }
 
     fn request(&mut self, from: NodeId) {
@@ -183,8 +158,10 @@ impl AntiEntropy {
         self.recent.extend(ids.ids().map(|id| (fx.now, id)));
     }
 
-    pub(super) fn on_peer_gone(&mut self, node: NodeId) {
+    /// Forgets what was compared with a peer that is gone, or whose link has begun or ended.
+    pub(super) fn reset(&mut self, node: NodeId) {
         self.comparisons.remove(&node);
+        self.heads.on_link_down(node);
     }
 
     /// Returns whether a listing to `node` awaits its answer.
@@ -192,10 +169,10 @@ impl AntiEntropy {
         self.comparisons.get(&node).is_some_and(|it| it.listing.is_some())
     }
 
-    /// If `offer` answers the last page of a listing of all ids, returns when that listing began.
+    /// If `offer` answers the last page of a listing, returns when that listing began.
     pub(super) fn listing_ended_by(&self, from: NodeId, offer: &Offer) -> Option<Monotonic> {
         let listing = self.comparisons.get(&from)?.listing?;
-        listing.began.filter(|_| listing.first == offer.page.first && offer.page.end.is_none())
+        (listing.first == offer.page.first && offer.page.end.is_none()).then_some(listing.began)
     }
 
     /// Compares all ids with all peers again, until nothing is left to fetch.
@@ -204,10 +181,12 @@ impl AntiEntropy {
         self.found_difference = true;
     }
 
-    /// Compares the ids from `first` on with all peers again, even if the difference is agreed.
-    pub(super) fn compare_again(&mut self, repair: &mut Repair, first: MessageId) {
-        repair.skip_everywhere(first, Obstacle::Transient);
-        self.found_difference = true;
+    /// Withdraws the agreements that may hide a message which repair has abandoned.
+    pub(super) fn on_abandoned(&mut self) {
+        for comparison in self.comparisons.values_mut().filter(|it| it.is_fetching) {
+            comparison.agreed = Checksum::default();
+            comparison.listing.iter_mut().for_each(|listing| listing.difference = None);
+        }
     }
 
     /// Sends a summary to each of `to`. Periodic summaries, which accompany heartbeats, are exempt
@@ -221,10 +200,13 @@ impl AntiEntropy {
         if !cx.fx.config.spreading.repair {
             return;
         }
-        cx.fx.counters.summaries_sent += to.len() as u64;
         // Peers with the same list limit and recent window share one summary.
-        let class = |node: NodeId| (list_bytes_max(cx.fx, node), cx.recent_window(node));
-        let mut peers: Vec<_> = to.iter().map(|node| (class(*node), *node)).collect();
+        let classify = |&node: &NodeId| {
+            let class = (list_bytes_max(cx.fx, node), cx.recent_window(node));
+            self.heads.send_summary(cx, node).then_some((class, node))
+        };
+        let mut peers: Vec<_> = to.iter().filter_map(classify).collect();
+        cx.fx.counters.summaries_sent += peers.len() as u64;
         peers.sort_by_key(|(class, _)| *class);
         for peers in peers.chunk_by(|(a, _), (b, _)| a == b) {
             let ((list_bytes_max, _), peer) = peers[0];
@@ -248,8 +230,9 @@ impl AntiEntropy {
         // which costs a listing.
         recent.truncate(set::count_fitting(&recent, list_bytes_max).min(RANGES_PER_FRAME_MAX));
         // Each id is reported once, so subtract the listed ones from the checksum.
-        let listed = recent.iter().flat_map(|range| counted_in(cx.store, *range));
-        let checksum = listed.fold(cx.store.checksum, |rest, id| rest.minus(Checksum::of(id)));
+        let listed = recent.iter().flat_map(|range| range.ids());
+        let checksum =
+            listed.fold(cx.store.ledger.checksum, |rest, id| rest.minus(Checksum::of(id)));
         Summary { checksum, recent }
     }
 
@@ -265,10 +248,10 @@ impl AntiEntropy {
         theirs: &Summary,
     ) -> (Checksum, Monotonic) {
         // First, exclude the ids that the peer listed as recent instead of counting them.
-        let listed = theirs.recent.iter().flat_map(|range| counted_in(cx.store, *range));
+        let listed = theirs.recent.iter().flat_map(|range| cx.store.known().known_in(*range));
         let mut mine = listed
             .take(RECENT_IDS_MAX)
-            .fold(cx.store.checksum, |rest, id| rest.minus(Checksum::of(id)));
+            .fold(cx.store.ledger.checksum, |rest, id| rest.minus(Checksum::of(id)));
         // Second, exclude our latest arrivals, which may still be in transit to the peer, newest
         // first. Stop once both agree: the peer may treat ids as recent for a shorter time, and
         // then already counts the remaining ones in its checksum.
@@ -296,93 +279,54 @@ impl AntiEntropy {
         let (difference, known_before) = self.difference(cx, from, summary);
         if difference == Checksum::default() {
             self.comparisons.remove(&from);
-            cx.forget_skipped(from);
             // Offers for forgotten senders may remain even though the summaries agree. Request them
             // now, because an open offer keeps extending its sender's gap timeout.
             cx.request(from);
             return Some(known_before);
         }
-        let &mut Comparison { agreed, listing } = self.comparison(cx, from);
+        let comparison = self.comparisons.entry(from).or_default();
+        comparison.is_fetching &= cx.repair.is_fetching_from(from) || cx.repair.is_waiting();
+        let Comparison { agreed, listing, .. } = *comparison;
         cx.fx.counters.summaries_differing += u64::from(difference != agreed);
         if cx.repair.is_fetching_from(from) {
             // Fetch offered messages before listing, because they may be the whole difference.
             cx.request(from);
         } else if let Some(listing) = listing {
             if listing.resend_after <= cx.fx.now {
-                self.list_ranges(cx, from, listing.first, listing.difference, listing.began);
+                self.list_ranges(cx, from, listing);
             }
         } else if difference != agreed {
-            // A complete listing finds the skipped ids again.
-            cx.forget_skipped(from);
-            self.list_ranges(cx, from, START, None, Some(cx.fx.now));
-        } else if let Some(first) = cx.take_resume_point(from) {
-            // The difference is agreed, but it includes a skipped id that can now be fetched.
-            self.list_ranges(cx, from, first, None, None);
+            let now = cx.fx.now;
+            let listing = Listing { first: START, resend_after: now, difference: None, began: now };
+            self.list_ranges(cx, from, listing);
         }
-        // Even if the difference is agreed, the peer may still be fetching a large message, so no
-        // time is returned before which it knows all messages.
         None
     }
 
-    /// Sends a peer one page of the known ids, starting at `first`. `difference` and `began` are
-    /// stored in the fields of [`Listing`] with the same names.
-    fn list_ranges(
-        &mut self,
-        cx: &mut Context<'_>,
-        to: NodeId,
-        first: MessageId,
-        difference: Option<Checksum>,
-        began: Option<Monotonic>,
-    ) {
+    /// Sends a peer the current page of a listing.
+    fn list_ranges(&mut self, cx: &mut Context<'_>, to: NodeId, listing: Listing) {
         let list_bytes_max = list_bytes_max(cx.fx, to);
-        let (page, mut held, mut gone) = page_of_ranges(cx.store, first, list_bytes_max);
+        let (page, mut held, mut gone) = page_of_ranges(cx.store, listing.first, list_bytes_max);
         if let Some(withheld) = cx.withheld_from(to) {
             gone.extend(held.iter().flat_map(|range| withheld.ids().common_with(*range)));
             held = held.iter().flat_map(|range| withheld.ids().missing_in(*range)).collect();
         }
         let evicted = gone.clone();
-        // List messages that are being fetched as gone, so that the peer does not offer them. Do so
-        // only in a single-page listing, where the peer can distinguish this from eviction: see
-        // `evicted_in`.
-        if let Some(arriving) = cx.store.arriving().filter(|_| is_only_page(&page)) {
-            let used: usize = held.iter().chain(&gone).map(IdRange::encoded_bytes).sum();
-            let ranges: Vec<IdRange> = arriving.ids().between(page.first, page.end).collect();
-            let mut bytes_left = list_bytes_max.saturating_sub(used);
-            gone.extend(ranges.into_iter().take_while(|range| {
-                let Some(rest) = bytes_left.checked_sub(range.encoded_bytes()) else {
-                    return false;
-                };
-                bytes_left = rest;
-                true
-            }));
-        }
         let summary = self.summary(cx, to, list_bytes_max);
         let resend_after = cx.fx.now + cx.fx.config.timing.listing_timeout;
-        self.comparison(cx, to).listing = Some(Listing { first, resend_after, difference, began });
+        self.comparisons.entry(to).or_default().listing = Some(Listing { resend_after, ..listing });
         cx.fx.counters.ranges_sent += 1;
         cx.fx.send(to, &Frame::Ranges(Box::new(Ranges { summary, page, held, gone })));
-        self.dates.send(cx.fx, cx.store, cx.links, to, evicted);
+        self.dates.send(cx, to, &evicted);
     }
 
     /// Answers a peer's listing with an offer.
     pub(super) fn on_ranges(&mut self, cx: &mut Context<'_>, from: NodeId, theirs: &Ranges) {
-        // First, record what the peer holds and this node lacks. Messages of senders that this node
-        // may have forgotten are left until it sends a listing of its own, so that they are fetched
-        // only once for each difference.
-        let (wanting, maybe_forgotten) = cx.add_offers(from, &theirs.held);
-        // The exception is a sender that the store currently knows. Its gap timer starts now, so
-        // its messages cannot wait for that listing.
-        let is_known = |range: &&IdRange| cx.store.origins.listing(range.origin).is_some();
-        let of_known_senders: Vec<IdRange> =
-            maybe_forgotten.iter().filter(is_known).copied().collect();
-        cx.add_maybe_forgotten_offers(from, &of_known_senders);
-        let mut listed = IdSet::default();
+        // First, record what the peer holds and this node lacks. An earlier release lists again for
+        // as long as this node is `wanting`, so ids that may have been forgotten do not count.
+        let wanting = cx.add_offers(from, &theirs.held).has_missed_any;
         // Evicted ids count as listed, because the peer would not accept their messages again.
-        for range in theirs.held.iter().chain(&theirs.gone) {
-            if let Some(last) = range.last() {
-                listed.insert_range(range.origin, range.first, last);
-            }
-        }
+        let mut listed: IdSet = theirs.held.iter().chain(&theirs.gone).copied().collect();
         // So do the messages that cannot be sent to this peer, so that they are not offered.
         for range in cx.withheld_from(from).iter().flat_map(|withheld| withheld.ids().iter()) {
             listed.insert_range(range.origin, range.first, range.first + range.more);
@@ -390,7 +334,7 @@ impl AntiEntropy {
         // Second, find what this node holds within the page and the peer did not list. If those
         // ranges do not all fit the answer, the answer's page ends early, and the peer's listing
         // continues from there.
-        let held = cx.store.origins.offered().between(theirs.page.first, theirs.page.end);
+        let held = cx.store.held().between(theirs.page.first, theirs.page.end);
         let mut held: Vec<IdRange> = held
             .flat_map(|range| listed.ids().missing_in(range))
             .take(RANGES_PER_FRAME_MAX + 1)
@@ -400,57 +344,48 @@ impl AntiEntropy {
         let end = held.get(fitting).map(|range| range.first_id()).or(theirs.page.end);
         held.truncate(fitting);
         // Third, find the evicted messages that the peer never saw, so that it can report the gap.
-        let known = cx.store.origins.listed().between(theirs.page.first, theirs.page.end);
+        // If this frame is lost, the node's own listing names them.
+        let known = cx.store.ledger.listed(theirs.page.first, theirs.page.end);
         let not_listed_by_peer = known.flat_map(|range| listed.ids().missing_in(range));
-        let gone =
-            not_listed_by_peer.flat_map(|range| cx.store.origins.offered().missing_in(range));
+        let gone = not_listed_by_peer.flat_map(|range| cx.store.held().missing_in(range));
         let mut gone: Vec<IdRange> = gone.take(RANGES_PER_FRAME_MAX).collect();
         gone.truncate(set::count_fitting(&gone, list_bytes_max));
-        // The `gone` ranges are sent in a `Lacks` frame, which is not retransmitted, so do not
-        // agree on the difference if there are any. This node then sends its own listing, which
-        // names the same ids and is repeated until it is answered. Nor may it agree while offers of
-        // possibly forgotten senders await that listing, or while the peer is still fetching.
-        let is_peer_fetching = || evicted_in(theirs).is_none();
-        let may_agree = gone.is_empty() && maybe_forgotten.is_empty() && !is_peer_fetching();
         if wanting || !held.is_empty() {
             self.on_difference(cx, from, wanting);
-        } else if is_only_page(&theirs.page) && may_agree {
-            self.accept_difference(cx, from, &theirs.summary);
         }
         let summary = self.summary(cx, from, list_bytes_max);
         let offer = Offer { summary, page: Page { end, ..theirs.page }, wanting, held };
         cx.fx.send(from, &Frame::Offer(Box::new(offer)));
         cx.fx.send_ids(from, Frame::Lacks, gone.clone());
         cx.request(from);
-        self.dates.send(cx.fx, cx.store, cx.links, from, gone);
+        self.dates.send(cx, from, &gone);
+        if cx.fx.sessions.supports(from, HEADS) != Some(false) || !lists_downloads(theirs) {
+            cx.on_evicted(from, &theirs.gone);
+        }
     }
 
     /// Handles the answer to a listing.
     pub(super) fn on_offer(&mut self, cx: &mut Context<'_>, from: NodeId, offer: &Offer) {
-        let (wanting, maybe_forgotten) = cx.add_offers(from, &offer.held);
-        cx.add_maybe_forgotten_offers(from, &maybe_forgotten);
-        let is_either_missing = wanting || offer.wanting;
-        if is_either_missing {
-            self.on_difference(cx, from, wanting);
+        let Offered { lacks_any, has_missed_any, postponed } = cx.add_offers(from, &offer.held);
+        if lacks_any || offer.wanting {
+            self.on_difference(cx, from, has_missed_any);
         }
+        let first_difference =
+            (offer.page.first == START).then(|| self.difference(cx, from, &offer.summary).0);
         // An unsolicited answer, or a late one to another page, only adds offers.
-        let is_answered = |listing: &mut Listing| listing.first == offer.page.first;
-        let peer = self.comparisons.get_mut(&from);
-        if let Some(listing) = peer.and_then(|peer| peer.listing.take_if(is_answered)) {
-            // The first page determines the difference to agree on, and later pages carry it
-            // forward. A missing message on any page rules out an agreement.
-            let difference = match listing.first {
-                _ if is_either_missing => None,
-                START => Some(self.difference(cx, from, &offer.summary).0),
-                _ => listing.difference,
-            };
-            // List the next page if there is one. After the last, agree on the difference if no
-            // page found anything; otherwise the next summary compares again. A page must advance,
-            // or the same page would be listed for ever.
-            if let Some(next) = offer.page.end.filter(|next| *next > listing.first) {
-                self.list_ranges(cx, from, next, difference, listing.began);
-            } else if let Some(difference) = difference {
-                self.comparison(cx, from).agreed = difference;
+        if let Some(comparison) = self.comparisons.get_mut(&from)
+            && let Some(mut listing) = comparison.listing.take_if(|it| it.first == offer.page.first)
+        {
+            listing.difference = first_difference.or(listing.difference);
+            comparison.is_fetching |= lacks_any;
+            if let Some(first) = postponed {
+                // The listing goes on with the first summary after the offers have been fetched.
+                comparison.listing = Some(Listing { first, resend_after: cx.fx.now, ..listing });
+            } else if let Some(first) = offer.page.end.filter(|next| *next > listing.first) {
+                // A page must advance, or the same page would be listed for ever.
+                self.list_ranges(cx, from, Listing { first, ..listing });
+            } else if let Some(difference) = listing.difference {
+                comparison.agreed = difference;
             }
         }
         cx.request(from);
@@ -461,19 +396,6 @@ impl AntiEntropy {
     /// speed them up.
     fn on_difference(&mut self, cx: &Context<'_>, peer: NodeId, is_missing_here: bool) {
         self.found_difference |= is_missing_here || cx.links.to(peer).is_some();
-    }
-
-    /// Remembers a difference in which there is nothing to fetch.
-    fn accept_difference(&mut self, cx: &mut Context<'_>, from: NodeId, summary: &Summary) {
-        let (difference, _) = self.difference(cx, from, summary);
-        self.comparison(cx, from).agreed = difference;
-    }
-
-    /// Returns the comparison with `node`, starting one if needed. A peer that differs is also a
-    /// potential source for repair.
-    fn comparison(&mut self, cx: &mut Context<'_>, node: NodeId) -> &mut Comparison {
-        cx.repair.add_source(node);
-        self.comparisons.entry(node).or_default()
     }
 
     /// Iterates over the recent ids that arrived at `start` or later, oldest first.
@@ -493,30 +415,13 @@ impl AntiEntropy {
     }
 }
 
-/// Returns the ids in `range` that the store's checksum is taken to include. Normally these are the
-/// known ids. For a sender that may have been forgotten, all ids in `range` count. Otherwise an
-/// agreed difference would change whenever an id is forgotten or refused again.
-fn counted_in(store: &Store, range: IdRange) -> impl Iterator<Item = MessageId> {
-    let counts_all = range.last().is_some() && store.may_have_forgotten(range.origin);
-    let whole_range = counts_all.then_some(range);
-    let known_parts = (!counts_all).then(|| store.known().common_with(range));
-    whole_range.into_iter().chain(known_parts.into_iter().flatten()).flat_map(IdRange::ids)
-}
-
-/// Returns whether a page covers the whole id space. If a listing has several pages, only its
-/// sender learns whether any of them found a difference; see [`AntiEntropy::on_offer`].
-fn is_only_page(page: &Page) -> bool {
-    page.first == START && page.end.is_none()
-}
-
-/// Returns the ids that the sender of a listing has evicted, which are its `gone` ranges. Returns
-/// `None` if those ranges also include messages that the sender is still fetching. That shows in
-/// the counts: such ids are listed, but are not yet part of the summary.
-pub(super) fn evicted_in(listing: &Ranges) -> Option<&[IdRange]> {
+/// Returns whether the `gone` ranges include large messages that the peer is still fetching, as
+/// releases before 0.1.3 list them in a single page. Such ids are not yet part of the summary.
+fn lists_downloads(listing: &Ranges) -> bool {
     let add_ids = |sum: u64, range: &IdRange| sum.wrapping_add(range.more).wrapping_add(1);
     let listed_count = listing.held.iter().chain(&listing.gone).fold(0, add_ids);
     let known_count = listing.summary.recent.iter().fold(listing.summary.checksum.count, add_ids);
-    (!is_only_page(&listing.page) || listed_count <= known_count).then_some(&listing.gone)
+    listing.page == Page { first: START, end: None } && listed_count > known_count
 }
 
 /// Returns how long a message may be in transit before its absence counts as a difference.
@@ -551,11 +456,11 @@ fn page_of_ranges(
     list_bytes_max: usize,
 ) -> (Page, Vec<IdRange>, Vec<IdRange>) {
     let (mut held, mut gone, mut bytes) = (Vec::new(), Vec::new(), 0);
-    for range in store.origins.listed().between(first, None) {
+    for range in store.ledger.listed(first, None) {
         // A known range splits into stored and evicted parts. Sort them by sequence number, so that
         // a page can end between any two.
         let mut parts: Vec<(u64, bool, IdRange)> = Vec::new();
-        let offered = store.origins.offered();
+        let offered = store.held();
         // Take one extra part to find where the next page begins.
         let one_more = RANGES_PER_FRAME_MAX + 1;
         parts.extend(offered.common_with(range).take(one_more).map(|r| (r.first, true, r)));
@@ -665,7 +570,7 @@ mod tests {
     #[test]
     fn declined_request_causes_no_listing() {
         let mut network = TestNetwork::with_links(2, &[(1, 2)]);
-        network.node(2).broadcast.store.refuse(MessageId::new(8, 1, 1));
+        network.refuse(2, MessageId::new(8, 1, 1));
         network.run(SECOND * 10);
         let listings = network.count(|c| c.ranges_sent);
         assert!(listings > 0, "the difference is agreed");
@@ -710,9 +615,9 @@ mod tests {
         // Every other id: as many ranges as there are ids.
         for sequence in 1..=4_000 {
             let id = MessageId::new(9, 1, sequence * 2);
-            network.node(1).broadcast.store.refuse(id);
+            network.refuse(1, id);
             if sequence != 2_500 {
-                network.node(2).broadcast.store.refuse(id);
+                network.refuse(2, id);
             }
         }
         network.send(1, "banana");

@@ -87,23 +87,21 @@ impl Broadcast {
         self.catch_up.restart(fx, state, is_suspended);
     }
 
-    /// Ends the catch-up once nothing is missing. Compares again if repair has given up on a
-    /// message, or has skipped one because the store is at its limit on id ranges. Such a message
-    /// has not arrived, but no longer counts as missing.
-    pub(super) fn check_fetched(&mut self, fx: &Effects) {
-        let has_given_up = std::mem::take(&mut self.recovery.repair.has_given_up);
-        let has_skipped = || {
-            let mut sources = self.recovery.repair.sources.iter();
-            sources.any(|(node, source)| source.needs_range() && self.is_live_neighbour(*node))
-        };
-        match self.catch_up.state {
-            // A listing in progress may already have passed that message, so require a new one.
-            State::Comparing if has_given_up => self.catch_up.since = fx.now,
-            State::Fetching if has_given_up || has_skipped() => {
-                (self.catch_up.state, self.catch_up.since) = (State::Comparing, fx.now);
-            }
-            State::Fetching if self.missing() == 0 => self.catch_up.state = State::Done,
-            _ => {}
+    /// Handles a message that has not arrived, but no longer counts as missing.
+    pub(super) fn compare_again(&mut self, fx: &Effects) {
+        // A listing in progress may already have passed that message, so require a new one.
+        if matches!(self.catch_up.state, State::Comparing | State::Fetching) {
+            (self.catch_up.state, self.catch_up.since) = (State::Comparing, fx.now);
+        }
+    }
+
+    /// Ends the catch-up once nothing is missing.
+    pub(super) fn check_fetched(&mut self) {
+        if self.catch_up.state == State::Fetching
+            && self.missing() == 0
+            && !self.links.alive().any(|link| self.anti_entropy.heads.is_comparing(link.node))
+        {
+            self.catch_up.state = State::Done;
         }
     }
 
@@ -126,7 +124,7 @@ impl Broadcast {
         listing_began: Option<Monotonic>,
     ) {
         self.end_comparison(fx, from, &offer.summary, |it| {
-            listing_began >= Some(it.catch_up.since)
+            listing_began >= Some(it.catch_up.since) && !it.anti_entropy.is_listing(from)
         });
     }
 

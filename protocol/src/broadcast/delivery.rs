@@ -7,19 +7,17 @@
 use std::time::Duration;
 
 use super::Broadcast;
-use super::gaps::Gaps;
 use super::handover::{self, Evidence, Handover};
 use super::receipts::{self, Receipts};
-use super::store::{AckLevel, Date, Record, RestoreError};
+use super::store::{AckLevel, Record, RestoreError};
 use crate::config::DeliveryOptions;
 use crate::datagram::extension::Verdict;
-use crate::datagram::frame::{Frame, Rumor};
+use crate::datagram::frame::Frame;
 use crate::effects::Effects;
 use crate::ids::link::{LinkChange, LinkState, Sender};
 use crate::ids::set::{IdRange, IdSet};
 use crate::ids::{MessageId, NodeId};
 use crate::report::PeerState;
-use crate::report::delivery::Gap;
 use crate::time::Monotonic;
 use crate::time::timers::Due;
 
@@ -37,29 +35,21 @@ const LOST_MAX: usize = 256;
 #[derive(Debug, Default)]
 pub(crate) struct Delivery {
     pub(crate) options: DeliveryOptions,
-    pub(crate) gaps: Gaps,
     receipts: Option<Receipts>,
     handover: Option<Box<Handover>>,
     /// The former neighbours that were declared dead, oldest first, with what they are known to
     /// have.
     lost: Vec<Evidence>,
     expiry: Due,
-    /// No sender is forgotten before this time.
-    pub(super) make_room_after: Monotonic,
     /// The last disk status that the driver reported; `None` if it keeps nothing on disk.
     pub(crate) storage: Option<Result<(), String>>,
 }
 
 impl Delivery {
-    pub(super) fn deadline(&self, gap_timeout: impl FnOnce() -> Duration) -> Option<Monotonic> {
+    pub(super) fn deadline(&self) -> Option<Monotonic> {
         let receipts = self.receipts.as_ref().map(Receipts::deadline);
         let handover = self.handover.as_deref().and_then(Handover::deadline);
-        Monotonic::earliest([
-            self.gaps.deadline(gap_timeout),
-            receipts,
-            handover,
-            self.expiry.earliest(),
-        ])
+        Monotonic::earliest([receipts, handover, self.expiry.earliest()])
     }
 }
 
@@ -82,89 +72,8 @@ impl Broadcast {
         timeout.saturating_add(self.strategy.max_delay())
     }
 
-    /// Notes that a message exists, and with it all earlier ones of its sender. Those that are
-    /// missing are then *awaited*, until they arrive or the gap timeout ends.
-    pub(super) fn expect(&mut self, fx: &Effects, id: MessageId) {
-        if Gaps::has_unknown_up_to(&self.store, id) {
-            let gaps = &mut self.delivery.get_or_insert_default().gaps;
-            gaps.expect(&self.store, id, fx.now, fx.config.limits.id_ranges_max);
-        }
-    }
-
-    /// Like [`Broadcast::expect`], for the ids that a peer reports.
-    pub(super) fn expect_all(&mut self, fx: &Effects, ranges: &[IdRange]) {
-        for id in ranges.iter().filter_map(IdRange::last_id) {
-            self.expect(fx, id);
-        }
-    }
-
-    /// Like [`Broadcast::expect_all`], for ids that a peer offers. Offered messages usually arrive,
-    /// so their senders may fill only half of the gap table. The rest is reserved for the senders
-    /// of messages that will not arrive: those that a peer reports as evicted, and those for which
-    /// no id range is left.
-    ///
-    /// If the sender is unknown and repair had no room to record the offer, its ids are not
-    /// awaited. Anti-entropy repeats the offer later, but the gap timeout might end before that.
-    pub(super) fn expect_offered(&mut self, fx: &mut Effects, from: NodeId, ranges: &[IdRange]) {
-        let limit = fx.config.limits.id_ranges_max;
-        let is_at_limit = self.store.is_at_range_limit(fx.me(), limit);
-        for range in ranges {
-            let awaited = self.delivery.as_ref().map_or(0, |it| it.gaps.awaited_senders());
-            let is_known_sender = || self.store.origins.listing(range.origin).is_some();
-            let has_room = awaited <= limit / 2;
-            if is_at_limit || is_known_sender() || (has_room && self.is_fetching_last(range)) {
-                self.expect_all(fx, &[*range]);
-            }
-        }
-        self.request_dates(fx, from, ranges);
-    }
-
-    /// Notes a message that was dropped because the store is at its limit on id ranges. It becomes
-    /// a gap unless another copy can be stored before the gap timeout.
-    pub(super) fn expect_dropped(&mut self, fx: &Effects, rumor: &Rumor<'_>) {
-        self.expect(fx, rumor.id);
-        if let Some(delivery) = &mut self.delivery {
-            let date = Date::new(rumor.id.sequence, rumor.sent_at, fx.now, rumor.age());
-            delivery.gaps.on_date(rumor.id.origin, date);
-        }
-    }
-
-    /// Updates gap detection for the messages that were just stored.
-    pub(super) fn check_order(&mut self, fx: &Effects, ids: IdRange) {
-        if let Some(delivery) = &mut self.delivery {
-            delivery.gaps.on_stored(ids);
-        }
-        self.expect_all(fx, &[ids]);
-    }
-
-    /// Marks a message as known without storing it, and reports it as a gap.
-    pub(super) fn refuse(&mut self, fx: &mut Effects, rumor: &Rumor<'_>) {
-        let id = rumor.id;
-        if !self.store.knows(id) {
-            self.store.refuse_copy(fx.now, rumor);
-            let gaps = &mut self.delivery.get_or_insert_default().gaps;
-            if id.sequence > gaps.given_up(id.origin) {
-                gaps.report(Gap::new(id.origin, id.sequence, id.sequence));
-            }
-            self.expect(fx, id);
-            self.make_room(fx);
-        }
-    }
-
     pub(super) fn retention_age(&self) -> Option<Duration> {
         self.delivery.as_ref()?.options.retention_age
-    }
-
-    /// Refuses a new message that is older than the retention age, and returns whether it did.
-    /// Eviction is in arrival order, so the message would otherwise stay stored until the younger
-    /// messages that arrived before it have expired. Retained values do not expire.
-    pub(super) fn refuse_if_expired(&mut self, fx: &mut Effects, rumor: &Rumor<'_>) -> bool {
-        let is_expired = self.retention_age().is_some_and(|age_max| rumor.age() > age_max)
-            && !self.store.is_new_value(rumor);
-        if is_expired {
-            self.refuse(fx, rumor);
-        }
-        is_expired
     }
 
     /// Starts or continues the initial catch-up (`history`) if anti-entropy has found missing
@@ -330,15 +239,13 @@ impl Broadcast {
         nodes
     }
 
-    /// Runs the timers of gap detection, the handover, receipts and expiry.
-    pub(super) fn tick_delivery(&mut self, fx: &mut Effects) {
-        if self.delivery.is_none() {
+    /// Gives up on the missing messages that have timed out.
+    pub(super) fn tick_gaps(&mut self, fx: &Effects) {
+        if self.store.ledger.waiting_since().is_none() {
             return;
         }
         let timeout = self.gap_timeout(fx);
-        let Self { delivery: Some(delivery), store, links, recovery, downloads, .. } = self else {
-            return;
-        };
+        let Self { store, links, recovery, downloads, .. } = self;
         // A missing message may still arrive if it is being fetched, or if there is no live
         // neighbour to ask yet. This returns the first such sequence number in a range.
         let first_awaited = |range: IdRange| {
@@ -359,12 +266,12 @@ impl Broadcast {
                 .chain(recovery.repair.first_fetching(range))
                 .min()
         };
-        let with_gap = delivery.gaps.tick(fx.now, timeout, store, first_awaited);
-        with_gap.iter().for_each(|origin| store.origins.on_gap(*origin));
-        if !with_gap.is_empty() {
-            let ranges_max = fx.config.limits.id_ranges_max;
-            delivery.gaps.close_old_holes(fx.now, store, ranges_max, first_awaited);
-        }
+        store.ledger.tick(fx.now, timeout, first_awaited);
+    }
+
+    /// Runs the timers of the handover, receipts and expiry.
+    pub(super) fn tick_delivery(&mut self, fx: &mut Effects) {
+        let Self { delivery: Some(delivery), store, links, .. } = self else { return };
         if let Some(handover) = &mut delivery.handover {
             handover.tick(fx, store, links);
         }
@@ -402,8 +309,6 @@ impl Broadcast {
         self.store.restored = (self.store.messages.end, fx.wall);
         self.recovery.on_restored(&self.store);
         self.evict(fx);
-        let known: Vec<IdRange> = self.store.known().iter().collect();
-        self.expect_all(fx, &known);
         Ok(())
     }
 
@@ -416,17 +321,11 @@ impl Broadcast {
         for (index, bytes) in values {
             let stamp = self.store.restore_value(fx.config.node, fx.now, index, bytes.as_ref())?;
             self.stamps.observe(fx.now, stamp.time);
-            self.expect(fx, stamp.id);
         }
         // Values may have been appended to the log, so move the end of its restored part.
         self.store.restored.0 = self.store.messages.end;
         self.recovery.on_restored(&self.store);
         self.evict(fx);
         Ok(())
-    }
-
-    /// Returns whether a missing message has neither arrived nor become a gap yet.
-    pub(crate) fn awaits_messages(&self) -> bool {
-        self.delivery.as_ref().is_some_and(|it| it.gaps.awaits_any(&self.store))
     }
 }

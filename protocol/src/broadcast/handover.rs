@@ -181,7 +181,7 @@ impl Handover {
         }
         if verdict == Verdict::Stopping {
             // Also cover the messages that are still being fetched from that peer.
-            let room = fx.config.limits.id_ranges_max.saturating_sub(self.covered.ranges());
+            let room = fx.config.limits.ledger_max().saturating_sub(self.covered.ranges());
             let ids = ids.iter().copied().filter(|it| fx.may_forward(it.first_id()));
             self.covered.extend(ids.take(room));
         }
@@ -307,11 +307,9 @@ impl Handover {
         })
     }
 
-    /// Returns the messages to hand over that are still on offer. Those of senders that this node
-    /// is about to forget (see `forgetting`) count as evicted: a peer may have forgotten them, and
-    /// would report them as a gap.
+    /// Returns the messages to hand over that are still stored.
     fn covered<'a>(&'a self, store: &'a Store) -> impl Iterator<Item = IdRange> {
-        self.covered.ids().iter().flat_map(|range| store.origins.offered().common_with(range))
+        self.covered.ids().iter().flat_map(|range| store.held().common_with(range))
     }
 
     /// Returns the stored messages that originated here and that no peer has stored.

@@ -113,18 +113,11 @@ impl Recovery {
             (AckLevel::Stored, ranges),
         );
         flow.evict(fx, store, links);
-        let (known, limits) = (store.known(), &fx.config.limits);
         // The answer names the known messages, even evicted and refused ones, which would not be
-        // accepted again. It also names those that the store would refuse because it is at its
-        // limit on id ranges.
-        let would_be_refused =
-            |part: &IdRange| store.would_exceed_range_limit(part.first_id(), fx.me(), limits);
-        let got = ranges.iter().flat_map(|range| {
-            let missing = known.missing_in(*range).take(IDS_PER_FRAME_MAX);
-            known.common_with(*range).chain(missing.filter(would_be_refused))
-        });
+        // accepted again.
+        let got = ranges.iter().flat_map(|range| store.known().common_with(*range));
         let got: Vec<IdRange> = got.take(IDS_PER_FRAME_MAX).collect();
-        let lacks_any = self.repair.add_offers(fx, store, from.node, ranges);
+        let lacks_any = self.repair.add_offers(fx, store, from.node, ranges).lacks_any;
         // A probe for a message that has not arrived counts as one loss.
         self.probes.on_losses(links, fx.now, u64::from(lacks_any));
         let knows_any = !got.is_empty();

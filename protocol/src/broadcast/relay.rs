@@ -6,8 +6,7 @@
 //!
 //! A message's *relay limit* (`relays`) is the most copies that a flood sends on one link. A *bare*
 //! copy has no payload. A node that is *catching up* is fetching many old messages, and does not
-//! relay them. The *horizon* summarises the senders that the store has forgotten; see
-//! `store::horizon`.
+//! relay them.
 
 use std::mem::take;
 use std::ops::Range;
@@ -19,7 +18,6 @@ use smallvec::SmallVec;
 
 use super::Broadcast;
 use super::links::copies::{Copies, LinkCopies};
-use super::recovery::repair::Obstacle;
 use super::store::{self, Arrival, Lookup, Record, SentCopies, Slot, Store};
 use super::strategy::{CopyKind, Message, Output};
 use super::strategy_driver::{Cause, context};
@@ -86,6 +84,7 @@ impl Broadcast {
         // `next_id` has counted the first message.
         self.sequence += run.len() as u64 - 1;
         fx.counters.accepted += run.len() as u64;
+        fx.counters.delivered += run.len() as u64;
         for &Rumor { id, payload, .. } in run {
             // Only this node's own messages use up the window; see `send_window`.
             self.flow.window.on_accepted(store::in_flight_bytes(payload.len()));
@@ -225,16 +224,22 @@ impl Broadcast {
         let (catching_up, requested_from) =
             self.recovery.repair.on_message(fx, &self.store, &self.links, from, rumor);
         self.cancel_download(rumor.id);
-        if self.may_keep(fx, from, rumor, rumor.payload.len()) && !self.refuse_if_expired(fx, rumor)
-        {
-            // Only the first message went through `may_keep` and `refuse_if_expired`. The next ones
-            // need just the checks below, because they extend the same range of ids, are small, and
-            // state the same age.
+        if self.store.accepts_again(rumor.id) {
+            // Only the value is needed. The message has been delivered, or reported as a gap.
+            if self.store.is_new_value(rumor) {
+                let is_catching_up = true;
+                let (copies, stats) = self.relay_first(fx, &run[..1], Some(link), is_catching_up);
+                self.record(fx, &run[..1], copies, &stats);
+                self.evict(fx);
+            }
+        } else if self.may_keep(fx, from, rumor, rumor.payload.len()) {
+            // Only the first message went through `may_keep`. The next ones need just the checks
+            // below, because they are small, and state the same age.
             let continues_run = |next: &&Rumor<'_>| {
                 requested_from.is_none()
                     && !next.repaired
                     && !self.recovery.repair.wanted.contains_key(&next.id)
-                    && !self.store.is_behind_horizon(next.id.origin, next.stamp())
+                    && !self.store.ledger.is_behind_horizon(next.id.origin, next.stamp())
             };
             let run = self.new_prefix(run);
             let followers = run[1..].iter().take_while(continues_run).count();
@@ -258,16 +263,15 @@ impl Broadcast {
     /// Requests a message whose copy came without the payload. That happens if this node is
     /// catching up, or had the message before a restart.
     fn fetch_payload(&mut self, fx: &mut Effects, from: NodeId, id: MessageId) {
-        if fx.config.spreading.repair
-            && self.recovery.repair.add_offers(fx, &self.store, from, &[IdRange::one(id)])
-        {
-            self.recovery.repair.request(fx, &self.store, &self.links, from);
+        let Self { store, links, recovery, .. } = self;
+        if !fx.config.spreading.repair {
+            store.ledger.expect(fx.now, &[IdRange::one(id)]);
+        } else if recovery.repair.add_offers(fx, store, from, &[IdRange::one(id)]).lacks_any {
+            recovery.repair.request(fx, store, links, from);
         }
-        self.expect_offered(fx, from, &[IdRange::one(id)]);
     }
 
-    /// Returns whether a new message with a payload of `bytes` may be stored. If not, counts the
-    /// reason, and records the message as refused or dropped.
+    /// Returns whether a new message with a payload of `bytes` may be stored. If not, it is refused.
     pub(super) fn may_keep(
         &mut self,
         fx: &mut Effects,
@@ -275,44 +279,33 @@ impl Broadcast {
         rumor: &Rumor<'_>,
         bytes: usize,
     ) -> bool {
-        let limits = &fx.config.limits;
-        // A message from behind the horizon may have been delivered before. The exception is one
-        // that would become the retained value of its topic: had it been stored here before, its
-        // stamp would not exceed that of the current value.
-        let is_behind_horizon = self.store.is_behind_horizon(rumor.id.origin, rumor.stamp())
-            && !self.store.is_new_value(rumor);
+        let is_behind_horizon = self.store.ledger.is_behind_horizon(rumor.id.origin, rumor.stamp());
+        // Eviction is in arrival order, so an expired message would otherwise stay stored until the
+        // younger ones that arrived before it have expired.
+        let is_expired = self.retention_age().is_some_and(|age_max| rumor.age() > age_max);
+        if bytes > fx.config.limits.message_bytes_max() {
+            fx.counters.dropped_oversize += 1;
+        } else if !(is_behind_horizon || is_expired) || self.store.is_new_value(rumor) {
+            // A new value is never too old. Had it been stored before, it would not be new.
+            return true;
+        } else {
+            fx.counters.messages_behind_horizon += u64::from(is_behind_horizon);
+        }
         if is_behind_horizon && fx.config.spreading.repair && self.links.get(from.link).is_some() {
             // Acknowledge the message now. By the time of the peer's next probe, this node may have
             // forgotten the id again, and would request the message once more.
             self.recovery.acks.queue(from.node, rumor.id);
         }
-        if self.store.would_exceed_range_limit(rumor.id, fx.me(), limits) {
-            fx.counters.limit_ranges_refused += 1;
-            self.expect_dropped(fx, rumor);
-            if !is_behind_horizon {
-                self.recovery.repair.skip_everywhere(rumor.id, Obstacle::NoRange);
-            }
-            return false;
-        }
-        if bytes > limits.message_bytes_max() {
-            // Mark it as known, or every summary would cause another request.
-            fx.counters.dropped_oversize += 1;
-            self.refuse(fx, rumor);
-            return false;
-        }
-        if is_behind_horizon {
-            // Its sender may have been forgotten, so the message may have been delivered already.
-            fx.counters.messages_behind_horizon += 1;
-            self.refuse(fx, rumor);
-            return false;
-        }
-        true
+        self.stamps.observe(fx.now, rumor.stamp());
+        self.store.refuse(fx.now, rumor);
+        self.evict(fx);
+        false
     }
 
     /// Delivers messages that have just been recorded, and enforces the retention limits.
     fn deliver(&mut self, fx: &mut Effects, from: NodeId, run: &[Rumor<'_>], catching_up: bool) {
         self.stamps.observe(fx.now, run.iter().map(Rumor::stamp).max().unwrap_or(0));
-        self.check_order(fx, run::ids(run));
+        fx.counters.delivered += run.len() as u64;
         if self.emits_messages {
             fx.events.extend(run.iter().map(|rumor| Event::Delivered {
                 id: rumor.id,
@@ -351,7 +344,6 @@ impl Broadcast {
                 }
             }
         }
-        fx.counters.delivered += run.len() as u64;
         self.recovery.on_stored(fx, &mut self.store, &mut self.links, &mut self.flow, slots);
     }
 
@@ -528,7 +520,6 @@ impl Broadcast {
     /// Evicts the oldest messages until all limits hold.
     pub(super) fn evict(&mut self, fx: &mut Effects) {
         self.flow.evict(fx, &mut self.store, &mut self.links);
-        self.make_room(fx);
     }
 }
 

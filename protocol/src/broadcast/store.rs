@@ -1,4 +1,4 @@
-//! The message store: payloads, their paths, and the ids of the messages seen.
+//! The message store: payloads, their paths, and the [`Ledger`] of their ids.
 //!
 //! Messages are retained in arrival order, up to a limit on their number and one on their bytes.
 //! Beyond these, the oldest are evicted. Their ids stay known, so that they are neither delivered
@@ -6,38 +6,33 @@
 //! topic (`values`) outlasts eviction, and is then called *kept*. The store knows nothing about
 //! neighbours or timeouts.
 //!
-//! A *known* id is one that the node has seen, and a *held* id is one whose message is stored. The
-//! messages are in the *log*, where each has an index in arrival order, its [`Slot`]. A message is
-//! *in flight* while a neighbour has yet to acknowledge it.
+//! The messages are in the *log*, where each has an index in arrival order, its [`Slot`]. A message
+//! is *in flight* while a neighbour has yet to acknowledge it.
 
 mod age;
-mod date;
-mod horizon;
 mod large;
 mod log;
-mod origins;
 mod record;
 mod saved;
 mod values;
 
 use std::ops::Range;
 
-pub(crate) use date::{Date, Moment};
-use horizon::Horizon;
 use large::Large;
 use log::Log;
-use origins::Origins;
-pub(crate) use origins::{Listing, Lookup, OriginIndex, SenderInfo, Slot};
 pub(crate) use record::{AckLevel, Arrival, Record, SentCopies, in_flight_bytes};
 pub use saved::RestoreError;
 use values::Values;
 
+use super::ledger::{Date, Entry, Ledger};
+pub(crate) use super::ledger::{Lookup, Slot};
 use crate::config::Limits;
+use crate::datagram::frame::Rumor;
 use crate::ids::set::{Checksum, IdRange, Ids};
-use crate::ids::{MessageId, NodeId, Origin};
+use crate::ids::{MessageId, NodeId};
 use crate::report::statistics::Recorded;
 use crate::report::{MessageInfo, MessagePage, MessageQuery, Which};
-use crate::time::Wall;
+use crate::time::{Monotonic, Wall};
 
 /// The maximum messages, and bytes of payloads and paths, per page. The control port's frame limit
 /// is 1 MiB, and relaying is blocked while a page is built.
@@ -54,15 +49,11 @@ const SPARE_PERIOD_MESSAGES: u64 = 1_024;
 #[derive(Debug, Default)]
 pub(crate) struct Store {
     pub(crate) messages: Log,
-    pub(crate) origins: Origins,
-    /// A summary of the forgotten senders.
-    horizon: Option<Box<Horizon>>,
+    pub(crate) ledger: Ledger,
     large: Option<Box<Large>>,
     values: Option<Box<Values>>,
-    /// The count and fingerprint of all known and forgotten ids.
-    pub(crate) checksum: Checksum,
-    /// The count and fingerprint of the known ids whose messages are not stored.
-    evicted_checksum: Checksum,
+    /// The count and fingerprint of the stored messages.
+    stored_checksum: Checksum,
     /// The messages before this index have expired.
     expired_before: u64,
     /// The index after the last message that was restored from disk, and the time of the restore.
@@ -95,44 +86,19 @@ pub(crate) struct Mark {
 }
 
 impl Store {
-    /// Returns whether the id is known, even if its message is no longer stored.
+    /// Returns whether a copy of this message would be a duplicate, even if it is no longer stored.
     pub(crate) fn knows(&self, id: MessageId) -> bool {
-        self.origins.known().contains(id)
-    }
-
-    /// Returns whether adding this unknown id would exceed the limit on id ranges. That happens
-    /// only if no sender can be forgotten, as when a few senders fill all ranges by skipping
-    /// sequence numbers.
-    pub(crate) fn would_exceed_range_limit(
-        &self,
-        id: MessageId,
-        me: Origin,
-        limits: &Limits,
-    ) -> bool {
-        self.is_at_range_limit(me, limits.id_ranges_max) && self.known().needs_range_for(id)
-    }
-
-    /// Returns whether no range is left for other senders. If the limit is above 1, the last range
-    /// is reserved until this node has sent its first message, because the node cannot refuse its
-    /// own message.
-    pub(crate) fn is_at_range_limit(&self, me: Origin, limit: usize) -> bool {
-        let has_sent = || self.origins.listing(me).is_some();
-        let free_ranges = limit.saturating_sub(self.known().ranges());
-        match free_ranges {
-            0 => true,
-            1 => limit > 1 && !has_sent(),
-            _ => false,
-        }
+        self.ledger.known().contains(id) && !self.accepts_again(id)
     }
 
     /// Returns all known ids, including those of evicted messages.
-    pub(crate) fn known(&self) -> Ids<'_, OriginIndex> {
-        self.origins.known()
+    pub(crate) fn known(&self) -> Ids<'_, Entry> {
+        self.ledger.known()
     }
 
     /// Returns the ids of the stored messages.
-    pub(crate) fn held(&self) -> Ids<'_, OriginIndex> {
-        self.origins.held()
+    pub(crate) fn held(&self) -> Ids<'_, Entry> {
+        self.ledger.held()
     }
 
     /// Iterates over the stored messages, from the last to arrive.
@@ -255,7 +221,10 @@ impl Store {
         {
             return Lookup::Held(slot);
         }
-        self.origins.find(id)
+        match self.ledger.find(id) {
+            Lookup::Gone if self.accepts_again(id) => Lookup::Unknown,
+            found => found,
+        }
     }
 
     /// Returns the slot of a stored message.
@@ -317,12 +286,12 @@ impl Store {
         let (start, mut first, mut stamp) = (self.messages.end, None, 0);
         for (arrival, sent_copies) in run {
             let id = arrival.rumor.id;
-            debug_assert!(!self.knows(id), "a message is delivered once");
+            debug_assert!(!self.held().contains(id), "a message is stored once");
             let record = Record::new(&arrival, sent_copies, self.spare_bytes);
             self.bytes += record.bytes();
             self.inserted_bytes += record.in_flight_bytes();
             self.unread += 1;
-            self.checksum = self.checksum.plus(Checksum::of(id));
+            self.stored_checksum = self.stored_checksum.plus(Checksum::of(id));
             // Start a new period, so that one message with long paths does not inflate all later
             // records.
             if self.messages.end.is_multiple_of(SPARE_PERIOD_MESSAGES) {
@@ -331,22 +300,24 @@ impl Store {
             let slot = self.messages.push(record);
             self.track_large_or_incompatible(slot, &arrival.rumor);
             self.track_value(slot, &arrival.rumor);
-            (first, stamp) = (first.or(Some(id)), stamp.max(arrival.rumor.stamp()));
+            first.get_or_insert((id, arrival.arrived));
+            stamp = stamp.max(arrival.rumor.stamp());
         }
-        if let Some(first) = first {
+        if let Some((first, now)) = first {
             let ids = IdRange { more: self.messages.end - start - 1, ..IdRange::one(first) };
-            self.origins.insert_stored(ids, Slot(start), stamp);
+            self.ledger.insert(now, ids, Slot(start), stamp);
         }
         start..self.messages.end
     }
 
-    /// Marks an id as known without storing its message, so that later copies are ignored.
-    pub(crate) fn refuse(&mut self, id: MessageId) {
-        // Count the refused id, or every summary from a peer that has it would differ from ours.
-        if !self.knows(id) {
-            self.origins.insert_known(id);
-            self.checksum = self.checksum.plus(Checksum::of(id));
-            self.evicted_checksum = self.evicted_checksum.plus(Checksum::of(id));
+    /// Records an unknown message without storing it, so that later copies are ignored, and reports
+    /// it as a gap. If it is a new retained value, its topic becomes unknown.
+    pub(crate) fn refuse(&mut self, now: Monotonic, rumor: &Rumor<'_>) {
+        let id = rumor.id;
+        self.ledger.refuse(now, id, rumor.stamp());
+        self.ledger.set_date(id.origin, Date::new(id.sequence, rumor.sent_at, now, rumor.age()));
+        if let Some((topic, _)) = rumor.retained().filter(|_| self.is_new_value(rumor)) {
+            self.set_unknown(topic, values::stamp_of(rumor));
         }
     }
 
@@ -359,7 +330,7 @@ impl Store {
         mut on_evicted: impl FnMut(&Record),
     ) {
         self.limit_values(limits, counters);
-        // The index is updated once for each run of consecutive messages of one origin. `run` holds
+        // The ledger is updated once for each run of consecutive messages of one origin. `run` holds
         // the ids evicted so far, and the date of the last.
         let mut run: Option<(IdRange, Date)> = None;
         loop {
@@ -395,15 +366,15 @@ impl Store {
                 }
                 _ => {
                     if let Some((ids, last)) = run.replace((IdRange::one(record.id), date)) {
-                        self.origins.mark_evicted(ids, last);
+                        self.ledger.evict(ids, last);
                     }
                 }
             }
             self.forget_large(record.id);
-            self.evicted_checksum = self.evicted_checksum.plus(Checksum::of(record.id));
+            self.stored_checksum = self.stored_checksum.minus(Checksum::of(record.id));
         }
         if let Some((ids, last)) = run {
-            self.origins.mark_evicted(ids, last);
+            self.ledger.evict(ids, last);
         }
         // Evicted messages count as acknowledged, because nothing waits for them.
         if self.acknowledged_before < self.messages.first {
@@ -525,8 +496,8 @@ mod tests {
         let limits = Limits { messages_max: 3, ..Limits::default() };
         assert_eq!(evict(&mut store, &limits), (2, 0));
         assert!(store.knows(id(1)) && store.get(id(1)).is_none());
-        assert_eq!((store.len(), store.checksum.count), (3, 5));
-        assert_eq!((store.known().ranges(), store.held().ranges()), (1, 1));
+        assert_eq!((store.len(), store.ledger.checksum.count), (3, 5));
+        assert_eq!((store.known().iter().count(), store.held().iter().count()), (1, 1));
     }
 
     /// A retained value whose turn to be evicted has come is no longer in the log, but stays
@@ -540,7 +511,7 @@ mod tests {
         store.insert(&value, SentCopies::default());
         insert(&mut store, 2, "apple");
         evict(&mut store, &Limits { messages_max: 1, ..Limits::default() });
-        assert_eq!((store.origins.find(id(1)), store.slot(id(1))), (Lookup::Gone, Some(Slot(0))));
+        assert_eq!((store.ledger.find(id(1)), store.slot(id(1))), (Lookup::Gone, Some(Slot(0))));
         assert!(store.held().contains(id(1)));
     }
 

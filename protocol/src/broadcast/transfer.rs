@@ -75,7 +75,7 @@ impl Broadcast {
             }
             TransferFrame::Ack(ack) => self.transport.on_ack(fx, from.node, ack),
         }
-        self.release_orphans();
+        self.release_orphans(fx);
     }
 
     /// Handles a manifest that came with a `copy`, or alone as an announcement.
@@ -93,6 +93,7 @@ impl Broadcast {
             Some(copy) if self.store.knows(id) => return self.on_rumor(fx, from, copy, None),
             // The message is refused, so repair stops waiting for it and requests other messages.
             Some(copy) if !self.may_keep(fx, from, copy, manifest.length as usize) => {
+                self.cancel_download(id);
                 self.recovery.repair.cancel(id);
                 self.recovery.repair.request(fx, &self.store, &self.links, from.node);
                 return;
@@ -104,7 +105,7 @@ impl Broadcast {
         let downloads = self.downloads.get_or_insert_default();
         let is_accepted = downloads.on_manifest(fx, &self.links, from, (id, manifest), copy);
         if is_accepted && copy.is_some() {
-            self.release_orphans();
+            self.release_orphans(fx);
             self.store.set_arriving(id, true);
             // After an announcement, all chunks may have arrived before this copy.
             self.deliver_if_complete(fx, id);
@@ -201,13 +202,13 @@ impl Broadcast {
     }
 
     /// Ends the downloads that have no source left, so that repair and anti-entropy find new ones.
-    pub(super) fn release_orphans(&mut self) {
+    pub(super) fn release_orphans(&mut self, fx: &Effects) {
         let Some(downloads) = &mut self.downloads else { return };
         for id in std::mem::take(&mut downloads.orphaned) {
             self.store.set_arriving(id, false);
             self.transport.on_payload_changed(id);
             self.anti_entropy.forget_agreements();
-            self.recovery.repair.has_given_up = true;
+            self.compare_again(fx);
         }
     }
 
@@ -215,10 +216,9 @@ impl Broadcast {
     /// it. A neighbour that knew only the later message would report a gap.
     pub(super) fn announce_overtaken(&mut self, fx: &mut Effects) {
         let Self { downloads: Some(downloads), store, links, .. } = self else { return };
-        let is_overtaken = |MessageId { origin, sequence }| {
-            let later = IdRange { origin, first: sequence, more: u64::MAX - sequence };
+        let is_overtaken = |id| {
             let may_announce = fx.config.spreading.repair && fx.is_relaying;
-            may_announce && store.known().common_with(later).next().is_some()
+            may_announce && store.known().common_with(IdRange::starting_at(id)).next().is_some()
         };
         for (id, manifest, informed) in downloads.take_overtaken(fx.now, is_overtaken) {
             for to in links.alive().map(|link| link.node).filter(|to| !informed.contains(to)) {

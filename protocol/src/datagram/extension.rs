@@ -14,7 +14,9 @@ use serde::{Deserialize, Serialize};
 use crate::datagram::codec;
 use crate::datagram::frame::{ABOUT_MAX, About, Frame};
 use crate::ids::set::IdRange;
+use crate::ids::topic::Topic;
 use crate::ids::{MessageId, NodeId};
+use crate::report::delivery::Stamp;
 use crate::time::{Monotonic, Wall};
 
 // Feature bits. A node announces the features that it supports in `Extension::Capabilities`.
@@ -34,8 +36,11 @@ pub(crate) const RECEIPTS: u8 = 16;
 pub(crate) const DATES: u8 = 32;
 /// The feature bit for the member table; see [`super::members`].
 pub(crate) const MEMBERS: u8 = 64;
+/// The feature bit for comparing retained values by topic.
+pub(crate) const HEADS: u8 = 128;
 /// All features of this release.
-pub(crate) const SUPPORTED: u8 = QUERIES | CHUNKS | SIGNALS | CLOCKS | RECEIPTS | DATES | MEMBERS;
+pub(crate) const SUPPORTED: u8 =
+    QUERIES | CHUNKS | SIGNALS | CLOCKS | RECEIPTS | DATES | MEMBERS | HEADS;
 
 /// The maximum number of nodes on a route, including both ends.
 pub(crate) const ROUTE_NODES_MAX: usize = 32;
@@ -63,6 +68,10 @@ const CLOCK_READING: u32 = 14;
 const RECEIPT: u32 = 15;
 const LARGE_BACK_PRESSURE: u32 = 16;
 const EVICTED_DATES: u32 = 17;
+const STORE_SUMMARY: u32 = 23;
+const WANT_HEADS: u32 = 24;
+const HEADS_PAGE: u32 = 25;
+const STORE_ACK: u32 = 26;
 
 /// A decoded extension frame. The numbers are extension kinds.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -84,6 +93,49 @@ pub(crate) enum Extension {
     LargeBackPressure(u64),
     /// 17: when evicted messages were sent.
     Dates(Vec<Dated>),
+    /// 23: precedes the summary of a heartbeat.
+    StoreSummary(StoreSummary),
+    /// 24: requests the heads that have changed since this version.
+    WantHeads(u64),
+    /// 25: the answer.
+    Heads(HeadsPage),
+    /// 26: the sender has dealt with this summary, and does not need it again.
+    StoreAck(StoreSummary),
+}
+
+/// What the ids of a node's messages do not show.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StoreSummary {
+    /// How often its heads have changed since it started.
+    pub(crate) version: u64,
+    /// A sum over its heads.
+    pub(crate) fingerprint: u64,
+    /// Whether it, or another node, has had more senders than it can list.
+    pub(crate) has_overflowed: bool,
+}
+
+/// The heads whose last change has a version above `after` and at most `up_to`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct HeadsPage {
+    pub(crate) after: u64,
+    pub(crate) up_to: u64,
+    pub(crate) has_more: bool,
+    pub(crate) heads: Vec<Head>,
+}
+
+/// The retained message with the highest stamp on a topic.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Head {
+    pub(crate) topic: String,
+    pub(crate) stamp: Stamp,
+    /// The length of its payload; `None` if the frame's sender lacks the message.
+    pub(crate) bytes: Option<u32>,
+}
+
+impl Head {
+    pub(crate) fn is_valid(topic: &str, stamp: Stamp) -> bool {
+        !topic.is_empty() && Topic::check(topic).is_ok() && IdRange::one(stamp.id).last().is_some()
+    }
 }
 
 /// The *date* of one message: its age and send time. The earlier messages of the same origin are at
@@ -197,6 +249,10 @@ impl Extension {
             Self::Receipt(verdict, ids) => (RECEIPT, codec::encode(&(verdict, ids))),
             Self::LargeBackPressure(wave) => (LARGE_BACK_PRESSURE, codec::encode(wave)),
             Self::Dates(dates) => (EVICTED_DATES, codec::encode(dates)),
+            Self::StoreSummary(summary) => (STORE_SUMMARY, codec::encode(summary)),
+            Self::StoreAck(summary) => (STORE_ACK, codec::encode(summary)),
+            Self::WantHeads(after) => (WANT_HEADS, codec::encode(after)),
+            Self::Heads(page) => (HEADS_PAGE, codec::encode(page)),
         }
     }
 
@@ -214,6 +270,10 @@ impl Extension {
             RECEIPT => prefix(body).map(|(verdict, ids)| Self::Receipt(verdict, ids))?,
             LARGE_BACK_PRESSURE => Self::LargeBackPressure(prefix(body)?),
             EVICTED_DATES => Self::Dates(prefix(body)?),
+            STORE_SUMMARY => Self::StoreSummary(prefix(body)?),
+            STORE_ACK => Self::StoreAck(prefix(body)?),
+            WANT_HEADS => Self::WantHeads(prefix(body)?),
+            HEADS_PAGE => Self::Heads(prefix(body)?),
             _ => return None,
         };
         extension.is_valid().then_some(extension)
@@ -221,7 +281,13 @@ impl Extension {
 
     fn is_valid(&self) -> bool {
         match self {
-            Self::Capabilities(_) | Self::Clock(_) | Self::LargeBackPressure(_) => true,
+            Self::Capabilities(_)
+            | Self::Clock(_)
+            | Self::LargeBackPressure(_)
+            | Self::StoreSummary(_)
+            | Self::StoreAck(_)
+            | Self::WantHeads(_) => true,
+            Self::Heads(page) => page.heads.iter().all(|it| Head::is_valid(&it.topic, it.stamp)),
             Self::Receipt(_, ids) => ids.iter().all(|range| range.last().is_some()),
             Self::Signal(CustomSignal { about, data, .. }) => {
                 about.len() <= ABOUT_MAX && data.len() <= SIGNAL_DATA_BYTES_MAX

@@ -43,10 +43,17 @@ impl<T> ByOrigin<T> {
         }
     }
 
-    pub(crate) fn remove(&mut self, origin: Origin) {
+    pub(crate) fn get_mut(&mut self, origin: Origin) -> Option<&mut T> {
         match self {
-            Self::Few(list) => list.retain(|(other, _)| *other != origin),
-            Self::Many(tree) => drop(tree.remove(&origin)),
+            Self::Few(list) => search(list, origin).ok().map(|index| &mut list[index].1),
+            Self::Many(tree) => tree.get_mut(&origin),
+        }
+    }
+
+    pub(crate) fn remove(&mut self, origin: Origin) -> Option<T> {
+        match self {
+            Self::Few(list) => search(list, origin).ok().map(|index| list.remove(index).1),
+            Self::Many(tree) => tree.remove(&origin),
         }
     }
 

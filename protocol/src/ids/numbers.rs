@@ -31,14 +31,6 @@ impl Numbers {
         }
     }
 
-    /// Whether adding this number would take one more range.
-    pub(crate) fn needs_range_for(&self, number: u64) -> bool {
-        // A number next to a range extends it, or joins two.
-        ![number.saturating_sub(1), number, number.saturating_add(1)]
-            .into_iter()
-            .any(|near| self.contains(near))
-    }
-
     /// Adds one number.
     pub(crate) fn insert(&mut self, number: u64) {
         self.insert_range(number, number);

@@ -25,6 +25,11 @@ impl IdRange {
         Self { origin: id.origin, first: id.sequence, more: 0 }
     }
 
+    /// The range of `id` and all later ids of its origin.
+    pub(crate) fn starting_at(id: MessageId) -> Self {
+        Self { more: u64::MAX - id.sequence, ..Self::one(id) }
+    }
+
     /// The first id of the range.
     pub(crate) fn first_id(&self) -> MessageId {
         MessageId { origin: self.origin, sequence: self.first }
@@ -159,7 +164,7 @@ impl IdSet {
 
     /// A read-only view of the set.
     pub(crate) fn ids(&self) -> Ids<'_, Numbers> {
-        Ids::new(&self.origins, self.ranges, |numbers| numbers)
+        Ids::new(&self.origins, |numbers| numbers)
     }
 
     /// Adds one id.
@@ -203,10 +208,9 @@ impl IdSet {
 }
 
 /// A read-only view of a set of ids, over any map whose values contain [`Numbers`]. It lets an
-/// [`IdSet`] and the store's per-origin index share the same queries.
+/// [`IdSet`] and the ledger share the same queries.
 pub(crate) struct Ids<'a, T> {
     origins: &'a ByOrigin<T>,
-    ranges: usize,
     numbers: fn(&T) -> &Numbers,
 }
 
@@ -219,19 +223,9 @@ impl<T> Clone for Ids<'_, T> {
 impl<T> Copy for Ids<'_, T> {}
 
 impl<'a, T> Ids<'a, T> {
-    /// Creates a view. `numbers` extracts each origin's numbers, and `ranges` is the total range
-    /// count.
-    pub(crate) fn new(
-        origins: &'a ByOrigin<T>,
-        ranges: usize,
-        numbers: fn(&T) -> &Numbers,
-    ) -> Self {
-        Self { origins, ranges, numbers }
-    }
-
-    /// The number of ranges.
-    pub(crate) fn ranges(self) -> usize {
-        self.ranges
+    /// Creates a view. `numbers` extracts each origin's numbers.
+    pub(crate) fn new(origins: &'a ByOrigin<T>, numbers: fn(&T) -> &Numbers) -> Self {
+        Self { origins, numbers }
     }
 
     /// The numbers of one origin.
@@ -242,18 +236,6 @@ impl<'a, T> Ids<'a, T> {
     /// Whether the set contains `id`.
     pub(crate) fn contains(self, id: MessageId) -> bool {
         self.numbers_of(id.origin).is_some_and(|numbers| numbers.contains(id.sequence))
-    }
-
-    /// Whether the set contains every id of `last`'s origin, from sequence number 1 up to `last`.
-    pub(crate) fn contains_all_up_to(self, last: MessageId) -> bool {
-        let first_range = self.numbers_of(last.origin).and_then(|numbers| numbers.ranges().first());
-        last.sequence == 0
-            || first_range.is_some_and(|&(low, high)| low <= 1 && high >= last.sequence)
-    }
-
-    /// Whether adding this id would take one more range.
-    pub(crate) fn needs_range_for(self, id: MessageId) -> bool {
-        self.numbers_of(id.origin).is_none_or(|numbers| numbers.needs_range_for(id.sequence))
     }
 
     /// The parts of `range` that are in this set, in order.
@@ -390,12 +372,9 @@ mod tests {
         fn matches_btree_set(steps in prop::collection::vec((any::<bool>(), 1u64..40), 0..80)) {
             let (mut set, mut model) = (IdSet::default(), BTreeSet::new());
             for (add, sequence) in steps {
-                let grows = set.ids().needs_range_for(id(sequence));
-                let before = set.ranges();
                 if add {
                     set.insert(id(sequence));
                     model.insert(sequence);
-                    prop_assert_eq!(grows, set.ranges() == before + 1);
                 } else {
                     set.remove(id(sequence));
                     model.remove(&sequence);
@@ -445,7 +424,7 @@ mod tests {
             origins.or_default(MessageId::new(node, 1, 1).origin);
         }
         origins.or_default(id(1).origin).insert_range(1, 9);
-        let ids = Ids::new(&origins, 1, |numbers| {
+        let ids = Ids::new(&origins, |numbers| {
             ORIGINS_VISITED.set(ORIGINS_VISITED.get() + 1);
             numbers
         });

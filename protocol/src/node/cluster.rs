@@ -160,7 +160,7 @@ impl Node {
     pub(super) fn on_capability_probe(&mut self, from: NodeId) {
         if let Some(from) = self.peer_addr(from) {
             self.fx.send_extension(from, &Extension::Capabilities(SUPPORTED.into()));
-            self.broadcast.on_capability_probe(&mut self.fx, from.node);
+            self.broadcast.anti_entropy.dates.on_capability_probe(&mut self.fx, from.node);
         }
     }
 
@@ -182,12 +182,13 @@ impl Node {
         let was_unknown = self.fx.sessions.supports(from, CLOCKS).is_none();
         self.fx.sessions.set_features(from, features);
         if was_unknown {
+            self.broadcast.on_features(&mut self.fx, from);
             self.compare_clock_with(from);
             if let Some(table) = &mut self.member_table {
                 table.compare_with(&mut self.fx, from);
             }
         }
-        self.broadcast.send_waiting_dates(&mut self.fx, from);
+        self.broadcast.anti_entropy.dates.send_waiting(&mut self.fx, from);
         if let (Some(from), Some(surveys)) = (self.peer_addr(from), &mut self.surveys) {
             surveys.capabilities.on_reply(&mut self.fx, from);
         }
@@ -211,12 +212,14 @@ impl Node {
                 }
             }
             Extension::Receipt(verdict, ids) => self.on_receipt(from.node, verdict, &ids),
-            Extension::LargeBackPressure(wave) => {
-                if self.fx.config.spreading.repair {
-                    self.broadcast.on_large_back_pressure(&mut self.fx, from.node, wave);
-                }
+            Extension::LargeBackPressure(_)
+            | Extension::Dates(_)
+            | Extension::StoreSummary(_)
+            | Extension::StoreAck(_)
+            | Extension::WantHeads(_)
+            | Extension::Heads(_) => {
+                self.broadcast.on_extension(&mut self.fx, from.node, &extension)
             }
-            Extension::Dates(dates) => self.broadcast.on_dates(&self.fx, &dates),
             // Membership asks for a neighbour's name under a reserved survey id.
             Extension::Response(Response { envelope, outcome })
                 if envelope.survey == NAME_SURVEY =>

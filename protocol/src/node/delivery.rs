@@ -92,7 +92,7 @@ impl Node {
     /// Messages that are stored together come in stamp order. If a node that has just started has
     /// earlier messages to fetch, it yields nothing until they arrive, for at most five seconds.
     pub fn read(&self, now: Now, subscription: &mut Subscription) -> Batch {
-        let batch = subscription.read(now, &self.broadcast, self.fx.config.limits.id_ranges_max);
+        let batch = subscription.read(now, &self.broadcast, self.fx.config.limits.ledger_max());
         let connectivity = subscription.take_change(&self.broadcast, || self.connectivity());
         Batch { connectivity, ..batch }
     }
@@ -102,7 +102,7 @@ impl Node {
     /// items.
     #[doc(hidden)]
     pub fn read_encoded(&self, now: Now, subscription: &mut Subscription) -> (Vec<u8>, Batch) {
-        let senders_max = self.fx.config.limits.id_ranges_max;
+        let senders_max = self.fx.config.limits.ledger_max();
         let (items, batch) = subscription.read_encoded(now, &self.broadcast, senders_max);
         let connectivity = subscription.take_change(&self.broadcast, || self.connectivity());
         (items, Batch { connectivity, ..batch })
@@ -128,20 +128,18 @@ impl Node {
     /// The queue is bounded, so a driver may ignore it. A subscription also has gaps of its own if
     /// it is read too slowly.
     pub fn next_gap(&mut self) -> Option<Gap> {
-        self.broadcast.delivery.as_mut()?.gaps.reports.pop_front()
+        self.broadcast.store.ledger.gaps.as_mut()?.reports.pop_front()
     }
 
     /// Returns the counts of gaps, and the state of the driver's storage.
     #[must_use]
     pub fn delivery_status(&self) -> DeliveryStatus {
-        let Some(delivery) = &self.broadcast.delivery else { return DeliveryStatus::default() };
-        DeliveryStatus {
-            gaps: delivery.gaps.count,
-            gap_messages: delivery.gaps.messages,
-            late_messages: delivery.gaps.late,
-            durable: delivery.storage.is_some(),
-            storage_error: delivery.storage.clone().and_then(Result::err),
-        }
+        let gaps = self.broadcast.store.ledger.gaps.as_ref();
+        let (gaps, gap_messages, late_messages) =
+            gaps.map(|it| (it.count, it.messages, it.late)).unwrap_or_default();
+        let storage = self.broadcast.delivery.as_ref().and_then(|it| it.storage.clone());
+        let (durable, storage_error) = (storage.is_some(), storage.and_then(Result::err));
+        DeliveryStatus { gaps, gap_messages, late_messages, durable, storage_error }
     }
 
     /// Returns how many other nodes are known to hold a message. Also probes the neighbours for two

@@ -137,7 +137,7 @@ impl Node {
             messages: broadcast.store.len() as u64,
             unread: broadcast.store.unread,
             retained_bytes: broadcast.store.bytes as u64,
-            known_messages: broadcast.store.checksum.count,
+            known_messages: broadcast.store.ledger.checksum.count,
             missing: broadcast.missing(),
             owes_copies: self.owes_copies(),
             limits: (*fx.config.limits).clone(),

@@ -49,6 +49,19 @@ impl Node {
         slots.filter_map(move |slot| Some(to_message(store.at(slot)?, replayed)))
     }
 
+    /// Iterates over the topics that begin with `prefix` and whose current value this node lacks,
+    /// in order. [`Node::retained`] leaves them out.
+    ///
+    /// The value is too large for this node, does not fit beside the others, or has not arrived
+    /// within the gap timeout. The empty topic comes first if the node has had more topics than it
+    /// can even name.
+    pub fn unknown_retained<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = Topic> {
+        let store = &self.broadcast.store;
+        let topics = store.unknown_topics().map(|(topic, _)| topic);
+        let unnamed = store.may_have_dropped(None).then_some("").into_iter();
+        unnamed.chain(topics.filter(move |it| it.starts_with(prefix))).map(Topic::from_checked)
+    }
+
     /// Takes message `id` from the store of the node `old`, and sends it as a new message of this
     /// node, with the same topic and effect on retained values. Returns `Refused::Empty` if `old`
     /// does not store it. Not a stable API.

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::statistic::with_statistics;
 use super::{Refused, bytes};
 use crate::ids::topic::Topic;
-use crate::ids::{MessageId, Origin};
+use crate::ids::{MessageId, NodeId, Origin};
 use crate::time::Wall;
 
 /// A message's position in an order on which all nodes agree.
@@ -88,6 +88,18 @@ impl Gap {
         }
     }
 
+    /// No node has number 0, and a cursor stores no position with sequence number 0.
+    pub(crate) fn unnamed() -> Self {
+        Self::new(Origin { node: NodeId(0), incarnation: 1 }, 0, 0)
+    }
+
+    /// Returns whether the gap stands for any number of messages of senders that the node or its
+    /// peers have forgotten. Both its ids are then `0.0`, and its count is 1.
+    #[must_use]
+    pub fn is_unnamed(&self) -> bool {
+        *self == Self::unnamed()
+    }
+
     /// Returns the number of missing messages.
     #[must_use]
     pub fn count(&self) -> u64 {
@@ -104,6 +116,9 @@ impl Gap {
 impl fmt::Display for Gap {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.count() {
+            _ if self.is_unnamed() => {
+                f.write_str("an unknown number of messages of forgotten senders")
+            }
             1 => write!(f, "message {}", self.first),
             count => write!(f, "{count} messages, {} to {}", self.first, self.last),
         }
@@ -125,7 +140,8 @@ pub enum Item {
 #[non_exhaustive]
 pub enum Connectivity {
     /// The node may be missing messages. Either it should have a live neighbour and has none, or it
-    /// has not caught up since it started, lost all neighbours, or was suspended.
+    /// has not caught up since it started, lost all neighbours, or was suspended. A subscription to
+    /// retained values is also cut off while one of them is [unknown](crate::Node::unknown_retained).
     CutOff,
     /// The node has fetched everything that a live neighbour had, or is meant to be alone. A
     /// partition goes unnoticed if the node still has a neighbour on its own side.

@@ -48,6 +48,8 @@ with_statistics! {
         pub messages_behind_horizon: u64 as Counter,
         /// Topics that have a retained value, or had one that was cleared.
         pub retained_topics: u64 as Gauge,
+        /// Retained topics whose current value this node lacks.
+        pub retained_topics_unknown: u64 as Gauge,
         /// Retained values dropped because concurrent senders exceeded a limit fourfold.
         pub retained_topics_dropped: u64 as Counter,
         /// How far the wall clock is ahead of those of most neighbours, at least.

@@ -12,8 +12,9 @@ use crate::config::ClusterOptions;
 use crate::datagram::codec;
 use crate::datagram::discovery::{CONTACTS_MAX, Discover, Discovery, Identity};
 use crate::datagram::extension::{
-    ClockReading, CustomSignal, Dated, Envelope, Extension, Outcome, PAGE_BYTES, Page,
-    QUERY_BYTES_MAX, ROUTE_NODES_MAX, Request, Response, SIGNAL_DATA_BYTES_MAX, Verdict,
+    ClockReading, CustomSignal, Dated, Envelope, Extension, Head, HeadsPage, Outcome, PAGE_BYTES,
+    Page, QUERY_BYTES_MAX, ROUTE_NODES_MAX, Request, Response, SIGNAL_DATA_BYTES_MAX, StoreSummary,
+    Verdict,
 };
 use crate::datagram::frame::{About, Component, Frame};
 use crate::datagram::members::{Ack, Fingerprint, Part, TableFrame};
@@ -93,10 +94,32 @@ impl Input<'_> {
         Dated { id, age_ms: self.skewed_u64(), sent_at: Wall(self.skewed_u64()) }
     }
 
+    fn store_summary(&mut self) -> StoreSummary {
+        let (version, fingerprint) = (self.skewed_u64(), self.skewed_u64());
+        StoreSummary { version, fingerprint, has_overflowed: self.flag() }
+    }
+
+    fn head(&mut self) -> Head {
+        Head {
+            topic: if self.flag() { 't' } else { char::from(self.byte()) }.to_string(),
+            stamp: crate::Stamp { time: self.skewed_u64(), id: self.range().first_id() },
+            bytes: self.flag().then(|| self.skewed_u32()),
+        }
+    }
+
     /// Appends an extension frame from `sender`. `surveys` are the ids of the surveys that the node
     /// under test is running.
     pub(super) fn put_extension(&mut self, sender: NodeId, surveys: &[u64], to: &mut Vec<u8>) {
-        let extension = match self.below(11) {
+        let extension = match self.below(15) {
+            14 => Extension::StoreAck(self.store_summary()),
+            13 => Extension::StoreSummary(self.store_summary()),
+            12 => Extension::WantHeads(self.skewed_u64()),
+            11 => Extension::Heads(HeadsPage {
+                after: self.below(2).into(),
+                up_to: self.skewed_u64(),
+                has_more: self.flag(),
+                heads: self.several(3, Self::head),
+            }),
             10 => Extension::Clock(ClockReading {
                 is_reply: self.flag(),
                 asked_at: Monotonic(self.skewed_u64()),

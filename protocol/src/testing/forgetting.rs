@@ -1,24 +1,14 @@
-//! Tests of nodes that hear of more senders than `id_ranges_max` has room for.
-//!
-//! A *sender* is one incarnation of a node. A node first *unlists* its oldest senders, which hides
-//! them from anti-entropy, and later *forgets* them. It then refuses messages behind the *horizon*:
-//! those as old as the forgotten ones. See `broadcast::forgetting`.
-//!
-//! Known ids are stored as ranges, and each sender takes at least one. Unlisting begins at three
-//! quarters of `id_ranges_max`, and forgetting at the limit. A *listing* (`Ranges`) tells a peer
-//! which ids a node knows. A missing message is *awaited* in the *gap table* until it arrives or is
-//! reported as a gap. A *hole* is a run of missing ids, which splits a sender's range in two. A
-//! *stamp* is the time by which all nodes order messages.
+//! Tests of nodes that hear of more senders or holes than their ledger has room for.
 //!
 //! `MessageId::new` takes the node, the incarnation and the sequence number.
 
 use std::time::Duration;
 
-use crate::datagram::frame::{Frame, Page, Ranges, Rumor, Summary};
+use crate::datagram::frame::{Frame, Rumor};
 use crate::datagram::{codec, path};
 use crate::ids::set::{Checksum, IdRange};
-use crate::testing::network::{TestNetwork, UNREAD};
-use crate::{Cursor, Item, MessageId, NodeId, StartAt, Subscription, Wall};
+use crate::testing::network::{TestNetwork, UNREAD, addr};
+use crate::{Cursor, Event, Item, MessageId, NodeId, StartAt, Subscription, Wall};
 
 const SECOND: Duration = Duration::from_secs(1);
 /// The peer that sends the copies. It is not a full node.
@@ -33,11 +23,13 @@ fn id(number: u32) -> MessageId {
 /// Feeds `node` a copy of a message with this stamp time, as if `SOURCE` had relayed it.
 fn feed_message(network: &mut TestNetwork, node: u32, id: MessageId, stamp: u64) {
     let mut path = Vec::new();
-    [id.origin.node, NodeId(SOURCE)].into_iter().for_each(|node| path::push(&mut path, node));
+    // Each node has a source of its own.
+    let source = SOURCE + node - 1;
+    [id.origin.node, NodeId(source)].into_iter().for_each(|node| path::push(&mut path, node));
     let (sent_at, payload, path) = (Wall(stamp), &b"x"[..], &path[..]);
     let rumor =
         Rumor { id, sent_at, relays: 1, repaired: false, hops: 2, path, payload, annotation: &[] };
-    network.feed(node, SOURCE, &[Frame::Rumor(rumor)]);
+    network.feed(node, source, &[Frame::Rumor(rumor)]);
 }
 
 /// Feeds node 1 one message from each of these senders, ten per second. A sender's number is also
@@ -49,12 +41,15 @@ fn churn(network: &mut TestNetwork, senders: std::ops::RangeInclusive<u32>) {
     }
 }
 
-/// Returns a line with one node per entry of `limits`, which is that node's `id_ranges_max`.
+/// Returns a line with one node per entry of `limits`, which is that node's `id_ranges_max`. Its
+/// `messages_max` is the highest that does not raise the ledger's capacity.
 fn line(limits: &[usize]) -> TestNetwork {
     let nodes = limits.len() as u32;
     let links: Vec<(u32, u32)> = (1..nodes).map(|node| (node, node + 1)).collect();
     let mut network = TestNetwork::with(nodes, &links, |config| {
-        config.limits_mut().id_ranges_max = limits[config.node.0 as usize - 1];
+        let limit = limits[config.node.0 as usize - 1];
+        (config.limits_mut().id_ranges_max, config.limits_mut().messages_max) =
+            (limit, (limit * 2 / 5).max(1));
     });
     network.run(SECOND);
     network
@@ -83,7 +78,7 @@ fn gaps(network: &mut TestNetwork, node: u32) -> u64 {
     network.node(node).delivery_status().gaps
 }
 
-/// Three times as many senders appear as the default limit of 100,000 ranges. Every message must be
+/// More senders appear than the 250,000 that a store of 100,000 of them needs. Every message must be
 /// delivered, while the node's sender table and the consumer's cursor stay bounded.
 #[test]
 fn default_limits_outlast_300_000_senders() {
@@ -99,11 +94,11 @@ fn default_limits_outlast_300_000_senders() {
         let items = drain(&mut network, &mut subscription, &mut cursor);
         assert!(items.len() == 500 && items.iter().all(|it| matches!(it, Item::Message(_))));
         let (senders, positions) = &mut peaks[first as usize / 100_000];
-        *senders = network.node(1).broadcast.store.origins.len().max(*senders);
+        *senders = network.node(1).broadcast.store.ledger.len().max(*senders);
         *positions = cursor.positions().len().max(*positions);
     }
     assert!(
-        peaks.iter().all(|&(senders, positions)| senders <= 100_000 && positions <= 110_000),
+        peaks.iter().all(|&(senders, positions)| senders <= 250_000 && positions <= 275_000),
         "{peaks:?}"
     );
     assert_eq!(gaps(&mut network, 1), 0);
@@ -132,32 +127,6 @@ fn equal_limits_cause_no_gaps() {
     assert_eq!((gaps(&mut network, 1), gaps(&mut network, 2)), (0, 0));
 }
 
-/// A message with the lowest stamp arrives just before unlisting begins at 75 ranges. Old senders
-/// are unlisted, but the new arrival must still be offered, because peers may not have it yet.
-#[test]
-fn recent_message_with_low_stamp_stays_on_offer() {
-    let mut network = line(&[100]);
-    let late = MessageId::new(999, 1_000, 1);
-    churn(&mut network, 1..=72);
-    feed_message(&mut network, 1, late, 1);
-    churn(&mut network, 73..=78);
-    let offered = network.node(1).broadcast.store.origins.offered();
-    assert!(!offered.contains(id(2)) && offered.contains(late));
-}
-
-/// The oldest sender has only even sequence numbers, so it takes 30 ranges. With 49 other senders
-/// that makes 79, and unlisting must bring the listed ranges down to the threshold of 75.
-#[test]
-fn oldest_sender_with_many_ranges_is_unlisted() {
-    let mut network = line(&[100]);
-    for number in 1..=30 {
-        feed_message(&mut network, 1, MessageId::new(999, 1, 2 * number), 1);
-    }
-    churn(&mut network, 2..=50);
-    let listed = network.node(1).broadcast.store.origins.listed().ranges();
-    assert!(listed <= 75, "{listed} of 79 ranges");
-}
-
 /// Node 1 remembers all 300 senders, and node 2 at most 20. Node 2 must deliver no message twice,
 /// and repair traffic must end.
 #[test]
@@ -183,32 +152,12 @@ fn peer_that_forgets_nothing_causes_no_endless_repair() {
 fn forgotten_messages_displace_no_listed_sender() {
     let mut network = line(&[40]);
     churn(&mut network, 1..=200);
-    let offered: Vec<IdRange> = network.node(1).broadcast.store.origins.offered().iter().collect();
+    let offered: Vec<IdRange> = network.node(1).broadcast.store.held().iter().collect();
     churn(&mut network, 1..=150);
     assert!(offered.iter().all(|range| network.node(1).holds(range.first_id())));
 }
 
-/// A peer lists a second message for each of two old senders. The node requests only the message of
-/// the sender that it currently knows.
-#[test]
-fn listing_causes_requests_only_for_known_senders() {
-    let mut network = line(&[20, 20]);
-    churn(&mut network, 1..=100);
-    // Senders 5 and 6 have both been forgotten. Refusing this copy makes sender 5 known again.
-    feed_message(&mut network, 1, id(5), 5);
-    let ids = [5, 6].map(|number| MessageId { sequence: 2, ..id(number) });
-    let listing = Ranges {
-        summary: Summary { checksum: Checksum::default(), recent: Vec::new() },
-        page: Page { first: MessageId::new(0, 0, 0), end: None },
-        held: ids.map(IdRange::one).to_vec(),
-        gone: Vec::new(),
-    };
-    network.feed(1, 2, &[Frame::Ranges(Box::new(listing))]);
-    let wanted = &network.node(1).broadcast.recovery.repair.wanted;
-    assert_eq!(ids.map(|id| wanted.contains_key(&id)), [true, false]);
-}
-
-/// Every message is delivered, so forgetting must never put a sender into the gap table.
+/// Every message is delivered, so forgetting must report no gap.
 #[test]
 fn delivered_senders_leave_no_gap() {
     let mut network = line(&[20]);
@@ -217,8 +166,7 @@ fn delivered_senders_leave_no_gap() {
     for number in (1..=18).rev().chain(19..=60) {
         feed_message(&mut network, 1, MessageId::new(1_000 + number, 1, 1), number.into());
         network.run(SECOND / 10);
-        let delivery = network.node(1).broadcast.delivery.as_ref();
-        assert!(delivery.is_none_or(|it| it.gaps.origins().count() == 0), "after sender {number}");
+        assert_eq!(gaps(&mut network, 1), 0, "after sender {number}");
     }
     assert_eq!(network.count(|c| c.delivered), 60);
     assert!(network.node(1).fx.counters.senders_forgotten > 18);
@@ -268,9 +216,8 @@ fn from_now_skips_forgotten_message_that_returns_without_its_age() {
     assert!(drain(&mut network, &mut subscription, &mut cursor).is_empty());
 }
 
-/// Incarnations come from the wall clock, and one sender's clock is far ahead. If that sender were
-/// forgotten, the horizon would cover all incarnations below its own, and new senders would be
-/// refused.
+/// Incarnations come from the wall clock, and one sender's clock is far ahead. Once that sender is
+/// forgotten, the horizon must not cover all incarnations below its own.
 #[test]
 fn future_incarnation_blocks_no_new_sender() {
     const AHEAD: u64 = 1_000_000;
@@ -297,25 +244,162 @@ fn full_id_table_saved_by_old_release_makes_room() {
     let mut network = line(&[20]);
     let now = network.now();
     network.node(1).restore::<&[u8]>(now, Some(&evicted), 20, []).unwrap();
-    (1..=21).for_each(|number| feed_message(&mut network, 1, id(number), number.into()));
+    churn(&mut network, 21..=21);
+    churn(&mut network, 1..=20);
     assert!(network.stored_count(1) == 1 && network.node(1).holds(id(21)));
 }
 
-/// Node 2 is down while node 1 unlists senders, and a subscription reads nothing while node 1
-/// forgets them. Each misses messages, and must learn of that through a gap.
+fn has_unnamed_gap(items: &[Item]) -> bool {
+    items.iter().any(|item| matches!(item, Item::Gap(gap) if gap.is_unnamed()))
+}
+
 #[test]
-fn missing_forgotten_senders_causes_a_gap() {
+fn only_followers_that_missed_forgotten_senders_get_an_unnamed_gap() {
+    let mut network = line(&[20]);
+    let [mut current, mut stalled] =
+        [(); 2].map(|()| network.node(1).subscribe(None, StartAt::Now));
+    let mut cursors = vec![Cursor::default()];
+    for number in 1..=60 {
+        churn(&mut network, number..=number);
+        let mut cursor = cursors[cursors.len() - 1].clone();
+        let items = drain(&mut network, &mut current, &mut cursor);
+        assert!(matches!(items[..], [Item::Message(_)]), "{items:?}");
+        cursors.push(cursor);
+    }
+    let mut cursor = Cursor::default();
+    assert!(has_unnamed_gap(&drain(&mut network, &mut stalled, &mut cursor)));
+    for (start, expected) in [
+        (StartAt::Beginning, true),
+        (StartAt::Cursor(cursors[30].clone()), true),
+        (StartAt::Cursor(cursors[55].clone()), false),
+        (StartAt::Cursor(cursor), false),
+    ] {
+        assert_eq!(has_unnamed_gap(&network.read(1, start.clone())), expected, "{start:?}");
+    }
+}
+
+/// Node 2 is down while node 1 hears of fewer or more senders than it lists.
+#[test]
+fn node_that_missed_unlisted_senders_has_an_unnamed_gap() {
+    for (senders, expected) in [(50, false), (90, true)] {
+        let mut network = line(&[100, 100]);
+        network.kill(2);
+        churn(&mut network, 1..=senders);
+        let incarnation = 2;
+        network.start(2, incarnation, &[1]);
+        network.run(SECOND * 15);
+        let items = network.read(2, StartAt::Beginning);
+        assert_eq!((items.len() < senders as usize, has_unnamed_gap(&items)), (expected, expected));
+    }
+}
+
+/// A node that joins fetches the stored messages in the order of their ids, so it evicts some of
+/// them a whole store later than its peer. The peer must still remember them while they are listed.
+#[test]
+fn late_joiner_causes_no_gap_at_its_peer() {
     let mut network = line(&[100, 100]);
-    let mut stalled = network.node(1).subscribe(None, StartAt::Beginning);
-    network.kill(2);
-    churn(&mut network, 1..=90);
-    let incarnation = 2;
-    network.start(2, incarnation, &[1]);
-    network.run(SECOND * 15);
-    assert!(network.stored_count(2) < 90 && gaps(&mut network, 2) > 0);
-    churn(&mut network, 91..=200);
-    let items = drain(&mut network, &mut stalled, &mut Cursor::default());
-    assert!(items.len() < 200 && items.iter().any(|item| matches!(item, Item::Gap(_))));
+    network.filter = Box::new(|_, _, _| false);
+    churn(&mut network, 1..=200);
+    network.filter = Box::new(|_, _, _| true);
+    network.run(SECOND * 20);
+    for number in 201..=400 {
+        churn(&mut network, number..=number);
+        let listed: Vec<_> = network.node(2).last_listed().collect();
+        assert!(listed.iter().all(|id| network.node(1).knows(*id)), "after sender {number}");
+    }
+}
+
+/// Each outage outlasts the retention, and leaves a hole in the ids of the only sender.
+#[test]
+fn node_hears_after_any_number_of_outages() {
+    let mut network = line(&[10, 10]);
+    for _ in 0..30 {
+        network.filter = Box::new(|_, _, _| false);
+        network.run(SECOND * 10);
+        (0..20).for_each(|_| _ = network.send(1, "missed"));
+        network.run(SECOND * 10);
+        network.filter = Box::new(|_, _, _| true);
+        network.run(SECOND * 20);
+        let id = network.send(1, "new");
+        network.run(SECOND);
+        assert!(network.node(2).holds(id));
+        network.node(2).audit().unwrap();
+    }
+    let node = network.node(2);
+    assert_eq!(node.counters().delivered + node.delivery_status().gap_messages, 30 * 21);
+}
+
+/// Release 0.1.2 refused every new id once holes had used up its ranges.
+#[test]
+fn state_saved_by_a_deaf_node_hears_again() {
+    let id = |sequence| MessageId::new(999, 1, sequence);
+    let ranges: Vec<IdRange> = (1..=20).map(|number| IdRange::one(id(2 * number))).collect();
+    let (horizon, senders) = ((0u64, None::<u64>, 0u64), vec![(40u64, 40u64, 40u64, 0u64); 20]);
+    let evicted = codec::encode(&((41u64, Checksum::default(), ranges), (horizon, senders)));
+    let mut network = line(&[20]);
+    let now = network.now();
+    network.node(1).restore::<&[u8]>(now, Some(&evicted), 20, []).unwrap();
+    for sequence in (2..200).step_by(2) {
+        feed_message(&mut network, 1, id(sequence), sequence);
+        network.run(SECOND);
+        assert_eq!(network.node(1).holds(id(sequence)), sequence > 40);
+    }
+}
+
+/// Each of three ids of three senders reaches node 1, node 2 or both while they are apart, in every
+/// combination. The two then exchange listings.
+fn exchange_every_history(limits: [usize; 2]) {
+    let ids = (1..=3).flat_map(|it| (11..=13).map(move |node| MessageId::new(node, 1, it)));
+    let ids: Vec<MessageId> = ids.collect();
+    for history in 0..3u32.pow(9) {
+        let mut network = TestNetwork::with(2, &[], |config| {
+            let limit = limits[config.node.0 as usize - 1];
+            (config.limits_mut().id_ranges_max, config.limits_mut().messages_max) =
+                (limit, limit / 2);
+        });
+        for (index, id) in (0..).zip(&ids) {
+            for node in (1..=2).filter(|node| history / 3u32.pow(index) % 3 != *node) {
+                feed_message(&mut network, node, *id, (index + 1).into());
+            }
+            network.run(Duration::ZERO);
+        }
+        network.run(SECOND);
+        let now = network.now();
+        network.node(1).link(now, &[addr(2)]);
+        network.run(SECOND * 16);
+        let traffic = network.count(|c| c.ranges_sent + c.wants_sent);
+        network.run(SECOND * 4);
+        assert_eq!(network.count(|c| c.ranges_sent + c.wants_sent), traffic, "history {history}");
+        for (node, peer) in [(1, 2), (2, 1)] {
+            let gaps: Vec<_> = std::iter::from_fn(|| network.node(node).next_gap()).collect();
+            let listed: Vec<_> = network.node(peer).last_listed().collect();
+            for id in &ids {
+                let deliveries = network.count_events(|at, event| {
+                    at == node && matches!(event, Event::Delivered { id: it, .. } if it == id)
+                });
+                let is_owed = listed.iter().any(|last| last.origin == id.origin && id <= last)
+                    && !gaps.iter().any(|gap| gap.contains(*id));
+                assert!(
+                    deliveries == 1 || (deliveries == 0 && !is_owed),
+                    "history {history}: {id}"
+                );
+            }
+        }
+        let fresh = network.send(1, "fresh");
+        network.run(SECOND / 10);
+        assert!(network.node(2).holds(fresh), "history {history}");
+    }
+}
+
+#[test]
+fn every_exchange_between_small_ledgers_ends() {
+    [[2, 2], [3, 4]].into_iter().for_each(exchange_every_history);
+}
+
+/// Like release 0.1.1, node 2 forgets nothing.
+#[test]
+fn every_exchange_with_a_larger_ledger_ends() {
+    exchange_every_history([2, 100]);
 }
 
 /// Node 1 hears of 50 senders only through `Lacks` frames, by which a peer says that it cannot
@@ -329,106 +413,25 @@ fn senders_known_only_as_gaps_are_forgotten_too() {
     }
     network.run(SECOND * 6);
     assert_eq!(gaps(&mut network, 1), 50);
-    assert!(network.node(1).broadcast.delivery.as_ref().unwrap().gaps.origins().count() <= 20);
+    assert!(network.node(1).broadcast.store.ledger.len() <= 20);
 }
 
 /// Node 2 knows the ids of 100 senders, but has none of their messages. Node 1 has room for only 20
-/// ranges, yet must report every gap exactly once, after which the listings must stop.
+/// senders, yet must report every gap, after which the listings must stop.
 #[test]
 fn reports_more_evicted_senders_than_its_limit() {
     let mut network = line(&[20, 100_000]);
     let mut subscription = network.node(1).subscribe(None, StartAt::Beginning);
-    (1..=100).for_each(|number| network.node(2).broadcast.store.refuse(id(number)));
+    (1..=100).for_each(|number| network.refuse(2, id(number)));
     network.run(SECOND * 20);
     let items = drain(&mut network, &mut subscription, &mut Cursor::default());
-    let is_in_gap = |id| items.iter().any(|it| matches!(it, Item::Gap(gap) if gap.contains(id)));
-    assert!((1..=100).map(id).all(is_in_gap), "{} gaps", items.len());
+    assert!(has_unnamed_gap(&items));
+    let reports: Vec<_> = std::iter::from_fn(|| network.node(1).next_gap()).collect();
+    assert!((1..=100).all(|number| reports.iter().any(|gap| gap.contains(id(number)))));
     let listings = network.count(|c| c.ranges_sent);
     network.run(SECOND * 60);
-    assert_eq!((gaps(&mut network, 1), network.count(|c| c.ranges_sent)), (100, listings));
-}
-
-#[test]
-fn message_without_a_free_range_is_a_gap() {
-    let mut network = line(&[20, 100_000]);
-    let mut subscription = network.node(1).subscribe(None, StartAt::Beginning);
-    // The holes of one sender use up the ranges, so forgetting cannot make room.
-    for number in 1..=19 {
-        feed_message(&mut network, 1, MessageId::new(999, 1, 2 * number), number);
-    }
-    // Awaited senders take more than half of the gap table.
-    let evicted = (11..=21).map(|number| IdRange::one(id(number))).collect();
-    network.feed(1, 2, &[Frame::Lacks(evicted)]);
-    // The node learns of one message each from a copy, a probe and anti-entropy.
-    feed_message(&mut network, 1, id(1), 100);
-    network.feed(1, 2, &[Frame::Have(vec![IdRange::one(id(2))])]);
-    network.preload(2, IdRange::one(id(3)));
-    network.run(SECOND * 20);
-    let items = drain(&mut network, &mut subscription, &mut Cursor::default());
-    let is_in_gap = |id| items.iter().any(|it| matches!(it, Item::Gap(gap) if gap.contains(id)));
-    assert_eq!([1, 2, 3].map(id).map(is_in_gap), [true; 3]);
-}
-
-/// As above, the holes of one sender use up the ranges, so node 1 gives up on a message that node 2
-/// holds. That message is older than the subscription, so the subscription must not yield the gap.
-#[test]
-fn from_now_skips_old_message_without_a_free_range() {
-    let mut network = line(&[20, 100_000]);
-    for number in 1..=19 {
-        feed_message(&mut network, 1, MessageId::new(999, 1, 2 * number), number);
-    }
-    network.run(SECOND * 5);
-    let mut subscription = network.node(1).subscribe(None, StartAt::Now);
-    let old = MessageId::new(SOURCE, 1, 1);
-    network.preload(2, IdRange::one(old));
-    network.run(SECOND * 20);
-    assert_eq!(network.node(1).broadcast.delivery.as_ref().unwrap().gaps.given_up(old.origin), 1);
-    assert!(drain(&mut network, &mut subscription, &mut Cursor::default()).is_empty());
-}
-
-/// A missing message normally becomes a gap only after a timeout. When the gap table has no room to
-/// await it, it is reported immediately.
-#[test]
-fn full_gap_table_reports_at_once() {
-    let mut network = line(&[20, 20]);
-    let report_missing = |network: &mut TestNetwork, ids: &[MessageId]| {
-        network.feed(1, 2, &[Frame::Lacks(ids.iter().copied().map(IdRange::one).collect())]);
-    };
-    // The table of awaited senders has room for 100,000.
-    let ids: Vec<MessageId> = (1..=100_003).map(id).collect();
-    ids[..100_000].chunks(1_000).for_each(|ids| report_missing(&mut network, ids));
-    assert_eq!(gaps(&mut network, 1), 0);
-    // The full table has one overflow entry, which holds the latest sender that did not fit. Three
-    // more senders follow, and each one's first message is reported at once. `beyond[1]` is from
-    // the sender in the overflow entry, so it is awaited until the next sender replaces that one.
-    let beyond =
-        [ids[100_000], MessageId { sequence: 2, ..ids[100_000] }, ids[100_001], ids[100_002]];
-    beyond.iter().for_each(|id| report_missing(&mut network, &[*id]));
-    let reported: Vec<_> = std::iter::from_fn(|| network.node(1).next_gap()).collect();
-    assert_eq!(reported.iter().map(|gap| gap.last).collect::<Vec<_>>(), beyond);
-    // A subscription sees only the gap of the sender that is now in the overflow entry.
-    let items = network.read(1, StartAt::Beginning);
-    assert!(matches!(&items[..], [Item::Gap(gap)] if gap.contains(beyond[3])), "{items:?}");
-    let senders = network.node(1).broadcast.delivery.as_ref().unwrap().gaps.origins().count();
-    assert_eq!(senders, 100_001);
-}
-
-/// Node 2 has forgotten sender 1, which node 1 has unlisted but still stores. Node 1's handover
-/// must not mention that sender, or node 2 would report a gap for a message that it has delivered.
-#[test]
-fn handover_offers_no_unlisted_sender() {
-    let mut network = line(&[100, 80]);
-    churn(&mut network, 1..=85);
-    assert!(network.node(1).holds(id(1)) && !network.node(2).knows(id(1)));
-    // Break the link, so that a new one replaces it. On a new link, node 1 does not know what the
-    // peer has, so the handover probes for every message.
-    network.filter = Box::new(|_, _, _| false);
-    network.run(SECOND * 10);
-    let now = network.now();
-    network.node(1).hand_over(now);
-    network.filter = Box::new(|_, _, _| true);
-    network.run(SECOND * 10);
-    let now = network.now();
-    assert!(network.neighbours(1) == [2] && network.node(1).is_handed_over(now));
-    assert_eq!(gaps(&mut network, 2), 0);
+    assert_eq!(
+        (gaps(&mut network, 1), network.count(|c| c.ranges_sent)),
+        (reports.len() as u64, listings)
+    );
 }

@@ -625,12 +625,7 @@ impl Node {
         assert!(status.retained_bytes <= max_bytes as u64, "{} bytes", status.retained_bytes);
         assert!(status.sample.len() <= limits.sample_max, "the sample exceeds its limit");
         assert!(self.aggregation.len() <= limits.aggregations_max, "too many aggregations");
-        assert!(
-            self.broadcast.store.known().ranges() <= limits.id_ranges_max,
-            "too many id ranges"
-        );
-        // An eviction in the middle of a range splits it in two.
-        assert!(self.broadcast.store.held().ranges() <= limits.id_ranges_max + limits.messages_max);
+        assert!(self.broadcast.store.ledger.fits(limits.ledger_max()), "the ledger is too large");
         let linked = self.membership.peers.linked().count();
         let others = self.membership.peers.iter().count() - linked;
         assert!(linked <= limits.neighbours_max + EXPLICIT_LINKS_MAX, "{linked} neighbours");

@@ -334,6 +334,12 @@ impl TestNetwork {
         }
     }
 
+    /// Makes a node know an id whose message it does not have.
+    pub(crate) fn refuse(&mut self, node: u32, id: MessageId) {
+        let (now, stamp) = (self.now, 1);
+        self.node(node).broadcast.store.ledger.refuse(now, id, stamp);
+    }
+
     /// How many messages a node holds.
     pub(crate) fn stored_count(&mut self, node: u32) -> u64 {
         self.node(node).status().messages

@@ -81,7 +81,9 @@ fn received_own_id_is_not_reused() {
 /// no more than `id_ranges_max` of them.
 #[test]
 fn offers_are_bounded() {
-    let mut network = TestNetwork::with(2, &[(1, 2)], |c| c.limits_mut().id_ranges_max = 1000);
+    let mut network = TestNetwork::with(2, &[(1, 2)], |config| {
+        (config.limits_mut().id_ranges_max, config.limits_mut().messages_max) = (1000, 1000);
+    });
     network.run(SECOND);
     for round in 0..5u64 {
         let ids: Vec<IdRange> = (0..1000u64)
@@ -351,7 +353,7 @@ fn a_listing_fits_a_datagram() {
     for sequence in 1..=16_000u64 {
         let id = MessageId::new(9, 1, sequence);
         if sequence % 2 == 0 {
-            network.node(1).broadcast.store.refuse(id);
+            network.refuse(1, id);
         } else {
             let arrival = store::Arrival::of(id, b"x", 1, &[9]);
             network.node(1).broadcast.store.insert(&arrival, Default::default());

@@ -149,27 +149,29 @@ fn overflow_keeps_the_highest_stamps_in_any_order() {
             }
         }
         let expected = expected.collect();
+        assert_eq!(unknown(&mut network, 1) == [""], latest.len() > 40, "seed {seed}");
         assert_eq!(values(&mut network, 1), expected, "seed {seed}");
         assert!(restart(&mut network, |_| ()));
         assert_eq!(values(&mut network, 1), expected, "seed {seed}");
     }
 }
 
-/// A marker is dropped because the values exceed the receiver's limit. The older value that it
-/// cleared arrives after a restart, and must not become the topic's value.
+/// The values exceed the receiver's limit on bytes. An older value that a marker has cleared
+/// arrives after a restart, and must not become the topic's value.
 #[test]
-fn dropped_marker_keeps_its_value_out() {
+fn values_beyond_the_byte_limit_are_unknown() {
     let mut network = TestNetwork::with(1, &[], |it| it.limits_mut().text_bytes_max = 16 << 20);
     let (id, large) = (|sequence| MessageId::new(50, 1, sequence), vec![0; 16 << 20]);
     feed(&mut network, id(2), 2, (MARKER_TOPIC, Retain::Marker), b"cleared");
     // Bypass the sender's limit, which only concurrent senders could exceed like this. Five values
-    // of 16 MiB do not fit in 64 MiB, so the two lowest stamps are dropped: the marker and "a".
+    // of 16 MiB do not fit in 64 MiB, so the one with the lowest stamp is dropped.
     let (now, node) = (network.now(), network.node(1));
     for topic in ["a", "b", "c", "d", "e"] {
         node.fx.set_time(now);
         node.broadcast.send(&mut node.fx, (topic, Retain::Value), (&large, &[]), 1);
     }
-    assert_eq!(node.statistics().get("retained_topics_dropped"), Some(2));
+    assert_eq!(node.statistics().get("retained_topics_dropped"), Some(1));
+    assert_eq!(unknown(&mut network, 1), ["a"]);
     for topic in ["b", "c", "d", "e"] {
         set(&mut network, 1, topic, b"").unwrap();
     }
@@ -188,8 +190,10 @@ fn dropped_marker_keeps_its_value_out() {
 /// accepted, and a restarted peer fetches both.
 #[test]
 fn values_outlast_forgotten_senders() {
-    let mut network = TestNetwork::with(2, &[], |it| it.limits_mut().id_ranges_max = 40);
-    let id = |sender: u32| MessageId::new(100 + sender, sender.into(), 1);
+    let mut network = TestNetwork::with(2, &[], |config| {
+        (config.limits_mut().id_ranges_max, config.limits_mut().messages_max) = (40, 16);
+    });
+    let id = |sender: u32| MessageId::new(100 + sender, 1, 1);
     feed(&mut network, id(2), 2, ("first", Retain::Value), b"x");
     for sender in (1..200).filter(|sender| ![2, 3].contains(sender)) {
         feed(&mut network, id(sender), sender.into(), ("noise", Retain::No), b"x");
@@ -376,18 +380,85 @@ fn repeated_outages_leave_id_ranges() {
     assert_eq!(network.count(|c| c.limit_ranges_refused), 0);
 }
 
-/// Node 2 has room for one id range, which its own message takes. It cannot store the value that it
-/// missed, so it must not claim to have caught up.
+fn unknown(network: &mut TestNetwork, node: u32) -> Vec<String> {
+    network.node(node).unknown_retained("").map(|topic| topic.to_string()).collect()
+}
+
+/// Node 1 refuses a value for its size, and is the only path from node 3 to node 2.
 #[test]
-fn node_without_a_free_range_is_not_caught_up() {
-    let mut network = TestNetwork::with(2, &[(1, 2)], |config| {
-        config.limits_mut().id_ranges_max = if config.node == NodeId(2) { 1 } else { 100 };
+fn value_that_is_too_large_is_unknown_until_it_is_replaced() {
+    for bytes in [200, 70_000] {
+        let mut network = TestNetwork::with(3, &[(3, 1), (1, 2)], |config| {
+            config.limits_mut().text_bytes_max = if config.node.0 == 1 { 100 } else { 100_000 };
+        });
+        network.filter = Box::new(|from, to, _| from == 1 || to == 1);
+        let mut subscription = network.node(2).subscribe(None, StartAt::Retained);
+        subscription.report_connectivity();
+        set(&mut network, 3, "a", b"old").unwrap();
+        assert!(watch(&mut network, &mut subscription, 5).ends_with('+'));
+        set(&mut network, 3, "a", &vec![0; bytes]).unwrap();
+        assert_eq!(watch(&mut network, &mut subscription, 10), "-");
+        for node in [1, 2] {
+            assert!(values(&mut network, node).is_empty() && unknown(&mut network, node) == ["a"]);
+        }
+        let repair = |network: &mut TestNetwork| network.node(1).traffic().repair;
+        let before = repair(&mut network);
+        network.run(SECOND * 30);
+        assert_eq!(repair(&mut network), before, "a lasting difference costs nothing");
+        set(&mut network, 2, "a", b"new").unwrap();
+        assert_eq!(watch(&mut network, &mut subscription, 5), "m+");
+        assert!((1..=3).all(|node| values(&mut network, node)["a"] == b"new"));
+    }
+}
+
+#[test]
+fn unknown_topic_survives_a_restart() {
+    let mut network = TestNetwork::with(1, &[], |it| it.limits_mut().text_bytes_max = 3);
+    feed(&mut network, MessageId::new(50, 1, 1), 1, ("a", Retain::Value), b"old");
+    feed(&mut network, MessageId::new(50, 1, 2), 2, ("a", Retain::Value), b"too long");
+    assert!(restart(&mut network, |_| ()));
+    assert!(values(&mut network, 1).is_empty() && unknown(&mut network, 1) == ["a"]);
+}
+
+/// Node 2 has the ids of 100 values as gone, as after release 0.1.1 evicted them, or a hole was
+/// closed. It fetches them before it is caught up, but does not deliver them again.
+#[test]
+fn values_whose_ids_are_gone_are_fetched() {
+    let (mut network, _) = watched_pair();
+    outage(&mut network, |network| {
+        for number in 0..100 {
+            let id = set(network, 1, &number.to_string(), &vec![0; 1 + number * 30]).unwrap();
+            network.refuse(2, id);
+        }
+        network.run(SECOND * 10);
     });
+    let evicted = network.node(2).save_evicted();
+    let mut steps = (0..30_000).map(|_| (network.run(SECOND / 1_000), is_caught_up(&mut network)));
+    assert!(steps.any(|((), is_caught_up)| is_caught_up));
+    assert_eq!(values(&mut network, 2), values(&mut network, 1));
+    assert_eq!(network.node(2).counters().delivered, 0);
+    // The ids were saved as evicted before the messages were.
+    let (now, node) = (network.now(), network.node(2));
+    let saved: Vec<_> = node.stored().map(|it| (node.save_message(it).unwrap(), UNREAD)).collect();
+    network.start(2, 2, &[]);
+    network.node(2).restore(now, Some(&evicted), 0, saved).unwrap();
+    assert_eq!(values(&mut network, 2), values(&mut network, 1));
+}
+
+#[test]
+fn value_that_does_not_get_through_is_unknown_meanwhile() {
+    let mut network =
+        TestNetwork::with(2, &[(1, 2)], |it| it.limits_mut().packed_datagram_bytes_max = 900);
+    set(&mut network, 1, "a", b"old").unwrap();
     network.run(SECOND);
-    network.send(2, "takes the range");
-    outage(&mut network, |network| _ = set(network, 1, "a", b"x"));
-    network.run(SECOND * 40);
-    assert!(values(&mut network, 2).is_empty() && !is_caught_up(&mut network));
+    let is_long = |it: &Frame<'_>| matches!(it, Frame::Extension { body, .. } if body.len() > 900);
+    network.filter = Box::new(move |_, _, frames| !frames.iter().any(is_long));
+    set(&mut network, 1, "a", &[0; 1_000]).unwrap();
+    network.run(SECOND * 15);
+    assert!(values(&mut network, 2).is_empty() && unknown(&mut network, 2) == ["a"]);
+    network.filter = Box::new(|_, _, _| true);
+    network.run(SECOND * 15);
+    assert_eq!(values(&mut network, 2), values(&mut network, 1));
 }
 
 #[test]
@@ -434,7 +505,7 @@ fn only_a_whole_new_listing_ends_the_comparison() {
         let (mut network, _) = watched_pair();
         // Give node 1 an id that node 2 lacks, so that their summaries differ and node 2 sends a
         // listing. The filter drops it.
-        network.node(1).broadcast.store.refuse(MessageId::new(8, 1, 1));
+        network.refuse(1, MessageId::new(8, 1, 1));
         network.filter =
             Box::new(|_, _, frames| !frames.iter().any(|it| matches!(it, Frame::Ranges(_))));
         network.run(SECOND * 5);

@@ -7,6 +7,7 @@
 
 use std::time::Duration;
 
+use crate::datagram::extension::{HEADS, SUPPORTED};
 use crate::datagram::frame::{Frame, Page, Ranges, Summary};
 use crate::ids::set::{Checksum, IdRange};
 use crate::testing::network::{TestNetwork, UNREAD};
@@ -104,6 +105,7 @@ fn skipped_positions_prevent_false_gaps() {
 /// checksum of the peer's ids. Returns the number of gaps that node 1 then reports.
 fn gaps_after_a_listing(checksum: Checksum) -> u64 {
     let mut network = pair(100);
+    network.node(1).fx.sessions.set_features(crate::NodeId(2), (SUPPORTED & !HEADS).into());
     let page = Page { first: MessageId::new(0, 0, 0), end: None };
     let gone = vec![IdRange::one(MessageId::new(9, 1, 1))];
     let summary = Summary { checksum, recent: Vec::new() };
@@ -116,8 +118,8 @@ fn gaps_after_a_listing(checksum: Checksum) -> u64 {
     network.node(1).delivery_status().gaps
 }
 
-/// The evicted message is a gap if the peer's checksum includes it. If the checksum equals node 1's
-/// own, which is empty, the two know the same ids and nothing is missing.
+/// The evicted message is a gap if the peer's checksum includes it. Otherwise the peer, of release
+/// 0.1.2, is still downloading it.
 #[test]
 fn peer_eviction_causes_gap() {
     assert_eq!(gaps_after_a_listing(Checksum::of(MessageId::new(9, 1, 1))), 1);

@@ -4,19 +4,18 @@
 //! them at a time ([`Frame::Want`]), and arrives as a rumor that is marked as repaired.
 //!
 //! A *source* is a peer that holds missing messages. Its *offers* are the ids that it holds and
-//! that have not been requested yet. An id that cannot be fetched now is *skipped*, and
-//! anti-entropy finds it again later. In *catch-up mode*, a node that is far behind does not relay
-//! what it fetches. A *forgotten* sender is one whose ids the store has dropped; see `forgetting`.
+//! that have not been requested yet. In *catch-up mode*, a node that is far behind does not relay
+//! what it fetches.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use smallvec::SmallVec;
-pub(in crate::broadcast) use source::Obstacle;
 use source::Source;
 
 use crate::broadcast::links::Links;
 use crate::broadcast::store::Store;
+use crate::config::Limits;
 use crate::datagram::frame::{Frame, Rumor};
 use crate::datagram::transfer::CHUNK_BYTES;
 use crate::effects::Effects;
@@ -60,10 +59,21 @@ pub(crate) struct Repair {
     /// Set when a non-neighbour supplied a missing message. The neighbours may then have evicted
     /// more messages that other nodes still hold.
     pub(crate) repaired_by_non_neighbour: bool,
-    /// Set when a request or an offer was dropped although its message has not arrived.
-    pub(in crate::broadcast) has_given_up: bool,
+    /// The requests and offers that were dropped since the last flush.
+    pub(in crate::broadcast) abandoned: Vec<IdRange>,
     /// Whether the node is in catch-up mode, which lasts until nothing is missing.
     catching_up: bool,
+}
+
+/// The result of [`Repair::add_offers`].
+#[derive(Clone, Copy, Debug, Default)]
+pub(in crate::broadcast) struct Offered {
+    /// Whether any of the ids is unknown.
+    pub(in crate::broadcast) lacks_any: bool,
+    /// Whether any of those cannot have been forgotten.
+    pub(in crate::broadcast) has_missed_any: bool,
+    /// The id from which on there was no room for the offers.
+    pub(in crate::broadcast) postponed: Option<MessageId>,
 }
 
 /// An outstanding request for one message.
@@ -104,15 +114,21 @@ impl Repair {
         offered.map(|part| part.first).chain(wanted).min()
     }
 
-    /// Starts tracking `node` as a source, unless it is one already.
-    pub(in crate::broadcast) fn add_source(&mut self, node: NodeId) {
-        self.sources.entry(node).or_default();
+    /// Returns the last id of each range that is requested or on offer.
+    pub(crate) fn last_fetching(&self) -> impl Iterator<Item = MessageId> {
+        let offers = self.sources.values().flat_map(|peer| peer.offers.ids().iter());
+        offers.filter_map(|range| range.last_id()).chain(self.wanted.keys().copied())
     }
 
     /// Forgets a source. Returns whether `node` was one.
     pub(super) fn remove_source(&mut self, node: NodeId) -> bool {
-        self.has_given_up |= self.is_fetching_from(node);
-        self.sources.remove(&node).is_some()
+        let source = self.sources.remove(&node);
+        source.inspect(|source| self.abandoned.extend(source.offers.ids().iter())).is_some()
+    }
+
+    /// Returns whether any request is open, or was abandoned since the last flush.
+    pub(in crate::broadcast) fn is_waiting(&self) -> bool {
+        !self.wanted.is_empty() || !self.abandoned.is_empty()
     }
 
     /// Returns whether `node` has offers or requests outstanding.
@@ -120,65 +136,45 @@ impl Repair {
         self.sources.get(&node).is_some_and(|peer| !peer.offers.is_empty() || peer.asked > 0)
     }
 
-    /// Records that a message which `from` may hold is not being fetched.
-    pub(in crate::broadcast) fn skip(&mut self, from: NodeId, id: MessageId, obstacle: Obstacle) {
-        self.sources.entry(from).or_default().skip(id, obstacle);
-    }
-
-    /// Like [`Repair::skip`], for all sources.
-    pub(in crate::broadcast) fn skip_everywhere(&mut self, id: MessageId, obstacle: Obstacle) {
-        self.sources.values_mut().for_each(|peer| peer.skip(id, obstacle));
-    }
-
-    /// Forgets the skipped ids of `from` whose obstacle is gone, and returns the lowest.
-    pub(in crate::broadcast) fn take_skipped(
-        &mut self,
-        from: NodeId,
-        is_gone: impl Fn(Obstacle) -> bool,
-    ) -> Option<MessageId> {
-        self.sources.get_mut(&from)?.take_skipped(is_gone)
-    }
-
-    /// Records which of `ranges` this node lacks, and returns whether there were any. The work is
-    /// bounded, however wide the ranges or fragmented the known ids.
+    /// Records which of `ranges` this node lacks. The work is bounded, however wide the ranges or
+    /// fragmented the known ids.
     pub(in crate::broadcast) fn add_offers(
         &mut self,
         fx: &mut Effects,
         store: &Store,
         from: NodeId,
         ranges: &[IdRange],
-    ) -> bool {
-        let ranges_max = fx.config.limits.id_ranges_max;
-        let known = store.known();
-        let mut lacks_any = false;
-        let missing = ranges.iter().flat_map(|range| known.missing_in(*range));
+    ) -> Offered {
+        let (limits, mut offered) = (&fx.config.limits, Offered::default());
+        let missing = ranges.iter().flat_map(|range| store.known().missing_in(*range));
         // Large messages that are being downloaded do not count as missing.
         let nothing_arriving = IdSet::default();
         let missing = missing
             .flat_map(|part| store.arriving().unwrap_or(&nothing_arriving).ids().missing_in(part));
         // Counted in ranges, not ids: a single forged range may name 2⁶⁴ − 1 ids.
         for (index, part) in missing.enumerate() {
-            let peer = self.sources.entry(from).or_default();
-            if index == ranges_max {
-                peer.skip(part.first_id(), Obstacle::Transient);
+            offered.lacks_any = true;
+            offered.has_missed_any |= !store.ledger.may_have_forgotten(part.origin);
+            if index == limits.ledger_max() || !self.add_offer(limits, from, part) {
+                fx.counters.limit_ranges_refused += 1;
+                offered.postponed = Some(part.first_id());
                 break;
             }
-            // Do not request a message that would be refused on arrival, or every summary would
-            // trigger another request.
-            if store.would_exceed_range_limit(part.first_id(), fx.me(), &fx.config.limits) {
-                fx.counters.limit_ranges_refused += 1;
-                peer.skip(part.first_id(), Obstacle::NoRange);
-                continue;
-            }
-            lacks_any = true;
-            if peer.offers.ranges() >= ranges_max {
-                fx.counters.limit_ranges_refused += 1;
-                peer.skip(part.first_id(), Obstacle::Transient);
-                break;
-            }
-            peer.offers.insert_range(part.origin, part.first, part.first.saturating_add(part.more));
         }
-        lacks_any
+        offered
+    }
+
+    /// Records one offer, and returns whether there was room for it.
+    pub(in crate::broadcast) fn add_offer(
+        &mut self,
+        limits: &Limits,
+        from: NodeId,
+        ids: IdRange,
+    ) -> bool {
+        let offers = &mut self.sources.entry(from).or_default().offers;
+        let has_room = offers.ranges() < limits.ledger_max();
+        offers.extend(has_room.then_some(ids));
+        has_room
     }
 
     /// Requests as many offered messages from a peer as the limit allows. The peer paces its
@@ -206,24 +202,8 @@ impl Repair {
         let mut requests = Vec::new();
         // Also bound the total, because requests can outlive the sources that they were sent to.
         let total_max = limits.wanted_per_peer_max.saturating_mul(limits.neighbours_max);
-        // Request the messages of possibly forgotten senders last. Every listing of anti-entropy
-        // offers them again, so they could starve the other messages, whose absence would then
-        // cause yet another listing.
-        let is_remembered = |id: &MessageId| !store.may_have_forgotten(id.origin);
-        let mut search_from = peer.offers.ids().iter().next().map(|range| range.first_id());
         while peer.asked < wanted_max && self.wanted.len() < total_max {
-            let preferred = search_from.and_then(|first| {
-                peer.offers
-                    .ids()
-                    .between(first, None)
-                    .map(|range| range.first_id())
-                    .find(is_remembered)
-            });
-            search_from = preferred;
-            if let Some(id) = preferred {
-                peer.offers.remove(id);
-            }
-            let Some(id) = preferred.or_else(|| peer.offers.pop_first()) else { break };
+            let Some(id) = peer.offers.pop_first() else { break };
             // The message may have arrived by the flood since it was offered.
             if store.knows(id) || store.is_arriving(id) {
                 continue;
@@ -285,10 +265,10 @@ impl Repair {
         fx.counters.repairs_received += u64::from(rumor.repaired);
         // A copy from another path says nothing about the requested peer.
         let is_answer = rumor.repaired && from == wanted.asked;
-        // A message from behind the horizon (the store's summary of forgotten senders) was probably
+        // A message from behind the horizon (the ledger's summary of forgotten senders) was probably
         // received before and then forgotten. It is fetched again from each peer that holds it, so
         // it does not count as missing.
-        let was_missing = !store.is_behind_horizon(rumor.id.origin, rumor.stamp());
+        let was_missing = !store.ledger.is_behind_horizon(rumor.id.origin, rumor.stamp());
         self.repaired_by_non_neighbour |= is_answer && was_missing && links.get(link).is_none();
         if let Some(peer) = self.sources.get_mut(&wanted.asked) {
             // Saturate, because the source may have been removed and added again with a count of 0.
@@ -363,9 +343,9 @@ impl Repair {
                 if links.to(wanted.asked).is_none()
                     && wanted.attempts >= NON_NEIGHBOUR_RETRIES_MIN
                     && self.sources.get(&wanted.asked).is_some_and(is_silent)
+                    && let Some(source) = self.sources.remove(&wanted.asked)
                 {
-                    self.sources.remove(&wanted.asked);
-                    self.has_given_up = true;
+                    self.abandoned.extend(source.offers.ids().iter());
                 }
                 (wanted.attempts, wanted.is_overtaken) = (wanted.attempts + 1, false);
                 // Round robin: the source that was just asked moves to the end of the queue.
@@ -393,19 +373,13 @@ impl Repair {
         }
         // Abandoned requests must not keep the node in catch-up mode.
         self.catching_up &= self.wanted.len() > given_up.len();
-        self.has_given_up |= !given_up.is_empty();
         for id in given_up {
             let Some(wanted) = self.wanted.remove(&id) else { continue };
-            for node in wanted.other_sources {
-                let peer = self.sources.entry(node).or_default();
-                if wanted.attempts > WANT_ATTEMPTS_MAX {
-                    peer.skip(id, Obstacle::Transient);
-                } else if peer.offers.ranges() < fx.config.limits.id_ranges_max {
-                    // All its sources are at their request limit. Request it once they have room.
-                    peer.offers.insert(id);
-                } else {
-                    fx.counters.limit_ranges_refused += 1;
-                    peer.skip(id, Obstacle::Transient);
+            self.abandoned.push(IdRange::one(id));
+            // If all its sources are at their request limit, request it once they have room.
+            if wanted.attempts <= WANT_ATTEMPTS_MAX {
+                for node in wanted.other_sources {
+                    self.add_offer(&fx.config.limits, node, IdRange::one(id));
                 }
             }
         }
@@ -438,18 +412,11 @@ impl Repair {
         let mut scan_budget = SCANNED_PER_LACKS_MAX;
         for range in ranges {
             let Some(last) = range.last_id() else { continue };
-            for (id, wanted) in self.wanted.range_mut(range.first_id()..=last).take(scan_budget) {
+            for (_, wanted) in self.wanted.range_mut(range.first_id()..=last).take(scan_budget) {
                 scan_budget -= 1;
                 if wanted.asked == from {
                     (wanted.asked, wanted.retry_at) = (NO_SOURCE, fx.now);
                     peer.asked = peer.asked.saturating_sub(1);
-                    // For a possibly forgotten sender, anti-entropy stops comparing without waiting
-                    // for the fetch, so it finds the id again only if that is recorded as skipped.
-                    // Other ids are not recorded, because a stream of declined requests for
-                    // messages in transit would then keep anti-entropy comparing.
-                    if store.may_have_forgotten(id.origin) {
-                        peer.skip(*id, Obstacle::Transient);
-                    }
                 }
             }
         }
@@ -555,34 +522,6 @@ mod tests {
             network.run(SECOND);
             assert_eq!((network.stored_count(1), network.node(1).status().missing), (100, 0));
         }
-    }
-
-    /// The hub has room for the ids of only three of the five senders. It refuses the other
-    /// messages, and all probes, requests and listings eventually stop.
-    #[test]
-    fn range_limit_causes_no_endless_requests() {
-        let star = [(2, 1), (2, 3), (2, 4), (2, 5)];
-        let mut network = TestNetwork::with(5, &star, |config| {
-            if config.node == NodeId(2) {
-                config.limits_mut().id_ranges_max = 3;
-            }
-        });
-        network.run(SECOND);
-        for node in 1..=5 {
-            network.send(node, "banana");
-        }
-        network.run(SECOND * 5);
-        assert_eq!(network.stored_count(2), 3);
-        assert!(network.node(2).status().counters.limit_ranges_refused > 0);
-        // The other nodes get the refused messages from each other through shuffles.
-        network.run(SECOND * 120);
-        let asked =
-            |network: &TestNetwork| network.count(|c| c.haves_sent + c.wants_sent + c.ranges_sent);
-        let before = asked(&network);
-        network.run(SECOND * 60);
-        assert_eq!(asked(&network), before);
-        let in_flight: Vec<u64> = (1..=5).map(|node| network.node(node).in_flight()).collect();
-        assert_eq!(in_flight, [0; 5]);
     }
 
     #[test]

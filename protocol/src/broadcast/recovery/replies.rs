@@ -197,7 +197,7 @@ enum Fate {
 }
 
 /// Returns what became of the copy sent to `peer`, or `None` if no payload was sent, or if the peer
-/// had the message but has forgotten its sender (see `forgetting`).
+/// had the message but has forgotten its sender.
 fn fate_of_copy(
     fx: &Effects,
     store: &Store,

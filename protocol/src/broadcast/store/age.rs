@@ -8,8 +8,10 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
-use super::{Slot, Store};
+use super::Store;
+use crate::broadcast::ledger::{Date, Slot};
 use crate::datagram::annotation::Annotation;
+use crate::ids::MessageId;
 use crate::time::Monotonic;
 
 impl Store {
@@ -29,6 +31,19 @@ impl Store {
     pub(crate) fn annotation_at(&self, slot: Slot, now: Monotonic) -> Cow<'_, [u8]> {
         let stored = self.at(slot).map_or(&[][..], |record| record.first_copy().annotation);
         Annotation::aged(stored, self.age(slot, now).unwrap_or_default())
+    }
+
+    /// Returns the date of a stored message.
+    pub(crate) fn date_at(&self, slot: Slot) -> Option<Date> {
+        let record = self.at(slot)?;
+        let age = self.age(slot, record.arrived)?;
+        Some(Date::new(record.id.sequence, record.sent_at, record.arrived, age))
+    }
+
+    /// Returns the date of a stored message, or else that of its sender's last evicted one.
+    pub(crate) fn date_near(&self, id: MessageId) -> Option<Date> {
+        let evicted = || Some(self.ledger.entry(id.origin)?.date).filter(|date| date.sequence > 0);
+        self.slot(id).map_or_else(evicted, |slot| self.date_at(slot))
     }
 
     /// Marks the messages at the front that are older than `age_max` for eviction.

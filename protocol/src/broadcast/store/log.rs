@@ -5,8 +5,8 @@
 
 use std::collections::VecDeque;
 
-use super::origins::Slot;
 use super::record::Record;
+use crate::broadcast::ledger::Slot;
 
 /// Messages per chunk. The first chunk has fewer after an eviction.
 const CHUNK: u64 = 64;

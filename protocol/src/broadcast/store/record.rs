@@ -11,7 +11,7 @@
 
 use smallvec::SmallVec;
 
-use super::origins::Origins;
+use crate::broadcast::ledger::Ledger;
 use crate::broadcast::links::copies::{Ack, Copies, LinkCopies};
 use crate::config::UDP_PAYLOAD_BYTES_MAX;
 use crate::datagram::frame::Rumor;
@@ -334,7 +334,7 @@ impl Record {
         // A payload that simulated nodes share counts in full, because a real node would have its
         // own.
         let shared = self.shared.as_ref().map_or(0, |payload| payload.len());
-        size_of::<Self>() + Origins::ENTRY_BYTES + body + shared + self.copies.heap_bytes()
+        size_of::<Self>() + Ledger::BYTES_PER_MESSAGE + body + shared + self.copies.heap_bytes()
     }
 
     /// Returns the report of the message, with `node` appended to each path.

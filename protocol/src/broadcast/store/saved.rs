@@ -1,20 +1,19 @@
 //! The encoding of the store's contents for a driver that keeps them on disk.
 //!
 //! These bytes outlive releases. Append fields to the end of a tuple, and change none.
-//!
-//! A *stamp* is a message's logical send time. A *retained value* is the current message of a
-//! topic, which stays stored after it has left the log. The *floor* of the retained values is the
-//! highest stamp of one that was dropped for lack of room.
 
 use std::time::Duration;
 
-use super::{Arrival, Date, Horizon, Listing, Record, SentCopies, Slot, Store};
+use serde::de::DeserializeOwned;
+
+use super::{Arrival, Date, Record, SentCopies, Slot, Store};
 use crate::config::RELAYS_MAX;
+use crate::datagram::extension::Head;
 use crate::datagram::frame::Rumor;
 use crate::datagram::{codec, path};
-use crate::ids::NodeId;
 use crate::ids::link::LinkId;
 use crate::ids::set::{Checksum, IdRange};
+use crate::ids::{Incarnation, MessageId, NodeId};
 use crate::report::delivery::Stamp;
 use crate::time::{Monotonic, Wall};
 
@@ -40,7 +39,14 @@ type MessageHead<'a> = (Rumor<'a>, &'a [u8], Wall, u32);
 type Evicted = (u64, Checksum, Vec<IdRange>);
 /// What follows [`Evicted`] since release 0.1.2: the horizon, which summarises the forgotten
 /// senders, and one [`SavedSender`] for each range.
-type Senders = (Horizon, Vec<SavedSender>);
+type Senders = (SavedHorizon, Vec<SavedSender>);
+/// The horizon's stamp, its lowest and highest incarnation, and the stamp that stands in for a
+/// sender's stamp of 0.
+type SavedHorizon = (u64, Option<Incarnations>, u64);
+type Incarnations = (Incarnation, Incarnation);
+/// What follows [`Senders`] and the floor of the retained values since release 0.1.3: the horizon's
+/// ranges of incarnations, and the unknown topics.
+type Details = (Vec<Incarnations>, Vec<(String, Stamp)>);
 /// A sender's highest stamp, followed by the [`Date`] of its last evicted message: sequence number,
 /// send time, and age in milliseconds.
 type SavedSender = (u64, u64, Wall, u64);
@@ -59,24 +65,25 @@ impl Store {
         Some(bytes)
     }
 
-    /// Encodes what is known about the messages that are not stored: [`Evicted`], then [`Senders`],
-    /// and then the floor of the retained values (see `values`) if there is one. `stamp_floor` is
-    /// the lowest stamp for the next message.
+    /// Encodes what is known about the messages that are not stored: [`Evicted`], [`Senders`], the
+    /// floor of the retained values, and [`Details`]. `stamp_floor` is the lowest stamp for the next
+    /// message.
     pub(crate) fn save_evicted(&self, now: Monotonic, stamp_floor: u64) -> Vec<u8> {
         let gone = self.known().iter().flat_map(|range| self.held().missing_in(range));
         let ranges: Vec<IdRange> = gone.collect();
-        let sender = |range: &IdRange| {
-            let date = self.origins.date(range.origin).unwrap_or_default();
-            (self.origins.stamp(range.origin), date.sequence, date.sent_at, date.age_ms(now))
-        };
-        let senders = ranges.iter().map(sender).collect();
-        let evicted: Evicted = (stamp_floor, self.evicted_checksum, ranges);
-        let senders: Senders = (self.horizon.as_deref().copied().unwrap_or_default(), senders);
-        let mut bytes = codec::encode(&(evicted, senders));
-        if let Some(floor) = self.values.as_ref().and_then(|values| values.floor) {
-            codec::encode_into(&floor, &mut bytes);
-        }
-        bytes
+        let entries = ranges.iter().filter_map(|range| self.ledger.entry(range.origin));
+        let senders =
+            entries.map(|it| (it.stamp, it.date.sequence, it.date.sent_at, it.date.age_ms(now)));
+        let horizon = self.ledger.horizon().cloned().unwrap_or_default();
+        let incarnations = horizon.incarnations.ranges();
+        let span = incarnations.first().zip(incarnations.last()).map(|(low, high)| (low.0, high.1));
+        let senders: Senders = ((horizon.stamp, span, 0), senders.collect());
+        let checksum = self.ledger.checksum.minus(self.stored_checksum);
+        let evicted: Evicted = (stamp_floor, checksum, ranges);
+        let floor = self.values.as_ref().and_then(|values| values.floor).unwrap_or_else(no_floor);
+        let unknown = self.unknown_topics().map(|(topic, stamp)| (topic.into(), stamp));
+        let details: Details = (incarnations.to_vec(), unknown.collect());
+        codec::encode(&(evicted, senders, floor, details))
     }
 
     /// Sets the evicted ids of an empty store, and makes `first` the index of its next message.
@@ -87,28 +94,31 @@ impl Store {
         bytes: Option<&[u8]>,
         first: u64,
     ) -> Result<u64, RestoreError> {
-        if self.known().ranges() > 0 {
+        if self.known().iter().next().is_some() {
             return Err(RestoreError::NotEmpty);
         }
         let decoded = bytes.map_or(Some(Default::default()), decode_evicted);
-        let ((stamp_floor, checksum, ranges), (horizon, senders), floor) =
+        let ((stamp_floor, checksum, ranges), (horizon, senders), floor, (incarnations, unknown)) =
             decoded.ok_or(RestoreError::Evicted)?;
         // The index must have room to grow.
         if first > u64::MAX / 2 {
             return Err(RestoreError::Evicted);
         }
-        for (range, (stamp, sequence, sent_at, age_ms)) in ranges.into_iter().zip(senders) {
-            self.origins
-                .insert_known_range(range.first_id(), range.last().ok_or(RestoreError::Evicted)?);
-            self.origins.on_arrival(range.origin, stamp, Listing::Full);
+        let (horizon_stamp, _, unstamped) = horizon;
+        incarnations.into_iter().for_each(|it| self.ledger.horizon_mut().cover(it, horizon_stamp));
+        // The order of the ledger's entries is not saved, and that of their stamps is close to it.
+        let mut senders: Vec<_> = senders.into_iter().zip(ranges).collect();
+        senders.sort_by_key(|((stamp, ..), range)| (*stamp, range.origin.incarnation));
+        for ((stamp, sequence, sent_at, age_ms), range) in senders {
+            self.ledger.insert_gone(now, range, if stamp == 0 { unstamped } else { stamp });
             let date = Date::new(sequence, sent_at, now, Duration::from_millis(age_ms));
-            self.origins.set_date(range.origin, date);
+            self.ledger.set_date(range.origin, date);
         }
-        self.horizon = (horizon != Horizon::default()).then(|| Box::new(horizon));
+        unknown.iter().for_each(|(topic, stamp)| self.set_unknown(topic, *stamp));
         if floor.is_some() {
             self.values.get_or_insert_default().floor = floor;
         }
-        (self.checksum, self.evicted_checksum) = (checksum, checksum);
+        self.ledger.checksum = checksum;
         (self.messages.first, self.messages.end, self.acknowledged_before) = (first, first, first);
         Ok(stamp_floor)
     }
@@ -121,7 +131,11 @@ impl Store {
         bytes: &[u8],
         is_read: bool,
     ) -> Result<u64, RestoreError> {
-        let arrival = decode_message(me, now, bytes).filter(|it| !self.knows(it.rumor.id));
+        // A retained value may have been fetched again since its id was saved as evicted.
+        let is_new = |Arrival { rumor, .. }: &Arrival<'_>| {
+            !self.knows(rumor.id) || (rumor.retained().is_some() && self.slot(rumor.id).is_none())
+        };
+        let arrival = decode_message(me, now, bytes).filter(is_new);
         let arrival = arrival.ok_or(RestoreError::Message(self.messages.end))?;
         self.insert(&arrival, SentCopies::default());
         if is_read {
@@ -149,15 +163,17 @@ impl Store {
         if !self.is_new_value(rumor) {
             // The value has been superseded or is not above the floor, so only its id is
             // remembered.
-            self.refuse_copy(now, rumor);
+            self.ledger.insert(now, IdRange::one(rumor.id), slot, stamp.time);
+            let date = Date::new(rumor.id.sequence, rumor.sent_at, now, rumor.age());
+            self.ledger.evict(IdRange::one(rumor.id), date);
         } else if index >= self.messages.first || self.at(slot).is_some() {
             // The value reached the disk before the log did, so its old slot may belong to another
             // message. Append it.
             self.insert(&arrival, SentCopies::default());
         } else {
             // The value had already left the log. Keep it under its old slot.
-            self.checksum = self.checksum.plus(Checksum::of(rumor.id));
-            self.origins.insert_stored(IdRange::one(rumor.id), slot, stamp.time);
+            self.stored_checksum = self.stored_checksum.plus(Checksum::of(rumor.id));
+            self.ledger.insert(now, IdRange::one(rumor.id), slot, stamp.time);
             self.track_large_or_incompatible(slot, rumor);
             self.track_value(slot, rumor);
             let record = Record::new(&arrival, SentCopies::default(), 0);
@@ -167,20 +183,33 @@ impl Store {
     }
 }
 
-/// Decodes the result of [`Store::save_evicted`]. The last field is the floor of the retained
-/// values, which is saved only if there is one.
-fn decode_evicted(bytes: &[u8]) -> Option<(Evicted, Senders, Option<Stamp>)> {
-    let (evicted, used): (Evicted, _) = codec::decode_prefix(bytes).ok()?;
-    let (stamp_floor, _, ranges) = &evicted;
-    let range_count = ranges.len();
-    let rest = &bytes[used..];
-    let ((horizon, senders), used): (Senders, _) = match rest {
-        // Saved before release 0.1.2.
-        [] => ((Horizon::unstamped(*stamp_floor), vec![SavedSender::default(); range_count]), 0),
-        _ => codec::decode_prefix(rest).ok()?,
-    };
-    let floor = codec::decode_prefix(&rest[used..]).ok().map(|(floor, _)| floor);
-    (senders.len() == range_count).then_some((evicted, (horizon, senders), floor))
+/// Saved in place of the floor of the retained values if there is none. It is below every stamp.
+fn no_floor() -> Stamp {
+    Stamp { time: 0, id: MessageId::new(0, 0, 0) }
+}
+
+/// Decodes and validates the result of [`Store::save_evicted`]. Earlier releases saved only its
+/// first parts.
+fn decode_evicted(mut bytes: &[u8]) -> Option<(Evicted, Senders, Option<Stamp>, Details)> {
+    fn next<T: DeserializeOwned>(bytes: &mut &[u8], if_absent: Option<T>) -> Option<T> {
+        if bytes.is_empty() {
+            return if_absent;
+        }
+        let (value, used) = codec::decode_prefix(bytes).ok()?;
+        *bytes = &bytes[used..];
+        Some(value)
+    }
+    let evicted @ (stamp_floor, ..): Evicted = next(&mut bytes, None)?;
+    let (.., ranges) = &evicted;
+    let unstamped = ((0, None, stamp_floor), vec![SavedSender::default(); ranges.len()]);
+    let (horizon @ (_, span, _), senders): Senders = next(&mut bytes, Some(unstamped))?;
+    let floor = Some(next(&mut bytes, Some(no_floor()))?).filter(|it| *it != no_floor());
+    let (spans, unknown): Details = next(&mut bytes, Some((Vec::from_iter(span), Vec::new())))?;
+    let is_valid = senders.len() == ranges.len()
+        && ranges.iter().all(|range| range.last().is_some())
+        && spans.iter().all(|(low, high)| low <= high)
+        && unknown.iter().all(|(topic, stamp)| Head::is_valid(topic, *stamp));
+    is_valid.then_some((evicted, (horizon, senders), floor, (spans, unknown)))
 }
 
 /// Decodes and validates the result of [`Store::save_message`].

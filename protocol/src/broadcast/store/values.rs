@@ -7,10 +7,13 @@
 //! still find it. It is dropped once a higher stamp replaces it. A topic is cleared by a *marker*,
 //! an empty value that is retained like any other.
 //!
+//! **A value is current or known to be unknown.** A topic has the highest stamp that the node has
+//! heard of, its *head*, whether or not the node has that message. Without it the topic is
+//! *unknown*, and has no value at all.
+//!
 //! The number of topics and the bytes of all values are limited. A sender refuses to exceed these
-//! limits, but concurrent senders can exceed them together. A receiver that refused their values
-//! would disagree with its peers for ever, so it allows [`OVERDRAFT`] times as much. Beyond that it
-//! drops the lowest stamps, an order on which all nodes agree.
+//! limits, but concurrent senders can exceed them together, so a receiver allows [`OVERDRAFT`] times
+//! as much. Beyond that, the values with the lowest stamps become unknown.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -19,17 +22,16 @@ use std::sync::Arc;
 use super::{Record, Slot, Store};
 use crate::config::Limits;
 use crate::datagram::annotation::Retain;
+use crate::datagram::extension::{Head, StoreSummary};
 use crate::datagram::frame::Rumor;
+use crate::ids::MessageId;
 use crate::ids::set::{Checksum, IdRange};
-use crate::ids::{MessageId, Origin};
 use crate::report::delivery::{RetainError, Stamp};
 use crate::report::statistics::Recorded;
 
 /// The most payload bytes of all values that a sender allows.
 const BYTES_MAX: usize = 16 << 20;
-/// A sender's limit on topics is `id_ranges_max` divided by this. Each value may occupy one of the
-/// store's id ranges for ever, and even with the overdraft, most ranges must remain for other
-/// senders.
+/// A sender's limit on topics is `id_ranges_max` divided by this.
 const RANGES_PER_TOPIC: usize = 10;
 /// A receiver allows this multiple of a sender's limits.
 const OVERDRAFT: usize = 4;
@@ -39,7 +41,17 @@ const OVERDRAFT: usize = 4;
 pub(super) struct Values {
     by_topic: BTreeMap<Arc<str>, Value>,
     /// The topics of `by_topic`, in the order in which they are dropped.
-    by_stamp: BTreeMap<Stamp, Arc<str>>,
+    by_stamp: BTreeSet<(Stamp, Arc<str>)>,
+    /// The same topics by [`Value::version`].
+    by_version: BTreeMap<u64, Arc<str>>,
+    /// The number of changes so far.
+    version: u64,
+    /// The sum of [`Value::fingerprint`].
+    fingerprint: u64,
+    /// The topics whose value the node lacks.
+    unknown: BTreeSet<Arc<str>>,
+    /// Their heads that are being fetched although the ledger has their ids as gone.
+    accepted_again: BTreeSet<MessageId>,
     /// The slots of the values in `by_topic`. Slots follow arrival order, and so the order of the
     /// changes.
     slots: BTreeSet<u64>,
@@ -49,7 +61,7 @@ pub(super) struct Values {
     pub(super) kept: BTreeMap<u64, Record>,
     /// The slots of `kept`.
     kept_slots: BTreeMap<MessageId, Slot>,
-    /// The highest stamp that was dropped for lack of room. A topic without a value accepts only
+    /// The highest head that was dropped for lack of room. A topic without a head accepts only
     /// higher stamps afterwards. Otherwise dropping a marker would let the value that it had
     /// cleared return.
     pub(super) floor: Option<Stamp>,
@@ -58,16 +70,26 @@ pub(super) struct Values {
 #[derive(Clone, Copy, Debug)]
 struct Value {
     stamp: Stamp,
-    slot: Slot,
-    /// The length of the value, without its topic; 0 for a marker.
+    /// `None` if the topic is unknown.
+    slot: Option<Slot>,
+    /// The length of the stored value, without its topic; 0 for a marker.
     bytes: usize,
+    /// The [`Values::version`] at which it was set.
+    version: u64,
+}
+
+impl Value {
+    /// Differs between a node that has the value and one that has only heard of it.
+    fn fingerprint(&self) -> u64 {
+        Checksum::of(self.stamp.id).fingerprint.rotate_left(self.slot.is_none().into())
+    }
 }
 
 fn topics_max(limits: &Limits) -> usize {
     (limits.id_ranges_max / RANGES_PER_TOPIC).max(1)
 }
 
-fn stamp_of(rumor: &Rumor<'_>) -> Stamp {
+pub(super) fn stamp_of(rumor: &Rumor<'_>) -> Stamp {
     Stamp { time: rumor.stamp(), id: rumor.id }
 }
 
@@ -100,62 +122,114 @@ impl Store {
         let Some((topic, _)) = rumor.retained() else {
             return rumor.payload.is_empty() && rumor.retain() == Retain::Marker;
         };
-        let stamp_to_beat =
-            |it: &Values| it.by_topic.get(topic).map(|value| value.stamp).or(it.floor);
-        // `None` is less than any stamp.
-        self.values.as_deref().and_then(stamp_to_beat) < Some(stamp_of(rumor))
+        self.lacks_value(topic, stamp_of(rumor))
     }
 
-    /// Makes a newly stored message the value of its topic, unless the current value has a higher
-    /// stamp.
+    /// Returns whether a retained message with this stamp would become the value of `topic`.
+    pub(crate) fn lacks_value(&self, topic: &str, stamp: Stamp) -> bool {
+        self.values.as_ref().is_none_or(|values| match values.by_topic.get(topic) {
+            Some(value) => value.stamp < stamp || (value.stamp == stamp && value.slot.is_none()),
+            None => values.floor < Some(stamp),
+        })
+    }
+
+    /// Returns whether the peer that sent `head` has its value, and this node could keep it.
+    pub(crate) fn can_fetch(&self, head: &Head, limits: &Limits) -> bool {
+        let others = self.values.as_ref().map_or(0, |values| {
+            values.bytes - values.by_topic.get(&*head.topic).map_or(0, |value| value.bytes)
+        });
+        let room = (OVERDRAFT * BYTES_MAX).saturating_sub(others).min(limits.message_bytes_max());
+        head.bytes.is_some_and(|bytes| bytes as usize <= room) && self.slot(head.stamp.id).is_none()
+    }
+
+    /// Makes the store accept the head of an unknown topic, although its id is gone.
+    pub(crate) fn accept_again(&mut self, id: MessageId) {
+        self.values.get_or_insert_default().accepted_again.insert(id);
+    }
+
+    pub(crate) fn accepts_again(&self, id: MessageId) -> bool {
+        self.values.as_ref().is_some_and(|values| values.accepted_again.contains(&id))
+    }
+
+    /// Makes a newly stored message the value of its topic, unless the topic has a higher stamp.
     pub(super) fn track_value(&mut self, slot: Slot, rumor: &Rumor<'_>) {
-        let Some((topic, value)) = rumor.retained().filter(|_| self.is_new_value(rumor)) else {
-            return;
-        };
-        self.remove_value(topic);
-        let (values, bytes) = (self.values.get_or_insert_default(), value.len());
-        let (topic, stamp) = (Arc::from(topic), stamp_of(rumor));
-        values.by_stamp.insert(stamp, Arc::clone(&topic));
-        values.by_topic.insert(topic, Value { stamp, slot, bytes });
-        values.slots.insert(slot.0);
-        values.bytes += bytes;
-    }
-
-    /// Makes the value of a topic an ordinary message, and evicts that message if it has left the
-    /// log.
-    fn remove_value(&mut self, topic: &str) {
-        let Some(old) = self.values.as_mut().and_then(|it| it.by_topic.remove(topic)) else {
-            return;
-        };
-        let (date, values) = (self.date_at(old.slot), self.values.get_or_insert_default());
-        values.slots.remove(&old.slot.0);
-        values.by_stamp.remove(&old.stamp);
-        values.kept_slots.remove(&old.stamp.id);
-        values.bytes -= old.bytes;
-        if let (Some(record), Some(date)) = (values.kept.remove(&old.slot.0), date) {
-            self.origins.mark_evicted(IdRange::one(record.id), date);
-            self.forget_large(record.id);
-            self.evicted_checksum = self.evicted_checksum.plus(Checksum::of(record.id));
+        if let Some((topic, value)) = rumor.retained().filter(|_| self.is_new_value(rumor)) {
+            self.set_value(topic, stamp_of(rumor), Some(slot), value.len());
         }
     }
 
-    /// Drops the values with the lowest stamps while the overdraft is exceeded.
+    /// Records that the current value of `topic` has this stamp, and that the node lacks it.
+    pub(crate) fn set_unknown(&mut self, topic: &str, stamp: Stamp) {
+        let old = self.values.as_ref().and_then(|values| values.by_topic.get(topic));
+        if old.is_none_or(|old| (old.stamp, old.slot) != (stamp, None)) {
+            self.set_value(topic, stamp, None, 0);
+        }
+    }
+
+    fn set_value(&mut self, topic: &str, stamp: Stamp, slot: Option<Slot>, bytes: usize) {
+        self.remove_value(topic);
+        let (values, topic) = (self.values.get_or_insert_default(), Arc::from(topic));
+        values.version += 1;
+        let value = Value { stamp, slot, bytes, version: values.version };
+        values.by_stamp.insert((stamp, Arc::clone(&topic)));
+        values.by_version.insert(value.version, Arc::clone(&topic));
+        match slot {
+            Some(slot) => values.slots.insert(slot.0),
+            None => values.unknown.insert(Arc::clone(&topic)),
+        };
+        values.by_topic.insert(topic, value);
+        values.fingerprint = values.fingerprint.wrapping_add(value.fingerprint());
+        values.bytes += bytes;
+    }
+
+    /// Removes a topic. Its value becomes an ordinary message, and is evicted if it has left the
+    /// log.
+    fn remove_value(&mut self, topic: &str) {
+        let old = self.values.as_mut().and_then(|it| it.by_topic.remove_entry(topic));
+        let Some((topic, old)) = old else { return };
+        let date = old.slot.and_then(|slot| self.date_at(slot));
+        let values = self.values.get_or_insert_default();
+        values.unknown.remove(&topic);
+        values.by_stamp.remove(&(old.stamp, topic));
+        values.by_version.remove(&old.version);
+        values.accepted_again.remove(&old.stamp.id);
+        values.fingerprint = values.fingerprint.wrapping_sub(old.fingerprint());
+        values.bytes -= old.bytes;
+        let Some(Slot(slot)) = old.slot else { return };
+        values.slots.remove(&slot);
+        values.kept_slots.remove(&old.stamp.id);
+        if let (Some(record), Some(date)) = (values.kept.remove(&slot), date) {
+            self.ledger.evict(IdRange::one(record.id), date);
+            self.forget_large(record.id);
+            self.stored_checksum = self.stored_checksum.minus(Checksum::of(record.id));
+        }
+    }
+
+    /// Drops the topics, or only the values, with the lowest stamps while the overdraft is exceeded.
     pub(super) fn limit_values(&mut self, limits: &Limits, counters: &mut Recorded) {
         while let Some(values) = &mut self.values {
             counters.retained_topics = values.by_topic.len() as u64;
-            let is_over = values.by_topic.len() > OVERDRAFT * topics_max(limits)
-                || values.bytes > OVERDRAFT * BYTES_MAX;
-            let oldest = is_over.then(|| values.by_stamp.pop_first());
-            let Some((stamp, topic)) = oldest.flatten() else { return };
-            values.floor = Some(stamp);
+            counters.retained_topics_unknown = values.unknown.len() as u64;
+            let mut oldest = values.by_stamp.iter().cloned();
+            if values.by_topic.len() > OVERDRAFT * topics_max(limits)
+                && let Some((stamp, topic)) = oldest.next()
+            {
+                values.floor = values.floor.max(Some(stamp));
+                self.remove_value(&topic);
+            } else if values.bytes > OVERDRAFT * BYTES_MAX
+                && let Some((stamp, topic)) = oldest.find(|(_, it)| values.by_topic[it].bytes > 0)
+            {
+                self.set_unknown(&topic, stamp);
+            } else {
+                return;
+            }
             counters.retained_topics_dropped += 1;
-            self.remove_value(&topic);
         }
     }
 
     /// Keeps a value that has left the log.
     pub(super) fn keep(&mut self, slot: Slot, record: Record) {
-        self.origins.mark_kept(record.id);
+        self.ledger.keep(record.id);
         let values = self.values.get_or_insert_default();
         values.kept_slots.insert(record.id, slot);
         values.kept.insert(slot.0, record);
@@ -169,11 +243,6 @@ impl Store {
     pub(crate) fn kept_mut(&mut self, id: MessageId) -> Option<&mut Record> {
         let slot = self.kept_slot(id)?;
         self.values.as_mut()?.kept.get_mut(&slot.0)
-    }
-
-    /// Returns whether the store has ever had a value.
-    pub(crate) fn has_values(&self) -> bool {
-        self.values.is_some()
     }
 
     /// Returns whether the message in `slot` is a current value or marker.
@@ -197,12 +266,37 @@ impl Store {
         let range = (first, Bound::Unbounded);
         let rest = self.values.iter().flat_map(move |it| it.by_topic.range::<str, _>(range));
         let matching = rest.take_while(move |(topic, _)| topic.starts_with(prefix));
-        matching.filter(|(_, value)| value.bytes > 0).map(|(_, value)| value.slot)
+        matching.filter(|(_, value)| value.bytes > 0).filter_map(|(_, value)| value.slot)
     }
 
-    /// Returns the senders of the current values and markers, which must not be forgotten.
-    pub(crate) fn value_senders(&self) -> BTreeSet<Origin> {
-        let values = self.values.iter().flat_map(|it| it.by_topic.values());
-        values.map(|value| value.stamp.id.origin).collect()
+    /// Iterates over the unknown topics and their heads, ordered by topic.
+    pub(crate) fn unknown_topics(&self) -> impl Iterator<Item = (&str, Stamp)> {
+        let values = self.values.iter();
+        values.flat_map(|it| it.unknown.iter().map(|topic| (&**topic, it.by_topic[topic].stamp)))
+    }
+
+    /// Returns whether `topic` may have been dropped with its head. `None` stands for any topic.
+    pub(crate) fn may_have_dropped(&self, topic: Option<&str>) -> bool {
+        let values = self.values.as_ref().filter(|values| values.floor.is_some());
+        values.is_some_and(|values| topic.is_none_or(|it| !values.by_topic.contains_key(it)))
+    }
+
+    /// Returns what the neighbours need to know beyond the ids.
+    pub(crate) fn summary(&self) -> StoreSummary {
+        let values = self.values.as_ref();
+        let (version, fingerprint) = values.map_or((0, 0), |it| (it.version, it.fingerprint));
+        StoreSummary { version, fingerprint, has_overflowed: self.ledger.has_overflowed() }
+    }
+
+    /// Iterates over the heads that have changed since version `after`, each with its version.
+    pub(crate) fn heads_after(&self, after: u64) -> impl Iterator<Item = (u64, Head)> {
+        self.values.iter().flat_map(move |values| {
+            let changed = values.by_version.range((Bound::Excluded(after), Bound::Unbounded));
+            changed.map(move |(_, topic)| {
+                let Value { stamp, slot, version, .. } = values.by_topic[topic];
+                let bytes = slot.and_then(|slot| Some(self.at(slot)?.payload().len() as u32));
+                (version, Head { topic: topic.to_string(), stamp, bytes })
+            })
+        })
     }
 }

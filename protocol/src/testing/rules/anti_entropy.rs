@@ -2,15 +2,13 @@
 //!
 //! A *summary* is a checksum of a node's known ids. A node that sees a different summary sends
 //! a *listing* (`Ranges`) of its id ranges, one *page* at a time. The peer answers each page with
-//! an `Offer` of the messages that it holds beyond those. If that finds nothing to fetch, the node
-//! remembers the difference as an *agreement*, and sends no further listing for the same
-//! difference.
+//! an `Offer` of the messages that it holds beyond those. The node then remembers the difference as
+//! an *agreement*, and sends no further listing for it.
 //!
 //! A node that is short of id ranges *forgets* old senders. It can then no longer tell which of
 //! their messages it has had.
 
 use super::*;
-use crate::broadcast::store::{Listing, SenderInfo};
 use crate::datagram::frame::Ranges;
 
 /// Whether a summary from node 2 makes the node list its ids.
@@ -40,9 +38,7 @@ fn empty_answer(page: Page, summary: Summary) -> Frame<'static> {
 /// the range of forgotten incarnations, so from then on any unknown message of node 9 may be one
 /// that it has forgotten.
 fn forget_a_sender(fixture: &mut Fixture) {
-    let origin = MessageId::new(8, 1, 1).origin;
-    let sender = SenderInfo { origin, stamp: 0, recency: 0, listing: Listing::None };
-    fixture.node().broadcast.store.forget(&sender);
+    fixture.node().broadcast.store.ledger.horizon_mut().cover((1, 1), 0);
 }
 
 /// How many ids the node's summary lists as recent. Recent messages may still be in transit, so
@@ -77,7 +73,9 @@ fn no_listing_while_listing_or_fetching() {
 #[test]
 fn agreement_lasts_until_sets_match() {
     let mut fixture = Fixture::new(&[2]);
-    fixture.receive(2, evicted_listing(all_ids()));
+    assert!(sends_listing(&mut fixture, summary_of(1)));
+    fixture.receive(2, empty_answer(all_ids(), summary_of(1)));
+    fixture.wait(500);
     // The agreement covers only the difference in message 1.
     assert!(!sends_listing(&mut fixture, summary_of(1)));
     assert!(sends_listing(&mut fixture, summary_of(2)));
@@ -87,24 +85,18 @@ fn agreement_lasts_until_sets_match() {
     assert!(sends_listing(&mut fixture, summary_of(1)));
 }
 
+/// Only the node's own listing reliably tells the peer of the messages that it has evicted.
 #[test]
-fn agreement_needs_complete_listing_with_nothing_to_exchange() {
-    // The listing is incomplete.
+fn answering_a_listing_is_no_agreement() {
     let mut fixture = Fixture::new(&[2]);
-    fixture.receive(2, evicted_listing(Page { end: Some(id(5)), ..all_ids() }));
-    assert!(sends_listing(&mut fixture, summary_of(1)));
-
-    // The listing is complete, but the node has a message that the peer lacks.
-    let mut fixture = Fixture::new(&[2]);
-    fixture.network.preload(1, IdRange::one(id(7)));
     fixture.receive(2, evicted_listing(all_ids()));
     assert!(sends_listing(&mut fixture, summary_of(1)));
 }
 
-/// The peer answers the listing without offering anything. That is an agreement, unless the peer
-/// says that it is `wanting`, which means that it is requesting a listed message.
+/// The peer answers the listing without offering anything. That is an agreement even if the peer
+/// is `wanting`, because the difference changes if it stores what it fetches.
 #[test]
-fn difference_is_agreed_if_peer_wants_nothing() {
+fn difference_is_listed_once() {
     for wanting in [false, true] {
         let mut fixture = Fixture::new(&[2]);
         assert!(sends_listing(&mut fixture, summary_of(1)));
@@ -112,7 +104,8 @@ fn difference_is_agreed_if_peer_wants_nothing() {
         let page = Page { end: Some(all_ids().first), ..all_ids() };
         let answer = Offer { summary: summary_of(1), page, wanting, held: vec![] };
         assert_eq!(fixture.receive(2, Frame::Offer(Box::new(answer))), []);
-        assert_eq!(sends_listing(&mut fixture, summary_of(1)), wanting);
+        fixture.wait(500);
+        assert!(!sends_listing(&mut fixture, summary_of(1)));
     }
 }
 
@@ -128,40 +121,6 @@ fn agreement_excludes_ids_that_arrive_between_pages() {
     fixture.receive(2, empty_answer(Page { first: id(5), end: None }, both()));
     assert!(!sends_listing(&mut fixture, summary_of(1)));
     assert!(sends_listing(&mut fixture, both()));
-}
-
-/// A listing that resumes at a skipped id does not cover all ids, so the difference that it ends
-/// with must not be agreed.
-#[test]
-fn resumed_listing_ends_in_no_agreement() {
-    let mut fixture = Fixture::with(&[2], |config| config.limits_mut().id_ranges_max = 1);
-    forget_a_sender(&mut fixture);
-    assert!(sends_listing(&mut fixture, summary_of(1)));
-    // Both offered messages may be forgotten ones, so the difference is agreed. The node has room
-    // for one id range, so it requests only message 2.
-    assert_eq!(wanted(fixture.receive(2, offer([ids(2..=2), ids(4..=4)].concat()))), [(2, 2)]);
-    fixture.receive(2, Frame::Lacks(ids(2..=2)));
-    // The peer could not supply message 2, so the next listing resumes at that id.
-    assert_eq!(listed_from(&mut fixture, summary_of(1)), Some(id(2)));
-    fixture.receive(2, empty_answer(Page { first: id(2), end: None }, summary_of(2)));
-    // The earlier agreement still holds, but the new difference causes a listing of all ids.
-    assert!(!sends_listing(&mut fixture, summary_of(1)));
-    assert_eq!(listed_from(&mut fixture, summary_of(2)), Some(all_ids().first));
-}
-
-/// The node evicts message 1 and forgets its sender. A peer's summary that lists the message as
-/// recent must not cause a listing.
-#[test]
-fn recent_message_of_forgotten_sender_is_no_difference() {
-    let mut fixture = Fixture::new(&[2]);
-    fixture.network.preload(1, IdRange::one(id(1)));
-    let store = &mut fixture.node().broadcast.store;
-    let sender = store.origins.senders().next().unwrap();
-    store.expire_senders(&[sender]);
-    store.evict(&crate::Limits::default(), &mut Default::default(), |_| ());
-    store.forget(&sender);
-    let summary = Summary { checksum: Checksum::default(), recent: ids(1..=1) };
-    assert!(!sends_listing(&mut fixture, summary));
 }
 
 #[test]
@@ -187,7 +146,7 @@ fn offer_that_does_not_fit_ends_its_page_early() {
 }
 
 /// Node 2 offers a message that the node may have forgotten. The node skips it while node 2 is not
-/// a neighbour, and resumes the listing at that id once the two are linked.
+/// a neighbour, and lists again once the two are linked.
 #[test]
 fn forgotten_offer_is_fetched_once_the_peer_is_a_neighbour() {
     let mut fixture = Fixture::new(&[]);
@@ -196,20 +155,25 @@ fn forgotten_offer_is_fetched_once_the_peer_is_a_neighbour() {
     assert_eq!(wanted(fixture.receive(2, offer(ids(1..=1)))), []);
     assert!(!sends_listing(&mut fixture, summary_of(1)));
     fixture.receive(2, link_request(Some(0)));
-    assert_eq!(listed_from(&mut fixture, summary_of(1)), Some(id(1)));
+    assert_eq!(listed_from(&mut fixture, summary_of(1)), Some(all_ids().first));
+    assert_eq!(wanted(fixture.receive(2, offer(ids(1..=1)))), [(2, 1)]);
 }
 
-/// Three separate messages are offered, and the node has room for two id ranges. It requests
-/// messages 1 and 3, and gap detection must not wait for message 5.
+/// Three separate messages are offered, and the node has room for two offers.
 #[test]
-fn offer_that_finds_no_room_is_not_awaited() {
-    let mut fixture = Fixture::with(&[2], |config| config.limits_mut().id_ranges_max = 2);
-    assert_eq!(
-        wanted(fixture.receive(2, offer([ids(1..=1), ids(3..=3), ids(5..=5)].concat()))).len(),
-        2
-    );
-    let gaps = &fixture.node().broadcast.delivery.as_ref().unwrap().gaps;
-    assert_eq!(gaps.highest(id(5).origin), 3);
+fn listing_waits_for_room_for_its_offers() {
+    let mut fixture = Fixture::with(&[2], |config| {
+        (config.limits_mut().id_ranges_max, config.limits_mut().messages_max) = (2, 2);
+    });
+    assert!(sends_listing(&mut fixture, summary_of(1)));
+    let offer = offer([ids(1..=1), ids(3..=3), ids(5..=5)].concat());
+    assert_eq!(wanted(fixture.receive(2, offer)), [(2, 1), (2, 3)]);
+    assert_eq!(fixture.counters().limit_ranges_refused, 1);
+    for number in [1, 3] {
+        assert!(!sends_listing(&mut fixture, summary_of(9)));
+        fixture.receive_repair(2, number, "banana");
+    }
+    assert_eq!(listed_from(&mut fixture, summary_of(9)), Some(id(5)));
 }
 
 #[test]

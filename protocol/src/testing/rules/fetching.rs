@@ -122,23 +122,6 @@ fn catch_up_ends_when_source_leaves() {
     assert!(relays_fetched(&mut fixture, 3, 400));
 }
 
-/// There is room for one id range. Messages 7, 9 and 11 would each need another, and each is
-/// counted, whether it comes as an offer or as a copy.
-#[test]
-fn refused_ranges_are_counted() {
-    let mut fixture = Fixture::with(&[2], |config| {
-        let limits = config.limits_mut();
-        (limits.id_ranges_max, limits.wanted_per_peer_max) = (1, 1);
-    });
-    fixture.receive(2, offer(ids(1..=5)));
-    fixture.receive(2, offer(ids(7..=7)));
-    assert_eq!(fixture.counters().limit_ranges_refused, 1);
-    fixture.receive_repair(2, 1, "banana");
-    fixture.receive(2, offer(ids(9..=9)));
-    fixture.receive_copy(2, 11, "banana");
-    assert_eq!(fixture.counters().limit_ranges_refused, 3);
-}
-
 /// Message 1 is requested, then message 2, and then message 1 again after a timeout. The reply with
 /// message 1 may answer its first request, so it does not show that the request for message 2 was
 /// lost.

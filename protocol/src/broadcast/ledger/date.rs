@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use super::{Slot, Store};
-use crate::ids::{MessageId, Origin};
 use crate::time::{Monotonic, Now, Wall};
 
 /// When a message was sent. The earlier messages of its sender are at least as old.
@@ -62,24 +60,5 @@ impl Date {
     pub(crate) fn is_before(&self, start: Moment, now: Now) -> bool {
         let start_wall = Wall(now.wall.0.saturating_sub(start.age_ns(now.monotonic)));
         self.moment < start && !(start_wall..=now.wall).contains(&self.sent_at)
-    }
-}
-
-impl Store {
-    /// Returns the date of a stored message.
-    pub(crate) fn date_at(&self, slot: Slot) -> Option<Date> {
-        let record = self.at(slot)?;
-        let age = self.age(slot, record.arrived)?;
-        Some(Date::new(record.id.sequence, record.sent_at, record.arrived, age))
-    }
-
-    /// Returns the date of a stored message, or else that of its sender's last evicted one.
-    pub(crate) fn date_near(&self, id: MessageId) -> Option<Date> {
-        self.slot(id).map_or_else(|| self.date_of_evicted(id.origin), |slot| self.date_at(slot))
-    }
-
-    /// Returns the date of a sender's last evicted or refused message.
-    pub(crate) fn date_of_evicted(&self, origin: Origin) -> Option<Date> {
-        self.origins.date(origin).filter(|date| date.sequence > 0)
     }
 }

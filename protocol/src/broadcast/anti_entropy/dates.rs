@@ -1,0 +1,135 @@
+//! Sends peers the age of evicted messages.
+//!
+//! A *date* is the send time and age of one message. All earlier messages of the same sender are at
+//! least as old. A peer that learns of evicted messages reports a *gap*: a range of messages that
+//! it no longer waits for. With their date, the peer can leave that gap out of a subscription that
+//! began after they were sent. Dates are not retransmitted, because a lost one costs only an
+//! unnecessary gap.
+//!
+//! Not every release understands dates, so they wait until a *capability probe* has revealed the
+//! peer's features. A neighbour is sent a capability probe at once. A non-neighbour is not probed,
+//! so that membership's periodic exchanges with non-neighbours stay cheap. If the non-neighbour has
+//! found a new gap, it sends a probe first, and this node then probes it in return.
+
+use std::time::Duration;
+
+use super::Context;
+use crate::broadcast::ledger::Date;
+use crate::broadcast::store::Store;
+use crate::datagram::extension::{DATES, DATES_MAX, Dated, Extension};
+use crate::effects::Effects;
+use crate::ids::set::IdRange;
+use crate::ids::{MessageId, NodeId, Origin};
+
+/// The most lists that wait for capability replies. Beyond that, the oldest is dropped.
+const WAITING_MAX: usize = 32;
+
+/// The dates that wait until a peer's features are known: each entry is a peer and its list. The
+/// dates are looked up when they are queued, because their senders may be forgotten meanwhile.
+#[derive(Debug, Default)]
+pub(crate) struct Dates(Vec<(NodeId, Vec<(Origin, Date)>)>);
+
+impl Dates {
+    /// Sends the dates of the ranges that were just reported to a peer as evicted.
+    pub(super) fn send(&mut self, cx: &mut Context<'_>, to: NodeId, evicted: &[IdRange]) {
+        let Context { fx, store, links, .. } = cx;
+        let dates = dates_of(store, evicted);
+        match fx.sessions.supports(to, DATES) {
+            Some(true) => send_dates(fx, to, &dates),
+            // The peer's features are not known yet.
+            None if !dates.is_empty() => {
+                if self.0.len() == WAITING_MAX {
+                    self.0.remove(0);
+                }
+                self.0.push((to, dates));
+                if links.to(to).is_some() {
+                    fx.send(to, &fx.capability_probe());
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Sends the dates of the `wanted` messages that were evicted after they had been offered, and
+    /// of the stored but `unsent` ones that were already old when they arrived here. The other
+    /// unsent ones are still spreading, and reach the peer by another path.
+    pub(in crate::broadcast) fn on_want(
+        &mut self,
+        cx: &mut Context<'_>,
+        to: NodeId,
+        wanted: &[IdRange],
+        unsent: &[IdRange],
+    ) {
+        let is_old = |range: &IdRange| {
+            let record = range.last_id().and_then(|id| cx.store.get(id));
+            record.is_some_and(|record| !record.first_copy().age().is_zero())
+        };
+        let evicted = wanted.iter().flat_map(|range| cx.store.held().missing_in(*range));
+        let lacking = evicted.chain(unsent.iter().copied().filter(is_old));
+        let lacking: Vec<IdRange> = lacking.take(cx.fx.config.limits.wanted_per_peer_max).collect();
+        self.send(cx, to, &lacking);
+    }
+
+    /// Answers a peer's capability probe with one of our own, if dates are queued for that peer.
+    pub(crate) fn on_capability_probe(&self, fx: &mut Effects, from: NodeId) {
+        if self.0.iter().any(|(node, _)| *node == from) {
+            fx.send(from, &fx.capability_probe());
+        }
+    }
+
+    /// Sends the dates that waited for a peer whose features are now known.
+    pub(crate) fn send_waiting(&mut self, fx: &mut Effects, to: NodeId) {
+        for (_, dates) in self.0.extract_if(.., |(node, _)| *node == to) {
+            if fx.sessions.supports(to, DATES) == Some(true) {
+                send_dates(fx, to, &dates);
+            }
+        }
+    }
+}
+
+impl Context<'_> {
+    /// Records the ids that a peer reports as evicted. If any of them needs a date and the peer is
+    /// not a neighbour, sends a capability probe, which prompts the peer to send the dates.
+    pub(in crate::broadcast) fn on_evicted(&mut self, from: NodeId, ranges: &[IdRange]) {
+        let ranges = self.relevant(from, ranges);
+        let ledger = &mut self.store.ledger;
+        ledger.expect(self.fx.now, &ranges);
+        let needs_date = |id: MessageId| {
+            let entry = ledger.entry(id.origin);
+            entry.is_some_and(|it| id.sequence > it.given_up.max(it.date.sequence))
+                && ledger.known().common_with(IdRange::starting_at(id)).next().is_none()
+        };
+        if self.links.to(from).is_none()
+            && ranges.iter().filter_map(IdRange::last_id).any(needs_date)
+        {
+            self.fx.send(from, &self.fx.capability_probe());
+        }
+    }
+
+    /// Records the dates that a peer sent. They may overtake the frame that names their ids.
+    pub(in crate::broadcast) fn on_dates(&mut self, from: NodeId, dates: &[Dated]) {
+        for &Dated { id, age_ms, sent_at } in dates {
+            let (now, ids) = (self.fx.now, self.relevant(from, &[IdRange::one(id)]));
+            self.store.ledger.expect(now, &ids);
+            let date = Date::new(id.sequence, sent_at, now, Duration::from_millis(age_ms));
+            self.store.ledger.set_date(id.origin, date);
+        }
+    }
+}
+
+fn dates_of(store: &Store, evicted: &[IdRange]) -> Vec<(Origin, Date)> {
+    let date = |range: &IdRange| Some((range.origin, store.date_near(range.last_id()?)?));
+    evicted.iter().filter_map(date).collect()
+}
+
+fn send_dates(fx: &mut Effects, to: NodeId, dates: &[(Origin, Date)]) {
+    let dated = |&(origin, date): &(Origin, Date)| {
+        let id = MessageId { origin, sequence: date.sequence };
+        Dated { id, age_ms: date.age_ms(fx.now), sent_at: date.sent_at }
+    };
+    let mut dates: Vec<Dated> = dates.iter().map(dated).collect();
+    dates.dedup();
+    for dates in dates.chunks(DATES_MAX) {
+        fx.send_repair(to, &Extension::Dates(dates.to_vec()));
+    }
+}
