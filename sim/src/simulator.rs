@@ -29,6 +29,7 @@ use crate::topology::file::link_traits::LinkTraits;
 use crate::topology::{self, Graph};
 
 mod action;
+mod allowances;
 mod application;
 mod arrival;
 mod cluster;
@@ -45,6 +46,7 @@ mod hosts;
 mod invariants;
 mod member;
 mod member_tables;
+mod observed;
 mod pcapng;
 mod quiescence;
 mod regions;
@@ -561,7 +563,7 @@ impl Simulation {
             (id, topic, payload, relays),
             self.members.len(),
         );
-        self.on_accepted(index, id, payload.len());
+        self.on_accepted(index, id);
         // Choose measured latencies for this message, if there are any, and flush its copies.
         self.network.draw_hop_times();
         self.drive(index, |_, _, _| ());

@@ -224,6 +224,9 @@ impl Simulation {
         let security = self.security.get(&node);
         let limits = Arc::clone(self.limit_overrides.get(&node).unwrap_or(&self.config.limits));
         member.message_bytes_max = limits.message_bytes_max();
+        if self.applications.is_some() {
+            self.checker.observed.on_start(member.id, &limits);
+        }
         let config = Config {
             node: number,
             limits,

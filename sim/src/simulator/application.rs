@@ -10,7 +10,6 @@
 //!   lack.
 //! - A *late* subscription starts during the run, and asks only for messages sent from then on.
 //! - An *audit* runs the checks that are too expensive for every step.
-//! - A node *offers* a message if anti-entropy advertises the message to the node's peers.
 //! - A *gap* tells a subscriber that some of a sender's messages will not be delivered.
 //! - Times of type `u64` are virtual nanoseconds since the start of the simulation.
 
@@ -23,6 +22,8 @@ use gossip_protocol::{Event, Incarnation, Item, MessageId, Node, NodeId, Now, To
 use super::disk::Disk;
 use super::drain::Drain;
 use super::holders::Holders;
+use super::invariants::Sent;
+use super::member::Member;
 use super::retained::Values;
 use super::subscriber::{Subscriber, describe};
 use super::{Checks, Simulation, log_event, nanos};
@@ -91,9 +92,6 @@ pub(super) struct Running {
     drain: Option<Drain>,
     /// The peers that have been alive since the node started.
     peers_seen: BTreeSet<NodeId>,
-    /// The messages that other nodes offered when the late subscription began, each with the member
-    /// index of the offering node. Only used with [`Application::is_after_rest`].
-    offered_at_start: Vec<(usize, MessageId)>,
     /// When the next audit is due.
     audit_at: u64,
 }
@@ -175,8 +173,9 @@ impl Simulation {
     pub fn replicas(&mut self, node: u32, id: MessageId, wanted: usize) -> usize {
         let count = self.ask(node, |node, now| node.replicas(now, id, wanted)).unwrap_or(0);
         let index = node as usize - 1;
-        if let Some(all) = &self.applications
-            && let Err(what) = all.holders.check_replicas(&self.members, index, id, count)
+        if self.applications.is_some()
+            && let Err(what) =
+                Holders::check_replicas(&self.checker.observed, &self.members[index], id, count)
         {
             self.checker.violated(self.at, self.members[index].id, what);
         }
@@ -186,8 +185,8 @@ impl Simulation {
     /// Describes the first message that a subscriber has neither read nor seen reported as a gap,
     /// or returns `None` if there is none.
     ///
-    /// A subscriber must account for every message that its node knows or once knew, or that a
-    /// neighbour advertises through anti-entropy. Nodes without a neighbour are exempt.
+    /// A subscriber must account for every message that its node or a neighbour has received since
+    /// it started. Nodes without a neighbour are exempt.
     #[must_use]
     pub fn undelivered(&self) -> Option<String> {
         let all = self.applications.as_ref()?;
@@ -195,13 +194,26 @@ impl Simulation {
             let (me, neighbours) = (member.id.0, self.neighbours(member.id.0));
             let subscriber = &all.running.get(me as usize - 1)?.subscriber;
             let node = self.node(me).filter(|_| !neighbours.is_empty())?;
-            let advertised =
-                neighbours.iter().filter_map(|it| self.node(*it)).flat_map(Node::last_listed);
-            let sent = &self.checker.sent;
-            let forgotten =
-                sent.iter().filter(|(id, it)| it.is_received_by(member) && !node.knows(**id));
-            let mut known = advertised.chain(node.last_known()).chain(forgotten.map(|(id, _)| *id));
-            let id = known.find(|id| !subscriber.has_accounted_for(*id, node, sent))?;
+            let checker = &self.checker;
+            let neighbours = || neighbours.iter().map(|it| &self.members[*it as usize - 1]);
+            let listed = neighbours().flat_map(|it| it.node.as_deref()).flat_map(Node::last_listed);
+            let listed: BTreeSet<MessageId> = listed.collect();
+            let is_owed = |id: MessageId, sent: &Sent| {
+                let stored_at = |it| checker.observed.stored_at(it, id);
+                let holds = |it: &Member| it.node.as_ref().is_some_and(|node| node.holds(id));
+                let knows = |it: &Member| it.node.as_ref().is_some_and(|node| node.knows(id));
+                let mut informed = neighbours().filter(|it| knows(it) || stored_at(it).is_some());
+                // An unnamed gap covers only what came before it.
+                let is_covered = subscriber.unnamed_gap_at >= stored_at(member).or(Some(sent.at));
+                let can_learn = stored_at(member).is_some()
+                    || informed.any(|it| {
+                        holds(it) || listed.contains(&id) || !checker.may_be_unlisted(it)
+                    });
+                node.knows(id) || (can_learn && !is_covered)
+            };
+            let mut open =
+                checker.sent.iter().filter(|(id, it)| !subscriber.has_accounted_for(**id, it));
+            let (id, _) = open.find(|(id, sent)| is_owed(**id, sent))?;
             Some(format!("node {me} has neither delivered {id} nor reported a gap"))
         })
     }
@@ -253,10 +265,9 @@ impl Simulation {
 
     /// Records a message that a node has just accepted for broadcast, starts the wait for its
     /// replicas, and checks its stamp (its hybrid logical clock timestamp).
-    pub(super) fn on_accepted(&mut self, index: usize, id: MessageId, bytes: usize) {
+    pub(super) fn on_accepted(&mut self, index: usize, id: MessageId) {
         let Some(all) = &mut self.applications else { return };
-        all.holders.on_accepted(index, id, bytes);
-        all.holders.stamps.extend(self.checker.sent.get(&id).map(|sent| (id, sent.stamp_time)));
+        all.holders.on_accepted(index, id);
         let running = all.of(index);
         if running.behaviour.replicas > 0 {
             running.unconfirmed.push((id, self.at + nanos(REPLICAS_TIMEOUT)));
@@ -306,9 +317,10 @@ impl Simulation {
         };
         let (member, time) = (&members[index], *time);
         let Some(node) = member.node.as_deref() else { return Ok(()) };
+        checker.observed.on_step(time, member, &out.events, &checker.sent)?;
         // Check the replica counts and the handover that have ended since the last step.
         for (id, count) in std::mem::take(&mut all.of(index).replica_counts) {
-            all.holders.check_replicas(members, index, id, count)?;
+            Holders::check_replicas(&checker.observed, member, id, count)?;
         }
         all.of(index).peers_seen.extend(out.events.iter().filter_map(|event| match event {
             Event::PeerAlive { node } => Some(*node),
@@ -317,13 +329,17 @@ impl Simulation {
         if let Some(drain) = all.of(index).drain.take_if(|drain| drain.is_over())
             && self.config.spreading.repair
         {
-            drain.check(&all.holders, (members, index), &all.running[index].peers_seen)?;
+            drain.check(
+                &all.holders,
+                &checker.observed,
+                (members, index),
+                &all.running[index].peers_seen,
+            )?;
         }
         // Only a late subscriber uses `has_disks`, so the others skip the scan of all members.
         let is_late = all.running.get(index).is_some_and(|it| it.subscriber.is_late());
         let has_disks = is_late && all.running.iter().any(|it| it.disk.is_used());
-        let Running { behaviour, subscriber, values, disk, audit_at, offered_at_start, .. } =
-            all.of(index);
+        let Running { behaviour, subscriber, values, disk, audit_at, .. } = all.of(index);
         if behaviour.save_interval.is_some_and(|interval| disk.saved_at + nanos(interval) <= time)
             && member.number == member.id
         {
@@ -333,33 +349,14 @@ impl Simulation {
         if is_audit {
             *audit_at = time + nanos(AUDIT_INTERVAL);
         }
-        subscriber.on_step(node, time, &checker.sent, &out.events);
+        let timeout_max = checker.gap_timeout_max(node.options());
+        subscriber.on_step(node, time, timeout_max, &checker.sent, &out.events);
         if checker.has_values {
             values.on_step(node, member.now(time), &checker.sent, is_audit)?;
         }
         let elapsed = Duration::from_nanos(time);
         let has_subscribed = behaviour.subscribes_at.is_none_or(|at| at <= elapsed);
         if has_subscribed && !behaviour.stalled.contains(&elapsed) {
-            // A late subscriber must normally read nothing that predates its subscription. But if a
-            // node that offered an old message forgets the sender, it can no longer say how old the
-            // message is, and the subscriber may read a gap for it. Collect these exceptions in
-            // `undatable`.
-            if behaviour.is_after_rest {
-                let node_at = |index: usize| members[index].node.as_deref();
-                // The subscription begins in this step: `update_late` has not been called yet.
-                if !subscriber.is_late() {
-                    let ids = |index| checker.sent.keys().map(move |id| (index, *id));
-                    *offered_at_start =
-                        (0..members.len()).filter(|other| *other != index).flat_map(ids).collect();
-                    offered_at_start
-                        .retain(|(holder, id)| node_at(*holder).is_some_and(|it| it.offers(*id)));
-                }
-                let is_forgotten = |(holder, id): &mut (usize, MessageId)| {
-                    node_at(*holder).is_some_and(|it| !it.knows_sender(id.origin))
-                };
-                let forgotten = offered_at_start.extract_if(.., is_forgotten);
-                subscriber.undatable.extend(forgotten.map(|(_, id)| id));
-            }
             if behaviour.subscribes_at.is_some() {
                 subscriber.update_late(time, member.now(time), behaviour.is_after_rest, has_disks);
             }
@@ -367,13 +364,16 @@ impl Simulation {
             let log = |item: &Item| {
                 log_event(trace, time, || format!("{} reads {}", member.id, describe(item)));
             };
-            let now = member.now(time);
+            let now = (time, member.now(time));
             subscriber.read(node, now, filter.as_ref(), *keeps_items, &checker.sent, log)?;
+            if subscriber.unnamed_gap_at == Some(time) && !checker.may_be_unnamed(members) {
+                return Err("read an unnamed gap, although every sender can be named".into());
+            }
             let resumed_at = checker.resumed.get(&member.id).copied().unwrap_or(0);
             subscriber.check_delay(node, time, resumed_at, is_audit)?;
         }
         if is_audit && self.config.spreading.repair {
-            all.holders.check_unshared(members, index)?;
+            all.holders.check_unshared(&checker.observed, members, index)?;
         }
         Ok(())
     }
@@ -383,7 +383,8 @@ impl Simulation {
         let (Some(all), member) = (&mut self.applications, &self.members[index]) else { return };
         let Some(node) = member.node.as_deref() else { return };
         if self.config.spreading.repair
-            && let Err(what) = all.holders.check_unshared(&self.members, index)
+            && let Err(what) =
+                all.holders.check_unshared(&self.checker.observed, &self.members, index)
         {
             self.checker.violated(self.at, member.id, what);
         }

@@ -12,6 +12,7 @@ use gossip_protocol::{MessageId, Node, NodeId, PeerState};
 
 use super::holders::Holders;
 use super::member::{Life, Member};
+use super::observed::Observed;
 
 /// The record of one node's handover.
 #[derive(Debug)]
@@ -55,11 +56,12 @@ impl Drain {
     /// began has stored it. That node is then responsible for passing it on.
     ///
     /// A peer counts only if it is in `peers_seen`, which lists the peers that the leaving node has
-    /// ever seen alive. Messages that anti-entropy no longer offers, such as evicted ones, are
-    /// exempt, and so is a node that does not relay. The leaving node is `members[index]`.
+    /// ever seen alive. Evicted messages are exempt, and so is a node that does not relay.
+    /// The leaving node is `members[index]`.
     pub(super) fn check(
         &self,
         holders: &Holders,
+        observed: &Observed,
         (members, index): (&[Member], usize),
         peers_seen: &BTreeSet<NodeId>,
     ) -> Result<(), String> {
@@ -75,13 +77,16 @@ impl Drain {
         };
         let is_available = |id: NodeId| !self.unavailable.contains(&(id, member(id).starts));
         let unreported =
-            self.held.iter().copied().filter(|id| node.offers(*id) && !reported_lost.contains(id));
+            self.held.iter().copied().filter(|id| node.holds(*id) && !reported_lost.contains(id));
         for id in unreported {
-            let lacks_message = |peer: NodeId| !holders.has_seen(members, peer, id);
+            let lacks_message = |peer: NodeId| {
+                observed.holders(id).all(|(_, number)| number != peer)
+                    && !holders.has_seen(members, peer, id)
+            };
             let mut running_peers =
                 self.peers.iter().filter(is_running_peer).map(|(peer, _)| *peer);
             if members[index].is_relaying
-                && !holders.storing(members, id).any(|(holder, _)| is_available(holder))
+                && !observed.holders(id).any(|(holder, _)| is_available(holder))
                 && let Some(peer) = running_peers.find(|peer| lacks_message(*peer))
             {
                 return Err(format!("stops without naming {id}, which node {peer} lacks"));

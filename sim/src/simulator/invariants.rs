@@ -18,6 +18,7 @@ use gossip_protocol::{
 };
 
 use super::member::Member;
+use super::observed::Observed;
 use super::secrecy::Secrecy;
 use super::virtual_network::{Addresses, node_at};
 use crate::analysis::misses::Cause;
@@ -172,11 +173,12 @@ pub(super) struct Checker {
     pub(super) checks: Checks,
     addresses: Addresses,
     pub(super) sent: BTreeMap<MessageId, Sent>,
+    pub(super) observed: Observed,
     /// Whether faults make nodes duplicate or corrupt their datagrams, so that copies cannot be
     /// counted.
     pub(super) nodes_duplicate_or_corrupt: bool,
     /// Whether the current strategy is the flood, whose copies per link are limited.
-    is_flood: bool,
+    pub(super) is_flood: bool,
     /// Whether any retained message has been sent.
     pub(super) has_values: bool,
     /// The longest suspicion timeout of any node.
@@ -203,6 +205,7 @@ impl Checker {
             checks,
             addresses,
             sent: BTreeMap::new(),
+            observed: Observed::default(),
             nodes_duplicate_or_corrupt: false,
             is_flood: strategy == StrategyChoice::default(),
             has_values: false,
@@ -244,6 +247,9 @@ impl Checker {
 
     /// Checks the encryption of a node's output, before any fault changes or delays it.
     pub(super) fn on_flush(&mut self, at: u64, member: NodeId, node: &Node, out: &Outputs) {
+        if self.checks == Checks::All {
+            self.observed.on_flush(at, out);
+        }
         if let Some(Err(what)) = self.secrecy.as_mut().map(|it| it.on_flush(member, node, out)) {
             self.violated(at, member, what);
         }
@@ -278,6 +284,7 @@ impl Checker {
         };
         sent.on_arrival(at, member, NO_HOPS);
         self.held += 1;
+        self.observed.senders.insert(id.origin);
         if self.sent.insert(id, sent).is_some() {
             self.violated(at, member.id, format!("assigned the ID {id} to two messages"));
         }
@@ -292,6 +299,7 @@ impl Checker {
     /// Records the messages that a member restored from its disk, and returns their highest stamp.
     pub(super) fn restored(&mut self, at: u64, member: &Member) -> Option<Stamp> {
         let node = member.node.as_ref()?;
+        self.observed.on_restored(member);
         let mut latest = None;
         for (id, sent) in self.sent.iter_mut().filter(|(id, _)| node.knows(**id)) {
             sent.on_arrival(at, member, NO_HOPS);
@@ -457,6 +465,7 @@ impl Checker {
     /// replies on a broken link look just like replies on a slow link.
     pub(super) fn on_receive(&mut self, at: u64, from: NodeId, to: NodeId, bytes: &[u8]) {
         if self.checks == Checks::All {
+            self.observed.on_receive(at, bytes);
             self.last_received_at.insert((from, to), at);
             let encrypted = self.secrecy.as_ref().and_then(|secrecy| secrecy.contents(bytes));
             if encrypted.map_or_else(|| inspect::answers(bytes), |contents| contents.answers) {
@@ -491,25 +500,6 @@ impl Checker {
             if waited > timeout {
                 self.violated(at, me, format!("waited {waited:?} on the broken link to {other}"));
             }
-        }
-    }
-
-    /// Checks that a node counted no message as delivered twice: its counter must not exceed the
-    /// number of messages that it knows or may have forgotten. Unlike the check in
-    /// [`Checker::on_event`], this also works for a node that emits no delivery events.
-    pub(super) fn check_accepted_once(&mut self, at: u64, member: &Member) {
-        let Some(node) = &member.node else { return };
-        let knew = |(id, sent): &(&MessageId, &Sent)| {
-            node.knows(**id) || node.is_behind_horizon(**id, sent.stamp_time)
-        };
-        let known = self.sent.iter().filter(knew).count() as u64;
-        let delivered = node.counters().delivered;
-        if delivered > known {
-            self.violated(
-                at,
-                member.id,
-                format!("accepted {delivered} messages, but knows {known}"),
-            );
         }
     }
 

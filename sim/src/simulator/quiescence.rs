@@ -1,16 +1,14 @@
 //! Checks that a network has converged after faults have ended.
 //!
-//! A *member* is the simulated machine that a node runs on. A node *offers* a message if
-//! anti-entropy advertises the message to its peers. A node records the ids that it knows as a
-//! limited number of *id ranges*, and must refuse a message that would need one range too many.
+//! A *member* is the simulated machine that a node runs on.
 //!
 //! A *retained value* is the newest message sent with the retain flag on a topic.
 
 use std::time::Duration;
 
-use gossip_protocol::{MessageId, Node, NodeId, PeerState};
+use gossip_protocol::{Node, NodeId, PeerState};
 
-use super::invariants::Sent;
+use super::allowances::is_too_large;
 use super::member::{Life, Member};
 use super::virtual_network::node_at;
 use super::{Simulation, Violation};
@@ -51,39 +49,21 @@ impl Simulation {
     /// without evictions, `None` means that every node has every message.
     #[must_use]
     pub fn lacking(&self) -> Option<String> {
-        // Whether a member has a message, or has a valid reason not to have it.
-        let is_satisfied = |sent: &Sent, id, member: &Member| {
-            let knows = || member.node.as_ref().is_some_and(|node| node.knows(id));
-            let is_too_long = sent.bytes > member.message_bytes_max;
-            // A node may refuse a message that is as old as those it has forgotten, or a message
-            // for which it has no id range left. `undelivered` checks that it then reports a gap.
-            let refuses = |node: &Node| {
-                node.is_behind_horizon(id, sent.stamp_time) || node.is_blocked_by_holes(id)
-            };
-            // If a neighbour refused a new retained value as too long, it keeps offering the
-            // previous value, however old that is. A node that has the new value refuses the
-            // previous one once it has expired.
-            let refused_old_value = |node: &Node| {
-                let age = Duration::from_nanos(self.at - sent.at);
-                let is_expired = node.options().retention_age.is_some_and(|max| age > max);
-                is_expired && node.knows(id) && self.is_superseded(node, id)
-            };
-            // A silent member emits no delivery events, and no member delivers a message that is
-            // too long for it. In both cases, knowing the id is enough.
-            sent.is_received_by(member)
-                || ((member.is_silent || is_too_long) && knows())
-                || member.node.as_deref().is_some_and(refuses)
-                || member.node.as_deref().is_some_and(refused_old_value)
-        };
-        self.checker.sent.iter().find_map(|(id, sent)| {
-            self.alive().filter(|member| !is_satisfied(sent, *id, member)).find_map(|member| {
-                let can_supply = |holder: &u32| {
-                    self.node(*holder).is_some_and(|holder| {
-                        let is_blocked = |node| is_blocked_at_start_of_run(node, holder, *id);
-                        holder.offers(*id) && !member.node.as_deref().is_some_and(is_blocked)
-                    })
-                };
-                let holder = self.neighbours(member.id.0).into_iter().find(can_supply)?;
+        let (checker, expires) = (&self.checker, self.node_options.retention_age.is_some());
+        checker.sent.iter().find_map(|(id, sent)| {
+            let holds = |node: &u32| self.node(*node).is_some_and(|node| node.holds(*id));
+            self.alive().filter(|member| !sent.is_received_by(member)).find_map(|member| {
+                if checker.observed.stored_at(member, *id).is_some() || holds(&member.id.0) {
+                    return None;
+                }
+                let holder = self.neighbours(member.id.0).into_iter().find(holds)?;
+                // `undelivered` checks that the subscriber gets a gap instead.
+                if is_too_large(member, sent)
+                    || checker.may_be_closed(member)
+                    || checker.may_be_forgotten(member, sent, expires)
+                {
+                    return None;
+                }
                 Some(format!("node {} lacks {id}, which node {holder} holds", member.id))
             })
         })
@@ -199,7 +179,6 @@ impl Simulation {
         let ids: Vec<_> = self.checker.sent.keys().copied().collect();
         for member in &self.members {
             self.checker.check_in_flight(self.at, member);
-            self.checker.check_accepted_once(self.at, member);
             ids.iter().for_each(|id| self.checker.check_paths(self.at, member, *id));
         }
         match &self.checker.violation {
@@ -207,17 +186,6 @@ impl Simulation {
             None => Ok(()),
         }
     }
-}
-
-/// Whether `node` cannot fetch `id` from `holder` because it must refuse an earlier message.
-///
-/// Consider the consecutive messages just before `id` that `node` lacks and `holder` offers.
-/// Messages are fetched in order, so if `node` has no id range left for the first of them, it gets
-/// none of them.
-fn is_blocked_at_start_of_run(node: &Node, holder: &Node, id: MessageId) -> bool {
-    let earlier = (1..id.sequence).rev().map(|sequence| MessageId { sequence, ..id });
-    let first = earlier.take_while(|id| holder.offers(*id) && !node.knows(*id)).last();
-    first.is_some_and(|first| node.is_blocked_by_holes(first))
 }
 
 /// A node's peers and their states, according to that node.

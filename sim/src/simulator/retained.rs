@@ -3,7 +3,8 @@
 //! A *retained value* is the newest message sent with the retain flag on a topic, where newest
 //! means the highest stamp. A subscriber must read each value exactly as it was sent, and neither
 //! the subscriber nor its node may ever go back to an older value. Once the network has converged,
-//! [`Simulation::diverging_value`] checks that all nodes have the same values.
+//! [`Simulation::diverging_value`] checks that all nodes have the same values, or know that
+//! they lack them.
 //!
 //! A *stamp* is a message's hybrid logical clock timestamp. A *gap* reports missing messages to a
 //! subscriber, and must never occur among values.
@@ -12,6 +13,7 @@ use std::collections::BTreeMap;
 
 use gossip_protocol::{Item, MessageId, Node, Now, RetainError, StartAt, Subscription, Topic};
 
+use super::allowances::is_too_large;
 use super::invariants::{Sent, Stamp, ValueEffect};
 use super::{Life, Simulation};
 
@@ -29,7 +31,7 @@ pub(super) struct Values {
 
 impl Values {
     /// Reads and checks the values that have changed. If `is_audit` is set, also checks that the
-    /// node still has every value that was read, or a newer one.
+    /// node still has every value that was read, or has heard of a newer one.
     pub(super) fn on_step(
         &mut self,
         node: &Node,
@@ -60,7 +62,14 @@ impl Values {
             return Ok(());
         }
         let current = current(node, sent);
-        match self.read.iter().find(|(topic, stamp)| current.get(topic) < Some(stamp)) {
+        let is_replaced = |topic: &Topic, stamp: &Stamp| {
+            let mut writes =
+                sent.iter().filter(|(_, it)| it.effect.is_some() && it.topic == *topic);
+            is_unknown(node, topic) && writes.any(|(id, it)| (it.stamp_time, *id) > *stamp)
+        };
+        let mut lacking =
+            self.read.iter().filter(|(topic, stamp)| current.get(topic) < Some(stamp));
+        match lacking.find(|(topic, stamp)| !is_replaced(topic, stamp)) {
             Some((topic, (_, id))) => Err(format!("has lost the value {id} on {topic}")),
             None => Ok(()),
         }
@@ -74,6 +83,10 @@ fn current<'a>(node: &Node, sent: &'a BTreeMap<MessageId, Sent>) -> BTreeMap<&'a
         Some((&sent.topic, (sent.stamp_time, id)))
     };
     node.retained_ids().filter_map(value).collect()
+}
+
+fn is_unknown(node: &Node, topic: &Topic) -> bool {
+    node.unknown_retained("").any(|unknown| unknown == *topic)
 }
 
 impl Simulation {
@@ -107,7 +120,7 @@ impl Simulation {
         let (member, members) = (&self.members[index], self.members.len());
         self.checker.accepted(self.at, member, (id, topic, bytes, relays), members);
         self.checker.on_retained(id, effect);
-        self.on_accepted(index, id, bytes.len());
+        self.on_accepted(index, id);
         self.network.draw_hop_times();
         // Flush the node, so that the message goes out.
         self.drive(index, |_, _, _| ());
@@ -123,13 +136,6 @@ impl Simulation {
         let _ = self.send_retained(node, &topic, if action % 4 == 0 { &[] } else { payload });
     }
 
-    /// Whether `id` is a retained message, and `node` has a newer one on its topic.
-    pub(super) fn is_superseded(&self, node: &Node, id: MessageId) -> bool {
-        let sent = &self.checker.sent;
-        let Sent { effect, topic, stamp_time, .. } = &sent[&id];
-        effect.is_some() && current(node, sent).get(topic) > Some(&(*stamp_time, id))
-    }
-
     /// Describes the first retained value that a node lacks, although it has no newer one and a
     /// neighbour has it. In a connected network, `None` means that all nodes have the same values.
     #[doc(hidden)]
@@ -140,13 +146,14 @@ impl Simulation {
             let node = member.node.as_deref()?;
             let (own, neighbours) = (current(node, sent), self.neighbours(member.id.0));
             let neighbour_nodes = neighbours.iter().filter_map(|it| self.node(*it));
+            let mut unknown = neighbour_nodes.clone().flat_map(|it| it.unknown_retained(""));
+            if let Some(topic) = unknown.find(|it| !own.contains_key(it) && !is_unknown(node, it)) {
+                return Some(format!("node {} has not heard of a value on {topic}", member.id));
+            }
             let mut their_values = neighbour_nodes.flat_map(|neighbour| current(neighbour, sent));
             let (topic, (_, id)) = their_values.find(|(topic, stamp @ (_, id))| {
-                // A node may lack a value that is too long for it, or whose id it has no room to
-                // record.
-                let is_acceptable =
-                    sent[id].bytes <= member.message_bytes_max && !node.is_blocked_by_holes(*id);
-                own.get(topic) < Some(stamp) && is_acceptable
+                let is_allowed = is_too_large(member, &sent[id]) && is_unknown(node, topic);
+                own.get(topic) < Some(stamp) && !is_allowed
             })?;
             Some(format!("node {} lacks the value {id} on {topic}", member.id))
         })

@@ -10,7 +10,7 @@
 //! - A *cursor* is a subscriber's position in each sender's messages, from which it can resume.
 //! - Times of type `u64` are virtual nanoseconds since the start of the simulation.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use gossip_protocol::{
@@ -18,15 +18,9 @@ use gossip_protocol::{
     Subscription, Topic, Wall,
 };
 
+use super::allowances::{self, CATCH_UP, EXTENDED_GAP_TIMEOUTS, GAP_TIMEOUTS};
 use super::invariants::{Sent, Stamp, ValueEffect};
 
-/// The longest wait for a missing message that no peer offers, in gap timeouts.
-const TIMEOUTS_MAX: u32 = 2;
-/// The longest wait for any missing message, in gap timeouts. A node extends the usual wait by up
-/// to 60 timeouts while it is fetching messages or has no live neighbour.
-const EXTENDED_TIMEOUTS_MAX: u32 = 60 + TIMEOUTS_MAX;
-/// The extra delay allowed while a node that has just started catches up.
-const CATCH_UP_MAX: Duration = Duration::from_secs(5);
 /// The tolerance when checking that stamps advance with elapsed time, in nanoseconds. A stamp clock
 /// that is up to 100 ms ahead of the wall clock waits for it to catch up, and 1 ms covers rounding.
 const STAMP_SLACK_NS: i128 = 101_000_000;
@@ -43,13 +37,9 @@ pub(super) struct Subscriber {
     positions: BTreeMap<Origin, Position>,
     /// The last sequence number reached for each sender that the node has since forgotten.
     pruned: BTreeMap<Origin, u64>,
-    /// Whether the subscriber has ever read a gap, of any sender.
-    has_read_gap: bool,
+    /// When the subscriber last read an unnamed gap.
+    pub(super) unnamed_gap_at: Option<u64>,
     late: Option<LateSubscription>,
-    /// The messages that another node offered when the late subscription began, and has since
-    /// forgotten. That node can no longer supply such a message or say how old it is. The
-    /// subscriber's node may therefore report a gap for it, although it predates the subscription.
-    pub(super) undatable: BTreeSet<MessageId>,
     /// The senders for which the node knows of a message that this subscriber has not reached yet.
     delayed: BTreeMap<Origin, Delay>,
     /// The longest gap timeout that the node has had. The timeout varies with the RTT.
@@ -93,7 +83,7 @@ impl LateSubscription {
 
     /// Returns whether the wall clocks place a message after the subscription's start.
     fn looks_new(&self, sent: &Sent) -> bool {
-        sent.sent_at <= self.wall && self.wall.since(sent.sent_at) <= self.elapsed()
+        allowances::looks_new(sent, self.wall, self.elapsed())
     }
 
     /// Whether it is a violation to read this message.
@@ -128,6 +118,8 @@ impl Subscriber {
         (self.latest_seen, self.stamp_offset, self.timeout) = (None, None, Duration::ZERO);
         if forgets_cursor {
             self.positions.clear();
+            self.pruned.clear();
+            self.unnamed_gap_at = None;
         }
     }
 
@@ -150,31 +142,19 @@ impl Subscriber {
         });
     }
 
-    /// Returns whether a message was read, skipped or inside a gap.
-    ///
-    /// A node cannot name the missing ids of a sender that it has forgotten. A message that is old
-    /// enough to have been forgotten therefore counts as covered by any gap at all.
-    pub(super) fn has_accounted_for(&self, id: MessageId, node: &Node, sent: &AllSent) -> bool {
-        let is_forgotten = |sent: &Sent| {
-            node.is_behind_horizon(id, sent.stamp_time)
-                && (self.has_read_gap || self.late.is_some_and(|late| late.may_skip(sent)))
-        };
+    /// Returns whether a message was read, skipped or inside a named gap, or was not asked for.
+    pub(super) fn has_accounted_for(&self, id: MessageId, sent: &Sent) -> bool {
         self.has_passed(id)
             || self.pruned.get(&id.origin).is_some_and(|last| id.sequence <= *last)
-            || (!node.knows(id) && sent.get(&id).is_some_and(is_forgotten))
+            || self.late.is_some_and(|late| sent.at <= late.since)
     }
 
-    /// Checks that a late subscription does not yield an item from before it began. Two kinds of
-    /// gap are exempt, because the node may not know how old the missing messages are:
-    ///
-    /// - a gap whose sender has also sent a new message;
-    /// - a gap that ends in an [undatable](Subscriber::undatable) message.
+    /// Checks that a late subscription does not yield an item from before it began.
     fn check_new(&self, item: &Item, sent: &AllSent) -> Result<(), String> {
         let (Some(late), id) = (self.late, Position::after(item).id) else { return Ok(()) };
         // For a gap, look at its last message and at all later messages of the same sender.
         let last = match item {
-            Item::Gap(_) if self.undatable.contains(&id) => return Ok(()),
-            Item::Gap(_) => MessageId { sequence: u64::MAX, ..id },
+            Item::Gap(_) => allowances::last_to_date(id),
             Item::Message(_) => id,
         };
         if sent.range(id..=last).all(|(_, sent)| late.must_skip(sent)) {
@@ -198,11 +178,17 @@ impl Subscriber {
         self.latest_seen = self.latest_seen.max(sent.get(&id).map(|it| (it.stamp_time, id)));
     }
 
-    /// Notes what the node did in a step, whether or not the subscriber is stalled.
-    pub(super) fn on_step(&mut self, node: &Node, at: u64, sent: &AllSent, events: &[Event]) {
-        self.timeout = self.timeout.max(node.gap_timeout());
-        // If the node learns of a forgotten sender again, the wait for its messages starts anew.
-        self.delayed.retain(|origin, _| node.knows_sender(*origin));
+    /// Notes what the node did in a step, whether or not the subscriber is stalled. The node is
+    /// held to `timeout_max`, and to its own gap timeout if that is shorter.
+    pub(super) fn on_step(
+        &mut self,
+        node: &Node,
+        at: u64,
+        timeout_max: Duration,
+        sent: &AllSent,
+        events: &[Event],
+    ) {
+        self.timeout = self.timeout.max(node.gap_timeout().min(timeout_max));
         if !self.delayed.is_empty() && node.extends_gap_timeout() {
             self.delayed.values_mut().for_each(|delay| delay.extended_at = at);
         }
@@ -239,7 +225,7 @@ impl Subscriber {
     pub(super) fn read(
         &mut self,
         node: &Node,
-        now: Now,
+        (at, now): (u64, Now),
         filter: Option<&Topic>,
         keeps_items: bool,
         sent: &AllSent,
@@ -268,10 +254,15 @@ impl Subscriber {
                         self.note_stamp(sent, message.id);
                         message.id
                     }
+                    Item::Gap(gap) if gap.is_unnamed() => {
+                        // The next audit finds the senders that are still delayed.
+                        self.unnamed_gap_at = Some(at);
+                        self.delayed.clear();
+                        continue;
+                    }
                     Item::Gap(gap) => check_gap(gap, node, sent).map(|()| gap.first)?,
                 };
                 self.check_new(item, sent)?;
-                self.has_read_gap |= matches!(item, Item::Gap(_));
                 self.advance(first, Position::after(item), filter, sent)?;
             }
             for position in batch.skipped {
@@ -349,8 +340,8 @@ impl Subscriber {
         }
         let since = |then: u64| Duration::from_nanos(at - then.max(resumed_at));
         for (origin, delay) in &self.delayed {
-            if since(delay.extended_at) > self.timeout * TIMEOUTS_MAX
-                || since(delay.since) > self.timeout * EXTENDED_TIMEOUTS_MAX + CATCH_UP_MAX
+            if since(delay.extended_at) > self.timeout * GAP_TIMEOUTS
+                || since(delay.since) > self.timeout * EXTENDED_GAP_TIMEOUTS + CATCH_UP
             {
                 let waited = since(delay.since);
                 return Err(format!("has delayed the messages of {origin:?} for {waited:?}"));

@@ -65,7 +65,10 @@ pub(super) fn draw(builder: &mut PlanBuilder) {
 pub(super) fn draw_short_lived(builder: &mut PlanBuilder) {
     let Some((node, _)) = super::pick_two_running(builder) else { return };
     let ranges_max = 2 * builder.nodes + builder.rng.random_range(16..32);
-    Arc::make_mut(&mut builder.options.limits).id_ranges_max = ranges_max as usize;
+    // Only senders without a stored message are forgotten, so retention is scaled down too.
+    let limits = Arc::make_mut(&mut builder.options.limits);
+    limits.id_ranges_max = ranges_max as usize;
+    limits.messages_max = (limits.id_ranges_max * 2 / 5).max(16);
     let starts = 2 * ranges_max;
     let lifetime = builder.faulty_for / starts;
     for start in 0..starts {
@@ -94,6 +97,6 @@ pub(super) fn draw_retained(builder: &mut PlanBuilder) {
     if builder.rng.random_bool(0.7) {
         let least = super::minimum_of(|limits| &mut limits.messages_max, builder.nodes);
         let limits = Arc::make_mut(&mut builder.options.limits);
-        limits.messages_max = least + builder.rng.random_range(0..8);
+        limits.messages_max = limits.messages_max.min(least + builder.rng.random_range(0..8));
     }
 }

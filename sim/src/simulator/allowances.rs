@@ -1,0 +1,86 @@
+//! Every case in which the checks accept less than the delivery of each message, in time, to each
+//! subscriber. Each quotes the sentence of the manual that grants it.
+//!
+//! An allowance rests on the scenario and on what was [observed](super::observed), not on a node's
+//! own reasons. If a check fails, change the node.
+
+use std::time::Duration;
+
+use gossip_protocol::{MessageId, NodeOptions};
+
+use super::invariants::{Checker, Sent};
+use super::member::Member;
+
+/// protocol.md, of a message that no peer offers: "One to two gap timeouts".
+pub(super) const GAP_TIMEOUTS: u32 = 2;
+/// protocol.md: "It is being fetched, or the node has no live neighbour: up to 60 more".
+pub(super) const EXTENDED_GAP_TIMEOUTS: u32 = 60 + GAP_TIMEOUTS;
+/// protocol.md, of a node's history: "Subscriptions wait for them, at most until those 5 s are
+/// over."
+pub(super) const CATCH_UP: Duration = Duration::from_secs(5);
+
+/// limits.md: "A node refuses a longer message from a peer, and reports it as a gap."
+///
+/// retained.md: "A node that cannot have the current value of a topic marks the topic as unknown."
+pub(super) fn is_too_large(member: &Member, sent: &Sent) -> bool {
+    sent.bytes > member.message_bytes_max
+}
+
+/// delivery.md: "A message is not skipped if its send time lies between the start of the command
+/// and the present."
+///
+/// delivery.md: "A new message can be skipped only if it was restored from a data directory by a
+/// clock that jumped forward, and its sender's clock also disagrees with the follower's."
+pub(super) fn looks_new(sent: &Sent, wall: gossip_protocol::Wall, following_for: Duration) -> bool {
+    sent.sent_at <= wall && wall.since(sent.sent_at) <= following_for
+}
+
+/// Returns the last id that can make a gap which ends at `last` count as new.
+///
+/// delivery.md: "A gap is shown whole if its sender has also sent a new message".
+pub(super) fn last_to_date(last: MessageId) -> MessageId {
+    MessageId { sequence: u64::MAX, ..last }
+}
+
+impl Checker {
+    /// protocol.md: "The gap timeout is 5 s by default, or eight RTTs of the farthest neighbour if
+    /// that is longer, plus the pauses of the strategy."
+    pub(super) fn gap_timeout_max(&self, options: &NodeOptions) -> Duration {
+        // An acknowledgement of chunks may be delayed, and a strategy's pauses count up to an hour.
+        let rtt = self.observed.transit_max * 2 + Duration::from_millis(25);
+        let pauses = Duration::from_secs(if self.is_flood { 0 } else { 3_600 });
+        options.gap_timeout.max(rtt * 8) + pauses
+    }
+
+    /// delivery.md: "A message that is as old as a forgotten one may have been delivered, so it is
+    /// refused and reported as a gap."
+    pub(super) fn may_be_forgotten(&self, member: &Member, sent: &Sent, expires: bool) -> bool {
+        let Some(node) = &member.node else { return false };
+        let is_gone = |id, it| {
+            let may_have_refused = expires || is_too_large(member, it);
+            !node.holds(id) && (may_have_refused || self.observed.has_ever_stored(member, id))
+        };
+        self.observed.senders.len() > self.observed.limit(member)
+            && self.sent.iter().any(|(id, it)| it.stamp_time >= sent.stamp_time && is_gone(*id, it))
+    }
+
+    /// delivery.md: "It also keeps that many holes in their ids open, and closes the oldest."
+    pub(super) fn may_be_closed(&self, member: &Member) -> bool {
+        self.observed.holes_opened(member) > self.observed.limit(member)
+    }
+
+    /// Whether a subscriber may get an unnamed gap, in place of the ids of earlier messages.
+    ///
+    /// delivery.md: "A follower that may have missed senders which are no longer listed gets an
+    /// unnamed gap."
+    pub(super) fn may_be_unnamed(&self, members: &[Member]) -> bool {
+        members.iter().any(|member| self.may_be_unlisted(member))
+    }
+
+    /// Whether a member may keep an evicted message's id from its neighbours.
+    ///
+    /// delivery.md: "It lists the newer half to its peers".
+    pub(super) fn may_be_unlisted(&self, member: &Member) -> bool {
+        self.observed.senders.len() > self.observed.limit(member) / 2
+    }
+}
