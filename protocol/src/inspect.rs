@@ -12,8 +12,8 @@ use std::net::SocketAddr;
 use std::ops::Range;
 use std::time::Duration;
 
+use crate::broadcast::copies::LinkCopies;
 use crate::broadcast::downloads::{DOWNLOADS_MAX, reassembly_bytes_max};
-use crate::broadcast::links::copies::LinkCopies;
 use crate::broadcast::store::Slot;
 use crate::datagram::discovery::Discovery;
 use crate::datagram::frame::{self, Frame, Frames, Signal};

@@ -621,7 +621,7 @@ impl Node {
             table.leave(&mut self.fx);
         }
         self.membership.leave(&mut self.fx);
-        self.broadcast.on_leave();
+        self.broadcast.holders.on_leave();
         self.sync_layers();
     }
 

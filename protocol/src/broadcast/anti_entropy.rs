@@ -26,12 +26,12 @@ use std::time::Duration;
 use dates::Dates;
 use heads::Heads;
 
-use super::form;
 use super::links::Links;
 use super::recovery::repair::{Offered, Repair};
 use super::recovery::replies::TRANSIT_TIME_MAX;
 use super::store::Store;
 use super::strategy::Instance;
+use super::transport::form;
 use crate::datagram::extension::HEADS;
 use crate::datagram::frame::{Frame, Offer, Page, Ranges, Summary};
 use crate::datagram::outbox::FRAME_BYTES_MAX;

@@ -13,7 +13,7 @@ use by_node::ByNode;
 use health::{LinkHealth, echo_age_max};
 use in_flight::InFlight;
 
-use super::store::Slot;
+use super::ledger::Slot;
 use super::strategy::Partners;
 use crate::config::Timing;
 use crate::effects::Effects;
@@ -23,7 +23,6 @@ use crate::time::Monotonic;
 use crate::time::round_trip::{self, RoundTrip};
 
 mod by_node;
-pub(crate) mod copies;
 pub(crate) mod health;
 pub(crate) mod in_flight;
 

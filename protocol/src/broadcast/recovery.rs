@@ -21,9 +21,9 @@ use probes::Probes;
 use repair::Repair;
 use replies::{Failure, Propagation, Replies};
 
+use super::copies::LinkCopies;
 use super::flow_control::FlowControl;
 use super::links::Links;
-use super::links::copies::LinkCopies;
 use super::store::{AckLevel, Slot, Store};
 use super::transport::Transport;
 use crate::datagram::frame::Frame;

@@ -20,7 +20,7 @@ use received::Received;
 use uploads::Uploads;
 pub(super) use uploads::{Available, Payloads, UPLOADS_MAX};
 
-use super::chunk_set::ChunkSet;
+use self::chunk_set::ChunkSet;
 use super::links::Links;
 use crate::datagram::extension::CHUNKS;
 use crate::datagram::transfer::{CHUNK_BYTES, PacketAck, TransferFrame};
@@ -33,9 +33,11 @@ use crate::time::timers::Due;
 
 #[cfg(test)]
 mod bottleneck;
+pub(super) mod chunk_set;
 mod congestion;
 mod delay;
 mod flight;
+pub(super) mod form;
 mod policer;
 mod received;
 mod uploads;

@@ -1,6 +1,7 @@
 //! The node's interface for applications: topics, subscriptions, gaps, replicas and handover.
 
 use super::Node;
+use crate::broadcast::Broadcast;
 use crate::datagram::annotation::Retain;
 use crate::datagram::extension::Verdict;
 use crate::ids::set::IdRange;
@@ -149,7 +150,7 @@ impl Node {
     /// count further nodes, [survey](Node::survey) them with [`Query::PayloadBytes`](crate::Query).
     pub fn replicas(&mut self, now: Now, id: MessageId, wanted: usize) -> usize {
         self.fx.set_time(now);
-        self.broadcast.count_replicas(&self.fx, id, wanted)
+        self.broadcast.holders.count_replicas(&self.fx, &self.broadcast.store, id, wanted)
     }
 
     /// Starts the handover of all stored messages: the node offers its neighbours what they may
@@ -160,7 +161,8 @@ impl Node {
     pub fn hand_over(&mut self, now: Now) {
         self.fx.set_time(now);
         if self.fx.config.spreading.repair {
-            self.broadcast.hand_over(&mut self.fx);
+            let Broadcast { holders, store, links, .. } = &mut self.broadcast;
+            holders.hand_over(&mut self.fx, store, links);
         }
     }
 
@@ -168,8 +170,10 @@ impl Node {
     /// message, and none is [unshared](Node::unshared).
     #[must_use]
     pub fn is_handed_over(&self, now: Now) -> bool {
+        let Broadcast { holders, store, links, .. } = &self.broadcast;
         !self.needs_handover()
-            || self.broadcast.is_handed_over(&self.fx, now.monotonic, &|node| self.state_of(node))
+            || holders
+                .is_handed_over(&self.fx, store, links, now.monotonic, &|node| self.state_of(node))
     }
 
     /// Returns the stored messages that may be lost if this node stops now, newest first.
@@ -181,8 +185,9 @@ impl Node {
     /// There are none if the node is meant to be alone, or if repair is off, because nothing is
     /// acknowledged then.
     pub fn unshared(&self) -> impl Iterator<Item = MessageId> {
+        let Broadcast { holders, store, links, .. } = &self.broadcast;
         let at_risk =
-            self.needs_handover().then(|| self.broadcast.at_risk(&|it| self.state_of(it)));
+            self.needs_handover().then(|| holders.at_risk(store, links, &|it| self.state_of(it)));
         at_risk.filter(|ids| !ids.is_empty()).into_iter().flat_map(|at_risk| {
             let stored = self.broadcast.store.newest_first().map(|record| record.id);
             stored.filter(move |id| at_risk.ids().contains(*id))
@@ -193,8 +198,9 @@ impl Node {
     /// in ascending order. There are none before the [handover](Node::hand_over).
     #[must_use]
     pub fn unserved_peers(&self) -> Vec<NodeId> {
+        let Broadcast { holders, store, links, .. } = &self.broadcast;
         match self.needs_handover() {
-            true => self.broadcast.unserved(&|node| self.state_of(node)),
+            true => holders.unserved(store, links, &|node| self.state_of(node)),
             false => Vec::new(),
         }
     }

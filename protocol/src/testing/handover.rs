@@ -10,7 +10,7 @@
 
 use std::time::Duration;
 
-use crate::broadcast::links::copies::Ack;
+use crate::broadcast::copies::Ack;
 use crate::datagram::extension::{RECEIPTS, SUPPORTED};
 use crate::datagram::frame::Frame;
 use crate::ids::set::IdRange;

@@ -16,8 +16,8 @@ use super::Context;
 use crate::broadcast::store::Store;
 use crate::datagram::extension::{Extension, HEADS, Head, HeadsPage, StoreSummary};
 use crate::effects::Effects;
-use crate::ids::NodeId;
 use crate::ids::set::IdRange;
+use crate::ids::{MessageId, NodeId};
 use crate::time::Monotonic;
 
 /// The most bytes of heads in a page, which then fits in one packet.
@@ -34,8 +34,8 @@ pub(crate) struct Heads(BTreeMap<NodeId, Peer>);
 struct Peer {
     /// Nothing is left to fetch for the heads up to here.
     settled: u64,
-    /// Since when a value after `settled` has been on its way.
-    lacking_since: Option<Monotonic>,
+    /// The first value after `settled` that is on its way, and since when.
+    lacking: Option<(MessageId, Monotonic)>,
     /// Where the requested page begins, and when to request it again.
     requested: Option<(u64, Monotonic)>,
     /// Whether all heads have been compared at least once.
@@ -90,7 +90,7 @@ impl Heads {
         let peer = self.0.entry(from).or_default();
         if theirs.version == 0 || theirs.fingerprint == cx.store.summary().fingerprint {
             (peer.settled, peer.is_compared) = (theirs.version, true);
-            (peer.requested, peer.lacking_since) = (None, None);
+            (peer.requested, peer.lacking) = (None, None);
         }
         let (after, due) = peer.requested.unwrap_or((peer.settled, cx.fx.now));
         if peer.settled >= theirs.version {
@@ -114,13 +114,17 @@ impl Heads {
         if peer.requested.take_if(|(after, _)| *after == page.after).is_none() {
             return;
         }
-        let is_overdue = peer.lacking_since.is_some_and(|since| cx.fx.now.since(since) >= timeout);
-        let (mut is_lacking, limits) = (false, &cx.fx.config.limits);
+        let (mut is_lacking, now, limits) = (false, cx.fx.now, &cx.fx.config.limits);
         for head @ Head { topic, stamp, .. } in &page.heads {
             if !cx.store.lacks_value(topic, *stamp) {
                 continue;
             }
             let can_fetch = cx.store.can_fetch(head, limits);
+            let is_first = can_fetch && !is_lacking && page.after == peer.settled;
+            if is_first && peer.lacking.is_none_or(|(id, _)| id != stamp.id) {
+                peer.lacking = Some((stamp.id, now));
+            }
+            let is_overdue = peer.lacking.is_some_and(|(_, since)| now.since(since) >= timeout);
             // The comparison of ids finds any other message.
             let is_gone = cx.store.ledger.known().contains(stamp.id);
             if !can_fetch || is_gone || is_overdue {
@@ -134,10 +138,8 @@ impl Heads {
         }
         cx.request(from);
         // The page is requested again after each heartbeat, until its values have arrived.
-        if is_lacking {
-            peer.lacking_since.get_or_insert(cx.fx.now);
-        } else if page.after == peer.settled {
-            (peer.settled, peer.lacking_since) = (page.up_to, None);
+        if !is_lacking && page.after == peer.settled {
+            (peer.settled, peer.lacking) = (page.up_to, None);
         }
         if page.has_more && page.up_to > page.after {
             peer.request(cx.fx, from, page.up_to);

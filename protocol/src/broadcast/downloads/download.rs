@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-use crate::broadcast::chunk_set::ChunkSet;
+use crate::broadcast::transport::chunk_set::ChunkSet;
 use crate::datagram::annotation::Annotation;
 use crate::datagram::frame::Rumor;
 use crate::datagram::transfer::{CHUNK_BYTES, Chunk, ChunkRange, Manifest};

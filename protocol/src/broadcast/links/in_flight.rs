@@ -9,7 +9,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use super::health::{LinkHealth, default_ping_after};
-use crate::broadcast::store::Slot;
+use crate::broadcast::ledger::Slot;
 use crate::config::Timing;
 use crate::effects::Effects;
 use crate::ids::{MessageId, NodeId};

@@ -13,7 +13,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use super::IDS_PER_FRAME_MAX;
-use crate::broadcast::links::copies::{Ack, LinkCopies};
+use crate::broadcast::copies::{Ack, LinkCopies};
 use crate::broadcast::links::health::echo_age_max;
 use crate::broadcast::links::{Links, SLOW_AFTER};
 use crate::broadcast::store::{Record, Slot, Store};

@@ -9,11 +9,10 @@ use std::time::Duration;
 use stuck::StuckMessages;
 
 use super::IDS_PER_FRAME_MAX;
-use crate::broadcast::form::Form;
 use crate::broadcast::links::Links;
 use crate::broadcast::store::{Record, Store};
-use crate::broadcast::transmit;
 use crate::broadcast::transport::Transport;
+use crate::broadcast::transport::form::{self, Form};
 use crate::datagram::frame::{Frame, Rumor};
 use crate::datagram::outbox::FRAME_BYTES_MAX;
 use crate::datagram::purpose::Purpose;
@@ -160,7 +159,7 @@ impl Replies {
                     if form == Form::Unsupported {
                         fx.send(*to, &Frame::Lacks(vec![IdRange::one(id)]));
                         failures.push((*to, id, Failure::Unsupported));
-                    } else if let Some(frame) = transmit::encode(fx, store, slot, form, is_repair) {
+                    } else if let Some(frame) = form::encode(fx, store, slot, form, is_repair) {
                         // The record is in the log, or else kept as the retained value of a topic.
                         let count_repair = |it: &mut Record| {
                             it.repairs_sent = it.repairs_sent.saturating_add(1);

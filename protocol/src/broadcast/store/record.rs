@@ -11,8 +11,8 @@
 
 use smallvec::SmallVec;
 
+use crate::broadcast::copies::{Ack, Copies, LinkCopies};
 use crate::broadcast::ledger::Ledger;
-use crate::broadcast::links::copies::{Ack, Copies, LinkCopies};
 use crate::config::UDP_PAYLOAD_BYTES_MAX;
 use crate::datagram::frame::Rumor;
 use crate::datagram::path;

@@ -9,7 +9,7 @@ use smallvec::SmallVec;
 
 use super::rng::Rng;
 use super::signal::{Kind, SignalKind};
-use crate::broadcast::links::copies::Copies;
+use crate::broadcast::copies::Copies;
 use crate::datagram::extension::SIGNAL_DATA_BYTES_MAX;
 use crate::datagram::frame::{ABOUT_MAX, About};
 use crate::ids::link::LinkId;

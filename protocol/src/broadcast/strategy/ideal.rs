@@ -12,7 +12,7 @@ use super::{
     Action, Context, CopyKind, Message, Messages, Output, Partners, Peers, Signal, SignalKind,
     Strategy,
 };
-use crate::broadcast::links::copies::Copies;
+use crate::broadcast::copies::Copies;
 use crate::config::{RoundPhase, StrategyChoice};
 use crate::datagram::frame::About;
 use crate::ids::link::LinkId;

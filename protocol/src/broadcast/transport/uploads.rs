@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
+use super::chunk_set::ChunkSet;
 use super::flight::{Chunks, Flight};
-use crate::broadcast::chunk_set::ChunkSet;
 use crate::datagram::header::{HEADER_BYTES_MAX, TAG_BYTES};
 use crate::datagram::transfer::{
     CHUNK_BYTES, CHUNK_OVERHEAD_BYTES, Chunk, ChunkRange, TransferFrame,

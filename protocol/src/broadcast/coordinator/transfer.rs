@@ -12,10 +12,10 @@
 //! code that stores and forwards copies.
 
 use super::Broadcast;
-use super::chunk_set::ChunkSet;
-use super::downloads::Downloads;
-use super::store::Store;
-use super::transport::{Available, Payloads};
+use crate::broadcast::downloads::Downloads;
+use crate::broadcast::store::Store;
+use crate::broadcast::transport::chunk_set::ChunkSet;
+use crate::broadcast::transport::{Available, Payloads};
 use crate::datagram::extension::CHUNKS;
 use crate::datagram::frame::Rumor;
 use crate::datagram::transfer::{CHUNK_BYTES, Chunk, ChunkRange, Manifest, TransferFrame};

@@ -17,10 +17,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::form::withheld_from;
-use super::links::{LinkRecord, Links};
 use super::receipts::{self, PROBE_INTERVAL_MAX, PROBE_INTERVAL_MIN};
-use super::store::Store;
+use crate::broadcast::links::{LinkRecord, Links};
+use crate::broadcast::store::Store;
+use crate::broadcast::transport::form::withheld_from;
 use crate::datagram::extension::{RECEIPTS, Verdict};
 use crate::datagram::frame::Frame;
 use crate::effects::Effects;

@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use custom::CustomSignals;
 
-use super::strategy::{Kind, SignalKind, Strategy};
+use crate::broadcast::strategy::{Kind, SignalKind, Strategy};
 use crate::datagram::extension::CustomSignal;
 use crate::datagram::frame::{ABOUT_MAX, About, Frame, Signal};
 use crate::datagram::purpose::Purpose;

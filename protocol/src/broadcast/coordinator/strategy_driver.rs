@@ -8,10 +8,10 @@
 use std::collections::BTreeMap;
 
 use super::Broadcast;
-use super::links::Links;
 use super::relay::copier::{Components, Copier};
-use super::store::{Lookup, Store};
-use super::strategy::{
+use crate::broadcast::links::Links;
+use crate::broadcast::store::{Lookup, Store};
+use crate::broadcast::strategy::{
     Action, Context, Kind, Messages, Output, Partners, Peers, Signal, SignalKind, Strategy,
 };
 use crate::datagram::extension::CustomSignal;
@@ -235,7 +235,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::broadcast::signals::HISTORY_MAX;
+    use crate::broadcast::coordinator::signals::HISTORY_MAX;
     use crate::report::Holding;
     use crate::testing::network::TestNetwork;
 

@@ -17,10 +17,10 @@ use run::{RUN_MAX, Run};
 use smallvec::SmallVec;
 
 use super::Broadcast;
-use super::links::copies::{Copies, LinkCopies};
-use super::store::{self, Arrival, Lookup, Record, SentCopies, Slot, Store};
-use super::strategy::{CopyKind, Message, Output};
 use super::strategy_driver::{Cause, context};
+use crate::broadcast::copies::{Copies, LinkCopies};
+use crate::broadcast::store::{self, Arrival, Lookup, Record, SentCopies, Slot, Store};
+use crate::broadcast::strategy::{CopyKind, Message, Output};
 use crate::datagram::annotation::{Annotation, Retain};
 use crate::datagram::frame::Rumor;
 use crate::datagram::outbox::FRAME_BYTES_MAX;
@@ -88,7 +88,7 @@ impl Broadcast {
         for &Rumor { id, payload, .. } in run {
             // Only this node's own messages use up the window; see `send_window`.
             self.flow.window.on_accepted(store::in_flight_bytes(payload.len()));
-            self.on_accepted(id);
+            self.holders.on_accepted(id);
             if self.emits_messages {
                 fx.events.push(Event::Accepted { id, payload: payload.into() });
             }

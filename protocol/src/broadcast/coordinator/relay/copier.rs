@@ -5,12 +5,12 @@
 use smallvec::{SmallVec, smallvec};
 
 use super::run;
-use crate::broadcast::form::Form;
-use crate::broadcast::links::copies::{Ack, Copies};
+use crate::broadcast::coordinator::signals::Signals;
+use crate::broadcast::copies::{Ack, Copies};
 use crate::broadcast::links::{LinkRecord, Links};
 use crate::broadcast::recovery::acks::Acks;
-use crate::broadcast::signals::Signals;
 use crate::broadcast::strategy::Action;
+use crate::broadcast::transport::form::Form;
 use crate::broadcast::transport::{Queued, Transport};
 use crate::datagram::frame::{About, Rumor};
 use crate::datagram::outbox::Encoded;

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use super::store::Slot;
+use crate::broadcast::store::Slot;
 use crate::time::Monotonic;
 
 /// For this long after the first comparison with a peer, the messages that anti-entropy finds count

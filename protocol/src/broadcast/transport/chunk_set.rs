@@ -13,25 +13,25 @@ pub(crate) struct ChunkSet {
 
 impl ChunkSet {
     /// The chunks of `ranges` that exist in a message of `total` chunks.
-    pub(super) fn of(total: u32, ranges: &[ChunkRange]) -> Self {
+    pub(in crate::broadcast) fn of(total: u32, ranges: &[ChunkRange]) -> Self {
         let mut set = Self { words: vec![0; total.div_ceil(64) as usize].into(), total, len: 0 };
         ranges.iter().for_each(|range| set.insert_range(*range));
         set
     }
 
-    pub(super) fn len(&self) -> u32 {
+    pub(in crate::broadcast) fn len(&self) -> u32 {
         self.len
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub(in crate::broadcast) fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    pub(super) fn contains(&self, index: u32) -> bool {
+    pub(in crate::broadcast) fn contains(&self, index: u32) -> bool {
         self.words.get(index as usize / 64).is_some_and(|word| (word >> (index % 64)) & 1 == 1)
     }
 
-    pub(super) fn insert_range(&mut self, ChunkRange { first, count }: ChunkRange) {
+    pub(in crate::broadcast) fn insert_range(&mut self, ChunkRange { first, count }: ChunkRange) {
         let (mut index, end) = (first, first.saturating_add(count).min(self.total));
         while index < end {
             // Set the part of the range that lies in this word.
@@ -46,7 +46,7 @@ impl ChunkSet {
     }
 
     /// Removes a chunk, and returns whether it was in the set.
-    pub(super) fn remove(&mut self, index: u32) -> bool {
+    pub(in crate::broadcast) fn remove(&mut self, index: u32) -> bool {
         let was_present = self.contains(index);
         if was_present {
             self.words[index as usize / 64] &= !(1 << (index % 64));
@@ -55,13 +55,13 @@ impl ChunkSet {
         was_present
     }
 
-    pub(super) fn intersect(&mut self, other: &Self) {
+    pub(in crate::broadcast) fn intersect(&mut self, other: &Self) {
         self.words.iter_mut().zip(&other.words).for_each(|(word, other)| *word &= other);
         self.len = self.words.iter().map(|word| word.count_ones()).sum();
     }
 
     /// The first chunk that is not in `excluded`.
-    pub(super) fn first_without(&self, excluded: Option<&Self>) -> Option<u32> {
+    pub(in crate::broadcast) fn first_without(&self, excluded: Option<&Self>) -> Option<u32> {
         (0..).zip(&self.words).find_map(|(word_index, word)| {
             let excluded = excluded.and_then(|set| set.words.get(word_index as usize));
             let left = word & !excluded.unwrap_or(&0);
@@ -71,7 +71,7 @@ impl ChunkSet {
 
     /// Ranges that cover the set and fit one frame. If the set needs more ranges than fit, the last
     /// range is extended over all the rest, and so includes chunks outside the set.
-    pub(super) fn ranges(&self) -> Vec<ChunkRange> {
+    pub(in crate::broadcast) fn ranges(&self) -> Vec<ChunkRange> {
         let mut ranges: Vec<ChunkRange> = Vec::new();
         for index in (0..self.total).filter(|index| self.contains(*index)) {
             let is_full = ranges.len() == FETCH_RANGES_MAX;

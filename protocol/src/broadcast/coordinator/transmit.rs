@@ -10,14 +10,13 @@ use std::time::Duration;
 use smallvec::SmallVec;
 
 use super::Broadcast;
-use super::form::Form;
-use super::links::copies::{Ack, LinkCopies};
 use super::relay::run::{self, RUN_MAX, Run};
-use super::store::{Lookup, Slot, Store};
 use super::transfer::AllPayloads;
-use super::transport::{Channel, Queued};
+use crate::broadcast::copies::{Ack, LinkCopies};
+use crate::broadcast::store::{Lookup, Slot};
+use crate::broadcast::transport::form::{Form, encode};
+use crate::broadcast::transport::{Channel, Queued};
 use crate::datagram::frame::Rumor;
-use crate::datagram::outbox::Encoded;
 use crate::effects::Effects;
 
 /// A copy that has been queued for this long is *late*, which means that the peer is catching up.
@@ -26,26 +25,6 @@ use crate::effects::Effects;
 const LATE_AFTER: Duration = Duration::from_secs(1);
 /// A payload of up to this size costs less than announcing and requesting it.
 const ANNOUNCED_ABOVE_BYTES: usize = 64;
-
-/// Encodes a stored message for relaying, with the path of the first copy that this node received.
-/// Adds the frame's size to the bytes sent for the message.
-pub(super) fn encode(
-    fx: &mut Effects,
-    store: &mut Store,
-    slot: Slot,
-    form: Form,
-    is_repair: bool,
-) -> Option<Encoded> {
-    let manifest = if form == Form::Manifest { store.manifest(slot) } else { None };
-    let (first, annotation) = (store.at(slot)?.first_copy(), &store.annotation_at(slot, fx.now));
-    let rumor = Rumor { repaired: first.repaired || is_repair, annotation, ..first };
-    let frame = match manifest {
-        Some(manifest) => fx.encode_manifest(&rumor, manifest),
-        None => fx.encode_onward([form.of(&rumor)], |_| ()),
-    };
-    store.update_at(slot, |record| record.bytes_sent += frame.len() as u64);
-    Some(frame)
-}
 
 impl Broadcast {
     /// Sends what each peer's window allows of its queued copies, and then of its chunks.

@@ -9,9 +9,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::form::withheld_from;
-use super::links::Links;
-use super::store::Store;
+use crate::broadcast::links::Links;
+use crate::broadcast::store::Store;
+use crate::broadcast::transport::form::withheld_from;
 use crate::config::WHOLE_BYTES_MAX;
 use crate::datagram::extension::RECEIPTS;
 use crate::datagram::frame::Frame;

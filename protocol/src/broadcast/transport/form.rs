@@ -9,18 +9,19 @@
 
 use std::borrow::Cow;
 
-use super::store::Store;
-use super::transport::Channel;
+use super::Channel;
+use crate::broadcast::store::{Slot, Store};
 use crate::config::WHOLE_BYTES_MAX;
 use crate::datagram::extension::CHUNKS;
 use crate::datagram::frame::Rumor;
+use crate::datagram::outbox::Encoded;
 use crate::effects::Effects;
 use crate::ids::NodeId;
 use crate::ids::set::IdSet;
 
 /// How a message can go to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Form {
+pub(in crate::broadcast) enum Form {
     /// A rumor without the payload.
     Bare,
     /// The payload and the annotation, if there is one.
@@ -38,7 +39,11 @@ impl Form {
     /// Returns `Whole` or `Plain` if the message can go in one frame. Returns `None` if it needs
     /// chunks, if the form depends on features that are not known yet, or if it has a topic that
     /// the peer cannot receive.
-    pub(super) fn unchunked(fx: &Effects, to: NodeId, rumor: &Rumor<'_>) -> Option<Self> {
+    pub(in crate::broadcast) fn unchunked(
+        fx: &Effects,
+        to: NodeId,
+        rumor: &Rumor<'_>,
+    ) -> Option<Self> {
         Self::unchunked_if(fx, to, rumor, fx.pushes_payloads)
     }
 
@@ -64,7 +69,7 @@ impl Form {
     /// Returns the form for a peer that lacks the payload, or `None` until its features are known.
     /// A repair that exceeds one packet is not sent whole to a peer that supports chunks, because
     /// the path may drop IP fragments.
-    pub(super) fn for_channel(
+    pub(in crate::broadcast) fn for_channel(
         fx: &Effects,
         channel: &mut Channel,
         rumor: &Rumor<'_>,
@@ -78,12 +83,12 @@ impl Form {
         })
     }
 
-    pub(super) fn has_payload(self) -> bool {
+    pub(in crate::broadcast) fn has_payload(self) -> bool {
         matches!(self, Self::Whole | Self::Plain)
     }
 
     /// Returns what a frame of this form carries of `rumor`.
-    pub(super) fn of<'a>(self, rumor: &Rumor<'a>) -> Rumor<'a> {
+    pub(in crate::broadcast) fn of<'a>(self, rumor: &Rumor<'a>) -> Rumor<'a> {
         match self {
             Self::Whole | Self::Manifest => *rumor,
             Self::Plain => rumor.plain(),
@@ -94,7 +99,7 @@ impl Form {
 
 /// Returns the stored messages that this node cannot send to a peer, because the peer's release is
 /// too old or this node does not relay.
-pub(super) fn withheld_from<'a>(
+pub(in crate::broadcast) fn withheld_from<'a>(
     fx: &Effects,
     store: &'a Store,
     node: NodeId,
@@ -109,4 +114,24 @@ pub(super) fn withheld_from<'a>(
         withheld.insert_range(range.origin, range.first, range.first + range.more);
     }
     Some(Cow::Owned(withheld))
+}
+
+/// Encodes a stored message for relaying, with the path of the first copy that this node received.
+/// Adds the frame's size to the bytes sent for the message.
+pub(in crate::broadcast) fn encode(
+    fx: &mut Effects,
+    store: &mut Store,
+    slot: Slot,
+    form: Form,
+    is_repair: bool,
+) -> Option<Encoded> {
+    let manifest = if form == Form::Manifest { store.manifest(slot) } else { None };
+    let (first, annotation) = (store.at(slot)?.first_copy(), &store.annotation_at(slot, fx.now));
+    let rumor = Rumor { repaired: first.repaired || is_repair, annotation, ..first };
+    let frame = match manifest {
+        Some(manifest) => fx.encode_manifest(&rumor, manifest),
+        None => fx.encode_onward([form.of(&rumor)], |_| ()),
+    };
+    store.update_at(slot, |record| record.bytes_sent += frame.len() as u64);
+    Some(frame)
 }

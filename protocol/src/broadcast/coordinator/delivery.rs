@@ -1,0 +1,140 @@
+//! Applies the options for gaps and expiry, and restores saved messages.
+
+use std::time::Duration;
+
+use super::Broadcast;
+use crate::broadcast::store::RestoreError;
+use crate::config::DeliveryOptions;
+use crate::effects::Effects;
+use crate::ids::MessageId;
+use crate::ids::set::IdRange;
+use crate::time::timers::Due;
+
+const GAP_TIMEOUT_MIN: Duration = Duration::from_millis(10);
+/// Finding and fetching a message takes four round trips. Four more allow for retries.
+const GAP_ROUND_TRIPS: u32 = 8;
+/// The most neighbours whose RTT the gap timeout considers, which keeps it cheap at a hub.
+const GAP_NEIGHBOURS_MAX: usize = 32;
+/// How often messages are checked for their age.
+const EXPIRY_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Allocated on first use, to keep simulated nodes small.
+#[derive(Debug, Default)]
+pub(crate) struct Delivery {
+    pub(crate) options: DeliveryOptions,
+    pub(super) expiry: Due,
+    /// The last disk status that the driver reported; `None` if it keeps nothing on disk.
+    pub(crate) storage: Option<Result<(), String>>,
+}
+
+impl Broadcast {
+    pub(crate) fn set_delivery(&mut self, fx: &mut Effects, options: DeliveryOptions) {
+        let delivery = self.delivery.get_or_insert_default();
+        delivery.options = options;
+        delivery.expiry.at(fx.now);
+    }
+
+    /// Returns how long a missing message is awaited before it is reported as a gap.
+    pub(crate) fn gap_timeout(&self, fx: &Effects) -> Duration {
+        let options = self.delivery.as_ref().map(|it| it.options).unwrap_or_default();
+        // Use the highest RTT of any neighbour. The overall RTT alone is too low for a far
+        // neighbour, because samples of a near one pull the average down.
+        let rtts = self.links.alive().take(GAP_NEIGHBOURS_MAX).map(|it| fx.sessions.rtt(it.node));
+        let rtts = rtts.chain([fx.sessions.overall_rtt()]).filter_map(|rtt| rtt.smoothed());
+        let rtt = rtts.max().unwrap_or_default();
+        let timeout = options.gap_timeout.max(GAP_TIMEOUT_MIN).max(rtt * GAP_ROUND_TRIPS);
+        timeout.saturating_add(self.strategy.max_delay())
+    }
+
+    pub(super) fn retention_age(&self) -> Option<Duration> {
+        self.delivery.as_ref()?.options.retention_age
+    }
+
+    /// Starts or continues the initial catch-up (`history`) if anti-entropy has found missing
+    /// messages while the node is starting up.
+    pub(super) fn check_history(&mut self, fx: &Effects) {
+        if self.history.on_comparison(fx.now) && self.missing() > 0 {
+            self.history.is_fetching = true;
+        }
+    }
+
+    /// Gives up on the missing messages that have timed out.
+    pub(super) fn tick_gaps(&mut self, fx: &Effects) {
+        if self.store.ledger.waiting_since().is_none() {
+            return;
+        }
+        let timeout = self.gap_timeout(fx);
+        let Self { store, links, recovery, downloads, .. } = self;
+        // A missing message may still arrive if it is being fetched, or if there is no live
+        // neighbour to ask yet. This returns the first such sequence number in a range.
+        let first_awaited = |range: IdRange| {
+            if links.alive().next().is_none() {
+                return Some(range.first);
+            }
+            let downloading = downloads.iter().flat_map(|downloads| downloads.ids());
+            let is_in_range = |id: &MessageId| {
+                id.origin == range.origin
+                    && id
+                        .sequence
+                        .checked_sub(range.first)
+                        .is_some_and(|offset| offset <= range.more)
+            };
+            downloading
+                .filter(is_in_range)
+                .map(|id| id.sequence)
+                .chain(recovery.repair.first_fetching(range))
+                .min()
+        };
+        store.ledger.tick(fx.now, timeout, first_awaited);
+    }
+
+    pub(super) fn tick_expiry(&mut self, fx: &mut Effects) {
+        let Self { delivery: Some(delivery), store, .. } = self else { return };
+        if delivery.expiry.take_if_due(fx.now)
+            && let Some(age) = delivery.options.retention_age
+        {
+            delivery.expiry.at(fx.now + EXPIRY_INTERVAL);
+            store.expire(fx.now, age);
+            self.evict(fx);
+        }
+    }
+
+    /// See [`Node::restore`](crate::Node::restore).
+    pub(crate) fn restore<M: AsRef<[u8]>>(
+        &mut self,
+        fx: &mut Effects,
+        evicted: Option<&[u8]>,
+        first: u64,
+        messages: impl IntoIterator<Item = (M, bool)>,
+    ) -> Result<(), RestoreError> {
+        let lowest_next_stamp = self.store.restore_evicted(fx.now, evicted, first)?;
+        // Subtract one, because `observe` makes later stamps strictly higher.
+        self.stamps.observe(fx.now, lowest_next_stamp.saturating_sub(1));
+        for (bytes, is_read) in messages {
+            let stamp =
+                self.store.restore_message(fx.config.node, fx.now, bytes.as_ref(), is_read)?;
+            self.stamps.observe(fx.now, stamp);
+        }
+        self.store.restored = (self.store.messages.end, fx.wall);
+        self.recovery.on_restored(&self.store);
+        self.evict(fx);
+        Ok(())
+    }
+
+    /// See [`Node::restore_retained`](crate::Node::restore_retained).
+    pub(crate) fn restore_values<M: AsRef<[u8]>>(
+        &mut self,
+        fx: &mut Effects,
+        values: impl IntoIterator<Item = (u64, M)>,
+    ) -> Result<(), RestoreError> {
+        for (index, bytes) in values {
+            let stamp = self.store.restore_value(fx.config.node, fx.now, index, bytes.as_ref())?;
+            self.stamps.observe(fx.now, stamp.time);
+        }
+        // Values may have been appended to the log, so move the end of its restored part.
+        self.store.restored.0 = self.store.messages.end;
+        self.recovery.on_restored(&self.store);
+        self.evict(fx);
+        Ok(())
+    }
+}

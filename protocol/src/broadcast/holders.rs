@@ -1,0 +1,212 @@
+//! Knows which peers hold a message: for confirmed sends ([`receipts`]), and for a node that is
+//! stopping ([`handover`]).
+
+use handover::{Evidence, Handover};
+use receipts::Receipts;
+
+use super::links::Links;
+use super::store::{AckLevel, Record, Store};
+use crate::datagram::extension::Verdict;
+use crate::datagram::frame::Frame;
+use crate::effects::Effects;
+use crate::ids::link::{LinkChange, LinkState, Sender};
+use crate::ids::set::{IdRange, IdSet};
+use crate::ids::{MessageId, NodeId};
+use crate::report::PeerState;
+use crate::time::Monotonic;
+
+mod handover;
+mod receipts;
+
+/// The most lost neighbours that a handover considers. Beyond that, the oldest is forgotten.
+const LOST_MAX: usize = 256;
+
+#[derive(Debug, Default)]
+pub(crate) struct Holders {
+    receipts: Option<Box<Receipts>>,
+    handover: Option<Box<Handover>>,
+    /// The former neighbours that were declared dead, oldest first, with what they are known to
+    /// have.
+    lost: Vec<Evidence>,
+    /// An index into the store. Each of this node's own messages before it has been stored or
+    /// refused by some peer.
+    own_settled_before: u64,
+}
+
+impl Holders {
+    /// See [`Node::replicas`](crate::Node::replicas).
+    pub(crate) fn count_replicas(
+        &mut self,
+        fx: &Effects,
+        store: &Store,
+        id: MessageId,
+        wanted: usize,
+    ) -> usize {
+        let receipts = self.receipts.get_or_insert_default();
+        receipts.watch(fx, store, id, wanted)
+    }
+
+    /// Passes a peer's acknowledgement of stored messages to the receipts and the handover.
+    pub(super) fn on_got(&mut self, fx: &Effects, store: &Store, from: NodeId, ids: &[IdRange]) {
+        if let Some(receipts) = &mut self.receipts {
+            receipts.on_got(fx, store, from, ids);
+        }
+        if let Some(handover) = &mut self.handover {
+            handover.on_got(fx, store, from, ids);
+        }
+    }
+
+    /// Handles a summary which shows that a peer knows all messages that arrived here earlier than
+    /// `before`. Knowing a message does not imply storing it, so the peer is probed for this node's
+    /// own messages that no peer has acknowledged or refused yet, unless they are still in flight.
+    pub(super) fn on_equal_summary(
+        &mut self,
+        fx: &mut Effects,
+        store: &Store,
+        links: &mut Links,
+        from: Sender,
+        before: Monotonic,
+    ) {
+        let Some(link) = links.get_mut(from.link) else { return };
+        link.known_before = link.known_before.max(before);
+        let is_unsettled = |it: &&Record| it.is_unshared() && it.ack_level == AckLevel::None;
+        // Skip the messages that are settled or evicted, so that each is scanned only once.
+        let first = store.records_from(self.own_settled_before).find(|(_, it)| is_unsettled(it));
+        self.own_settled_before = first.map_or(store.messages.end, |(slot, _)| slot.0);
+        let rest = store.records_from(self.own_settled_before).map(|(_, record)| record);
+        let known_to_peer = rest.take_while(|record| record.arrived < before);
+        let unsettled =
+            known_to_peer.filter(is_unsettled).filter(|record| !record.awaits_ack_from(from.link));
+        let ids: Vec<MessageId> =
+            unsettled.take(receipts::IDS_MAX).map(|record| record.id).collect();
+        if !ids.is_empty() {
+            fx.counters.haves_sent += 1;
+            fx.send_timed(from.node, Frame::Have, ids);
+        }
+    }
+
+    pub(super) fn on_accepted(&mut self, id: MessageId) {
+        if let Some(handover) = &mut self.handover {
+            handover.on_accepted(id);
+        }
+    }
+
+    pub(crate) fn on_leave(&mut self) {
+        if let Some(handover) = &mut self.handover {
+            handover.on_leave();
+        }
+    }
+
+    /// Tracks the peers that a handover has to consider. Call it before the change is applied.
+    pub(super) fn on_link_change(&mut self, fx: &Effects, links: &Links, change: LinkChange) {
+        match change {
+            LinkChange::Up(link) => {
+                if link.state == LinkState::Alive {
+                    self.lost.retain(|lost| lost.node != link.node);
+                }
+                if let Some(handover) = &mut self.handover {
+                    handover.on_link(fx.now, link);
+                }
+            }
+            LinkChange::Down(node) | LinkChange::Gone(node) => {
+                let Some(record) = links.to(node) else { return };
+                // A neighbour that is gone counts as lost if messages were being retained for it.
+                // Any other, such as one that never joined, counts only if there was a session with
+                // it, because otherwise it may not exist.
+                let exists_and_is_not_yet_lost = || {
+                    let mut lost = self.lost.iter();
+                    fx.sessions.incarnation_of(node).is_some() && lost.all(|it| it.node != node)
+                };
+                let is_lost = change == LinkChange::Gone(node)
+                    && (record.is_retained_for() || exists_and_is_not_yet_lost());
+                if is_lost {
+                    let lost = &mut self.lost;
+                    if lost.len() == LOST_MAX {
+                        lost.remove(0);
+                    }
+                    lost.push(Evidence::of(record));
+                }
+                if let Some(handover) = &mut self.handover {
+                    handover.on_link_down(node, is_lost);
+                }
+            }
+        }
+    }
+
+    /// Starts the handover, unless it has begun already.
+    pub(crate) fn hand_over(&mut self, fx: &mut Effects, store: &Store, links: &Links) {
+        // Probe now, because the node may leave before its next tick.
+        let new = || Box::new(Handover::new(fx, store, links, &self.lost));
+        self.handover.get_or_insert_with(new).tick(fx, store, links);
+    }
+
+    /// Returns whether a handover has begun and is complete.
+    pub(crate) fn is_handed_over(
+        &self,
+        fx: &Effects,
+        store: &Store,
+        links: &Links,
+        now: Monotonic,
+        state_of: &dyn Fn(NodeId) -> Option<PeerState>,
+    ) -> bool {
+        let rtt = fx.sessions.overall_rtt().smoothed().unwrap_or_default();
+        self.handover.as_ref().is_some_and(|it| it.is_done(now, rtt, store, links, state_of))
+    }
+
+    /// Returns the messages that may be lost if the node stops now.
+    pub(crate) fn at_risk(
+        &self,
+        store: &Store,
+        links: &Links,
+        state_of: &dyn Fn(NodeId) -> Option<PeerState>,
+    ) -> IdSet {
+        match self.handover.as_ref() {
+            Some(handover) => handover.at_risk(store, links, state_of).collect(),
+            None => receipts::unshared(store).map(IdRange::one).collect(),
+        }
+    }
+
+    /// Returns the peers that may lack a message that no neighbour keeps.
+    pub(crate) fn unserved(
+        &self,
+        store: &Store,
+        links: &Links,
+        state_of: &dyn Fn(NodeId) -> Option<PeerState>,
+    ) -> Vec<NodeId> {
+        let unkept = self.handover.as_ref().map(|it| it.unkept(store, links, state_of));
+        let mut nodes: Vec<_> = unkept.into_iter().flatten().map(|(node, _)| node).collect();
+        nodes.dedup();
+        nodes
+    }
+
+    /// Handles a peer's receipt. A stopping peer is told which of its messages this node keeps,
+    /// unless this node is stopping too.
+    pub(super) fn on_receipt(
+        &mut self,
+        fx: &mut Effects,
+        store: &Store,
+        from: NodeId,
+        (verdict, ids): (Verdict, &[IdRange]),
+        is_leaving: bool,
+    ) {
+        if let Some(handover) = &mut self.handover {
+            handover.on_receipt(fx, store, from, (verdict, ids));
+        } else if verdict == Verdict::Stopping && !is_leaving {
+            let kept =
+                handover::stored_among(store, ids).filter(|it| fx.may_forward(it.first_id()));
+            fx.send_receipt(from, Verdict::Kept, kept.collect());
+        }
+    }
+
+    pub(super) fn tick(&mut self, fx: &mut Effects, store: &Store, links: &Links) {
+        if let Some(handover) = &mut self.handover {
+            handover.tick(fx, store, links);
+        }
+        self.receipts.take_if(|receipts| !receipts.tick(fx, store, links));
+    }
+
+    pub(super) fn deadline(&self) -> Option<Monotonic> {
+        let receipts = self.receipts.as_deref().map(Receipts::deadline);
+        Monotonic::earliest([receipts, self.handover.as_deref().and_then(Handover::deadline)])
+    }
+}
