@@ -33,5 +33,5 @@ pub(crate) mod store;
 pub mod strategy;
 mod transport;
 
-pub(crate) use coordinator::{Broadcast, RUN_MAX, Run};
+pub(crate) use coordinator::{Broadcast, RUN_MAX, Run, Surroundings};
 pub(crate) use flow_control::send_window::window_max;

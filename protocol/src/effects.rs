@@ -297,6 +297,15 @@ impl Effects {
         self.send_for(Purpose::Signal, to, &Frame::Extension { kind, body: &body });
     }
 
+    /// Returns whether a peer is known to have `feature`, and asks it if that is not known yet.
+    pub(crate) fn supports_or_probes(&mut self, to: NodeId, feature: u8) -> bool {
+        let supports = self.sessions.supports(to, feature);
+        if supports.is_none() && self.sessions.incarnation_of(to).is_some() {
+            self.send(to, &self.capability_probe());
+        }
+        supports == Some(true)
+    }
+
     /// Like [`Effects::send_signal`], for a frame of anti-entropy.
     pub(crate) fn send_repair(&mut self, to: NodeId, extension: &Extension) {
         let (kind, body) = extension.encode();

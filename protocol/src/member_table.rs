@@ -97,6 +97,8 @@ pub(crate) struct MemberTable {
     /// is current, or the tables of all neighbours. Cleared when the node is cut off, or a peer
     /// reports a much larger table.
     is_current: bool,
+    /// Whether the node has caught up. Until then, a current table may be that of a few fresh nodes.
+    is_caught_up: bool,
     /// When the table was created or discarded; `None` once it has settled.
     settling_since: Option<Monotonic>,
     /// The latest absence during which the records of departed members may have expired unseen.
@@ -172,6 +174,7 @@ impl MemberTable {
             due,
             needs_flush: true,
             is_current: false,
+            is_caught_up: false,
             settling_since: Some(fx.now),
             long_absence: None,
             next_pull: fx.now,
@@ -184,6 +187,17 @@ impl MemberTable {
 
     pub(crate) fn snapshot(&self) -> Table {
         Table { members: self.records.members(), is_complete: self.records.cursor.is_complete }
+    }
+
+    pub(crate) fn live_members(&self) -> usize {
+        self.records.live
+    }
+
+    pub(crate) fn set_caught_up(&mut self, is_caught_up: bool) {
+        self.is_caught_up = is_caught_up;
+        // Members may be missing beyond a border, or if the table is full.
+        let is_whole = !self.records.has_border() && self.records.len() < MEMBERS_MAX;
+        self.records.cursor.is_complete = is_caught_up && self.is_current && is_whole;
     }
 
     pub(crate) fn changes(&self, since: Cursor) -> Option<Changes> {
@@ -254,6 +268,7 @@ impl MemberTable {
         self.advance_clock(fx);
         self.needs_flush |= has_membership_ticked;
         if self.due.take_if_due(fx.now) {
+            self.needs_flush |= !self.graces.is_empty();
             self.end_graces(fx);
             self.tick_peers(fx);
             if self.own().is_alive() {
@@ -288,10 +303,11 @@ impl MemberTable {
             Linkage::Alone => self.is_current = true,
             Linkage::CutOff => self.mark_not_current(),
         }
-        // Members may be missing beyond a border, or if the table is full.
-        self.records.cursor.is_complete =
-            self.is_current && !self.records.has_border() && self.records.len() < MEMBERS_MAX;
-        let settling_time = if self.is_current { SETTLING_TIME } else { AWAY_MAX };
+        self.set_caught_up(self.is_caught_up);
+        fx.counters.live_members = self.records.live as u64;
+        fx.counters.failed_members = self.records.failed as u64;
+        let settling_time =
+            if self.is_current && self.is_caught_up { SETTLING_TIME } else { AWAY_MAX };
         if self.settling_since.take_if(|since| fx.now.since(*since) >= settling_time).is_some() {
             // The table has settled, so readers may now drop the members that it lacks.
             self.records.cursor.removals += 1;

@@ -35,6 +35,7 @@ use crate::survey::Surveys;
 use crate::time::{Monotonic, Now, round_trip};
 
 mod aggregating;
+mod catch_up;
 pub(crate) mod clocks;
 mod cluster;
 mod delivery;
@@ -111,6 +112,7 @@ impl Node {
             last_was_in_session: false,
         };
         node.sync_layers();
+        node.update_catch_up();
         node
     }
 
@@ -378,13 +380,13 @@ impl Node {
     #[doc(hidden)]
     pub fn on_host_resumed(&mut self, now: Now, slept: Duration) {
         self.fx.set_time(now);
-        self.broadcast.on_suspended(&self.fx);
+        self.broadcast.catch_up.restart();
         self.member_table.iter_mut().for_each(|table| table.advance_by(&self.fx, slept));
     }
 
     fn detect_own_pause(&mut self) {
         if self.membership.detect_own_pause(&mut self.fx) {
-            self.broadcast.on_suspended(&self.fx);
+            self.broadcast.catch_up.restart();
         }
     }
 
@@ -464,8 +466,9 @@ impl Node {
     /// Appends the pending datagrams and events to `out`.
     pub fn flush(&mut self, out: &mut Outputs) {
         self.flush_member_table();
+        self.broadcast.flush(&mut self.fx);
+        self.update_catch_up();
         let Self { fx, membership, broadcast, .. } = self;
-        broadcast.flush(fx);
         // Report the peers whose release is too old for something that broadcast had to send.
         if let Some((node, has_topic)) = broadcast.recovery.too_old.take()
             && let Some(addr) = fx.sessions.addr_of(node)

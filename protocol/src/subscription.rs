@@ -270,9 +270,7 @@ impl Subscription {
         // The consumer applies a batch's skipped positions after its items. Skipped positions left
         // over from earlier batches must therefore be reported before any new item. Nothing is read
         // either while the node makes subscriptions wait for history that it is fetching.
-        if self.skipped.positions().len() > 0
-            || broadcast.history.holds_subscriptions(now.monotonic)
-        {
+        if self.skipped.positions().len() > 0 || broadcast.holds_subscriptions(now.monotonic) {
             self.is_drained = false;
         } else if let Some(first) = self.next_value_slot {
             self.is_drained = self.read_values(&broadcast.store, first, &mut entries);
@@ -525,7 +523,7 @@ impl Subscription {
     /// Whether a message is history instead of live: it was stored before the subscription began,
     /// or was fetched by repair while the node caught up.
     pub(crate) fn is_replayed(&self, broadcast: &Broadcast, record: &Record, slot: Slot) -> bool {
-        slot.0 < self.live_from || (record.repaired && broadcast.history.includes(slot))
+        slot.0 < self.live_from || (record.repaired && broadcast.catch_up.is_history(slot))
     }
 }
 

@@ -200,13 +200,11 @@ impl AntiEntropy {
         if !cx.fx.config.spreading.repair {
             return;
         }
+        cx.fx.counters.summaries_sent += to.len() as u64;
+        to.iter().for_each(|node| self.heads.send_summary(cx, *node));
         // Peers with the same list limit and recent window share one summary.
-        let classify = |&node: &NodeId| {
-            let class = (list_bytes_max(cx.fx, node), cx.recent_window(node));
-            self.heads.send_summary(cx, node).then_some((class, node))
-        };
-        let mut peers: Vec<_> = to.iter().filter_map(classify).collect();
-        cx.fx.counters.summaries_sent += peers.len() as u64;
+        let class = |node: NodeId| (list_bytes_max(cx.fx, node), cx.recent_window(node));
+        let mut peers: Vec<_> = to.iter().map(|node| (class(*node), *node)).collect();
         peers.sort_by_key(|(class, _)| *class);
         for peers in peers.chunk_by(|(a, _), (b, _)| a == b) {
             let ((list_bytes_max, _), peer) = peers[0];

@@ -14,7 +14,6 @@
 
 use catch_up::CatchUp;
 use delivery::Delivery;
-use history::History;
 use signals::Signals;
 
 use super::anti_entropy::{AntiEntropy, Context, heads};
@@ -28,7 +27,7 @@ use super::store::{AckLevel, Store};
 use super::strategy::Instance;
 use super::transport::Transport;
 use crate::config::{Config, WHOLE_BYTES_MAX};
-use crate::datagram::extension::{Extension, StoreSummary, Verdict};
+use crate::datagram::extension::{Extension, Verdict};
 use crate::datagram::frame::{BackPressure, Offer, Ranges, Summary};
 use crate::effects::Effects;
 use crate::ids::link::{LinkChange, LinkState, Sender};
@@ -38,13 +37,13 @@ use crate::time::Monotonic;
 
 mod catch_up;
 mod delivery;
-mod history;
 mod relay;
 mod signals;
 mod strategy_driver;
 mod transfer;
 mod transmit;
 
+pub(crate) use catch_up::Surroundings;
 pub(crate) use relay::run::{RUN_MAX, Run};
 
 /// The broadcast state machine of one node.
@@ -66,8 +65,7 @@ pub(crate) struct Broadcast {
     pub(crate) sequence: u64,
     pub(crate) stamps: StampClock,
     pub(crate) holders: Holders,
-    pub(crate) history: History,
-    catch_up: CatchUp,
+    pub(crate) catch_up: CatchUp,
     /// Allocated on first use.
     pub(crate) delivery: Option<Box<Delivery>>,
 }
@@ -94,7 +92,7 @@ impl Broadcast {
     pub(crate) fn on_link_change(&mut self, fx: &Effects, change: LinkChange) {
         let now = fx.now;
         self.holders.on_link_change(fx, &self.links, change);
-        self.check_isolation(fx, change);
+        self.check_isolation(change);
         match change {
             LinkChange::Up(link) => {
                 let before = self.links.up(link);
@@ -171,6 +169,7 @@ impl Broadcast {
         Monotonic::earliest([
             self.recovery.deadline(),
             self.flow.deadline(),
+            self.catch_up.deadline(fx.now),
             self.strategy.deadline(),
             self.transport.deadline(),
             self.downloads.as_ref().and_then(|downloads| downloads.deadline()),
@@ -187,20 +186,16 @@ impl Broadcast {
         self.recovery.flush(fx, store, links, flow, transport);
         self.signals.flush(fx, &*self.strategy.handlers);
         self.transmit(fx);
-        if self.history.is_fetching && self.missing() == 0 {
-            self.history.on_fetched(self.store.messages.end);
-        }
         // An offered message is awaited only once repair has abandoned it, so that a long listing
         // does not fill the ledger.
         let abandoned = std::mem::take(&mut self.recovery.repair.abandoned);
         if !abandoned.is_empty() {
             self.store.ledger.expect(fx.now, &abandoned);
             self.anti_entropy.on_abandoned();
-            self.compare_again(fx);
+            self.catch_up.compare_again(fx.now);
         }
         let forgotten = self.store.ledger.make_room(fx.config.limits.ledger_max(), fx.me());
         fx.counters.senders_forgotten += forgotten as u64;
-        self.check_fetched();
     }
 
     /// Returns how many messages are known to exist but have not arrived.
@@ -241,6 +236,7 @@ impl Broadcast {
 
     /// Sends a summary to each of `to`; see [`AntiEntropy::send_summaries`].
     pub(crate) fn send_summaries(&mut self, fx: &mut Effects, to: &[NodeId], is_periodic: bool) {
+        to.iter().for_each(|node| self.catch_up.ask(fx, *node));
         let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
         anti_entropy.send_summaries(&mut cx, to, is_periodic);
     }
@@ -326,9 +322,8 @@ impl Broadcast {
         // A shuffle partner lists ids as recent for longer, so its summary does not show what this
         // node has missed. The partner may also be a neighbour that has dropped its end of the
         // link.
-        if !is_from_shuffle && self.links.to(from.node).is_some() {
-            self.history.on_comparison(fx.now);
-            self.catch_up_by_summary(fx, from.node, summary);
+        if !is_from_shuffle && !self.recovery.repair.is_fetching_from(from.node) {
+            self.on_compared(fx, from.node, summary, fx.now);
         }
     }
 
@@ -336,7 +331,6 @@ impl Broadcast {
     pub(crate) fn on_ranges(&mut self, fx: &mut Effects, from: Sender, ranges: &Ranges) {
         let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
         anti_entropy.on_ranges(&mut cx, from.node, ranges);
-        self.check_history(fx);
     }
 
     /// Handles the answer to one page of this node's listing.
@@ -344,8 +338,9 @@ impl Broadcast {
         let listing_began = self.anti_entropy.listing_ended_by(from.node, offer);
         let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
         anti_entropy.on_offer(&mut cx, from.node, offer);
-        self.check_history(fx);
-        self.catch_up_by_offer(fx, from.node, offer, listing_began);
+        if let Some(began) = listing_began {
+            self.on_compared(fx, from.node, &offer.summary, began);
+        }
     }
 
     /// Handles an extension frame of anti-entropy or flow control.
@@ -363,6 +358,7 @@ impl Broadcast {
                 anti_entropy.heads.on_summary(&mut cx, from, *summary);
             }
             Extension::StoreAck(summary) => self.anti_entropy.heads.on_ack(from, *summary),
+            Extension::CaughtUp(frame) => self.on_caught_up(fx, from, *frame),
             Extension::WantHeads(after) => heads::send_page(fx, &self.store, from, *after),
             Extension::Heads(page) => {
                 // Setting an unknown topic again must win over its head.
@@ -373,14 +369,6 @@ impl Broadcast {
                 self.evict(fx);
             }
             _ => {}
-        }
-    }
-
-    /// Sends the summaries that have waited until a peer's features were known.
-    pub(crate) fn on_features(&mut self, fx: &mut Effects, from: NodeId) {
-        if self.store.summary() != StoreSummary::default() && self.links.to(from).is_some() {
-            let is_periodic = false;
-            self.send_summaries(fx, &[from], is_periodic);
         }
     }
 

@@ -50,6 +50,10 @@ pub struct NodeOptions {
     /// driver decides: a bare [`Node`](crate::Node) keeps no table, and a node that the node crate
     /// builds keeps one. All nodes of a network should have the same value.
     pub member_table: Option<bool>,
+    /// The node counts as [cut off](crate::Connectivity::CutOff) while it knows of fewer live
+    /// members than this, itself included. With more than half of the cluster, at most one side of a
+    /// partition stays caught up. Without a member table, only neighbours count. The default is 1.
+    pub min_members: usize,
 }
 
 impl NodeOptions {
@@ -60,6 +64,7 @@ impl NodeOptions {
         retention_age: None,
         relaying: true,
         member_table: None,
+        min_members: 1,
     };
 
     pub(crate) fn delivery(&self) -> DeliveryOptions {

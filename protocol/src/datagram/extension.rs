@@ -36,7 +36,8 @@ pub(crate) const RECEIPTS: u8 = 16;
 pub(crate) const DATES: u8 = 32;
 /// The feature bit for the member table; see [`super::members`].
 pub(crate) const MEMBERS: u8 = 64;
-/// The feature bit for comparing retained values by topic.
+/// The feature bit for comparing retained values by topic, and for vouching that a node has caught
+/// up.
 pub(crate) const HEADS: u8 = 128;
 /// All features of this release.
 pub(crate) const SUPPORTED: u8 =
@@ -72,6 +73,8 @@ const STORE_SUMMARY: u32 = 23;
 const WANT_HEADS: u32 = 24;
 const HEADS_PAGE: u32 = 25;
 const STORE_ACK: u32 = 26;
+const CATCHING_UP: u32 = 27;
+const CAUGHT_UP: u32 = 28;
 
 /// A decoded extension frame. The numbers are extension kinds.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -101,6 +104,27 @@ pub(crate) enum Extension {
     Heads(HeadsPage),
     /// 26: the sender has dealt with this summary, and does not need it again.
     StoreAck(StoreSummary),
+    /// 27: the sender has not caught up, and asks whether the receiver has.
+    CatchingUp(CatchingUp),
+    /// 28: the answer, once it has.
+    CaughtUp(CaughtUp),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct CatchingUp {
+    /// When the sender began to catch up, by its monotonic clock.
+    pub(crate) began: Monotonic,
+    /// How long ago a node of its group last had a sign that there is more to fetch.
+    pub(crate) lead_age_ms: Option<u64>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct CaughtUp {
+    /// From the [`CatchingUp`] that this answers.
+    pub(crate) began: Monotonic,
+    /// The sender has seen no higher stamp.
+    pub(crate) stamp: u64,
+    pub(crate) store: StoreSummary,
 }
 
 /// What the ids of a node's messages do not show.
@@ -251,6 +275,8 @@ impl Extension {
             Self::Dates(dates) => (EVICTED_DATES, codec::encode(dates)),
             Self::StoreSummary(summary) => (STORE_SUMMARY, codec::encode(summary)),
             Self::StoreAck(summary) => (STORE_ACK, codec::encode(summary)),
+            Self::CatchingUp(frame) => (CATCHING_UP, codec::encode(frame)),
+            Self::CaughtUp(frame) => (CAUGHT_UP, codec::encode(frame)),
             Self::WantHeads(after) => (WANT_HEADS, codec::encode(after)),
             Self::Heads(page) => (HEADS_PAGE, codec::encode(page)),
         }
@@ -272,6 +298,8 @@ impl Extension {
             EVICTED_DATES => Self::Dates(prefix(body)?),
             STORE_SUMMARY => Self::StoreSummary(prefix(body)?),
             STORE_ACK => Self::StoreAck(prefix(body)?),
+            CATCHING_UP => Self::CatchingUp(prefix(body)?),
+            CAUGHT_UP => Self::CaughtUp(prefix(body)?),
             WANT_HEADS => Self::WantHeads(prefix(body)?),
             HEADS_PAGE => Self::Heads(prefix(body)?),
             _ => return None,
@@ -286,6 +314,8 @@ impl Extension {
             | Self::LargeBackPressure(_)
             | Self::StoreSummary(_)
             | Self::StoreAck(_)
+            | Self::CatchingUp(_)
+            | Self::CaughtUp(_)
             | Self::WantHeads(_) => true,
             Self::Heads(page) => page.heads.iter().all(|it| Head::is_valid(&it.topic, it.stamp)),
             Self::Receipt(_, ids) => ids.iter().all(|range| range.last().is_some()),

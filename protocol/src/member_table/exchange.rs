@@ -25,6 +25,7 @@ use crate::datagram::members::{Digest, Fingerprint, TableFrame};
 use crate::effects::Effects;
 use crate::ids::link::LinkState;
 use crate::ids::{NodeId, PeerAddr};
+use crate::members::MEMBERS_MAX;
 use crate::time::Monotonic;
 
 /// The bounds of the time between two pulls from one peer. The time doubles while the tables keep
@@ -52,8 +53,8 @@ pub(super) struct Peer {
     incoming: Incoming,
     /// Whether the next flush sends the peer a fingerprint.
     needs_fingerprint: bool,
-    /// Whether the peer's table has equalled this node's since the last `mark_not_current`.
-    has_matched: bool,
+    /// When the peer's table last equalled this node's, since the last `mark_not_current`.
+    matched_at: Option<Monotonic>,
     /// The digest of a pull by the peer, which the next flush answers.
     pending_digest: Option<Digest>,
     /// Whether to compare the tables again once `outgoing` is idle. Set when `outgoing` holds the
@@ -173,7 +174,7 @@ impl MemberTable {
         let difference = theirs.hash ^ self.records.hash();
         if difference == 0 {
             peer.last_pull = None;
-            peer.has_matched = true;
+            peer.matched_at = Some(fx.now);
             // Verdicts made in isolation are no longer suspect once a neighbour has the same table.
             self.has_isolated_verdicts &= peer.link.is_none();
             self.needs_flush |= !self.is_current;
@@ -194,15 +195,21 @@ impl MemberTable {
     /// Treats the table as out of date until it matches those of the peers again.
     pub(super) fn mark_not_current(&mut self) {
         self.is_current = false;
-        self.peers.values_mut().for_each(|peer| peer.has_matched = false);
+        self.peers.values_mut().for_each(|peer| peer.matched_at = None);
+    }
+
+    /// Whether the table has equalled that of `node` at `since` or later, or never can.
+    pub(crate) fn has_matched(&self, node: NodeId, since: Monotonic) -> bool {
+        let has_matched = |it: &Peer| it.matched_at >= Some(since) || it.has_table == Some(false);
+        self.records.len() >= MEMBERS_MAX || self.peers.get(&node).is_some_and(has_matched)
     }
 
     /// Whether the table has equalled that of at least one peer, and of every neighbour that may
     /// keep one. A match with a single peer is not enough, because both may have just started.
     pub(super) fn has_matched_all_neighbours(&self) -> bool {
         let is_unmatched_neighbour =
-            |it: &Peer| it.link.is_some() && it.has_table != Some(false) && !it.has_matched;
-        self.peers.values().any(|peer| peer.has_matched)
+            |it: &Peer| it.link.is_some() && it.has_table != Some(false) && it.matched_at.is_none();
+        self.peers.values().any(|peer| peer.matched_at.is_some())
             && !self.peers.values().any(is_unmatched_neighbour)
     }
 

@@ -28,6 +28,9 @@ pub(super) struct Records {
     hash: u64,
     /// The number of live members that have a neighbour without a table.
     borders: usize,
+    /// The number of members that are shown as alive, and as failed.
+    pub(super) live: usize,
+    pub(super) failed: usize,
     /// No record expires before this time of the table clock.
     next_expiry: Option<u64>,
     /// The cursor of a reader that has seen every change.
@@ -110,7 +113,9 @@ impl Records {
         self.next_expiry = self.next_expiry.into_iter().chain(record.expires_at()).min();
         self.cursor.revision += 1;
         let entry = Entry { record, is_in_grace, changed_in_revision: self.cursor.revision };
+        self.recount(None, entry.shown());
         if let Some(replaced) = self.entries.insert(entry.record.node, entry) {
+            self.recount(replaced.shown(), None);
             self.hash ^= replaced.record.hash();
             self.borders -= border_count(&replaced.record);
         }
@@ -124,7 +129,17 @@ impl Records {
         let Some(entry) = self.entries.get_mut(&node).filter(is_pending) else { return false };
         self.cursor.revision += 1;
         (entry.is_in_grace, entry.changed_in_revision) = (false, self.cursor.revision);
+        let shown = entry.shown();
+        self.recount(Some(State::Alive), shown);
         true
+    }
+
+    /// Updates the counts for a member that is no longer shown as `before`, but as `after`.
+    fn recount(&mut self, before: Option<State>, after: Option<State>) {
+        for (count, state) in [(&mut self.live, State::Alive), (&mut self.failed, State::Failed)] {
+            *count =
+                *count + usize::from(after == Some(state)) - usize::from(before == Some(state));
+        }
     }
 
     /// Removes the expired records, except that of `me`. Returns whether there were any.
@@ -140,6 +155,8 @@ impl Records {
             is_kept
         });
         self.next_expiry = self.after(me).filter_map(Record::expires_at).min();
+        let count = |state| self.entries.values().filter(|it| it.shown() == Some(state)).count();
+        (self.live, self.failed) = (count(State::Alive), count(State::Failed));
         self.len() < before
     }
 

@@ -77,6 +77,17 @@ impl Membership {
         self.due.at(fx.now);
     }
 
+    pub(crate) fn has_seeds(&self) -> bool {
+        self.cluster.as_ref().is_some_and(|cluster| !cluster.seeds.is_empty())
+    }
+
+    /// How long running members may need to find this node: by polling the seeds, or else by probing
+    /// their fixed peers.
+    pub(crate) fn discovery_time(&self) -> Duration {
+        let cluster = self.cluster.as_ref().filter(|_| self.has_seeds());
+        cluster.map_or(FIXED_PROBE_INTERVAL * 5 / 4, |cluster| cluster.seeds.polling_time())
+    }
+
     /// Whether the node has a live neighbour, or has no reason to expect one.
     pub(crate) fn is_ready(&self, fx: &Effects) -> bool {
         // Links to nodes that were launched together with this one do not show that this node has

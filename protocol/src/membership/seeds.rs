@@ -82,8 +82,19 @@ impl Seeds {
     /// Whether this node is a seed that started too recently for a running cluster to have polled
     /// it. `age` is the node's uptime.
     pub(super) fn may_be_unpolled(&self, age: Duration) -> bool {
-        // The margin covers the jitter of the other nodes' poll interval.
-        self.list.iter().any(|seed| seed.is_self) && age < INTERVAL * 3 / 2
+        self.list.iter().any(|seed| seed.is_self) && age < self.polling_time()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.list.is_empty() && !self.unresolved
+    }
+
+    /// How long a running member with these seeds may take to poll a live one. Two silent seeds use
+    /// up a poll. Members poll in different orders, so a few polls are enough for some member.
+    pub(super) fn polling_time(&self) -> Duration {
+        let silent = self.list.iter().filter(|seed| seed.pending.is_some()).take(6).count();
+        // The margin covers the jitter of the poll interval.
+        INTERVAL * 3 / 2 * (1 + silent as u32 / 2)
     }
 
     /// Whether there are seeds, and none has ever answered.

@@ -39,7 +39,12 @@ impl Node {
     /// [`ClusterOptions::LINKS_DEFAULT`] if it was `None`.
     pub fn set_seeds(&mut self, now: Now, addrs: &[SocketAddr], unresolved: bool) {
         self.fx.set_time(now);
+        let had_seeds = self.membership.has_seeds();
         self.membership.set_seeds(&mut self.fx, addrs, unresolved);
+        if !had_seeds && self.membership.has_seeds() {
+            // What the node took for the whole cluster may not be.
+            self.broadcast.catch_up = Default::default();
+        }
     }
 
     /// Whether messages can leave this node: it has a live neighbour, or it is meant to be alone
@@ -182,7 +187,7 @@ impl Node {
         let was_unknown = self.fx.sessions.supports(from, CLOCKS).is_none();
         self.fx.sessions.set_features(from, features);
         if was_unknown {
-            self.broadcast.on_features(&mut self.fx, from);
+            self.broadcast.catch_up.ask(&mut self.fx, from);
             self.compare_clock_with(from);
             if let Some(table) = &mut self.member_table {
                 table.compare_with(&mut self.fx, from);
@@ -216,9 +221,16 @@ impl Node {
             | Extension::Dates(_)
             | Extension::StoreSummary(_)
             | Extension::StoreAck(_)
+            | Extension::CaughtUp(_)
             | Extension::WantHeads(_)
             | Extension::Heads(_) => {
                 self.broadcast.on_extension(&mut self.fx, from.node, &extension)
+            }
+            Extension::CatchingUp(frame) => {
+                if self.broadcast.on_catching_up(&mut self.fx, from.node, frame) {
+                    self.membership.needs_summary.push(from.node);
+                    self.send_summaries(SummaryCause::Reply);
+                }
             }
             // Membership asks for a neighbour's name under a reserved survey id.
             Extension::Response(Response { envelope, outcome })

@@ -7,7 +7,7 @@ use crate::datagram::extension::Verdict;
 use crate::ids::set::IdRange;
 use crate::ids::topic::Topic;
 use crate::ids::{MessageId, NodeId};
-use crate::report::delivery::{Connectivity, DeliveryStatus, Gap};
+use crate::report::delivery::{DeliveryStatus, Gap};
 use crate::report::{PeerState, Refused};
 use crate::subscription::{Batch, StartAt, Subscription};
 use crate::time::Now;
@@ -107,21 +107,6 @@ impl Node {
         let (items, batch) = subscription.read_encoded(now, &self.broadcast, senders_max);
         let connectivity = subscription.take_change(&self.broadcast, || self.connectivity());
         (items, Batch { connectivity, ..batch })
-    }
-
-    /// Returns whether the node is up to date, as far as it can tell.
-    #[must_use]
-    pub fn connectivity(&self) -> Connectivity {
-        let is_alone = || {
-            let mut states = self.membership.peers.iter().filter_map(|peer| peer.state());
-            states.all(|state| state == PeerState::Removed)
-        };
-        let is_current = self.broadcast.has_caught_up(&self.fx) || is_alone();
-        if is_current && !self.membership.is_cut_off(&self.fx) {
-            Connectivity::CaughtUp
-        } else {
-            Connectivity::CutOff
-        }
     }
 
     /// Removes and returns the oldest gap that the node has found.

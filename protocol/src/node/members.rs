@@ -92,6 +92,7 @@ impl Node {
             for peer in self.membership.peers.iter() {
                 peer.link().inspect(|link| table.on_link_change(LinkChange::Up(*link)));
             }
+            table.set_caught_up(self.broadcast.catch_up.is_done());
             table
         });
     }

@@ -15,7 +15,7 @@ impl Node {
     /// ones on its topic. An empty payload clears the value.
     ///
     /// Like [`Node::send_anyway_on`], this ignores the send window, so check
-    /// [`Node::send_window_for`] first.
+    /// [`Node::send_window_for`] first, and wait until [`Node::knows_stamps`].
     ///
     /// # Errors
     ///

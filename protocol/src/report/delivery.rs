@@ -143,8 +143,11 @@ pub enum Connectivity {
     /// has not caught up since it started, lost all neighbours, or was suspended. A subscription to
     /// retained values is also cut off while one of them is [unknown](crate::Node::unknown_retained).
     CutOff,
-    /// The node has fetched everything that a live neighbour had, or is meant to be alone. A
-    /// partition goes unnoticed if the node still has a neighbour on its own side.
+    /// The node has all the messages, retained values and members of a neighbour that had caught
+    /// up. The nodes of a new cluster first wait a few seconds for running members to find them.
+    ///
+    /// A partition goes unnoticed if the node still has a neighbour on its own side, unless
+    /// [`NodeOptions::min_members`](crate::NodeOptions::min_members) is set.
     CaughtUp,
 }
 

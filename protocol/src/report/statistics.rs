@@ -58,6 +58,12 @@ with_statistics! {
         pub clock_behind_us: u64 as Gauge,
         /// How far new order stamps are ahead of the wall clock; 0 if by less than 0.1 s.
         pub stamp_lead_us: u64 as Gauge,
+        /// 1 if the node has caught up with the cluster's messages, retained values and members.
+        pub caught_up: u64 as Gauge,
+        /// Live members in the member table, including this node; 0 without a table.
+        pub live_members: u64 as Gauge,
+        /// Failed members in the member table.
+        pub failed_members: u64 as Gauge,
         /// Records of members that were dropped because the member table was full.
         pub members_dropped: u64 as Counter,
     }

@@ -12,9 +12,9 @@ use crate::config::ClusterOptions;
 use crate::datagram::codec;
 use crate::datagram::discovery::{CONTACTS_MAX, Discover, Discovery, Identity};
 use crate::datagram::extension::{
-    ClockReading, CustomSignal, Dated, Envelope, Extension, Head, HeadsPage, Outcome, PAGE_BYTES,
-    Page, QUERY_BYTES_MAX, ROUTE_NODES_MAX, Request, Response, SIGNAL_DATA_BYTES_MAX, StoreSummary,
-    Verdict,
+    CatchingUp, CaughtUp, ClockReading, CustomSignal, Dated, Envelope, Extension, Head, HeadsPage,
+    Outcome, PAGE_BYTES, Page, QUERY_BYTES_MAX, ROUTE_NODES_MAX, Request, Response,
+    SIGNAL_DATA_BYTES_MAX, StoreSummary, Verdict,
 };
 use crate::datagram::frame::{About, Component, Frame};
 use crate::datagram::members::{Ack, Fingerprint, Part, TableFrame};
@@ -110,7 +110,16 @@ impl Input<'_> {
     /// Appends an extension frame from `sender`. `surveys` are the ids of the surveys that the node
     /// under test is running.
     pub(super) fn put_extension(&mut self, sender: NodeId, surveys: &[u64], to: &mut Vec<u8>) {
-        let extension = match self.below(15) {
+        let extension = match self.below(17) {
+            16 => Extension::CatchingUp(CatchingUp {
+                began: Monotonic(self.skewed_u64()),
+                lead_age_ms: self.flag().then(|| self.skewed_u64()),
+            }),
+            15 => Extension::CaughtUp(CaughtUp {
+                began: Monotonic(self.skewed_u64()),
+                stamp: self.skewed_u64(),
+                store: self.store_summary(),
+            }),
             14 => Extension::StoreAck(self.store_summary()),
             13 => Extension::StoreSummary(self.store_summary()),
             12 => Extension::WantHeads(self.skewed_u64()),

@@ -38,8 +38,8 @@ struct Peer {
     lacking: Option<(MessageId, Monotonic)>,
     /// Where the requested page begins, and when to request it again.
     requested: Option<(u64, Monotonic)>,
-    /// Whether all heads have been compared at least once.
-    is_compared: bool,
+    /// The version in its last summary.
+    latest: u64,
     /// The summary of this node that the neighbour has dealt with.
     acknowledged: StoreSummary,
 }
@@ -49,29 +49,21 @@ impl Heads {
         self.0.remove(&node);
     }
 
-    /// Returns whether the first comparison with `node` is in progress.
-    pub(in crate::broadcast) fn is_comparing(&self, node: NodeId) -> bool {
-        self.0.get(&node).is_some_and(|peer| !peer.is_compared && peer.requested.is_some())
+    /// Returns whether the node has dealt with the heads of `node` up to `version`, or else up to
+    /// the latest that it knows of.
+    pub(in crate::broadcast) fn is_settled(&self, node: NodeId, version: Option<u64>) -> bool {
+        self.0.get(&node).is_none_or(|peer| peer.settled >= version.unwrap_or(peer.latest))
     }
 
-    /// Sends a neighbour the summary of the store, unless it has that. Returns `false` if this has
-    /// to wait for the neighbour's features. The summary of the ids must then wait too, or the
-    /// neighbour would take itself to be up to date.
-    pub(super) fn send_summary(&mut self, cx: &mut Context<'_>, to: NodeId) -> bool {
+    /// Sends a neighbour the summary of the store, unless it has that.
+    pub(super) fn send_summary(&mut self, cx: &mut Context<'_>, to: NodeId) {
         let (summary, fx) = (cx.store.summary(), &mut *cx.fx);
         let is_needed = summary != StoreSummary::default()
             && cx.links.to(to).is_some()
             && summary != self.0.entry(to).or_default().acknowledged;
-        if is_needed && fx.sessions.incarnation_of(to).is_some() {
-            let Some(is_supported) = fx.sessions.supports(to, HEADS) else {
-                fx.send(to, &fx.capability_probe());
-                return false;
-            };
-            if is_supported {
-                fx.send_repair(to, &Extension::StoreSummary(summary));
-            }
+        if is_needed && fx.supports_or_probes(to, HEADS) {
+            fx.send_repair(to, &Extension::StoreSummary(summary));
         }
-        true
     }
 
     pub(in crate::broadcast) fn on_ack(&mut self, from: NodeId, summary: StoreSummary) {
@@ -88,9 +80,9 @@ impl Heads {
             cx.store.ledger.on_peer_overflow();
         }
         let peer = self.0.entry(from).or_default();
-        if theirs.version == 0 || theirs.fingerprint == cx.store.summary().fingerprint {
-            (peer.settled, peer.is_compared) = (theirs.version, true);
-            (peer.requested, peer.lacking) = (None, None);
+        peer.latest = theirs.version;
+        if theirs.fingerprint == cx.store.summary().fingerprint {
+            (peer.settled, peer.lacking) = (theirs.version, None);
         }
         let (after, due) = peer.requested.unwrap_or((peer.settled, cx.fx.now));
         if peer.settled >= theirs.version {
@@ -143,8 +135,6 @@ impl Heads {
         }
         if page.has_more && page.up_to > page.after {
             peer.request(cx.fx, from, page.up_to);
-        } else {
-            peer.is_compared = true;
         }
     }
 }

@@ -1,76 +1,258 @@
-//! Tracks whether the node has caught up since it last had no live neighbour, or was suspended.
+//! Decides whether the node has caught up. Probes, followers, retained values and the member table
+//! all use this one answer.
 //!
-//! The node has caught up once it has compared ids with a neighbour, and has fetched every message
-//! that it then knew to be missing. Anti-entropy does the comparing: with a *summary*, which is a
-//! checksum of ids, and if summaries differ, with a *listing* of the ids themselves.
+//! **Being caught up is inherited.** A node that starts, was cut off or was suspended tells its
+//! peers that it is catching up, and those that have caught up answer. Such a neighbour is a
+//! *voucher*. The node has caught up once it has compared its ids, values and members with a
+//! voucher after that answer, and has fetched all that it lacked.
+//!
+//! A group without a voucher may be a new cluster, or a few fresh nodes that have found each other
+//! first. It waits for as long as running members would need to find it. That wait begins again
+//! whenever one of its nodes *has a lead*: it hears from a node that has caught up, or is still
+//! fetching what its neighbours had.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
 
 use super::Broadcast;
-use crate::datagram::frame::{Offer, Summary};
+use crate::broadcast::ledger::Slot;
+use crate::datagram::extension::{CatchingUp, CaughtUp, Extension, HEADS};
+use crate::datagram::frame::{Frame, Summary};
 use crate::effects::Effects;
 use crate::ids::NodeId;
 use crate::ids::link::{Link, LinkChange, LinkState};
 use crate::time::Monotonic;
 
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct CatchUp {
+/// Subscriptions wait for the node's history at most this long, to yield it in stamp order.
+const HISTORY_WAIT_MAX: Duration = Duration::from_secs(5);
+/// A node's own fetching is a lead for at most this long, so that one host behind a broken path
+/// cannot hold a whole cluster back.
+const FETCHING_LEAD_MAX: Duration = Duration::from_secs(60);
+/// A lead that is this much newer than the last is passed on without waiting for a heartbeat.
+const LEAD_STEP: Duration = Duration::from_secs(2);
+
+#[derive(Debug, Default)]
+pub(crate) struct CatchUp {
     state: State,
-    /// A listing that began before this time does not end the comparison.
-    since: Monotonic,
-    /// After this time, a neighbour's summary reflects everything that this node has missed. An
-    /// earlier summary leaves recent ids out of its checksum, and may be outdated because it waited
-    /// in the socket while this node was suspended.
-    settled_at: Monotonic,
-    /// Whether `settled_at` follows a suspension.
-    was_suspended: bool,
+    /// Whether the node has ever had a voucher or been caught up, and so knows the highest stamp.
+    pub(crate) knows_stamps: bool,
+    /// When the node first began to catch up.
+    first_began: Option<Monotonic>,
+    /// The store's index when it had first caught up with a neighbour.
+    history_end: Option<u64>,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Default)]
 enum State {
-    /// No neighbour is alive.
     #[default]
-    Isolated,
-    /// A neighbour is alive, but no comparison has ended.
-    Comparing,
-    /// A comparison has ended, and the messages that it found are being fetched.
-    Fetching,
-    Done,
+    CutOff,
+    /// The node is the whole cluster.
+    Alone,
+    CatchingUp(Box<Attempt>),
+    CaughtUp,
+}
+
+#[derive(Debug, Default)]
+struct Attempt {
+    /// Answers echo this time, so one that predates the attempt does not count.
+    began: Monotonic,
+    /// The latest lead of any node of the group, and the latest that was passed on at once.
+    lead_at: Option<Monotonic>,
+    announced: Option<Monotonic>,
+    /// When the wait for running members ends, unless it has.
+    waits_until: Option<Monotonic>,
+    /// Whether the node has been the whole cluster, and so need not wait for one.
+    was_alone: bool,
+    /// Whether it has once had all that a neighbour had.
+    has_fetched: bool,
+    neighbours: BTreeMap<NodeId, Neighbour>,
+}
+
+#[derive(Debug, Default)]
+struct Neighbour {
+    /// When its own attempt began, if it waits for an answer.
+    asked: Option<Monotonic>,
+    /// If it is a voucher, the version of its heads when it said so.
+    vouched: Option<u64>,
+    /// Only a comparison from this time on counts.
+    since: Monotonic,
+    is_compared: bool,
+}
+
+/// What the other layers know about the node's place in the cluster.
+pub(crate) struct Surroundings<'a> {
+    /// Whether there are, or may be, members that the node cannot reach.
+    pub(crate) is_cut_off: bool,
+    /// Whether it has no neighbour, not even a dead one.
+    pub(crate) is_alone: bool,
+    /// Whether the whole network has just been launched together.
+    pub(crate) is_launching: bool,
+    /// How long running members may need to find it.
+    pub(crate) discovery_time: Duration,
+    /// Whether it has had all the members that a neighbour knew at some time.
+    pub(crate) has_members_of: &'a dyn Fn(NodeId, Monotonic) -> bool,
 }
 
 impl CatchUp {
-    /// Begins a new catch-up in `state`. `is_suspended` is whether a suspension is the cause.
-    fn restart(&mut self, fx: &Effects, state: State, is_suspended: bool) {
-        // An earlier suspension still counts until its `settled_at` has passed.
-        let was_suspended = is_suspended || (self.was_suspended && fx.now < self.settled_at);
-        let settled_at = fx.now + fx.config.timing.recent_window * 2;
-        *self = Self { state, since: fx.now, settled_at, was_suspended };
+    pub(crate) fn is_done(&self) -> bool {
+        matches!(self.state, State::Alone | State::CaughtUp)
     }
-}
 
-impl Broadcast {
-    pub(crate) fn has_caught_up(&self, fx: &Effects) -> bool {
-        match self.catch_up.state {
-            State::Isolated => false,
-            // Without repair there is nothing to wait for.
-            state => state == State::Done || !fx.config.spreading.repair,
+    /// Returns whether the node has caught up with a neighbour.
+    pub(crate) fn is_linked_and_done(&self) -> bool {
+        matches!(self.state, State::CaughtUp)
+    }
+
+    pub(super) fn deadline(&self, now: Monotonic) -> Option<Monotonic> {
+        let State::CatchingUp(attempt) = &self.state else { return None };
+        attempt.waits_until.filter(|until| now < *until)
+    }
+
+    /// Starts over, because the node may have missed anything.
+    pub(crate) fn restart(&mut self) {
+        self.state = State::CutOff;
+    }
+
+    /// Returns whether a repaired message was fetched while the node first caught up.
+    pub(crate) fn is_history(&self, slot: Slot) -> bool {
+        self.history_end.is_none_or(|end| slot.0 < end)
+    }
+
+    /// Handles a message that has not arrived, but no longer counts as missing. A listing in
+    /// progress may already have passed it, so a new one is needed.
+    pub(super) fn compare_again(&mut self, now: Monotonic) {
+        if let State::CatchingUp(attempt) = &mut self.state {
+            attempt
+                .neighbours
+                .values_mut()
+                .for_each(|it| (it.since, it.is_compared) = (now, false));
         }
     }
 
-    /// Notices when the node gains its first live neighbour or loses its last. Call this before
-    /// `change` is applied.
-    ///
-    /// The links are scanned only if the change affects a live one. Otherwise a hub would take
-    /// quadratic time to start.
-    pub(super) fn check_isolation(&mut self, fx: &Effects, change: LinkChange) {
+    /// Tells a peer that the node is catching up, if it is.
+    pub(crate) fn ask(&self, fx: &mut Effects, to: NodeId) {
+        if let State::CatchingUp(attempt) = &self.state {
+            attempt.ask(fx, to);
+        }
+    }
+}
+
+impl Attempt {
+    fn ask(&self, fx: &mut Effects, to: NodeId) {
+        let lead_age_ms = self.lead_at.map(|at| fx.now.since(at).as_millis() as u64);
+        if fx.supports_or_probes(to, HEADS) {
+            send(fx, to, &Extension::CatchingUp(CatchingUp { began: self.began, lead_age_ms }));
+        }
+    }
+
+    fn neighbour(&mut self, node: NodeId) -> &mut Neighbour {
+        self.neighbours
+            .entry(node)
+            .or_insert(Neighbour { since: self.began, ..Neighbour::default() })
+    }
+}
+
+fn send(fx: &mut Effects, to: NodeId, extension: &Extension) {
+    let (kind, body) = extension.encode();
+    fx.send(to, &Frame::Extension { kind, body: &body });
+}
+
+impl Broadcast {
+    /// Advances the catch-up. Call this after each flush of broadcast. Returns the neighbours for
+    /// which the node has just vouched, which need its summaries.
+    pub(crate) fn update_catch_up(
+        &mut self,
+        fx: &mut Effects,
+        it: &Surroundings<'_>,
+    ) -> Vec<NodeId> {
+        let mut vouched_for = Vec::new();
+        self.catch_up.state = match std::mem::take(&mut self.catch_up.state) {
+            _ if it.is_cut_off => State::CutOff,
+            _ if it.is_alone => State::Alone,
+            State::Alone if self.links.alive().next().is_none() => State::Alone,
+            _ if self.links.alive().next().is_none() => State::CutOff,
+            // There is nothing to fetch, or no way to fetch it.
+            _ if it.is_launching || !fx.config.spreading.repair => State::CaughtUp,
+            State::CaughtUp => State::CaughtUp,
+            before @ (State::CutOff | State::Alone) => {
+                let was_alone = matches!(before, State::Alone);
+                let attempt = Attempt { began: fx.now, was_alone, ..Attempt::default() };
+                self.links.alive().for_each(|link| attempt.ask(fx, link.node));
+                self.catch_up.first_began.get_or_insert(fx.now);
+                State::CatchingUp(Box::new(attempt))
+            }
+            State::CatchingUp(mut attempt) => match self.advance(fx, &mut attempt, it) {
+                false => State::CatchingUp(attempt),
+                true => {
+                    let asked =
+                        attempt.neighbours.iter().filter_map(|(to, it)| Some((*to, it.asked?)));
+                    for (to, began) in asked {
+                        self.vouch(fx, to, began);
+                        vouched_for.push(to);
+                    }
+                    State::CaughtUp
+                }
+            },
+        };
+        self.catch_up.knows_stamps |= self.catch_up.is_done();
+        if self.catch_up.is_linked_and_done() {
+            self.catch_up.history_end.get_or_insert(self.store.messages.end);
+        }
+        vouched_for
+    }
+
+    /// Updates the attempt's leads, and returns whether it has succeeded.
+    fn advance(&self, fx: &mut Effects, attempt: &mut Attempt, it: &Surroundings<'_>) -> bool {
+        let (now, heads, is_fetching) = (fx.now, &self.anti_entropy.heads, self.is_fetching());
+        let mut matched = attempt.neighbours.iter().filter(|(node, neighbour)| {
+            !is_fetching
+                && neighbour.is_compared
+                && heads.is_settled(**node, neighbour.vouched)
+                && (it.has_members_of)(**node, neighbour.since)
+        });
+        let has_matched = matched.clone().next().is_some();
+        if matched.any(|(_, neighbour)| neighbour.vouched.is_some()) {
+            return true;
+        }
+        attempt.has_fetched |= has_matched;
+        let has_voucher = attempt.neighbours.values().any(|it| it.vouched.is_some());
+        let is_first_fetch = !attempt.has_fetched && now.since(attempt.began) < FETCHING_LEAD_MAX;
+        if has_voucher || (is_fetching && is_first_fetch) {
+            attempt.lead_at = Some(now);
+        }
+        if attempt.lead_at > attempt.announced.map(|at| at + LEAD_STEP) {
+            attempt.announced = attempt.lead_at;
+            self.links.alive().for_each(|link| attempt.ask(fx, link.node));
+        }
+        let until = attempt.lead_at.unwrap_or_default().max(attempt.began) + it.discovery_time;
+        attempt.waits_until = (now < until && !attempt.was_alone).then_some(until);
+        has_matched && !has_voucher && attempt.waits_until.is_none()
+    }
+
+    fn is_fetching(&self) -> bool {
+        self.recovery.repair.is_waiting() || self.missing() > 0
+    }
+
+    /// Returns whether subscriptions have to wait for the node's history.
+    pub(crate) fn holds_subscriptions(&self, now: Monotonic) -> bool {
+        self.catch_up.history_end.is_none()
+            && self.catch_up.first_began.is_some_and(|began| now.since(began) < HISTORY_WAIT_MAX)
+            && self.is_fetching()
+    }
+
+    /// Notices the loss of a live neighbour. Call this before `change` is applied.
+    pub(super) fn check_isolation(&mut self, change: LinkChange) {
         let (LinkChange::Up(Link { node, .. }) | LinkChange::Down(node) | LinkChange::Gone(node)) =
             change;
-        if matches!(change, LinkChange::Up(Link { state: LinkState::Alive, .. })) {
-            if self.catch_up.state == State::Isolated {
-                let is_suspended = false;
-                self.catch_up.restart(fx, State::Comparing, is_suspended);
-            }
-        } else if self.is_live_neighbour(node) && self.links.alive().all(|it| it.node == node) {
-            // `node` was the only live neighbour.
-            self.catch_up.state = State::Isolated;
+        // The links are scanned only if a live one ends, or a hub would take quadratic time to start.
+        let is_alive = matches!(change, LinkChange::Up(Link { state: LinkState::Alive, .. }));
+        if is_alive || !self.is_live_neighbour(node) {
+            return;
+        }
+        if self.links.alive().all(|link| link.node == node) {
+            self.catch_up.restart();
+        } else if let State::CatchingUp(attempt) = &mut self.catch_up.state {
+            attempt.neighbours.remove(&node);
         }
     }
 
@@ -78,78 +260,75 @@ impl Broadcast {
         self.links.to(node).is_some_and(|it| it.link.state == LinkState::Alive)
     }
 
-    /// Handles a pause of this process that was so long that the neighbours may have declared it
-    /// dead.
-    pub(crate) fn on_suspended(&mut self, fx: &Effects) {
-        let is_isolated = self.catch_up.state == State::Isolated;
-        let state = if is_isolated { State::Isolated } else { State::Comparing };
-        let is_suspended = true;
-        self.catch_up.restart(fx, state, is_suspended);
+    fn vouch(&self, fx: &mut Effects, to: NodeId, began: Monotonic) {
+        let stamp = self.stamps.floor.max(self.stamps.extrapolate(fx.now));
+        send(fx, to, &Extension::CaughtUp(CaughtUp { began, stamp, store: self.store.summary() }));
     }
 
-    /// Handles a message that has not arrived, but no longer counts as missing.
-    pub(super) fn compare_again(&mut self, fx: &Effects) {
-        // A listing in progress may already have passed that message, so require a new one.
-        if matches!(self.catch_up.state, State::Comparing | State::Fetching) {
-            (self.catch_up.state, self.catch_up.since) = (State::Comparing, fx.now);
-        }
-    }
-
-    /// Ends the catch-up once nothing is missing.
-    pub(super) fn check_fetched(&mut self) {
-        if self.catch_up.state == State::Fetching
-            && self.missing() == 0
-            && !self.links.alive().any(|link| self.anti_entropy.heads.is_comparing(link.node))
-        {
-            self.catch_up.state = State::Done;
-        }
-    }
-
-    /// Ends the comparison if a summary left nothing to list or to fetch from its sender. Call this
-    /// once anti-entropy has handled the summary.
-    pub(super) fn catch_up_by_summary(&mut self, fx: &Effects, from: NodeId, summary: &Summary) {
-        self.end_comparison(fx, from, summary, |it| {
-            !it.anti_entropy.is_listing(from) && !it.recovery.repair.is_fetching_from(from)
-        });
-    }
-
-    /// Ends the comparison if `offer` completes a listing of all ids that began during this
-    /// catch-up. Summaries alone are not enough, because under a stream of messages with loss, no
-    /// summary may ever match. `listing_began` is `None` unless `offer` completes such a listing.
-    pub(super) fn catch_up_by_offer(
+    /// Handles a peer that is catching up. Returns whether it needs this node's summaries.
+    pub(crate) fn on_catching_up(
         &mut self,
-        fx: &Effects,
+        fx: &mut Effects,
         from: NodeId,
-        offer: &Offer,
-        listing_began: Option<Monotonic>,
-    ) {
-        self.end_comparison(fx, from, &offer.summary, |it| {
-            listing_began >= Some(it.catch_up.since) && !it.anti_entropy.is_listing(from)
-        });
+        frame: CatchingUp,
+    ) -> bool {
+        let is_neighbour = self.is_live_neighbour(from);
+        if self.catch_up.is_linked_and_done() {
+            self.vouch(fx, from, frame.began);
+            return is_neighbour;
+        }
+        if let State::CatchingUp(attempt) = &mut self.catch_up.state {
+            // Without the time in transit, a lead could go back and forth for ever.
+            let rtt = fx.sessions.likely_rtt(from).smoothed().unwrap_or_default();
+            let lead_at = frame.lead_age_ms.map(|age| fx.now - Duration::from_millis(age) - rtt);
+            attempt.lead_at = attempt.lead_at.max(lead_at);
+            if is_neighbour {
+                let neighbour = attempt.neighbour(from);
+                (neighbour.asked, neighbour.vouched) = (Some(frame.began), None);
+            }
+        }
+        false
     }
 
-    /// Moves from `Comparing` to `Fetching` if `from` is a live neighbour, its `summary` is up to
-    /// date, and `is_complete` holds.
-    fn end_comparison(
+    /// Handles the answer of a peer that has caught up.
+    pub(super) fn on_caught_up(&mut self, fx: &mut Effects, from: NodeId, frame: CaughtUp) {
+        let is_neighbour = self.is_live_neighbour(from);
+        let State::CatchingUp(attempt) = &mut self.catch_up.state else { return };
+        if frame.began != attempt.began {
+            return;
+        }
+        (attempt.lead_at, self.catch_up.knows_stamps) = (Some(fx.now), true);
+        self.stamps.observe(fx.now, frame.stamp);
+        if is_neighbour {
+            let (neighbour, vouched) = (attempt.neighbour(from), Some(frame.store.version));
+            if neighbour.vouched.is_none() {
+                *neighbour = Neighbour { vouched, since: fx.now, ..Neighbour::default() };
+            }
+            if frame.store != Default::default() {
+                self.on_extension(fx, from, &Extension::StoreSummary(frame.store));
+            }
+        }
+    }
+
+    /// Handles the end of a comparison of ids with `from` that began at `began`. A summary may be
+    /// the whole comparison. Under a stream with loss no summary may ever match, so a whole listing
+    /// counts too.
+    pub(super) fn on_compared(
         &mut self,
         fx: &Effects,
         from: NodeId,
         summary: &Summary,
-        is_complete: impl FnOnce(&Self) -> bool,
+        began: Monotonic,
     ) {
-        let CatchUp { state: State::Comparing, settled_at, was_suspended, .. } = self.catch_up
-        else {
-            return;
-        };
-        // Before `settled_at`, the summary counts only if no suspension has delayed it and this
-        // node knows all the recent ids in it.
-        let mut unknown_recent =
-            summary.recent.iter().flat_map(|it| self.store.known().missing_in(*it));
-        let is_current =
-            fx.now >= settled_at || (!was_suspended && unknown_recent.next().is_none());
-        drop(unknown_recent);
-        if is_current && self.is_live_neighbour(from) && is_complete(self) {
-            self.catch_up.state = State::Fetching;
+        let is_complete = self.is_live_neighbour(from) && !self.anti_entropy.is_listing(from);
+        if let (State::CatchingUp(attempt), true) = (&mut self.catch_up.state, is_complete) {
+            // A summary leaves recent ids out, and at first these may be ones that the node missed.
+            let neighbour = attempt.neighbour(from);
+            let is_settled = fx.now.since(neighbour.since) >= fx.config.timing.recent_window * 2;
+            let mut unknown =
+                summary.recent.iter().flat_map(|it| self.store.known().missing_in(*it));
+            neighbour.is_compared |=
+                began >= neighbour.since && (is_settled || unknown.next().is_none());
         }
     }
 }

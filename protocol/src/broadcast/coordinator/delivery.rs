@@ -50,14 +50,6 @@ impl Broadcast {
         self.delivery.as_ref()?.options.retention_age
     }
 
-    /// Starts or continues the initial catch-up (`history`) if anti-entropy has found missing
-    /// messages while the node is starting up.
-    pub(super) fn check_history(&mut self, fx: &Effects) {
-        if self.history.on_comparison(fx.now) && self.missing() > 0 {
-            self.history.is_fetching = true;
-        }
-    }
-
     /// Gives up on the missing messages that have timed out.
     pub(super) fn tick_gaps(&mut self, fx: &Effects) {
         if self.store.ledger.waiting_since().is_none() {

@@ -208,7 +208,7 @@ impl Broadcast {
             self.store.set_arriving(id, false);
             self.transport.on_payload_changed(id);
             self.anti_entropy.forget_agreements();
-            self.compare_again(fx);
+            self.catch_up.compare_again(fx.now);
         }
     }
 

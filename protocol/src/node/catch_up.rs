@@ -1,0 +1,65 @@
+//! Tells broadcast's catch-up what membership and the member table know, and reports its result.
+
+use std::time::Duration;
+
+use super::{Node, SummaryCause};
+use crate::broadcast::Surroundings;
+use crate::report::PeerState;
+use crate::report::delivery::Connectivity;
+
+impl Node {
+    /// Returns whether the node was up to date at its last flush, as far as it can tell.
+    #[must_use]
+    pub fn connectivity(&self) -> Connectivity {
+        if self.broadcast.catch_up.is_done() {
+            Connectivity::CaughtUp
+        } else {
+            Connectivity::CutOff
+        }
+    }
+
+    /// Returns whether the node has learned the cluster's highest stamp since it started. Until
+    /// then, a [retained value](Node::send_retained) that it sets may lose to an older one.
+    #[must_use]
+    pub fn knows_stamps(&self) -> bool {
+        self.broadcast.catch_up.knows_stamps
+    }
+
+    /// Whether the node knows of fewer live members than it should, itself included.
+    fn lacks_members(&self) -> bool {
+        let neighbours = || 1 + self.broadcast.links.alive().count();
+        let live = || self.member_table.as_ref().map_or_else(neighbours, |it| it.live_members());
+        self.options().min_members > 1 && live() < self.options().min_members
+    }
+
+    pub(super) fn update_catch_up(&mut self) {
+        let lacks_members = self.lacks_members();
+        if self.broadcast.catch_up.is_linked_and_done() && !lacks_members {
+            return;
+        }
+        let Self { fx, membership, broadcast, member_table, .. } = self;
+        let mut states = membership.peers.iter().filter_map(|peer| peer.state());
+        let age = Duration::from_millis(fx.sessions.age_in_millis(fx.now));
+        let surroundings = Surroundings {
+            is_cut_off: lacks_members || membership.is_cut_off(fx),
+            is_alone: states.all(|state| state == PeerState::Removed),
+            is_launching: fx.config.launch.is_some()
+                && !membership.has_seeds()
+                && !broadcast.catch_up.knows_stamps
+                && age < fx.config.timing.suspect_after,
+            discovery_time: membership.discovery_time(),
+            has_members_of: &|node, at| {
+                member_table.as_ref().is_none_or(|it| it.has_matched(node, at))
+            },
+        };
+        drop(states);
+        let vouched_for = broadcast.update_catch_up(fx, &surroundings);
+        let is_done = broadcast.catch_up.is_done();
+        fx.counters.caught_up = is_done.into();
+        member_table.iter_mut().for_each(|table| table.set_caught_up(is_done));
+        if !vouched_for.is_empty() {
+            membership.needs_summary.extend(vouched_for);
+            self.send_summaries(SummaryCause::Reply);
+        }
+    }
+}
