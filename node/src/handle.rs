@@ -10,7 +10,7 @@ use crossbeam_channel::{Receiver, bounded};
 use gossip_protocol::members::{self, Tags};
 use gossip_protocol::{
     DeliveryStatus, FaultRule, Keys, MemberInfo, Message, MessageId, NodeId, ParseTopicError,
-    Query, Refused, RetainError, SecurityStatus, StartAt, Statistics, Status, Survey,
+    Query, Refused, RetainError, SecurityStatus, StartAt, Statistics, Status, Survey, Topic,
 };
 
 use crate::control::{SURVEY_TIMEOUTS, StorageFailure, Unanswered};
@@ -299,7 +299,7 @@ impl Handle {
     }
 
     /// Returns the retained values that this node has on the topics that begin with `prefix`,
-    /// ordered by topic.
+    /// ordered by topic. Topics whose value is [unknown](Handle::unknown_retained) are left out.
     ///
     /// # Errors
     ///
@@ -309,6 +309,20 @@ impl Handle {
             let prefix = prefix.to_owned();
             self.0.queue.call(move |runtime| retained::page(&runtime.node, &prefix, after.as_ref()))
         })?)
+    }
+
+    /// Returns the topics that begin with `prefix` and whose current value this node lacks, in
+    /// order. Such a value exceeds the node's limits, or has not arrived within the gap timeout.
+    ///
+    /// The empty topic comes first if the node has dropped topics that it cannot name. Any topic
+    /// without a value may then be one of them.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the node has stopped.
+    pub fn unknown_retained(&self, prefix: &str) -> Result<Vec<Topic>, Error> {
+        let prefix = prefix.to_owned();
+        Ok(self.0.queue.call(move |runtime| runtime.node.unknown_retained(&prefix).collect())?)
     }
 
     fn send_one(

@@ -210,6 +210,8 @@ pub use report::security::SecurityStatus;
 #[doc(hidden)]
 pub use report::statistics::Reports;
 pub use report::statistics::Statistics;
+#[doc(hidden)]
+pub use subscription::UnknownValues;
 pub use subscription::{Batch, Cursor, Position, StartAt, Subscription};
 // The node crate uses the encoding of datagrams for its control port and its storage.
 #[doc(hidden)]

@@ -40,6 +40,8 @@ pub(crate) const STEPS_MAX: usize = 512;
 const BATCH_BYTES: usize = 256 << 10;
 /// The maximum number of skipped positions in one batch.
 const SKIPPED_MAX: usize = 4_096;
+/// The maximum number of topics that [`UnknownValues`] names.
+const UNKNOWN_MAX: usize = 10_000;
 
 /// Where a subscription begins.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -78,6 +80,21 @@ pub struct Batch {
     /// [asked for it](Subscription::report_connectivity). It is not serialised.
     #[serde(skip)]
     pub connectivity: Option<Connectivity>,
+    /// Where a driver passes on [`Node::unknown_values`](crate::Node::unknown_values).
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub unknown: Option<UnknownValues>,
+}
+
+/// What a subscription to retained values lacks. Not a stable API.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct UnknownValues {
+    /// Its unknown topics. The empty one stands for any that are not named.
+    pub topics: BTreeSet<Topic>,
+    /// Whether the node has caught up, and the subscription has read all other values.
+    pub has_all_others: bool,
 }
 
 impl Batch {
@@ -100,6 +117,9 @@ pub struct Subscription {
     reports_connectivity: bool,
     /// The connectivity that was reported last.
     reported: Option<Connectivity>,
+    /// The unknown values that were reported last, and the version of the values at the last check.
+    reported_unknown: UnknownValues,
+    checked_version: u64,
     /// Whether the last batch left nothing to read.
     is_drained: bool,
     cursor: Cursor,
@@ -233,10 +253,31 @@ impl Subscription {
 
     /// Returns whether this is a subscription to retained values, one of which is unknown.
     fn lacks_value(&self, store: &Store) -> bool {
+        self.next_value_slot.is_some() && self.unknown_topics(store).next().is_some()
+    }
+
+    /// Iterates over the matching unknown topics. The empty one stands for dropped topics.
+    fn unknown_topics<'a>(&self, store: &'a Store) -> impl Iterator<Item = &'a str> {
         let only_topic = self.topic.as_ref().filter(|_| !self.is_prefix).map(Topic::as_str);
-        self.next_value_slot.is_some()
-            && (store.may_have_dropped(only_topic)
-                || store.unknown_topics().any(|(topic, _)| self.matches(topic)))
+        let named = store.unknown_topics().map(|(topic, _)| topic).filter(|it| self.matches(it));
+        store.may_have_dropped(only_topic).then_some("").into_iter().chain(named)
+    }
+
+    /// Returns what the subscription lacks after the last batch, if that has changed.
+    pub(crate) fn take_unknown(&mut self, broadcast: &Broadcast) -> Option<UnknownValues> {
+        let has_all_others = self.is_drained && broadcast.catch_up.is_done();
+        let version = broadcast.store.summary().version;
+        if std::mem::replace(&mut self.checked_version, version) == version
+            && has_all_others == self.reported_unknown.has_all_others
+        {
+            return None;
+        }
+        let topics = self.unknown_topics(&broadcast.store).take(UNKNOWN_MAX + 1).enumerate();
+        let topics = topics.map(|(index, topic)| if index < UNKNOWN_MAX { topic } else { "" });
+        let topics = topics.map(Topic::from_checked).collect();
+        let unknown = UnknownValues { topics, has_all_others };
+        let before = std::mem::replace(&mut self.reported_unknown, unknown);
+        (before != self.reported_unknown).then(|| self.reported_unknown.clone())
     }
 
     /// Skips the messages that are older than `age` at `now`. [`StartAt::Now`] does the same with

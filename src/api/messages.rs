@@ -82,8 +82,11 @@ pub(crate) struct Message {
 pub(crate) struct RetainedList {
     /// The node that was asked.
     pub(crate) node: NodeId,
-    /// Whether it had caught up with a neighbour. If not, the command exits with 1.
+    /// Whether it had caught up and no topic is unknown. If not, the command exits with 1.
     pub(crate) caught_up: bool,
+    /// The topics whose current value the node lacks, in order. The empty topic stands for any that
+    /// are not named.
+    pub(crate) unknown_topics: Vec<String>,
     /// The values, ordered by topic.
     pub(crate) retained_values: Vec<RetainedValue>,
 }

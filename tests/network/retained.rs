@@ -7,7 +7,7 @@
 use std::fs;
 
 use rustix::process::Signal;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::follow::{Background, followed, parse, send_numbers, texts};
 use crate::harness::{Lab, Lines, finish};
@@ -97,6 +97,52 @@ fn handler_gets_the_new_events() {
     let follower = Background::of(command.arg(script).spawn().unwrap(), "ran caught_up");
     lab.ok("send-message 1 --topic a --retain --clear");
     assert_eq!(finish(follower.child).stdout, "delivered:a:red\ncaught_up::\ncleared:a:\n");
+}
+
+/// Runs node 2 as a fixed peer of node 1.
+fn second_node(lab: &Lab, arguments: &str) -> Background {
+    let port = lab.ports_origin() + 1;
+    Background::node(lab, 2, &format!("2 --peer 1@127.0.0.1:{port} {arguments}"))
+}
+
+#[test]
+fn value_above_the_limit_is_unknown() {
+    let lab = Lab::new();
+    lab.ok("new-key my.key");
+    let _nodes = [Background::node(&lab, 1, "1"), second_node(&lab, "--limit text-bytes-max=5")];
+    lab.ok("send-message 1 --topic colour --retain --replicas 1 red");
+    lab.ok("send-message 1 --topic col --retain --replicas 1 7");
+    let mut follower = Background::follow(&lab, "2 --from retained --topic colour");
+    let mut lines = follower.lines();
+    assert_eq!(next_event(&mut lines), "red");
+
+    lab.ok("send-message 1 --topic colour --retain turquoise");
+    follower.stderr.until("a warning", |line| line.contains("'colour'"));
+    let run = lab.run("get-retained 2 --timeout 10ms --json");
+    assert!(run.code == Some(1) && run.stderr.contains("'colour'"), "{run:?}");
+    assert_eq!(parse(&run.stdout)["unknown_topics"], json!(["colour"]));
+    assert_eq!(listed_texts(&parse(&run.stdout)), ["7"]);
+    lab.ok("get-retained 2 --topic col");
+
+    lab.ok("send-message 1 --topic colour --retain blue");
+    assert_eq!(listed_texts(&lab.json("get-retained 2")), ["7", "blue"]);
+    assert_eq!(next_event(&mut lines), "blue");
+}
+
+/// Node 2 has room for four topics.
+#[test]
+fn dropped_topics_concern_only_those_without_a_value() {
+    let lab = Lab::new();
+    lab.ok("new-key my.key");
+    let _nodes = [Background::node(&lab, 1, "1"), second_node(&lab, "--limit id-ranges-max=10")];
+    for topic in 1..=5 {
+        lab.ok(&format!("send-message 1 --topic {topic} --retain --replicas 1 x"));
+    }
+    assert_eq!(listed_texts(&lab.json("get-retained 2 --topic 5")), ["x"]);
+    for filter in ["--topic 1", "--topic-prefix 5"] {
+        let run = lab.run(&format!("get-retained 2 {filter} --timeout 10ms --json"));
+        assert_eq!((run.code, &parse(&run.stdout)["unknown_topics"]), (Some(1), &json!([""])));
+    }
 }
 
 #[test]

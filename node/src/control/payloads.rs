@@ -46,6 +46,9 @@ pub(super) const RETAIN: &str = "retain";
 /// The named request for one page of retained values. Its arguments are a topic prefix, and the
 /// last topic of the previous page.
 pub(crate) const RETAINED: &str = "retained";
+/// The named request for the topics whose retained value is unknown. Its arguments are a topic, and
+/// whether that is a prefix.
+pub(crate) const UNKNOWN_RETAINED: &str = "unknown-retained";
 /// The named request for the node's [`Connectivity`](gossip_protocol::Connectivity).
 pub(crate) const CONNECTIVITY: &str = "connectivity";
 
@@ -75,6 +78,8 @@ pub struct FollowOptions {
     pub reports_connectivity: bool,
     /// Whether the subscription is to the retained values.
     pub(crate) is_retained: bool,
+    /// Whether to report the unknown values, in the same way as the connectivity.
+    pub reports_unknown: bool,
 }
 
 /// A response whose payloads are cut to [`EXCERPT_BYTES_MAX`].

@@ -32,6 +32,7 @@ use crate::control::fields::Fields;
 use crate::control::members::{FORGET_MEMBER, MEMBER_CHANGES, UPDATE_TAGS};
 use crate::control::payloads::{
     CONNECTIVITY, Excerpt, FollowOptions, PayloadResponse, Permit, Permits, READ_WAIT, RETAINED,
+    UNKNOWN_RETAINED,
 };
 use crate::control::server::{self, PayloadService, ReadBatch, SendOptions, Sent, Service, Upload};
 use crate::control::{Request, Response, SURVEY_TIMEOUTS, Token, Unanswered};
@@ -127,6 +128,14 @@ impl Runtime {
             RETAINED => {
                 let (prefix, after): (String, Option<Topic>) = fields.decode()?;
                 Fields::of(&retained::page(&self.node, &prefix, after.as_ref()))
+            }
+            UNKNOWN_RETAINED => {
+                let (topic, is_prefix) = fields.decode()?;
+                let mut subscription = self.node.subscribe(topic, StartAt::Retained);
+                if is_prefix {
+                    subscription.match_prefix();
+                }
+                Fields::of(&self.node.unknown_values(&mut subscription).unwrap_or_default().topics)
             }
             "statistics" => Fields::of(&self.node.statistics()),
             "highest-stamp" => Fields::of(&self.node.highest_stamp()),
@@ -323,6 +332,7 @@ impl PayloadService for ControlPort {
         options: &FollowOptions,
     ) -> Result<ReadBatch<'_>, Unanswered> {
         let mut reader = Reader::new(&self.queue, topic, start, options.since)?;
+        reader.reports_unknown = options.reports_unknown;
         if options.is_prefix {
             reader.match_prefix();
         }

@@ -32,6 +32,8 @@ pub struct Reader {
     seen: Option<SeenValues>,
     /// Set by `report_connectivity`, and applied to the subscription when it is next lent.
     reports_connectivity: bool,
+    /// Whether batches say which retained values are unknown.
+    pub(super) reports_unknown: bool,
     /// With `returned`, the channel on which the loop returns the subscription and its batch.
     return_to: Sender<(Subscription, RawBatch)>,
     returned: Receiver<(Subscription, RawBatch)>,
@@ -49,7 +51,7 @@ pub(crate) struct RawBatch {
 
 impl RawBatch {
     fn is_empty(&self) -> bool {
-        self.encoded_items.is_empty() && self.batch.is_empty()
+        self.encoded_items.is_empty() && self.batch.is_empty() && self.batch.unknown.is_none()
     }
 }
 
@@ -65,6 +67,7 @@ struct Loan {
     subscription: Subscription,
     /// Whether the loop returns the items already encoded.
     encodes: bool,
+    reports_unknown: bool,
     /// The batch that is returned with the subscription.
     raw: RawBatch,
     return_to: Sender<(Subscription, RawBatch)>,
@@ -110,6 +113,7 @@ impl Reader {
             start: first_batch,
             seen,
             reports_connectivity: false,
+            reports_unknown: false,
             return_to,
             returned,
             alive: Arc::new(()),
@@ -152,7 +156,8 @@ impl Reader {
                 subscription.report_connectivity();
             }
             let (return_to, reader) = (self.return_to.clone(), Arc::downgrade(&self.alive));
-            let loan = Loan { subscription, encodes, raw: RawBatch::default(), return_to, reader };
+            let (reports_unknown, raw) = (self.reports_unknown, RawBatch::default());
+            let loan = Loan { subscription, encodes, reports_unknown, raw, return_to, reader };
             // If this fails, the loan is dropped, which returns the subscription at once.
             let _ = self.queue.submit(|runtime| runtime.readers.0.push(loan));
         }
@@ -187,6 +192,9 @@ impl Readers {
             } else {
                 node.read(now, &mut loan.subscription).into()
             };
+            if loan.reports_unknown {
+                loan.raw.batch.unknown = node.unknown_values(&mut loan.subscription);
+            }
             // Keep the loan while its reader still waits. Dropping it delivers the batch.
             loan.raw.is_empty() && loan.reader.strong_count() > 0
         });

@@ -126,3 +126,14 @@ fn reader_is_caught_up_after_the_missed_messages() {
     nodes[0].set_faults(Vec::new()).unwrap();
     assert_eq!(next_change(&mut reader), (vec![b"missed".into()], Connectivity::CaughtUp));
 }
+
+#[test]
+fn value_above_the_limit_is_unknown() {
+    let [small, other] = pair(builder().limits(Limits { text_bytes_max: 5, ..<_>::default() }));
+    small.send_retained("colour", "red").unwrap();
+    wait_until("the value arrives", || !values(&other).is_empty());
+    other.send_retained("colour", "turquoise").unwrap();
+    let unknown = |prefix| small.unknown_retained(prefix).unwrap();
+    wait_until("the value is unknown", || unknown("col") == ["colour".parse().unwrap()]);
+    assert!(values(&small).is_empty() && unknown("size").is_empty());
+}

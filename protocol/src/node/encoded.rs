@@ -78,7 +78,7 @@ impl Batch {
                 items.push(item);
             }
         }
-        Some(Self { items, skipped: codec::decode(bytes).ok()?, connectivity: None })
+        Some(Self { items, skipped: codec::decode(bytes).ok()?, ..Self::default() })
     }
 }
 

@@ -7,7 +7,7 @@ use crate::ids::MessageId;
 use crate::ids::topic::Topic;
 use crate::report::Refused;
 use crate::report::delivery::{Message, RetainError};
-use crate::subscription::to_message;
+use crate::subscription::{Subscription, UnknownValues, to_message};
 use crate::time::Now;
 
 impl Node {
@@ -60,6 +60,13 @@ impl Node {
         let topics = store.unknown_topics().map(|(topic, _)| topic);
         let unnamed = store.may_have_dropped(None).then_some("").into_iter();
         unnamed.chain(topics.filter(move |it| it.starts_with(prefix))).map(Topic::from_checked)
+    }
+
+    /// Returns what a subscription to retained values lacks, if that has changed since the last
+    /// call. Not a stable API.
+    #[doc(hidden)]
+    pub fn unknown_values(&self, subscription: &mut Subscription) -> Option<UnknownValues> {
+        subscription.take_unknown(&self.broadcast)
     }
 
     /// Takes message `id` from the store of the node `old`, and sends it as a new message of this

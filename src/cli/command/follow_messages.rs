@@ -1,11 +1,12 @@
 //! `gossip follow-messages`.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use gossip_node::SeenValues;
 use gossip_node::runtime::clock;
-use gossip_protocol::{Batch, Connectivity, Cursor, Item, Origin, Position, StartAt};
+use gossip_protocol::{Batch, Connectivity, Cursor, Item, Origin, Position, StartAt, Topic};
 
 use crate::cli::args::node_choice::{self, NodeChoice};
 use crate::cli::args::topics::Topics;
@@ -40,6 +41,7 @@ that is not UTF-8 is in `payload_base64`.
 --from retained prints only retained values: the current ones, then their changes, and never an
 older value after a newer one. --connectivity adds an event when the node is cut off or
 unreachable, and when the follower has caught up; the first one is the current state.
+A value that the node lacks causes a warning, and counts as being cut off.
 
 If the node goes away, the command waits for it and continues where it was. With --cursor, it also
 continues after its own restart. A message may then come twice, with the same id.
@@ -51,7 +53,7 @@ is on stdin, and the rest is in the environment:
   GOSSIP_EVENT       delivered, gap, cleared, cut_off or caught_up
   GOSSIP_ATTEMPT     1 for the first run
   GOSSIP_MESSAGE_*   ID, TOPIC, STAMP, ORIGIN, SENT_AT, RECEIVED_AT, REPLAYED and BYTES
-  GOSSIP_GAP_*       FIRST, LAST and COUNT
+  GOSSIP_GAP_*       FIRST, LAST, COUNT and UNNAMED (true if the ids and count are unknown)
 
 GOSSIP_TOPIC, GOSSIP_TOPIC_PREFIX, GOSSIP_FROM, GOSSIP_CONNECTIVITY, GOSSIP_CURSOR, GOSSIP_EXEC and
 GOSSIP_EXEC_TIMEOUT set those options.";
@@ -133,6 +135,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         file,
         delivered: 0,
         seen: SeenValues::default(),
+        unknown: BTreeSet::new(),
         connectivity: None,
     };
     let followed = consumer.follow();
@@ -165,6 +168,8 @@ struct Consumer<'a> {
     delivered: u64,
     /// For `--from retained`, the values delivered. They replace the cursor.
     seen: SeenValues,
+    /// The topics whose value the node lacks, and which have had their warning.
+    unknown: BTreeSet<Topic>,
     /// The state that was reported last.
     connectivity: Option<Connectivity>,
 }
@@ -197,6 +202,13 @@ impl Consumer<'_> {
     fn on_batch(&mut self, mut batch: Batch) -> Result<(), Error> {
         if self.args.from == Beginning::Retained {
             self.seen.filter(&mut batch.items);
+        }
+        if let Some(unknown) = batch.unknown {
+            for topic in unknown.topics.difference(&self.unknown) {
+                let (what, next) = Topics::explain_unknown(topic);
+                output::warn(&format!("the node lacks {what}; {next}"));
+            }
+            self.unknown = unknown.topics;
         }
         let items = self.wanted(&batch.items);
         let is_delivered = match &self.args.exec {

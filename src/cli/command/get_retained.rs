@@ -1,8 +1,9 @@
 //! `gossip get-retained`.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use gossip_protocol::{Connectivity, Message, Topic};
+use gossip_protocol::{Connectivity, Message, NodeId, Topic};
 
 use crate::api;
 use crate::cli::args::node_choice::{self, NodeChoice};
@@ -22,8 +23,9 @@ Examples:
 Lists the values that `send-message --retain` has set, ordered by topic. Cleared ones are left out.
 `follow-messages --from retained` also shows their changes.
 
-The command first waits until the node has caught up with its neighbours. If that takes longer than
---timeout, it lists what the node has and exits with 1.";
+The command first waits until the node has caught up and has the current value of each topic. If that
+takes longer than --timeout, it lists what the node has, names the topics that it lacks, and exits
+with 1.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
@@ -41,34 +43,75 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let node = args.node.local(global)?;
     let mut client = StateDir::from_env()?.load(&global.network)?.client(node)?;
     let no_answer = |error| Error::no_answer(node, &error);
-    // A failed connection ends the wait at once.
-    let waited = timeout::retry(args.timeout, || match client.connectivity() {
-        Ok(Some(Connectivity::CutOff)) => Err(Error::failed(
-            format!("the values of node {node} may be out of date"),
-            format!("it was cut off or catching up for {}", time::exact(args.timeout)),
-            "check its neighbours with `gossip status`, or allow more time with --timeout",
-        )),
-        answer => Ok(answer.map(drop)),
+    let (topic, is_prefix) = (args.topics.start(), args.topics.topic.is_none());
+    let (mut is_cut_off, mut unknown) = (false, BTreeSet::new());
+    let waited = timeout::retry(args.timeout, || {
+        let state = client.connectivity();
+        match state.and_then(|it| Ok((it, client.unknown_retained(topic, is_prefix)?))) {
+            Ok((state, topics)) => {
+                (is_cut_off, unknown) = (state == Some(Connectivity::CutOff), topics)
+            }
+            // A failed connection ends the wait at once.
+            Err(error) => return Ok(Err(error)),
+        }
+        check(node, args, is_cut_off, &unknown).map(Ok)
     });
-    let caught_up = match waited {
-        Ok(answer) => answer.map(Ok).map_err(no_answer)?,
-        Err(error) => Err(error),
-    };
-    let values = client.retained(args.topics.start().map_or("", Topic::as_str));
+    // A timeout is reported after the values.
+    waited.unwrap_or(Ok(())).map_err(no_answer)?;
+    let values = client.retained(topic.map_or("", Topic::as_str));
     let mut values = values.map_err(no_answer)?.ok_or_else(|| {
         let what = format!("cannot list the retained values of node {node}");
         Error::failed(what, "its older release has none", "restart it with this release")
     })?;
     values.retain(|value| args.topics.topic.as_ref().is_none_or(|topic| *topic == value.topic));
+    // A value may have arrived or become unknown during the listing.
+    unknown.retain(|topic| values.binary_search_by(|value| value.topic.cmp(topic)).is_err());
+    unknown.extend(client.unknown_retained(topic, is_prefix).map_err(no_answer)?);
+    values.retain(|value| !unknown.contains(&value.topic));
+    let caught_up = check(node, args, is_cut_off, &unknown);
     if global.json {
+        let unknown_topics = unknown.iter().map(Topic::to_string).collect();
         let retained_values = values.iter().map(document).collect();
-        output::json(&api::RetainedList { node, caught_up: caught_up.is_ok(), retained_values })?;
-    } else if values.is_empty() {
-        output::note(&format!("node {node} has no retained value on {}", args.topics));
-    } else {
+        output::json(&api::RetainedList {
+            node,
+            caught_up: caught_up.is_ok(),
+            unknown_topics,
+            retained_values,
+        })?;
+    } else if !values.is_empty() {
         output::result(&table(["topic", "id", "value"], values.iter().map(row).collect()))?;
+    } else if unknown.is_empty() {
+        output::note(&format!("node {node} has no retained value on {}", args.topics));
+    }
+    // The error names the first one.
+    for topic in unknown.iter().skip(1) {
+        output::warn(&format!("node {node} lacks {}", Topics::explain_unknown(topic).0));
     }
     caught_up
+}
+
+/// Fails unless the node has all the current values.
+fn check(
+    node: NodeId,
+    args: &Args,
+    is_cut_off: bool,
+    unknown: &BTreeSet<Topic>,
+) -> Result<(), Error> {
+    if let Some((what, next)) = unknown.first().map(Topics::explain_unknown) {
+        let why = format!(
+            "that exceeds its limits, or did not arrive within {}",
+            time::exact(args.timeout)
+        );
+        return Err(Error::failed(format!("node {node} lacks {what}"), why, next));
+    }
+    if is_cut_off {
+        return Err(Error::failed(
+            format!("the values of node {node} may be out of date"),
+            format!("it was cut off or catching up for {}", time::exact(args.timeout)),
+            "check its neighbours with `gossip status`, or allow more time with --timeout",
+        ));
+    }
+    Ok(())
 }
 
 fn row(value: &Message) -> [String; 3] {

@@ -12,6 +12,7 @@
 //! *large* above 64 KiB, and an *excerpt* is a response whose payloads are cut to that length; see
 //! the [parent module](super). Senders are *held* while a slow peer causes back-pressure.
 
+use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr};
 use std::time::Duration;
@@ -27,7 +28,8 @@ use serde::de::DeserializeOwned;
 
 use super::{
     CONNECTIVITY, EXCERPT_BYTES_MAX, Excerpt, FOLLOW_OPTIONS, FollowOptions, Follower,
-    PayloadRequest, PayloadResponse, REPLICAS_WAIT_MAX, RETAIN, RETAINED, UNSAVED, VERSION,
+    PayloadRequest, PayloadResponse, REPLICAS_WAIT_MAX, RETAIN, RETAINED, UNKNOWN_RETAINED,
+    UNSAVED, VERSION,
 };
 use crate::control::activity::{ACTIVITY, Activity, ActivityCursor};
 use crate::control::client::{Client, Error, Subscription, classify};
@@ -174,6 +176,17 @@ impl PayloadClient {
             Ok(page.unwrap_or_default())
         })?;
         Ok(is_supported.then_some(values))
+    }
+
+    /// Returns the matching topics whose value the node knows that it lacks. The empty topic stands
+    /// for any that are not named. Not a stable API.
+    #[doc(hidden)]
+    pub fn unknown_retained(
+        &mut self,
+        topic: Option<&Topic>,
+        is_prefix: bool,
+    ) -> Result<BTreeSet<Topic>, Error> {
+        Ok(self.ask_named(UNKNOWN_RETAINED, &(topic, is_prefix))?.unwrap_or_default())
     }
 
     /// Returns whether the node is up to date, or `None` if its release does not report it. Not a

@@ -22,19 +22,22 @@ impl Follower {
     /// The same as [`Client::ask`].
     pub fn read(&mut self) -> Result<Batch, Error> {
         self.0.write(&PayloadRequest::Read)?;
-        match self.read_frame()? {
-            PayloadResponse::Batch(batch) => Ok(batch),
-            // A change of connectivity (the node is cut off or has caught up) is not part of a
-            // batch's encoding, so it comes in a separate frame before the batch.
-            PayloadResponse::Named(Some(fields)) => match (self.read_frame()?, fields.decode()) {
-                (PayloadResponse::Batch(mut batch), Some(connectivity)) => {
-                    batch.connectivity = connectivity;
-                    Ok(batch)
+        let (mut connectivity, mut unknown) = (None, None);
+        loop {
+            match self.read_frame()? {
+                PayloadResponse::Batch(mut batch) => {
+                    (batch.connectivity, batch.unknown) = (connectivity, unknown);
+                    return Ok(batch);
                 }
-                _ => Err(Error::Rubbish(self.0.addr)),
-            },
-            PayloadResponse::Busy => Err(Error::Busy(self.0.addr)),
-            _ => Err(Error::Rubbish(self.0.addr)),
+                // These two are not part of a batch's encoding, so each comes in a frame before it.
+                PayloadResponse::Named(Some(fields)) => match (fields.decode(), fields.decode()) {
+                    (Some(Some(state)), _) if connectivity.is_none() => connectivity = Some(state),
+                    (Some(None), Some(values)) if unknown.is_none() => unknown = Some(values),
+                    _ => return Err(Error::Rubbish(self.0.addr)),
+                },
+                PayloadResponse::Busy => return Err(Error::Busy(self.0.addr)),
+                _ => return Err(Error::Rubbish(self.0.addr)),
+            }
         }
     }
 

@@ -226,6 +226,10 @@ fn follow(
         if batch.connectivity.is_some() {
             frame::write(stream, &PayloadResponse::Named(Some(Fields::of(&batch.connectivity))))?;
         }
+        if let Some(unknown) = &batch.unknown {
+            let report = PayloadResponse::Named(Some(Fields::of(unknown)));
+            frame::write_up_to(stream, &[report], RESPONSE_BYTES_MAX)?;
+        }
         if encoded_items.is_empty() {
             frame::write_up_to(stream, &[PayloadResponse::Batch(batch)], RESPONSE_BYTES_MAX)?;
         } else {

@@ -103,6 +103,7 @@ fn subscribe(
     let client = record.client(node)?;
     let mut options = FollowOptions::default();
     (options.since, options.reports_connectivity) = (since, args.connectivity);
+    options.reports_unknown = *start == StartAt::Retained;
     options.is_prefix = args.topics.topic_prefix.is_some();
     client
         .follow_with(args.topics.start().cloned(), start, options)
