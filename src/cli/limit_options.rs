@@ -41,7 +41,8 @@ const LIMITS: [&str; 18] = [
     "paths_max limit_paths_dropped paths stored per message",
     "messages_max limit_messages_evicted messages stored; the oldest are evicted",
     "retained_bytes_max limit_bytes_evicted bytes stored; the oldest messages are evicted",
-    "id_ranges_max limit_ranges_refused message ID ranges tracked, across all senders",
+    "id_ranges_max limit_ranges_refused senders remembered, and holes in their IDs; the oldest \
+     are forgotten. At least messages-max is used. A tenth of it limits the retained topics",
     "neighbours_max limit_neighbours_refused neighbours per node; further links are refused",
     "sample_max - size of the random sample of other nodes",
     "wanted_per_peer_max - missing messages requested from one peer at a time",
@@ -106,8 +107,8 @@ impl From<LimitsError> for Error {
             LimitsError::IdRanges { ranges, nodes } => Self::usage(
                 "invalid limits",
                 format!(
-                    "id-ranges-max is {ranges} and there are {nodes} nodes: each sender needs \
-                     at least one range, or its messages are refused"
+                    "id-ranges-max is {ranges} and there are {nodes} nodes: it must allow a node \
+                     to remember every sender"
                 ),
                 "raise id-ranges-max well above the number of nodes",
             ),

@@ -97,3 +97,21 @@ fn cursor_keeps_from_now_start_time_until_reboot() {
     fs::write(&path, cursor.to_string()).unwrap();
     assert_eq!(texts(&followed(&lab, "1 --cursor cursor -n 2")), ["old", "new"]);
 }
+
+/// Each start of node 2 is a new sender, and node 1 remembers only a few.
+#[test]
+fn unnamed_gap_is_marked_and_leaves_a_usable_cursor() {
+    let lab = Lab::new();
+    lab.start("line -n 2 --limit messages-max=2 --limit id-ranges-max=2");
+    for _ in 0..8 {
+        lab.ok("send-message 2 --replicas 1 old");
+        lab.ok("kill-node 2");
+        lab.ok("start-node 2");
+    }
+    let words = "follow-messages 1 --cursor cursor -n 1 --json --exec".split(' ');
+    let output = lab.run_words(words.chain(["echo $GOSSIP_GAP_UNNAMED >> handled"])).ok("follow");
+    assert_eq!(parse(output.lines().next().unwrap())["unnamed"], true, "{output}");
+    let handled = fs::read_to_string(lab.directory().join("handled")).unwrap();
+    assert!(handled.starts_with("true\nfalse\n"), "{handled}");
+    assert_eq!(texts(&followed(&lab, "1 --cursor cursor -n 1")), ["old"]);
+}

@@ -161,7 +161,8 @@ pub(crate) fn payload_json(payload: &[u8]) -> (api::Text, Option<String>) {
 
 pub(crate) fn gap_json(gap: &Gap) -> api::Gap {
     let (first, last) = (gap.first.to_string(), gap.last.to_string());
-    api::Gap { origin: gap.first.origin.node, first, last, count: gap.count() }
+    let unnamed = gap.is_unnamed().then_some(true);
+    api::Gap { origin: gap.first.origin.node, first, last, count: gap.count(), unnamed }
 }
 
 #[cfg(test)]

@@ -7,8 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::cli::args::topics::Topics;
 
-/// The maximum size of a file. It holds at least 150,000 senders.
-pub(super) const BYTES_MAX: usize = 16 << 20;
+/// The maximum size of a file. It holds at least 350,000 senders, and a cursor has up to
+/// 275,000 at the default limits.
+pub(super) const BYTES_MAX: usize = 32 << 20;
 
 const FORMAT: u64 = 1;
 /// Distinguishes a cursor from other JSON documents, including those of `--json`.
@@ -171,6 +172,16 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn the_longest_positions_fit() {
+        let bytes = |senders| {
+            let id = |n| MessageId::new(u32::MAX - n, u64::MAX, u64::MAX);
+            let positions: Vec<_> = (0..senders).map(|n| Position::new(id(n), Some(1))).collect();
+            encode(&Topics::default(), &positions.into(), None).len()
+        };
+        assert!(bytes(1) + 350_000 * (bytes(2) - bytes(1)) <= BYTES_MAX);
     }
 
     #[test]

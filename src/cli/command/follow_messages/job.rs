@@ -15,8 +15,8 @@ pub(crate) const MESSAGE_VARIABLES: [&str; 8] = [
     "GOSSIP_MESSAGE_REPLAYED",
     "GOSSIP_MESSAGE_BYTES",
 ];
-pub(crate) const GAP_VARIABLES: [&str; 3] =
-    ["GOSSIP_GAP_FIRST", "GOSSIP_GAP_LAST", "GOSSIP_GAP_COUNT"];
+pub(crate) const GAP_VARIABLES: [&str; 4] =
+    ["GOSSIP_GAP_FIRST", "GOSSIP_GAP_LAST", "GOSSIP_GAP_COUNT", "GOSSIP_GAP_UNNAMED"];
 
 /// An event without an item.
 pub(super) fn bare(event: &str) -> Job<'_> {
@@ -43,14 +43,18 @@ pub(super) fn of(item: &Item) -> Job<'_> {
             Job { subject: message.id.to_string(), event, variables, stdin: &message.payload }
         }
         Item::Gap(gap) => {
-            let values = [gap.first.to_string(), gap.last.to_string(), gap.count().to_string()];
+            let values = [
+                gap.first.to_string(),
+                gap.last.to_string(),
+                gap.count().to_string(),
+                gap.is_unnamed().to_string(),
+            ];
             variables.extend(GAP_VARIABLES.into_iter().zip(values.map(Some)));
-            Job {
-                subject: format!("the gap at {}", gap.first),
-                event: "gap",
-                variables,
-                stdin: &[],
-            }
+            let subject = match gap.is_unnamed() {
+                true => "an unnamed gap".into(),
+                false => format!("the gap at {}", gap.first),
+            };
+            Job { subject, event: "gap", variables, stdin: &[] }
         }
     }
 }
