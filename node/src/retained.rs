@@ -3,9 +3,9 @@
 //! The *retained value* of a topic is the message with the highest stamp among those sent as
 //! retained on it. An empty payload clears the value.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use gossip_protocol::{Item, Message, Node, Stamp, Topic};
+use gossip_protocol::{Item, Message, Node, Topic};
 
 /// A page ends at this many values or once it has this many bytes. Pages are limited because the
 /// node relays nothing while it copies one.
@@ -40,26 +40,73 @@ pub(crate) fn collect<E>(
     }
 }
 
-/// The latest value that a consumer has been given on each topic: its stamp, and whether it set the
-/// topic (`true`) or cleared it.
+/// The latest value that a consumer has been given on each topic.
 ///
 /// A consumer keeps this across restarts of the node, because a restarted node may begin with older
 /// values. Not a stable API.
 #[derive(Debug, Default)]
-pub struct SeenValues(BTreeMap<Topic, (Stamp, bool)>);
+pub struct SeenValues {
+    latest: BTreeMap<Topic, Seen>,
+    /// The topics whose latest value the node has not shown since the connection was lost, each
+    /// with any older value that it has shown instead.
+    unconfirmed: BTreeMap<Topic, Option<Message>>,
+}
+
+#[derive(Debug)]
+struct Seen {
+    /// The message without its payload.
+    header: Message,
+    /// Whether it set the topic, instead of clearing it.
+    is_set: bool,
+}
 
 impl SeenValues {
     /// Keeps only the items that change something: newer values, and the clearing of a value.
     pub fn filter(&mut self, items: &mut Vec<Item>) {
-        items.retain(|item| {
-            let Item::Message(Message { topic, stamp, payload, .. }) = item else { return true };
-            let seen = self.0.get(topic).copied();
-            if seen.is_some_and(|(latest, _)| latest >= *stamp) {
-                return false;
-            }
-            let is_set = !payload.is_empty();
-            self.0.insert(topic.clone(), (*stamp, is_set));
-            is_set || seen.is_some_and(|(_, was_set)| was_set)
+        items.retain_mut(|item| match item {
+            Item::Message(message) => self.on_value(message),
+            Item::Gap(_) => true,
         });
+    }
+
+    /// Records a value, and returns whether it changes something.
+    fn on_value(&mut self, message: &mut Message) -> bool {
+        let latest = self.latest.get(&message.topic).map(|seen| seen.header.stamp);
+        if latest > Some(message.stamp) {
+            if let Some(older) = self.unconfirmed.get_mut(&message.topic) {
+                *older = Some(message.clone());
+            }
+            return false;
+        }
+        self.unconfirmed.remove(&message.topic);
+        let payload = std::mem::take(&mut message.payload);
+        let (header, is_set) = (message.clone(), !payload.is_empty());
+        message.payload = payload;
+        let before = self.latest.insert(message.topic.clone(), Seen { header, is_set });
+        latest != Some(message.stamp) && (is_set || before.is_some_and(|seen| seen.is_set))
+    }
+
+    /// Notes that the next items come from a new subscription, whose node may have lost values.
+    pub fn on_disconnect(&mut self) {
+        self.unconfirmed = self.latest.keys().map(|topic| (topic.clone(), None)).collect();
+    }
+
+    /// Appends an item that clears each value that no longer exists, with that value's id and stamp.
+    /// If the topic now has a value with a lower stamp, that follows.
+    ///
+    /// Call this once the node has caught up, and all values but the `unknown` ones have been read.
+    pub fn clear_vanished(&mut self, unknown: &BTreeSet<Topic>, items: &mut Vec<Item>) {
+        if unknown.contains(&Topic::default()) {
+            return;
+        }
+        for (topic, older) in std::mem::take(&mut self.unconfirmed) {
+            if unknown.contains(&topic) {
+                self.unconfirmed.insert(topic, None);
+                continue;
+            }
+            let cleared = self.latest.remove(&topic).filter(|it| it.is_set).map(|it| it.header);
+            let current = older.and_then(|mut it| self.on_value(&mut it).then_some(it));
+            items.extend(cleared.into_iter().chain(current).map(Item::Message));
+        }
     }
 }

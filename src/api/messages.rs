@@ -143,9 +143,10 @@ pub(crate) enum Followed {
         #[serde(flatten)]
         gap: Gap,
     },
-    /// A retained value was deleted. Only with `--from retained`.
+    /// A retained value was deleted, or lost in a restart of the cluster. Only with
+    /// `--from retained`.
     Cleared {
-        /// The id of the message that deleted it.
+        /// The id of the message that deleted it, or of the value that was lost.
         id: String,
         /// The topic.
         topic: String,

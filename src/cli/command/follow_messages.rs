@@ -41,7 +41,8 @@ that is not UTF-8 is in `payload_base64`.
 --from retained prints only retained values: the current ones, then their changes, and never an
 older value after a newer one. --connectivity adds an event when the node is cut off or
 unreachable, and when the follower has caught up; the first one is the current state.
-A value that the node lacks causes a warning, and counts as being cut off.
+A value that the node lacks causes a warning, and counts as being cut off. If the cluster has lost
+a value in a restart, it is cleared once the node has caught up, and its topic starts afresh.
 
 If the node goes away, the command waits for it and continues where it was. With --cursor, it also
 continues after its own restart. A message may then come twice, with the same id.
@@ -182,6 +183,7 @@ impl Consumer<'_> {
         let mut is_announced = false;
         while !self.is_done() {
             let Some(batch) = source.next(self.stop, &|| self.start())? else {
+                self.seen.on_disconnect();
                 self.report(Connectivity::CutOff)?;
                 continue;
             };
@@ -207,6 +209,9 @@ impl Consumer<'_> {
             for topic in unknown.topics.difference(&self.unknown) {
                 let (what, next) = Topics::explain_unknown(topic);
                 output::warn(&format!("the node lacks {what}; {next}"));
+            }
+            if unknown.has_all_others {
+                self.seen.clear_vanished(&unknown.topics, &mut batch.items);
             }
             self.unknown = unknown.topics;
         }
