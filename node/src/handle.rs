@@ -16,6 +16,7 @@ use gossip_protocol::{
 use crate::control::{SURVEY_TIMEOUTS, StorageFailure, Unanswered};
 use crate::retained;
 use crate::runtime::admission::{ADMISSION_TIMEOUT, Submission, WaitPolicy};
+use crate::runtime::catch_up::{self, CATCH_UP_TIMEOUT, Goal};
 use crate::runtime::command_queue::{ANSWER_TIMEOUT, CommandQueue};
 use crate::runtime::readers::Reader;
 use crate::runtime::shutdown::ShutdownError;
@@ -72,6 +73,9 @@ pub enum Error {
     /// An operation on the member table failed. Nothing has changed.
     #[error(transparent)]
     Members(#[from] members::Error),
+    /// The node was still cut off or catching up at the timeout. Nothing was sent.
+    #[error("the node has not caught up with its cluster")]
+    NotCaughtUp,
 }
 
 impl From<Unanswered> for Error {
@@ -147,6 +151,21 @@ impl Runtime {
 }
 
 impl Handle {
+    /// Waits until the node has [caught up](crate::Connectivity::CaughtUp): it has the messages,
+    /// retained values and members of its cluster, except for values that it lists as
+    /// [unknown](Handle::unknown_retained). A new cluster takes about eight seconds.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`Error::NotCaughtUp`] at the timeout, or if the node has stopped.
+    pub fn wait_caught_up(&self, timeout: Duration) -> Result<(), Error> {
+        self.wait_for(Goal::CaughtUp, timeout)
+    }
+
+    fn wait_for(&self, goal: Goal, timeout: Duration) -> Result<(), Error> {
+        catch_up::wait(&self.0.queue, goal, timeout)?.then_some(()).ok_or(Error::NotCaughtUp)
+    }
+
     /// Broadcasts a message. Blocks while the network cannot keep up, until the node stops.
     ///
     /// # Errors
@@ -258,10 +277,13 @@ impl Handle {
     /// Like [`Handle::send`], and makes the payload the retained value of its topic. Every node
     /// keeps the value with the highest stamp, whatever else it evicts.
     ///
+    /// After its start, the node must first learn the cluster's highest stamp, or the value could
+    /// lose to an older one. This waits up to 40 s for that, and delays no other send.
+    ///
     /// # Errors
     ///
     /// The same as [`Handle::send`], and [`Error::Retain`] if the topic is empty, or the values
-    /// would exceed 10,000 topics (by default) or 16 MiB.
+    /// would exceed 10,000 topics (by default) or 16 MiB. [`Error::NotCaughtUp`] ends the wait.
     pub fn send_retained(
         &self,
         topic: &str,
@@ -269,7 +291,24 @@ impl Handle {
     ) -> Result<MessageId, Error> {
         match payload.as_ref() {
             [] => Err(Refused::Empty.into()),
-            payload => self.set_retained(topic, payload),
+            payload => self.set_retained(topic, payload, None),
+        }
+    }
+
+    /// Like [`Handle::send_retained`], but waits at most `timeout` for the stamp and the send window.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`Handle::send_retained`], and [`Refused::Full`] if the window stays closed.
+    pub fn send_retained_timeout(
+        &self,
+        topic: &str,
+        payload: impl AsRef<[u8]>,
+        timeout: Duration,
+    ) -> Result<MessageId, Error> {
+        match payload.as_ref() {
+            [] => Err(Refused::Empty.into()),
+            payload => self.set_retained(topic, payload, Some(timeout)),
         }
     }
 
@@ -279,27 +318,56 @@ impl Handle {
     ///
     /// The same as [`Handle::send_retained`].
     pub fn clear_retained(&self, topic: &str) -> Result<MessageId, Error> {
-        self.set_retained(topic, &[])
+        self.set_retained(topic, &[], None)
+    }
+
+    /// Like [`Handle::clear_retained`], with a timeout.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`Handle::send_retained_timeout`].
+    pub fn clear_retained_timeout(
+        &self,
+        topic: &str,
+        timeout: Duration,
+    ) -> Result<MessageId, Error> {
+        self.set_retained(topic, &[], Some(timeout))
     }
 
     /// Sets a retained value, or clears it if `payload` is empty. Retries while the send window is
     /// closed.
-    fn set_retained(&self, topic: &str, payload: &[u8]) -> Result<MessageId, Error> {
+    fn set_retained(
+        &self,
+        topic: &str,
+        payload: &[u8],
+        timeout: Option<Duration>,
+    ) -> Result<MessageId, Error> {
+        let topic: Topic = topic.parse()?;
+        if topic.is_empty() {
+            return Err(RetainError::NoTopic.into());
+        }
+        let until = timeout.map(|timeout| clock::monotonic() + timeout);
+        self.wait_for(Goal::MayRetain, timeout.unwrap_or(CATCH_UP_TIMEOUT))?;
         loop {
-            let submission =
-                Submission::new([payload], topic.parse()?, RELAYS, WaitPolicy::RefuseIfHeld);
+            let left = until.map(|until| until.since(clock::monotonic()));
+            let step = left.map(|left| left.min(ADMISSION_TIMEOUT));
+            let policy = step.map_or(WaitPolicy::RefuseIfHeld, WaitPolicy::Timeout);
+            let submission = Submission::new([payload], topic.clone(), RELAYS, policy);
             let retains = true;
             // The three errors are: no answer, a value that cannot be retained, and a disk failure.
             match self.0.queue.admit_as(submission, retains)??? {
                 (ids, _) if !ids.is_empty() => return Ok(ids[0]),
-                (_, None | Some(Refused::Full)) => {}
-                (_, Some(refused)) => return Err(refused.into()),
+                (_, None | Some(Refused::Full)) if left.is_none_or(|it| it > ADMISSION_TIMEOUT) => {
+                }
+                (_, refused) => return Err(refused.unwrap_or(Refused::Full).into()),
             }
         }
     }
 
     /// Returns the retained values that this node has on the topics that begin with `prefix`,
     /// ordered by topic. Topics whose value is [unknown](Handle::unknown_retained) are left out.
+    ///
+    /// Until the node has [caught up](Handle::wait_caught_up), values may be missing or out of date.
     ///
     /// # Errors
     ///
@@ -316,6 +384,8 @@ impl Handle {
     ///
     /// The empty topic comes first if the node has dropped topics that it cannot name. Any topic
     /// without a value may then be one of them.
+    ///
+    /// Until the node has [caught up](Handle::wait_caught_up), it may lack further values.
     ///
     /// # Errors
     ///
@@ -338,6 +408,8 @@ impl Handle {
 
     /// Subscribes to a topic, beginning with the messages that the node retains.
     ///
+    /// Until the node has [caught up](Handle::wait_caught_up), more history may follow.
+    ///
     /// # Errors
     ///
     /// Fails if the topic is invalid or the node has stopped.
@@ -346,6 +418,9 @@ impl Handle {
     }
 
     /// Subscribes to one topic, or with `None` to all, beginning at `start`.
+    ///
+    /// Until the node has [caught up](Handle::wait_caught_up), the first values of
+    /// [`StartAt::Retained`] may be out of date, and more history may follow.
     ///
     /// # Errors
     ///
@@ -390,6 +465,8 @@ impl Handle {
 
     /// Returns a copy of the member table, without asking any other node.
     ///
+    /// Until the node has [caught up](Handle::wait_caught_up), members may be missing.
+    ///
     /// # Errors
     ///
     /// Fails if the table is off or the node has stopped.
@@ -399,6 +476,8 @@ impl Handle {
 
     /// Subscribes to the member table. The live members come first as
     /// [`Joined`](members::EventKind::Joined), including this node, and then the changes.
+    ///
+    /// Until the node has [caught up](Handle::wait_caught_up), the first members may not be all.
     ///
     /// # Errors
     ///
@@ -450,6 +529,8 @@ impl Handle {
     /// Asks the cluster for its members. A member that does not reply within three seconds is
     /// listed as not answering, and the survey is then marked incomplete. For a result without
     /// waiting, use [`Handle::member_table`].
+    ///
+    /// Until the node has [caught up](Handle::wait_caught_up), it may reach only part of the cluster.
     ///
     /// # Errors
     ///

@@ -76,6 +76,7 @@
 //!
 //! [`Handle::send_retained`] sets the value of a topic, which every node keeps whatever else it
 //! evicts. [`Handle::retained`] lists the values, and [`StartAt::Retained`] follows them.
+//! A node that has just started has yet to fetch them, so call [`Handle::wait_caught_up`] first.
 //!
 //! # Members
 //!

@@ -46,6 +46,7 @@ use serde::{Deserialize, Serialize};
 #[cfg(feature = "control")]
 mod activity;
 pub(crate) mod admission;
+pub(crate) mod catch_up;
 pub mod clock;
 mod cluster;
 pub(crate) mod command_queue;
@@ -71,6 +72,9 @@ mod subscribers;
 pub use crate::addresses::canonical;
 use crate::addresses::reachable;
 use admission::Admission;
+#[doc(hidden)]
+pub use catch_up::CATCH_UP_TIMEOUT;
+use catch_up::CatchUpWaits;
 use clock::{Clock, SleepDetector};
 use cluster::Cluster;
 pub use cluster::{ClusterConfig, DRAWN_NUMBERS, draw_number};
@@ -161,6 +165,7 @@ pub struct Runtime {
     replica_waits: ReplicaWaits,
     /// The callers that wait for a change to the member table.
     member_waits: MemberWaits,
+    catch_up_waits: CatchUpWaits,
     /// Messages waiting for the send window.
     admission: Admission,
     /// Replies to send after the next flush.
@@ -270,6 +275,7 @@ impl Runtime {
             readers: Readers::default(),
             replica_waits: ReplicaWaits::default(),
             member_waits: MemberWaits::default(),
+            catch_up_waits: CatchUpWaits::default(),
             surveys: Vec::new(),
             cluster: None,
             log: EventLog::default(),
@@ -480,6 +486,7 @@ impl Runtime {
     #[cfg_attr(not(feature = "storage"), expect(unused_variables, reason = "only it needs events"))]
     fn reply(&mut self, now: Now, events: &[Event]) {
         self.readers.serve(now, &self.node);
+        self.catch_up_waits.serve(now.monotonic, &self.node, self.admission.is_leaving);
         self.member_waits.serve(now, &self.node);
         #[cfg(feature = "storage")]
         if let Some(journal) = &mut self.journal {
@@ -526,8 +533,9 @@ impl Runtime {
             _ => None,
         };
         let (admission, replicas) = (self.admission.deadline(), self.replica_waits.deadline());
-        let members = self.member_waits.deadline();
-        let due = Monotonic::earliest([self.confirm_by, admission, replicas, members, handover]);
+        let waits =
+            Monotonic::earliest([self.member_waits.deadline(), self.catch_up_waits.deadline()]);
+        let due = Monotonic::earliest([self.confirm_by, admission, replicas, waits, handover]);
         #[cfg(feature = "storage")]
         if let Some(journal) = &self.journal {
             return Monotonic::earliest([due, journal.deadline(&self.node)]);

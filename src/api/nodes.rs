@@ -102,7 +102,7 @@ pub(crate) struct NodeChecked {
     pub(crate) node: NodeId,
     /// The node's name; null if it has none.
     pub(crate) name: Option<String>,
-    /// Whether the node is ready. False only with `--live`.
+    /// Whether the node is ready. False only with `--live` or `--caught-up`.
     pub(crate) ready: bool,
     /// The number of neighbours heard from recently.
     pub(crate) alive_neighbours: u64,

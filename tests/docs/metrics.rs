@@ -100,10 +100,12 @@ fn readiness_needs_a_neighbour() {
     ));
     wait_for("node 1 to be healthy", || get(metrics_port, "/health").0 == 200);
     assert_eq!(get(metrics_port, "/ready"), (503, "no neighbour is alive\n".into()));
+    assert_eq!(get(metrics_port, "/caught-up").0, 503);
     let taken = finish(run(format!("2 --listen 127.0.0.1:{two} --metrics {metrics_port}")));
     assert!(taken.fails("a port that is taken").contains("node 2 cannot serve metrics"));
     let second = run(format!("2 --listen 127.0.0.1:{two}"));
     wait_for("node 1 to be ready", || get(metrics_port, "/ready").0 == 200);
+    wait_for("node 1 to catch up", || get(metrics_port, "/caught-up").0 == 200);
     for node in [first, second] {
         signal(node.id().try_into().unwrap(), Signal::INT);
         finish(node).ok("run-node");

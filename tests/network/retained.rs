@@ -146,6 +146,56 @@ fn dropped_topics_concern_only_those_without_a_value() {
 }
 
 #[test]
+fn retained_sends_wait_for_the_cluster() {
+    let lab = Lab::new();
+    lab.ok("new-key my.key");
+    let _second = second_node(&lab, "");
+    lab.fails("check-node 2 --caught-up");
+    fs::write(lab.directory().join("large"), vec![0xff; 100_000]).unwrap();
+    fs::write(lab.directory().join("lines"), "x\n").unwrap();
+    let hasty = ["x", "--clear", "--file large", "-"].map(|what| {
+        let line = format!("send-message 2 --topic a --retain --timeout 1ms {what}");
+        let stdin = fs::File::open(lab.directory().join("lines")).unwrap();
+        lab.command(&line).stdin(stdin).spawn().unwrap()
+    });
+    let patient = Background::start(&lab, "send-message 2 --topic a --retain red", "catch up");
+    for send in hasty {
+        assert!(finish(send).fails("a retained send").contains("not caught up"));
+    }
+    // None of them has taken an id.
+    assert!(lab.ok("send-message 2 ordinary").starts_with("2.1@"));
+
+    let _first = Background::node(&lab, 1, "1");
+    finish(patient.child).ok("the waiting send");
+    lab.ok("check-node 2 --caught-up --timeout 60s");
+    assert_eq!(listed_texts(&lab.json("get-retained 2")), ["red"]);
+}
+
+/// Both nodes restart. Of the follower's two values, one is gone and one is unknown.
+#[test]
+fn follower_clears_only_the_values_that_are_gone() {
+    let lab = Lab::new();
+    lab.ok("new-key my.key");
+    let nodes = [Background::node(&lab, 1, "1"), second_node(&lab, "")];
+    lab.ok("send-message 1 --topic colour --retain red");
+    lab.ok("send-message 1 --topic size --retain 7");
+    let mut follower = Background::follow(&lab, "2 --from retained");
+    let mut lines = follower.lines();
+    let mut values = [(); 2].map(|()| next_event(&mut lines));
+    values.sort();
+    assert_eq!(values, ["7", "red"]);
+    assert_eq!(nodes.map(|node| node.end(Signal::KILL)), [None; 2]);
+
+    let _first = Background::node(&lab, 1, "1");
+    lab.ok("send-message 1 --topic colour --retain turquoise");
+    let _second = second_node(&lab, "--limit text-bytes-max=5");
+    let event = parse(&lines.next("an event"));
+    assert_eq!([&event["event"], &event["topic"]], ["cleared", "size"]);
+    lab.ok("send-message 1 --topic colour --retain blue");
+    assert_eq!(next_event(&mut lines), "blue");
+}
+
+#[test]
 fn refuses_what_it_cannot_do() {
     let lab = Lab::new();
     lab.start("circular -n 1 --limit id-ranges-max=10");

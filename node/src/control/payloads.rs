@@ -41,8 +41,11 @@ pub const EXCERPT_BYTES_MAX: usize = SHORT_BYTES_MAX;
 /// The named request for [`StorageFailure::ids`] of the previous response on the same connection.
 pub(super) const UNSAVED: &str = "unsaved";
 
-/// The named request that makes the next send on the same connection set a retained value.
+/// The named request that makes the next send on the same connection set a retained value. Its
+/// argument is `true` if the client limits its own wait for [`KNOWS_STAMPS`].
 pub(super) const RETAIN: &str = "retain";
+/// The named request for [`Node::knows_stamps`](gossip_protocol::Node::knows_stamps).
+pub(crate) const KNOWS_STAMPS: &str = "knows-stamps";
 /// The named request for one page of retained values. Its arguments are a topic prefix, and the
 /// last topic of the previous page.
 pub(crate) const RETAINED: &str = "retained";

@@ -21,7 +21,8 @@ use gossip_protocol::{
 };
 
 use super::activity::Recorder;
-use super::admission::{Submission, WaitPolicy};
+use super::admission::{ADMISSION_TIMEOUT, Submission, WaitPolicy};
+use super::catch_up::{self, Goal};
 use super::command_queue::{ANSWER_TIMEOUT, CommandQueue};
 use super::readers::Reader;
 use super::subscribers::{Queued, Subscriber, Told as Notification};
@@ -31,8 +32,8 @@ use crate::control::cluster::{ClusterService, PENDING_INTERVAL};
 use crate::control::fields::Fields;
 use crate::control::members::{FORGET_MEMBER, MEMBER_CHANGES, UPDATE_TAGS};
 use crate::control::payloads::{
-    CONNECTIVITY, Excerpt, FollowOptions, PayloadResponse, Permit, Permits, READ_WAIT, RETAINED,
-    UNKNOWN_RETAINED,
+    CONNECTIVITY, Excerpt, FollowOptions, KNOWS_STAMPS, PayloadResponse, Permit, Permits,
+    READ_WAIT, RETAINED, UNKNOWN_RETAINED,
 };
 use crate::control::server::{self, PayloadService, ReadBatch, SendOptions, Sent, Service, Upload};
 use crate::control::{Request, Response, SURVEY_TIMEOUTS, Token, Unanswered};
@@ -125,6 +126,7 @@ impl Runtime {
             }
             FORGET_MEMBER => Fields::of(&Some(self.forget_member(NodeId(fields.decode()?)))),
             CONNECTIVITY => Fields::of(&Some(self.node.connectivity())),
+            KNOWS_STAMPS => Fields::of(&self.node.knows_stamps()),
             RETAINED => {
                 let (prefix, after): (String, Option<Topic>) = fields.decode()?;
                 Fields::of(&retained::page(&self.node, &prefix, after.as_ref()))
@@ -304,6 +306,10 @@ impl PayloadService for ControlPort {
             let _ = runtime.node.send_anyway(runtime.clock.now(), &vec![0; bytes_max + 1], 1);
         });
         Err(Refused::TooLong { bytes, bytes_max })
+    }
+
+    fn may_retain(&self) -> bool {
+        catch_up::wait(&self.queue, Goal::MayRetain, ADMISSION_TIMEOUT) == Ok(true)
     }
 
     fn send(&self, upload: Arc<Upload>, options: SendOptions) -> Result<Sent, Unanswered> {

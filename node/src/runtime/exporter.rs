@@ -1,4 +1,4 @@
-//! A read-only HTTP server for `/metrics`, `/health` and `/ready`, with one request per connection.
+//! A read-only HTTP server for `/metrics` and the probes, with one request per connection.
 //!
 //! Each request fetches the node's statistics from the socket loop. All other work happens on the
 //! connection's own thread, so the datagram path is unaffected.
@@ -8,6 +8,7 @@ use std::net::{SocketAddr, TcpListener};
 use std::sync::{Arc, OnceLock};
 
 use crossbeam_channel::{Receiver, Sender, unbounded};
+use gossip_protocol::Connectivity;
 
 use super::command_queue::CommandQueue;
 use super::{Runtime, metrics};
@@ -42,8 +43,8 @@ struct Exporter {
 }
 
 impl Runtime {
-    /// Serves Prometheus metrics (`/metrics`) and probes (`/health`, `/ready`) over HTTP at `addr`
-    /// until the node stops. There is no authentication. `/ready` follows
+    /// Serves Prometheus metrics (`/metrics`) and probes (`/health`, `/ready`, `/caught-up`) over
+    /// HTTP at `addr` until the node stops. There is no authentication. `/ready` follows
     /// [`Node::is_ready`](gossip_protocol::Node::is_ready).
     ///
     /// # Errors
@@ -68,20 +69,26 @@ impl Exporter {
     fn serve(&self, request: Request) -> io::Result<()> {
         let (method, path) = (&*request.method, &*request.path);
         let (code, body) = match (method, path) {
-            ("GET" | "HEAD", "/metrics" | "/health" | "/ready") => self.answer(path),
-            ("GET" | "HEAD", _) => ("404 Not Found", "try /metrics, /health or /ready\n".into()),
+            ("GET" | "HEAD", "/metrics" | "/health" | "/ready" | "/caught-up") => self.answer(path),
+            ("GET" | "HEAD", _) => {
+                ("404 Not Found", "try /metrics, /health, /ready or /caught-up\n".into())
+            }
             _ => ("501 Not Implemented", "only GET and HEAD are supported\n".into()),
         };
         request.respond(code, &["Content-Type: text/plain; version=0.0.4; charset=utf-8"], &body)
     }
 
-    /// Returns the HTTP status and the body for one of the three known paths.
+    /// Returns the HTTP status and the body for one of the known paths.
     fn answer(&self, path: &str) -> (&'static str, String) {
         let answer = match path {
             "/metrics" => {
                 let read = self.queue.call(|runtime| (runtime.number, runtime.node.statistics()));
                 read.map(|(node, statistics)| (OK, metrics::text(node, &statistics)))
             }
+            "/caught-up" => self.queue.call(|runtime| match runtime.node.connectivity() {
+                Connectivity::CaughtUp => (OK, "ok\n".into()),
+                _ => (UNAVAILABLE, "the node is cut off or catching up\n".into()),
+            }),
             // `/health` requires only that the socket loop answers.
             _ => self.queue.call(|runtime| runtime.node.is_ready()).map(|is_ready| match path {
                 "/ready" if !is_ready => (UNAVAILABLE, "no neighbour is alive\n".into()),

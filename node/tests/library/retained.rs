@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gossip_node::{
-    Connectivity, Error, Handle, Item, Limits, Reader, Refused, RetainError, StartAt,
+    Connectivity, Error, Handle, Item, Limits, Reader, Refused, RetainError, SeenValues, StartAt,
 };
 
 use crate::harness::*;
@@ -136,4 +136,43 @@ fn value_above_the_limit_is_unknown() {
     let unknown = |prefix| small.unknown_retained(prefix).unwrap();
     wait_until("the value is unknown", || unknown("col") == ["colour".parse().unwrap()]);
     assert!(values(&small).is_empty() && unknown("size").is_empty());
+}
+
+/// The seed's clock is an hour ahead, so a value that the joiner stamped by itself would lose.
+#[test]
+fn value_set_after_a_start_wins_or_is_not_sent() {
+    let seed = builder().clock_skew_secs(3_600).spawn().unwrap();
+    seed.send_retained("a", "old").unwrap();
+    mute(&seed);
+    let joiner = builder().join([seed.local_addr()]).spawn().unwrap();
+    for result in [
+        joiner.wait_caught_up(SHORT_WAIT),
+        joiner.send_retained_timeout("a", "hasty", Duration::ZERO).map(drop),
+        joiner.clear_retained_timeout("a", Duration::ZERO).map(drop),
+    ] {
+        assert!(matches!(result, Err(Error::NotCaughtUp)), "{result:?}");
+    }
+    assert_eq!(joiner.send("", "ordinary").unwrap().sequence, 1);
+    seed.set_faults(Vec::new()).unwrap();
+    joiner.send_retained("a", "new").unwrap();
+    joiner.wait_caught_up(TIMEOUT).unwrap();
+    assert_eq!(values(&joiner), [("a".into(), b"new".into())]);
+}
+
+#[test]
+fn older_value_follows_only_the_clearing_of_a_lost_one() {
+    let node = builder().spawn().unwrap();
+    let [old, new] = ["old", "new"].map(|value| {
+        node.send_retained("a", value).unwrap();
+        node.retained("").unwrap().remove(0)
+    });
+    let (mut seen, mut items) = (SeenValues::default(), vec![Item::Message(old.clone())]);
+    seen.filter(&mut vec![Item::Message(new.clone())]);
+    seen.on_disconnect();
+    seen.filter(&mut items);
+    assert_eq!(items, []);
+    seen.clear_vanished(&<_>::default(), &mut items);
+    let mut cleared = new;
+    cleared.payload.clear();
+    assert_eq!(items, [cleared, old].map(Item::Message));
 }

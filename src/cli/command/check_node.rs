@@ -1,20 +1,31 @@
-//! `gossip check-node`: the readiness and liveness probe of a node on this host.
+//! `gossip check-node`: the probes of a node on this host.
 
-use gossip_protocol::{NodeId, PeerState};
+use std::env;
+use std::time::Duration;
+
+use gossip_protocol::{Connectivity, NodeId, PeerState};
 
 use crate::api;
+use crate::cli::args::timeout;
 use crate::cli::render::{count, nodes_text};
 use crate::cli::{Error, Global, args, output};
-use crate::network::{NodeRecord, Record, StateDir, query};
+use crate::network::{NodeRecord, ProcessId, Record, StateDir, query};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
   gossip check-node
   gossip check-node 3 --live
+  gossip check-node --caught-up --timeout 5min
 
 Exits with 0 if the node is ready, and otherwise with 1. A node is ready if a neighbour is alive, or
-if it has no peer and no seed other than itself. These are the probes /ready and /health of
---metrics, for container images without a shell or an HTTP client.";
+if it has no peer and no seed other than itself.
+
+With --caught-up, the node must have the messages, retained values and members of its cluster. In a
+rolling restart, wait for that before you stop the next node. In a systemd unit, the wait also ends
+when the process $MAINPID does.
+
+These are the probes /ready, /health and /caught-up of --metrics, for container images without a
+shell or an HTTP client.";
 
 /// Stands for the only node on this host.
 const LOCAL: &str = "local";
@@ -27,22 +38,61 @@ pub(crate) struct Args {
     /// Only check that the node responds
     #[arg(long)]
     live: bool,
+    /// Check that the node has caught up with its cluster
+    #[arg(long, conflicts_with = "live")]
+    caught_up: bool,
+    /// Repeat the check for this long until it succeeds [default: check once]
+    #[arg(long, value_name = "TIME", value_parser = timeout::parse)]
+    timeout: Option<Duration>,
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
+    let main_pid = env::var("MAINPID").ok().and_then(|pid| pid.parse().ok());
+    let is_running = |pid| ProcessId::of(pid).is_ok_and(|process| process.is_alive());
+    let checked =
+        timeout::retry(args.timeout.unwrap_or_default(), || match probe(global, args) {
+            Err(error) if main_pid.is_none_or(is_running) => Err(error),
+            done => Ok(done),
+        })??;
+    let state = match checked.ready {
+        _ if args.caught_up => "has caught up",
+        true => "is ready",
+        false => "responds, but is not ready",
+    };
+    let (node, neighbours) = (checked.node, count(checked.alive_neighbours, "live neighbour"));
+    output::answer(global, &checked, &format!("node {node} {state}, with {neighbours}\n"))
+}
+
+fn probe(global: &Global, args: &Args) -> Result<api::NodeChecked, Error> {
     let record = StateDir::from_env()?.load(&global.network)?;
     let checked = select(&record, &args.node)?;
     let node = checked.node;
-    if !checked.ready && !args.live {
+    if args.caught_up {
+        check_caught_up(&record, node)?;
+    } else if !checked.ready && !args.live {
         return Err(Error::failed(
             format!("node {node} is not ready"),
             "it has seeds or peers, but no neighbour is alive",
             "its log names seeds that do not resolve or answer, and datagrams that cannot be sent",
         ));
     }
-    let state = if checked.ready { "is ready" } else { "responds, but is not ready" };
-    let neighbours = count(checked.alive_neighbours, "live neighbour");
-    output::answer(global, &checked, &format!("node {node} {state}, with {neighbours}\n"))
+    Ok(checked)
+}
+
+fn check_caught_up(record: &Record, node: NodeId) -> Result<(), Error> {
+    match record.client(node)?.connectivity().map_err(|error| Error::no_answer(node, &error))? {
+        Some(Connectivity::CaughtUp) => Ok(()),
+        Some(_) => Err(Error::failed(
+            format!("node {node} has not caught up"),
+            "it is still joining or fetching, is cut off, or sees fewer than --min-members",
+            "wait for it with --timeout; `gossip status` shows its neighbours",
+        )),
+        None => Err(Error::failed(
+            format!("cannot check whether node {node} has caught up"),
+            "its older release does not report that",
+            "restart it with this release, or leave out --caught-up",
+        )),
+    }
 }
 
 /// Checks the node that `text` stands for.

@@ -35,7 +35,7 @@ pub(crate) struct Args {
     #[command(flatten)]
     topics: Topics,
     /// How long to wait for the node to catch up
-    #[arg(long, value_name = "TIME", default_value = "10s", value_parser = timeout::parse)]
+    #[arg(long, value_name = "TIME", default_value = "40s", value_parser = timeout::parse)]
     timeout: Duration,
 }
 

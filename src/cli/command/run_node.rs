@@ -96,7 +96,7 @@ pub(crate) struct Args {
     /// How long a stopping node serves its neighbours and hands over messages [default: 8s]
     #[arg(long, value_name = "TIME", value_parser = node_options::positive)]
     handover_timeout: Option<Duration>,
-    /// Serve /metrics, /health and /ready over HTTP: PORT on loopback, or IP:PORT
+    /// Serve /metrics, /health, /ready and /caught-up over HTTP: PORT on loopback, or IP:PORT
     #[arg(long, value_name = "ADDR", value_parser = args::metrics)]
     // Released abbreviations that `--member-table` would make ambiguous.
     #[arg(aliases = ["m", "me"])]

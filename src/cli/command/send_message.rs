@@ -49,7 +49,8 @@ With --file, any bytes are sent as one message, and `get-messages --output` writ
 message holds up to 4 MiB, or up to 16 MiB with the limit text-bytes-max.
 
 With --retain, every node keeps the latest such message on the topic, whatever else it evicts, and
-`get-retained` lists it. There is room for 10,000 topics, including cleared ones, and 16 MiB.
+`get-retained` lists it. There is room for 10,000 topics, including cleared ones, and 16 MiB. A node
+that has just started first waits to hear from its cluster, so that no older value wins.
 
 While senders are held for a slow peer, the command says so on stderr and waits until that peer
 has caught up or is declared dead, or for --timeout, which is checked every two seconds.
@@ -116,10 +117,8 @@ fn send(
     const WHAT: &str = "the message";
     let mut client = options.connect(record, node)?;
     let (mut note, began) = (WaitNote::default(), clock::monotonic());
-    let sent = client.send(payload, options.relays, &mut || {
-        note.show(record, node);
-        !options.is_over(began)
-    });
+    let sent = client
+        .send(payload, options.relays, &mut || note.keep_waiting(record, node, options, began));
     let id = match sent {
         Ok(id) => Ok(id),
         Err(SendError::Control(error)) => {
@@ -127,7 +126,7 @@ fn send(
         }
         Err(SendError::Storage(failure)) => Err(error::unsaved(node, WHAT, &failure)),
         Err(SendError::Retain(why)) => Err(error::not_retained(node, WHAT, &why)),
-        Err(SendError::Refused(Refused::Full)) => Err(error::held(node, WHAT)),
+        Err(SendError::Refused(Refused::Full)) => Err(note.error(node, WHAT)),
         Err(SendError::Refused(refused)) if !matches!(refused, Refused::TooLong { .. }) => {
             Err(Error::refused(node, &refused))
         }

@@ -28,8 +28,8 @@ use serde::de::DeserializeOwned;
 
 use super::{
     CONNECTIVITY, EXCERPT_BYTES_MAX, Excerpt, FOLLOW_OPTIONS, FollowOptions, Follower,
-    PayloadRequest, PayloadResponse, REPLICAS_WAIT_MAX, RETAIN, RETAINED, UNKNOWN_RETAINED,
-    UNSAVED, VERSION,
+    KNOWS_STAMPS, PayloadRequest, PayloadResponse, REPLICAS_WAIT_MAX, RETAIN, RETAINED,
+    UNKNOWN_RETAINED, UNSAVED, VERSION,
 };
 use crate::control::activity::{ACTIVITY, Activity, ActivityCursor};
 use crate::control::client::{Client, Error, Subscription, classify};
@@ -153,7 +153,14 @@ impl PayloadClient {
     #[doc(hidden)]
     pub fn retain(&mut self) -> Result<bool, Error> {
         self.retains = true;
-        Ok(self.ask_named::<()>(RETAIN, &())?.is_some())
+        Ok(self.ask_named::<()>(RETAIN, &true)?.is_some())
+    }
+
+    /// Returns whether the node holds retained sends, because it has yet to learn the cluster's
+    /// highest stamp. The caller must limit that wait. Not a stable API.
+    #[doc(hidden)]
+    pub fn holds_retained(&mut self) -> Result<bool, Error> {
+        Ok(self.ask_named(KNOWS_STAMPS, &())? == Some(false))
     }
 
     /// Sends a request that submits messages. The node applies [`RETAIN`] only to the next request

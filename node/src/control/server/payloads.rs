@@ -21,10 +21,11 @@ use crate::control::payloads::{
     BATCH, CURSOR_SENDERS_MAX, EXCERPT_BYTES_MAX, Excerpt, FOLLOW_OPTIONS, FollowOptions,
     PayloadRequest, PayloadResponse, Permit, Permits, REPLICAS_WAIT_MAX, RETAIN, UNSAVED,
 };
-use crate::control::{RESPONSE_BYTES_MAX, Request, Response, Unanswered, frame};
+use crate::control::{RESPONSE_BYTES_MAX, Request, Response, StorageFailure, Unanswered, frame};
 use crate::listener::timed;
 use crate::runtime::admission::Admitted;
 use crate::runtime::readers::RawBatch;
+use crate::runtime::{CATCH_UP_TIMEOUT, clock};
 
 /// How long a request waits for a permit before the client is asked to retry.
 const PERMIT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -75,6 +76,9 @@ pub(crate) trait PayloadService: Service {
     /// Fails if the node accepts no payload of this length.
     fn check(&self, bytes: u64) -> Result<(), Refused>;
 
+    /// Waits briefly until the node may set retained values, and returns whether it may.
+    fn may_retain(&self) -> bool;
+
     /// Submits a message. [`Refused::Full`] means that a slow peer is causing back-pressure.
     fn send(&self, upload: Arc<Upload>, options: SendOptions) -> Result<Sent, Unanswered>;
 
@@ -114,9 +118,19 @@ pub(super) fn serve(stream: &mut Channel, service: &dyn PayloadService) -> io::R
     let mut unsaved: Vec<MessageId> = Vec::new();
     // Set by `RETAIN`, and applied only to the request that follows it.
     let mut retains_next = false;
+    // When to end the retries of a client that would wait for ever to set a retained value.
+    let (mut has_own_deadline, mut held_until) = (false, None);
     loop {
         let retains = std::mem::take(&mut retains_next);
         let answered = match frame::read(stream)? {
+            // This wait holds neither a permit nor a place in the queue, so it delays no other send.
+            request @ (PayloadRequest::SendTexts { .. } | PayloadRequest::Send { .. })
+                if retains && !service.may_retain() =>
+            {
+                let now = clock::monotonic();
+                let is_overdue = *held_until.get_or_insert(now + CATCH_UP_TIMEOUT) <= now;
+                Ok(not_caught_up(&request, is_overdue && !has_own_deadline))
+            }
             PayloadRequest::Seek(positions) if cursor.positions().len() < CURSOR_SENDERS_MAX => {
                 cursor.extend(positions);
                 Ok(PayloadResponse::Proceed)
@@ -152,8 +166,8 @@ pub(super) fn serve(stream: &mut Channel, service: &dyn PayloadService) -> io::R
                 options = fields.decode().ok_or(io::ErrorKind::InvalidData)?;
                 Ok(PayloadResponse::Named(Some(Fields::of(&()))))
             }
-            PayloadRequest::Named { name, .. } if name == RETAIN => {
-                retains_next = true;
+            PayloadRequest::Named { name, fields } if name == RETAIN => {
+                (retains_next, has_own_deadline) = (true, fields.decode() == Some(true));
                 Ok(PayloadResponse::Named(Some(Fields::of(&()))))
             }
             PayloadRequest::Named { name, .. } if name == UNSAVED => {
@@ -199,6 +213,19 @@ pub(super) fn serve(stream: &mut Channel, service: &dyn PayloadService) -> io::R
             Err(Unanswered::Busy) => frame::write(stream, &PayloadResponse::Busy)?,
             Err(Unanswered::Closed) => return Ok(()),
         }
+    }
+}
+
+/// The answer to a retained send that has to wait. The client repeats it, unless `is_final`.
+fn not_caught_up(request: &PayloadRequest, is_final: bool) -> PayloadResponse {
+    match request {
+        // This is the only refusal whose text a client of release 0.1.2 shows.
+        _ if is_final => {
+            let reason = "the node has not caught up with its cluster (this is not a disk error)";
+            PayloadResponse::StorageFailed(StorageFailure::new(reason.into(), Vec::new()))
+        }
+        PayloadRequest::Send { .. } => PayloadResponse::Wait,
+        _ => PayloadResponse::SentTexts { ids: Vec::new(), refused: Some(Refused::Full) },
     }
 }
 

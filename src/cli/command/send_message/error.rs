@@ -14,6 +14,16 @@ pub(super) fn held(node: NodeId, what: &str) -> Error {
     )
 }
 
+/// The node held a retained message until the timeout.
+pub(super) fn not_caught_up(node: NodeId, what: &str) -> Error {
+    Error::failed(
+        format!("node {node} did not accept {what} in time"),
+        "the node has not caught up since its start, so an older value could win; it was not sent",
+        "check its neighbours with `gossip status`, allow more time with --timeout, or send from \
+         another node",
+    )
+}
+
 /// A retained message exceeds a limit.
 pub(super) fn not_retained(node: NodeId, what: &str, why: &RetainError) -> Error {
     let next = match why {

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use gossip_node::runtime::clock;
-use gossip_protocol::{Monotonic, NodeId, Topic};
+use gossip_protocol::{NodeId, Topic};
 
 use crate::cli::Error;
 use crate::cli::args::{self, timeout};
@@ -19,11 +18,12 @@ pub(super) struct Options {
     topic: Option<Topic>,
     /// Make it the topic's value, which every node keeps until it is replaced
     #[arg(long)]
-    retain: bool,
+    pub(super) retain: bool,
     /// Return only once K other nodes hold the message
     #[arg(long, value_name = "K", value_parser = args::integer::<u64>(1..))]
     pub(super) replicas: Option<u64>,
-    /// Fail unless accepted and confirmed in this time [default: 10s to confirm, otherwise none]
+    /// Fail unless accepted and confirmed in this time [default: 10s to confirm, 40s for the node
+    /// to catch up with --retain, otherwise none]
     #[arg(long, value_name = "TIME", value_parser = timeout::parse)]
     pub(super) timeout: Option<Duration>,
 }
@@ -59,10 +59,5 @@ impl Options {
         }
         client.set_topic(topic);
         Ok(client)
-    }
-
-    /// Whether `--timeout` has passed since `began`.
-    pub(super) fn is_over(&self, began: Monotonic) -> bool {
-        self.timeout.is_some_and(|timeout| clock::monotonic().since(began) >= timeout)
     }
 }

@@ -175,10 +175,11 @@ impl Sending<'_> {
             let number = backlog.first().map_or(0, |(number, _)| *number);
             match refused {
                 None => {}
-                Some(Refused::Full) if self.options.is_over(began) => {
-                    return Err(error::held(self.node, &format!("line {number}")));
+                Some(Refused::Full) => {
+                    if !self.wait_note.keep_waiting(self.record, self.node, self.options, began) {
+                        return Err(self.wait_note.error(self.node, &format!("line {number}")));
+                    }
                 }
-                Some(Refused::Full) => self.wait_note.show(self.record, self.node),
                 Some(Refused::TooLong { bytes, .. }) => {
                     return Err(self.limit.refusal(&format!("line {number}"), bytes as u64));
                 }
@@ -212,8 +213,8 @@ impl Sending<'_> {
         let offered = texts.len().max(1);
         let sent = if texts.is_empty() {
             let sent = client.send(first.as_bytes(), self.options.relays, &mut || {
-                self.wait_note.show(self.record, self.node);
-                !self.interrupt.seen() && !self.options.is_over(began)
+                self.wait_note.keep_waiting(self.record, self.node, self.options, began)
+                    && !self.interrupt.seen()
             });
             sent.map(|id| (vec![id], None))
         } else {

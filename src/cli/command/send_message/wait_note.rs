@@ -1,26 +1,49 @@
-//! Tells the user why a node keeps a message waiting.
+//! Tells the user why a node keeps a message waiting, and decides when to give up.
 
-use gossip_protocol::NodeId;
+use gossip_node::runtime::{CATCH_UP_TIMEOUT, clock};
+use gossip_protocol::{Monotonic, NodeId};
 
+use super::{Options, error};
 use crate::cli::error::advice_on;
-use crate::cli::{output, render};
+use crate::cli::{Error, output, render};
 use crate::network::Record;
 
 /// Explains a wait, without repeating itself.
 #[derive(Debug, Default)]
 pub(super) struct WaitNote {
     last: String,
+    /// Whether a retained message waits because the node has not caught up.
+    is_catching_up: bool,
 }
 
 impl WaitNote {
-    pub(super) fn show(&mut self, record: &Record, node: NodeId) {
+    /// Explains the wait for a message that was first offered at `began`, and returns whether to go on.
+    pub(super) fn keep_waiting(
+        &mut self,
+        record: &Record,
+        node: NodeId,
+        options: &Options,
+        began: Monotonic,
+    ) -> bool {
+        self.show(record, node, options.retain);
+        let timeout = options.timeout.or(self.is_catching_up.then_some(CATCH_UP_TIMEOUT));
+        timeout.is_none_or(|timeout| clock::monotonic().since(began) < timeout)
+    }
+
+    /// The error for having given up.
+    pub(super) fn error(&self, node: NodeId, what: &str) -> Error {
+        if self.is_catching_up { error::not_caught_up(node, what) } else { error::held(node, what) }
+    }
+
+    fn show(&mut self, record: &Record, node: NodeId, retains: bool) {
         // The sending connection is in the middle of a request.
-        let client = record.client(node).ok();
-        let Some(status) = client.and_then(|mut client| client.transport_status().ok()?) else {
-            return;
-        };
+        let Ok(mut client) = record.client(node) else { return };
+        self.is_catching_up = retains && client.holds_retained().unwrap_or(false);
+        let Ok(Some(status)) = client.transport_status() else { return };
         let slow: Vec<NodeId> = status.waiting_for.iter().map(|peer| peer.node).collect();
-        let text = if !slow.is_empty() {
+        let text = if self.is_catching_up {
+            format!("waiting for node {node} to catch up with its cluster")
+        } else if !slow.is_empty() {
             format!("waiting for {} to catch up (--slow-peers wait)", render::nodes_text(&slow))
         } else if status.senders_held {
             advice_on("waiting for a slow node, which `gossip status` names", &record.name)
