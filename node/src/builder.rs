@@ -59,6 +59,12 @@ pub enum SpawnError {
     /// The tags are invalid, or the member table is off.
     #[error("cannot set the tags: {0}")]
     Tags(#[source] members::Error),
+    /// [`Builder::min_members`] is too high, or the member table is off.
+    #[error(
+        "a minimum of members needs the member table, and must be at most {}",
+        members::MEMBERS_MAX
+    )]
+    MinMembers,
 }
 
 /// The options of a node. Only the key is required; see the [crate documentation](crate).
@@ -246,8 +252,8 @@ impl Builder {
         self
     }
 
-    /// Replaces all [`NodeOptions`], including any that `slow_peers`, `batch`, `gap_timeout` and
-    /// `retention_age` have set.
+    /// Replaces all [`NodeOptions`], including any that `slow_peers`, `batch`, `gap_timeout`,
+    /// `retention_age` and `min_members` have set.
     pub fn options(self, options: NodeOptions) -> Self {
         Self { options, ..self }
     }
@@ -276,6 +282,12 @@ impl Builder {
         self
     }
 
+    /// Sets [`NodeOptions::min_members`], up to [`members::MEMBERS_MAX`]. It needs the member table.
+    pub fn min_members(mut self, count: usize) -> Self {
+        self.options.min_members = count;
+        self
+    }
+
     /// Sets how long a shutdown serves the neighbours and hands over messages. The default is
     /// [`HANDOVER_TIMEOUT`].
     pub fn handover_timeout(self, handover_timeout: Duration) -> Self {
@@ -294,7 +306,7 @@ impl Builder {
         Self { has_control_port: true, ..self }
     }
 
-    /// Serves `/metrics`, `/health` and `/ready` over HTTP, without authentication.
+    /// Serves `/metrics`, `/health`, `/ready` and `/caught-up` over HTTP, without authentication.
     #[cfg(feature = "metrics")]
     pub fn metrics(self, addr: SocketAddr) -> Self {
         Self { metrics: Some(addr), ..self }
@@ -308,7 +320,7 @@ impl Builder {
     }
 
     /// Starts the node on a thread of its own. It joins the cluster in the background, and can
-    /// accept messages before that.
+    /// accept messages before that; see [`Handle::wait_caught_up`].
     ///
     /// # Errors
     ///
@@ -343,6 +355,11 @@ impl Builder {
             Config { node, start, seed: rng_seed, key: *self.keys.first(), ..self.config.clone() };
         config.validate()?;
         self.security.validate()?;
+        let countable =
+            if self.options.member_table == Some(false) { 1 } else { members::MEMBERS_MAX };
+        if self.options.min_members > countable {
+            return Err(SpawnError::MinMembers);
+        }
 
         let parse = |text: &String| text.parse().map_err(|why| SpawnError::Seed(text.clone(), why));
         let seeds = self.seeds.iter().map(parse).collect::<Result<_, _>>()?;

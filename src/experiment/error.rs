@@ -113,6 +113,7 @@ pub(crate) enum WorkloadError {
     Limits(LimitsError),
     Timing(ConfigError),
     Script(ScriptError),
+    MinMembersWithoutTable,
     /// The nodes accept no message of this size.
     Size {
         bytes: usize,

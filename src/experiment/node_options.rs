@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use gossip_protocol::members::MEMBERS_MAX;
 use gossip_protocol::{BATCH_MAX, NodeOptions, SlowPeers, parse_duration};
 
 use super::value::{self, ValueError};
@@ -61,7 +62,21 @@ pub(crate) const KEYS: &[Key] = &[
             value::keyword(text, &states).map(|is_on| options.member_table = Some(is_on))
         },
     },
+    Key {
+        name: "min-members",
+        value_name: "N",
+        help: "Count a node as cut off while it sees fewer live members, itself included; at most \
+               20000, and needs the member table [default: 1]",
+        set: |options, text| {
+            value::integer(text, 1..=MEMBERS_MAX as u64).map(|it| options.min_members = it as usize)
+        },
+    },
 ];
+
+/// Whether `min-members` is set, but there is no member table in which to count them.
+pub(crate) fn lacks_table(options: &NodeOptions, is_on_by_default: bool) -> bool {
+    options.min_members > 1 && !options.member_table.unwrap_or(is_on_by_default)
+}
 
 /// Parses a batch time; `0` and `off` turn batching off.
 fn batch(text: &str) -> Result<Duration, ValueError> {

@@ -215,6 +215,9 @@ impl WorkloadSpec {
                 if is_default { nodes.min(self.limits.id_ranges_max as u32) } else { nodes };
             overrides::check_limits(&self.limits, senders).map_err(WorkloadError::Limits)?;
         }
+        if node_options::lacks_table(&self.node_options, false) {
+            return Err(WorkloadError::MinMembersWithoutTable);
+        }
         script::check(&self.script, nodes, experiment.within).map_err(WorkloadError::Script)?;
         self.timing.validate().map_err(WorkloadError::Timing)?;
         let bytes_max = self.limits.message_bytes_max();

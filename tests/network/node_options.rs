@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::harness::Lab;
+use crate::harness::{Lab, wait_for};
 
 #[test]
 fn options_apply_to_restarted_nodes() {
@@ -24,4 +24,29 @@ fn simulations_take_and_report_options() {
     let run = Lab::new().json("simulate line -n 3 --seed 1 --slow-peers skip --gap-timeout 1s");
     let expected = json!({"slow_peers": "skip", "gap_timeout_us": 1_000_000});
     assert_eq!(run["workload"]["node_options"], expected);
+}
+
+#[test]
+fn node_below_min_members_is_ready_but_cut_off() {
+    let lab = Lab::new();
+    lab.start("line -n 2 --member-table on --min-members 3");
+    lab.ok("check-node 1 --timeout 60s");
+    lab.fails("check-node 1 --caught-up");
+    lab.ok("add-node --peers 2");
+    lab.ok("check-node 1 --caught-up --timeout 60s");
+    lab.ok("remove-node 3");
+    wait_for("node 1 to be cut off", || lab.run("check-node 1 --caught-up").code == Some(1));
+    lab.ok("check-node 1 --timeout 60s");
+}
+
+#[test]
+fn min_members_needs_the_table() {
+    let lab = Lab::new();
+    lab.ok("new-key my.key");
+    let run_node = "run-node --listen 127.0.0.1:0 --key-file my.key --member-table off";
+    for line in [run_node, "start-network line", "simulate line"] {
+        let error = lab.run(&format!("{line} --min-members 2")).fails_usage(line);
+        assert!(error.contains("--member-table on"), "{error}");
+    }
+    lab.run("simulate line --member-table on --min-members 20001").fails_usage("too many");
 }

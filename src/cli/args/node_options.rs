@@ -7,6 +7,7 @@ use clap::{Arg, ArgMatches, Command};
 use gossip_protocol::NodeOptions;
 use serde_json::Value;
 
+use crate::cli::Error;
 use crate::cli::limit_options::{kebab_case, shown};
 use crate::cli::render::time::micros;
 use crate::experiment::node_options::{KEYS, Key};
@@ -53,6 +54,16 @@ impl<const VARIABLES: bool> clap::FromArgMatches for NodeOptionFlags<VARIABLES> 
             }
         }
         Ok(())
+    }
+}
+
+impl Error {
+    pub(crate) fn min_members_without_table() -> Self {
+        Self::usage(
+            "cannot use --min-members",
+            "it counts the entries of the member table, which is off",
+            "use `--member-table on`, or leave out --min-members",
+        )
     }
 }
 

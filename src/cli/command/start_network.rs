@@ -25,6 +25,7 @@ use crate::cli::{
     Error, Global, args, event_stream, key_file, launched, limit_options, network_text, output,
     stop,
 };
+use crate::experiment::node_options;
 use crate::experiment::spreading::FULL_WATCHED_MAX;
 use crate::network::{self, Join, LaunchOptions, Record, StartSpec, StateDir};
 use crate::picture::Picture;
@@ -64,8 +65,8 @@ pub(crate) struct Args {
     /// Seed for the graph and the protocol [default: random, and printed]
     #[arg(long, value_name = "S")]
     seed: Option<u64>,
-    /// Serve /metrics, /health and /ready over HTTP, node N on port P+N; ADDR is P (loopback) or
-    /// IP:P
+    /// Serve /metrics, /health, /ready and /caught-up over HTTP, node N on port P+N; ADDR is P
+    /// (loopback) or IP:P
     #[arg(long, value_name = "ADDR", value_parser = args::metrics)]
     // Released abbreviations that `--member-table` would make ambiguous.
     #[arg(aliases = ["m", "me"])]
@@ -115,6 +116,9 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
             return Ok(());
         }
         return open_network::serve(global, &args.page_options(), &interrupt);
+    }
+    if node_options::lacks_table(&args.options.0, !args.join.is_empty()) {
+        return Err(Error::min_members_without_table());
     }
     let (topology, plot_path) = wanted(&global.network, args);
     let (kind, nodes) = (topology.kind("start")?, args.num_nodes.unwrap_or(NODES_DEFAULT));

@@ -153,6 +153,7 @@ mod tests {
         ("gap-timeout", &["1s"]),
         ("retention-age", &["1h"]),
         ("member-table", &["on", "off"]),
+        ("min-members", &["3"]),
         ("loss", &["10%", "10.5%"]),
         ("delay", &["1010us", "1020us"]),
         ("jitter", &["1ms", "2ms"]),

@@ -46,6 +46,7 @@ impl From<WorkloadError> for Error {
         match error {
             WorkloadError::Limits(error) => error.into(),
             WorkloadError::Timing(error) => limit_options::contradiction(&error),
+            WorkloadError::MinMembersWithoutTable => Self::min_members_without_table(),
             WorkloadError::Size { bytes, bytes_max } => Self::usage(
                 format!("cannot send messages of {}", count(bytes as u64, "byte")),
                 format!("the nodes accept at most {bytes_max}"),

@@ -16,6 +16,7 @@ pub(super) fn cannot_start(node: NodeId, error: SpawnError) -> Error {
             network::Error::NoMetrics(node, not_listening(addr, &error)).into()
         }
         SpawnError::Storage(error) => unusable_directory(&error),
+        SpawnError::MinMembers => Error::min_members_without_table(),
         SpawnError::Incarnation(_) => Error::usage(CANNOT_RUN, why, "omit --incarnation"),
         _ => Error::usage(CANNOT_RUN, why, "`gossip help run-node` shows the usage"),
     }
