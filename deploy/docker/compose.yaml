@@ -2,6 +2,10 @@
 #
 #   docker compose run --rm new-key
 #   docker compose up --detach --scale node=30
+#
+# To restart it without losing messages or values, do this for one container after another:
+#
+#   docker restart ID && docker exec ID gossip check-node --caught-up --timeout 10min
 
 x-container: &container
   image: ${IMAGE:-gossip:local}
@@ -21,6 +25,8 @@ services:
     # Each container gets a volume of its own at /data, which Compose keeps when it recreates it.
     volumes: ["keys:/keys:ro", /data]
     restart: unless-stopped
+    healthcheck:
+      test: [CMD, /gossip, check-node, --caught-up]
     logging:
       # The node prints a line for each message.
       driver: json-file

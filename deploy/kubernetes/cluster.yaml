@@ -26,8 +26,9 @@ metadata:
 spec:
   serviceName: gossip
   replicas: 5
+  # A first pod may wait for peers, so the others must not wait for it.
   podManagementPolicy: Parallel
-  # A replaced pod gets time to fetch what it missed before the next one stops.
+  # A replaced pod must stay caught up for this long before the next one stops.
   minReadySeconds: 10
   selector:
     matchLabels: { app.kubernetes.io/name: gossip }
@@ -60,7 +61,7 @@ spec:
             - { name: gossip, containerPort: 7000, protocol: UDP }
             - { name: metrics, containerPort: 9100 }
           readinessProbe:
-            httpGet: { path: /ready, port: metrics }
+            httpGet: { path: /caught-up, port: metrics }
             periodSeconds: 2
             timeoutSeconds: 2
           livenessProbe:

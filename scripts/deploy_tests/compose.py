@@ -26,6 +26,8 @@ from .harness import (
 
 INTERVAL_S = 0.1
 MESSAGES_MAX = 10_000
+# Together, the most that a cluster retains.
+VALUES, VALUE_BYTES = 4, 4 << 20
 # Keeps all traffic, including DNS, inside the project's network. A health check costs a
 # `docker exec`, and 30 of them every few seconds would occupy a small machine.
 OVERRIDE = {
@@ -53,6 +55,14 @@ class Project:
 
     def compose(self, *words: str) -> str:
         return run(*self.command, *words, env={"IMAGE": self.lab.image}, timeout_s=3 * PATIENCE_S)
+
+    def drop_data_directories(self) -> None:
+        """Makes the next `scale` create containers that keep nothing on disk."""
+        override = self.lab.directory / "compose.diskless.json"
+        node = {"environment": {"GOSSIP_DATA_DIR": ""}}
+        override.write_text(json.dumps({"services": {"node": node}}))
+        self.command += [f"--file={override}"]
+        run("docker", "rm", "--force", *self.nodes())
 
     def nodes(self) -> list[str]:
         """The running containers, in Compose's order."""
@@ -211,10 +221,29 @@ def exercise(project: Project) -> None:
     eventually(lambda: run("docker", "exec", nodes[0], "gossip", "check-node"))
 
 
+def roll_without_disks(project: Project) -> None:
+    step("a rolling restart without data directories keeps 16 MiB of values")
+    project.drop_data_directories()
+    nodes = project.scale(3)
+    values = {str(number): str(number) * VALUE_BYTES for number in range(VALUES)}
+    for topic, value in values.items():
+        send = f"gossip send-message local --retain --topic {topic} --file - --replicas 2"
+        run("docker", "exec", "-i", nodes[0], *send.split(), "--timeout=100s", stdin=value)
+    # The procedure of docs/deployment.md.
+    for node in nodes:
+        run("docker", "restart", node)
+        gossip(node, "check-node", "--caught-up", "--timeout=100s")
+    for node in nodes:
+        listed = gossip(node, "get-retained", "local")["retained_values"]
+        found = {value["topic"]: value["text"] for value in listed}
+        check(found == values, f"{node} has other values, on the topics {list(found)}")
+
+
 def test(lab: Lab) -> None:
     project = Project(lab)
     try:
         exercise(project)
+        roll_without_disks(project)
     except CheckError:
         show_logs(project.nodes()[:5])
         raise

@@ -139,6 +139,7 @@ def start_service(host: Host, key: str) -> None:
     host.run("root", "install -D -o gossip -m 400 /tmp/cluster.key /etc/gossip/cluster.key")
     host.write("root", "/etc/gossip/node.env", "GOSSIP_JOIN=seeds\n")
     host.run("root", "systemctl enable --now gossip")
+    host.run("alice", "sudo -u gossip gossip check-node --caught-up")
     verify = "systemd-analyze verify --man=no --recursive-errors=no gossip.service"
     host.run("root", verify)
 
@@ -146,7 +147,7 @@ def start_service(host: Host, key: str) -> None:
 def start_user_service(host: Host, node: int, options: str) -> None:
     path = f"/home/alice/.config/gossip/node-{node}.env"
     host.write("alice", path, f"GOSSIP_OPTIONS={options}\n")
-    host.run("alice", f"systemctl --user enable --now gossip-node@{node}")
+    host.run("alice", f"systemctl --user enable --now --no-block gossip-node@{node}")
 
 
 def await_members(host: Host, names: list[str]) -> None:
@@ -181,7 +182,7 @@ def exercise(deb: Host, tarball: Host, key: str) -> None:
     tarball.await_state("root", "gossip", ActiveState="inactive", ExecMainStatus=0)
     # An address that the host lacks may appear later, so these two are retried a few times.
     tarball.write("root", "/etc/gossip/node.env", f"GOSSIP_LISTEN={ABSENT}\n")
-    tarball.run("root", "systemctl start gossip")
+    tarball.run("root", "systemctl start --no-block gossip")
     start_user_service(deb, 3, f"--listen {ABSENT} --key-file /home/alice/cluster.key")
     start_user_service(deb, 4, "--links many")
     deb.await_state("alice", "gossip-node@4", ActiveState="failed", NRestarts=0)
@@ -189,7 +190,7 @@ def exercise(deb: Host, tarball: Host, key: str) -> None:
     await_members(deb, ["deb", "user-1", "user-2"])
     deb.run("root", "install /var/lib/gossip/gossip.redb /tmp/backup")
     deb.write("root", "/etc/gossip/node.env", "GOSSIP_JOIN=seeds\nGOSSIP_KEY_FILE=/missing\n")
-    deb.run("root", "systemctl restart gossip")
+    deb.run("root", "systemctl restart --no-block gossip")
     deb.await_state("root", "gossip", ActiveState="failed", ExecMainStatus=2, NRestarts=0)
     tarball.await_state("root", "gossip", ActiveState="failed", ExecMainStatus=1)
     deb.await_state("alice", "gossip-node@3", ActiveState="failed", ExecMainStatus=1)
