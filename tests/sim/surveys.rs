@@ -61,6 +61,23 @@ fn long_answer_survives_loss() {
     }
 }
 
+/// The surveys run before, while and after the nodes notice that the path is broken.
+#[test]
+fn member_behind_a_broken_path_answers_over_other_links() {
+    for nodes in [3, 12] {
+        let mut simulation = settled_cluster(nodes, &[1], 1);
+        let other = simulation.neighbours(2)[0];
+        simulation.act(&Action::Break { from: 2, to: other });
+        simulation.act(&Action::Break { from: other, to: 2 });
+        for wait in [0, 3, 45] {
+            simulation.run_for(secs(wait)).unwrap();
+            let survey = survey(&mut simulation, 2, Query::Members);
+            assert_eq!(in_state(&survey, MemberState::Alive), simulation.living(), "{wait} s");
+            assert!(survey.is_complete());
+        }
+    }
+}
+
 /// The crashed node 3 is listed as dead, and the paused node 5 as silent. Node 4 has left, so it is
 /// not listed.
 #[test]

@@ -1,8 +1,9 @@
 //! One survey in progress: a breadth-first crawl of the overlay.
 //!
 //! Each member's answer is fetched by a [`Transfer`], one burst of pages per request. Requests
-//! follow a *route*, the chain of neighbours through which the member was discovered. If the route
-//! fails, the member is contacted *directly*, which needs a new session.
+//! follow a *route*, the chain of neighbours through which the member was discovered. Retries also
+//! take *detours*, through the member's other neighbours. If the route still fails after half the
+//! timeout, the member is contacted *directly*, which needs a new session.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -28,6 +29,8 @@ const BYTES_MAX: usize = 64 << 20;
 const IN_FLIGHT_MAX: usize = 64;
 /// The maximum number of members contacted directly. Each takes an entry in the session table.
 const DIRECT_MAX: usize = 128;
+/// The maximum number of detours to one member.
+const DETOURS_MAX: usize = 3;
 /// The retransmission interval is the timeout divided by this.
 const ATTEMPTS: u32 = 16;
 /// The timeout of the whole survey, as a multiple of the timeout for one member.
@@ -49,6 +52,8 @@ pub(super) struct Crawl {
     members: BTreeMap<NodeId, Member>,
     /// For each node, the latest incarnation that any member reported, and whether it has left.
     latest: BTreeMap<NodeId, (Incarnation, bool)>,
+    /// Further routes to the members that have yet to answer.
+    detours: BTreeMap<NodeId, Vec<Vec<NodeId>>>,
     queued: VecDeque<Transfer>,
     in_flight: Vec<Transfer>,
     /// The number of members contacted directly so far.
@@ -69,6 +74,8 @@ struct Transfer {
     neighbours: Vec<PeerAddr>,
     /// When the transfer began or last made progress.
     progressed_at: Monotonic,
+    /// The number of requests since then.
+    attempts: usize,
     /// When the next request is due.
     send_at: Monotonic,
     /// The version of the target's answer that `received` belongs to. A newer one restarts the
@@ -95,6 +102,7 @@ impl Crawl {
             ends_at: now + timeout.saturating_mul(SURVEY_TIMEOUT_FACTOR),
             members: BTreeMap::from([(me, member)]),
             latest: BTreeMap::new(),
+            detours: BTreeMap::new(),
             queued: VecDeque::new(),
             in_flight: Vec::new(),
             direct_count: 0,
@@ -164,7 +172,11 @@ impl Crawl {
         let transfer = &mut self.in_flight[index];
         transfer.send_at = fx.now + self.timeout / ATTEMPTS;
         transfer.burst_end = transfer.received.len() + BURST_PAGES * PAGE_BYTES;
-        let first_hop = match transfer.route[1] {
+        let detours = self.detours.get(&transfer.target.node).into_iter().flatten();
+        let mut routes = std::iter::once(&transfer.route).chain(detours).cycle();
+        let route = routes.nth(transfer.attempts).unwrap_or(&transfer.route).clone();
+        transfer.attempts += 1;
+        let first_hop = match route[1] {
             node if node == transfer.target.node => transfer.target,
             node => match fx.sessions.addr_of(node) {
                 Some(addr) => PeerAddr { node, addr },
@@ -173,7 +185,7 @@ impl Crawl {
             },
         };
         let request = Request {
-            envelope: Envelope { route: transfer.route.clone(), survey: self.id, sent_at: fx.now },
+            envelope: Envelope { route, survey: self.id, sent_at: fx.now },
             offset: transfer.received.len() as u32,
             query: self.query.clone(),
         };
@@ -219,6 +231,7 @@ impl Crawl {
             Outcome::Unsupported(node) if Some(node) == target => {
                 self.give_up(index, MemberState::Unsupported);
             }
+            _ if envelope.route != self.in_flight[index].route => {}
             Outcome::Unsupported(_) | Outcome::Unreachable => self.go_direct(index),
         }
     }
@@ -240,7 +253,8 @@ impl Crawl {
             return;
         }
         transfer.received.extend_from_slice(&page.bytes);
-        transfer.progressed_at = fx.now;
+        (transfer.progressed_at, transfer.attempts) = (fx.now, 0);
+        transfer.route.clone_from(&envelope.route);
         self.bytes += page.bytes.len();
         let rtt = fx.now.since(envelope.sent_at);
         // As in NTP, assume that the member read its clock halfway through the round trip.
@@ -271,6 +285,7 @@ impl Crawl {
         (info, result): Body,
         (rtt, clock_offset_ns): (Duration, i64),
     ) {
+        self.detours.remove(&info.node);
         let reporter_addr = self.members.get(&info.node).and_then(|member| member.addr);
         for (peer, incarnation) in info.peers.iter().zip(&info.peer_incarnations) {
             if self.latest.len() < 2 * MEMBERS_MAX || self.latest.contains_key(&peer.node) {
@@ -295,6 +310,12 @@ impl Crawl {
                 }
                 (PeerState::Cut, None | Some(MemberState::Dead)) => {
                     self.enqueue(target, None, neighbours().collect());
+                }
+                (PeerState::Alive, Some(MemberState::NoAnswer)) => {
+                    let detours = self.detours.entry(peer.node).or_default();
+                    if detours.len() < DETOURS_MAX && route.len() < ROUTE_NODES_MAX {
+                        detours.push([route, &[peer.node]].concat());
+                    }
                 }
                 (PeerState::Dead, None) => {
                     self.insert(target, MemberState::Dead);
@@ -331,6 +352,7 @@ impl Crawl {
             neighbours,
             progressed_at: Monotonic::default(),
             send_at: Monotonic::default(),
+            attempts: 0,
             snapshot: 0,
             received: Vec::new(),
             burst_end: 0,
