@@ -18,8 +18,8 @@ use gossip_protocol::members::{Changes, Event, Follower};
 
 use crate::control::Unanswered;
 use crate::runtime::command_queue::CommandQueue;
-use crate::runtime::members;
 use crate::runtime::readers::Reader;
+use crate::runtime::{clock, members};
 
 /// The capacity of the channel: two batches. With less, a batch takes several thread switches, and
 /// on a busy machine the subscription falls behind the node.
@@ -92,7 +92,7 @@ fn forward_members(
 ) {
     let mut follower = Follower::default();
     while alive.try_recv() == Err(TryRecvError::Empty) {
-        for event in follower.apply(page) {
+        for event in follower.apply_at(Duration::from_nanos(clock::monotonic().0), page) {
             select! {
                 send(events, event) -> sent => if sent.is_err() { return },
                 recv(alive) -> _ => return,

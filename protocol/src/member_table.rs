@@ -101,8 +101,8 @@ pub(crate) struct MemberTable {
     is_caught_up: bool,
     /// When the table was created or discarded; `None` once it has settled.
     settling_since: Option<Monotonic>,
-    /// The latest absence during which the records of departed members may have expired unseen.
-    long_absence: Option<LongAbsence>,
+    /// The latest absence, after which the records of departed members may expire unseen.
+    absence: Option<Absence>,
     /// The earliest time at which this node may next request records from a peer; see `exchange`.
     next_pull: Monotonic,
     /// The number of batches sent to all peers, from which each batch gets its number.
@@ -115,12 +115,15 @@ pub(crate) struct MemberTable {
     pub(crate) forgotten: Vec<NodeId>,
 }
 
-/// An absence of this node that lasted longer than the record of a departed member is kept.
-#[derive(Clone, Copy, Debug)]
-struct LongAbsence {
-    returned_at: Monotonic,
-    /// The number of records in the table before the absence.
-    records_before: usize,
+/// What remains of a table that was discarded because this node was away.
+#[derive(Debug)]
+struct Absence {
+    /// The members that have not been alive in the table since.
+    missing: BTreeSet<NodeId>,
+    /// The table time at which a member expires that departed when the absence began.
+    expires_at: u64,
+    /// A table with no more records than this may cover only one side of a partition.
+    minority: usize,
 }
 
 /// The table clock.
@@ -176,7 +179,7 @@ impl MemberTable {
             is_current: false,
             is_caught_up: false,
             settling_since: Some(fx.now),
-            long_absence: None,
+            absence: None,
             next_pull: fx.now,
             batches_sent: 0,
             overrode_at: None,
@@ -242,14 +245,13 @@ impl MemberTable {
         self.peers.iter().filter(move |(_, peer)| lacks_table(peer)).map(|(node, _)| *node)
     }
 
-    /// Whether `node`, last heard at `last_heard`, departed while this node was away, and its
-    /// record has since expired from all tables.
-    pub(crate) fn has_expired_meanwhile(&self, node: NodeId, last_heard: Monotonic) -> bool {
-        let Some(absence) = self.long_absence else { return false };
-        // A table that has lost half its records may cover only one side of a partition, in which
-        // case a missing record proves nothing.
-        let has_recovered = self.is_current && self.records.len() > absence.records_before / 2;
-        has_recovered && last_heard <= absence.returned_at && self.records.get(node).is_none()
+    /// Whether `node` departed while this node was away, and its record has since expired from all
+    /// tables. When it was last heard proves nothing, because datagrams wait in the socket.
+    pub(crate) fn has_expired_meanwhile(&self, node: NodeId) -> bool {
+        let Some(Absence { missing, expires_at, minority }) = &self.absence else { return false };
+        let has_recovered = self.is_current && self.records.len() > *minority;
+        let is_missing = missing.contains(&node) && self.records.get(node).is_none();
+        has_recovered && is_missing && *expires_at <= self.table_time.millis()
     }
 
     pub(crate) fn on_link_change(&mut self, change: LinkChange) {
@@ -361,15 +363,19 @@ impl MemberTable {
     /// Advances the table clock by `elapsed`, and removes the records that have expired. A step of
     /// more than [`AWAY_MAX`] means that this node was away, so the table is discarded.
     pub(crate) fn advance_by(&mut self, fx: &Effects, elapsed: Duration) {
-        self.table_time.value = self.table_time.value.saturating_add(elapsed);
-        if elapsed.as_millis() > DEPARTED_LIFETIME_MS.into() {
-            let records_before = self.records.len();
-            self.long_absence = Some(LongAbsence { returned_at: fx.now, records_before });
-        }
         if elapsed > AWAY_MAX {
+            let earlier = self.absence.take().into_iter().flat_map(|it| it.missing);
+            let known = self.records.iter().map(|record| record.node);
+            self.absence = Some(Absence {
+                missing: known.chain(earlier).take(MEMBERS_MAX).collect(),
+                expires_at: self.table_time.millis().saturating_add(DEPARTED_LIFETIME_MS),
+                minority: self.records.len() / 2,
+            });
             self.discard(fx);
         }
+        self.table_time.value = self.table_time.value.saturating_add(elapsed);
         let has_removed = self.records.expire(self.table_time.millis(), self.me);
+        self.needs_flush |= has_removed;
         if has_removed && self.settling_since.is_none() {
             self.records.cursor.removals += 1;
         }

@@ -76,6 +76,10 @@ pub enum State {
 ///
 /// A member's events begin with `Joined`, followed by any number of `Updated`, and then by `Left`
 /// or `Failed`. After that it is `Forgotten`, or it joins again.
+///
+/// A member departs before another takes its name or address. If it has not departed after 10 s,
+/// or has another port on the same host, both are reported as alive. The departure of one is then
+/// followed by `Updated` for the other.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Event {

@@ -303,6 +303,73 @@ fn forgotten_member_does_not_return_through_a_suspended_node() {
     }
 }
 
+#[test]
+fn forgetting_a_cut_off_member_causes_no_event_on_its_side() {
+    for rng_seed in 0..8 {
+        let mut simulation = cluster(7, rng_seed);
+        simulation.act(&Action::Partition(vec![(1, 3)]));
+        simulation.run_for(secs(20)).unwrap();
+        assert_eq!(forget(&mut simulation, 1, 7), Some(Ok(())));
+        simulation.act(&Action::Heal);
+        await_accurate_tables(&mut simulation, secs(30), secs(1));
+        for node in 4..=7 {
+            assert_eq!(history(&simulation, node, 7), [EventKind::Joined], "seed {rng_seed}");
+        }
+    }
+}
+
+#[test]
+fn node_that_missed_a_leave_learns_of_it_from_the_tombstone() {
+    use EventKind::{Forgotten, Joined, Left};
+    let mut simulation = cluster(16, 1);
+    let observer = (2..16).find(|node| !simulation.linked(*node, 16)).unwrap();
+    simulation.crash(observer);
+    simulation.leave(16);
+    simulation.run_for(secs(5)).unwrap();
+    assert_eq!(forget(&mut simulation, 1, 16), Some(Ok(())));
+    simulation.start(observer);
+    await_accurate_tables(&mut simulation, secs(30), secs(1));
+    assert_eq!(history(&simulation, observer, 16), [Joined, Left, Forgotten]);
+}
+
+/// Nodes 3 and 4 are paused before the last nodes crash, and resume before or after those expire.
+#[test]
+fn resumed_nodes_bring_no_expired_member_into_surveys() {
+    for (nodes, away) in [(6, 330), (6, 200), (9, 330)] {
+        let mut simulation = cluster(nodes, 1);
+        (3..=4).for_each(|node| simulation.pause(node));
+        simulation.run_for(secs(1)).unwrap();
+        (5..=nodes).for_each(|node| simulation.crash(node));
+        simulation.run_for(secs(away)).unwrap();
+        for node in 3..=4 {
+            simulation.resume(node);
+            simulation.run_for(secs(4)).unwrap();
+        }
+        simulation.run_for(secs(350 - away)).unwrap();
+        let survey = simulation.survey(1, Query::Members, secs(2)).unwrap().unwrap();
+        let states: Vec<_> = survey.members.iter().map(|member| member.state).collect();
+        assert_eq!(states, [MemberState::Alive; 4], "{nodes} nodes, {away} s");
+    }
+}
+
+#[test]
+fn gauges_count_live_and_failed_members() {
+    let gauges_after = |simulation: &mut Simulation, seconds| {
+        simulation.run_for(secs(seconds)).unwrap();
+        let statistics = simulation.node(1).unwrap().statistics();
+        ["live_members", "failed_members"].map(|name| statistics.get(name).unwrap())
+    };
+    let mut simulation = cluster(6, 1);
+    assert_eq!(gauges_after(&mut simulation, 0), [6, 0]);
+    simulation.leave(3);
+    (4..=6).for_each(|node| simulation.crash(node));
+    assert_eq!(gauges_after(&mut simulation, 30), [2, 3]);
+    simulation.start(4);
+    assert_eq!(forget(&mut simulation, 2, 5), Some(Ok(())));
+    assert_eq!(gauges_after(&mut simulation, 10), [3, 1]);
+    assert_eq!(gauges_after(&mut simulation, 300), [3, 0]);
+}
+
 /// A member that left stays in the table for five minutes.
 #[test]
 fn departed_member_expires_and_may_join_again() {

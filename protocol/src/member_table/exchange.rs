@@ -153,6 +153,10 @@ impl MemberTable {
             self.discard(fx);
         }
         let (their_count, own_count) = (theirs.count as usize, self.records.len());
+        if theirs.is_current && !is_peer_stale && own_count == 1 {
+            // That table was current without this node, so it counts however small it is.
+            self.absence.iter_mut().for_each(|absence| absence.minority = 0);
+        }
         let is_much_larger = their_count > own_count + own_count / 8 + 1;
         if !is_peer_stale && is_much_larger {
             self.mark_not_current();

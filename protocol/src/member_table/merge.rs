@@ -16,7 +16,7 @@ use super::MemberTable;
 use super::record::{Details, Record, Status};
 use crate::effects::Effects;
 use crate::ids::{Incarnation, NodeId};
-use crate::members::{Error, MEMBERS_MAX};
+use crate::members::{Error, MEMBERS_MAX, State};
 use crate::time::Monotonic;
 
 /// Grace periods end at multiples of this, so that a mass failure needs few timers.
@@ -82,8 +82,7 @@ impl MemberTable {
                 }
                 // The record describes this node before it restarted under a new number.
                 if is_new_run && is_earlier_run(&record, self.own()) {
-                    let status = Status::Forgotten(self.table_time.millis());
-                    return self.store(fx, Record { status, ..record });
+                    return self.forget_replaced(fx, record);
                 }
                 self.store(fx, record);
             }
@@ -122,11 +121,14 @@ impl MemberTable {
         let earlier =
             self.records.iter().filter(|it| it.node != self.me && is_earlier_run(it, new));
         for record in earlier.cloned().collect::<Vec<_>>() {
-            self.store(
-                fx,
-                Record { status: Status::Forgotten(self.table_time.millis()), ..record },
-            );
+            self.forget_replaced(fx, record);
         }
+    }
+
+    /// Forgets an earlier run, which has certainly ended.
+    fn forget_replaced(&mut self, fx: &mut Effects, record: Record) {
+        let ending = record.ending().or(Some(State::Failed));
+        self.store(fx, record.forgotten(self.table_time.millis(), ending));
     }
 
     /// Declares a live member failed.
@@ -191,11 +193,19 @@ impl MemberTable {
     }
 
     /// Stores another member's record, and passes it on.
-    fn store(&mut self, fx: &mut Effects, record: Record) {
+    fn store(&mut self, fx: &mut Effects, mut record: Record) {
         let (node, version) = (record.node, record.version);
         if self.records.len() >= MEMBERS_MAX && self.records.get(node).is_none() {
             fx.counters.members_dropped += 1;
             return;
+        }
+        let same_run = self.records.get(node).filter(|it| it.incarnation == record.incarnation);
+        match (record.status, same_run.and_then(Record::ending), &mut self.absence) {
+            (Status::Forgotten(at), left @ Some(State::Left), _) => {
+                record = record.forgotten(at, left);
+            }
+            (Status::Alive, _, Some(absence)) => _ = absence.missing.remove(&node),
+            _ => {}
         }
         let grace = self.grace_for(fx, &record);
         if record.is_alive() && self.records.is_in_grace(node) {
@@ -239,7 +249,9 @@ impl MemberTable {
             Status::Forgotten(at) => {
                 let is_late =
                     Duration::from_millis(table_time.saturating_sub(at)) > timing.suspect_after;
-                (is_shown_alive && is_late).then(|| (Evidence::Weak.grace(fx), true))
+                // The member may have been forgotten while it was only cut off.
+                let may_be_alive = is_late || record.ending().is_none();
+                (is_shown_alive && may_be_alive).then(|| (Evidence::Weak.grace(fx), true))
             }
         }
     }

@@ -24,7 +24,7 @@ const FORGOTTEN_LIFETIME_MS: u64 = 2 * DEPARTED_LIFETIME_MS;
 /// Records expire at multiples of this, so that a mass failure costs few scans.
 const EXPIRY_STEP_MS: u64 = 10_000;
 
-/// One version of a member's state. Only `status` is ever changed by another node.
+/// One version of a member's state. Other nodes change only its status and its ending.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Record {
     pub(super) node: NodeId,
@@ -36,7 +36,8 @@ pub(super) struct Record {
     pub(super) addr: Option<SocketAddr>,
     /// Whether the member has a neighbour without a table.
     pub(super) is_border: bool,
-    /// The encoded [`Details`]. They are passed on as bytes, so later releases can append fields.
+    /// The encoded [`Details`], and optionally the [ending](Record::ending). They are passed on as
+    /// bytes, so later releases can append fields.
     pub(super) details: Box<[u8]>,
 }
 
@@ -90,7 +91,7 @@ impl Record {
         (self.version, self.incarnation, precedence, Reverse(at))
     }
 
-    /// A hash of the member's number and the record's rank. These determine all other fields.
+    /// A hash of the member's number and the record's rank. These determine all but the ending.
     pub(super) fn hash(&self) -> u64 {
         let (version, incarnation, precedence, Reverse(at)) = self.rank();
         let fields = [self.node.0.into(), version, incarnation, precedence.into(), at];
@@ -109,6 +110,25 @@ impl Record {
 
     pub(super) fn is_alive(&self) -> bool {
         self.status == Status::Alive
+    }
+
+    /// How the member's run ended, if that is certain: it left, or failed and was replaced.
+    pub(super) fn ending(&self) -> Option<State> {
+        match self.status {
+            Status::Alive | Status::Failed(_) => None,
+            Status::Left(_) => Some(State::Left),
+            Status::Forgotten(_) => {
+                let ((_, ending), _) = codec::decode_prefix::<(Details, _)>(&self.details).ok()?;
+                ending
+            }
+        }
+    }
+
+    /// Returns the tombstone of this record. It keeps the ending, because a peer or a reader may
+    /// get the tombstone without having seen the departure.
+    pub(super) fn forgotten(self, at: u64, ending: Option<State>) -> Self {
+        let details = codec::encode(&(self.details(), ending)).into();
+        Self { status: Status::Forgotten(at), details, ..self }
     }
 
     /// Whether a record from a peer may enter the table.

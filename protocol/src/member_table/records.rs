@@ -189,6 +189,7 @@ impl Records {
         if since == self.cursor {
             return None;
         }
+        let is_new_reader = since == Cursor::default();
         // A cursor from another table says nothing about this one, so start from the beginning.
         let since = if since.epoch == self.cursor.epoch { since } else { Cursor::default() };
         let mut changed: Vec<&Entry> = self
@@ -209,7 +210,11 @@ impl Records {
             bytes += MEMBER_BYTES + entry.record.details.len();
             match entry.to_member() {
                 Some(member) => page.members.push(member),
-                None => page.forgotten.push(entry.record.node),
+                None => {
+                    let ending = entry.record.ending().filter(|_| !is_new_reader);
+                    page.members.extend(ending.map(|state| entry.record.to_member(state)));
+                    page.forgotten.push(entry.record.node);
+                }
             }
         }
         page.members.sort_unstable_by_key(|member| member.node);

@@ -40,10 +40,11 @@ impl Fixture {
 
     /// Reads all pending events, each as the member's number and the kind.
     fn events(&mut self) -> Vec<(u32, EventKind)> {
-        let mut events = Vec::new();
+        let (mut events, now) = (Vec::new(), Duration::from_nanos(self.fx.now.0));
         while let Some(page) = self.table.changes(self.follower.cursor()) {
-            events.extend(self.follower.apply(page));
+            events.extend(self.follower.apply_at(now, page));
         }
+        events.extend(self.follower.apply_at(now, Changes::none(self.follower.cursor())));
         events.into_iter().map(|event| (event.member.node.0, event.kind)).collect()
     }
 }
@@ -113,6 +114,72 @@ fn earlier_run_under_another_number_is_forgotten() {
         .for_each(|it| fixture.feed(it));
     let members = fixture.table.snapshot().members;
     assert_eq!(Vec::from_iter(members.iter().map(|it| it.node.0)), [1, 2, 9]);
+}
+
+/// A live member with this name, on this host.
+fn named(node: u32, name: &str, host: u8) -> Record {
+    let details = Details { name: Some(name.into()), ..Details::default() };
+    Record { addr: Some(([192, 0, 2, host], 1).into()), ..Record::new(NodeId(node), 1, &details) }
+}
+
+/// A settled table, whose reader has seen node 7 join as "db" on host 1.
+fn with_db() -> Fixture {
+    let mut fixture = Fixture::new();
+    fixture.advance(AWAY_MAX);
+    fixture.feed(named(7, "db", 1));
+    fixture.events();
+    fixture
+}
+
+#[test]
+fn kind_of_departure_survives_a_restart_under_another_number() {
+    use EventKind::{Failed, Forgotten, Joined, Left};
+    for (status, kind) in [(Status::Left(0), Left), (Status::Alive, Failed)] {
+        let (mut witness, mut other) = (with_db(), with_db());
+        witness.feed(Record { status, ..named(7, "db", 1) });
+        witness.feed(named(2, "db", 1));
+        assert_eq!(witness.events(), [(7, kind), (7, Forgotten), (2, Joined)]);
+        other.feed(witness.table.records.get(NodeId(7)).unwrap().clone());
+        assert_eq!(other.events(), [(7, kind), (7, Forgotten)]);
+    }
+}
+
+#[test]
+fn member_departs_before_another_takes_its_name_or_address() {
+    for (name, host) in [("db", 1), ("db", 2), ("web", 1)] {
+        let mut fixture = with_db();
+        fixture.feed(named(8, name, host));
+        assert_eq!(fixture.events(), []);
+        fixture.table.on_neighbour_departed(&mut fixture.fx, (NodeId(7), 1), false);
+        fixture.advance(Duration::from_secs(5));
+        assert_eq!(fixture.events(), [(7, EventKind::Failed), (8, EventKind::Joined)]);
+    }
+}
+
+#[test]
+fn member_of_an_earlier_table_departs_before_its_successor_joins() {
+    use EventKind::{Failed, Forgotten, Joined};
+    let mut fixture = with_db();
+    fixture.table.discard(&fixture.fx);
+    fixture.feed(named(8, "db", 1));
+    for _ in 0..2 {
+        assert_eq!(fixture.events(), []);
+        fixture.advance(AWAY_MAX / 2);
+    }
+    assert_eq!(fixture.events(), [(7, Failed), (7, Forgotten), (8, Joined)]);
+}
+
+#[test]
+fn live_members_can_share_a_name() {
+    let mut fixture = with_db();
+    fixture.feed(named(8, "db", 2));
+    assert_eq!(fixture.events(), []);
+    fixture.advance(Duration::from_secs(10));
+    assert_eq!(fixture.events(), [(8, EventKind::Joined)]);
+    fixture.feed(Record { status: Status::Left(0), ..named(7, "db", 1) });
+    assert_eq!(fixture.events(), [(7, EventKind::Left), (8, EventKind::Updated)]);
+    fixture.feed(Record { addr: Some(([192, 0, 2, 2], 9).into()), ..named(9, "db", 2) });
+    assert_eq!(fixture.events(), [(9, EventKind::Joined)], "on one host, nobody waits");
 }
 
 /// A peer claims that this node has failed or is forgotten. The node must answer with a live record

@@ -1,6 +1,7 @@
 //! The node's interface to the member table, and the table's connection to membership.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use super::Node;
 use crate::datagram::members::TableFrame;
@@ -25,9 +26,12 @@ impl Node {
     /// Returns what has changed since `follower` last read the table, which is nothing if the table
     /// is off. Call it after a flush. Several changes to a member yield only their net effect.
     pub fn member_events(&self, follower: &mut Follower) -> Vec<Event> {
-        let mut events = Vec::new();
+        let (mut events, now) = (Vec::new(), Duration::from_nanos(self.fx.now.0));
         while let Ok(Some(changes)) = self.member_changes(follower.cursor()) {
-            events.extend(follower.apply(changes));
+            events.extend(follower.apply_at(now, changes));
+        }
+        if follower.is_waiting() {
+            events.extend(follower.apply_at(now, Changes::none(follower.cursor())));
         }
         events
     }
@@ -129,7 +133,7 @@ impl Node {
         }
         // Forget the dead peers whose records expired everywhere while this node was suspended.
         for peer in self.membership.peers.iter().filter(|peer| is_dead(peer)) {
-            if peer.last_heard.is_some_and(|at| table.has_expired_meanwhile(peer.addr.node, at)) {
+            if table.has_expired_meanwhile(peer.addr.node) {
                 table.forgotten.push(peer.addr.node);
             }
         }

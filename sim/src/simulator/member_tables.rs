@@ -4,7 +4,8 @@
 //! row of such a table, and a [`Member`] is the simulated machine that a node runs on.
 //! A *tag* is a key and value that a node publishes in its entry.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use gossip_protocol::members::{Event, EventKind, Follower, Member as Entry, State, Tags};
@@ -26,6 +27,8 @@ pub(super) struct TableReader {
     /// The latest event about each member that has not been forgotten.
     latest: BTreeMap<NodeId, Event>,
     history: Vec<(NodeId, EventKind)>,
+    /// The addresses that a load balancer would use if it ignored the members' numbers.
+    pool: BTreeSet<Option<SocketAddr>>,
 }
 
 impl TableReader {
@@ -33,6 +36,13 @@ impl TableReader {
     fn on_event(&mut self, event: Event) -> Result<(), String> {
         use EventKind::{Failed, Forgotten, Joined, Left, Updated};
         let (node, kind) = (event.member.node, event.kind);
+        match kind {
+            Joined | Updated => _ = self.pool.insert(event.member.addr),
+            Left | Failed if event.member.addr.is_some() => {
+                _ = self.pool.remove(&event.member.addr)
+            }
+            _ => {}
+        }
         let before = self.latest.insert(node, event).map(|event| event.kind);
         self.history.push((node, kind));
         match (before, kind) {
@@ -46,8 +56,10 @@ impl TableReader {
         }
     }
 
+    /// The members that are alive both by number and by address.
     fn alive(&self) -> impl Iterator<Item = &Entry> {
-        self.latest.values().map(|event| &event.member).filter(|it| it.state == State::Alive)
+        let known = self.latest.values().map(|event| &event.member);
+        known.filter(|it| it.state == State::Alive && self.pool.contains(&it.addr))
     }
 }
 
@@ -96,7 +108,7 @@ impl Simulation {
     ///
     /// - Its entry for each connected node must equal that node's entry for itself.
     /// - It must show no stopped node as alive.
-    /// - The events that it emitted must add up to its contents.
+    /// - The events that it emitted must add up to its contents, by number and by address.
     /// - It must call itself complete if every live node keeps a table and several are connected.
     #[doc(hidden)]
     #[must_use]
