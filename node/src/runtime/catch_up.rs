@@ -29,7 +29,11 @@ pub(crate) fn wait(
         let until = runtime.clock.now().monotonic + timeout;
         runtime.catch_up_waits.0.push(Wait { goal, until, reply });
     })?;
-    queue.wait(&answer, timeout.saturating_add(ANSWER_TIMEOUT))
+    match (goal, queue.wait(&answer, timeout.saturating_add(ANSWER_TIMEOUT))) {
+        // The send itself reports this, which ends its client's retries.
+        (Goal::MayRetain, Err(Unanswered::Closed)) => Ok(true),
+        (_, result) => result,
+    }
 }
 
 #[derive(Debug)]
