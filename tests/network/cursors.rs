@@ -98,13 +98,13 @@ fn cursor_keeps_from_now_start_time_until_reboot() {
     assert_eq!(texts(&followed(&lab, "1 --cursor cursor -n 2")), ["old", "new"]);
 }
 
-/// Each start of node 2 is a new sender, and node 1 remembers only a few.
+/// Each start of node 2 is a new sender, and node 1 remembers at most 32.
 #[test]
 fn unnamed_gap_is_marked_and_leaves_a_usable_cursor() {
     let lab = Lab::new();
-    lab.start("line -n 2 --limit messages-max=2 --limit id-ranges-max=2");
-    for _ in 0..8 {
-        lab.ok("send-message 2 --replicas 1 old");
+    lab.start("line -n 2 --limit messages-max=32 --limit id-ranges-max=2");
+    for _ in 0..36 {
+        send_numbers(&lab, "2 --replicas 1", 1..=4);
         lab.ok("kill-node 2");
         lab.ok("start-node 2");
     }
@@ -113,5 +113,5 @@ fn unnamed_gap_is_marked_and_leaves_a_usable_cursor() {
     assert_eq!(parse(output.lines().next().unwrap())["unnamed"], true, "{output}");
     let handled = fs::read_to_string(lab.directory().join("handled")).unwrap();
     assert!(handled.starts_with("true\nfalse\n"), "{handled}");
-    assert_eq!(texts(&followed(&lab, "1 --cursor cursor -n 1")), ["old"]);
+    assert_eq!(texts(&followed(&lab, "1 --cursor cursor -n 1")), ["2"]);
 }

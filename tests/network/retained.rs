@@ -127,6 +127,7 @@ fn value_above_the_limit_is_unknown() {
     lab.ok("send-message 1 --topic colour --retain blue");
     assert_eq!(listed_texts(&lab.json("get-retained 2")), ["7", "blue"]);
     assert_eq!(next_event(&mut lines), "blue");
+    assert_eq!(follower.end(Signal::INT), Some(0));
 }
 
 /// Node 2 has room for four topics.
@@ -193,6 +194,7 @@ fn follower_clears_only_the_values_that_are_gone() {
     assert_eq!([&event["event"], &event["topic"]], ["cleared", "size"]);
     lab.ok("send-message 1 --topic colour --retain blue");
     assert_eq!(next_event(&mut lines), "blue");
+    assert_eq!(follower.end(Signal::INT), Some(0));
 }
 
 #[test]
