@@ -40,7 +40,7 @@ use self::directory::{Directory, State};
 use self::error::ErrorCause;
 pub use self::error::StorageError;
 use self::header::Header;
-pub(crate) use self::identity::Identity;
+pub(crate) use self::identity::{Identity, SavedTags};
 use self::overlay::Overlay;
 
 /// The size of redb's page cache. It can be small, because commits touch only the ends of each

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::{Builder, SpawnError};
 use crate::runtime::{self, ClusterConfig, Options, Runtime};
-use crate::storage::{Batch, DataDir, Identity, StorageError};
+use crate::storage::{Batch, DataDir, Identity, SavedTags, StorageError};
 
 impl Builder {
     /// Opens the data directory at `path`, binds the node with the identity stored there, and
@@ -19,6 +19,7 @@ impl Builder {
         let (mut directory, contents) = DataDir::open_for(path, self.number)?;
         let config = &mut options.config;
         let (mut peers, mut stamp_clock) = (Vec::new(), Vec::new());
+        let mut tags = SavedTags::default();
         // A directory that has been used before holds the identity from the node's previous run.
         if let Some(bytes) = &contents.identity {
             let stored = Identity::decode(bytes);
@@ -28,7 +29,7 @@ impl Builder {
             }
             config.start.incarnation =
                 self.incarnation_after(stored.incarnation, &config.start.nonce);
-            stamp_clock = stored.clock;
+            (stamp_clock, tags) = (stored.clock, stored.tags);
             // Keep the stored number. A collision then means that the directory was copied, so the
             // node fails instead of drawing a new number.
             config.node = stored.node;
@@ -46,9 +47,14 @@ impl Builder {
             incarnation: config.start.incarnation,
             peers,
             clock: stamp_clock,
+            tags,
         };
 
         let mut runtime = self.bind_ports(&options, &cluster)?;
+        if runtime.node.member_table().is_ok() {
+            let tags = identity.tags.applied_to(&self.tags);
+            runtime.node.replace_tags(tags).map_err(SpawnError::Tags)?;
+        }
         runtime.poll_former_peers();
         // Load the messages, the retained values and the clock that stamps messages. `open_storage`
         // needs the indexes of the messages and values, to know what is on disk already.
@@ -61,7 +67,13 @@ impl Builder {
         runtime.node.restore_clock(now, &identity.clock);
         // The incarnation must be on disk before any message uses it.
         directory.commit(&Batch { identity: Some(identity.encode()), ..Batch::default() })?;
-        let opened = runtime.open_storage(directory, identity, message_indexes, value_indexes);
+        let opened = runtime.open_storage(
+            directory,
+            identity,
+            message_indexes,
+            value_indexes,
+            self.tags.clone(),
+        );
         opened.map_err(|error| runtime::Error::Io("start the storage thread", error))?;
         Ok(runtime)
     }

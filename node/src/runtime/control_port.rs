@@ -359,6 +359,11 @@ impl PayloadService for ControlPort {
     }
 
     fn named(&self, name: String, fields: Fields) -> Result<Option<Fields>, Unanswered> {
+        #[cfg(feature = "storage")]
+        if name == crate::control::members::PERSIST_TAGS {
+            let Some((set, remove)) = fields.decode() else { return Ok(None) };
+            return Ok(Some(Fields::of(&Some(self.queue.persist_tags(set, remove)?))));
+        }
         // This request waits for a change, which must not block the loop.
         if name == MEMBER_CHANGES {
             let Some(cursor) = fields.decode() else { return Ok(None) };

@@ -21,6 +21,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
+use gossip_protocol::members::Tags;
 use gossip_protocol::{Monotonic, Node, PeerState};
 
 use super::admission::{Admission, Admitted, SAVE_TIMEOUT};
@@ -29,6 +30,8 @@ use super::{Runtime, clock};
 use crate::control::StorageFailure;
 use crate::storage::{Batch, DataDir, Identity, StorageError};
 
+#[cfg(feature = "control")]
+mod tags;
 #[cfg(test)]
 mod tests;
 mod values;
@@ -77,6 +80,11 @@ pub(super) struct Journal {
     identity: Identity,
     is_identity_saved: bool,
     identity_checked_at: Monotonic,
+    /// The tags that the node was started with, before the saved changes.
+    #[cfg_attr(not(feature = "control"), allow(dead_code, reason = "only clients save tags"))]
+    configured_tags: Tags,
+    /// Who waits for the result of the next transaction.
+    waiters: Vec<Sender<Result<(), String>>>,
     /// The indexes of the messages that were marked as read, if that mark is not on disk yet.
     unsaved_marks: BTreeSet<u64>,
     /// The replies that wait for the disk, oldest first.
@@ -92,6 +100,7 @@ struct Transaction {
     saved: Range<u64>,
     /// The read marks in the transaction, which must be written again if it fails.
     marks: Vec<u64>,
+    waiters: Vec<Sender<Result<(), String>>>,
 }
 
 /// A reply that waits until its messages are on disk.
@@ -114,9 +123,11 @@ impl Runtime {
         identity: Identity,
         saved: Range<u64>,
         values: BTreeSet<u64>,
+        configured_tags: Tags,
     ) -> io::Result<()> {
         let mut journal = Journal::open(directory, identity, saved, Arc::downgrade(&self.queue))?;
         journal.values = SavedValues::new(values, journal.saved.start);
+        journal.configured_tags = configured_tags;
         self.journal = Some(Box::new(journal));
         self.admission.is_durable = true;
         self.node.report_storage(Ok(()));
@@ -165,6 +176,8 @@ impl Journal {
             identity,
             is_identity_saved: true,
             identity_checked_at: Monotonic(0),
+            configured_tags: Tags::new(),
+            waiters: Vec::new(),
             unsaved_marks: BTreeSet::new(),
             replies: VecDeque::new(),
             error: None,
@@ -309,7 +322,8 @@ impl Journal {
         if saved.end == stored.end {
             self.unsaved_since = None;
         }
-        self.writing = Some(Transaction { saved, marks: batch.read.clone() });
+        let waiters = std::mem::take(&mut self.waiters);
+        self.writing = Some(Transaction { saved, marks: batch.read.clone(), waiters });
         self.write_started_at = now;
         if self.batches.try_send(batch).is_err() {
             self.on_written(Err("the storage thread has stopped".into()));
@@ -318,7 +332,8 @@ impl Journal {
 
     /// Ends the transaction in progress. If it failed, its changes count as unsaved again.
     fn on_written(&mut self, result: Result<(), String>) {
-        let Some(Transaction { saved, marks }) = self.writing.take() else { return };
+        let Some(Transaction { saved, marks, waiters }) = self.writing.take() else { return };
+        waiters.iter().for_each(|waiter| drop(waiter.try_send(result.clone())));
         self.values.on_written(result.is_err());
         self.set_error(result.err());
         if self.error.is_none() {

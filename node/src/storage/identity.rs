@@ -1,9 +1,26 @@
 //! The record in a data directory that identifies its node.
 
+use std::collections::BTreeMap;
+
+use gossip_protocol::members::Tags;
 use gossip_protocol::{Incarnation, NodeId, PeerAddr, PeerInfo, codec};
 
 /// The most peers that are remembered.
 const PEERS_MAX: usize = 16;
+/// The format of [`SavedTags`].
+const TAGS_VERSION: u32 = 1;
+
+/// Changes to the tags that a node is started with. `None` removes a tag.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct SavedTags(pub(crate) BTreeMap<String, Option<String>>);
+
+impl SavedTags {
+    pub(crate) fn applied_to(&self, configured: &Tags) -> Tags {
+        let kept = configured.iter().filter(|(key, _)| !self.0.contains_key(*key));
+        let set = self.0.iter().filter_map(|(key, value)| Some((key, value.as_ref()?)));
+        kept.chain(set).map(|(key, value)| (key.clone(), value.clone())).collect()
+    }
+}
 
 /// A node's number, its last incarnation, and recent neighbours through which it can rejoin.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -14,21 +31,30 @@ pub(crate) struct Identity {
     /// The state of the clock that stamps messages, from `Node::save_clock`. Release 0.1.1 ignores
     /// it and writes none.
     pub(crate) clock: Vec<u8>,
+    /// Releases up to 0.1.2 ignore them and write none.
+    pub(crate) tags: SavedTags,
 }
 
 impl Identity {
     /// Encodes the fields in order. Later releases may append fields, so [`Identity::decode`]
     /// ignores trailing bytes.
     pub(crate) fn encode(&self) -> Vec<u8> {
-        codec::encode(&(self.node, self.incarnation, &self.peers, &self.clock))
+        let tags = (TAGS_VERSION, &self.tags.0);
+        codec::encode(&(self.node, self.incarnation, &self.peers, &self.clock, tags))
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         let ((node, incarnation, peers), used) = codec::decode_prefix(bytes).ok()?;
         // A record from release 0.1.1 ends before the clock.
-        let clock =
-            codec::decode_prefix(&bytes[used..]).map(|(clock, _)| clock).unwrap_or_default();
-        Some(Self { node, incarnation, peers, clock })
+        let (clock, clock_bytes) = codec::decode_prefix(&bytes[used..]).unwrap_or_default();
+        let tags = match &bytes[used + clock_bytes..] {
+            [] => SavedTags::default(),
+            rest => match codec::decode_prefix(rest).ok()? {
+                ((TAGS_VERSION, tags), _) => SavedTags(tags),
+                _ => return None,
+            },
+        };
+        Some(Self { node, incarnation, peers, clock, tags })
     }
 
     /// Returns a new identity whose peers begin with `neighbours`. Former peers are kept while
@@ -49,6 +75,36 @@ impl Identity {
                 peers.push(peer);
             }
         }
-        Self { node, incarnation, peers, clock }
+        Self { node, incarnation, peers, clock, tags: self.tags.clone() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Node 7, incarnation 9, no peers, a clock of one byte, and tags 1: set `a=x`, remove `b`.
+    const GOLDEN: &[u8] = b"\x07\x09\x00\x01c\x01\x02\x01a\x01\x01x\x01b\x00";
+
+    #[test]
+    fn saved_tags_keep_their_format() {
+        let identity = Identity::decode(GOLDEN).unwrap();
+        assert_eq!(identity.encode(), GOLDEN);
+        let configured = ["a", "b", "c"].map(|key| (key.into(), "old".into())).into();
+        let expected = Tags::from([("a".into(), "x".into()), ("c".into(), "old".into())]);
+        assert_eq!(identity.tags.applied_to(&configured), expected);
+    }
+
+    #[test]
+    fn records_of_earlier_releases_have_no_tags() {
+        for end in [3, 5] {
+            assert_eq!(Identity::decode(&GOLDEN[..end]).unwrap().tags, SavedTags::default());
+        }
+    }
+
+    #[test]
+    fn unreadable_tags_are_not_ignored() {
+        assert_eq!(Identity::decode(&GOLDEN[..8]), None);
+        assert_eq!(Identity::decode(&[&GOLDEN[..5], &[2, 0]].concat()), None);
     }
 }

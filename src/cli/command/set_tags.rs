@@ -1,5 +1,8 @@
 //! `gossip set-tags`.
 
+use gossip_node::control::members::PersistError;
+use gossip_protocol::members::{self, Tags};
+
 use crate::api::Change;
 use crate::cli::args::node_choice::{self, NodeChoice};
 use crate::cli::member_table::{self, answered, tags_text};
@@ -11,9 +14,11 @@ pub(crate) const EXAMPLES: &str = "\
 Examples:
   gossip set-tags local zone=b role=db
   gossip set-tags 3 --remove zone
+  gossip set-tags local state=drained --persist
 
 Changes the node's tags in one step, and keeps its other tags. A node has at most 256 tags, with
-4 KiB of keys and values in all. After a restart, it has only those of `run-node --tag`.";
+4 KiB of keys and values in all. After a restart, it has those of `run-node --tag`, overridden by
+the changes made with --persist.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
@@ -27,6 +32,9 @@ pub(crate) struct Args {
     /// Remove this tag; can be repeated
     #[arg(long, value_name = "KEY", value_parser = key)]
     remove: Vec<String>,
+    /// Keep this change across restarts, in the node's data directory
+    #[arg(long)]
+    persist: bool,
 }
 
 fn key(text: &str) -> Result<String, &'static str> {
@@ -37,11 +45,44 @@ fn key(text: &str) -> Result<String, &'static str> {
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let node = args.node.local(global)?;
     let mut client = StateDir::from_env()?.load(&global.network)?.client(node)?;
-    let answer = client.update_tags(&args.tags.iter().cloned().collect(), &args.remove);
-    let tags = answered(&format!("cannot set the tags of node {node}"), node, answer)?;
+    let (set, what) =
+        (args.tags.iter().cloned().collect(), format!("cannot set the tags of node {node}"));
+    let answer = if args.persist {
+        let answer = client.persist_tags(&set, &args.remove);
+        Ok(Some(persisted(&what, answer.map_err(|error| Error::no_answer(node, &error))?)?))
+    } else {
+        client.update_tags(&set, &args.remove)
+    };
+    let tags = answered(&what, node, answer)?;
     let text = match tags_text(&tags) {
         text if text.is_empty() => format!("node {node} has no tags\n"),
         text => format!("node {node} has the tags {text}\n"),
     };
     output::answer(global, &changed(global, node, Change::Tagged { tags }), &text)
+}
+
+/// Separates the failures that only `--persist` has from the member table's answer.
+fn persisted(
+    what: &str,
+    answer: Option<Result<Tags, PersistError>>,
+) -> Result<Result<Tags, members::Error>, Error> {
+    match answer {
+        Some(Ok(tags)) => Ok(Ok(tags)),
+        Some(Err(PersistError::Table(error))) => Ok(Err(error)),
+        Some(Err(PersistError::NoDataDir)) => Err(Error::failed(
+            what,
+            "it has no data directory to keep them in",
+            "start it with `run-node --data-dir DIR`, or leave out --persist",
+        )),
+        Some(Err(PersistError::Unsaved(why))) => Err(Error::failed(
+            "the tags have changed, but may not survive a restart",
+            why,
+            "check the disk, and run the command again",
+        )),
+        None => Err(Error::failed(
+            what,
+            "it runs an earlier release or a build without storage, which cannot save tags",
+            "restart it with this release, or leave out --persist",
+        )),
+    }
 }

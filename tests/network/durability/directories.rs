@@ -42,6 +42,34 @@ fn restart_restores_state() {
     assert!(incarnation.parse::<u64>().unwrap() > 9_000_000_000_000_000, "{id}");
 }
 
+#[test]
+fn persisted_tags_survive_a_crash_and_override_the_options() {
+    let lab = lab();
+    let options = "1 --data-dir data --tag state=serving --tag canary=yes";
+    let node = start(&lab, 1, &format!("{options} --tag release=1"));
+    lab.ok("set-tags 1 temporary=yes");
+    lab.ok("set-tags 1 state=drained --persist");
+    lab.ok("set-tags 1 --remove canary --persist");
+    // These tags would fit now, but not after a restart.
+    lab.ok("set-tags 1 --remove temporary --remove state --remove release");
+    lab.run(&format!("set-tags 1 --persist a={}", "x".repeat(4_090))).fails_usage("large tags");
+    drop(node);
+
+    // A run without a table leaves them alone.
+    drop(start(&lab, 1, "1 --data-dir data --member-table off"));
+    let _node = start(&lab, 1, &format!("{options} --tag release=2"));
+    let tags = lab.json("list-members")["members"][0]["tags"].take();
+    assert_eq!(tags, serde_json::json!({ "release": "2", "state": "drained" }));
+}
+
+#[test]
+fn persisting_tags_needs_a_data_directory() {
+    let lab = lab();
+    let _node = start(&lab, 1, "1 --tag state=serving");
+    assert!(lab.fails("set-tags 1 state=drained --persist").contains("--data-dir"));
+    assert_eq!(lab.json("list-members")["members"][0]["tags"]["state"], "serving");
+}
+
 /// The seed is gone when node 3 restarts, so it must rejoin through the peers that it stored.
 #[test]
 fn rejoins_through_former_peers() {

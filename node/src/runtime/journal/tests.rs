@@ -21,8 +21,13 @@ impl Fixture {
     fn hanging() -> (Self, Sender<()>) {
         let (directory, disk) = (TempDir::new(), Disk::default());
         let (data, _) = disk.open(&directory.0).unwrap();
-        let identity =
-            Identity { node: NodeId(1), incarnation: 1, peers: Vec::new(), clock: Vec::new() };
+        let identity = Identity {
+            node: NodeId(1),
+            incarnation: 1,
+            peers: Vec::new(),
+            clock: Vec::new(),
+            tags: Default::default(),
+        };
         let journal = Journal::open(data, identity, 0..0, Weak::new()).unwrap();
         let now = Now { monotonic: Monotonic(0), ..clock::now() };
         let node = Node::new(&Config::new(NodeId(1), start(1), Key([1; 32]), 1), now);
