@@ -75,6 +75,7 @@ documents! {
     NetworkShown: "show-network",
     MemberList: "list-members",
     MemberEvent: "follow-members",
+    MembersListed: "follow-members --mark-listed",
     PeerList: "list-peers",
     Event: "watch-network, run-node, start-network --foreground",
     NetworkDrawn: "plot-network",

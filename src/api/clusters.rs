@@ -84,6 +84,15 @@ pub(crate) struct MemberEvent {
     pub(crate) tags: Tags,
 }
 
+/// The end of the first listing. It is printed once, among the member events.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct MembersListed {
+    /// Always `listed`.
+    pub(crate) event: &'static str,
+    /// False if members may be missing, because the table is full or some nodes keep none.
+    pub(crate) table_complete: bool,
+}
+
 /// How a member responded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]

@@ -1,18 +1,21 @@
 //! Reads a node's member table, and parses and formats tags.
 
+use std::time::Duration;
+
 use gossip_node::control::client;
 use gossip_node::control::members::Answer;
-use gossip_protocol::NodeId;
+use gossip_node::runtime::clock;
 use gossip_protocol::members::{self, Cursor, Member, Tags, validate_tags};
+use gossip_protocol::{Connectivity, NodeId};
 
 use super::Error;
 use super::render::escape;
-use crate::network::Record;
 use crate::network::cluster::Cluster;
+use crate::network::{Client, Record};
 
 /// Why a table may be incomplete.
-pub(crate) const INCOMPLETE_WHY: &str = "the node is joining or cut off, or the cluster has nodes \
-                                         without a table, such as those of release 0.1.1";
+pub(crate) const INCOMPLETE_WHY: &str = "the node is catching up or cut off, or the cluster has \
+                                         nodes without a table, such as those of release 0.1.1";
 
 /// The member table of a local node.
 #[derive(Debug)]
@@ -39,6 +42,16 @@ impl Table {
         best.unwrap_or_else(|| Err(Error::failed(what, "no node on this host answered", next)))
     }
 
+    /// Waits until the table's node has caught up or fails to answer, for at most `timeout`.
+    pub(crate) fn await_catch_up(&self, record: &Record, timeout: Duration) {
+        let Ok(mut client) = record.client(self.node) else { return };
+        let (deadline, mut cursor) = (clock::monotonic() + timeout, Cursor::default());
+        while !cursor.is_complete && !has_caught_up(&mut client) && clock::monotonic() < deadline {
+            let Ok(Some(Ok(page))) = client.member_changes(cursor) else { return };
+            cursor = page.cursor;
+        }
+    }
+
     fn read(record: &Record, node: NodeId, what: &str) -> Result<Self, Error> {
         let (mut client, mut cursor) = (record.client(node)?, Cursor::default());
         let mut members = Vec::new();
@@ -51,6 +64,11 @@ impl Table {
             }
         }
     }
+}
+
+/// Whether the node has caught up. Its table may still be incomplete, if some nodes keep none.
+pub(crate) fn has_caught_up(client: &mut Client) -> bool {
+    matches!(client.connectivity(), Ok(Some(Connectivity::CaughtUp)))
 }
 
 /// Turns a node's answer into its result, or into an error with the headline `what`.

@@ -130,8 +130,10 @@ fn session(lab: &Lab) -> Vec<Printed> {
     printed.push(Printed::new("NodeChanged", "set-tags", lab.json("set-tags 1 role=db")));
 
     // A second node joins and leaves, so that there is a member to follow and then to forget.
-    let mut follow = lab.command("follow-members 1 --json").spawn().unwrap();
+    let mut follow = lab.command("follow-members 1 --json --mark-listed").spawn().unwrap();
     let mut events = Lines::of(follow.stdout.take().unwrap());
+    let listed = events.until("the marker", |line| parse(line)["event"] == "listed");
+    printed.push(Printed::new("MembersListed", "follow-members", parse(&listed)));
     let line = format!("run-node 2 --listen 127.0.0.1:{} --peer 1@127.0.0.1:{port}", port + 1);
     let second_node = lab.command(&format!("{line} --key-file my.key")).spawn().unwrap();
     let joined = events.until("node 2 to join", |line| parse(line)["node"] == 2);

@@ -97,6 +97,43 @@ fn handler_gets_tags_as_text_and_outlives_its_node() {
 }
 
 #[test]
+fn follower_ends_at_its_count_or_timeout() {
+    let lab = Lab::new();
+    lab.start("circular -n 3 --member-table on");
+    assert_eq!(lab.ok("follow-members 1 --count 2 --timeout 1min").lines().count(), 2);
+    assert_eq!(lab.run("follow-members 1 --count 99 --timeout 100ms").code, Some(1));
+    assert_eq!(lab.run("follow-members 1 -n 1 --timeout 100ms --exec false").code, Some(1));
+    assert!(!lab.ok("follow-members 1 --timeout 100ms").contains("listed"));
+}
+
+/// The follower starts while its node is still waiting for the seed.
+#[test]
+fn marker_and_tag_filter_wait_for_a_new_cluster() {
+    let seed_lab = Lab::new();
+    seed_lab.ok("new-key my.key");
+    let web = Host::start_with(Lab::new(), Some(&seed_lab), 2, "web", "");
+    web.until_members(|list| list["table_complete"] == false);
+    let mut follower =
+        Background::start(&web.lab, "follow-members local --json --mark-listed", "following");
+    let mut lines = follower.lines();
+    assert_eq!(next_about(&mut lines, 2)["event"], "joined");
+
+    let seed = Host::start_with(seed_lab, None, 1, "seed", "--tag role=db");
+    assert_eq!(parse(&lines.next("the seed"))["node"], 1);
+    let list = web.lab.json("list-members --tag role=db --timeout 30s");
+    assert_eq!(field_of_each(&list["members"], "node"), json!([1]));
+    let marker = lines.until("the marker", |line| parse(line)["event"] == "listed");
+    assert_eq!(parse(&marker)["table_complete"], true);
+    for zone in ["a", "b"] {
+        seed.lab.ok(&format!("set-tags local zone={zone}"));
+        assert_eq!(parse(&lines.next("an update"))["tags"]["zone"], zone);
+    }
+    assert_eq!(follower.end(Signal::INT), Some(0));
+    // It uses the key file in the seed's lab, so it has to stop first.
+    drop(web);
+}
+
+#[test]
 fn launched_network_has_no_table_by_default() {
     let lab = Lab::new();
     lab.start("circular -n 2");

@@ -8,13 +8,13 @@ use gossip_node::runtime::clock;
 use gossip_protocol::NodeId;
 use gossip_protocol::members::{Changes, Event, Follower};
 
-use crate::api::{Document, MemberEvent};
+use crate::api::{Document, MemberEvent, MembersListed};
 use crate::cli::args::node_choice::{self, NodeChoice};
-use crate::cli::args::timeout;
+use crate::cli::args::{self, timeout};
 use crate::cli::follow::{self, Handler, Job, RECONNECT_MAX, RECONNECT_MIN, Stop};
-use crate::cli::member_table::{INCOMPLETE_WHY, answered, tags_text};
+use crate::cli::member_table::{INCOMPLETE_WHY, answered, has_caught_up, tags_text};
 use crate::cli::render::time::{self, Detail, TimeZone};
-use crate::cli::render::{escape, word};
+use crate::cli::render::{count, escape, word};
 use crate::cli::{Error, Global, output};
 use crate::network::{Client, Record, StateDir};
 
@@ -22,17 +22,20 @@ pub(crate) const EXAMPLES: &str = "\
 Examples:
   gossip follow-members local
   gossip follow-members local --json
-  gossip follow-members local --exec ./update-upstreams.sh
+  gossip follow-members local --mark-listed --exec ./update-upstreams.sh
+  gossip follow-members local --count 3 --timeout 30s
 
 Prints the live members as `joined`, and then each change: joined, updated, left, failed or
 forgotten. A slow reader gets the net change. If the node goes away, the command waits for it, and
 then prints what has changed meanwhile. It warns while the node's table is incomplete.
 
+--mark-listed adds one `listed` event, once the node has caught up and its members are printed.
+
 --exec runs COMMAND with `sh -c` for each event, one at a time, instead of printing it. A run that
 fails or exceeds --exec-timeout is repeated with backoff until it succeeds. The event is on stdin
 as JSON, and in the environment:
 
-  GOSSIP_EVENT       joined, updated, left, failed or forgotten
+  GOSSIP_EVENT       joined, updated, left, failed, forgotten or listed
   GOSSIP_ATTEMPT     1 for the first run
   GOSSIP_MEMBER_*    NODE, NAME, ADDR, and TAGS with one KEY=VALUE per line";
 
@@ -50,63 +53,107 @@ pub(crate) struct Args {
     /// Kill and repeat a run of COMMAND that takes longer
     #[arg(long, value_name = "TIME", default_value = "1min", value_parser = timeout::parse)]
     exec_timeout: Duration,
+    /// Also report the end of the first listing, as the event `listed`
+    #[arg(long)]
+    mark_listed: bool,
+    /// Exit after COUNT events; `listed` does not count
+    #[arg(short = 'n', long, value_name = "COUNT", value_parser = args::integer::<u64>(1..))]
+    count: Option<u64>,
+    /// Exit after this time, with 1 if --count was not reached
+    #[arg(long, value_name = "TIME", value_parser = timeout::parse)]
+    timeout: Option<Duration>,
 }
 
-/// Delivers events until a signal or a closed stdout.
+/// An event or the marker, in each form in which it can be delivered.
+struct Report {
+    event: String,
+    json: String,
+    /// What follows the event's name in a line of text.
+    text: String,
+    /// The values of [`MEMBER_VARIABLES`]; `None` for the marker.
+    member: Option<[String; 4]>,
+}
+
+impl Report {
+    fn of(Event { kind, member, .. }: Event) -> Self {
+        let (node, name, addr, tags) = (member.node, member.name, member.addr, member.tags);
+        let document = MemberEvent { event: kind, node, name, addr, version: member.version, tags };
+        let json = escape::json(&document.written());
+        let (name, addr, tags) = (document.name, addr.map(|it| it.to_string()), document.tags);
+        let shown = [&name, &addr].map(|it| escape::text(it.as_deref().unwrap_or("-")));
+        let text = format!("{node}  {}  {}", shown.join("  "), tags_text(&tags));
+        let tags = Vec::from_iter(tags.iter().map(|(key, value)| format!("{key}={value}")));
+        let [name, addr] = [name, addr].map(Option::unwrap_or_default);
+        let member = Some([node.to_string(), name, addr, tags.join("\n")]);
+        Self { event: word(&kind), json, text, member }
+    }
+
+    fn listed(table_complete: bool) -> Self {
+        let event = "listed";
+        let json = escape::json(&MembersListed { event, table_complete }.written());
+        Self { event: event.into(), json, text: String::new(), member: None }
+    }
+}
+
+/// Delivers events until a signal, a closed stdout, `--count` or `--timeout`.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
-    let stop = Stop::watch(None)?;
+    let stop = Stop::watch(args.timeout)?;
     let node = args.node.local(global)?;
     let record = StateDir::from_env()?.load(&global.network)?;
     let (connection, first) = Connection::open(&record, node, &Follower::default())?;
     output::note(&format!("following the members of node {node}; press Ctrl-C to stop"));
     // Without a buffer, changes are fetched only as fast as events are handled.
     let (sender, events) = bounded(0);
-    let (network, choice) = (global.clone(), args.node.clone());
-    let read = move || read(&network, &choice, connection, first, &sender);
+    let (network, choice, marks) = (global.clone(), args.node.clone(), args.mark_listed);
+    let read = move || read(&network, &choice, connection, first, marks, &sender);
     let spawned = thread::Builder::new().name("follow".into()).spawn(read);
     spawned.map_err(|error| Error::no_thread(&cannot_follow(node), &error))?;
-    let zone = TimeZone::system();
-    while !stop.is_requested() {
-        if let Some(event) = stop.receive(&events, RECONNECT_MAX) {
-            deliver(global, args, &stop, &zone, event)?;
+    let (zone, mut delivered) = (TimeZone::system(), 0);
+    while !stop.is_requested() && args.count != Some(delivered) {
+        if let Some(report) = stop.receive(&events, RECONNECT_MAX) {
+            let counts = report.member.is_some();
+            delivered += u64::from(deliver(global, args, &stop, &zone, report)? && counts);
         }
     }
-    Ok(())
+    match args.count.zip(args.timeout) {
+        Some((wanted, timeout)) if delivered < wanted && stop.has_timed_out() => {
+            Err(Error::failed(
+                format!("got {delivered} of {}", count(wanted, "event")),
+                format!("timed out after {}", time::exact(timeout)),
+                "allow more time with --timeout; `gossip list-members` shows the members",
+            ))
+        }
+        _ => Ok(()),
+    }
 }
 
+/// Returns false if the command has to stop first.
 fn deliver(
     global: &Global,
     args: &Args,
     stop: &Stop,
     zone: &TimeZone,
-    Event { kind, member, .. }: Event,
-) -> Result<(), Error> {
-    let (node, name, addr, tags) = (member.node, member.name, member.addr, member.tags);
-    let document = MemberEvent { event: kind, node, name, addr, version: member.version, tags };
-    let (event, json) = (word(&kind), escape::json(&document.written()));
-    let (name, addr) = (document.name, addr.map(|addr| addr.to_string()));
+    Report { event, json, text, member }: Report,
+) -> Result<bool, Error> {
     if let Some(command) = &args.exec {
-        let tags = document.tags.iter().map(|(key, value)| format!("{key}={value}"));
-        let tags = Vec::from_iter(tags).join("\n");
-        let values = [Some(node.to_string()), name.clone(), addr.clone(), Some(tags)];
-        let values = values.map(|value| Some(value.unwrap_or_default()));
+        let about = member.as_ref().map(|[node, ..]| format!(" for node {node}"));
+        let subject = format!("'{event}'{}", about.unwrap_or_default());
+        let values = member.map(|values| values.map(Some)).unwrap_or_default();
         let variables = MEMBER_VARIABLES.into_iter().zip(values).collect();
-        let subject = format!("'{event}' for node {node}");
         let job = Job { subject, event: &event, variables, stdin: json.as_bytes() };
         let handler = Handler { command, timeout: args.exec_timeout, spares_stdout: global.json };
-        if !handler.run_until_success(&job, stop) || !global.json {
-            return Ok(());
+        let has_succeeded = handler.run_until_success(&job, stop);
+        if !has_succeeded || !global.json {
+            return Ok(has_succeeded);
         }
     }
     let line = if global.json {
         json
     } else {
         let at = time::local(clock::now().wall, zone, Detail::Time);
-        let [name, addr] = [name, addr].map(|it| escape::text(it.as_deref().unwrap_or("-")));
-        let tags = tags_text(&document.tags);
-        format!("{at}  {event:<9}  {node}  {name}  {addr}  {tags}").trim_end().to_owned() + "\n"
+        format!("{at}  {event:<9}  {text}").trim_end().to_owned() + "\n"
     };
-    output::result_unless(line.as_bytes(), &|| stop.is_requested()).map(drop)
+    output::result_unless(line.as_bytes(), &|| stop.is_requested())
 }
 
 /// Sends the events of each page. It has its own thread, so that signals are handled while the node
@@ -116,9 +163,12 @@ fn read(
     choice: &NodeChoice,
     mut connection: Connection,
     mut page: Changes,
-    events: &Sender<Event>,
+    mut owes_marker: bool,
+    events: &Sender<Report>,
 ) {
     let (mut follower, mut was_complete) = (Follower::default(), true);
+    // Whether the node had caught up before `page` was read.
+    let mut was_caught_up = false;
     loop {
         let (node, is_complete) = (connection.node, page.cursor.is_complete);
         match (std::mem::replace(&mut was_complete, is_complete), is_complete) {
@@ -128,10 +178,17 @@ fn read(
             (false, true) => output::note(&format!("the member table of node {node} is complete")),
             _ => {}
         }
-        if follower.apply(page).into_iter().any(|event| events.send(event).is_err()) {
+        let is_last = !page.has_more && (is_complete || was_caught_up);
+        let now = Duration::from_nanos(clock::monotonic().0);
+        let reports = follower.apply_at(now, page).into_iter().map(Report::of);
+        let marks = is_last && !follower.is_waiting() && std::mem::take(&mut owes_marker);
+        let mut reports = reports.chain(marks.then(|| Report::listed(is_complete)));
+        if reports.any(|report| events.send(report).is_err()) {
             return;
         }
+        was_caught_up = owes_marker && has_caught_up(&mut connection.client);
         page = connection.next(&follower).unwrap_or_else(|_| {
+            was_caught_up = false;
             let page;
             (connection, page) = reconnect(global, choice, &follower);
             page

@@ -1,6 +1,7 @@
 //! `gossip list-members`.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use gossip_protocol::SecurityStatus;
 use gossip_sim::analysis::trace::NodeState;
@@ -22,7 +23,8 @@ Examples:
 
 A local node asks every member, over the links of the network. A member is alive, gives no_answer,
 was declared dead by its neighbours, or runs an unsupported earlier release. Members that left
-cleanly are not listed. Tags come from the member table; --tag exits with 1 if that is incomplete.
+cleanly are not listed. Tags come from the member table. --tag waits up to 15 s for the local node to
+catch up, and exits with 1 if the table is still incomplete.
 
 `keys` has the start of each key's fingerprint, beginning with the key in use. Take the next step of
 a key rotation only when the list is complete and all members show the same.
@@ -30,6 +32,8 @@ a key rotation only when the list is complete and all members show the same.
 If a member does not answer or has lost all its neighbours, there may be further members behind it.
 The list is then printed as far as it is known, and the command exits with 1.";
 
+/// Twice the time that a new cluster takes to catch up.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(15);
 /// The digits of a fingerprint that the table shows.
 const FINGERPRINT_DIGITS: usize = 8;
 
@@ -47,7 +51,17 @@ pub(crate) struct Args {
 /// Prints the members, and fails if the list is partial.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let record = StateDir::from_env()?.load(&global.network)?;
-    let cluster = Cluster::list(&record, args.survey.timeout);
+    let list = || {
+        let cluster = Cluster::list(&record, args.survey.timeout);
+        (Table::of_any(&record, &cluster, "cannot filter by tag"), cluster)
+    };
+    let (table, cluster) = match list() {
+        (Ok(table), _) if !table.is_complete && !args.tags.is_empty() => {
+            table.await_catch_up(&record, CATCH_UP_TIMEOUT);
+            list()
+        }
+        listed => listed,
+    };
     let mut view = cluster::view_json(&cluster);
     for member in view.members.iter_mut().filter(|member| member.local) {
         let label = record.particulars.labels.of(member.node.0);
@@ -55,7 +69,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     }
     let mut security = cluster.security(&record);
     view.members.iter_mut().for_each(|member| member.security = security.remove(&member.node));
-    let table = match Table::of_any(&record, &cluster, "cannot filter by tag") {
+    let table = match table {
         Err(error) if !args.tags.is_empty() => return Err(error),
         table => table.ok(),
     };
