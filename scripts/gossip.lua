@@ -625,7 +625,7 @@ end
 
 -- The feature bits of a capabilities frame, by position.
 local feature_names =
-  { [0] = "queries", "chunks", "signals", "clocks", "receipts", "dates", "members" }
+  { [0] = "queries", "chunks", "signals", "clocks", "receipts", "dates", "members", "heads" }
 
 local features = {
   declare = function(abbr, name)
@@ -911,6 +911,24 @@ local function check_member_part(e, reader)
   end)
   if not valid and type(result) ~= "table" then error(result, 0) end
 end
+local store_summary_parts = { { "version", u64 }, { "fingerprint", hash }, { "overflowed", flag } }
+
+-- The retained message with the highest stamp on a topic. It has no length if the sender lacks it.
+local topic_head = struct({
+  { "topic", topic },
+  { "stamp", time },
+  { "id", id },
+  { "length", option(u32) },
+}, ProtoField.string, function(part)
+  local lacking = part.length.given and "" or " (not held)"
+  return ("%s on %s%s"):format(part.id.value, quoted(part.topic.value), lacking)
+end, function(part)
+  if part.topic.value == "" then refuse("a head without a topic") end
+  if part.id.origin.value == 0 or part.id.sequence.value == UInt64.new(0) then
+    refuse("a head with the id %s", part.id.value)
+  end
+end)
+
 local extensions = {
   [0] = extension_kind("capabilities", { { "features", features } }, say_capabilities),
   [1] = extension_kind("request", {
@@ -1047,6 +1065,30 @@ local extensions = {
     return ("acknowledges member batch %d"):format(e.batch.value)
   end),
   [22] = extension_kind("no_member_table", {}, function() return "keeps no member table" end),
+  [23] = extension_kind("store_summary", store_summary_parts, function(e)
+    return "has heads of version " .. tostring(e.version.value)
+  end),
+  [24] = extension_kind("want_heads", { { "after", u64 } }, function(e)
+    return "asks for the heads after version " .. tostring(e.after.value)
+  end),
+  [25] = extension_kind("heads", {
+    { "after", u64 },
+    { "up_to", u64 },
+    { "more", flag },
+    { "head", list(topic_head) },
+  }, function(e) return "lists heads: " .. enumerated(e.head, "none") end),
+  [26] = extension_kind("store_ack", store_summary_parts, function(e)
+    return "acknowledges heads of version " .. tostring(e.version.value)
+  end),
+  [27] = extension_kind("catching_up", {
+    { "began", u64 },
+    { "lead_age_ms", option(u64) },
+  }, function() return "is catching up" end),
+  [28] = extension_kind("caught_up", {
+    { "began", u64 },
+    { "stamp", time },
+    { "store", struct(store_summary_parts) },
+  }, function() return "has caught up" end),
 }
 
 -- The body of an extension. Nodes skip an unknown kind, an invalid body and bytes after the known

@@ -94,7 +94,15 @@ impl Fixture {
 
     /// Node 9 with joined neighbours that were started separately, so their features are unknown.
     fn with_unknown_features() -> Self {
-        let mut fixture = Self::with_config(|config| config.launch = None);
+        Self::started_separately(|_| {})
+    }
+
+    /// Like [`Fixture::with_unknown_features`], with a configuration that `change` adjusts.
+    fn started_separately(change: impl FnOnce(&mut Config)) -> Self {
+        let mut fixture = Self::with_config(|config| {
+            config.launch = None;
+            change(config);
+        });
         for node in [8, 10] {
             fixture.complete_handshake(node);
         }
@@ -285,7 +293,7 @@ const ADVERTISED: &str = "0f 01 09 00 cb007109 fb581b 01";
 const CAPABILITY_PROBE: &str = "0b 01 09 00 00000000 00";
 /// The reply to `CAPABILITY_PROBE` from a release that has no extension frames.
 const OLD_ANSWER: &str = "0c 01 09 00 00000000 00";
-const CAPABILITIES: &str = "17 00 01 7f";
+const CAPABILITIES: &str = "17 00 03 fbff00";
 const UNKNOWN_EXTENSION: &str = "17 63 02 abcd";
 // A survey's requests, and two responses that report failures.
 const REQUEST: &str = "17 01 08 02 08 09 07 05 00 01 00";
@@ -315,6 +323,16 @@ const MEMBER_ACK: &str = "17 15 02 01 01";
 const NO_MEMBER_TABLE: &str = "17 16 00";
 pub(crate) const MEMBER_FRAMES: [&str; 5] =
     [MEMBER_FINGERPRINT, MEMBER_DIGEST, MEMBER_PART, MEMBER_ACK, NO_MEMBER_TABLE];
+// Comparing retained values and catching up, where message 8.1 is the only retained value.
+const STORE_SUMMARY: &str = "17 17 0b 01 fd5b02216019416905 00";
+const WANT_HEADS: &str = "17 18 01 00";
+const HEADS: &str = "17 19 18 00 01 00 01 05 6361636865 fd15cd853dfe9c9717 08 01 01 01 04";
+const HEADS_WITHOUT_VALUE: &str =
+    "17 19 17 00 01 00 01 05 6361636865 fd15cd853dfe9c9717 08 01 01 00";
+const STORE_ACK: &str = "17 1a 0b 01 fd5b02216019416905 00";
+const CATCHING_UP: &str = "17 1b 02 00 00";
+const CATCHING_UP_WITH_LEAD: &str = "17 1b 05 05 01 fbb80b";
+const CAUGHT_UP: &str = "17 1c 15 05 fd16cd853dfe9c9717 01 fd5b02216019416905 00";
 
 /// Node 9's first message.
 const OWN_RUMOR: &str = "00 09 01 01 fd15cd853dfe9c9717 03 00 01 01 09 06 62616e616e61";
@@ -326,7 +344,7 @@ const QUERIES_ONLY: &str = "17 00 01 01";
 const EXTENSION_KIND: u8 = 0x17;
 
 /// The examples that the document must show.
-const ALL: [&str; 62] = [
+const ALL: [&str; 70] = [
     RUMOR,
     RELAYED,
     REPAIRED,
@@ -389,6 +407,14 @@ const ALL: [&str; 62] = [
     MEMBER_PART,
     MEMBER_ACK,
     NO_MEMBER_TABLE,
+    STORE_SUMMARY,
+    WANT_HEADS,
+    HEADS,
+    HEADS_WITHOUT_VALUE,
+    STORE_ACK,
+    CATCHING_UP,
+    CATCHING_UP_WITH_LEAD,
+    CAUGHT_UP,
 ];
 
 pub(crate) mod examples_shown;
@@ -697,6 +723,7 @@ mod discovery;
 mod encryption;
 
 mod handshake;
+mod heads;
 
 mod large_messages;
 

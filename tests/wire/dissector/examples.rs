@@ -38,7 +38,7 @@ const RELAYED: &str = "00 08 01 01 fd15cd853dfe9c9717 03 00 02 02 08 09 06 62616
 const HAVE: &str = "01 01 08 01 01 00";
 
 /// Frames from node 9, each with the text that follows "node 9" in the Info column.
-const INFO_TEXTS: [(&str, &str); 62] = [
+const INFO_TEXTS: [(&str, &str); 73] = [
     (RELAYED, "passes on 8.1 “banana”, hop 2 (8 ➜ 9)"),
     (
         "00 08 02 01 fd15cd853dfe9c9717 03 01 fb2c01 03 08 00 09 06 62616e616e61",
@@ -109,6 +109,29 @@ const INFO_TEXTS: [(&str, &str); 62] = [
     ("17 14 05 01 01 02 01 00", "reports members in part 2 of 2"),
     ("17 15 02 01 01", "acknowledges member batch 1"),
     ("17 16 00", "keeps no member table"),
+    ("17 17 0b 01 fd5b02216019416905 00", "has heads of version 1"),
+    ("17 18 01 00", "asks for the heads after version 0"),
+    (
+        "17 19 18 00 01 00 01 05 6361636865 fd15cd853dfe9c9717 08 01 01 01 04",
+        "lists heads: 8.1 on “cache”",
+    ),
+    (
+        "17 19 17 00 01 00 01 05 6361636865 fd15cd853dfe9c9717 08 01 01 00",
+        "lists heads: 8.1 on “cache” (not held)",
+    ),
+    ("17 1a 0b 01 fd5b02216019416905 00", "acknowledges heads of version 1"),
+    ("17 1b 02 00 00", "is catching up"),
+    ("17 1b 05 05 01 fbb80b", "is catching up"),
+    ("17 1c 15 05 fd16cd853dfe9c9717 01 fd5b02216019416905 00", "has caught up"),
+    ("17 19 04 00 00 00 00", "lists heads: none"),
+    (
+        "17 19 0a 00 01 00 01 00 05 08 01 01 00",
+        "sends extension 25, which is skipped: a head without a topic",
+    ),
+    (
+        "17 19 0b 00 01 00 01 01 74 05 08 01 00 00",
+        "sends extension 25, which is skipped: a head with the id 8.0",
+    ),
     ("17 00 05 fb0001 abcd", "supports no queries"),
     ("17 01 09 03 08 09 0a 07 05 00 01 00", "queries members (8 ➜ 9 ➜ 10)"),
     ("17 01 07 02 09 0a 07 05 00 00", "queries something unknown (9 ➜ 10)"),
@@ -161,6 +184,28 @@ fn info_describes_each_frame() {
     let copy = "passes on 8.1 “banana”, hop 2 (8 ➜ 9)";
     expected.push(format!("node 9 {copy}; {copy}; {copy}; {copy}; {copy}; … 2 more"));
     assert_eq!(Pcap::of(&datagrams).into_tshark(lab.directory()).info(), expected);
+}
+
+#[test]
+fn heads_and_catching_up_are_filterable() {
+    let lab = Lab::new();
+    let frames = [
+        "17 00 03 fbff00",
+        "17 19 18 00 01 00 01 05 6361636865 fd15cd853dfe9c9717 08 01 01 01 04",
+        "17 1b 05 05 01 fbb80b",
+        "17 1c 15 05 fd16cd853dfe9c9717 01 fd5b02216019416905 00",
+    ];
+    let tshark = Pcap::of(&[datagram(&frames.concat())]).into_tshark(lab.directory());
+    let fields = [
+        "gossip.heads.up_to",
+        "gossip.heads.head.topic",
+        "gossip.heads.head.length",
+        "gossip.catching_up.lead_age_ms",
+        "gossip.caught_up.began",
+        "gossip.caught_up.store.fingerprint",
+    ];
+    let rows = tshark.fields("gossip.capabilities.features.heads == 1", &fields);
+    assert_eq!(rows, [["1", "cache", "4", "3000", "5", "0x056941196021025b"]]);
 }
 
 /// Uses port 7000, a cluster's default, which Wireshark assigns to the RX protocol.

@@ -227,6 +227,12 @@ fn skips_same_extensions_as_node() {
         "gossip.member_part",
         "gossip.member_ack",
         "gossip.no_member_table",
+        "gossip.store_summary",
+        "gossip.want_heads",
+        "gossip.heads",
+        "gossip.store_ack",
+        "gossip.catching_up",
+        "gossip.caught_up",
     ];
     let rows = Pcap::of(&corpus).into_tshark(lab.directory()).fields("gossip", &fields);
     assert_eq!(rows.len(), corpus.len());

@@ -55,8 +55,9 @@ fn signal_carries_strategy_hash() {
 #[test]
 fn signal_requires_peer_support() {
     let without_custom_signals = "17 00 01 03";
+    let with_custom_signals = "17 00 01 07";
     for (reply, is_sent) in
-        [(CAPABILITIES, true), (without_custom_signals, false), (OLD_ANSWER, false)]
+        [(with_custom_signals, true), (without_custom_signals, false), (OLD_ANSWER, false)]
     {
         let mut fixture = with_example(Fixture::with_unknown_features());
         assert_sent(&fixture.feed(8, RUMOR), 10, CAPABILITY_PROBE);

@@ -98,7 +98,10 @@ fn old_keys_decrypt_after_rekey() {
     let under_old_keys = fixture.datagram(8, &[PROBE]);
     fixture.use_keys(8, handshake);
     fixture.feed_clear(8, &response);
-    assert_eq!(fixture.feed_bytes(8, &under_old_keys), [(addr(8), hex(ANSWER))]);
+    // The node takes the jump in time for a suspension, so it also catches up.
+    let catching_up = hex("17 1b 0a fd00b08ef01b000000 00");
+    let sent = fixture.feed_bytes(8, &under_old_keys);
+    assert_eq!(sent, [(addr(8), hex(ANSWER)), (addr(8), catching_up)]);
     // The answer uses the new keys. Bytes 9 and 10 are the key id.
     let (_, answer) = fixture.out.datagrams().next().unwrap();
     assert_ne!(answer[9..11], under_old_keys[9..11]);

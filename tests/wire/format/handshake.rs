@@ -214,7 +214,7 @@ fn hello_reply_reports_known_address() {
 
     // Once node 8 has been silent for a while, the hello from the new address is welcomed.
     let before = fixture.state();
-    fixture.now_ms += 2_500;
+    fixture.advance(2_500);
     let sent = fixture.feed_bytes(66, &hello((8, 1), (9, 0), HELLO_NONCE));
     verify_welcome(&sent[0].1, (9, 1), (8, 1), HELLO_NONCE);
     assert_eq!(sent[0].0, addr(66));

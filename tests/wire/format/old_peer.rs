@@ -47,8 +47,8 @@ fn take_reported_peers(fixture: &mut Fixture) -> Vec<SocketAddr> {
 #[test]
 fn probes_and_reports_old_peer_once() {
     let mut fixture = Fixture::with_unknown_features();
-    assert_eq!(run_between_old_peers(&mut fixture, 5), 0, "nothing needs an extension yet");
-    let mut probes = 0;
+    let mut probes = run_between_old_peers(&mut fixture, 5);
+    assert_eq!(probes, 2, "catching up needs an extension");
     for _ in 0..3 {
         fixture.node.survey(at(fixture.now_ms), Query::Members, Duration::from_secs(2)).unwrap();
         probes += run_between_old_peers(&mut fixture, 1);
@@ -80,7 +80,10 @@ fn request_via_old_peer_is_unsupported() {
 /// runs.
 #[test]
 fn probing_stops_when_survey_ends() {
-    let mut fixture = Fixture::with_unknown_features();
+    // Without repair there is nothing to catch up with, so only the survey needs an extension.
+    let mut fixture = Fixture::started_separately(|config| {
+        std::sync::Arc::make_mut(&mut config.spreading).repair = false;
+    });
     fixture.node.survey(at(0), Query::Members, Duration::from_secs(1)).unwrap();
     let mut sent = fixture.flush();
     sent.extend(fixture.advance(1_100));

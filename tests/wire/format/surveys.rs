@@ -120,7 +120,10 @@ fn skips_unknown_and_invalid_extensions() {
 fn requests_and_responses_follow_their_route() {
     let mut fixture = Fixture::with_unknown_features();
     assert_eq!(fixture.feed(8, REQUEST_FOR_10), [(addr(10), hex(CAPABILITY_PROBE))]);
-    assert_eq!(fixture.feed(10, CAPABILITIES), [(addr(10), hex(REQUEST_FOR_10))]);
+    assert_eq!(
+        fixture.feed(10, CAPABILITIES),
+        [(addr(10), hex(CATCHING_UP)), (addr(10), hex(REQUEST_FOR_10))]
+    );
     assert_eq!(fixture.feed(10, UNSUPPORTED), [(addr(8), hex(UNSUPPORTED))]);
     let for_12 = REQUEST_FOR_10.replace("0a", "0c");
     assert_eq!(fixture.feed(8, &for_12), [(addr(8), hex(UNREACHABLE))]);

@@ -1,0 +1,79 @@
+//! The frames of feature bit 7, which compare retained values and say who has caught up. A topic's
+//! *head* is its retained message with the highest stamp.
+//!
+//! The node under test is node 9, and the tests act as its neighbours 8 and 10.
+
+use super::large_messages::assert_sent;
+use super::*;
+
+/// Message 8.1, which sets the retained value of `cache` to "blue".
+const SETS_VALUE: &str =
+    "17 0a 20 08 01 01 fd15cd853dfe9c9717 03 00 01 01 08 04 626c7565 09 00 05 6361636865 00 01";
+
+fn with_value() -> Fixture {
+    let mut fixture = Fixture::new().joined();
+    fixture.feed(8, SETS_VALUE);
+    fixture
+}
+
+#[test]
+fn store_summary_is_repeated_until_acknowledged() {
+    let mut fixture = with_value();
+    assert_sent(&fixture.advance(1_000), 8, STORE_SUMMARY);
+    fixture.feed(8, STORE_ACK);
+    let sent = fixture.joined().advance(1_500);
+    assert_sent(&sent, 10, STORE_SUMMARY);
+    assert!(!sent.contains(&(addr(8), hex(STORE_SUMMARY))));
+}
+
+#[test]
+fn equal_fingerprint_is_acknowledged() {
+    assert_eq!(with_value().feed(8, STORE_SUMMARY), [(addr(8), hex(STORE_ACK))]);
+}
+
+#[test]
+fn lists_heads_on_request() {
+    assert_eq!(with_value().feed(10, WANT_HEADS), [(addr(10), hex(HEADS))]);
+}
+
+#[test]
+fn head_without_value_is_passed_on() {
+    let mut fixture = Fixture::new().joined();
+    assert_eq!(fixture.feed(8, STORE_SUMMARY), [(addr(8), hex(WANT_HEADS))]);
+    fixture.feed(8, HEADS_WITHOUT_VALUE);
+    assert_eq!(fixture.feed(10, WANT_HEADS), [(addr(10), hex(HEADS_WITHOUT_VALUE))]);
+    let rotated_fingerprint = "17 17 0b 01 fdb60442c03282d20a 00";
+    assert_sent(&fixture.advance(1_000), 10, rotated_fingerprint);
+}
+
+#[test]
+fn answers_only_if_caught_up() {
+    assert_sent(&with_value().feed(8, CATCHING_UP_WITH_LEAD), 8, CAUGHT_UP);
+    let mut starting = Fixture::with_unknown_features();
+    starting.feed(8, CAPABILITIES);
+    let sent = starting.feed(8, CATCHING_UP_WITH_LEAD);
+    assert!(sent.iter().all(|(_, frame)| !frame.starts_with(&hex(CAUGHT_UP)[..2])));
+}
+
+#[test]
+fn answer_must_echo_the_current_attempt() {
+    let mut fixture = Fixture::with_unknown_features();
+    assert_sent(&fixture.feed(8, CAPABILITIES), 8, CATCHING_UP);
+    fixture.feed(8, CAUGHT_UP);
+    assert!(!fixture.node.knows_stamps());
+    let echoes_time_0 = CAUGHT_UP.replacen(" 05 ", " 00 ", 1);
+    assert_sent(&fixture.feed(8, &echoes_time_0), 8, WANT_HEADS);
+    assert!(fixture.node.knows_stamps());
+}
+
+#[test]
+fn frames_require_the_feature_bit() {
+    let without_heads = "17 00 01 7f";
+    for (reply, is_sent) in [(CAPABILITIES, true), (without_heads, false), (OLD_ANSWER, false)] {
+        let mut fixture = Fixture::with_unknown_features();
+        fixture.feed(8, SETS_VALUE);
+        let sent = [fixture.feed(10, reply), fixture.advance(1_000)].concat();
+        let needs_bit = |(_, frame): &Sent| matches!(frame[..], [EXTENSION_KIND, 23..=28, ..]);
+        assert_eq!(sent.iter().any(needs_bit), is_sent, "{reply}");
+    }
+}
