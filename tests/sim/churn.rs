@@ -33,9 +33,9 @@ const CONVERGENCE_TIMEOUT: Duration = secs(30);
 /// their peer samples for a while.
 const IDLE_TIMEOUT: Duration = secs(90);
 
-/// RNG seeds that exposed bugs: survivors that kept requesting links to dead nodes (1113, 1119),
-/// and nodes whose peer samples listed only each other (10797).
-const REGRESSION_SEEDS: [u64; 3] = [1113, 1119, 10_797];
+/// The RNG seed of `closed_peer_samples_still_lead_to_links`. It uses none of the optional features,
+/// so that it keeps its original scenario.
+const CLOSED_SAMPLES_SEED: u64 = 10_797;
 
 /// Runs the scenario of an RNG seed. The error ends with the command that replays it.
 pub(crate) fn run(rng_seed: u64) -> Result<(), String> {
@@ -72,9 +72,8 @@ fn churn(
     let mut options = ClusterOptions::default();
     let links = [2, 3, 4, 4, 4, 6][rng.random_range(0..6)];
     options.links = Some(links);
-    // Half of the clusters have names. The regression seeds use none of the optional features, so
-    // that they keep their original scenarios.
-    let is_named = rng_seed % 2 == 1 && !REGRESSION_SEEDS.contains(&rng_seed);
+    // Half of the clusters have names.
+    let is_named = rng_seed % 2 == 1 && rng_seed != CLOSED_SAMPLES_SEED;
     options.name = is_named.then(|| NAME.into());
     simulation.use_cluster_options(options);
     simulation.set_seeds(seed_nodes);
@@ -128,7 +127,7 @@ fn check_names(simulation: &mut Simulation) -> Result<(), Box<dyn Error>> {
 /// Uses a separate RNG, so that the rest of the scenario is unchanged.
 fn randomize_encryption(simulation: &mut Simulation, rng_seed: u64) -> Vec<(u32, Keys)> {
     let (rng, nodes) = (&mut Xoshiro256PlusPlus::seed_from_u64(!rng_seed), simulation.nodes());
-    if REGRESSION_SEEDS.contains(&rng_seed) || rng.random_range(0..3) > 0 {
+    if rng_seed == CLOSED_SAMPLES_SEED || rng.random_range(0..3) > 0 {
         return Vec::new();
     }
     for (node, security) in (1..).zip(random_encryption::security(rng, nodes)) {
@@ -143,7 +142,7 @@ fn randomize_member_tables(
     rng_seed: u64,
 ) -> Option<Xoshiro256PlusPlus> {
     let mut rng = Xoshiro256PlusPlus::seed_from_u64(rng_seed.rotate_left(32));
-    let is_on = !REGRESSION_SEEDS.contains(&rng_seed) && rng.random_bool(0.5);
+    let is_on = rng_seed != CLOSED_SAMPLES_SEED && rng.random_bool(0.5);
     is_on.then(|| {
         members::keep_tables(simulation, true);
         rng
@@ -242,16 +241,16 @@ fn check_idle(simulation: &mut Simulation, links: usize) -> Result<(), Box<dyn E
     Ok(())
 }
 
-/// A paused node measures RTTs of 8 s to peers that then leave. If those RTTs still counted, each
-/// of its link requests would take 31 s to time out.
+/// Most nodes stop, and two peer samples then list only each other. Those nodes have to find further
+/// links among their neighbours' neighbours.
 #[test]
-fn departed_peers_do_not_delay_healing() {
-    run(1_798_400_967_053).unwrap();
+fn closed_peer_samples_still_lead_to_links() {
+    run(CLOSED_SAMPLES_SEED).unwrap();
 }
 
 #[test]
 fn cluster_converges_after_churn() {
-    let all = || super::SEEDS.chain(REGRESSION_SEEDS).collect();
+    let all = || super::SEEDS.collect();
     let rng_seeds: Vec<u64> = super::seed_from_env().map_or_else(all, |rng_seed| vec![rng_seed]);
     let failures: Vec<String> =
         rng_seeds.into_iter().filter_map(|rng_seed| run(rng_seed).err()).collect();

@@ -20,11 +20,6 @@ pub(crate) fn enabled() -> Vec<Hazard> {
     names.split(',').filter(|name| !name.is_empty()).map(named).collect()
 }
 
-/// The enabled hazards, except those in `names`.
-pub(crate) fn enabled_except(names: &[&str]) -> Vec<Hazard> {
-    enabled().into_iter().filter(|hazard| !names.contains(&hazard.name)).collect()
-}
-
 /// Formats hazards as a value for `GOSSIP_HAZARDS`.
 pub(crate) fn names_of(hazards: &[Hazard]) -> String {
     hazards.iter().map(|hazard| hazard.name).collect::<Vec<_>>().join(",")

@@ -731,6 +731,7 @@ mod old_peer;
 
 mod receipts;
 mod refused;
+mod regressions;
 
 mod surveys;
 

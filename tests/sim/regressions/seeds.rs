@@ -1,0 +1,147 @@
+//! Seeds whose bugs need a coincidence of faults that no short scenario reproduces.
+//!
+//! Each runs with the hazards that existed when it was found, because later ones would change its
+//! scenario. Changes to the protocol still make a seed drift, so prefer an explicit scenario.
+
+use gossip_sim::hostile::plan::draw::hazards::ALL;
+
+use crate::hazards::Hazard;
+use crate::run;
+
+/// The first ten hazards, except `hosts`.
+fn on_loopback() -> Vec<Hazard> {
+    ALL.into_iter().take(10).filter(|hazard| hazard.name != "hosts").collect()
+}
+
+/// The dead neighbours of a dead node were asked for links in turn, for ever.
+#[test]
+fn unanswered_stand_ins_are_not_asked_in_a_cycle() {
+    run(2_556, &[]);
+}
+
+/// An indirect probe failed five times in a row.
+#[test]
+fn repeatedly_lost_indirect_probes_are_survived() {
+    run(1_350, &on_loopback());
+}
+
+/// A neighbour answered, but never joined.
+#[test]
+fn neighbour_that_answers_also_joins() {
+    run(11_114, &on_loopback());
+}
+
+/// After a mass crash, four nodes closed a ring of their own and stayed apart for 35 s.
+#[test]
+fn small_ring_finds_the_other_survivors() {
+    run(106_340, &on_loopback());
+}
+
+/// They went only to a peer's last address, which another node with its number had used.
+#[test]
+fn indirect_probes_try_every_address() {
+    run(202_931, &on_loopback());
+}
+
+/// Probes from a neighbour that receives nothing kept senders waiting for its link.
+#[test]
+fn probe_is_no_proof_of_a_working_link() {
+    run(1_100_051, &on_loopback());
+}
+
+/// An old copy restarted the silence timeout of a broken link.
+#[test]
+fn old_copy_is_no_proof_of_a_working_link() {
+    run(84, &ALL[..10]);
+}
+
+/// A download changed its source before the rate had levelled off.
+#[test]
+fn download_keeps_its_source_during_slow_start() {
+    run(2_996, &ALL[..10]);
+}
+
+/// On a long path, each heartbeat repeated the RTT and capability probes.
+#[test]
+fn measurements_wait_for_their_replies() {
+    run(22_010, &ALL[..10]);
+}
+
+/// Congestion control probed such neighbours, which cost a handshake attempt every second.
+#[test]
+fn peer_without_session_is_not_probed() {
+    run(60_402, &ALL[..13]);
+}
+
+/// Its copies were replayed, and restarted the silence timeout of links that had broken since.
+#[test]
+fn completed_download_is_no_proof_of_a_working_link() {
+    run(81, &ALL[..19]);
+}
+
+/// A sender was forgotten while its dates waited for a capability reply.
+#[test]
+fn dates_outlast_their_forgotten_senders() {
+    run(10_168, &ALL[..19]);
+}
+
+/// A peer whose new link was not confirmed yet counted neither as dead nor as a neighbour.
+#[test]
+fn handover_under_faults_overlooks_no_returning_peer() {
+    run(20_039, &ALL[..19]);
+}
+
+/// On a long path, senders were held for 16 RTTs for a neighbour that had every message.
+#[test]
+fn held_senders_shorten_the_first_probe_timeout() {
+    run(9_016_239, &ALL[..19]);
+}
+
+/// A stopping node ignored a live neighbour behind a one-way link once others vouched for it.
+#[test]
+fn handover_includes_a_neighbour_that_does_not_hear() {
+    run(10_018_083, &ALL[..19]);
+}
+
+/// With encryption a new link takes three round trips, but the timeout allowed two.
+#[test]
+fn link_request_outlasts_the_key_exchange() {
+    run(1_798_400_041, &ALL[..19]);
+}
+
+/// In transitional mode, an indirect probe was lost if its target required encryption.
+#[test]
+fn probe_refused_in_clear_text_is_sent_again() {
+    run(1_798_500_302, &ALL[..19]);
+    run(1_798_500_586, &ALL[..19]);
+}
+
+/// Messages that only a shuffle partner lacked kept the heartbeats fast.
+#[test]
+fn shuffle_partners_do_not_speed_up_heartbeats() {
+    run(1_798_500_527, &ALL[..19]);
+}
+
+/// A stopping node ignored a dead peer whose new link had never come up.
+#[test]
+fn handover_includes_a_dead_peer_that_never_rejoined() {
+    run(1_798_600_326, &ALL[..19]);
+}
+
+/// Fetching them again counted as a repair by a node that is no neighbour.
+#[test]
+fn forgotten_messages_do_not_speed_up_shuffles() {
+    run(1_798_700_954, &ALL[..19]);
+}
+
+/// A node with few id ranges missed a message without reporting a gap.
+#[test]
+fn message_at_the_limit_on_id_ranges_is_delivered_or_a_gap() {
+    run(1_798_803_747, &ALL[..19]);
+}
+
+/// Requests that no source had room for were put back among the offers without a limit.
+#[test]
+fn returned_requests_respect_the_limit_on_offers() {
+    run(1_798_352_377_084, &ALL[..19]);
+}
