@@ -49,7 +49,7 @@ mod partition;
 mod peer_list;
 pub(crate) mod peers;
 mod sample;
-mod seeds;
+pub(crate) mod seeds;
 
 /// The state machine that manages a node's links.
 #[derive(Debug)]

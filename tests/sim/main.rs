@@ -17,6 +17,7 @@
 
 mod aggregates;
 mod batching;
+mod caught_up;
 mod churn;
 mod cluster;
 mod delivery;

@@ -1,6 +1,6 @@
 //! The soak test that `scripts/soak` runs. In the ordinary suite it runs one seed per core.
 //!
-//! Each seed generates two random scenarios: one with faults, and one with churn.
+//! Each seed generates three random scenarios: with faults, with churn, and with mass joins.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::hazards::{self, Hazard};
 use super::plan::{self, Failure, Outcome};
-use super::{SEEDS, churn};
+use super::{SEEDS, caught_up, churn};
 
 /// Runs seeds from `GOSSIP_SOAK_FROM` on all cores, for `GOSSIP_SOAK_SECONDS` or until the first
 /// failure. Each core runs at least one seed.
@@ -77,8 +77,8 @@ impl Soak {
         let outcome = std::panic::catch_unwind(|| plan::run(&plan::random(seed, &self.hazards)));
         let outcome =
             outcome.unwrap_or_else(|_| Err(Failure::new(seed, &self.hazards, "panicked")));
-        // Each seed also generates a churn scenario.
-        let churn = std::panic::catch_unwind(|| churn::run(seed));
+        let churn =
+            std::panic::catch_unwind(|| churn::run(seed).and_then(|()| caught_up::run(seed)));
         let churn = churn.unwrap_or_else(|_| Err(format!("seed {seed}: churn panicked")));
         let outcome = outcome.map_err(|failure| failure.to_string());
         match churn.and(outcome) {

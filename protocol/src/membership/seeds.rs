@@ -20,6 +20,8 @@ const SEEDS_MAX: usize = 256;
 /// The mean time between polls for a node with neighbours, which polls one address at a time. That
 /// keeps an idle cluster below two datagrams per link and second.
 const INTERVAL: Duration = Duration::from_secs(5);
+/// The time within which each running member polls a seed: the interval, its jitter and a margin.
+pub(crate) const POLLING_TIME: Duration = Duration::from_millis(7_500);
 /// An isolated node polls several addresses, at an interval that doubles up to the maximum.
 const ISOLATED_INTERVAL_MIN: Duration = Duration::from_millis(200);
 const ISOLATED_INTERVAL_MAX: Duration = Duration::from_secs(1);
@@ -93,8 +95,7 @@ impl Seeds {
     /// up a poll. Members poll in different orders, so a few polls are enough for some member.
     pub(super) fn polling_time(&self) -> Duration {
         let silent = self.list.iter().filter(|seed| seed.pending.is_some()).take(6).count();
-        // The margin covers the jitter of the poll interval.
-        INTERVAL * 3 / 2 * (1 + silent as u32 / 2)
+        POLLING_TIME * (1 + silent as u32 / 2)
     }
 
     /// Whether there are seeds, and none has ever answered.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::{Node, SummaryCause};
 use crate::broadcast::Surroundings;
+use crate::membership::seeds::POLLING_TIME;
 use crate::report::PeerState;
 use crate::report::delivery::Connectivity;
 
@@ -40,14 +41,16 @@ impl Node {
         let Self { fx, membership, broadcast, member_table, .. } = self;
         let mut states = membership.peers.iter().filter_map(|peer| peer.state());
         let age = Duration::from_millis(fx.sessions.age_in_millis(fx.now));
+        let is_launched = fx.config.launch.is_some() && !membership.has_seeds();
         let surroundings = Surroundings {
             is_cut_off: lacks_members || membership.is_cut_off(fx),
             is_alone: states.all(|state| state == PeerState::Removed),
-            is_launching: fx.config.launch.is_some()
-                && !membership.has_seeds()
+            is_launching: is_launched
                 && !broadcast.catch_up.knows_stamps
                 && age < fx.config.timing.suspect_after,
             discovery_time: membership.discovery_time(),
+            polled_by: fx.now
+                + if is_launched { Duration::ZERO } else { POLLING_TIME.saturating_sub(age) },
             has_members_of: &|node, at| {
                 member_table.as_ref().is_none_or(|it| it.has_matched(node, at))
             },

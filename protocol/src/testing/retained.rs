@@ -125,7 +125,7 @@ fn concurrent_senders_beyond_the_limit_lose_nothing() {
 fn overflow_keeps_the_highest_stamps_in_any_order() {
     for seed in 0..100 {
         let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
-        // With 100 id ranges, a receiver has room for 40 topics. The writes use up to 60.
+        // With 100 id ranges, a receiver has room for 40 topics, and one to mark the excess.
         let mut network = TestNetwork::with(1, &[], |config| {
             (config.limits_mut().id_ranges_max, config.limits_mut().messages_max) = (100, 16);
         });
@@ -136,7 +136,7 @@ fn overflow_keeps_the_highest_stamps_in_any_order() {
             writes.iter().map(|&(stamp, topic, is_set)| (topic, (stamp, topic, is_set))).collect();
         let mut latest: Vec<_> = latest.into_values().collect();
         latest.sort_unstable();
-        let kept = latest.iter().rev().take(40).filter(|(.., is_set)| *is_set);
+        let kept = latest.iter().rev().take(41).filter(|(.., is_set)| *is_set);
         let expected = kept.map(|(stamp, topic, _)| (topic.to_string(), vec![*stamp as u8]));
         writes.shuffle(&mut rng);
         for (stamp, topic, is_set) in writes {

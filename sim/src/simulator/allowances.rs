@@ -54,10 +54,15 @@ impl Checker {
 
     /// delivery.md: "A message that is as old as a forgotten one may have been delivered, so it is
     /// refused and reported as a gap."
-    pub(super) fn may_be_forgotten(&self, member: &Member, sent: &Sent, expires: bool) -> bool {
+    pub(super) fn may_be_forgotten(
+        &self,
+        member: &Member,
+        sent: &Sent,
+        expired_before: u64,
+    ) -> bool {
         let Some(node) = &member.node else { return false };
-        let is_gone = |id, it| {
-            let may_have_refused = expires || is_too_large(member, it);
+        let is_gone = |id, it: &Sent| {
+            let may_have_refused = it.at < expired_before || is_too_large(member, it);
             !node.holds(id) && (may_have_refused || self.observed.has_ever_stored(member, id))
         };
         self.observed.senders.len() > self.observed.limit(member)
@@ -65,8 +70,10 @@ impl Checker {
     }
 
     /// delivery.md: "It also keeps that many holes in their ids open, and closes the oldest."
-    pub(super) fn may_be_closed(&self, member: &Member) -> bool {
-        self.observed.holes_opened(member) > self.observed.limit(member)
+    pub(super) fn may_be_closed(&self, member: &Member, id: MessageId) -> bool {
+        let mut later = self.sent.range(id..).take_while(|(it, _)| it.origin == id.origin);
+        self.observed.holes_max(member) > self.observed.limit(member)
+            && later.any(|(id, _)| self.observed.has_ever_stored(member, *id))
     }
 
     /// Whether a subscriber may get an unnamed gap, in place of the ids of earlier messages.

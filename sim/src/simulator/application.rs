@@ -17,7 +17,9 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
-use gossip_protocol::{Event, Incarnation, Item, MessageId, Node, NodeId, Now, Topic};
+use gossip_protocol::{
+    Connectivity, Event, Incarnation, Item, MessageId, Node, NodeId, Now, Topic,
+};
 
 use super::disk::Disk;
 use super::drain::Drain;
@@ -186,7 +188,7 @@ impl Simulation {
     /// or returns `None` if there is none.
     ///
     /// A subscriber must account for every message that its node or a neighbour has received since
-    /// it started. Nodes without a neighbour are exempt.
+    /// it started, and its node must have caught up. Nodes without a neighbour are exempt.
     #[must_use]
     pub fn undelivered(&self) -> Option<String> {
         let all = self.applications.as_ref()?;
@@ -194,6 +196,9 @@ impl Simulation {
             let (me, neighbours) = (member.id.0, self.neighbours(member.id.0));
             let subscriber = &all.running.get(me as usize - 1)?.subscriber;
             let node = self.node(me).filter(|_| !neighbours.is_empty())?;
+            if node.options().min_members <= 1 && node.connectivity() != Connectivity::CaughtUp {
+                return Some(format!("node {me} has not caught up"));
+            }
             let checker = &self.checker;
             let neighbours = || neighbours.iter().map(|it| &self.members[*it as usize - 1]);
             let listed = neighbours().flat_map(|it| it.node.as_deref()).flat_map(Node::last_listed);

@@ -31,8 +31,9 @@ struct Storage {
     since_start: BTreeMap<MessageId, u64>,
     /// Those of all starts, each with the number under which the node ran.
     ever: BTreeSet<(MessageId, NodeId)>,
-    /// How many of them were next to no other message of their known sender.
-    holes_opened: usize,
+    /// The holes between them, over all starts: now, and at most.
+    holes: usize,
+    holes_max: usize,
     /// The index in the node's store of the first message that has not been observed.
     next: u64,
 }
@@ -97,8 +98,11 @@ impl Observed {
                 let [first, last] = [first, last].map(|sequence| MessageId { sequence, ..id });
                 storage.since_start.range(first..=last).next().is_some()
             };
-            let opens_hole = has_any(1, u64::MAX) && !has_any(id.sequence - 1, id.sequence + 1);
-            storage.holes_opened += usize::from(opens_hole);
+            let adjacent =
+                [id.sequence - 1, id.sequence + 1].map(|it| usize::from(has_any(it, it)));
+            let holes = storage.holes + usize::from(has_any(1, u64::MAX));
+            storage.holes = holes.saturating_sub(adjacent.iter().sum());
+            storage.holes_max = storage.holes_max.max(storage.holes);
             storage.ever.insert((id, member.number));
             if storage.since_start.insert(id, at).is_some() {
                 return Err(format!("stored {id} twice"));
@@ -128,7 +132,7 @@ impl Observed {
         self.members.get(&member.id).and_then(|it| it.limit).unwrap_or(usize::MAX)
     }
 
-    pub(super) fn holes_opened(&self, member: &Member) -> usize {
-        self.members.get(&member.id).map_or(0, |it| it.holes_opened)
+    pub(super) fn holes_max(&self, member: &Member) -> usize {
+        self.members.get(&member.id).map_or(0, |it| it.holes_max)
     }
 }

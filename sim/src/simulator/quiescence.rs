@@ -49,7 +49,8 @@ impl Simulation {
     /// without evictions, `None` means that every node has every message.
     #[must_use]
     pub fn lacking(&self) -> Option<String> {
-        let (checker, expires) = (&self.checker, self.node_options.retention_age.is_some());
+        let (checker, age_max) = (&self.checker, self.node_options.retention_age);
+        let expired_before = age_max.map_or(0, |age| self.at.saturating_sub(super::nanos(age)));
         checker.sent.iter().find_map(|(id, sent)| {
             let holds = |node: &u32| self.node(*node).is_some_and(|node| node.holds(*id));
             self.alive().filter(|member| !sent.is_received_by(member)).find_map(|member| {
@@ -59,8 +60,8 @@ impl Simulation {
                 let holder = self.neighbours(member.id.0).into_iter().find(holds)?;
                 // `undelivered` checks that the subscriber gets a gap instead.
                 if is_too_large(member, sent)
-                    || checker.may_be_closed(member)
-                    || checker.may_be_forgotten(member, sent, expires)
+                    || checker.may_be_closed(member, *id)
+                    || checker.may_be_forgotten(member, sent, expired_before)
                 {
                     return None;
                 }

@@ -117,13 +117,15 @@ impl Heads {
                 peer.lacking = Some((stamp.id, now));
             }
             let is_overdue = peer.lacking.is_some_and(|(_, since)| now.since(since) >= timeout);
-            // The comparison of ids finds any other message.
             let is_gone = cx.store.ledger.known().contains(stamp.id);
             if !can_fetch || is_gone || is_overdue {
                 cx.store.set_unknown(topic, *stamp);
             }
             if can_fetch && is_gone {
                 cx.store.accept_again(stamp.id);
+            }
+            // The comparison of ids finds any other message, unless its id was forgotten.
+            if can_fetch && (is_gone || is_overdue) {
                 cx.repair.add_offer(limits, from, IdRange::one(stamp.id));
             }
             is_lacking |= can_fetch;
@@ -150,7 +152,8 @@ impl Peer {
 pub(in crate::broadcast) fn send_page(fx: &mut Effects, store: &Store, to: NodeId, after: u64) {
     let up_to = store.summary().version;
     let (mut page, mut bytes) = (HeadsPage { after, up_to, has_more: false, heads: Vec::new() }, 0);
-    for (version, head) in store.heads_after(after).filter(|(_, it)| fx.may_forward(it.stamp.id)) {
+    for (version, mut head) in store.heads_after(after) {
+        head.bytes.take_if(|_| !fx.may_forward(head.stamp.id));
         bytes += head.topic.len() + HEAD_BYTES_MAX;
         if bytes > PAGE_BYTES_MAX {
             (page.up_to, page.has_more) = (version - 1, true);

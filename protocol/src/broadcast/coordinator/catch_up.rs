@@ -61,10 +61,8 @@ struct Attempt {
     announced: Option<Monotonic>,
     /// When the wait for running members ends, unless it has.
     waits_until: Option<Monotonic>,
-    /// Whether the node has been the whole cluster, and so need not wait for one.
+    /// Whether the node has been the whole cluster, so that its wait counts from its start.
     was_alone: bool,
-    /// Whether it has once had all that a neighbour had.
-    has_fetched: bool,
     neighbours: BTreeMap<NodeId, Neighbour>,
 }
 
@@ -77,6 +75,8 @@ struct Neighbour {
     /// Only a comparison from this time on counts.
     since: Monotonic,
     is_compared: bool,
+    /// Whether the node has once had all that it had.
+    was_matched: bool,
 }
 
 /// What the other layers know about the node's place in the cluster.
@@ -89,6 +89,8 @@ pub(crate) struct Surroundings<'a> {
     pub(crate) is_launching: bool,
     /// How long running members may need to find it.
     pub(crate) discovery_time: Duration,
+    /// When they will have polled it since its start, if it is their seed.
+    pub(crate) polled_by: Monotonic,
     /// Whether it has had all the members that a neighbour knew at some time.
     pub(crate) has_members_of: &'a dyn Fn(NodeId, Monotonic) -> bool,
 }
@@ -204,19 +206,23 @@ impl Broadcast {
     /// Updates the attempt's leads, and returns whether it has succeeded.
     fn advance(&self, fx: &mut Effects, attempt: &mut Attempt, it: &Surroundings<'_>) -> bool {
         let (now, heads, is_fetching) = (fx.now, &self.anti_entropy.heads, self.is_fetching());
-        let mut matched = attempt.neighbours.iter().filter(|(node, neighbour)| {
-            !is_fetching
+        let (mut has_matched, mut has_voucher) = (false, false);
+        for (node, neighbour) in &mut attempt.neighbours {
+            let matches = !is_fetching
                 && neighbour.is_compared
-                && heads.is_settled(**node, neighbour.vouched)
-                && (it.has_members_of)(**node, neighbour.since)
-        });
-        let has_matched = matched.clone().next().is_some();
-        if matched.any(|(_, neighbour)| neighbour.vouched.is_some()) {
-            return true;
+                && heads.is_settled(*node, neighbour.vouched)
+                && (it.has_members_of)(*node, neighbour.since);
+            if matches && neighbour.vouched.is_some() {
+                return true;
+            }
+            neighbour.was_matched |= matches;
+            has_matched |= matches;
+            has_voucher |= neighbour.vouched.is_some();
         }
-        attempt.has_fetched |= has_matched;
-        let has_voucher = attempt.neighbours.values().any(|it| it.vouched.is_some());
-        let is_first_fetch = !attempt.has_fetched && now.since(attempt.began) < FETCHING_LEAD_MAX;
+        let is_new =
+            |link: Link| attempt.neighbours.get(&link.node).is_none_or(|it| !it.was_matched);
+        let is_first_fetch =
+            now.since(attempt.began) < FETCHING_LEAD_MAX && self.links.alive().any(is_new);
         if has_voucher || (is_fetching && is_first_fetch) {
             attempt.lead_at = Some(now);
         }
@@ -224,8 +230,10 @@ impl Broadcast {
             attempt.announced = attempt.lead_at;
             self.links.alive().for_each(|link| attempt.ask(fx, link.node));
         }
-        let until = attempt.lead_at.unwrap_or_default().max(attempt.began) + it.discovery_time;
-        attempt.waits_until = (now < until && !attempt.was_alone).then_some(until);
+        let until =
+            if attempt.was_alone { it.polled_by } else { attempt.began + it.discovery_time };
+        let until = attempt.lead_at.map_or(until, |at| until.max(at + it.discovery_time));
+        attempt.waits_until = (now < until).then_some(until);
         has_matched && !has_voucher && attempt.waits_until.is_none()
     }
 
@@ -273,6 +281,10 @@ impl Broadcast {
         frame: CatchingUp,
     ) -> bool {
         let is_neighbour = self.is_live_neighbour(from);
+        if !fx.is_relaying {
+            // It supplies nothing, so it vouches for nobody.
+            return false;
+        }
         if self.catch_up.is_linked_and_done() {
             self.vouch(fx, from, frame.began);
             return is_neighbour;

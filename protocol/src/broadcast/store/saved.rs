@@ -44,7 +44,7 @@ type Senders = (SavedHorizon, Vec<SavedSender>);
 /// sender's stamp of 0.
 type SavedHorizon = (u64, Option<Incarnations>, u64);
 type Incarnations = (Incarnation, Incarnation);
-/// What follows [`Senders`] and the floor of the retained values since release 0.1.3: the horizon's
+/// What follows [`Senders`] and a [stamp](no_floor) since release 0.1.3: the horizon's
 /// ranges of incarnations, and the unknown topics.
 type Details = (Vec<Incarnations>, Vec<(String, Stamp)>);
 /// A sender's highest stamp, followed by the [`Date`] of its last evicted message: sequence number,
@@ -65,9 +65,8 @@ impl Store {
         Some(bytes)
     }
 
-    /// Encodes what is known about the messages that are not stored: [`Evicted`], [`Senders`], the
-    /// floor of the retained values, and [`Details`]. `stamp_floor` is the lowest stamp for the next
-    /// message.
+    /// Encodes what is known about the messages that are not stored: [`Evicted`], [`Senders`] and
+    /// [`Details`]. `stamp_floor` is the lowest stamp for the next message.
     pub(crate) fn save_evicted(&self, now: Monotonic, stamp_floor: u64) -> Vec<u8> {
         let gone = self.known().iter().flat_map(|range| self.held().missing_in(range));
         let ranges: Vec<IdRange> = gone.collect();
@@ -80,10 +79,9 @@ impl Store {
         let senders: Senders = ((horizon.stamp, span, 0), senders.collect());
         let checksum = self.ledger.checksum.minus(self.stored_checksum);
         let evicted: Evicted = (stamp_floor, checksum, ranges);
-        let floor = self.values.as_ref().and_then(|values| values.floor).unwrap_or_else(no_floor);
         let unknown = self.unknown_topics().map(|(topic, stamp)| (topic.into(), stamp));
         let details: Details = (incarnations.to_vec(), unknown.collect());
-        codec::encode(&(evicted, senders, floor, details))
+        codec::encode(&(evicted, senders, no_floor(), details))
     }
 
     /// Sets the evicted ids of an empty store, and makes `first` the index of its next message.
@@ -98,7 +96,7 @@ impl Store {
             return Err(RestoreError::NotEmpty);
         }
         let decoded = bytes.map_or(Some(Default::default()), decode_evicted);
-        let ((stamp_floor, checksum, ranges), (horizon, senders), floor, (incarnations, unknown)) =
+        let ((stamp_floor, checksum, ranges), (horizon, senders), (incarnations, unknown)) =
             decoded.ok_or(RestoreError::Evicted)?;
         // The index must have room to grow.
         if first > u64::MAX / 2 {
@@ -115,9 +113,6 @@ impl Store {
             self.ledger.set_date(range.origin, date);
         }
         unknown.iter().for_each(|(topic, stamp)| self.set_unknown(topic, *stamp));
-        if floor.is_some() {
-            self.values.get_or_insert_default().floor = floor;
-        }
         self.ledger.checksum = checksum;
         (self.messages.first, self.messages.end, self.acknowledged_before) = (first, first, first);
         Ok(stamp_floor)
@@ -161,8 +156,7 @@ impl Store {
             return Ok(stamp);
         }
         if !self.is_new_value(rumor) {
-            // The value has been superseded or is not above the floor, so only its id is
-            // remembered.
+            // The value has been superseded, so only its id is remembered.
             self.ledger.insert(now, IdRange::one(rumor.id), slot, stamp.time);
             let date = Date::new(rumor.id.sequence, rumor.sent_at, now, rumor.age());
             self.ledger.evict(IdRange::one(rumor.id), date);
@@ -183,14 +177,15 @@ impl Store {
     }
 }
 
-/// Saved in place of the floor of the retained values if there is none. It is below every stamp.
+/// Release 0.1.2 saved the highest stamp of a dropped value, which now follows from the values that
+/// are left. This takes its place, and is below every stamp.
 fn no_floor() -> Stamp {
     Stamp { time: 0, id: MessageId::new(0, 0, 0) }
 }
 
 /// Decodes and validates the result of [`Store::save_evicted`]. Earlier releases saved only its
 /// first parts.
-fn decode_evicted(mut bytes: &[u8]) -> Option<(Evicted, Senders, Option<Stamp>, Details)> {
+fn decode_evicted(mut bytes: &[u8]) -> Option<(Evicted, Senders, Details)> {
     fn next<T: DeserializeOwned>(bytes: &mut &[u8], if_absent: Option<T>) -> Option<T> {
         if bytes.is_empty() {
             return if_absent;
@@ -203,13 +198,13 @@ fn decode_evicted(mut bytes: &[u8]) -> Option<(Evicted, Senders, Option<Stamp>, 
     let (.., ranges) = &evicted;
     let unstamped = ((0, None, stamp_floor), vec![SavedSender::default(); ranges.len()]);
     let (horizon @ (_, span, _), senders): Senders = next(&mut bytes, Some(unstamped))?;
-    let floor = Some(next(&mut bytes, Some(no_floor()))?).filter(|it| *it != no_floor());
+    next(&mut bytes, Some(no_floor()))?;
     let (spans, unknown): Details = next(&mut bytes, Some((Vec::from_iter(span), Vec::new())))?;
     let is_valid = senders.len() == ranges.len()
         && ranges.iter().all(|range| range.last().is_some())
         && spans.iter().all(|(low, high)| low <= high)
         && unknown.iter().all(|(topic, stamp)| Head::is_valid(topic, *stamp));
-    is_valid.then_some((evicted, (horizon, senders), floor, (spans, unknown)))
+    is_valid.then_some((evicted, (horizon, senders), (spans, unknown)))
 }
 
 /// Decodes and validates the result of [`Store::save_message`].

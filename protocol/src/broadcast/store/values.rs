@@ -52,6 +52,9 @@ pub(super) struct Values {
     unknown: BTreeSet<Arc<str>>,
     /// Their heads that are being fetched although the ledger has their ids as gone.
     accepted_again: BTreeSet<MessageId>,
+    /// Their heads that were dropped for their size. A log must not have a message twice, so these
+    /// are not fetched again.
+    dropped: BTreeSet<MessageId>,
     /// The slots of the values in `by_topic`. Slots follow arrival order, and so the order of the
     /// changes.
     slots: BTreeSet<u64>,
@@ -61,10 +64,9 @@ pub(super) struct Values {
     pub(super) kept: BTreeMap<u64, Record>,
     /// The slots of `kept`.
     kept_slots: BTreeMap<MessageId, Slot>,
-    /// The highest head that was dropped for lack of room. A topic without a head accepts only
-    /// higher stamps afterwards. Otherwise dropping a marker would let the value that it had
-    /// cleared return.
-    pub(super) floor: Option<Stamp>,
+    /// Whether there are more topics than the overdraft allows. The lowest head then gives way to
+    /// each new topic. Topics never leave otherwise, so a dropped marker's value cannot return.
+    is_full: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -129,7 +131,7 @@ impl Store {
     pub(crate) fn lacks_value(&self, topic: &str, stamp: Stamp) -> bool {
         self.values.as_ref().is_none_or(|values| match values.by_topic.get(topic) {
             Some(value) => value.stamp < stamp || (value.stamp == stamp && value.slot.is_none()),
-            None => values.floor < Some(stamp),
+            None => !values.is_full || values.by_stamp.first().is_none_or(|(it, _)| *it < stamp),
         })
     }
 
@@ -139,7 +141,11 @@ impl Store {
             values.bytes - values.by_topic.get(&*head.topic).map_or(0, |value| value.bytes)
         });
         let room = (OVERDRAFT * BYTES_MAX).saturating_sub(others).min(limits.message_bytes_max());
-        head.bytes.is_some_and(|bytes| bytes as usize <= room) && self.slot(head.stamp.id).is_none()
+        let was_dropped =
+            self.values.as_ref().is_some_and(|it| it.dropped.contains(&head.stamp.id));
+        head.bytes.is_some_and(|bytes| bytes as usize <= room)
+            && !was_dropped
+            && self.slot(head.stamp.id).is_none()
     }
 
     /// Makes the store accept the head of an unknown topic, although its id is gone.
@@ -192,6 +198,7 @@ impl Store {
         values.unknown.remove(&topic);
         values.by_stamp.remove(&(old.stamp, topic));
         values.by_version.remove(&old.version);
+        values.dropped.remove(&old.stamp.id);
         values.accepted_again.remove(&old.stamp.id);
         values.fingerprint = values.fingerprint.wrapping_sub(old.fingerprint());
         values.bytes -= old.bytes;
@@ -210,16 +217,18 @@ impl Store {
         while let Some(values) = &mut self.values {
             counters.retained_topics = values.by_topic.len() as u64;
             counters.retained_topics_unknown = values.unknown.len() as u64;
+            let excess = values.by_topic.len().saturating_sub(OVERDRAFT * topics_max(limits));
+            values.is_full = excess > 0;
             let mut oldest = values.by_stamp.iter().cloned();
-            if values.by_topic.len() > OVERDRAFT * topics_max(limits)
-                && let Some((stamp, topic)) = oldest.next()
+            if excess > 1
+                && let Some((_, topic)) = oldest.next()
             {
-                values.floor = values.floor.max(Some(stamp));
                 self.remove_value(&topic);
             } else if values.bytes > OVERDRAFT * BYTES_MAX
                 && let Some((stamp, topic)) = oldest.find(|(_, it)| values.by_topic[it].bytes > 0)
             {
                 self.set_unknown(&topic, stamp);
+                self.values.get_or_insert_default().dropped.insert(stamp.id);
             } else {
                 return;
             }
@@ -277,7 +286,7 @@ impl Store {
 
     /// Returns whether `topic` may have been dropped with its head. `None` stands for any topic.
     pub(crate) fn may_have_dropped(&self, topic: Option<&str>) -> bool {
-        let values = self.values.as_ref().filter(|values| values.floor.is_some());
+        let values = self.values.as_ref().filter(|values| values.is_full);
         values.is_some_and(|values| topic.is_none_or(|it| !values.by_topic.contains_key(it)))
     }
 
