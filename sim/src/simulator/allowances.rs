@@ -13,10 +13,10 @@ use super::member::Member;
 
 /// protocol.md, of a message that no peer offers: "One to two gap timeouts".
 pub(super) const GAP_TIMEOUTS: u32 = 2;
-/// protocol.md: "It is being fetched, or the node has no live neighbour: up to 60 more".
+/// protocol.md: "It is being fetched, or the node has no live neighbour | Up to 60 more".
 pub(super) const EXTENDED_GAP_TIMEOUTS: u32 = 60 + GAP_TIMEOUTS;
-/// protocol.md, of a node's history: "Subscriptions wait for them, at most until those 5 s are
-/// over."
+/// protocol.md: "While a node first catches up and has messages to fetch, subscriptions wait for
+/// them, for at most 5 s from the start of the catch-up."
 pub(super) const CATCH_UP: Duration = Duration::from_secs(5);
 
 /// limits.md: "A node refuses a longer message from a peer, and reports it as a gap."
@@ -26,10 +26,10 @@ pub(super) fn is_too_large(member: &Member, sent: &Sent) -> bool {
     sent.bytes > member.message_bytes_max
 }
 
-/// delivery.md: "A message is not skipped if its send time lies between the start of the command
+/// following.md: "A message is not skipped if its send time lies between the start of the command
 /// and the present."
 ///
-/// delivery.md: "A new message can be skipped only if it was restored from a data directory by a
+/// following.md: "A new message can be skipped only if it was restored from a data directory by a
 /// clock that jumped forward, and its sender's clock also disagrees with the follower's."
 pub(super) fn looks_new(sent: &Sent, wall: gossip_protocol::Wall, following_for: Duration) -> bool {
     sent.sent_at <= wall && wall.since(sent.sent_at) <= following_for
@@ -37,7 +37,7 @@ pub(super) fn looks_new(sent: &Sent, wall: gossip_protocol::Wall, following_for:
 
 /// Returns the last id that can make a gap which ends at `last` count as new.
 ///
-/// delivery.md: "A gap is shown whole if its sender has also sent a new message".
+/// following.md: "A gap is shown whole if its sender has also sent a new message".
 pub(super) fn last_to_date(last: MessageId) -> MessageId {
     MessageId { sequence: u64::MAX, ..last }
 }
@@ -52,8 +52,8 @@ impl Checker {
         options.gap_timeout.max(rtt * 8) + pauses
     }
 
-    /// delivery.md: "A message that is as old as a forgotten one may have been delivered, so it is
-    /// refused and reported as a gap."
+    /// delivery.md: "A message within both bounds may have been delivered, so it is refused and
+    /// reported as a gap".
     pub(super) fn may_be_forgotten(
         &self,
         member: &Member,
@@ -86,7 +86,7 @@ impl Checker {
 
     /// Whether a member may keep an evicted message's id from its neighbours.
     ///
-    /// delivery.md: "It lists the newer half to its peers".
+    /// delivery.md: "It lists the newer half of a full ledger to its peers".
     pub(super) fn may_be_unlisted(&self, member: &Member) -> bool {
         self.observed.senders.len() > self.observed.limit(member) / 2
     }

@@ -1,4 +1,4 @@
-//! The contents of a cursor file, as described in `docs/delivery.md`.
+//! The contents of a cursor file, as described in `docs/following.md`.
 
 use std::collections::BTreeSet;
 
