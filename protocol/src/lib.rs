@@ -6,6 +6,8 @@
 //! get back datagrams and events, so the same code runs on UDP, in a simulator and under a fuzzer.
 //! For a ready-made UDP driver, use the `gossip-network-node` crate.
 //!
+//! The repository's `docs/glossary.md` defines terms such as *copy*, *sender* and *stamp*.
+//!
 //! # Driving a node
 //!
 //! Build a [`Config`] with the node's number, the network's [`Key`], a seed and the initial

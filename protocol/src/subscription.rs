@@ -2,18 +2,15 @@
 //!
 //! Relaying is unordered. A subscription restores each sender's order by keeping one *position* per
 //! sender, the last message that it has dealt with. Together the positions form its *cursor*. It
-//! merges the senders by *stamp*, the order on which all nodes agree. It buffers no messages, so a
-//! stalled consumer uses no extra memory. If messages are evicted before the consumer reads them,
-//! it gets a *gap* instead.
+//! merges the senders by stamp. It buffers no messages, so a stalled consumer uses no extra memory.
+//! If messages are evicted before the consumer reads them, it gets a *gap* instead.
 //!
 //! The ids of forgotten senders cannot be named. A batch begins with an *unnamed gap* if the ledger
 //! has forgotten a sender that changed after the subscription last looked. It also does if senders
 //! have been dropped here or at a peer, and the batch has a gap for the last messages of an idle
 //! sender: older ones may then have been missed too.
 //!
-//! A *sender* is one incarnation of a node ([`Origin`]). A *slot* is a message's index in the
-//! store, in order of arrival. A message's *date* says when it was sent, which decides whether it
-//! precedes [`StartAt::Now`]. A *marker* is a message that clears a retained value.
+//! A message's *date* says when it was sent, which decides whether it precedes [`StartAt::Now`].
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};

@@ -5,8 +5,8 @@
 //!
 //! The handlers below use these terms:
 //!
-//! - A *summary* carries a checksum of the ids that a node knows. If a peer's summary differs, the
-//!   node sends a *listing* of its ids, and the peer answers with an *offer* of those it can add.
+//! - If a peer's summary differs, the node sends a *listing* of its ids, and the peer answers with
+//!   an *offer* of those it can add.
 //! - A *shuffle* is membership's exchange of peer addresses with another node, its *partner*.
 //! - A *wave* is a numbered back-pressure request, flooded to make all nodes pause new messages.
 //! - To *expect* an id is to note that its message exists, so that a gap is reported if it never

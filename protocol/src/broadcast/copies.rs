@@ -1,7 +1,6 @@
 //! Per-link copy counts of a message, used by strategies, acknowledgements and the store.
 //!
-//! A *copy* is one transmission of a message over one link. The message's *relay limit* (`relays`)
-//! is the most copies that a flood sends on each link.
+//! The message's *relay limit* (`relays`) is the most copies that a flood sends on each link.
 
 use smallvec::SmallVec;
 

@@ -5,7 +5,7 @@
 //! advances from the highest stamp at the rate of the monotonic clock. It runs slightly slow, so
 //! that its lead over the wall clock decays.
 //!
-//! A *stamp* is a time in nanoseconds that orders messages in the same way on all nodes.
+//! A stamp is a time in nanoseconds.
 
 use std::time::Duration;
 

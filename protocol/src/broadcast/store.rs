@@ -6,8 +6,7 @@
 //! topic (`values`) outlasts eviction, and is then called *kept*. The store knows nothing about
 //! neighbours or timeouts.
 //!
-//! The messages are in the *log*, where each has an index in arrival order, its [`Slot`]. A message
-//! is *in flight* while a neighbour has yet to acknowledge it.
+//! The messages are in the *log*, where each has an index in arrival order, its [`Slot`].
 
 mod age;
 mod large;

@@ -7,10 +7,9 @@
 //!
 //! A node that sends little keeps no state here and sends no extra frames.
 //!
-//! A *copy* is one transmission of a message to a peer, and a *repair* is a copy that the peer has
-//! requested because it missed the message. A *short message* is sent whole in one frame, and a
-//! large one in *chunks*. A *capability probe* asks a peer which protocol extensions it supports,
-//! such as chunks.
+//! A *repair* is a copy that the peer has requested because it missed the message. A *short
+//! message* is sent whole in one frame, and a large one in *chunks*. A *capability probe* asks a
+//! peer which protocol extensions it supports, such as chunks.
 
 use std::collections::VecDeque;
 use std::time::Duration;

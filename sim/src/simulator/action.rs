@@ -4,7 +4,7 @@
 //! subset of a valid plan is therefore valid.
 //!
 //! The public methods take node numbers, which start at 1. An `index` is a node number minus 1, and
-//! selects a *member*: the simulated machine that the node runs on.
+//! selects a member.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -3,14 +3,10 @@
 //! Each application also checks the delivery guarantees from its own point of view, after every
 //! step of its node.
 //!
-//! - A *member* is the simulated machine that a node runs on. Its `number` equals its `id`, unless
-//!   the scenario runs it under another node's number. It then neither saves nor restores messages.
-//! - A *replica* is a copy of a message that another node has confirmed storing.
-//! - In a *handover*, a node that is about to leave first passes on the messages that its peers
-//!   lack.
+//! - A member's `number` equals its `id`, unless the scenario runs it under another node's number.
+//!   It then neither saves nor restores messages.
 //! - A *late* subscription starts during the run, and asks only for messages sent from then on.
 //! - An *audit* runs the checks that are too expensive for every step.
-//! - A *gap* tells a subscriber that some of a sender's messages will not be delivered.
 //! - Times of type `u64` are virtual nanoseconds since the start of the simulation.
 
 use std::collections::BTreeSet;

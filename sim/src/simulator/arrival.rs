@@ -1,8 +1,7 @@
 //! The receive path: immediate delivery, or batches from a receive buffer.
 //!
-//! A *member* is the simulated machine that a node runs on. Node N is at member index N − 1. The
-//! *socket loop* is the I/O loop of a real node, which this module imitates. The *eavesdropper* is
-//! an optional simulated attacker that replays datagrams.
+//! Node N is at member index N − 1. The *socket loop* is the I/O loop of a real node, which this
+//! module imitates. The *eavesdropper* is an optional simulated attacker that replays datagrams.
 
 use gossip_protocol::{Node, NodeId, inspect};
 

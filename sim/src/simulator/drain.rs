@@ -3,8 +3,7 @@
 //! Once a send is confirmed, the message must be delivered, reported to subscribers as a gap, or
 //! reported as possibly lost by a node that shuts down. The checks in
 //! [`subscriber`](super::subscriber) cover the first two while some node stores the message. This
-//! module covers the third, at the end of a *handover*: the phase in which a leaving node passes
-//! its messages on to its peers.
+//! module covers the third, at the end of a handover.
 
 use std::collections::BTreeSet;
 

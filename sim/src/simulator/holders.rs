@@ -4,8 +4,8 @@
 //! - A message is *unshared* if its origin is its only holder.
 //! - A node *knows* a message if it has recorded the id, whether it stored the message or refused
 //!   it.
-//! - A *member* is the simulated machine that a node runs on. Its ID equals the node's number,
-//!   unless the scenario runs it under another node's number.
+//! - A member's ID equals the node's number, unless the scenario runs it under another node's
+//!   number.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,12 +1,8 @@
 //! The protocol invariants checked after every step, and the records needed to check them.
 //!
-//! - A *member* is the simulated machine that a node runs on. Its *start count* tells the
-//!   successive nodes on it apart.
+//! - A member's *start count* tells the successive nodes on it apart.
 //! - A node *accepts* a message when it takes the message from its application for broadcast, and
 //!   *delivers* a message when the first copy arrives.
-//! - An *incarnation* identifies one run of a node to its peers.
-//! - A *rumor* is a copy of a message inside a datagram. The *flood* is the default strategy, which
-//!   relays rumors on every link. In a *repair*, a node fetches a message that it missed.
 //! - Times of type `u64` are virtual nanoseconds since the start of the simulation.
 
 use std::collections::{BTreeMap, HashMap};

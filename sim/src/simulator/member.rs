@@ -1,7 +1,6 @@
 //! A *member*: one simulated machine, with its node, clocks and receive buffer.
 //!
-//! An *incarnation* identifies one run of a node to its peers. Times of type `u64` are virtual
-//! nanoseconds since the start of the simulation.
+//! Times of type `u64` are virtual nanoseconds since the start of the simulation.
 
 use std::collections::VecDeque;
 

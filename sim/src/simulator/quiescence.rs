@@ -1,8 +1,4 @@
 //! Checks that a network has converged after faults have ended.
-//!
-//! A *member* is the simulated machine that a node runs on.
-//!
-//! A *retained value* is the newest message sent with the retain flag on a topic.
 
 use std::time::Duration;
 

@@ -1,13 +1,11 @@
 //! Retained values in a simulation, and the invariants on them.
 //!
-//! A *retained value* is the newest message sent with the retain flag on a topic, where newest
-//! means the highest stamp. A subscriber must read each value exactly as it was sent, and neither
-//! the subscriber nor its node may ever go back to an older value. Once the network has converged,
-//! [`Simulation::diverging_value`] checks that all nodes have the same values, or know that
-//! they lack them.
+//! A subscriber must read each value exactly as it was sent, and neither the subscriber nor its
+//! node may ever go back to an older value. Once the network has converged,
+//! [`Simulation::diverging_value`] checks that all nodes have the same values, or know that they
+//! lack them.
 //!
-//! A *stamp* is a message's hybrid logical clock timestamp. A *gap* reports missing messages to a
-//! subscriber, and must never occur among values.
+//! A gap must never occur among values.
 
 use std::collections::BTreeMap;
 

@@ -1,8 +1,6 @@
 //! Checks the invariants of encryption: no nonce is reused, and a node that requires encryption
 //! neither sends nor accepts clear text. Also records the contents of encrypted datagrams, so that
 //! the other invariants can be checked on them.
-//!
-//! A *member* is the simulated machine that a node runs on.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 

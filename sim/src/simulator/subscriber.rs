@@ -3,11 +3,8 @@
 //! A subscriber must read each sender's messages once and in order. A missing message holds back
 //! the sender's later ones until the *gap timeout* expires, and is then reported as a *gap*.
 //!
-//! - A *member* is the simulated machine that a node runs on.
-//! - A *stamp* is a message's timestamp from its sender's hybrid logical clock, the *stamp clock*.
 //! - A *late* subscription starts during the run, and asks only for messages sent from then on.
 //! - A node *forgets* old senders to bound its memory, and then no longer knows their message ids.
-//! - A *cursor* is a subscriber's position in each sender's messages, from which it can resume.
 //! - Times of type `u64` are virtual nanoseconds since the start of the simulation.
 
 use std::collections::BTreeMap;

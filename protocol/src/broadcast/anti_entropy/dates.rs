@@ -1,10 +1,9 @@
 //! Sends peers the age of evicted messages.
 //!
 //! A *date* is the send time and age of one message. All earlier messages of the same sender are at
-//! least as old. A peer that learns of evicted messages reports a *gap*: a range of messages that
-//! it no longer waits for. With their date, the peer can leave that gap out of a subscription that
-//! began after they were sent. Dates are not retransmitted, because a lost one costs only an
-//! unnecessary gap.
+//! least as old. A peer that learns of evicted messages reports a gap. With their date, the peer
+//! can leave that gap out of a subscription that began after they were sent. Dates are not
+//! retransmitted, because a lost one costs only an unnecessary gap.
 //!
 //! Not every release understands dates, so they wait until a *capability probe* has revealed the
 //! peer's features. A neighbour is sent a capability probe at once. A non-neighbour is not probed,

@@ -1,9 +1,9 @@
 //! Runs the strategy outside the relay path, on its timer and on signals from peers, and executes
 //! the actions that it returns.
 //!
-//! The *relay path* (`relay`) handles each *copy*, or transmission, of a message as it arrives. A
-//! *signal* is a control message between strategies, such as a request for a message. A strategy's
-//! *actions* are the copies and signals that it wants sent.
+//! The *relay path* (`relay`) handles each copy of a message as it arrives. A *signal* is a control
+//! message between strategies, such as a request for a message. A strategy's *actions* are the
+//! copies and signals that it wants sent.
 
 use std::collections::BTreeMap;
 

@@ -8,8 +8,7 @@
 //! manifest comes with a copy if the peer has the whole message, and alone in an *announcement* if
 //! the peer is still fetching it. `downloads` then fetches the payload in *chunks*.
 //!
-//! A *copy* is one transmission of a message over a link, and the *relay path* (`relay`) is the
-//! code that stores and forwards copies.
+//! The *relay path* (`relay`) is the code that stores and forwards copies.
 
 use super::Broadcast;
 use crate::broadcast::downloads::Downloads;

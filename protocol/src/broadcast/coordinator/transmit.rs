@@ -1,8 +1,8 @@
 //! Sends stored messages as the congestion window allows: queued copies and repairs.
 //!
-//! A *copy* is one transmission of a message over a link. Its *form* says whether it carries the
-//! payload, only the payload's length and hash (a *manifest*), or neither (a *bare* copy).
-//! Consecutive messages of one sender are sent together as a *run*; see `relay::run`.
+//! A copy's *form* says whether it carries the payload, only the payload's length and hash (a
+//! *manifest*), or neither (a *bare* copy). Consecutive messages of one sender are sent together as
+//! a *run*; see `relay::run`.
 
 use std::borrow::Cow;
 use std::time::Duration;

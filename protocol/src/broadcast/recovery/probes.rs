@@ -4,10 +4,9 @@
 //! message, so a spurious timeout never retransmits a payload. It is unrelated to the
 //! [`Frame::Probe`] of membership's failure detector.
 //!
-//! No probe is sent if the neighbour's *summary*, the checksum of its known ids, has already shown
-//! that it has the message. This matters on a large ring, where the acknowledging copy travels all
-//! the way round and can take longer than any RTT-based timeout. A heartbeat with a summary then
-//! arrives first.
+//! No probe is sent if the neighbour's summary has already shown that it has the message. This
+//! matters on a large ring, where the acknowledging copy travels all the way round and can take
+//! longer than any RTT-based timeout. A heartbeat with a summary then arrives first.
 
 use std::ops::Range;
 use std::time::Duration;

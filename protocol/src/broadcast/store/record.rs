@@ -4,10 +4,8 @@
 //! they are short, as most are. A new message therefore needs at most one allocation, and its
 //! duplicates usually none.
 //!
-//! A *copy* is one transmission of the message over a link, and its *path* is the nodes that it has
-//! passed through. A *repair* is a copy that a peer has requested. The *annotation* is the
-//! message's metadata, such as its topic and age. The message is *in flight* on a link until the
-//! peer acknowledges it.
+//! A *repair* is a copy that a peer has requested. The *annotation* is the message's metadata, such
+//! as its topic and age.
 
 use smallvec::SmallVec;
 

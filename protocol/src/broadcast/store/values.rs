@@ -1,11 +1,11 @@
-//! Retained values: for each topic, the message with the highest stamp (logical send time) among
-//! those that were sent to be retained.
+//! Retained values: for each topic, the message with the highest stamp among those that were sent
+//! to be retained.
 //!
 //! Such a message enters the log like any other. When its turn to be evicted comes, it is *kept*
 //! instead. It then leaves the log, no longer counts against the log's limits, and is no longer
-//! relayed. But it stays stored under its slot (its index in the log), so repair and subscriptions
-//! still find it. It is dropped once a higher stamp replaces it. A topic is cleared by a *marker*,
-//! an empty value that is retained like any other.
+//! relayed. But it stays stored under its slot, so repair and subscriptions still find it. It is
+//! dropped once a higher stamp replaces it. A topic is cleared by a *marker*, an empty value that
+//! is retained like any other.
 //!
 //! **A value is current or known to be unknown.** A topic has the highest stamp that the node has
 //! heard of, its *head*, whether or not the node has that message. Without it the topic is

@@ -1,7 +1,6 @@
 //! Signals: the control messages that strategies exchange.
 //!
-//! A *copy* is one transmission of a message over a link. The statistics count as *idle traffic*
-//! what a node sends even if there are no messages.
+//! The statistics count as *idle traffic* what a node sends even if there are no messages.
 
 use crate::datagram::frame::{self, About};
 use crate::ids::MessageId;

@@ -3,8 +3,8 @@
 //! Incidents and message origins are planned before the run, so that each message starts at a node
 //! that is up at that time.
 //!
-//! The *origin* of a message is the node that sends it. An experiment may set a *fixed origin* for
-//! all its messages. Times, including those named `after`, count from the end of the warm-up.
+//! An experiment may set a *fixed origin* for all its messages. Times, including those named
+//! `after`, count from the end of the warm-up.
 
 use std::time::Duration;
 

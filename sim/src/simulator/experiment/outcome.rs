@@ -1,8 +1,6 @@
 //! The measurements of an experiment.
 //!
-//! A *copy* is one transmission of a message over one link. A *member* is the simulated machine
-//! that a node runs on. Times of type `u64` are virtual nanoseconds since the start of the
-//! simulation.
+//! Times of type `u64` are virtual nanoseconds since the start of the simulation.
 
 use std::time::Duration;
 

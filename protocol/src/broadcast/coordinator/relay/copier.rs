@@ -1,6 +1,5 @@
 //! Sends the copies of a [run](super::run), a batch of consecutive messages. The run is encoded
-//! once, and its frames are shared by all links. A *copy* is one transmission of a message over one
-//! link, and a *signal* is a control message of the strategy.
+//! once, and its frames are shared by all links. A *signal* is a control message of the strategy.
 
 use smallvec::{SmallVec, smallvec};
 
