@@ -194,6 +194,7 @@ pub struct Runtime {
     handover_timeout: Duration,
     /// The messages that the handover has left unshared.
     unshared: shutdown::Unshared,
+    names_unserved_peers: bool,
     #[cfg(feature = "control")]
     control: Option<control_port::OpenPort>,
     /// Present while a client, such as the program's web page, polls this node's activity.
@@ -289,6 +290,7 @@ impl Runtime {
             security_state: security::SecurityState::default(),
             handover_timeout: HANDOVER_TIMEOUT,
             unshared: shutdown::Unshared::default(),
+            names_unserved_peers: false,
             #[cfg(feature = "control")]
             control: None,
             #[cfg(feature = "control")]

@@ -122,6 +122,7 @@ fn apply_options(runtime: &mut Runtime, node: NodeId, configured: Key) -> Result
         serde_json::from_str(json).map_err(|error| format!("invalid options: {error}"))?;
     options.node.relaying &= !options.non_relaying.contains(&node.0);
     runtime.set_options(options.node);
+    runtime.name_unserved_peers();
     runtime.secure(options.security).map_err(|error| error.to_string())?;
     let Some(path) = options.key_file else { return Ok(()) };
     runtime.set_keys(configured.into());

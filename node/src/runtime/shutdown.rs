@@ -137,6 +137,13 @@ impl Runtime {
         }
     }
 
+    /// Makes the error after a failed handover name the peers that lack messages. It then converts
+    /// into a [`ShutdownError`], but does not downcast to one. Not a stable API.
+    #[doc(hidden)]
+    pub fn name_unserved_peers(&mut self) {
+        self.names_unserved_peers = true;
+    }
+
     /// Saves what is left, and reports the messages that may be lost.
     pub(super) fn finish(&mut self) -> io::Result<()> {
         // This is `None` if the node has no data directory.
@@ -147,7 +154,10 @@ impl Runtime {
                 tracing::warn!("{unshared}; kept for the next start");
                 Ok(())
             }
-            _ if !unshared.ids.is_empty() => Err(io::Error::other(unshared)),
+            _ if !unshared.ids.is_empty() => Err(match self.names_unserved_peers {
+                true => io::Error::other(unshared),
+                false => io::Error::other(ShutdownError::Undelivered(unshared.ids)),
+            }),
             Some(Err(why)) => Err(io::Error::other(ShutdownError::Storage(why))),
             _ => Ok(()),
         }

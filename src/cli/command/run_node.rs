@@ -220,7 +220,8 @@ fn live(json: bool, node: NodeId, mut runtime: Runtime, log: &Log) -> Result<(),
     interrupt::wait_for_children();
     let events = runtime.subscribe_with_gaps();
     let printer = printer::print(json, node, runtime.redrawn_numbers(), events)?;
-    // Unlike that of a `Handle`, this error names the peers that lack messages.
+    // The error of a `Handle` has no room for these peers.
+    runtime.name_unserved_peers();
     let running =
         thread::Builder::new().name("gossip".into()).spawn(|| runtime.run(&mut |_, _| {}));
     let ended = running.map_err(|error| Error::no_thread(CANNOT_RUN, &error))?.join();
