@@ -115,19 +115,25 @@ impl Ledger {
 
     /// Records an unknown message that has arrived but is not stored, and reports it as a gap.
     pub(crate) fn refuse(&mut self, now: Monotonic, id: MessageId, stamp: u64) {
-        // A message from behind the horizon is usually in the checksum already.
-        if !self.is_behind_horizon(id.origin, stamp) {
-            self.checksum = self.checksum.plus(Checksum::of(id));
-        }
         if self.entry(id.origin).is_none_or(|entry| entry.given_up < id.sequence) {
             self.gaps.get_or_insert_default().report(IdRange::one(id));
         }
-        self.insert_gone(now, IdRange::one(id), stamp);
+        let ids = IdRange::one(id);
+        if self.is_behind_horizon(id.origin, stamp) {
+            // It is usually in the checksum already, and peers may have forgotten it too.
+            self.learn(now, ids, |entry| entry.add_known(ids, stamp));
+        } else {
+            self.checksum = self.checksum.plus(Checksum::of(id));
+            self.insert_gone(now, ids, stamp);
+        }
     }
 
     /// Records gone ids that the checksum already covers.
     pub(crate) fn insert_gone(&mut self, now: Monotonic, ids: IdRange, stamp: u64) {
-        self.learn(now, ids, |entry| entry.add_known(ids, stamp));
+        self.learn(now, ids, |entry| {
+            entry.add_known(ids, stamp);
+            entry.gone_version = entry.version;
+        });
     }
 
     /// Records that these ids exist. The missing ones are awaited, as are their senders' earlier
@@ -144,6 +150,7 @@ impl Ledger {
     pub(crate) fn evict(&mut self, ids: IdRange, date: Date) {
         self.change(ids.origin, |entry| {
             entry.date.update(date);
+            entry.gone_version = entry.version;
             entry.held.remove_range(ids.first, ids.first + ids.more);
             entry.remove_slots(ids);
         });

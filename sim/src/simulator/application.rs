@@ -17,6 +17,7 @@ use gossip_protocol::{
     Connectivity, Event, Incarnation, Item, MessageId, Node, NodeId, Now, Topic,
 };
 
+use super::allowances::is_too_large;
 use super::disk::Disk;
 use super::drain::Drain;
 use super::holders::Holders;
@@ -318,7 +319,8 @@ impl Simulation {
         };
         let (member, time) = (&members[index], *time);
         let Some(node) = member.node.as_deref() else { return Ok(()) };
-        checker.observed.on_step(time, member, &out.events, &checker.sent)?;
+        let storable = checker.sent.iter().filter(|(_, sent)| !is_too_large(member, sent));
+        checker.observed.on_step(time, member, &out.events, storable.map(|(id, _)| *id))?;
         // Check the replica counts and the handover that have ended since the last step.
         for (id, count) in std::mem::take(&mut all.of(index).replica_counts) {
             Holders::check_replicas(&checker.observed, member, id, count)?;

@@ -6,8 +6,6 @@ use std::time::Duration;
 
 use gossip_protocol::{Event, Limits, MessageId, MessageQuery, NodeId, Origin, Outputs, Which};
 
-use super::allowances::is_too_large;
-use super::invariants::Sent;
 use super::member::Member;
 
 #[derive(Debug, Default)]
@@ -64,12 +62,13 @@ impl Observed {
     }
 
     /// Records the messages that a member has stored in a step. Fails if one came twice.
+    /// `storable` are the messages so far that are not too large for it.
     pub(super) fn on_step(
         &mut self,
         at: u64,
         member: &Member,
         events: &[Event],
-        sent: &BTreeMap<MessageId, Sent>,
+        storable: impl Iterator<Item = MessageId>,
     ) -> Result<(), String> {
         let Some(node) = &member.node else { return Ok(()) };
         let (storage, stored) = (self.members.entry(member.id).or_default(), node.stored());
@@ -89,9 +88,9 @@ impl Observed {
         }
         // Only their ids are left of those that it stored and evicted within this step.
         if is_short(&ids) {
-            let known =
-                sent.iter().filter(|(id, it)| node.knows(**id) && !is_too_large(member, it));
-            ids.extend(known.map(|(id, _)| *id).filter(|id| !storage.since_start.contains_key(id)));
+            ids.extend(
+                storable.filter(|id| node.knows(*id) && !storage.since_start.contains_key(id)),
+            );
         }
         for id in ids {
             let has_any = |first, last| {

@@ -48,6 +48,9 @@ pub(crate) struct Entry {
     pub(crate) date: Date,
     /// The ledger's version at the last change of this entry.
     pub(crate) version: u64,
+    /// The version at which a message last left, which decides whether an idle sender is listed.
+    /// Other changes must not list it again: they leave the checksum alone, so no peer would look.
+    pub(super) gone_version: u64,
 }
 
 impl Entry {

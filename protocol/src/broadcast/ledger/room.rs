@@ -105,7 +105,7 @@ impl Ledger {
     ) -> impl Iterator<Item = IdRange> {
         let unlisted = self.room.as_ref().map_or(0, |room| room.unlisted);
         self.known().between(first, end).filter(move |range| {
-            self.entry(range.origin).is_some_and(|it| !it.is_idle() || it.version > unlisted)
+            self.entry(range.origin).is_some_and(|it| !it.is_idle() || it.gone_version > unlisted)
         })
     }
 
