@@ -120,6 +120,21 @@ fn launched_network_is_caught_up_at_once() {
     assert!(simulation.run_until(millis(200), millis(1), all_caught_up).unwrap().is_some());
 }
 
+/// Node 1 names no peer and no seed, and restarts without a disk while node 2 runs.
+#[test]
+fn node_that_only_others_name_waits_for_them() {
+    let mut simulation = unstarted_cluster(2, 1, |options| options.neighbours[1].push(1));
+    simulation.use_cluster_options(Default::default());
+    (1..=2).for_each(|node| simulation.start(node));
+    simulation.run_until(secs(10), millis(10), all_caught_up).unwrap().unwrap();
+    simulation.send_retained(2, &"a".parse().unwrap(), b"x").unwrap();
+    simulation.run_for(secs(1)).unwrap();
+    simulation.crash(1);
+    simulation.start(1);
+    simulation.run_until(secs(15), millis(1), |it| is_caught_up(it, 1)).unwrap().unwrap();
+    assert_eq!(values(&simulation, 1), values(&simulation, 2));
+}
+
 #[test]
 fn minority_is_cut_off_until_the_partition_heals() {
     let mut simulation = cluster(7, &[1, 2], 4, 0);

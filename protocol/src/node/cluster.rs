@@ -10,7 +10,7 @@ use super::{Node, SummaryCause};
 use crate::broadcast::strategy::is_registered_tag;
 use crate::config::{ClusterOptions, Config};
 use crate::datagram::discovery::Discovery;
-use crate::datagram::extension::{CLOCKS, Extension, Response, SUPPORTED};
+use crate::datagram::extension::{CLOCKS, Extension, QUERIES, Response, SUPPORTED};
 use crate::datagram::header::{self, Dropped};
 use crate::datagram::members::TableFrame;
 use crate::effects::Effects;
@@ -89,6 +89,7 @@ impl Node {
         timeout: Duration,
     ) -> Result<SurveyId, SurveyBusyError> {
         self.fx.set_time(now);
+        self.report_old_neighbours();
         let own = self.answer(query);
         self.surveys.get_or_insert_default().start(&mut self.fx, query, timeout, own)
     }
@@ -180,6 +181,15 @@ impl Node {
         }
     }
 
+    /// Reports the neighbours that were found to be old before the node's first survey.
+    fn report_old_neighbours(&mut self) {
+        let sessions = &self.fx.sessions;
+        let nodes = self.broadcast.links.alive().take_while(|_| self.surveys.is_none());
+        let old = nodes.filter(|link| sessions.supports(link.node, QUERIES) == Some(false));
+        old.filter_map(|link| sessions.addr_of(link.node))
+            .for_each(|addr| self.report_once.on_old_peer(addr));
+    }
+
     /// Records a peer's feature bits, and sends what was waiting for them.
     fn on_features(&mut self, from: NodeId, features: u64) {
         // The peer may answer several probes. Compare clocks and tables only after the first
@@ -242,6 +252,7 @@ impl Node {
                 self.surveys.get_or_insert_default().on_response(&mut self.fx, from.node, response);
             }
             Extension::Request(request) => {
+                self.report_old_neighbours();
                 let surveys = self.surveys.get_or_insert_default();
                 if let Some(query) = surveys.on_request(&mut self.fx, from, &request) {
                     let body = self.answer(query);

@@ -451,7 +451,7 @@ fn value_that_does_not_get_through_is_unknown_meanwhile() {
         TestNetwork::with(2, &[(1, 2)], |it| it.limits_mut().packed_datagram_bytes_max = 900);
     set(&mut network, 1, "a", b"old").unwrap();
     network.run(SECOND);
-    let is_long = |it: &Frame<'_>| matches!(it, Frame::Extension { body, .. } if body.len() > 900);
+    let is_long = |it: &Frame<'_>| crate::datagram::codec::encode(it).len() > 900;
     network.filter = Box::new(move |_, _, frames| !frames.iter().any(is_long));
     set(&mut network, 1, "a", &[0; 1_000]).unwrap();
     network.run(SECOND * 15);
@@ -464,6 +464,7 @@ fn value_that_does_not_get_through_is_unknown_meanwhile() {
 #[test]
 fn host_sleep_counts_as_cut_off() {
     let (mut network, mut subscription) = watched_pair();
+    network.latency = SECOND / 100;
     resume(&mut network, SECOND * 90);
     assert_eq!(watch(&mut network, &mut subscription, 10), "-+");
 }
@@ -473,12 +474,15 @@ fn host_sleep_counts_as_cut_off() {
 #[test]
 fn stale_summary_does_not_end_an_isolated_pause() {
     let mut network = TestNetwork::with_links(2, &[(1, 2)]);
+    network.run(SECOND * 3);
+    network.filter = Box::new(|_, _, _| false);
     resume(&mut network, SECOND * 90);
     network.run(SECOND / 2);
     let summary = Summary { checksum: Checksum::default(), recent: Vec::new() };
     network.feed(2, 1, &[Frame::Summary(summary)]);
     network.run(SECOND / 10);
     assert!(!is_caught_up(&mut network));
+    network.filter = Box::new(|_, _, _| true);
     network.run(SECOND * 5);
     assert!(is_caught_up(&mut network));
 }

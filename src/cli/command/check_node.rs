@@ -22,7 +22,8 @@ if it has no peer and no seed other than itself.
 
 With --caught-up, the node must have the messages, retained values and members of its cluster. In a
 rolling restart, wait for that before you stop the next node. In a systemd unit, the wait also ends
-when the process $MAINPID does.
+when the process $MAINPID does. A value that the node cannot hold does not fail the check;
+`get-retained` names it.
 
 These are the probes /ready, /health and /caught-up of --metrics, for container images without a
 shell or an HTTP client.";

@@ -23,7 +23,7 @@ Examples:
 
 A local node asks every member, over the links of the network. A member is alive, gives no_answer,
 was declared dead by its neighbours, or runs an unsupported earlier release. Members that left
-cleanly are not listed. Tags come from the member table. --tag waits up to 15 s for the local node to
+cleanly are not listed. Tags come from the member table. --tag waits up to 40 s for the local node to
 catch up, and exits with 1 if the table is still incomplete.
 
 `keys` has the start of each key's fingerprint, beginning with the key in use. Take the next step of
@@ -33,7 +33,7 @@ If a member does not answer or has lost all its neighbours, there may be further
 The list is then printed as far as it is known, and the command exits with 1.";
 
 /// Twice the time that a new cluster takes to catch up.
-const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(15);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(40);
 /// The digits of a fingerprint that the table shows.
 const FINGERPRINT_DIGITS: usize = 8;
 

@@ -46,6 +46,8 @@ pub(crate) struct CatchUp {
 enum State {
     #[default]
     CutOff,
+    /// The node names no other, but running members may name it, and find it by this time.
+    Unpolled(Monotonic),
     /// The node is the whole cluster.
     Alone,
     CatchingUp(Box<Attempt>),
@@ -106,8 +108,12 @@ impl CatchUp {
     }
 
     pub(super) fn deadline(&self, now: Monotonic) -> Option<Monotonic> {
-        let State::CatchingUp(attempt) = &self.state else { return None };
-        attempt.waits_until.filter(|until| now < *until)
+        let until = match &self.state {
+            State::Unpolled(until) => Some(*until),
+            State::CatchingUp(attempt) => attempt.waits_until,
+            _ => None,
+        };
+        until.filter(|until| now < *until)
     }
 
     /// Starts over, because the node may have missed anything.
@@ -170,14 +176,19 @@ impl Broadcast {
         let mut vouched_for = Vec::new();
         self.catch_up.state = match std::mem::take(&mut self.catch_up.state) {
             _ if it.is_cut_off => State::CutOff,
+            _ if it.is_alone && fx.now < it.polled_by && self.catch_up.history_end.is_none() => {
+                State::Unpolled(it.polled_by)
+            }
             _ if it.is_alone => State::Alone,
-            State::Alone if self.links.alive().next().is_none() => State::Alone,
+            state @ (State::Unpolled(_) | State::Alone) if self.links.alive().next().is_none() => {
+                state
+            }
             _ if self.links.alive().next().is_none() => State::CutOff,
             // There is nothing to fetch, or no way to fetch it.
             _ if it.is_launching || !fx.config.spreading.repair => State::CaughtUp,
             State::CaughtUp => State::CaughtUp,
-            before @ (State::CutOff | State::Alone) => {
-                let was_alone = matches!(before, State::Alone);
+            before @ (State::CutOff | State::Unpolled(_) | State::Alone) => {
+                let was_alone = !matches!(before, State::CutOff);
                 let attempt = Attempt { began: fx.now, was_alone, ..Attempt::default() };
                 self.links.alive().for_each(|link| attempt.ask(fx, link.node));
                 self.catch_up.first_began.get_or_insert(fx.now);
