@@ -425,6 +425,7 @@ impl Runtime {
         let mut buffer = vec![0; DATAGRAM_BUFFER_BYTES];
         let mut out = Outputs::default();
         let (mut now, mut ended) = (self.clock.now(), Ok(()));
+        self.node.start_running(now);
         while self.state != State::Ended {
             // Message events copy their payloads, so enable them only if there is a subscriber.
             self.node.tell_messages(!self.subscribers.is_empty());

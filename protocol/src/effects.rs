@@ -48,6 +48,8 @@ const HEARTBEAT_SLACK_DIVISOR: u32 = 8;
 pub(crate) struct Effects {
     /// The monotonic time of the current call, for timers.
     pub(crate) now: Monotonic,
+    /// When the node began to read datagrams.
+    pub(crate) running_since: Monotonic,
     /// The wall-clock time of the current call, for timestamps.
     pub(crate) wall: Wall,
     /// The configuration, without the initial peers, which are needed only at startup.
@@ -96,6 +98,7 @@ impl Effects {
     pub(crate) fn new(config: &Config, now: Now) -> Self {
         Self {
             now: now.monotonic,
+            running_since: now.monotonic,
             wall: now.wall,
             rng: Xoshiro256PlusPlus::seed_from_u64(config.seed),
             config: Config { neighbours: Vec::new(), sample: Vec::new(), ..config.clone() },
@@ -116,6 +119,11 @@ impl Effects {
     /// Sets the current time. Every entry point of the node calls this first.
     pub(crate) fn set_time(&mut self, now: Now) {
         (self.now, self.wall) = (now.monotonic, now.wall);
+    }
+
+    /// Returns how long peers have been able to reach the node.
+    pub(crate) fn running_time(&self) -> Duration {
+        self.now.since(self.running_since)
     }
 
     /// Returns the current time on both clocks.

@@ -260,9 +260,14 @@ impl Subscription {
         store.may_have_dropped(only_topic).then_some("").into_iter().chain(named)
     }
 
-    /// Returns what the subscription lacks after the last batch, if that has changed.
-    pub(crate) fn take_unknown(&mut self, broadcast: &Broadcast) -> Option<UnknownValues> {
-        let has_all_others = self.is_drained && broadcast.catch_up.is_done();
+    /// Returns what the subscription lacks after the last batch, if that has changed. A node that
+    /// never `repairs` cannot tell which values exist.
+    pub(crate) fn take_unknown(
+        &mut self,
+        broadcast: &Broadcast,
+        repairs: bool,
+    ) -> Option<UnknownValues> {
+        let has_all_others = repairs && self.is_drained && broadcast.catch_up.is_done();
         let version = broadcast.store.summary().version;
         if std::mem::replace(&mut self.checked_version, version) == version
             && has_all_others == self.reported_unknown.has_all_others

@@ -1,5 +1,6 @@
 //! Reads a node's member table, and parses and formats tags.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use gossip_node::control::client;
@@ -54,12 +55,14 @@ impl Table {
 
     fn read(record: &Record, node: NodeId, what: &str) -> Result<Self, Error> {
         let (mut client, mut cursor) = (record.client(node)?, Cursor::default());
-        let mut members = Vec::new();
+        let mut members = BTreeMap::new();
         loop {
             let page = answered(what, node, client.member_changes(cursor))?;
-            members.extend(page.members);
+            let has_more = page.has_more;
             cursor = page.cursor;
-            if !page.has_more {
+            page.apply_to(&mut members);
+            if !has_more {
+                let members = members.into_values().collect();
                 return Ok(Self { node, members, is_complete: cursor.is_complete });
             }
         }

@@ -117,6 +117,7 @@ fn marker_and_tag_filter_wait_for_a_new_cluster() {
         Background::start(&web.lab, "follow-members local --json --mark-listed", "following");
     let mut lines = follower.lines();
     assert_eq!(next_about(&mut lines, 2)["event"], "joined");
+    assert_eq!(web.lab.run("follow-members local --mark-listed -n 1 --timeout 1s").code, Some(1));
 
     let seed = Host::start_with(seed_lab, None, 1, "seed", "--tag role=db");
     assert_eq!(parse(&lines.next("the seed"))["node"], 1);

@@ -65,6 +65,18 @@ impl Changes {
     pub fn none(cursor: Cursor) -> Self {
         Self { cursor, ..Self::default() }
     }
+
+    /// Applies this page to the members of the pages before it. Not a stable API.
+    #[doc(hidden)]
+    pub fn apply_to(self, members: &mut BTreeMap<NodeId, Member>) {
+        members.extend(self.members.into_iter().map(|member| (member.node, member)));
+        for node in &self.forgotten {
+            members.remove(node);
+        }
+        if let Some(listed) = self.listed {
+            members.retain(|node, _| listed.binary_search(node).is_ok());
+        }
+    }
 }
 
 impl Follower {

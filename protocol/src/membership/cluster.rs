@@ -110,7 +110,7 @@ impl Membership {
         if self.is_ready(fx) {
             // A node that is itself a seed is ready without neighbours. If it has just started and
             // has never had one, a running cluster may exist that has not polled it yet.
-            let age = Duration::from_millis(fx.sessions.age_in_millis(fx.now));
+            let age = fx.running_time();
             states().next().is_none() && seeds.is_some_and(|seeds| seeds.may_be_unpolled(age))
         } else {
             // The node has yet to join, or has lost neighbours that did not announce leaving.

@@ -3,12 +3,21 @@
 use std::time::Duration;
 
 use super::{Node, SummaryCause};
+use crate::Now;
 use crate::broadcast::Surroundings;
 use crate::membership::seeds::POLLING_TIME;
 use crate::report::PeerState;
 use crate::report::delivery::Connectivity;
 
 impl Node {
+    /// Starts the wait for running members at `now`, for a node that has read no datagram since its
+    /// creation, such as while it opened its data directory. Not a stable API.
+    #[doc(hidden)]
+    pub fn start_running(&mut self, now: Now) {
+        self.fx.set_time(now);
+        self.fx.running_since = now.monotonic;
+    }
+
     /// Returns whether the node was up to date at its last flush, as far as it can tell.
     #[must_use]
     pub fn connectivity(&self) -> Connectivity {
@@ -40,7 +49,7 @@ impl Node {
         }
         let Self { fx, membership, broadcast, member_table, .. } = self;
         let mut states = membership.peers.iter().filter_map(|peer| peer.state());
-        let age = Duration::from_millis(fx.sessions.age_in_millis(fx.now));
+        let age = fx.running_time();
         let is_launched = fx.config.launch.is_some() && !membership.has_seeds();
         let surroundings = Surroundings {
             is_cut_off: lacks_members || membership.is_cut_off(fx),
@@ -58,11 +67,29 @@ impl Node {
         drop(states);
         let vouched_for = broadcast.update_catch_up(fx, &surroundings);
         let is_done = broadcast.catch_up.is_done();
-        fx.counters.caught_up = is_done.into();
+        fx.counters.is_caught_up = is_done.into();
         member_table.iter_mut().for_each(|table| table.set_caught_up(is_done));
         if !vouched_for.is_empty() {
             membership.needs_summary.extend(vouched_for);
             self.send_summaries(SummaryCause::Reply);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Config, Incarnation, Key, Monotonic, NodeId, Outputs, Wall};
+
+    #[test]
+    fn slow_start_does_not_shorten_the_wait_for_members() {
+        let at = |polls| Now { monotonic: Monotonic(0) + POLLING_TIME * polls, wall: Wall(0) };
+        let mut node = Node::new(&Config::new(NodeId(1), Incarnation(1), Key([1; 32]), 1), at(0));
+        node.start_running(at(2));
+        for (polls, expected) in [(2, Connectivity::CutOff), (3, Connectivity::CaughtUp)] {
+            node.tick(at(polls));
+            node.flush(&mut Outputs::default());
+            assert_eq!(node.connectivity(), expected);
         }
     }
 }

@@ -66,7 +66,7 @@ impl Node {
     /// call. Not a stable API.
     #[doc(hidden)]
     pub fn unknown_values(&self, subscription: &mut Subscription) -> Option<UnknownValues> {
-        subscription.take_unknown(&self.broadcast)
+        subscription.take_unknown(&self.broadcast, self.fx.config.spreading.repair)
     }
 
     /// Takes message `id` from the store of the node `old`, and sends it as a new message of this

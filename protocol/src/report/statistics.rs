@@ -59,7 +59,7 @@ with_statistics! {
         /// How far new order stamps are ahead of the wall clock; 0 if by less than 0.1 s.
         pub stamp_lead_us: u64 as Gauge,
         /// 1 if the node has caught up with the cluster's messages, retained values and members.
-        pub caught_up: u64 as Gauge,
+        pub is_caught_up: u64 as Gauge,
         /// Live members in the member table, including this node; 0 without a table.
         pub live_members: u64 as Gauge,
         /// Failed members in the member table.

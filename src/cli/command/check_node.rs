@@ -81,7 +81,8 @@ fn probe(global: &Global, args: &Args) -> Result<api::NodeChecked, Error> {
 }
 
 fn check_caught_up(record: &Record, node: NodeId) -> Result<(), Error> {
-    match record.client(node)?.connectivity().map_err(|error| Error::no_answer(node, &error))? {
+    let connectivity = record.client(node)?.verified_connectivity();
+    match connectivity.map_err(|error| Error::no_answer(node, &error))? {
         Some(Connectivity::CaughtUp) => Ok(()),
         Some(_) => Err(Error::failed(
             format!("node {node} has not caught up"),

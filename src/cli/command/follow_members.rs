@@ -56,10 +56,10 @@ pub(crate) struct Args {
     /// Also report the end of the first listing, as the event `listed`
     #[arg(long)]
     mark_listed: bool,
-    /// Exit after COUNT events; `listed` does not count
+    /// Exit after COUNT events, but not before `listed`, which does not count
     #[arg(short = 'n', long, value_name = "COUNT", value_parser = args::integer::<u64>(1..))]
     count: Option<u64>,
-    /// Exit after this time, with 1 if --count was not reached
+    /// Exit after this time, with 1 if --count or `listed` was not reached
     #[arg(long, value_name = "TIME", value_parser = timeout::parse)]
     timeout: Option<Duration>,
 }
@@ -108,23 +108,28 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let read = move || read(&network, &choice, connection, first, marks, &sender);
     let spawned = thread::Builder::new().name("follow".into()).spawn(read);
     spawned.map_err(|error| Error::no_thread(&cannot_follow(node), &error))?;
-    let (zone, mut delivered) = (TimeZone::system(), 0);
-    while !stop.is_requested() && args.count != Some(delivered) {
-        if let Some(report) = stop.receive(&events, RECONNECT_MAX) {
-            let counts = report.member.is_some();
-            delivered += u64::from(deliver(global, args, &stop, &zone, report)? && counts);
+    let (zone, mut delivered, mut owes_marker) = (TimeZone::system(), 0, args.mark_listed);
+    while !stop.is_requested() && (owes_marker || args.count.is_none_or(|it| delivered < it)) {
+        let Some(report) = stop.receive(&events, RECONNECT_MAX) else { continue };
+        let is_event = report.member.is_some();
+        if deliver(global, args, &stop, &zone, report)? {
+            delivered += u64::from(is_event);
+            owes_marker &= is_event;
         }
     }
-    match args.count.zip(args.timeout) {
-        Some((wanted, timeout)) if delivered < wanted && stop.has_timed_out() => {
-            Err(Error::failed(
-                format!("got {delivered} of {}", count(wanted, "event")),
-                format!("timed out after {}", time::exact(timeout)),
-                "allow more time with --timeout; `gossip list-members` shows the members",
-            ))
+    let Some(timeout) = args.timeout.filter(|_| stop.has_timed_out()) else { return Ok(()) };
+    let what = match args.count {
+        Some(wanted) if delivered < wanted => {
+            format!("got {delivered} of {}", count(wanted, "event"))
         }
-        _ => Ok(()),
-    }
+        _ if owes_marker => format!("node {node} has not listed all members"),
+        _ => return Ok(()),
+    };
+    Err(Error::failed(
+        what,
+        format!("timed out after {}", time::exact(timeout)),
+        "allow more time with --timeout; `gossip list-members` shows the members",
+    ))
 }
 
 /// Returns false if the command has to stop first.

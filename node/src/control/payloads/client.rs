@@ -163,6 +163,13 @@ impl PayloadClient {
         Ok(self.ask_named(KNOWS_STAMPS, &())? == Some(false))
     }
 
+    /// Like [`Client::connectivity`], but also `None` for release 0.1.2, which may say that it has
+    /// caught up while it lacks values. Not a stable API.
+    #[doc(hidden)]
+    pub fn verified_connectivity(&mut self) -> Result<Option<Connectivity>, Error> {
+        self.ask_named::<bool>(KNOWS_STAMPS, &())?.map_or(Ok(None), |_| self.connectivity())
+    }
+
     /// Sends a request that submits messages. The node applies [`RETAIN`] only to the next request
     /// on the same connection, so it is repeated before every retained send.
     fn submit(&mut self, request: &impl Serialize) -> Result<PayloadResponse, SendError> {

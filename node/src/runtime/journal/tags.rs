@@ -13,6 +13,9 @@ use crate::runtime::command_queue::CommandQueue;
 /// How long a client waits for the disk. The program gives up on a request after 5 s.
 const TIMEOUT: Duration = Duration::from_secs(4);
 
+/// Beyond this many saved removals, those that hide no configured tag are dropped.
+const REMOVALS_MAX: usize = 256;
+
 impl CommandQueue {
     /// Like [`Runtime::update_tags`], but also saves the change and waits for the disk.
     pub(crate) fn persist_tags(
@@ -41,8 +44,9 @@ impl Runtime {
         let (mut saved, configured) = (journal.identity.tags.clone(), &journal.configured_tags);
         saved.0.extend(remove.iter().map(|key| (key.clone(), None)));
         saved.0.extend(set.clone().into_iter().map(|(key, value)| (key, Some(value))));
-        // Removals that hide nothing would accumulate without limit.
-        saved.0.retain(|key, value| value.is_some() || configured.contains_key(key));
+        if saved.0.values().filter(|value| value.is_none()).count() > REMOVALS_MAX {
+            saved.0.retain(|key, value| value.is_some() || configured.contains_key(key));
+        }
         // The next start must not fail.
         validate_tags(&saved.applied_to(configured)).map_err(PersistError::Table)?;
         let tags = self.update_tags(set, remove).map_err(PersistError::Table)?;
