@@ -130,13 +130,13 @@ fn value_above_the_limit_is_unknown() {
     assert_eq!(follower.end(Signal::INT), Some(0));
 }
 
-/// Node 2 has room for four topics.
+/// Node 2 has room for four topics, and keeps a fifth as the sign that it is full.
 #[test]
 fn dropped_topics_concern_only_those_without_a_value() {
     let lab = Lab::new();
     lab.ok("new-key my.key");
     let _nodes = [Background::node(&lab, 1, "1"), second_node(&lab, "--limit id-ranges-max=10")];
-    for topic in 1..=5 {
+    for topic in 1..=6 {
         lab.ok(&format!("send-message 1 --topic {topic} --retain --replicas 1 x"));
     }
     assert_eq!(listed_texts(&lab.json("get-retained 2 --topic 5")), ["x"]);

@@ -79,12 +79,13 @@ impl Node {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Config, Incarnation, Key, Monotonic, NodeId, Outputs, Wall};
+    use crate::testing::start;
+    use crate::{Config, Key, Monotonic, NodeId, Outputs, Wall};
 
     #[test]
     fn slow_start_does_not_shorten_the_wait_for_members() {
         let at = |polls| Now { monotonic: Monotonic(0) + POLLING_TIME * polls, wall: Wall(0) };
-        let mut node = Node::new(&Config::new(NodeId(1), Incarnation(1), Key([1; 32]), 1), at(0));
+        let mut node = Node::new(&Config::new(NodeId(1), start(1), Key([1; 32]), 1), at(0));
         node.start_running(at(2));
         for (polls, expected) in [(2, Connectivity::CutOff), (3, Connectivity::CaughtUp)] {
             node.tick(at(polls));

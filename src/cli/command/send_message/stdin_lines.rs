@@ -175,10 +175,11 @@ impl Sending<'_> {
             let number = backlog.first().map_or(0, |(number, _)| *number);
             match refused {
                 None => {}
+                Some(Refused::Full)
+                    if self.wait_note.keep_waiting(self.record, self.node, self.options, began) => {
+                }
                 Some(Refused::Full) => {
-                    if !self.wait_note.keep_waiting(self.record, self.node, self.options, began) {
-                        return Err(self.wait_note.error(self.node, &format!("line {number}")));
-                    }
+                    return Err(self.wait_note.error(self.node, &format!("line {number}")));
                 }
                 Some(Refused::TooLong { bytes, .. }) => {
                     return Err(self.limit.refusal(&format!("line {number}"), bytes as u64));
