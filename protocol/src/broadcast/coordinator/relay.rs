@@ -177,7 +177,7 @@ impl Broadcast {
             || self.transport.has_backlog(from.node);
         // A bare copy of an unknown message is not acknowledged, because the payload is missing.
         let has_payload = || !rumor.payload.is_empty() || self.store.knows(rumor.id);
-        let needs_ack = is_awaited && is_explicit && has_payload();
+        let mut needs_ack = is_awaited && is_explicit && has_payload();
         let count = match self.store.find(rumor.id) {
             Lookup::Held(slot) => {
                 let count = self.on_duplicates(fx, run, slot, link);
@@ -187,6 +187,8 @@ impl Broadcast {
             }
             // An evicted or refused message is neither stored again nor relayed.
             Lookup::Gone => {
+                // The sender has fetched it late, and holds up the network until it gets an answer.
+                needs_ack |= is_awaited && rumor.repaired;
                 fx.counters.rumors_duplicate += 1;
                 self.run_strategy(fx, Cause::Response, |strategy, cx| {
                     strategy.on_stale_copy(cx, rumor.id, link);
