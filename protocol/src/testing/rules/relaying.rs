@@ -136,3 +136,14 @@ fn first_messages_of_burst_wait_for_session() {
     // The queue that waits for the session holds one datagram's worth of frames.
     assert!(network.stored_count(2) >= 4, "{}", network.stored_count(2));
 }
+
+/// No copy goes back to acknowledge it.
+#[test]
+fn repaired_copy_of_an_evicted_message_is_answered_at_once() {
+    let mut it = Fixture::with(&[2], |config| config.limits_mut().messages_max = 16);
+    it.treat_as_old_peer(2);
+    for sequence in 1..=40 {
+        it.receive_copy(2, sequence, "x");
+    }
+    assert!(it.receive_repair(2, 1, "x").contains(&(2, Frame::Got(ids(1..=1)))));
+}
