@@ -114,6 +114,25 @@ fn holds_under_mass_joins_and_restarts() {
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
+/// The survivors must not spend their poll on the seed that has just crashed. The RNG seeds vary
+/// the order and phase of their polls.
+#[test]
+fn restarted_seed_is_found_while_another_is_silent() {
+    for rng_seed in 0..30 {
+        let mut simulation = cluster(5, &[1, 2], 1, rng_seed);
+        (1..=4).for_each(|node| simulation.start(node));
+        simulation.run_until(secs(10), millis(10), all_caught_up).unwrap().unwrap();
+        simulation.send_retained(3, &"a".parse().unwrap(), b"x").unwrap();
+        simulation.run_for(secs(1)).unwrap();
+        simulation.leave(1);
+        simulation.run_for(millis(500)).unwrap();
+        (1..=2).for_each(|node| simulation.crash(node));
+        [1, 5].into_iter().for_each(|node| simulation.start(node));
+        simulation.run_until(secs(60), millis(2), |it| is_caught_up(it, 5)).unwrap().unwrap();
+        assert_eq!(values(&simulation, 5), values(&simulation, 3), "seed {rng_seed}");
+    }
+}
+
 #[test]
 fn launched_network_is_caught_up_at_once() {
     let mut simulation = started(RING, 32, 1);

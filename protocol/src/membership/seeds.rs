@@ -17,16 +17,18 @@ use crate::time::{Monotonic, timers};
 
 /// The maximum number of seed addresses. A random subset of a longer list is used.
 const SEEDS_MAX: usize = 256;
-/// The mean time between polls for a node with neighbours, which polls one address at a time. That
-/// keeps an idle cluster below two datagrams per link and second.
+/// The mean time between the rounds of a node with neighbours. A round polls one address after
+/// another until one answers. That keeps an idle cluster below two datagrams per link and second.
 const INTERVAL: Duration = Duration::from_secs(5);
-/// The time within which each running member polls a seed: the interval, its jitter and a margin.
+/// How long a round waits for an answer before it polls the next address.
+const ANSWER_TIMEOUT: Duration = Duration::from_millis(300);
+/// The time within which each running member ends a round: the interval, its jitter and the round.
 pub(crate) const POLLING_TIME: Duration = Duration::from_millis(7_500);
 /// An isolated node polls several addresses, at an interval that doubles up to the maximum.
 const ISOLATED_INTERVAL_MIN: Duration = Duration::from_millis(200);
 const ISOLATED_INTERVAL_MAX: Duration = Duration::from_secs(1);
-/// The number of addresses that an isolated node polls at once.
-const ISOLATED_PER_POLL: usize = 4;
+/// The most addresses in a round. An isolated node polls them at once.
+const POLLS_PER_ROUND: usize = 4;
 /// A node that has not joined reports a seed that has not answered for this long.
 const REPORT_AFTER: Duration = Duration::from_secs(5);
 
@@ -37,7 +39,12 @@ pub(super) struct Seeds {
     list: Vec<Seed>,
     /// Whether some seed name has no address yet.
     unresolved: bool,
+    next_round: Monotonic,
+    /// The polls left in the current round, and when the next is due.
+    polls_left: usize,
     next_poll: Monotonic,
+    /// The number of seeds that were not neighbours at the last call.
+    unlinked: usize,
     /// The number of polls since the node became isolated.
     isolated_polls: u8,
     /// The number of nonces generated, from which the next nonce is derived.
@@ -69,7 +76,7 @@ impl Seeds {
         added.shuffle(&mut fx.rng);
         added.truncate(SEEDS_MAX - self.list.len());
         if !added.is_empty() {
-            self.next_poll = fx.now;
+            self.next_round = fx.now;
         }
         let added =
             added.into_iter().map(|addr| Seed { addr, is_self: false, node: None, pending: None });
@@ -91,11 +98,11 @@ impl Seeds {
         self.list.is_empty() && !self.unresolved
     }
 
-    /// How long a running member with these seeds may take to poll a live one. Two silent seeds use
-    /// up a poll. Members poll in different orders, so a few polls are enough for some member.
+    /// How long a running member with these seeds may take to poll a live one. Members poll in
+    /// different orders, so a few rounds are enough for some member.
     pub(super) fn polling_time(&self) -> Duration {
-        let silent = self.list.iter().filter(|seed| seed.pending.is_some()).take(6).count();
-        POLLING_TIME * (1 + silent as u32 / 2)
+        let silent = self.list.iter().filter(|seed| seed.pending.is_some()).count();
+        POLLING_TIME * (1 + silent / POLLS_PER_ROUND).min(4) as u32
     }
 
     /// Whether there are seeds, and none has ever answered.
@@ -118,47 +125,32 @@ impl Seeds {
         if !is_isolated {
             self.isolated_polls = 0;
         }
-        let is_newly_isolated = is_isolated && self.isolated_polls == 0;
-        if fx.now < self.next_poll && !is_newly_isolated {
-            return Some(self.next_poll);
-        }
-        let (interval, count) = if is_isolated {
+        let is_unlinked = |seed: &Seed| !seed.node.is_some_and(&is_neighbour);
+        let unlinked = self.list.iter().filter(|seed| is_unlinked(seed)).count();
+        // The last round skipped that seed, which may have restarted by then.
+        let has_lost_seed = std::mem::replace(&mut self.unlinked, unlinked) < unlinked;
+        if self.next_round <= fx.now || has_lost_seed || (is_isolated && self.isolated_polls == 0) {
             // The exponent is capped only to prevent overflow.
-            let interval = ISOLATED_INTERVAL_MIN * (1 << self.isolated_polls.min(8));
-            self.isolated_polls = self.isolated_polls.saturating_add(1);
-            (interval.min(ISOLATED_INTERVAL_MAX), ISOLATED_PER_POLL)
-        } else {
-            (INTERVAL, 1)
-        };
-        let (mut polled, mut visited, mut has_free_poll) = (0, 0, true);
-        for seed in &mut self.list {
-            if polled == count {
-                break;
-            }
-            visited += 1;
-            if seed.node.is_some_and(&is_neighbour) {
-                continue;
-            }
-            // An address is unpromising if it is this node's own or has not answered. The first
-            // such address is polled for free, without counting towards `count`, so that it does
-            // not use up a poll that could reach a live seed.
-            let is_unpromising = seed.is_self || seed.pending.is_some();
-            if is_unpromising && has_free_poll {
-                has_free_poll = false;
-            } else {
-                polled += 1;
-            }
+            let backoff = ISOLATED_INTERVAL_MIN * (1 << self.isolated_polls.min(8));
+            let mean = if is_isolated { backoff.min(ISOLATED_INTERVAL_MAX) } else { INTERVAL };
+            self.isolated_polls = self.isolated_polls.saturating_add(is_isolated.into());
+            self.next_round = fx.now + timers::between(&mut fx.rng, mean * 3 / 4, mean * 5 / 4);
+            (self.polls_left, self.next_poll) = (unlinked.min(POLLS_PER_ROUND), fx.now);
+        }
+        while self.polls_left > 0 && self.next_poll <= fx.now {
+            self.polls_left -= 1;
+            let Some(index) = self.list.iter().position(is_unlinked) else { continue };
+            let seed = &mut self.list[index];
             // A nonce is reused until it is answered, so that a slow answer still counts.
             let (nonce, _) = *seed.pending.get_or_insert_with(|| {
                 self.nonces += 1;
                 (derive(fx, "gossip-network 2026 discover nonce v1", self.nonces), fx.now)
             });
             fx.send_discovery(seed.addr, &Discovery::Discover(Discover { sender: fx.me(), nonce }));
+            self.next_poll = fx.now + if is_isolated { Duration::ZERO } else { ANSWER_TIMEOUT };
+            self.list.rotate_left(index + 1);
         }
-        // The next poll continues after the last seed visited.
-        self.list.rotate_left(visited);
-        self.next_poll = fx.now + timers::between(&mut fx.rng, interval * 3 / 4, interval * 5 / 4);
-        Some(self.next_poll)
+        Some(if self.polls_left > 0 { self.next_poll } else { self.next_round })
     }
 
     /// Matches an answer to its poll by the nonce, and returns the address that was polled. Each
@@ -175,6 +167,9 @@ impl Seeds {
         let seed = self.list.iter_mut().find(is_awaited)?;
         (seed.pending, seed.node, seed.is_self) = (None, Some(node), is_self);
         self.has_answered = true;
+        if !is_self {
+            self.polls_left = 0;
+        }
         Some(seed.addr)
     }
 
