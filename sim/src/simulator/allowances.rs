@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use gossip_protocol::{MessageId, NodeOptions};
+use gossip_protocol::{MessageId, NodeOptions, StrategyChoice};
 
 use super::invariants::{Checker, Sent};
 use super::member::Member;
@@ -42,14 +42,24 @@ pub(super) fn last_to_date(last: MessageId) -> MessageId {
     MessageId { sequence: u64::MAX, ..last }
 }
 
+/// protocol.md: "With default parameters, the pauses of a built-in strategy are at most 30 s".
+pub(super) fn pauses_max(strategy: StrategyChoice) -> Duration {
+    match strategy.name() {
+        "flood" | "push" => Duration::ZERO,
+        "mongering" | "push-pull" => strategy.round().unwrap_or_default() * 20,
+        name if strategy.is_built_in() && name.parse() == Ok(strategy) => Duration::from_secs(30),
+        // The limit of `Strategy::max_delay`.
+        _ => Duration::from_secs(3_600),
+    }
+}
+
 impl Checker {
     /// protocol.md: "The gap timeout is 5 s by default, or eight RTTs of the farthest neighbour if
     /// that is longer, plus the pauses of the strategy."
     pub(super) fn gap_timeout_max(&self, options: &NodeOptions) -> Duration {
-        // An acknowledgement of chunks may be delayed, and a strategy's pauses count up to an hour.
+        // An acknowledgement of chunks may be delayed.
         let rtt = self.observed.transit_max * 2 + Duration::from_millis(25);
-        let pauses = Duration::from_secs(if self.is_flood { 0 } else { 3_600 });
-        options.gap_timeout.max(rtt * 8) + pauses
+        options.gap_timeout.max(rtt * 8) + self.pauses_max
     }
 
     /// delivery.md: "A message within both bounds may have been delivered, so it is refused and

@@ -174,7 +174,9 @@ pub(super) struct Checker {
     /// counted.
     pub(super) nodes_duplicate_or_corrupt: bool,
     /// Whether the current strategy is the flood, whose copies per link are limited.
-    pub(super) is_flood: bool,
+    is_flood: bool,
+    /// The most that any strategy so far may add to the gap timeout.
+    pub(super) pauses_max: Duration,
     /// Whether any retained message has been sent.
     pub(super) has_values: bool,
     /// The longest suspicion timeout of any node.
@@ -204,6 +206,7 @@ impl Checker {
             observed: Observed::default(),
             nodes_duplicate_or_corrupt: false,
             is_flood: strategy == StrategyChoice::default(),
+            pauses_max: super::allowances::pauses_max(strategy),
             has_values: false,
             suspect_after: Timing::default().suspect_after,
             held: 0,
@@ -231,6 +234,7 @@ impl Checker {
     /// Records that all nodes change their strategy.
     pub(super) fn on_strategy(&mut self, strategy: StrategyChoice) {
         self.is_flood = strategy == StrategyChoice::default();
+        self.pauses_max = self.pauses_max.max(super::allowances::pauses_max(strategy));
         for sent in self.sent.values_mut() {
             sent.is_only_flooded &= self.is_flood;
         }
