@@ -80,13 +80,14 @@ fn mass_joins_and_restarts(rng_seed: u64) -> Result<(), Box<dyn Error>> {
         let bandwidth = rng.random_bool(0.3).then(|| 100_000.try_into().unwrap());
         simulation.set_faults(on_all_links(Effect { bandwidth, ..Effect::default() }));
         let (began, spread_ms) = (simulation.elapsed(), [1, 500, 5_000][rng.random_range(0..3)]);
-        for node in (1..=nodes).filter(|node| !survivors.contains(node)) {
+        let mut unchecked: Vec<u32> = (1..=nodes).filter(|it| !survivors.contains(it)).collect();
+        for &node in &unchecked {
             simulation.crash(node);
-            if node == 1 || rng.random_bool(0.8) {
+            // A seed must run, and so must a second node: one that has lost all others is cut off.
+            if node == 1 || rng.random_bool(0.8) || node == unchecked[0] {
                 simulation.schedule(millis(rng.random_range(0..spread_ms)), Action::Start(node));
             }
         }
-        let mut unchecked: Vec<u32> = (1..=nodes).filter(|it| !survivors.contains(it)).collect();
         while simulation.elapsed() < began + secs(5) || !all_caught_up(simulation) {
             simulation.run_for(millis(2))?;
             for node in unchecked.extract_if(.., |node| is_caught_up(simulation, *node)) {
