@@ -1,4 +1,4 @@
-//! One `run-node` process on each host of a testbed. Node N runs on host N, and node 1 sends.
+//! One `run-node` process on each host of a testbed. The node on host 1 sends.
 
 use std::fs::{self, File};
 use std::net::SocketAddr;
@@ -49,6 +49,24 @@ impl<'a> Nodes<'a> {
         kind: Kind,
         arguments: &str,
     ) -> Outcome<Self> {
+        let (graph, _) = topology::build(kind, testbed.host_count().into(), SEED)?;
+        Self::start_with(site, testbed, |host| {
+            let peer = |peer: u32| format!(" --peer {peer}@{}:{PORT}", address(peer as u8));
+            let peers = topology::neighbours(&graph, host.into()).into_iter().map(peer);
+            format!("{host} {arguments} --listen 0.0.0.0:{PORT}{}", String::from_iter(peers))
+        })
+    }
+
+    /// Like [`Nodes::start`], for nodes that draw their numbers and neighbours, as deployed ones do.
+    pub(crate) fn join(site: &'a Site, testbed: &'a Testbed, arguments: &str) -> Outcome<Self> {
+        Self::start_with(site, testbed, |_| format!("--join {} {arguments}", address(1)))
+    }
+
+    fn start_with(
+        site: &'a Site,
+        testbed: &'a Testbed,
+        arguments: impl Fn(u8) -> String,
+    ) -> Outcome<Self> {
         let directory = site.state_home.join("paths");
         if directory.exists() {
             fs::remove_dir_all(&directory)?;
@@ -60,13 +78,10 @@ impl<'a> Nodes<'a> {
         let (processes, reply_max) = (Vec::new(), Duration::ZERO);
         let mut nodes =
             Self { site, testbed, directory, processes, token, sender: None, reply_max };
-        let (graph, _) = topology::build(kind, testbed.host_count().into(), SEED)?;
         for host in nodes.hosts() {
-            let mut command = nodes.command(host, &format!("run-node {host} {arguments}"))?;
-            command.args(["--key-file", "key", "--listen", &format!("0.0.0.0:{PORT}")]);
-            for peer in topology::neighbours(&graph, host.into()) {
-                command.args(["--peer", &format!("{peer}@{}:{PORT}", address(peer.try_into()?))]);
-            }
+            let mut command = nodes.command(host, &format!("run-node {}", arguments(host)))?;
+            // As a variable, which a `--program` of an earlier release ignores.
+            command.args(["--key-file", "key"]).env("GOSSIP_EVENTS", "off");
             let log = File::create(nodes.directory.join(format!("{host}.log")))?;
             nodes.processes.push(command.stdout(Stdio::null()).stderr(log).spawn()?);
         }
@@ -78,6 +93,10 @@ impl<'a> Nodes<'a> {
 
     pub(crate) fn hosts(&self) -> std::ops::RangeInclusive<u8> {
         1..=self.testbed.host_count()
+    }
+
+    pub(crate) fn pids(&self) -> Vec<u32> {
+        self.processes.iter().map(Child::id).collect()
     }
 
     /// Runs a `gossip` command that must succeed on a host.
@@ -96,11 +115,16 @@ impl<'a> Nodes<'a> {
         Ok(start)
     }
 
-    /// Sends `bytes` of binary data as one message, and returns node 1's timestamp of it.
-    pub(crate) fn send_file(&mut self, bytes: usize) -> Outcome<Wall> {
+    /// Writes `bytes` of binary data to the file `payload`.
+    pub(crate) fn write_payload(&self, bytes: usize) -> Outcome<()> {
         // The period is prime, so a chunk in the wrong place changes the content.
         let byte = |at: usize| (((at % 65_521) * (at % 65_521)) >> 7) as u8;
-        fs::write(self.directory.join("payload"), (0..bytes).map(byte).collect::<Vec<_>>())?;
+        Ok(fs::write(self.directory.join("payload"), (0..bytes).map(byte).collect::<Vec<_>>())?)
+    }
+
+    /// Sends `bytes` of binary data as one message, and returns node 1's timestamp of it.
+    pub(crate) fn send_file(&mut self, bytes: usize) -> Outcome<Wall> {
+        self.write_payload(bytes)?;
         self.run(1, "send-message 1 --file payload")?;
         Ok(self.messages(1, Some(1))?.first().ok_or("node 1 has no message")?.sent_at)
     }
@@ -212,7 +236,9 @@ impl<'a> Nodes<'a> {
 
     fn wait_for_links(&mut self) -> Outcome<()> {
         let deadline = clock::monotonic() + START_WITHIN;
-        let is_linked = |status: Status| status.peers.iter().all(|it| it.state == PeerState::Alive);
+        let is_linked = |Status { peers, .. }| {
+            !peers.is_empty() && peers.iter().all(|it| it.state == PeerState::Alive)
+        };
         for host in self.hosts() {
             while !self.status(host).is_ok_and(is_linked) {
                 if clock::monotonic() > deadline {
@@ -227,7 +253,7 @@ impl<'a> Nodes<'a> {
     }
 
     /// A `gossip` command line on a host, with words split at spaces.
-    fn command(&self, host: u8, line: &str) -> Outcome<Command> {
+    pub(crate) fn command(&self, host: u8, line: &str) -> Outcome<Command> {
         let mut command = self.testbed.host(host).command(self.site.program.canonicalize()?);
         command.args(line.split_whitespace()).current_dir(&self.directory);
         command.env("XDG_STATE_HOME", self.directory.join(host.to_string()));

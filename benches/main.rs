@@ -6,7 +6,7 @@
 //!
 //! The benchmarks are in `parts`. They drive a `gossip_network` or a `bare_network` through the
 //! interface in `load`, and add results to a `report`, which `table` prints and `compare` compares.
-//! The part `paths` runs `gossip_hosts` and a `tcp_flow` on a `testbed` of network namespaces.
+//! `paths` and `hosts` run `gossip_hosts` and a `tcp_flow` on a `testbed` of network namespaces.
 //! `durable` and `retention` run `embedded` nodes, `serf` and `members` compare with a
 //! `serf_cluster`, and `stream` with a `nats_cluster`. `page` drives a `browser`.
 
@@ -32,6 +32,7 @@ mod parts {
     pub(super) mod datagrams;
     pub(super) mod durable;
     pub(super) mod encryption;
+    pub(super) mod hosts;
     pub(super) mod import;
     pub(super) mod latency;
     pub(super) mod lossy;
@@ -54,8 +55,8 @@ use clap::Parser;
 use environment::Site;
 use options::Options;
 use parts::{
-    cluster, costs, datagrams, durable, encryption, import, latency, lossy, members, page, paths,
-    retention, serf, simulator, stream, throughput,
+    cluster, costs, datagrams, durable, encryption, hosts, import, latency, lossy, members, page,
+    paths, retention, serf, simulator, stream, throughput,
 };
 use report::{Outcome, Report};
 
@@ -80,6 +81,7 @@ fn run(options: Options) -> Outcome<()> {
     let mut report = Report { version: report::VERSION, commit, machine, figures: Vec::new() };
     if let Some(part) = &site.options.inside {
         let measure = match part.as_str() {
+            "hosts" => hosts::measure,
             "loss" => lossy::measure,
             "paths" => paths::measure,
             "serf" => serf::measure,
@@ -104,6 +106,7 @@ fn run(options: Options) -> Outcome<()> {
 fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
     latency::measure(site, report)?;
     throughput::measure(site, report)?;
+    hosts::measure(site, report)?;
     stream::measure(site, report)?;
     encryption::measure(site, report)?;
     costs::memory(site, report)?;

@@ -1,4 +1,4 @@
-//! A cluster of NATS servers on loopback, and clients that only count bytes.
+//! A cluster of NATS servers on loopback or on hosts, and clients that only count bytes.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
@@ -12,7 +12,9 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use crate::environment::Site;
 use crate::report::Outcome;
 use crate::system::Children;
+use crate::testbed::{Testbed, address};
 
+const PROGRAM: &str = "nats-server";
 /// Server N has its clients on the site's port `CLIENT_PORTS + N`, and routes on `ROUTE_PORTS + N`.
 const CLIENT_PORTS: u32 = 1_000;
 const ROUTE_PORTS: u32 = 1_500;
@@ -29,20 +31,31 @@ pub(crate) struct NatsCluster<'a> {
 
 impl<'a> NatsCluster<'a> {
     /// Starts servers with the default options, and waits until a message reaches all subscribers.
-    pub(crate) fn form(site: &'a Site, nodes: u32) -> Outcome<Self> {
+    /// With a `testbed`, each server and its clients have a host of their own.
+    pub(crate) fn form(site: &'a Site, nodes: u32, testbed: Option<&Testbed>) -> Outcome<Self> {
         let (mut servers, mut subscribers) = (Children::default(), Vec::new());
-        for node in 1..=nodes {
-            let route = |node| addr(site, ROUTE_PORTS + node).map(|it| format!("nats://{it}"));
+        let host = |node: u32| testbed.map(|testbed| testbed.host(node as u8));
+        let route = |node| -> Outcome<String> {
+            let local = addr(site, ROUTE_PORTS + node)?;
+            let ip = testbed.map_or(local.ip(), |_| address(node as u8).into());
+            Ok(format!("nats://{ip}:{}", local.port()))
+        };
+        let open = |node| -> Outcome<TcpStream> {
             let clients = addr(site, CLIENT_PORTS + node)?;
-            let mut server = Command::new("nats-server");
+            let open = || TcpStream::connect(clients);
+            host(node).map_or_else(|| Ok(open()?), |host| host.enter(open))
+        };
+        for node in 1..=nodes {
+            let clients = addr(site, CLIENT_PORTS + node)?;
+            let mut server = host(node).map_or(Command::new(PROGRAM), |it| it.command(PROGRAM));
             server.args(["--addr", "127.0.0.1", "--port", &clients.port().to_string()]);
             server.args(["--cluster_name", "bench", "--cluster", &route(node)?]);
             server.args(["--routes", &route(1)?]);
             servers.0.push(server.stdin(Stdio::null()).stderr(Stdio::null()).spawn()?);
-            site.wait_until("a NATS server answers", || Ok(TcpStream::connect(clients).is_ok()))?;
+            site.wait_until("a NATS server answers", || Ok(open(node).is_ok()))?;
         }
         let connect = |node, request: &str| -> Outcome<TcpStream> {
-            let mut stream = TcpStream::connect(addr(site, CLIENT_PORTS + node)?)?;
+            let mut stream = open(node)?;
             stream.set_read_timeout(Some(ANSWER_TIMEOUT))?;
             exchange(&mut stream, &format!("CONNECT {{\"verbose\":false}}\r\n{request}"))?;
             Ok(stream)
@@ -101,6 +114,16 @@ impl<'a> NatsCluster<'a> {
         }
         Ok(waiting.is_empty())
     }
+}
+
+/// Whether there is a server to run. If not, says that `part` is skipped.
+pub(crate) fn is_installed(part: &str) -> bool {
+    let is_installed = Command::new(PROGRAM).arg("--version").output().is_ok();
+    if !is_installed {
+        eprintln!("{part}: skipped\n  why:  there is no `{PROGRAM}`");
+        eprintln!("  next: put the program from Debian's nats-server on the PATH");
+    }
+    is_installed
 }
 
 fn addr(site: &Site, offset: u32) -> Outcome<SocketAddr> {

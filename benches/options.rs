@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Parser;
 
 /// The first component of each benchmark's name.
-const PARTS: [&str; 18] = [
+const PARTS: [&str; 19] = [
     "latency",
     "throughput",
     "stream",
@@ -24,6 +24,7 @@ const PARTS: [&str; 18] = [
     "serf",
     "members",
     "paths",
+    "hosts",
 ];
 
 /// Benchmark gossip against a bare UDP forwarder, print a table and save the results as JSON.

@@ -89,3 +89,23 @@ pub(crate) fn set_tcp_congestion(socket: impl AsFd, algorithm: &str) -> io::Resu
 pub(crate) fn set_tcp_congestion(_: impl AsFd, _: &str) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
 }
+
+/// Sets both buffers of a process's UDP socket, as `net.core.rmem_max` and `wmem_max` would. Those
+/// apply to the whole machine.
+#[cfg(target_os = "linux")]
+pub(crate) fn set_udp_buffers(pid: u32, bytes: usize) -> io::Result<()> {
+    use rustix::net::{SocketType, sockopt};
+    use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
+    let pid = Pid::from_raw(pid.cast_signed()).ok_or(io::ErrorKind::NotFound)?;
+    let process = pidfd_open(pid, PidfdFlags::empty())?;
+    let mut files = (0..64).flat_map(|fd| pidfd_getfd(&process, fd, PidfdGetfdFlags::empty()));
+    let udp = files.find(|file| sockopt::socket_type(file) == Ok(SocketType::DGRAM));
+    let udp = udp.ok_or_else(|| io::Error::other("no access to the node's socket"))?;
+    sockopt::set_socket_recv_buffer_size(&udp, bytes)?;
+    Ok(sockopt::set_socket_send_buffer_size(&udp, bytes)?)
+}
+
+#[cfg(not(target_os = "linux"))]
+pub(crate) fn set_udp_buffers(_: u32, _: usize) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}

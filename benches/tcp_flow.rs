@@ -60,15 +60,21 @@ impl Drop for TcpFlow {
     }
 }
 
-/// Returns the time from the first write to the last read of `bytes` on a new connection.
-pub(crate) fn transfer(testbed: &Testbed, algorithm: &str, bytes: usize) -> Outcome<Duration> {
+/// Returns the time from the first write to the last read of `count` times `bytes`, on a new
+/// connection.
+pub(crate) fn transfer(
+    testbed: &Testbed,
+    algorithm: &str,
+    count: usize,
+    bytes: usize,
+) -> Outcome<Duration> {
     let (mut sender, mut receiver) = connect(testbed, algorithm)?;
-    let (payload, mut copy) = (vec![0; bytes], vec![0; bytes]);
+    let (payload, mut copy) = (vec![1; bytes], vec![1; bytes]);
     thread::scope(|scope| {
         let start = clock::monotonic();
-        let send = || sender.write_all(&payload);
+        let send = || (0..count).try_for_each(|_| sender.write_all(&payload));
         thread::Builder::new().name("tcp-send".into()).spawn_scoped(scope, send)?;
-        receiver.read_exact(&mut copy)?;
+        (0..count).try_for_each(|_| receiver.read_exact(&mut copy))?;
         Ok(clock::monotonic().since(start))
     })
 }

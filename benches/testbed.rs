@@ -1,7 +1,7 @@
 //! Hosts and routers, each a network namespace, joined by veth pairs.
 //!
-//! Host N has the address `192.0.2.N`. Every packet crosses a router, which drops or queues it. A
-//! bridge would not do: a packet queued there still counts against its sender's socket buffer.
+//! Host N has the address `192.0.2.N`. To be dropped or queued, a packet crosses a router. A bridge
+//! would not do: a packet queued there still counts against its sender's socket buffer.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -59,6 +59,23 @@ impl Testbed {
     pub(crate) fn star(count: u8, path: Path) -> Outcome<Self> {
         let mut testbed = Self::unconnected(count)?;
         testbed.add_router(&(1..=count).collect::<Vec<_>>(), path)?;
+        Ok(testbed)
+    }
+
+    /// Hosts 1 to `count` on one bridge, with MTU 1,500 and all offloads, as containers have.
+    pub(crate) fn bridged(count: u8) -> Outcome<Self> {
+        let (mut testbed, bridge) = (Self::unconnected(count)?, Namespace::new()?);
+        bridge.shell("ip link add bridge0 up type bridge")?;
+        for (number, host) in (1..).zip(&testbed.hosts) {
+            let peer = format!("peer name eth0 netns {}", host.pid());
+            bridge
+                .shell(&format!("ip link add port{number} master bridge0 up type veth {peer}"))?;
+            host.shell(&format!(
+                "ip address add {}/24 dev eth0; ip link set eth0 up",
+                address(number)
+            ))?;
+        }
+        testbed.routers.push(bridge);
         Ok(testbed)
     }
 

@@ -17,9 +17,10 @@ use crate::environment::{REST, Site};
 use crate::gossip_network::{self, Ours};
 use crate::load::{Network, SEED};
 use crate::namespace;
-use crate::nats_cluster::NatsCluster;
+use crate::nats_cluster::{self, NatsCluster};
 use crate::report::{MESSAGES_PER_SECOND, Outcome, Report, Rounds, quantile};
 use crate::system::{self, Children};
+use crate::testbed::Testbed;
 
 /// The messages of a round times its nodes. A quick run has a quarter.
 const DELIVERIES: u32 = 1_200_000;
@@ -43,7 +44,7 @@ const SUBJECTS: [(&str, Subject); 5] = [
 
 /// A finished round.
 #[derive(Clone, Copy)]
-struct Sample {
+pub(super) struct Sample {
     rate: f64,
     /// The processor time of all nodes and clients, per delivery.
     processor_us: f64,
@@ -51,7 +52,7 @@ struct Sample {
 
 /// The size of a round.
 #[derive(Clone, Copy)]
-struct Load<'a> {
+pub(super) struct Load<'a> {
     site: &'a Site,
     nodes: u32,
     messages: usize,
@@ -64,12 +65,7 @@ pub(crate) fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
         let sizes = site.options.sizes(&part, &[3, 8, 32], &[8]);
         wanted.extend(sizes.map(|(nodes, name)| (nodes, name, subject)));
     }
-    if wanted.is_empty() {
-        return Ok(());
-    }
-    if Command::new("nats-server").arg("--version").output().is_err() {
-        eprintln!("stream: skipped\n  why:  there is no `nats-server`");
-        eprintln!("  next: put the program from Debian's nats-server on the PATH");
+    if wanted.is_empty() || !nats_cluster::is_installed("stream") {
         return Ok(());
     }
     if site.options.inside.is_none() {
@@ -77,11 +73,10 @@ pub(crate) fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
     }
     wanted.sort_by_key(|(nodes, ..)| *nodes);
     for of_size in wanted.chunk_by(|a, b| a.0 == b.0) {
-        let (nodes, divisor) = (of_size[0].0, if site.options.quick { 4 } else { 1 });
-        let load = Load { site, nodes, messages: (DELIVERIES / divisor / nodes.max(1)) as usize };
+        let load = Load::new(site, of_size[0].0);
         let (mut nats, mut ours) = (Vec::new(), vec![Vec::new(); of_size.len()]);
         for _ in 0..site.options.rounds_or(3, 1) {
-            nats.push(load.nats()?);
+            nats.push(load.nats(None)?);
             for ((.., subject), samples) in of_size.iter().zip(&mut ours) {
                 samples.push(match *subject {
                     Subject::Commands(network, follower) => load.commands(network, follower)?,
@@ -96,7 +91,12 @@ pub(crate) fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
     Ok(())
 }
 
-fn add(report: &mut Report, name: &str, ours: &[Option<Sample>], nats: &[Option<Sample>]) {
+pub(super) fn add(
+    report: &mut Report,
+    name: &str,
+    ours: &[Option<Sample>],
+    nats: &[Option<Sample>],
+) {
     let rates = |samples: &[Option<Sample>]| -> Rounds {
         samples.iter().map(|sample| sample.iter().map(|it| it.rate).collect()).collect()
     };
@@ -111,7 +111,32 @@ fn add(report: &mut Report, name: &str, ours: &[Option<Sample>], nats: &[Option<
     }
 }
 
-impl Load<'_> {
+/// Starts `follow-messages` commands that end after `count` messages, and lets them subscribe.
+pub(super) fn follow(
+    commands: impl IntoIterator<Item = Outcome<Command>>,
+    count: usize,
+) -> Outcome<Children> {
+    let options =
+        [format!("--count={count}"), format!("--timeout={}s", (TIMEOUT + REST).as_secs())];
+    let mut followers = Children::default();
+    for command in commands {
+        followers
+            .0
+            .push(command?.args(&options).stdout(Stdio::null()).stderr(Stdio::piped()).spawn()?);
+    }
+    for stderr in followers.0.iter_mut().filter_map(|follower| follower.stderr.as_mut()) {
+        // A follower's first note says that it has subscribed.
+        BufReader::new(stderr).read_line(&mut String::new())?;
+    }
+    Ok(followers)
+}
+
+impl<'a> Load<'a> {
+    pub(super) fn new(site: &'a Site, nodes: u32) -> Self {
+        let divisor = if site.options.quick { 4 } else { 1 };
+        Self { site, nodes, messages: (DELIVERIES / divisor / nodes.max(1)) as usize }
+    }
+
     fn kind(self) -> Kind {
         if self.nodes <= 5 { Kind::Full } else { Kind::Random { degree: Some(4) } }
     }
@@ -136,32 +161,35 @@ impl Load<'_> {
         Ok(is_finished.then_some(Sample { rate: messages / seconds, processor_us }))
     }
 
-    fn nats(self) -> Outcome<Option<Sample>> {
-        let cluster = NatsCluster::form(self.site, self.nodes)?;
+    pub(super) fn nats(self, testbed: Option<&Testbed>) -> Outcome<Option<Sample>> {
+        let cluster = NatsCluster::form(self.site, self.nodes, testbed)?;
         let pids: Vec<u32> = cluster.servers.0.iter().map(|server| server.id()).collect();
         self.sample(&pids, || cluster.stream(&PAYLOAD, self.messages, TIMEOUT))
     }
 
     fn commands(self, network_options: &str, follower_options: &str) -> Outcome<Option<Sample>> {
-        let Self { site, nodes, messages } = self;
-        let network = Ours::start_with(site, self.kind(), nodes, network_options)?;
-        let lines = site.state_home.join("lines");
-        fs::write(&lines, [&PAYLOAD[..], b"\n"].concat().repeat(messages))?;
+        let network = Ours::start_with(self.site, self.kind(), self.nodes, network_options)?;
+        self.through(&network.pids(), follower_options, |node, verb, rest| {
+            Ok(gossip_network::command(self.site, &format!("{verb} {node} {rest}")))
+        })
+    }
+
+    /// Streams through running nodes. `command` takes a node, a verb and the words after the node.
+    pub(super) fn through(
+        self,
+        pids: &[u32],
+        follower_options: &str,
+        command: impl Fn(u32, &str, &str) -> Outcome<Command>,
+    ) -> Outcome<Option<Sample>> {
+        let lines = self.site.state_home.join("lines");
+        fs::write(&lines, [&PAYLOAD[..], b"\n"].concat().repeat(self.messages))?;
         let input = File::open(&lines)?;
         fs::remove_file(&lines)?;
-        let (mut followers, timeout) = (Children::default(), (TIMEOUT + REST).as_secs());
-        for node in 1..=nodes {
-            let options = format!("--count {messages} --timeout {timeout}s");
-            let line = format!("follow-messages {node} {options} {follower_options}");
-            let mut command = gossip_network::command(site, &line);
-            followers.0.push(command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn()?);
-        }
-        for stderr in followers.0.iter_mut().filter_map(|follower| follower.stderr.as_mut()) {
-            // A follower's first note says that it has subscribed.
-            BufReader::new(stderr).read_line(&mut String::new())?;
-        }
-        self.sample(&network.pids(), || {
-            let mut command = gossip_network::command(site, "send-message 1 - -q");
+        let commands =
+            (1..=self.nodes).map(|node| command(node, "follow-messages", follower_options));
+        let mut followers = follow(commands, self.messages)?;
+        self.sample(pids, || {
+            let mut command = command(1, "send-message", "- -q")?;
             let _publisher = Children(vec![command.stdin(input).stdout(Stdio::null()).spawn()?]);
             followers.0.iter_mut().try_fold(true, |all, it| Ok(it.wait()?.success() && all))
         })

@@ -58,7 +58,7 @@ pub(super) fn unshaped(site: &Site, rtt_ms: u32) -> Outcome<Round> {
 
 /// Our goodput over one link, against that of TCP.
 pub(super) fn goodput(site: &Site, algorithm: &str) -> Outcome<Round> {
-    let tcp = tcp_flow::transfer(&Testbed::line(1, LINK_20_MBIT)?, algorithm, BYTES)?;
+    let tcp = tcp_flow::transfer(&Testbed::line(1, LINK_20_MBIT)?, algorithm, 1, BYTES)?;
     let ours = along_line(site, 1)?;
     Ok(Round {
         values: ours.values.iter().map(|time| megabits(BYTES as u64, *time)).collect(),
