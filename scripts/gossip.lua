@@ -1089,6 +1089,10 @@ local extensions = {
     { "stamp", time },
     { "store", struct(store_summary_parts) },
   }, function() return "has caught up" end),
+  [29] = extension_kind("ack_delay", { { "microseconds", u32 } }, function(e)
+    return ("answers after %d µs"):format(e.microseconds.value)
+  end),
+  [30] = extension_kind("padding", {}, function() return "pads the datagram" end),
 }
 
 -- The body of an extension. Nodes skip an unknown kind, an invalid body and bytes after the known
@@ -1657,15 +1661,24 @@ local function ask(other, tvb, pinfo, tree)
   return tvb:len()
 end
 
-function proto.dissector(tvb, pinfo, tree)
+-- With offload, a capture shows a burst of datagrams as one packet. Returns their size: the distance
+-- at which the header repeats, up to the session. Loopback has no bursts.
+local function segment_size(tvb, pinfo)
+  local bytes, to = tvb:raw(), tostring(pinfo.net_dst)
+  local version, form, sender = bytes:byte(3, 5)
+  if to:find("^127%.") or to == "::1" or version ~= VERSION or not sender or form < 2 then return end
+  local header = bytes:sub(1, 9 + (WIDTHS[sender] or 0))
+  local second = bytes:find(header, #header + TAG_BYTES, true)
+  return second and second - 1
+end
+
+local function show_datagram(tvb, pinfo, tree, prefix)
   local ours = is_ours(tvb)
-  local other = not ours and displaced[pinfo.match]
-  if other then return ask(other, tvb, pinfo, tree) end
   local datagram = parse(tvb:raw(), tvb:reported_len())
   local says = sentence(datagram)
-  if not pinfo.in_error_pkt then
+  if prefix and not pinfo.in_error_pkt then
     pinfo.cols.protocol = "Gossip"
-    pinfo.cols.info = says
+    pinfo.cols.info = prefix .. says
   end
   local item = tree:add(proto, tvb(), "Gossip, " .. says)
   if ours then item:add(fields["gossip.magic"], tvb(0, #MAGIC)) end
@@ -1678,6 +1691,22 @@ function proto.dissector(tvb, pinfo, tree)
   if datagram.problem then show_problem(datagram, item, tvb) end
   -- In another version the tag may be elsewhere.
   if datagram.sender and tvb:len() == tvb:reported_len() then show_tag(item, tvb) end
+end
+
+function proto.dissector(tvb, pinfo, tree)
+  local other = not is_ours(tvb) and displaced[pinfo.match]
+  if other then return ask(other, tvb, pinfo, tree) end
+  local size = is_ours(tvb) and segment_size(tvb, pinfo)
+  if not size then
+    show_datagram(tvb, pinfo, tree, "")
+    return tvb:len()
+  end
+  local prefix = ("burst of %d: "):format(math.ceil(tvb:reported_len() / size))
+  for at = 0, tvb:len() - 1, size do
+    local length = math.min(size, tvb:reported_len() - at)
+    if at + length > tvb:len() then break end
+    show_datagram(tvb(at, length):tvb(), pinfo, tree, at == 0 and prefix)
+  end
   return tvb:len()
 end
 

@@ -17,7 +17,7 @@ use rand::rngs::Xoshiro256PlusPlus;
 use crate::config::Config;
 use crate::datagram::batches::Batches;
 use crate::datagram::discovery::Discovery;
-use crate::datagram::extension::{CHUNKS, Extension, Verdict};
+use crate::datagram::extension::{CHUNKS, Extension, HEADS, Verdict};
 use crate::datagram::frame::{Frame, Rumor};
 use crate::datagram::outbox::{Encoded, FRAME_BYTES_MAX, Outbox, Outputs, is_loopback};
 use crate::datagram::purpose::{MessageTraffic, Purpose};
@@ -40,6 +40,8 @@ const IDS_OVERHEAD_BYTES: usize = 4;
 /// kind, the length, the verdict and the count.
 const RECEIPT_OVERHEAD_BYTES: usize = 9;
 
+/// A shorter acknowledgement delay is not worth its bytes.
+const ACK_DELAY_MIN: Duration = Duration::from_micros(250);
 /// A heartbeat may wait in a batch for the suspicion timeout divided by this.
 const HEARTBEAT_SLACK_DIVISOR: u32 = 8;
 
@@ -48,6 +50,8 @@ const HEARTBEAT_SLACK_DIVISOR: u32 = 8;
 pub(crate) struct Effects {
     /// The monotonic time of the current call, for timers.
     pub(crate) now: Monotonic,
+    /// How long the current datagram waited in the socket.
+    pub(crate) socket_wait: Duration,
     /// When the node began to read datagrams.
     pub(crate) running_since: Monotonic,
     /// The wall-clock time of the current call, for timestamps.
@@ -98,6 +102,7 @@ impl Effects {
     pub(crate) fn new(config: &Config, now: Now) -> Self {
         Self {
             now: now.monotonic,
+            socket_wait: Duration::ZERO,
             running_since: now.monotonic,
             wall: now.wall,
             rng: Xoshiro256PlusPlus::seed_from_u64(config.seed),
@@ -156,6 +161,11 @@ impl Effects {
         self.sessions.addr_of(node).is_some_and(is_loopback)
     }
 
+    /// Returns the size up to which datagrams to a peer are packed.
+    pub(crate) fn datagram_bytes_max(&self, to: NodeId) -> usize {
+        packing::datagram_bytes_max(self.is_loopback(to), &self.config)
+    }
+
     pub(crate) fn transport_counters(&mut self) -> &mut TransportCounters {
         self.transport_counters.get_or_insert_default()
     }
@@ -170,6 +180,15 @@ impl Effects {
     /// Sends a timestamp, whose echo measures the RTT.
     pub(crate) fn send_timestamp(&mut self, to: NodeId) {
         self.send(to, &Frame::Timestamp(round_trip::timestamp(self.now)));
+    }
+
+    /// Tells a peer for how long this host held the datagram that the next frame answers.
+    pub(crate) fn send_ack_delay(&mut self, to: NodeId, delay: Duration) {
+        if delay >= ACK_DELAY_MIN && self.sessions.supports(to, HEADS) == Some(true) {
+            let micros = delay.as_micros().try_into().unwrap_or(u32::MAX);
+            let (kind, body) = Extension::AckDelay(micros).encode();
+            self.send(to, &Frame::Extension { kind, body: &body });
+        }
     }
 
     /// Sends a control frame of a transfer to a peer that is known to support chunks.

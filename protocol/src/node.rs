@@ -23,6 +23,7 @@ use crate::datagram::frame::{Frame, Rumor};
 use crate::datagram::header::{self, Dropped, MAGIC};
 use crate::datagram::outbox::Outputs;
 use crate::datagram::purpose::Purpose;
+use crate::datagram::sessions::Datagram;
 use crate::datagram::transfer::{ANNOTATED, TransferFrame};
 use crate::effects::{Buffers, Effects};
 use crate::ids::link::{Link, LinkChange, LinkState, Sender};
@@ -35,6 +36,7 @@ use crate::survey::Surveys;
 use crate::time::{Monotonic, Now, round_trip};
 
 mod aggregating;
+mod burst;
 mod catch_up;
 pub(crate) mod clocks;
 mod cluster;
@@ -169,18 +171,31 @@ impl Node {
     ) {
         // Move the buffer out of `self`, because the frames borrow it.
         let mut plaintext = std::mem::take(&mut self.fx.plaintext);
-        self.dispatch(now, from, bytes, &mut plaintext, early_send);
+        if let Some(Datagram { sender, frames, is_newest, .. }) =
+            &self.open(now, from, bytes, &mut plaintext)
+        {
+            // A single rumor is the usual datagram, and the only one whose copies may go out at
+            // once.
+            if let [frame] = &frames[..]
+                && let Some(rumor) = rumor_in(sender.node, frame)
+            {
+                self.on_rumor(sender.node, &rumor, early_send);
+            } else {
+                self.on_frames(sender.node, frames, *is_newest);
+            }
+            self.send_summaries(SummaryCause::Reply);
+        }
         self.fx.plaintext = plaintext;
     }
 
-    fn dispatch(
+    /// Handles all of a datagram except its frames, which it returns if they are authentic.
+    fn open<'a>(
         &mut self,
         now: Now,
         from: SocketAddr,
-        bytes: &[u8],
-        plaintext: &mut Vec<u8>,
-        early_send: Option<EarlySend<'_>>,
-    ) {
+        bytes: &'a [u8],
+        plaintext: &'a mut Vec<u8>,
+    ) -> Option<Datagram<'a>> {
         self.fx.set_time(now);
         // Check this first, so that a paused node does not mistake its pause for silent peers.
         self.detect_own_pause();
@@ -190,10 +205,11 @@ impl Node {
         self.last_was_in_session = false;
         if bytes.is_empty() {
             self.fx.counters.dropped_empty += 1;
-            return;
+            return None;
         }
         if discovery::matches(bytes) {
-            return self.on_discovery(from, bytes);
+            self.on_discovery(from, bytes);
+            return None;
         }
         let Effects { sessions, config, counters, .. } = &mut self.fx;
         let (lost_before, late_before) = (counters.datagrams_lost, counters.datagrams_late);
@@ -203,9 +219,12 @@ impl Node {
             // A handshake datagram, which has no frames.
             Ok(None) => {
                 self.last_was_in_session = header::read(bytes).is_ok_and(|it| it.is_in_session());
-                return;
+                return None;
             }
-            Err(reason) => return self.on_dropped(reason, from, bytes),
+            Err(reason) => {
+                self.on_dropped(reason, from, bytes);
+                return None;
+            }
         };
         self.last_was_in_session = true;
         self.broadcast.on_losses(now.monotonic, self.fx.counters.datagrams_lost - lost_before);
@@ -224,7 +243,7 @@ impl Node {
             let Effects { sessions, config, counters, .. } = &mut self.fx;
             sessions.queue_hello(config, now.monotonic, sender, known, None, counters);
             counters.dropped_stale += 1;
-            return;
+            return None;
         }
         // Sync before handling the frames, because a sender that recovered or restarted has a new
         // link.
@@ -240,15 +259,7 @@ impl Node {
             let is_periodic = true;
             self.broadcast.send_summaries(&mut self.fx, &summaries_owed, is_periodic);
         }
-        // A single rumor is the usual datagram, and the only one whose copies may go out at once.
-        if let [frame] = &datagram.frames[..]
-            && let Some(rumor) = rumor_in(sender.node, frame)
-        {
-            self.on_rumor(sender.node, &rumor, early_send);
-        } else {
-            self.on_frames(sender.node, &datagram.frames, datagram.is_newest);
-        }
-        self.send_summaries(SummaryCause::Reply);
+        Some(datagram)
     }
 
     /// Switches to an incarnation above `known`, the one that peers remember. This is needed if the
@@ -315,7 +326,8 @@ impl Node {
             Frame::Want(ids) => broadcast.on_want(fx, sender, ids),
             Frame::Lacks(ids) => broadcast.on_lacks(fx, sender, ids),
             Frame::Timestamp(stamp) => {
-                fx.send_for(Purpose::of_echo(frames), from, &Frame::Echo(*stamp))
+                fx.send_ack_delay(from, fx.socket_wait);
+                fx.send_for(Purpose::of_echo(frames), from, &Frame::Echo(*stamp));
             }
             Frame::Echo(stamp) => {
                 let sample = round_trip::since_timestamp(fx.now, *stamp);

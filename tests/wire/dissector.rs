@@ -4,6 +4,7 @@
 //! running nodes.
 
 mod annotations;
+mod bursts;
 mod capture;
 mod chunks;
 mod encryption;

@@ -712,6 +712,7 @@ mod golden {
 }
 
 mod annotations;
+mod bursts;
 mod clocks;
 
 mod members;

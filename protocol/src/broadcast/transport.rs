@@ -87,6 +87,8 @@ pub(super) struct Channel {
     flight: Flight,
     uploads: Uploads,
     received: Received,
+    /// When the latest packet reached the socket.
+    received_at: Monotonic,
     /// Whether a short message has found the window closed since the last flush.
     is_blocked: bool,
     /// While a large message waits to learn whether the peer supports chunks: since when, and the
@@ -115,9 +117,10 @@ impl Transport {
             let channel = Channel {
                 node,
                 queue: VecDeque::new(),
-                flight: Flight::new(fx.now, fx.is_loopback(node), self.first_packet),
+                flight: Flight::new(fx.now, fx.datagram_bytes_max(node), self.first_packet),
                 uploads: Uploads::default(),
                 received: Received::default(),
+                received_at: fx.now,
                 is_blocked: false,
                 probing: None,
                 used_at: fx.now,
@@ -214,7 +217,16 @@ impl Transport {
 
     /// Records a chunk frame or a ping, to be acknowledged.
     pub(super) fn on_packet(&mut self, fx: &Effects, from: NodeId, packet: u64, ack_now: bool) {
-        self.channel(fx, from).received.on_packet(packet, ack_now);
+        let channel = self.channel(fx, from);
+        channel.received.on_packet(packet, ack_now);
+        channel.received_at = fx.now - fx.socket_wait;
+    }
+
+    /// Notes for how long the peer's host held what its next echo or acknowledgement answers.
+    pub(crate) fn on_ack_delay(&mut self, from: NodeId, delay: Duration) {
+        if let Some(channel) = self.get_mut(from) {
+            channel.flight.ack_delay = delay;
+        }
     }
 
     pub(super) fn on_ack(&mut self, fx: &mut Effects, from: NodeId, ack: PacketAck) {
@@ -227,7 +239,7 @@ impl Transport {
     /// timestamp have left the network.
     pub(super) fn on_echo(&mut self, fx: &Effects, from: NodeId, stamp: u32) {
         if let Some(channel) = self.get_mut(from) {
-            channel.flight.on_echo(fx.now, stamp, fx.sessions.rtt(from));
+            channel.flight.on_echo(fx, from, stamp);
         }
     }
 
@@ -341,6 +353,7 @@ impl Channel {
         let awaits_handshake = !self.has_session(fx) && links.to(self.node).is_some();
         let Self { node, flight, uploads, .. } = self;
         if let Some(ack) = self.received.take_ack() {
+            fx.send_ack_delay(*node, fx.now.since(self.received_at));
             fx.send_transfer(*node, &TransferFrame::Ack(ack));
         }
         let mut is_blocked = std::mem::take(&mut self.is_blocked);

@@ -36,8 +36,8 @@ pub(crate) const RECEIPTS: u8 = 16;
 pub(crate) const DATES: u8 = 32;
 /// The feature bit for the member table; see [`super::members`].
 pub(crate) const MEMBERS: u8 = 64;
-/// The feature bit for comparing retained values by topic, and for vouching that a node has caught
-/// up.
+/// The feature bit for comparing retained values by topic, for vouching that a node has caught up,
+/// and for acknowledgement delays and padding.
 pub(crate) const HEADS: u8 = 128;
 /// All features of this release.
 pub(crate) const SUPPORTED: u8 =
@@ -75,6 +75,9 @@ const HEADS_PAGE: u32 = 25;
 const STORE_ACK: u32 = 26;
 const CATCHING_UP: u32 = 27;
 const CAUGHT_UP: u32 = 28;
+const ACK_DELAY: u32 = 29;
+/// Its body is zeros, and receivers skip it.
+pub(crate) const PADDING: u32 = 30;
 
 /// A decoded extension frame. The numbers are extension kinds.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -108,6 +111,9 @@ pub(crate) enum Extension {
     CatchingUp(CatchingUp),
     /// 28: the answer, once it has.
     CaughtUp(CaughtUp),
+    /// 29: the next echo or acknowledgement answers a datagram that waited this many microseconds
+    /// on the sender's host.
+    AckDelay(u32),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -277,6 +283,7 @@ impl Extension {
             Self::StoreAck(summary) => (STORE_ACK, codec::encode(summary)),
             Self::CatchingUp(frame) => (CATCHING_UP, codec::encode(frame)),
             Self::CaughtUp(frame) => (CAUGHT_UP, codec::encode(frame)),
+            Self::AckDelay(micros) => (ACK_DELAY, codec::encode(micros)),
             Self::WantHeads(after) => (WANT_HEADS, codec::encode(after)),
             Self::Heads(page) => (HEADS_PAGE, codec::encode(page)),
         }
@@ -300,6 +307,7 @@ impl Extension {
             STORE_ACK => Self::StoreAck(prefix(body)?),
             CATCHING_UP => Self::CatchingUp(prefix(body)?),
             CAUGHT_UP => Self::CaughtUp(prefix(body)?),
+            ACK_DELAY => Self::AckDelay(prefix(body)?),
             WANT_HEADS => Self::WantHeads(prefix(body)?),
             HEADS_PAGE => Self::Heads(prefix(body)?),
             _ => return None,
@@ -316,6 +324,7 @@ impl Extension {
             | Self::StoreAck(_)
             | Self::CatchingUp(_)
             | Self::CaughtUp(_)
+            | Self::AckDelay(_)
             | Self::WantHeads(_) => true,
             Self::Heads(page) => page.heads.iter().all(|it| Head::is_valid(&it.topic, it.stamp)),
             Self::Receipt(_, ids) => ids.iter().all(|range| range.last().is_some()),

@@ -226,6 +226,11 @@ impl Node {
                     self.broadcast.on_custom_signal(&mut self.fx, sender, &signal);
                 }
             }
+            Extension::AckDelay(micros) => {
+                self.broadcast
+                    .transport
+                    .on_ack_delay(from.node, Duration::from_micros(micros.into()));
+            }
             Extension::Receipt(verdict, ids) => self.on_receipt(from.node, verdict, &ids),
             Extension::LargeBackPressure(_)
             | Extension::Dates(_)

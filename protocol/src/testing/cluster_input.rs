@@ -110,7 +110,8 @@ impl Input<'_> {
     /// Appends an extension frame from `sender`. `surveys` are the ids of the surveys that the node
     /// under test is running.
     pub(super) fn put_extension(&mut self, sender: NodeId, surveys: &[u64], to: &mut Vec<u8>) {
-        let extension = match self.below(17) {
+        let extension = match self.below(18) {
+            17 => Extension::AckDelay(self.skewed_u32()),
             16 => Extension::CatchingUp(CatchingUp {
                 began: Monotonic(self.skewed_u64()),
                 lead_age_ms: self.flag().then(|| self.skewed_u64()),

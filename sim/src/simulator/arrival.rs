@@ -3,6 +3,8 @@
 //! Node N is at member index N − 1. The *socket loop* is the I/O loop of a real node, which this
 //! module imitates. The *eavesdropper* is an optional simulated attacker that replays datagrams.
 
+use std::time::Duration;
+
 use gossip_protocol::{Node, NodeId, inspect};
 
 use super::{Event, Life, Simulation, eavesdropper, log_event, secrecy};
@@ -25,14 +27,14 @@ impl Simulation {
             // `drain_after` is how long a node waits after an arrival before it reads its buffer.
             Life::Up if self.drain_after == 0 => self.receive_unbuffered(from, to, bytes),
             Life::Up => {
-                member.buffer(from, bytes);
+                member.buffer(at, from, bytes);
                 if !member.drain_scheduled {
                     member.drain_scheduled = true;
                     self.queue.schedule(at + self.drain_after, Some(to), Event::Drain);
                 }
             }
             Life::Paused => {
-                member.buffer(from, bytes);
+                member.buffer(at, from, bytes);
                 // The node may never resume and read its buffer. Record a drop now, so that a
                 // missed message has a cause in that case.
                 self.on_drop(ends, bytes, Cause::Down);
@@ -93,10 +95,15 @@ impl Simulation {
             let id = member.id;
             let requires_encryption = self.checker.requires_encryption(id);
             let mut clear_text_check = Ok(());
+            // These checks need the verdict on each datagram.
+            let (at, has_bursts) = (self.at, !has_eavesdropper && !requires_encryption);
             self.drive(index, |node, now, _| {
-                for (from, bytes) in &batch {
+                for burst in batch.chunk_by(|a, b| has_bursts && (a.0, a.1) == (b.0, b.1)) {
+                    let (arrived_at, from, bytes) = &burst[0];
                     let from = addresses.of(NodeId(from + 1)).into();
-                    let receive = |node: &mut Node| node.receive(now, from, bytes);
+                    let datagrams: Vec<&[u8]> = burst.iter().map(|(.., it)| &it[..]).collect();
+                    node.set_socket_wait(Duration::from_nanos(at - arrived_at));
+                    let receive = |node: &mut Node| node.receive_burst(now, from, &datagrams);
                     if !has_eavesdropper {
                         receive(node);
                     } else if eavesdropper::receive_checked(node, bytes, receive) {
@@ -106,11 +113,12 @@ impl Simulation {
                         clear_text_check = secrecy::check_refused(node, bytes);
                     }
                 }
+                node.set_socket_wait(Duration::ZERO);
             });
             if let Err(what) = clear_text_check {
                 self.checker.violated(self.at, id, what);
             }
-            for (from, bytes) in &batch {
+            for (_, from, bytes) in &batch {
                 self.checker.on_receive(self.at, NodeId(from + 1), self.members[index].id, bytes);
             }
             accepted.into_iter().for_each(|bytes| self.report_accepted(index, bytes));

@@ -77,8 +77,8 @@ pub(super) struct Member {
     pub(super) wall_error_ns: i64,
     /// When its timer expires; `u64::MAX` if none is armed.
     pub(super) timer_at: u64,
-    /// The receive buffer: unread datagrams, each with its sender's index.
-    pub(super) buffer: VecDeque<(u32, Vec<u8>)>,
+    /// The receive buffer: unread datagrams, each with its arrival time and sender's index.
+    pub(super) buffer: VecDeque<(u64, u32, Vec<u8>)>,
     pub(super) buffered_bytes: usize,
     /// Whether an event that reads the receive buffer is already in the queue.
     pub(super) drain_scheduled: bool,
@@ -161,19 +161,19 @@ impl Member {
     }
 
     /// Puts a datagram into its receive buffer, if there is room.
-    pub(super) fn buffer(&mut self, from: u32, bytes: &[u8]) {
+    pub(super) fn buffer(&mut self, at: u64, from: u32, bytes: &[u8]) {
         let size = bytes.len() + BUFFERED_OVERHEAD_BYTES;
         if self.buffered_bytes + size <= BUFFER_BYTES_MAX {
             self.buffered_bytes += size;
-            self.buffer.push_back((from, bytes.to_vec()));
+            self.buffer.push_back((at, from, bytes.to_vec()));
         }
     }
 
     /// Takes the oldest datagram out of its receive buffer.
-    pub(super) fn unbuffer(&mut self) -> Option<(u32, Vec<u8>)> {
-        let (from, bytes) = self.buffer.pop_front()?;
+    pub(super) fn unbuffer(&mut self) -> Option<(u64, u32, Vec<u8>)> {
+        let (at, from, bytes) = self.buffer.pop_front()?;
         self.buffered_bytes -= bytes.len() + BUFFERED_OVERHEAD_BYTES;
-        Some((from, bytes))
+        Some((at, from, bytes))
     }
 
     /// Stops the node, and discards its timer and its buffered and delayed datagrams.

@@ -43,6 +43,22 @@ fn transfer_fills_the_link() {
     assert!(cases.map(relative_goodput).iter().all(|ratio| *ratio >= 0.8));
 }
 
+/// Each node reads its socket up to 10 ms late, on a path without any queue.
+#[test]
+fn wait_for_the_cpu_does_not_shrink_the_window() {
+    let mut setup = Setup::line(2, millis(1));
+    setup.options.drain_after = millis(10);
+    let mut simulation = setup.start();
+    let id = send(&mut simulation, 1, 4 * MIB);
+    let mut largest = 0;
+    let took = time_until(&mut simulation, secs(2), |simulation| {
+        let window = super::transport(simulation, 1).links[0].window_bytes;
+        assert!(std::mem::replace(&mut largest, window) <= window);
+        simulation.reached(id) == 2
+    });
+    assert_within(took, secs(1));
+}
+
 #[test]
 fn window_grows_on_long_narrow_path() {
     for rtt in [600, 2_200].map(millis) {

@@ -102,9 +102,8 @@ struct Flow {
 
 impl Flow {
     fn gossip(active_ms: Range<u64>) -> Self {
-        let is_loopback = false;
         Self::new(
-            Algorithm::Gossip(Box::new(Controller::new(Monotonic(0), is_loopback))),
+            Algorithm::Gossip(Box::new(Controller::new(Monotonic(0), PACKET_BYTES))),
             active_ms,
         )
     }
@@ -137,7 +136,7 @@ impl Flow {
         if !is_silent && let Algorithm::Gossip(controller) = &mut self.sender {
             let (sent_at, mut rtt) = (self.flight[last].sent.at, controller.rtt);
             rtt.measure_path(now.since(sent_at));
-            controller.on_rtt(now, sent_at, rtt);
+            controller.on_rtt(now, sent_at, Duration::ZERO, rtt);
         }
         for packet in self.flight.drain(..=last) {
             match &mut self.sender {

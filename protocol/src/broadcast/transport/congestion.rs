@@ -26,8 +26,6 @@ const WINDOW_MIN: usize = 2 * PACKET_BYTES;
 /// The initial window of RFC 3390. Ten packets to each of four neighbours would silence a node on a
 /// 64 kbit/s uplink for long enough to be declared dead.
 const WINDOW_INITIAL: usize = 4 * PACKET_BYTES;
-/// Delay does not shrink a loopback window below this, because it is mostly CPU scheduling delay.
-const WINDOW_LOOPBACK: usize = 32 << 10;
 const WINDOW_MAX: usize = 8 << 20;
 /// Once queueing delay exceeds this fraction of its target, loss is attributed to congestion.
 const QUEUEING_FROM: f64 = 0.3;
@@ -59,8 +57,8 @@ pub(super) struct Sent {
 #[derive(Debug)]
 pub(super) struct Controller {
     window: usize,
-    /// Delay does not shrink the window below this.
-    floor: usize,
+    /// The largest datagram on this path. Only loss makes a window or a burst smaller than that.
+    datagram_bytes: usize,
     is_slow_start: bool,
     /// Packets sent before the last reduction cause no further one.
     reduced_at: Monotonic,
@@ -69,8 +67,8 @@ pub(super) struct Controller {
     delay: Delay,
     loss: Loss,
     policer: Policer,
-    /// Whether a queue was ever seen on a path to another host. Bursts are then kept small: on a
-    /// long and narrow path, a burst alone exceeds the delay target and stops the window's growth.
+    /// Whether a queue was ever seen. Bursts are then kept small: on a long and narrow path, a
+    /// burst alone exceeds the delay target and stops the window's growth.
     has_queued: bool,
     /// The bytes that the pacer allowed at `budget_at`. Negative after a large frame.
     budget: f64,
@@ -93,18 +91,15 @@ struct Loss {
 }
 
 impl Controller {
-    pub(super) fn new(now: Monotonic, is_loopback: bool) -> Self {
-        let (window, floor) = match is_loopback {
-            true => (WINDOW_LOOPBACK, WINDOW_LOOPBACK),
-            false => (WINDOW_INITIAL, WINDOW_MIN),
-        };
+    pub(super) fn new(now: Monotonic, datagram_bytes: usize) -> Self {
+        let window = WINDOW_INITIAL.max(datagram_bytes);
         Self {
             window,
-            floor,
+            datagram_bytes: datagram_bytes.max(PACKET_BYTES),
             is_slow_start: true,
             reduced_at: now,
             rtt: RoundTrip::default(),
-            delay: Delay::new(is_loopback),
+            delay: Delay::default(),
             loss: Loss::default(),
             policer: Policer::default(),
             has_queued: false,
@@ -117,37 +112,42 @@ impl Controller {
         self.window
     }
 
-    /// Returns how many bytes of short messages are sent between timestamps. Batches are larger on
-    /// loopback, where each echo costs as much CPU time as dozens of copies.
+    /// Returns how many bytes of short messages are sent between timestamps.
     pub(super) fn batch_bytes(&self) -> usize {
-        if self.is_loopback() { self.window / 2 } else { self.window / 4 }
+        (self.window / 4).max(self.datagram_bytes.min(self.window) / 2)
     }
 
-    fn is_loopback(&self) -> bool {
-        self.floor == WINDOW_LOOPBACK
+    /// Returns the size below which delay does not shrink the window.
+    fn floor(&self) -> usize {
+        self.datagram_bytes.max(WINDOW_MIN)
     }
 
     /// Handles the delay of a packet that was sent at `sent_at`. `rtt` already includes the sample.
-    pub(super) fn on_rtt(&mut self, now: Monotonic, sent_at: Monotonic, rtt: RoundTrip) {
-        let sample = now.since(sent_at);
+    pub(super) fn on_rtt(
+        &mut self,
+        now: Monotonic,
+        sent_at: Monotonic,
+        host_wait: Duration,
+        rtt: RoundTrip,
+    ) {
         self.rtt = rtt;
-        self.delay.on_sample(sample, sent_at >= self.reduced_at);
-        self.has_queued |= !self.is_loopback() && self.delay.load(sample) > 0.5;
+        self.delay.on_sample(now.since(sent_at), host_wait, sent_at >= self.reduced_at);
+        self.has_queued |= self.delay.load(self.delay.latest()) > 0.5;
         let Some(rtt) = self.delay.current() else { return };
         let (is_checking, is_over_target) =
             (self.delay.is_checking(now), self.delay.load(rtt) > 1.0);
         // Delay that persists at the smallest window comes from the route or from other traffic.
-        let is_delay_external = self.window <= self.floor && (is_checking || is_over_target);
+        let is_delay_external = self.window <= self.floor() && (is_checking || is_over_target);
         if is_delay_external || self.delay.reveals_queue(rtt) {
             self.delay.rebase(now, rtt);
             self.is_slow_start |= is_checking || self.delay.is_competing();
         } else if is_checking {
             // Drop straight to the floor. A factor of 1 only records the reduction.
-            self.window = self.floor;
-            self.reduce(now, 1.0, self.floor);
+            self.window = self.floor();
+            self.reduce(now, 1.0, self.floor());
         } else if is_over_target {
             // Aim for three quarters of the target delay.
-            self.reduce(now, self.delay.rtt_at(0.75).div_duration_f64(rtt), self.floor);
+            self.reduce(now, self.delay.rtt_at(0.75).div_duration_f64(rtt), self.floor());
         }
     }
 
@@ -165,8 +165,7 @@ impl Controller {
         // If the RTT is shorter than a round, scale the growth down to one step per round, so that
         // it cannot outrun the response to loss.
         let per_round = |bytes: usize| {
-            (bytes as f64 * self.delay.latest().div_duration_f64(ROUND_MIN).min(1.0)).ceil()
-                as usize
+            (bytes as f64 * now.since(sent.at).div_duration_f64(ROUND_MIN).min(1.0)).ceil() as usize
         };
         let growth = match () {
             () if !sent.was_limited || load > 1.0 || self.loss.unexplained_above.is_some() => 0,
@@ -185,7 +184,6 @@ impl Controller {
     pub(super) fn on_lost(&mut self, now: Monotonic, sent: Sent) {
         let is_lost = true;
         if self.record_outcome(now, sent, is_lost) {
-            self.delay.on_loss();
             self.loss.lost += 1;
             self.end_round_if_due(now, sent);
         }
@@ -203,7 +201,7 @@ impl Controller {
 
     /// Starts again from a small window, after nothing was acknowledged for long.
     pub(super) fn on_outage(&mut self) {
-        (self.window, self.is_slow_start) = (self.window.min(self.floor), true);
+        (self.window, self.is_slow_start) = (self.window.min(self.floor()), true);
     }
 
     /// Ends the round once it is long enough: updates the usual loss, and shrinks the window if the
@@ -273,17 +271,16 @@ impl Controller {
     /// Returns the bytes that the pacer allows at `now`: a token bucket that holds at most one
     /// burst.
     fn budget(&self, now: Monotonic) -> f64 {
-        let is_narrow = self.has_queued || self.policer.rate().is_some();
         let burst = match () {
-            () if is_narrow => PACKET_BYTES,
-            // On a busy host, a node may get the CPU only once per RTT. With a smaller burst, it
-            // could never use its window.
-            () if self.delay.is_cpu_wait() => self.window.clamp(WINDOW_LOOPBACK, BURST_BYTES_MAX),
-            () => self.floor.max(BURST_BYTES),
+            () if self.policer.rate().is_some() => PACKET_BYTES,
+            () if self.has_queued => self.datagram_bytes,
+            () => self.datagram_bytes.max(BURST_BYTES),
         } as f64;
         let Some(rate) = self.rate() else { return burst };
         let earned = rate * now.since(self.budget_at).as_secs_f64();
-        let burst = (rate * BURST_TIME.as_secs_f64()).clamp(burst, BURST_BYTES_MAX as f64);
+        // On a busy host, a node may get the CPU only once per RTT, and must still use its window.
+        let burst = (rate * (BURST_TIME + self.delay.host_wait).as_secs_f64())
+            .clamp(burst, BURST_BYTES_MAX as f64);
         (self.budget + earned).min(burst)
     }
 
@@ -323,7 +320,8 @@ mod tests {
     /// Returns the window in packets after each round.
     fn windows(rounds: usize, mut path: impl FnMut(usize, usize) -> (Duration, f64)) -> Vec<usize> {
         let (mut now, mut losses_due) = (Monotonic(1), 0.0);
-        let (mut controller, mut estimate) = (Controller::new(now, false), RoundTrip::default());
+        let (mut controller, mut estimate) =
+            (Controller::new(now, PACKET_BYTES), RoundTrip::default());
         let round = |round| {
             let packets = controller.window() / PACKET_BYTES;
             let (rtt, loss) = path(round, packets);
@@ -337,7 +335,7 @@ mod tests {
                     controller.on_lost(now, sent);
                 } else {
                     estimate.measure_path(rtt);
-                    controller.on_rtt(now, sent.at, estimate);
+                    controller.on_rtt(now, sent.at, Duration::ZERO, estimate);
                     controller.on_acked(now, sent);
                 }
             }
@@ -375,9 +373,10 @@ mod tests {
 
     /// Nodes that share a CPU raise the RTT from 1 to 40 ms, and each runs only once per RTT.
     #[test]
-    fn busy_host_does_not_throttle_loopback() {
+    fn busy_hosts_are_not_throttled() {
         let mut now = Monotonic(1);
-        let (mut controller, mut estimate) = (Controller::new(now, true), RoundTrip::default());
+        let (mut controller, mut estimate) =
+            (Controller::new(now, PACKET_BYTES), RoundTrip::default());
         for rtt in [MS].into_iter().chain([MS * 40; 50]) {
             let window = controller.window();
             let bytes = controller.pacing_allowance(now).min(window);
@@ -385,7 +384,7 @@ mod tests {
             controller.on_sent(now, bytes);
             now = now + rtt;
             estimate.measure_path(rtt);
-            controller.on_rtt(now, sent.at, estimate);
+            controller.on_rtt(now, sent.at, rtt - MS, estimate);
             controller.on_acked(now, sent);
             assert!(controller.window() >= window);
         }

@@ -4,6 +4,11 @@
 //! at the smallest window is not ours: it comes from a longer route or from other traffic, and
 //! raises the baseline. That step is a *rebase*.
 //!
+//! The *host wait* is the time for which a packet and its answer lay in sockets, while their nodes
+//! waited for a CPU. A smaller window does not shorten it, so it is taken out of each sample, like
+//! QUIC's acknowledgement delay (RFC 9002, section 5.3). Busy nodes also wait at moments that they
+//! cannot measure, such as between two sends, so the usual host wait is added to the target.
+//!
 //! A sender that only ever yielded to delay would starve beside a TCP flow that fills the queue, so
 //! it *competes* when the baseline proves to include a queue: as in Copa (Arun and Balakrishnan
 //! 2018), it then allows much more delay. The RTT without that queue is unknown if the TCP flow
@@ -21,15 +26,14 @@ use crate::time::Monotonic;
 /// share of the link equals its share of that queue.
 const TARGET_MIN: Duration = Duration::from_millis(1);
 const TARGET_MAX: Duration = Duration::from_millis(12);
-/// The target if the delay is the wait for a CPU, which a smaller window does not shorten.
-/// Copies would only queue here, until peers fetch them by repair at a higher cost.
-const TARGET_CPU_WAIT: Duration = Duration::from_millis(100);
+/// Any more host wait counts as queueing, so that an overloaded peer still gets its heartbeats.
+const HOST_WAIT_MAX: Duration = Duration::from_millis(100);
 /// On a very long path, the target is 1/32 of the baseline instead, up to a limit. The window grows
 /// only once per RTT, so a few packets of other traffic would otherwise keep it small.
 const LONG_PATH_DIVISOR: u32 = 32;
 const LONG_PATH_TARGET_MAX: Duration = Duration::from_millis(50);
-/// The most that jitter adds to the target. Except on loopback, the first millisecond of jitter is
-/// ignored, because any queue causes that much.
+/// The most that jitter adds to the target. Its first millisecond is ignored, because any
+/// queue causes that much.
 const JITTER_ALLOWANCE_MAX: Duration = Duration::from_millis(40);
 /// What competition adds to the target, because the other flows' queue grows until it overflows.
 const COMPETITION_ALLOWANCE: Duration = Duration::from_millis(100);
@@ -52,8 +56,8 @@ const SAMPLES: usize = 4;
 
 #[derive(Debug, Default)]
 pub(super) struct Delay {
-    is_loopback: bool,
-    has_lost: bool,
+    /// The smoothed host wait.
+    pub(super) host_wait: Duration,
     /// The baseline RTT; `None` before the first sample.
     base: Option<Duration>,
     latest: Duration,
@@ -73,13 +77,14 @@ pub(super) struct Delay {
 }
 
 impl Delay {
-    pub(super) fn new(is_loopback: bool) -> Self {
-        Self { is_loopback, ..Self::default() }
-    }
-
     /// Takes an RTT sample. `is_current` is whether its packet was sent after the last reduction of
     /// the window.
-    pub(super) fn on_sample(&mut self, sample: Duration, is_current: bool) {
+    pub(super) fn on_sample(&mut self, sample: Duration, host_wait: Duration, is_current: bool) {
+        // A wrong report must not lower the baseline.
+        let above_base = sample.saturating_sub(self.base.unwrap_or(sample));
+        let host_wait = host_wait.min(above_base).min(HOST_WAIT_MAX);
+        self.host_wait = (self.host_wait * 7 + host_wait) / 8;
+        let sample = sample - host_wait;
         if self.base.is_some() {
             // A moving average that gives the new difference a weight of 1/8.
             self.jitter = (self.jitter * 7 + sample.abs_diff(self.latest)) / 8;
@@ -101,16 +106,6 @@ impl Delay {
         }
     }
 
-    pub(super) fn on_loss(&mut self) {
-        self.has_lost = true;
-    }
-
-    /// Whether the delay is presumably the wait for a CPU. That holds on loopback until a loss shows
-    /// a limited queue, such as a small socket buffer or a tunnel.
-    pub(super) fn is_cpu_wait(&self) -> bool {
-        self.is_loopback && !self.has_lost
-    }
-
     pub(super) fn on_reduction(&mut self) {
         self.samples = 0;
     }
@@ -128,19 +123,15 @@ impl Delay {
         }
         let (earliest, period) = (now + rtt * CHECK_RTTS_MIN, CHECK_PERIOD.as_nanos() as u64);
         let check_at = earliest.0.checked_next_multiple_of(period).map(Monotonic);
-        self.check_at = check_at.filter(|_| self.may_compete(rtt) && !is_unchanged);
+        self.check_at = check_at.filter(|_| rtt >= COMPETITION_FROM && !is_unchanged);
         self.initial_base = None;
-    }
-
-    fn may_compete(&self, rtt: Duration) -> bool {
-        !self.is_loopback && rtt >= COMPETITION_FROM
     }
 
     /// Whether `rtt` shows that the initial baseline included the queue of an earlier flow, which
     /// has now backed off.
     pub(super) fn reveals_queue(&self, rtt: Duration) -> bool {
         self.initial_base.is_some_and(|base| rtt + FALL_MIN + self.jitter * 2 <= base)
-            && self.may_compete(rtt)
+            && rtt >= COMPETITION_FROM
     }
 
     pub(super) fn is_competing(&self) -> bool {
@@ -174,18 +165,14 @@ impl Delay {
     /// Returns the queueing delay to aim for.
     fn target(&self) -> Duration {
         let base = self.base.unwrap_or_default();
-        let base_target = if self.is_cpu_wait() {
-            TARGET_CPU_WAIT
-        } else if self.is_loopback {
-            TARGET_MAX
-        } else {
-            (base / 2).clamp(TARGET_MIN, TARGET_MAX)
-        };
+        let base_target = (base / 2).clamp(TARGET_MIN, TARGET_MAX);
         let base_target = base_target.max((base / LONG_PATH_DIVISOR).min(LONG_PATH_TARGET_MAX));
         let competition_allowance =
             if self.is_competing() { COMPETITION_ALLOWANCE } else { Duration::ZERO };
-        let jitter =
-            if self.is_loopback { self.jitter } else { self.jitter.saturating_sub(TARGET_MIN) };
-        base_target + (jitter * 2).min(JITTER_ALLOWANCE_MAX) + competition_allowance
+        let jitter = self.jitter.saturating_sub(TARGET_MIN);
+        base_target
+            + (jitter * 2).min(JITTER_ALLOWANCE_MAX)
+            + competition_allowance
+            + self.host_wait
     }
 }

@@ -18,7 +18,7 @@ use crate::datagram::transfer::{ChunkRange, PacketAck, TransferFrame};
 use crate::effects::Effects;
 use crate::ids::{MessageId, NodeId};
 use crate::time::Monotonic;
-use crate::time::round_trip::{self, RoundTrip};
+use crate::time::round_trip;
 use crate::time::timers::back_off;
 
 /// The most bytes between two requests for an acknowledgement.
@@ -68,6 +68,8 @@ pub(super) struct Flight {
     bytes_since_ack_request: usize,
     ack_requested_at: Monotonic,
     last_ack: Option<PacketAck>,
+    /// The delay that the peer has reported for its next echo or acknowledgement.
+    pub(super) ack_delay: Duration,
     /// Whether the path has reordered packets.
     reorders: bool,
     /// When something was last sent or acknowledged, and the probes since the last answer.
@@ -78,9 +80,9 @@ pub(super) struct Flight {
 }
 
 impl Flight {
-    pub(super) fn new(now: Monotonic, is_loopback: bool, next_packet: u64) -> Self {
+    pub(super) fn new(now: Monotonic, datagram_bytes: usize, next_packet: u64) -> Self {
         Self {
-            controller: Controller::new(now, is_loopback),
+            controller: Controller::new(now, datagram_bytes),
             open_batch_bytes: 0,
             open_batch_since: now,
             batches: VecDeque::new(),
@@ -92,6 +94,7 @@ impl Flight {
             bytes_since_ack_request: 0,
             ack_requested_at: Monotonic::default(),
             last_ack: None,
+            ack_delay: Duration::ZERO,
             reorders: false,
             active_at: now,
             probes: 0,
@@ -185,7 +188,8 @@ impl Flight {
 
     /// Handles the echo of any timestamp. The batch that ended with that timestamp has arrived.
     /// Earlier batches, whose own echo is missing, count as lost.
-    pub(super) fn on_echo(&mut self, now: Monotonic, stamp: u32, rtt: RoundTrip) {
+    pub(super) fn on_echo(&mut self, fx: &Effects, from: NodeId, stamp: u32) {
+        let (now, host_wait) = (fx.now, self.take_host_wait(fx));
         // Timestamps wrap around, so compare their ages instead of their values.
         let age = round_trip::since_timestamp(now, stamp);
         let age_of = |sent: &Sent| round_trip::since_timestamp(now, round_trip::timestamp(sent.at));
@@ -193,13 +197,18 @@ impl Flight {
             self.batches.pop_front();
             self.batch_bytes -= sent.bytes;
             if age_of(&sent) == age {
-                self.controller.on_rtt(now, sent.at, rtt);
+                self.controller.on_rtt(now, sent.at, host_wait, fx.sessions.rtt(from));
                 self.controller.on_acked(now, sent);
             } else {
                 self.controller.on_lost(now, sent);
             }
             self.on_answer(now);
         }
+    }
+
+    /// Returns how much of the current answer's RTT was spent waiting on the two hosts.
+    fn take_host_wait(&mut self, fx: &Effects) -> Duration {
+        std::mem::take(&mut self.ack_delay).saturating_add(fx.socket_wait)
     }
 
     fn on_answer(&mut self, now: Monotonic) {
@@ -252,7 +261,7 @@ impl Flight {
         ack: PacketAck,
         mut on_acked: impl FnMut(Chunks),
     ) {
-        let now = fx.now;
+        let (now, host_wait) = (fx.now, self.take_host_wait(fx));
         // Ignore the acknowledgement of a packet that was never sent.
         if ack.largest >= self.next_packet {
             return;
@@ -271,7 +280,7 @@ impl Flight {
             if newest.number == ack.largest
                 && fx.sessions.on_rtt_sample(now, from, now.since(newest.sent.at))
             {
-                self.controller.on_rtt(now, newest.sent.at, fx.sessions.rtt(from));
+                self.controller.on_rtt(now, newest.sent.at, host_wait, fx.sessions.rtt(from));
             }
             // Every packet up to the largest acknowledged one leaves the flight. Those that have
             // arrived are removed from `skipped` again below.

@@ -174,10 +174,7 @@ impl Upload {
 /// Returns how many chunks go in one frame. One chunk fits any path. Loopback takes several, which
 /// saves system calls.
 fn chunks_per_frame(fx: &Effects, to: NodeId, window: usize) -> u32 {
-    if !fx.is_loopback(to) {
-        return 1;
-    }
     let overhead = CHUNK_OVERHEAD_BYTES + HEADER_BYTES_MAX + TAG_BYTES;
-    let room = fx.config.limits.packed_datagram_bytes_max.saturating_sub(overhead);
+    let room = fx.datagram_bytes_max(to).saturating_sub(overhead);
     (room.min(window / 4) / CHUNK_BYTES).max(1) as u32
 }

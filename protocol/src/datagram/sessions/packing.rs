@@ -1,17 +1,27 @@
 //! Packs the frames in the outbox into datagrams and seals each in its receiver's session.
 //!
 //! Frames for a receiver without a session are queued until the handshake completes.
+//!
+//! Segmentation offload sends a burst in one call only if its datagrams have the same size. So in a
+//! burst to another host, they are padded from the first whose size differs.
 
 use std::net::SocketAddr;
 
 use super::Sessions;
 use crate::config::{Config, UDP_PAYLOAD_BYTES_MAX};
+use crate::datagram::extension::{HEADS, PADDING};
+use crate::datagram::frame::Frame;
 use crate::datagram::header::{HEADER_BYTES_MAX, TAG_BYTES};
 use crate::datagram::outbox::{Item, Outbox, Outputs, REMOTE_BYTES_MAX, count, is_loopback};
 use crate::datagram::purpose::{MessageTraffic, Purpose};
 use crate::ids::{NodeId, PeerAddr};
 use crate::report::statistics::Recorded;
 use crate::time::Monotonic;
+
+/// Shorter bursts are not padded. The pacer allows this one from about 10 Mbit/s.
+const PADDED_BURST_MIN: usize = 8;
+/// The body of the longest padding frame, whose length then fits one byte.
+const PADDING_MAX: [u8; 250] = [0; 250];
 
 /// The state that packing borrows for one flush.
 pub(crate) struct Packing<'a> {
@@ -57,6 +67,10 @@ impl Packing<'_> {
         // The datagrams go to the session's address, which need not be `to.addr`.
         let addr = sessions.addr_of(to.node).unwrap_or(to.addr);
         let room = room(is_loopback(addr), config);
+        let may_pad = !is_loopback(addr)
+            && items.iter().map(|item| item.frame.len()).sum::<usize>() >= room * PADDED_BURST_MIN
+            && sessions.supports(to.node, HEADS) == Some(true);
+        let (mut packed, mut previous) = (0, 0);
         let mut frames = items.iter().map(|item| item.frame).peekable();
         while frames.peek().is_some() {
             let (mut has_rumors, mut purpose) = (false, Purpose::default());
@@ -84,6 +98,11 @@ impl Packing<'_> {
                 if let Some(observer) = &mut observer {
                     described = observer.describe(config.node, &datagram[datagram.len() - used..]);
                 }
+                // The first datagram often has control frames, so the second sets the size.
+                if may_pad && packed >= 2 && used != previous && frames.peek().is_some() {
+                    used += pad(datagram, room.checked_sub(used));
+                }
+                (packed, previous) = (packed + 1, used);
             });
             out.observer = observer;
             if let Some(frames) = described {
@@ -95,11 +114,25 @@ impl Packing<'_> {
     }
 }
 
+/// Fills the `unused` room, unless it is too much, and returns the bytes added. The frame's own
+/// three bytes take room that the header needs only in an opening with a counter above 2³².
+fn pad(datagram: &mut Vec<u8>, unused: Option<usize>) -> usize {
+    let before = datagram.len();
+    if let Some(body) = unused.and_then(|bytes| PADDING_MAX.get(..bytes)) {
+        Frame::Extension { kind: PADDING, body }.encode_into(datagram);
+    }
+    datagram.len() - before
+}
+
+/// Returns the size up to which datagrams are packed.
+pub(crate) fn datagram_bytes_max(is_loopback: bool, config: &Config) -> usize {
+    let path_max = if is_loopback { UDP_PAYLOAD_BYTES_MAX } else { REMOTE_BYTES_MAX };
+    config.limits.packed_datagram_bytes_max.min(path_max)
+}
+
 /// Returns how many bytes of frames may be packed into one datagram.
 pub(crate) fn room(is_loopback: bool, config: &Config) -> usize {
-    let path_max = if is_loopback { UDP_PAYLOAD_BYTES_MAX } else { REMOTE_BYTES_MAX };
-    let bytes_max = config.limits.packed_datagram_bytes_max.min(path_max);
-    bytes_max.saturating_sub(HEADER_BYTES_MAX + TAG_BYTES)
+    datagram_bytes_max(is_loopback, config).saturating_sub(HEADER_BYTES_MAX + TAG_BYTES)
 }
 
 #[cfg(test)]
@@ -108,7 +141,6 @@ mod tests {
 
     use super::*;
     use crate::config::Key;
-    use crate::datagram::frame::Frame;
     use crate::ids::MessageId;
     use crate::ids::set::IdRange;
 
@@ -255,6 +287,27 @@ mod tests {
                 "{ip}: {longest}"
             );
         }
+    }
+
+    #[test]
+    fn burst_of_unequal_frames_has_equal_datagrams() {
+        let mut config = config();
+        config.neighbours[0].addr = ([192, 0, 2, 1], 7_000).into();
+        let burst = |frames: usize, bytes: fn(usize) -> usize| {
+            let mut outbox = Outbox::default();
+            for index in 0..frames {
+                send(&mut outbox, 2, &Frame::Extension { kind: 99, body: &vec![1; bytes(index)] });
+            }
+            let (datagrams, _) = pack(&mut outbox, &config);
+            let count = |kind| datagrams.iter().map(|it| it.frames.matches(kind).count()).sum();
+            assert_eq!(frames, count("kind: 99"));
+            (datagrams.iter().map(|it| it.length).collect::<Vec<_>>(), count("kind: 30"))
+        };
+        let (lengths, _) = burst(200, |index| 50 + index * 37 % 150);
+        assert!(lengths[2..lengths.len() - 1].iter().all(|it| *it == lengths[2]), "{lengths:?}");
+        assert!(lengths[2] <= REMOTE_BYTES_MAX);
+        assert_eq!(burst(200, |_| 150).1, 0, "equal datagrams need no padding");
+        assert_eq!(burst(40, |index| 50 + index * 37 % 150).1, 0, "nor does a short burst");
     }
 
     #[test]

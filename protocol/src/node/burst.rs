@@ -1,0 +1,55 @@
+//! Receives a burst: consecutive datagrams from one address.
+//!
+//! A datagram to another host holds only a few copies. Those of a burst are handled together, so
+//! that their runs are as long as in a large datagram.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use super::{Node, SummaryCause};
+use crate::datagram::extension::PADDING;
+use crate::datagram::frame::Frame;
+use crate::datagram::transfer::ANNOTATED;
+use crate::time::Now;
+
+impl Node {
+    /// Says how long the next datagrams waited in the socket, so that congestion control does not
+    /// take that time for a queue on the path. Not a stable API.
+    #[doc(hidden)]
+    pub fn set_socket_wait(&mut self, wait: Duration) {
+        self.fx.socket_wait = wait;
+    }
+
+    /// Like [`Node::receive`] for each datagram, but faster. Not a stable API.
+    #[doc(hidden)]
+    pub fn receive_burst(&mut self, now: Now, from: SocketAddr, datagrams: &[&[u8]]) {
+        let mut plaintexts = vec![Vec::new(); datagrams.len()];
+        let (mut copies, mut copies_from) = (Vec::new(), None);
+        for (bytes, plaintext) in datagrams.iter().zip(&mut plaintexts) {
+            let Some(datagram) = self.open(now, from, bytes, plaintext) else { continue };
+            let sender = (datagram.sender.node, datagram.incarnation);
+            if copies_from.replace(sender) != Some(sender) {
+                // The sender has restarted, and no longer has these messages. They count as lost.
+                copies.clear();
+            }
+            let frames = match &datagram.frames[..] {
+                [frames @ .., Frame::Extension { kind: PADDING, .. }] | frames => frames,
+            };
+            if frames.iter().all(is_copy) {
+                copies.extend_from_slice(frames);
+            } else {
+                self.on_frames(sender.0, &copies, true);
+                copies.clear();
+                self.on_frames(sender.0, frames, datagram.is_newest);
+            }
+        }
+        if let Some((sender, _)) = copies_from {
+            self.on_frames(sender, &copies, true);
+            self.send_summaries(SummaryCause::Reply);
+        }
+    }
+}
+
+fn is_copy(frame: &Frame<'_>) -> bool {
+    matches!(frame, Frame::Rumor(_) | Frame::Extension { kind: ANNOTATED, .. })
+}

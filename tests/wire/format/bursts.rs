@@ -1,0 +1,49 @@
+//! Acknowledgement delays, padding, and datagrams that arrive as one burst.
+
+use std::time::Duration;
+
+use super::examples_shown::is_documented;
+use super::*;
+
+const ACK_DELAY: &str = "17 1d 03 fbd007";
+const PADDING: &str = "17 1e 02 0000";
+
+#[test]
+fn late_echo_states_its_delay_to_peers_that_know_the_frame() {
+    assert!(is_documented(ACK_DELAY));
+    for (reply, wait_us, expected) in [
+        (CAPABILITIES, 2_000, &[ACK_DELAY, ECHO][..]),
+        (CAPABILITIES, 100, &[ECHO]),
+        ("17 00 01 7f", 2_000, &[ECHO]),
+        (OLD_ANSWER, 2_000, &[ECHO]),
+    ] {
+        let mut fixture = Fixture::with_unknown_features();
+        fixture.feed(10, reply);
+        fixture.node.set_socket_wait(Duration::from_micros(wait_us));
+        let expected = Vec::from_iter(expected.iter().map(|frame| (addr(10), hex(frame))));
+        assert_eq!(fixture.feed(10, TIMESTAMP), expected);
+    }
+}
+
+#[test]
+fn burst_has_the_effect_of_its_datagrams() {
+    assert!(is_documented(PADDING));
+    let [single, burst] = [false, true].map(|is_burst| {
+        let mut fixture = Fixture::new().joined();
+        let rumor = |sequence| RUMOR.replacen("08 01 01", &format!("08 01 0{sequence}"), 1);
+        let mut datagrams =
+            [[&rumor(1), PADDING], [&rumor(2), ""], [&rumor(3), TIMESTAMP], [&rumor(4), ""]]
+                .map(|frames| fixture.datagram(8, &frames));
+        // The second is forged, and the first comes twice.
+        *datagrams[1].last_mut().unwrap() ^= 1;
+        let (datagrams, now) = ([0, 1, 0, 2, 3].map(|it| &datagrams[it][..]), at(fixture.now_ms));
+        if is_burst {
+            fixture.node.receive_burst(now, addr(8), &datagrams);
+        } else {
+            datagrams.iter().for_each(|bytes| fixture.node.receive(now, addr(8), bytes));
+        }
+        (fixture.flush(), fixture.state().counters)
+    });
+    assert_eq!((burst.1.delivered, burst.1.dropped_tag, burst.1.dropped_replayed), (3, 1, 1));
+    assert_eq!(burst, single);
+}
