@@ -22,13 +22,14 @@ services:
       GOSSIP_KEY_FILE: /keys/cluster.key
       GOSSIP_ENCRYPT: "true"
       GOSSIP_DATA_DIR: /data
+      # Events would copy the text of each message into the container's log.
+      GOSSIP_EVENTS: "off"
     # Each container gets a volume of its own at /data, which Compose keeps when it recreates it.
     volumes: ["keys:/keys:ro", /data]
     restart: unless-stopped
     healthcheck:
       test: [CMD, /gossip, check-node, --caught-up]
     logging:
-      # The node prints a line for each message.
       driver: json-file
       options: { max-size: 10m, max-file: "2" }
 

@@ -87,6 +87,7 @@ pub struct Builder {
     options: NodeOptions,
     tags: Tags,
     handover_timeout: Duration,
+    has_offload: bool,
     clock: Clock,
     #[cfg(feature = "control")]
     has_control_port: bool,
@@ -122,6 +123,7 @@ impl Builder {
             options: NodeOptions::default(),
             tags: Tags::new(),
             handover_timeout: HANDOVER_TIMEOUT,
+            has_offload: true,
             clock: Clock::default(),
             #[cfg(feature = "control")]
             has_control_port: false,
@@ -294,6 +296,12 @@ impl Builder {
         Self { handover_timeout, ..self }
     }
 
+    /// Sets whether bursts of datagrams between hosts use segmentation and receive offload, where
+    /// the system has them. The default is `true`.
+    pub fn offload(self, has_offload: bool) -> Self {
+        Self { has_offload, ..self }
+    }
+
     /// Shifts the node's wall clock, to test how an application copes with a wrong one.
     pub fn clock_skew_secs(self, seconds: i32) -> Self {
         Self { clock: Clock { skew_ns: i64::from(seconds) * 1_000_000_000 }, ..self }
@@ -416,6 +424,7 @@ impl Builder {
         if !self.tags.is_empty() {
             runtime.node.replace_tags(self.tags.clone()).map_err(SpawnError::Tags)?;
         }
+        runtime.set_offload(self.has_offload);
         runtime.set_handover_timeout(self.handover_timeout);
         Ok(runtime)
     }

@@ -60,6 +60,7 @@ mod journal;
 pub(crate) mod members;
 #[cfg(feature = "metrics")]
 mod metrics;
+mod offload;
 pub(crate) mod readers;
 pub(crate) mod replicas;
 mod security;
@@ -96,7 +97,8 @@ pub const RECEIVE_BUFFER_BYTES: usize = 4 << 20;
 const DATAGRAM_BUFFER_BYTES: usize = 1 << 16;
 /// The most blocking receives in a row before the loop checks again for a backlog of datagrams.
 const BLOCKING_RECEIVES_MAX: u8 = 8;
-/// The most datagrams received before flushing.
+/// The node flushes once it has received this many datagrams. With the rest of the last burst, they
+/// still fit one acknowledgement.
 const DRAIN_MAX: usize = 64;
 /// The most commands served between two socket reads.
 const COMMANDS_PER_TURN: usize = 16;
@@ -333,6 +335,10 @@ impl Runtime {
         self.node.set_listen_addr(self.socket.local_addr());
     }
 
+    pub(crate) fn set_offload(&mut self, is_on: bool) {
+        self.socket.set_offload(is_on);
+    }
+
     /// Sets [`NodeOptions::slow_peers`].
     pub fn set_slow_peers(&mut self, slow_peers: SlowPeers) {
         self.node.set_slow_peers(slow_peers);
@@ -556,8 +562,13 @@ impl Runtime {
     /// therefore skips the check for up to [`BLOCKING_RECEIVES_MAX`] receives.
     fn receive(&mut self, before: Now, buffer: &mut [u8], out: &mut Outputs) -> Now {
         if self.blocking_receives == 0 {
-            let mut recv_one = || self.recv_one(RecvFlags::DONTWAIT, buffer, None);
-            if let Some(now) = (0..DRAIN_MAX).map_while(|_| recv_one()).last() {
+            let (mut drained, mut last) = (0, None);
+            while drained < DRAIN_MAX
+                && let Some((now, count)) = self.recv_one(RecvFlags::DONTWAIT, buffer, None)
+            {
+                (drained, last) = (drained + count, Some(now));
+            }
+            if let Some(now) = last {
                 return now;
             }
         }
@@ -567,7 +578,7 @@ impl Runtime {
             Some(flags) => (flags, Some(out)),
             None => (RecvFlags::DONTWAIT, None),
         };
-        let arrived_at = self.recv_one(flags, buffer, early_out);
+        let arrived_at = self.recv_one(flags, buffer, early_out).map(|(now, _)| now);
         let was_blocking = flags.is_empty();
         self.timed_out = was_blocking && arrived_at.is_none();
         self.blocking_receives = if arrived_at.is_none() {
@@ -587,24 +598,29 @@ impl Runtime {
         now
     }
 
-    /// Receives one datagram and returns its arrival time. The caller passes `early_out` if the
-    /// datagram has no backlog behind it. A new message in the datagram is then relayed at once,
-    /// through that output buffer.
+    /// Receives one datagram or burst, and returns the time and the number of datagrams. The caller
+    /// passes `early_out` if there is no backlog. A lone new message is then relayed at once, through
+    /// that output buffer.
     fn recv_one(
         &mut self,
         flags: RecvFlags,
         buffer: &mut [u8],
         early_out: Option<&mut Outputs>,
-    ) -> Option<Now> {
+    ) -> Option<(Now, usize)> {
         match self.socket.receive(buffer, flags) {
-            Ok(Arrival { length, from, local }) => {
+            Ok(Arrival { length, segment, at, from, local }) => {
                 let now = self.now_after_wait();
                 // An empty datagram from this socket itself is only a wake-up.
                 if let Some(from) = from.filter(|from| length > 0 || !self.queue.is_self(*from)) {
                     let bytes = &buffer[..length];
-                    match early_out {
-                        Some(out) => self.on_single_datagram(now, from, bytes, out),
-                        None => self.node.receive(now, from, bytes),
+                    self.node
+                        .set_socket_wait(at.map_or(Duration::ZERO, |at| self.clock.since(now, at)));
+                    match (segment, early_out) {
+                        (Some(size), _) => {
+                            self.node.receive_burst(now, from, &Vec::from_iter(bytes.chunks(size)));
+                        }
+                        (None, Some(out)) => self.on_single_datagram(now, from, bytes, out),
+                        (None, None) => self.node.receive(now, from, bytes),
                     }
                     // On a wildcard socket, note the local address, so that replies come from it.
                     if let (Some(local), Some(sources)) = (local, self.socket.sources()) {
@@ -612,7 +628,7 @@ impl Runtime {
                         sources.on_datagram(now.monotonic, from, local, in_session);
                     }
                 }
-                Some(now)
+                Some((now, segment.map_or(1, |size| length.div_ceil(size))))
             }
             Err(Errno::AGAIN | Errno::TIMEDOUT | Errno::INTR) => None,
             Err(_) => {

@@ -40,6 +40,13 @@ pub(crate) fn with_variable(arg: Arg) -> Arg {
     arg.env(variable).hide_env(true)
 }
 
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum OnOff {
+    #[default]
+    On,
+    Off,
+}
+
 /// The name of an option's environment variable.
 fn variable(option: &str) -> String {
     format!("GOSSIP_{}", option.to_uppercase().replace('-', "_"))

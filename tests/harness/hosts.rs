@@ -190,6 +190,11 @@ impl Host<'_> {
         self.traffic_column(8)
     }
 
+    /// The packets that `eth0` has sent. An offloaded burst counts as one.
+    pub(crate) fn packets_sent(&self) -> u64 {
+        self.traffic_column(9)
+    }
+
     /// A column of `eth0` in `/proc/net/dev`. The receive and transmit sections have eight columns
     /// each, and start with the bytes.
     fn traffic_column(&self, column: usize) -> u64 {

@@ -43,6 +43,11 @@ pub(crate) struct Clock {
 }
 
 impl Clock {
+    /// Returns the time since the system's own wall clock showed `at`.
+    pub(crate) fn since(self, now: Now, at: Wall) -> Duration {
+        now.wall.since(Wall(at.0.saturating_add_signed(self.skew_ns)))
+    }
+
     pub(crate) fn now(self) -> Now {
         let Now { monotonic, wall } = now();
         Now { monotonic, wall: Wall(wall.0.saturating_add_signed(self.skew_ns)) }

@@ -1,8 +1,7 @@
 //! The node's UDP socket.
 //!
-//! Bound to a specific address, the socket uses plain `recvfrom` and `sendto`. Bound to a wildcard
-//! address, it also learns at which local address each datagram arrived, and replies from there;
-//! see [`Sources`].
+//! Bound to a wildcard address, the socket learns at which local address each datagram arrived, and
+//! replies from there; see [`Sources`]. One call may move a burst of datagrams; see [`offload`].
 //!
 //! Receiving may block, but sending never does: one slow interface would stall the whole node. A
 //! datagram that does not fit the send buffer is lost, as it would be in any queue on the path.
@@ -12,17 +11,19 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd};
 use std::time::Duration;
 
-use gossip_protocol::{Monotonic, Outputs};
+use gossip_protocol::{Monotonic, Outputs, Wall};
 use nix::libc::{in_addr, in_pktinfo, in6_addr, in6_pktinfo};
 use nix::sys::socket::{
     ControlMessage, ControlMessageOwned, MsgFlags, SockaddrStorage, recvmsg, sendmsg, setsockopt,
     sockopt,
 };
+use nix::sys::time::{TimeVal, TimeValLike};
 use rustix::io::Errno;
 use rustix::net::{RecvFlags, SendFlags};
 use socket2::{Domain, SockRef, Type};
 
 use super::RECEIVE_BUFFER_BYTES;
+use super::offload::{self, Offload};
 use super::send_errors::SendErrors;
 use super::sources::{Source, Sources};
 use crate::addresses::{canonical, mapped};
@@ -44,22 +45,21 @@ pub(super) struct Socket {
     udp: UdpSocket,
     local: SocketAddr,
     /// Present only if the socket is bound to a wildcard address.
-    wildcard: Option<Box<Wildcard>>,
+    sources: Option<Sources>,
     errors: SendErrors,
-}
-
-#[derive(Debug)]
-struct Wildcard {
-    sources: Sources,
+    offload: Offload,
     /// The buffer for a datagram's ancillary data.
     control: Vec<u8>,
 }
 
-/// A datagram in the caller's buffer.
+/// A datagram or a burst in the caller's buffer.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Arrival {
-    /// The datagram's length in bytes.
     pub(super) length: usize,
+    /// The size of the datagrams, if this is a burst.
+    pub(super) segment: Option<usize>,
+    /// When it reached the host.
+    pub(super) at: Option<Wall>,
     pub(super) from: Option<SocketAddr>,
     /// The local address at which it arrived, if the socket is bound to a wildcard address.
     pub(super) local: Option<Source>,
@@ -83,11 +83,22 @@ impl Socket {
         request_buffer(SEND_BUFFER_BYTES, |bytes| socket.set_send_buffer_size(bytes));
         let udp = UdpSocket::from(socket);
         let local = udp.local_addr()?;
-        let wildcard = is_wildcard.then(|| {
-            let control = nix::cmsg_space!(in6_pktinfo);
-            Box::new(Wildcard { sources: Sources::new(fresh_for), control })
-        });
-        Ok(Self { udp, local, wildcard, errors: SendErrors::default() })
+        // Without timestamps, congestion control is more cautious on a busy host.
+        let _ = setsockopt(&udp, sockopt::ReceiveTimestamp, &true);
+        let sources = is_wildcard.then(|| Sources::new(fresh_for));
+        let control = nix::cmsg_space!(in6_pktinfo, TimeVal, i32);
+        Ok(Self {
+            udp,
+            local,
+            sources,
+            errors: SendErrors::default(),
+            offload: Offload::default(),
+            control,
+        })
+    }
+
+    pub(super) fn set_offload(&mut self, is_on: bool) {
+        self.offload.is_on = offload::enable(&self.udp, is_on);
     }
 
     pub(super) fn local_addr(&self) -> SocketAddr {
@@ -107,22 +118,17 @@ impl Socket {
 
     /// The local addresses that peers use, on a wildcard socket.
     pub(super) fn sources(&mut self) -> Option<&mut Sources> {
-        self.wildcard.as_mut().map(|wildcard| &mut wildcard.sources)
+        self.sources.as_mut()
     }
 
-    /// Receives one datagram. `flags` is empty or `DONTWAIT`.
+    /// Receives one datagram or burst. `flags` is empty or `DONTWAIT`.
     pub(super) fn receive(
         &mut self,
         buffer: &mut [u8],
         flags: RecvFlags,
     ) -> Result<Arrival, Errno> {
-        let Some(wildcard) = &mut self.wildcard else {
-            let (length, _, from) = rustix::net::recvfrom(&self.udp, buffer, flags)?;
-            let from = from.and_then(|from| SocketAddr::try_from(from).ok()).map(canonical);
-            return Ok(Arrival { length, from, local: None });
-        };
         let flags = if flags.is_empty() { MsgFlags::empty() } else { MsgFlags::MSG_DONTWAIT };
-        let (mut buffers, control) = ([IoSliceMut::new(buffer)], Some(&mut *wildcard.control));
+        let (mut buffers, control) = ([IoSliceMut::new(buffer)], Some(&mut *self.control));
         let message =
             recvmsg::<SockaddrStorage>(self.udp.as_raw_fd(), &mut buffers, control, flags)
                 .map_err(errno)?;
@@ -130,43 +136,46 @@ impl Socket {
             Some(v4) => Some(SocketAddr::from(*v4)),
             None => from.as_sockaddr_in6().map(|v6| canonical((*v6).into())),
         });
-        let local = message.cmsgs().ok().and_then(|mut all| all.find_map(source_of));
-        Ok(Arrival { length: message.bytes, from, local })
+        let mut arrival =
+            Arrival { length: message.bytes, segment: None, at: None, from, local: None };
+        for control in message.cmsgs().into_iter().flatten() {
+            if let ControlMessageOwned::ScmTimestamp(time) = control {
+                arrival.at = time.num_nanoseconds().try_into().ok().map(Wall);
+            }
+            arrival.segment = arrival.segment.or(offload::segment_size(&control));
+            arrival.local = arrival.local.or(source_of(control));
+        }
+        Ok(arrival)
     }
 
     /// Sends and clears the datagrams in `out`. Returns how many failed, which count as lost.
     pub(super) fn send(&mut self, now: Monotonic, out: &mut Outputs) -> u64 {
-        let mut failed = 0;
-        for (to, bytes) in out.datagrams() {
-            if let Err(error) = self.send_one(now, to, bytes) {
-                self.errors.log(now, self.local, to, error);
-                failed += 1;
-            }
-        }
-        out.clear_datagrams();
-        failed
-    }
-
-    fn send_one(&mut self, now: Monotonic, to: SocketAddr, bytes: &[u8]) -> Result<(), Errno> {
-        let target = mapped(to, &self.local);
-        if let Some(wildcard) = &mut self.wildcard
-            && let Some(source) = wildcard.sources.get(now, to)
-        {
-            match send_from(&self.udp, source, target, bytes) {
-                // The host may have lost that address, so let the system choose.
+        let Self { udp, local, sources, errors, offload, .. } = self;
+        let send = |to, burst: &[IoSlice<'_>]| {
+            let source = sources.as_ref().and_then(|sources| sources.get(now, to));
+            match send_from(udp, source, mapped(to, local), burst) {
+                // The host may have lost that address, so let the system choose. A burst can fail
+                // in the same way for other reasons, and comes back as single datagrams.
                 Err(
                     Errno::INVAL
                     | Errno::NETUNREACH
                     | Errno::ADDRNOTAVAIL
                     | Errno::NODEV
                     | Errno::NXIO,
-                ) => {
-                    wildcard.sources.forget(to);
+                ) if source.is_some() && burst.len() == 1 => {
+                    sources.iter_mut().for_each(|sources| sources.forget(to));
+                    send_from(udp, None, mapped(to, local), burst)
                 }
-                sent => return sent,
+                sent => sent,
             }
-        }
-        rustix::net::sendto(&self.udp, bytes, SEND_FLAGS, &target).map(drop)
+        };
+        let mut failed = 0;
+        offload.send(now, out.datagrams(), send, |to, error| {
+            errors.log(now, *local, to, error);
+            failed += 1;
+        });
+        out.clear_datagrams();
+        failed
     }
 }
 
@@ -204,26 +213,41 @@ fn source_of(message: ControlMessageOwned) -> Option<Source> {
     }
 }
 
-/// Sends a datagram from the local address `source`, without blocking.
-fn send_from(udp: &UdpSocket, source: Source, to: SocketAddr, bytes: &[u8]) -> Result<(), Errno> {
-    let (buffers, to) = ([IoSlice::new(bytes)], SockaddrStorage::from(to));
+/// Sends a datagram or a burst without blocking, from the local address `source` if given.
+fn send_from(
+    udp: &UdpSocket,
+    source: Option<Source>,
+    to: SocketAddr,
+    burst: &[IoSlice<'_>],
+) -> Result<(), Errno> {
+    let size = burst[0].len() as u16;
+    let segments = offload::segment_message(&size).filter(|_| burst.len() > 1);
     let flags = MsgFlags::from_bits_retain(SEND_FLAGS.bits().cast_signed());
-    let send = |control: ControlMessage<'_>| {
-        sendmsg(udp.as_raw_fd(), &buffers, &[control], flags, Some(&to))
+    let send = |source: Option<ControlMessage<'_>>| {
+        let controls: &[_] = match (source, segments) {
+            (None, None) => return rustix::net::sendto(udp, &burst[0], SEND_FLAGS, &to),
+            (Some(one), None) | (None, Some(one)) => &[one],
+            (Some(source), Some(segments)) => &[source, segments],
+        };
+        let to = SockaddrStorage::from(to);
+        sendmsg(udp.as_raw_fd(), burst, controls, flags, Some(&to)).map_err(errno)
     };
     // For an IPv4 peer of a dual-stack socket, macOS ignores IPv6 packet info. Linux takes either.
-    let sent = match source.ip.to_canonical() {
-        IpAddr::V4(ip) => send(ControlMessage::Ipv4PacketInfo(&in_pktinfo {
+    let sent = match source.map(|source| (source.ip.to_canonical(), source.interface)) {
+        None => send(None),
+        Some((IpAddr::V4(ip), _)) => send(Some(ControlMessage::Ipv4PacketInfo(&in_pktinfo {
             ipi_ifindex: 0,
             ipi_spec_dst: in_addr { s_addr: u32::from_ne_bytes(ip.octets()) },
             ipi_addr: in_addr { s_addr: 0 },
-        })),
-        IpAddr::V6(ip) => send(ControlMessage::Ipv6PacketInfo(&in6_pktinfo {
-            ipi6_addr: in6_addr { s6_addr: ip.octets() },
-            ipi6_ifindex: source.interface,
-        })),
+        }))),
+        Some((IpAddr::V6(ip), interface)) => {
+            send(Some(ControlMessage::Ipv6PacketInfo(&in6_pktinfo {
+                ipi6_addr: in6_addr { s6_addr: ip.octets() },
+                ipi6_ifindex: interface,
+            })))
+        }
     };
-    sent.map(drop).map_err(errno)
+    sent.map(drop)
 }
 
 fn errno(error: nix::Error) -> Errno {

@@ -5,6 +5,7 @@ use gossip_protocol::strategy::all;
 use gossip_protocol::{PartnerChoice, RoundPhase, Spreading, StrategyChoice, StrategyError};
 use gossip_sim::topology::Kind;
 
+use super::OnOff;
 use crate::api;
 use crate::cli::{Error, output};
 use crate::experiment::spreading::SpreadingSpec;
@@ -35,7 +36,7 @@ pub(crate) struct Switches {
     #[arg(long, value_name = "on|off", default_value_t, value_enum)]
     // A released abbreviation that `start-network --retention-age` would make ambiguous.
     #[arg(alias = "re")]
-    repair: Repair,
+    repair: OnOff,
     /// Whether nodes replace lost neighbours with new links
     #[arg(long, value_name = "healing|fixed", default_value_t, value_enum)]
     // A released abbreviation that `start-network --open` would make ambiguous.
@@ -64,13 +65,6 @@ enum Phase {
     #[default]
     Random,
     Aligned,
-}
-
-#[derive(Clone, Copy, Debug, Default, clap::ValueEnum)]
-enum Repair {
-    #[default]
-    On,
-    Off,
 }
 
 #[derive(Clone, Copy, Debug, Default, clap::ValueEnum)]
@@ -140,7 +134,7 @@ impl Switches {
     /// These flags as the experiment engine takes them.
     pub(crate) fn spec(&self) -> SpreadingSpec {
         SpreadingSpec {
-            repair: matches!(self.repair, Repair::On),
+            repair: self.repair == OnOff::On,
             healing: matches!(self.overlay, Overlay::Healing),
             partners: self.partners.map(|partners| match partners {
                 Partners::Neighbours => PartnerChoice::Neighbours,

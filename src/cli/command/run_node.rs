@@ -15,6 +15,7 @@ use gossip_protocol::{ClusterOptions, Incarnation, Keys, NodeId, Origin, Partner
 use gossip_sim::topology::Kind;
 use nix::sys::signal::{SigSet, Signal};
 
+use crate::cli::args::OnOff;
 use crate::cli::args::node_choice::{self, NodeChoice};
 use crate::cli::args::node_options::NodeOptionFlags;
 use crate::cli::args::security::SecurityChoice;
@@ -60,7 +61,8 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 #[command(mut_args(args::with_variable))]
 // On the command line, a tag's value may contain commas.
 #[command(mut_arg("tags", |arg| arg.value_delimiter(None)))]
-// A released abbreviation that `--tag` would make ambiguous.
+// Released abbreviations that `--events` and `--tag` would make ambiguous.
+#[command(mut_arg("encrypt", |arg| arg.alias("e")))]
 #[command(mut_arg("timing", |arg| arg.alias("t")))]
 pub(crate) struct Args {
     /// Node number [default: the one in --data-dir, or random and drawn again if it is taken]
@@ -101,6 +103,12 @@ pub(crate) struct Args {
     // Released abbreviations that `--member-table` would make ambiguous.
     #[arg(aliases = ["m", "me"])]
     metrics: Option<SocketAddr>,
+    /// Print each event on stdout, including the text of each message
+    #[arg(long, value_name = "on|off", default_value_t, value_enum)]
+    events: OnOff,
+    /// Pass bursts of datagrams through the kernel as one, where the system can
+    #[arg(long, value_name = "on|off", default_value_t, value_enum)]
+    offload: OnOff,
     /// What to log on stderr: off, error, warn, info or debug [default: info, or error with -q]
     #[arg(long, value_name = "LEVEL", ignore_case = true)]
     log_level: Option<LogLevel>,
@@ -204,22 +212,29 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         let numbers = runtime.redrawn_numbers();
         registrar = Some(record_numbers(state.clone(), global.network.clone(), process, numbers)?);
     }
-    let done = live(json, node, runtime, &log);
+    let done = live(args, json, node, runtime, &log);
     let redrawn = registrar.and_then(|registrar| registrar.join().ok().flatten());
     let _ = state.unregister(&global.network, redrawn.unwrap_or(node));
     done
 }
 
 /// Runs a node that is registered.
-fn live(json: bool, node: NodeId, mut runtime: Runtime, log: &Log) -> Result<(), Error> {
+fn live(
+    args: &Args,
+    json: bool,
+    node: NodeId,
+    mut runtime: Runtime,
+    log: &Log,
+) -> Result<(), Error> {
     log.note(&format!(
         "node {node} listens on {}, with a receive buffer of {} KiB; press Ctrl-C to leave",
         runtime.local_addr(),
         runtime.receive_buffer_bytes() / 1024,
     ));
     interrupt::wait_for_children();
-    let events = runtime.subscribe_with_gaps();
-    let printer = printer::print(json, node, runtime.redrawn_numbers(), events)?;
+    let print =
+        || printer::print(json, node, runtime.redrawn_numbers(), runtime.subscribe_with_gaps());
+    let printer = (args.events == OnOff::On).then(print).transpose()?;
     // The error of a `Handle` has no room for these peers.
     runtime.name_unserved_peers();
     let running =
@@ -228,7 +243,7 @@ fn live(json: bool, node: NodeId, mut runtime: Runtime, log: &Log) -> Result<(),
     // The node may have stopped without a signal.
     stopping::begin(EXIT_TIMEOUT);
     // The panic hook has already reported any panic.
-    let _ = printer.join();
+    let _ = printer.map(JoinHandle::join);
     let panicked = |_| Error::failed("the node cannot run", "its thread panicked", "run it again");
     ended.map_err(panicked)?.map_err(error::stopped)
 }
@@ -294,6 +309,7 @@ fn configure(args: &Args, node: NodeId) -> Result<(Builder, Keys, Duration), Err
         .timing(settings.timing)
         .spreading(settings.spreading)
         .options(args.options.0.clone())
+        .offload(args.offload == OnOff::On)
         .control_port();
     let name = args.name.clone().or_else(|| name(&network::host_name()).ok());
     builder = name.into_iter().fold(builder, Builder::name);

@@ -59,8 +59,27 @@ fn retransmits_only_lost_chunks() {
         let sent = bytes_sent(&hosts);
         // Headers, acknowledgements and retransmissions may add 30 % to the payload.
         assert!(sent <= 50 * 60_000 * 13 / 10, "{sent} bytes");
+        assert!(hosts[0].packets_sent() >= 50 * 60_000 / 1_024, "the router got whole bursts");
         mesh.until_texts(2);
         mesh.assert_nothing_given_up();
+    });
+}
+
+/// The kernel refuses a burst whose datagrams exceed the MTU.
+#[test]
+fn offload_sends_bursts_unless_it_is_off_or_refused() {
+    with_hosts(|net| {
+        let hosts = net.add_many(2);
+        for (mtu, arguments, has_bursts) in
+            [(MTU, "--encrypt", true), (MTU, "--offload off", false), (1_000, "", false)]
+        {
+            hosts[0].shell(&format!("ip link set eth0 mtu {mtu}"));
+            let (mut mesh, before) = (Mesh::start(net, &hosts, arguments), hosts[0].packets_sent());
+            mesh.send_texts(Texts { count: 20, bytes_each: 50 << 10 });
+            mesh.until_texts(2);
+            assert_eq!(hosts[0].packets_sent() - before < 20 * 50, has_bursts, "{mtu} {arguments}");
+            assert_eq!(mesh.status(1).counters.send_errors, 0);
+        }
     });
 }
 
