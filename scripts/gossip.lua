@@ -1093,6 +1093,8 @@ local extensions = {
     return ("answers after %d µs"):format(e.microseconds.value)
   end),
   [30] = extension_kind("padding", {}, function() return "pads the datagram" end),
+  [31] = extension_kind("run", { { "copy", list(struct({ { "later_ns", u64 }, { "text", text } })) } },
+    function(e) return ("and the next %d"):format(e.copy.count) end),
 }
 
 -- The body of an extension. Nodes skip an unknown kind, an invalid body and bytes after the known
@@ -1589,6 +1591,21 @@ local function show_receiver(datagram, tree, pinfo)
   end
 end
 
+-- Gives each copy of a run frame the id, text and links that a frame of its own would have. `first` is
+-- the copy that the run continues.
+local function show_run(run, first, tree, tvb, pinfo)
+  local prefix = first.annotation and "gossip.annotated." or "gossip.rumor."
+  local origin, incarnation, later = first.id.origin.value, first.id.incarnation.value, 0
+  for at, copy in ipairs(run.copy) do
+    later = (later + copy.later_ns.value:tonumber()) % 2 ^ 53
+    copy.id = { value = printed(origin, incarnation, first.id.sequence.value + at) }
+    copy.sent_at, copy.annotation = { value = first.sent_at.value + span(later) }, first.annotation
+    local item = tree:add(fields[prefix .. "id"], bytes_of(copy, tvb), copy.id.value):set_generated()
+    text.show(copy.text, item, tvb, prefix .. "text")
+    show_copy(copy, item, tvb, pinfo, prefix)
+  end
+end
+
 local function show_frame(one, tree, tvb, pinfo, whole)
   local described, body = one.described, one.body
   local abbr = "gossip." .. described.name
@@ -1601,8 +1618,12 @@ local function show_frame(one, tree, tvb, pinfo, whole)
   local counts = not whole.problem and not pinfo.in_error_pkt
   if described.name == "rumor" and counts then show_copy(body, item, tvb, pinfo, "gossip.rumor.") end
   local extension = described.name == "extension" and body.body.known
+  local before = whole.last_copy
+  whole.last_copy = described.name == "rumor" and body
   if not extension then return end
+  if body.body.described.name == "run" and before and counts then show_run(extension, before, item, tvb, pinfo) end
   if body.body.described.name == "annotated" then
+    whole.last_copy = extension
     if counts then show_copy(extension, item, tvb, pinfo, "gossip.annotated.") end
     return
   end

@@ -24,7 +24,7 @@ use crate::datagram::header::{self, Dropped, MAGIC};
 use crate::datagram::outbox::Outputs;
 use crate::datagram::purpose::Purpose;
 use crate::datagram::sessions::Datagram;
-use crate::datagram::transfer::{ANNOTATED, TransferFrame};
+use crate::datagram::transfer::TransferFrame;
 use crate::effects::{Buffers, Effects};
 use crate::ids::link::{Link, LinkChange, LinkState, Sender};
 use crate::ids::topic::Topic;
@@ -177,7 +177,7 @@ impl Node {
             // A single rumor is the usual datagram, and the only one whose copies may go out at
             // once.
             if let [frame] = &frames[..]
-                && let Some(rumor) = rumor_in(sender.node, frame)
+                && let Some(rumor) = frame.copy(sender.node)
             {
                 self.on_rumor(sender.node, &rumor, early_send);
             } else {
@@ -288,7 +288,7 @@ impl Node {
         while let [frame, ..] = rest {
             let Some(sender) = self.membership.sender(from) else { return };
             rumors.clear();
-            rumors.extend(rest.iter().take(RUN_MAX).map_while(|frame| rumor_in(from, frame)));
+            rumors.extend(rest.iter().take(RUN_MAX).map_while(|frame| frame.copy(from)));
             if !rumors.is_empty() {
                 self.broadcast.on_rumors(&mut self.fx, sender, &rumors);
             } else if is_newest || !frame.proves_liveness() {
@@ -706,20 +706,5 @@ impl Node {
             _ => {}
         }
         *reason.counter(&mut self.fx.counters) += 1;
-    }
-}
-
-/// Returns the copy of a short message that a frame carries.
-#[inline]
-fn rumor_in<'a>(sender: NodeId, frame: &Frame<'a>) -> Option<Rumor<'a>> {
-    match *frame {
-        Frame::Rumor(rumor) => Some(rumor),
-        Frame::Extension { kind: ANNOTATED, body } => {
-            match TransferFrame::decode(sender, ANNOTATED, body)? {
-                TransferFrame::Annotated(rumor) => Some(rumor),
-                _ => None,
-            }
-        }
-        _ => None,
     }
 }

@@ -120,7 +120,8 @@ pub struct MessageInfo {
     pub texts_sent: u32,
     /// Copies sent in reply to repair requests.
     pub repairs_sent: u32,
-    /// Total frame bytes of all copies sent, excluding datagram overhead.
+    /// Total frame bytes of all copies sent, excluding datagram overhead. A copy counts in full
+    /// even if a run frame shortened it.
     pub bytes_sent: u64,
     /// Copies received, the first included.
     pub copies_received: u32,

@@ -37,7 +37,7 @@ pub(crate) const DATES: u8 = 32;
 /// The feature bit for the member table; see [`super::members`].
 pub(crate) const MEMBERS: u8 = 64;
 /// The feature bit for comparing retained values by topic, for vouching that a node has caught up,
-/// and for acknowledgement delays and padding.
+/// and for acknowledgement delays, padding and run frames.
 pub(crate) const HEADS: u8 = 128;
 /// All features of this release.
 pub(crate) const SUPPORTED: u8 =
@@ -78,6 +78,8 @@ const CAUGHT_UP: u32 = 28;
 const ACK_DELAY: u32 = 29;
 /// Its body is zeros, and receivers skip it.
 pub(crate) const PADDING: u32 = 30;
+/// See `run_frame`.
+pub(super) const RUN: u32 = 31;
 
 /// A decoded extension frame. The numbers are extension kinds.
 #[derive(Clone, Debug, PartialEq, Eq)]

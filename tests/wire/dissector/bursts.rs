@@ -18,3 +18,13 @@ fn burst_is_split_into_its_datagrams() {
         "count(gossip.tag) == 3 && gossip.rumor.copy == 2 && gossip.padding && !gossip.malformed";
     assert_eq!(tshark.fields(filter, &["gossip.ack_delay.microseconds"]), [["2000"]]);
 }
+
+#[test]
+fn copy_in_a_run_is_linked_to_its_other_copies() {
+    let third = RUMOR.replace("08 01 01 fd15", "08 01 03 fd1b");
+    let frames = [format!("00 {third}"), format!("00 {RUMOR} 17 1f fb0700 02 01 01 61 05 01 62")];
+    let lab = Lab::new();
+    let tshark = Pcap::of(&frames.map(|it| datagram(&it))).into_tshark(lab.directory());
+    let filter = r#"gossip.rumor.id == "8.3" && gossip.rumor.text == "b""#;
+    assert_eq!(tshark.fields(filter, &["gossip.rumor.first_seen_in"]), [["1"]]);
+}

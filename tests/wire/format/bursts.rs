@@ -1,4 +1,4 @@
-//! Acknowledgement delays, padding, and datagrams that arrive as one burst.
+//! Acknowledgement delays, padding, run frames, and datagrams that arrive as one burst.
 
 use std::time::Duration;
 
@@ -46,4 +46,16 @@ fn burst_has_the_effect_of_its_datagrams() {
     });
     assert_eq!((burst.1.delivered, burst.1.dropped_tag, burst.1.dropped_replayed), (3, 1, 1));
     assert_eq!(burst, single);
+}
+
+#[test]
+fn run_frame_continues_the_copy_before_it() {
+    const RUN: &str = "17 1f fb0700 02 01 01 61 05 01 62";
+    assert!(is_documented(RUN));
+    let truncated = "17 1f 05 02 01 01 61 05";
+    for (frames, delivered) in [([RUMOR, RUN], 3), ([RUN, RUMOR], 1), ([RUMOR, truncated], 1)] {
+        let mut fixture = Fixture::new().joined();
+        fixture.feed(8, &frames.join(" "));
+        assert_eq!(fixture.state().counters.delivered, delivered);
+    }
 }

@@ -67,9 +67,10 @@ impl Packing<'_> {
         // The datagrams go to the session's address, which need not be `to.addr`.
         let addr = sessions.addr_of(to.node).unwrap_or(to.addr);
         let room = room(is_loopback(addr), config);
-        let may_pad = !is_loopback(addr)
-            && items.iter().map(|item| item.frame.len()).sum::<usize>() >= room * PADDED_BURST_MIN
-            && sessions.supports(to.node, HEADS) == Some(true);
+        // Loopback needs neither run frames nor padding, and its captures show each copy in full.
+        let has_bursts = !is_loopback(addr) && sessions.supports(to.node, HEADS) == Some(true);
+        let may_pad = has_bursts
+            && items.iter().map(|item| item.frame.len()).sum::<usize>() >= room * PADDED_BURST_MIN;
         let (mut packed, mut previous) = (0, 0);
         let mut frames = items.iter().map(|item| item.frame).peekable();
         while frames.peek().is_some() {
@@ -79,11 +80,12 @@ impl Packing<'_> {
             let length = sessions.seal(peer_index, config, out, |datagram| {
                 let mut used = 0;
                 while let Some(frame) = frames.peek_mut() {
-                    let is_empty = used == 0;
-                    let bytes = frame.take_front(buffer, room.saturating_sub(used), is_empty);
-                    if !bytes.is_empty() {
-                        datagram.extend_from_slice(bytes);
-                        used += bytes.len();
+                    let (before, left) = (datagram.len(), room.saturating_sub(used));
+                    if !(has_bursts && frame.pack_run(buffer, left, datagram)) {
+                        datagram.extend_from_slice(frame.take_front(buffer, left, used == 0));
+                    }
+                    if datagram.len() > before {
+                        used += datagram.len() - before;
                         has_rumors |= frame.rumor;
                         // The statistics count a datagram under one purpose: the first of payload,
                         // repair, signal and idle that any of its frames has.
