@@ -1725,7 +1725,10 @@ function proto.dissector(tvb, pinfo, tree)
   local prefix = ("burst of %d: "):format(math.ceil(tvb:reported_len() / size))
   for at = 0, tvb:len() - 1, size do
     local length = math.min(size, tvb:reported_len() - at)
-    if at + length > tvb:len() then break end
+    if at + length > tvb:len() then
+      tree:add(proto, tvb(at), "Cut short: the rest of the burst was not captured")
+      break
+    end
     show_datagram(tvb(at, length):tvb(), pinfo, tree, at == 0 and prefix)
   end
   return tvb:len()

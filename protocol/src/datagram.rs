@@ -15,6 +15,5 @@ pub(crate) mod observer;
 pub(crate) mod outbox;
 pub(crate) mod path;
 pub(crate) mod purpose;
-mod run_frame;
 pub(crate) mod sessions;
 pub(crate) mod transfer;

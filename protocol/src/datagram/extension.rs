@@ -78,8 +78,7 @@ const CAUGHT_UP: u32 = 28;
 const ACK_DELAY: u32 = 29;
 /// Its body is zeros, and receivers skip it.
 pub(crate) const PADDING: u32 = 30;
-/// See `run_frame`.
-pub(super) const RUN: u32 = 31;
+// Kind 31 is defined in `frame::run`.
 
 /// A decoded extension frame. The numbers are extension kinds.
 #[derive(Clone, Debug, PartialEq, Eq)]

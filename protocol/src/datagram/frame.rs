@@ -14,15 +14,15 @@ use smallvec::SmallVec;
 use crate::config::{RELAYS_MAX, WHOLE_BYTES_MAX};
 use crate::datagram::annotation::{Annotation, Retain};
 use crate::datagram::codec;
-use crate::datagram::extension::RUN;
 use crate::datagram::header::{HEADER_BYTES_MAX, TAG_BYTES};
-use crate::datagram::transfer::{ANNOTATED, TransferFrame};
-use crate::datagram::{path, run_frame};
+use crate::datagram::path;
 use crate::ids::set::{Checksum, IdRange};
 use crate::ids::topic::Topic;
 use crate::ids::{MessageId, NodeId, Origin, PeerAddr};
 use crate::report::{AggregationId, AggregationTask, Mass, MessageInfo};
 use crate::time::Wall;
+
+pub(super) mod run;
 
 /// The maximum size of a datagram with one rumor, excluding payload and path. Beside the header and
 /// the tag, it has 50 bytes of fields: frame kind (1), id (23), time (9), relays and flag (2), hops
@@ -302,8 +302,8 @@ pub(crate) fn parse(sender: NodeId, bytes: &[u8]) -> Option<Frames<'_>> {
             let (frame, used) = decode_frame(rest).filter(|(frame, _)| frame.is_valid(sender))?;
             rest = &rest[used..];
             match frame {
-                Frame::Extension { kind: RUN, body }
-                    if run_frame::unpack(sender, body, &mut frames).is_some() => {}
+                Frame::Extension { kind: run::RUN, body }
+                    if run::unpack(sender, body, &mut frames).is_some() => {}
                 frame => frames.push(frame),
             }
         }
@@ -325,7 +325,7 @@ pub(super) fn leading_frames_len(bytes: &[u8], room: usize, needs_one: bool) -> 
 
 /// Decodes the frame at the start of `bytes`, and returns it with its length.
 #[inline]
-pub(super) fn decode_frame(bytes: &[u8]) -> Option<(Frame<'_>, usize)> {
+fn decode_frame(bytes: &[u8]) -> Option<(Frame<'_>, usize)> {
     // Fast path: the frames that are split over datagrams are nearly all rumors.
     if let [RUMOR, rest @ ..] = bytes {
         let mut rest = rest;
@@ -334,22 +334,7 @@ pub(super) fn decode_frame(bytes: &[u8]) -> Option<(Frame<'_>, usize)> {
     codec::decode_prefix(bytes).ok()
 }
 
-impl<'a> Frame<'a> {
-    /// Returns the copy of a short message that the frame carries, with or without an annotation.
-    #[inline]
-    pub(crate) fn copy(&self, sender: NodeId) -> Option<Rumor<'a>> {
-        match *self {
-            Self::Rumor(rumor) => Some(rumor),
-            Self::Extension { kind: ANNOTATED, body } => {
-                match TransferFrame::decode(sender, ANNOTATED, body)? {
-                    TransferFrame::Annotated(rumor) => Some(rumor),
-                    _ => None,
-                }
-            }
-            _ => None,
-        }
-    }
-
+impl Frame<'_> {
     /// Appends the frame to `to`.
     pub(super) fn encode_into(&self, to: &mut Vec<u8>) {
         match self {
@@ -422,7 +407,7 @@ impl Share {
 impl<'a> Rumor<'a> {
     /// Removes a rumor from the start of `rest`, as `Deserialize` does but several times as fast.
     #[inline(always)]
-    pub(super) fn take(rest: &mut &'a [u8]) -> Option<Self> {
+    fn take(rest: &mut &'a [u8]) -> Option<Self> {
         let (node, incarnation) = (codec::take_u32(rest)?, codec::take_u64(rest)?);
         let id = MessageId::new(node, incarnation, codec::take_u64(rest)?);
         let sent_at = Wall(codec::take_u64(rest)?);

@@ -31,9 +31,9 @@ use crate::datagram::frame::{self, Frame, Rumor};
 use crate::datagram::header::{HEADER_BYTES_MAX, TAG_BYTES};
 use crate::datagram::members::FINGERPRINT;
 use crate::datagram::observer::Observer;
+use crate::datagram::path;
 use crate::datagram::purpose::Purpose;
 use crate::datagram::transfer::{COPY_PATH_BYTES_MAX, Manifest, TransferFrame};
-use crate::datagram::{path, run_frame};
 use crate::ids::{NodeId, PeerAddr};
 use crate::report::Event;
 use crate::report::observation::FrameGroup;
@@ -185,7 +185,7 @@ impl Encoded {
     /// Returns whether it moved any.
     pub(super) fn pack_run(&mut self, buffer: &[u8], room: usize, datagram: &mut Vec<u8>) -> bool {
         let length =
-            if self.is_run { run_frame::pack(self.bytes(buffer), room, datagram) } else { 0 };
+            if self.is_run { frame::run::pack(self.bytes(buffer), room, datagram) } else { 0 };
         self.start += length;
         length > 0
     }

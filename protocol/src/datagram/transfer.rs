@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::MESSAGE_BYTES_MAX;
 use crate::datagram::codec;
-use crate::datagram::frame::Rumor;
+use crate::datagram::frame::{Frame, Rumor};
 use crate::ids::{MessageId, NodeId};
 
 // The extension kind of each `TransferFrame` variant.
@@ -106,6 +106,23 @@ pub(crate) enum TransferFrame<'a> {
     Ack(PacketAck),
     /// 10: a whole copy with its annotation.
     Annotated(Rumor<'a>),
+}
+
+impl<'a> Frame<'a> {
+    /// Returns the copy of a short message that the frame carries, with or without an annotation.
+    #[inline]
+    pub(crate) fn copy(&self, sender: NodeId) -> Option<Rumor<'a>> {
+        match *self {
+            Self::Rumor(rumor) => Some(rumor),
+            Self::Extension { kind: ANNOTATED, body } => {
+                match TransferFrame::decode(sender, ANNOTATED, body)? {
+                    TransferFrame::Annotated(rumor) => Some(rumor),
+                    _ => None,
+                }
+            }
+            _ => None,
+        }
+    }
 }
 
 impl<'a> TransferFrame<'a> {

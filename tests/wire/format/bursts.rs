@@ -42,7 +42,7 @@ fn burst_has_the_effect_of_its_datagrams() {
         } else {
             datagrams.iter().for_each(|bytes| fixture.node.receive(now, addr(8), bytes));
         }
-        (fixture.flush(), fixture.state().counters)
+        (fixture.flush(), fixture.node.status().counters)
     });
     assert_eq!((burst.1.delivered, burst.1.dropped_tag, burst.1.dropped_replayed), (3, 1, 1));
     assert_eq!(burst, single);
@@ -56,6 +56,6 @@ fn run_frame_continues_the_copy_before_it() {
     for (frames, delivered) in [([RUMOR, RUN], 3), ([RUN, RUMOR], 1), ([RUMOR, truncated], 1)] {
         let mut fixture = Fixture::new().joined();
         fixture.feed(8, &frames.join(" "));
-        assert_eq!(fixture.state().counters.delivered, delivered);
+        assert_eq!(fixture.node.status().counters.delivered, delivered);
     }
 }

@@ -386,6 +386,11 @@ impl Repair {
         for (node, ids) in requests {
             send_request(fx, node, ids);
         }
+        // Only a reply asks a source for more, and none comes once its requests have ended here.
+        let idle = self.sources.iter().filter(|(_, it)| it.asked == 0 && !it.offers.is_empty());
+        for node in Vec::from_iter(idle.map(|(node, _)| *node)) {
+            self.request(fx, store, links, node);
+        }
     }
 
     /// Expires the requests to a removed source, so that the next tick sends them elsewhere.

@@ -80,7 +80,8 @@ impl Delay {
     /// Takes an RTT sample. `is_current` is whether its packet was sent after the last reduction of
     /// the window.
     pub(super) fn on_sample(&mut self, sample: Duration, host_wait: Duration, is_current: bool) {
-        // A wrong report must not lower the baseline.
+        // A wait longer than the RTT comes from a clock step. No report may lower the baseline.
+        let host_wait = if host_wait > sample { Duration::ZERO } else { host_wait };
         let above_base = sample.saturating_sub(self.base.unwrap_or(sample));
         let host_wait = host_wait.min(above_base).min(HOST_WAIT_MAX);
         self.host_wait = (self.host_wait * 7 + host_wait) / 8;

@@ -301,7 +301,8 @@ mod tests {
                 send(&mut outbox, 2, &Frame::Extension { kind: 99, body: &vec![1; bytes(index)] });
             }
             let (datagrams, _) = pack(&mut outbox, &config);
-            let count = |kind| datagrams.iter().map(|it| it.frames.matches(kind).count()).sum();
+            let count =
+                |kind| datagrams.iter().map(|it| it.frames.matches(kind).count()).sum::<usize>();
             assert_eq!(frames, count("kind: 99"));
             (datagrams.iter().map(|it| it.length).collect::<Vec<_>>(), count("kind: 30"))
         };

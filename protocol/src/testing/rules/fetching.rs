@@ -135,3 +135,14 @@ fn reply_to_retried_request_marks_no_other_as_lost() {
     fixture.receive_repair(2, 1, "banana");
     assert_eq!(wanted(fixture.wait(20)), []);
 }
+
+/// Offers that nobody requested counted as missing for ever, so the node never caught up.
+#[test]
+fn remaining_offers_are_requested_once_a_request_has_moved_to_another_source() {
+    let mut fixture = Fixture::with(&[2, 3], |it| it.limits_mut().wanted_per_peer_max = 1);
+    fixture.receive(2, Frame::Have(ids(1..=2)));
+    fixture.receive(3, Frame::Have(ids(1..=1)));
+    let sent = fixture.wait(2_000);
+    assert!(sent.contains(&(3, Frame::Want(ids(1..=1)))));
+    assert!(sent.contains(&(2, Frame::Want(ids(2..=2)))));
+}

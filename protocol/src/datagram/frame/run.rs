@@ -4,18 +4,21 @@
 //! rest out of all but the first in a datagram, and parsing puts it back, so no other layer sees this
 //! frame. A copy without its payload, which is an acknowledgement, then takes two bytes.
 
-use super::codec;
-use super::extension::RUN;
-use super::frame::{EXTENSION, Frame, Frames, Rumor, decode_frame};
+use super::{EXTENSION, Frame, Frames, Rumor, decode_frame};
+use crate::datagram::codec;
 use crate::ids::NodeId;
 
+/// The extension kind.
+pub(super) const RUN: u32 = 31;
+/// A datagram between hosts holds fewer frames than this, and no path of as many bytes.
+const EXPANSION_MAX: usize = 1_200;
 /// The frame's kind, extension kind, two-byte length and count. The last three bytes are set later.
 const HEADER: [u8; 6] = [EXTENSION as u8, RUN as u8, 0xfb, 0, 0, 0];
 /// The most copies in one frame.
 const COPIES_MAX: u8 = 63;
 
 /// Appends as many of the encoded copies in `run` as fit in `room`, and returns their encoded length.
-pub(super) fn pack(run: &[u8], room: usize, to: &mut Vec<u8>) -> usize {
+pub(crate) fn pack(run: &[u8], room: usize, to: &mut Vec<u8>) -> usize {
     let Some((mut last, mut taken)) = copy_at(run).filter(|(_, length)| *length <= room) else {
         return 0;
     };
@@ -52,14 +55,17 @@ fn copy_at(run: &[u8]) -> Option<(Rumor<'_>, usize)> {
 }
 
 /// Appends the copies in a run frame's `body`. Returns `None`, and appends nothing, if that is
-/// invalid or follows no copy.
+/// invalid, follows no copy, or expands to more than a datagram between hosts can.
 pub(super) fn unpack<'a>(
     sender: NodeId,
     mut body: &'a [u8],
     frames: &mut Frames<'a>,
 ) -> Option<()> {
-    let (mut copy, before) = (frames.last()?.copy(sender)?, frames.len());
-    let count = codec::take_u64(&mut body).filter(|count| *count <= COPIES_MAX.into())?;
+    // Runs hold only small copies. A long path would be multiplied by their number.
+    let is_small = |copy: &Rumor<'_>| copy.path.len() + copy.annotation.len() <= EXPANSION_MAX;
+    let (mut copy, before) = (frames.last()?.copy(sender).filter(is_small)?, frames.len());
+    let count = codec::take_u64(&mut body)
+        .filter(|count| *count <= COPIES_MAX.into() && before <= EXPANSION_MAX)?;
     frames.reserve(count as usize);
     let unpacked = (0..count).try_for_each(|_| {
         copy.id.sequence = copy.id.sequence.checked_add(1)?;
